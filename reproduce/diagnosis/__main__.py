@@ -3,8 +3,13 @@
 from __future__ import annotations
 
 import argparse
+import tempfile
 from collections.abc import Sequence
+from concurrent.futures import ThreadPoolExecutor
+from functools import partial
+from pathlib import Path
 
+from reproduce.diagnosis.consul import CONSUL_FAULTS, record, symptom_lines
 from reproduce.diagnosis.incidents import FAULTS, simulate
 from reproduce.diagnosis.recorded import recorded_incidents, single_logs
 from reproduce.diagnosis.scoring import Diagnosed, diagnose, summary
@@ -23,6 +28,16 @@ def _print(results: Sequence[Diagnosed]) -> None:
     print(summary(results))
 
 
+def _on_consul(names: Sequence[str], directory: Path, jobs: int) -> None:
+    directory.mkdir(parents=True, exist_ok=True)
+    results = []
+    with ThreadPoolExecutor(jobs) as threads:
+        for incident in threads.map(partial(record, directory=directory), names):
+            results.append(diagnose(incident))
+            print(results[-1], *symptom_lines(incident, results[-1]), sep="\n  ", flush=True)
+    _print(results)
+
+
 def main() -> None:
     """Run the measurement named on the command line."""
     parser = argparse.ArgumentParser(prog="python -m reproduce.diagnosis", description=__doc__)
@@ -33,12 +48,19 @@ def main() -> None:
     simulated.add_argument("--jobs", type=int, default=jobs_default(), help="number of processes")
     commands.add_parser("recorded", help="the real incidents stored with the tests")
     commands.add_parser("single-logs", help="each log of those incidents on its own")
+    consul = commands.add_parser("consul", help="fresh incidents; needs Consul and `--on hosts`")
+    consul.add_argument("--fault", action="append", choices=CONSUL_FAULTS, help="default: all")
+    consul.add_argument("--keep", type=Path, metavar="DIR", help="store and reuse the logs here")
+    consul.add_argument("--jobs", type=int, default=3, help="number of clusters at a time")
     given = parser.parse_args()
     if given.command == "simulated":
         # One seed in each round of causes has no fault.
         count = round(given.incidents * len(FAULTS) / (len(FAULTS) - 1))
         seeds = range(given.seed, given.seed + count)
         _print(Effort(jobs=given.jobs).spread(_diagnose_seed, seeds))
+    elif given.command == "consul":
+        with tempfile.TemporaryDirectory() as scratch:
+            _on_consul(given.fault or list(CONSUL_FAULTS), given.keep or Path(scratch), given.jobs)
     elif given.command == "recorded":
         _print([diagnose(incident) for incident in recorded_incidents()])
     else:

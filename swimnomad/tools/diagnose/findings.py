@@ -26,6 +26,8 @@ class InferredFault(Value, frozen=True):
     """Start and end of each occurrence. The end is None if the fault outlasts the logs."""
     loss: float | None = None
     """Fraction of UDP packets lost in each direction, for `packet-loss` and `cluster-wide`."""
+    is_udp_only: bool = False
+    """Whether TCP was spared by the loss."""
     sides: tuple[tuple[str, ...], ...] = ()
     """The sides of a partition, smallest first. For `udp-blocked`, set if only the paths between
     two groups are blocked."""

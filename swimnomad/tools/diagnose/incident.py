@@ -222,7 +222,8 @@ def _fault(
             step = {"stall": {"for": f"{seconds or left:.1f}s"}}
         case "packet-loss" | "cluster-wide":
             rate = f"{min(max(round(100 * (fault.loss or _DEFAULT_LOSS)), 1), 99)}%"
-            step = {"loss": {"rate": rate, "transport": "both", **target, **lasting}}
+            transport = "udp" if fault.is_udp_only else "both"
+            step = {"loss": {"rate": rate, "transport": transport, **target, **lasting}}
         case "name-conflict" if nodes:
             step = {"conflict": {"target": nodes[0], **lasting}}
         case "address-change" if nodes:

@@ -143,6 +143,7 @@ def test_one_failed_probe_may_be_the_fault_of_either_side():
     [
         [(0, member("Join", "db")), (9, "serf: EventMemberUpdate: db")],
         [(0, member("Leave", "db")), (1, suspect("db")), (20, member("Join", "db", "10.1.0.4"))],
+        [(0, member("Failed", "db")), (0, member("Leave (forced)", "db"))],
         [(0, "memberlist: Failed ping: db (timeout reached)")],
     ],
 )

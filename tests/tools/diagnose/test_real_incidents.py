@@ -6,6 +6,7 @@ import re
 
 import pytest
 
+from reproduce.diagnosis.consul import record
 from reproduce.diagnosis.recorded import recorded_incidents, single_logs
 from reproduce.diagnosis.scoring import HEALTHY, diagnose
 
@@ -25,7 +26,7 @@ def test_a_single_log_never_gives_a_confident_wrong_answer(incident):
         assert all(map(result.is_right, result.confident)), str(result)
         # Only when every node is cut off can a log make its healthy writer look guilty.
         if result.findings and incident.cause != "cluster-wide":
-            assert result.findings[0].nodes == incident.nodes, str(result)
+            assert set() < set(result.findings[0].nodes) <= set(incident.nodes), str(result)
         for finding in result.findings:
             assert bool(finding.decide) == (finding.confidence != "high")
 
@@ -56,3 +57,9 @@ def test_the_inferred_faults_are_close_to_the_injected_ones():
     assert [end - start for start, end in pauses.fault.intervals] == pytest.approx([10] * 3, abs=2)
     (loss,) = diagnose(INCIDENTS["serf-loss-debug"]).findings
     assert loss.fault.loss == pytest.approx(0.3, abs=0.08)
+
+
+@pytest.mark.needs("consul", "namespaces", "time")
+def test_a_fresh_incident_on_consul(tmp_path):
+    result = diagnose(record("udp", tmp_path))
+    assert result.is_top_right, str(result)

@@ -71,6 +71,11 @@ def test_a_sample_of_random_incidents_meets_the_targets():
             "{at: 10s, block: {target: [node-2, node-6], transport: udp}}",
             [("udp-blocked", "node-2"), ("udp-blocked", "node-6")],
         ),
+        (
+            "{at: 10s, block: {target: 'node-[1-3]', peers: 'node-[4-7]', transport: udp}}",
+            [("udp-blocked", "node-1", "node-2", "node-3")],
+        ),
+        ("{at: 10s, block: {target: node-2, transport: tcp}}", [("inbound-blocked", "node-2")]),
         ("{at: 10s, block: {transport: udp}}", [("udp-blocked",)]),
         (
             "{at: 10s, partition: {side: node-3, one-way: true, for: 40s}}",

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import heapq
 import math
+from bisect import bisect_left
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence
 
@@ -57,8 +58,8 @@ def explain_trouble(trouble: Trouble, rules: Sequence[Rule]) -> Explanation | No
         fit = min(fit, Fit.PLAUSIBLE)
     alternatives = [
         Alternative(other.cause, () if other.cause == "cluster-wide" else (node,))
-        for other, judgement in others
-        if judgement.fit >= fit - (1 if fit is Fit.CERTAIN else 2)
+        for other, assessment in others
+        if assessment.fit >= (fit if fit is Fit.CERTAIN else fit - 2)
     ]
     if rival:
         alternatives.append(Alternative("inbound-blocked", (rival,)))
@@ -230,25 +231,23 @@ def _merged(
         return (opinions[0][0].cause, opinions[0][1].fit) if opinions else ("", Fit.POSSIBLE)
 
     by_cause: dict[Cause, list[Symptom]] = defaultdict(list)
-    clear: list[tuple[Cause, list[Symptom]]] = []
+    clear: list[tuple[Cause, Fit, list[Symptom]]] = []
     weak: list[Symptom] = []
     for burst in found:
         cause, fit = best(burst)
         if fit is Fit.CERTAIN or any(one.target == node for one in having(burst, Sign.FAILED)):
-            clear.append((cause, burst))
+            clear.append((cause, fit, burst))
             by_cause[cause] += burst
         else:
             weak += burst
     reach = NEARBY_GAPS * case.gap
     for burst in bursts(weak, reach):
-        start, end = burst[0].time - reach, burst[-1].time + reach
-        near = (cause for cause, own in clear if own[0].time <= end and own[-1].time >= start)
-        cause = next(near, "")
-        if not cause:
+        index = bisect_left(clear, burst[0].time - reach, key=lambda one: one[2][-1].time)
+        if index == len(clear) or clear[index][2][0].time > burst[-1].time + reach:
             by_cause[best(burst)[0]] += burst
         # A stray warning must not weaken a clear finding next to it.
-        elif len(burst) > STRAY_MAX or best(by_cause[cause])[1] is not Fit.CERTAIN:
-            by_cause[cause] = sorted(by_cause[cause] + burst, key=lambda one: one.time)
+        elif len(burst) > STRAY_MAX or clear[index][1] is not Fit.CERTAIN:
+            by_cause[clear[index][0]] += burst
     for symptoms in by_cause.values():
         yield Trouble(case, node, sorted(symptoms, key=lambda one: one.time))
 

@@ -5,7 +5,12 @@ from __future__ import annotations
 import math
 
 from swimnomad.scenario.logs.messages import MessageKind
+from swimnomad.tools.diagnose.model import LogEvent
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
+
+REORDERED_WITHIN = 0.5
+"""Seconds between the two messages of a graceful leave."""
+_ACCUSATIONS = (MessageKind.SUSPECT, MessageKind.MARKED_FAILED)
 
 
 def explain_planned_stops(case: PoolCase) -> None:
@@ -32,16 +37,26 @@ def _leaves(case: PoolCase) -> list[tuple[str, float]]:
     """Return each graceful leave once, with the time at which it was first logged."""
     found: list[tuple[str, float]] = []
     latest: dict[str, float] = {}
-    failed: set[tuple[int, str]] = set()
+    failed: dict[tuple[int, str], float] = {}
     for event in case.of_kind(MessageKind.JOINED, MessageKind.FAILED, MessageKind.LEFT):
-        view = event.log, event.subject
+        node, view = event.subject, (event.log, event.subject)
         if event.kind is MessageKind.JOINED:
-            failed.discard(view)
-            latest.pop(event.subject, None)
+            failed.pop(view, None)
+            latest.pop(node, None)
         elif event.kind is MessageKind.FAILED:
-            failed.add(view)
-        # Old releases of Serf do not say that a leave was forced.
-        elif event.detail != "forced" and view not in failed and event.subject not in latest:
-            latest[event.subject] = event.time
-            found.append((event.subject, event.time))
+            failed[view] = event.time
+        elif node not in latest and _is_graceful(case, event, failed.get(view)):
+            latest[node] = event.time
+            found.append((node, event.time))
     return found
+
+
+def _is_graceful(case: PoolCase, leave: LogEvent, failed_at: float | None) -> bool:
+    if failed_at is None:
+        return leave.detail != "forced"
+    # A leave is two messages. If they arrive out of order, it is logged as a forced one.
+    earlier = case.symptoms_between(failed_at - 2 * case.gap, leave.time, leave.subject)
+    is_accused = any(
+        one.event.kind in _ACCUSATIONS and one.target == leave.subject for one in earlier
+    )
+    return leave.time - failed_at <= REORDERED_WITHIN and not is_accused

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 import re
+from bisect import bisect_left, bisect_right
 from collections.abc import Sequence
 from functools import cached_property
 from typing import NamedTuple
@@ -47,18 +48,26 @@ class Trouble:
         self.start, self.end = warnings[0].time, warnings[-1].time
         self._inbound = [one for one in symptoms if one.target == node]
         self._outbound = [one for one in symptoms if one.target != node]
+        self._selections: dict[tuple[str, tuple[Sign, ...]], list[Symptom]] = {}
 
     def inbound(self, *signs: Sign) -> list[Symptom]:
         """Return the symptoms with these signs in which the node is the target."""
-        return having(self._inbound, *signs)
+        return self._selected("inbound", self._inbound, signs)
 
     def outbound(self, *signs: Sign) -> list[Symptom]:
         """Return the symptoms with these signs in which the node is the accuser."""
-        return having(self._outbound, *signs)
+        return self._selected("outbound", self._outbound, signs)
 
     def both(self, *signs: Sign) -> list[Symptom]:
         """Return the symptoms with these signs, in either direction."""
-        return having(self.symptoms, *signs)
+        return self._selected("both", self.symptoms, signs)
+
+    def _selected(
+        self, direction: str, among: Sequence[Symptom], signs: tuple[Sign, ...]
+    ) -> list[Symptom]:
+        if (found := self._selections.get((direction, signs))) is None:
+            found = self._selections[direction, signs] = having(among, *signs)
+        return found
 
     @cached_property
     def log(self) -> NodeLog | None:
@@ -74,16 +83,20 @@ class Trouble:
 
     @cached_property
     def restarts(self) -> list[float]:
-        """The times at which the node's process started during the trouble, or ended it."""
-        case, last = self.case, self.outages[-1].end if self.outages else self.end
-        return sorted(
+        """The times at which the node's process started during an outage."""
+        slack = self.case.slack
+        starts = sorted(
             start
-            for log in case.writers.get(self.node, ())
+            for log in self.case.writers.get(self.node, ())
             for start in log.starts
             # The first start of a node precedes the suspicions about it.
-            if start > self.start - (case.slack if log.first < start - case.slack else 0)
-            and (last is None or start <= last + case.slack)
+            if start > self.start or log.first < start - slack
         )
+        found: list[float] = []
+        for start, end in self.outages:
+            first = bisect_left(starts, start - slack / 2)
+            found += starts[first : bisect_right(starts, (end or math.inf) + slack)]
+        return sorted(set(found))
 
     @cached_property
     def outages(self) -> list[Downtime]:
@@ -126,8 +139,15 @@ class Trouble:
         join = case.next_join(self.node, time)
         times = [join.time] if join else []
         refutations = self.inbound(Sign.REFUTED)
-        times += [one.time for one in refutations if one.time >= time - case.interval / 2][:1]
+        index = bisect_left(refutations, time - case.interval / 2, key=lambda one: one.time)
+        times += [one.time for one in refutations[index : index + 1]]
         return min(times, default=None)
+
+    @property
+    def first_probe_wait(self) -> float:
+        """The seconds within which some log should show the failed probe of an unreachable node."""
+        case = self.case
+        return 2 * case.slack + 3 * case.interval * len(case.members) / max(len(case.writers), 1)
 
     @property
     def is_gone(self) -> bool:
@@ -147,11 +167,11 @@ class Trouble:
         A node that is cut off in both directions delivers its suspicions too, but only at the end.
         """
         slack = self.case.slack
-        ends = [end for _, end in self.outages if end is not None]
+        ends = self._returns
         rebuttals = self.outbound(Sign.REFUTED)
         if ends and not self.is_gone:
             rebuttals = [one for one in rebuttals if one.time < ends[-1]]
-        rebuttals = [one for one in rebuttals if all(abs(one.time - end) > slack for end in ends)]
+        rebuttals = [one for one in rebuttals if not _is_near(ends, one.time, slack)]
         first = self._first_accusations
         if not first:
             return rebuttals
@@ -182,8 +202,15 @@ class Trouble:
     def was_fetched(self) -> bool:
         """Whether it took a peer's reconnect to bring the node back. A restart joins by itself."""
         attempts = self.case.about(self.node, MessageKind.RECONNECT)
-        ends = [end for _, end in self.outages if end is not None]
-        return any(abs(end - attempt.time) <= 0.5 for end in ends for attempt in attempts)
+        if not self._returns:
+            return False
+        first = bisect_left(attempts, self._returns[0] - 0.5, key=lambda one: one.time)
+        last = bisect_right(attempts, self._returns[-1] + 0.5, key=lambda one: one.time)
+        return any(_is_near(self._returns, one.time, 0.5) for one in attempts[first:last])
+
+    @cached_property
+    def _returns(self) -> list[float]:
+        return sorted(end for _, end in self.outages if end is not None)
 
     @cached_property
     def backlash(self) -> list[Symptom]:
@@ -191,8 +218,7 @@ class Trouble:
         slack = self.case.slack
         return [
             one
-            for _, end in self.outages
-            if end is not None
+            for end in self._returns
             for one in having(self.case.symptoms_between(end - slack, end + slack), Sign.REFUTED)
             if one.target != self.node
         ]
@@ -245,13 +271,18 @@ class Trouble:
         logs = self.case.logs.logs
         return any(log.starts and len(self.case.joins_in(n)) > 1 for n, log in enumerate(logs))
 
-    @property
+    @cached_property
     def periods(self) -> tuple[tuple[float, float | None], ...]:
         """Start and end of each burst of failed probes, for faults that cause no outage."""
         case = self.case
         signs = (*PROBE_FAILURES, Sign.PING_TIMEOUT, Sign.UNANSWERED)
         found = bursts(self.both(*signs) or self.both(*HEARSAY) or self.symptoms, 4 * case.gap)
         return tuple((burst[0].time - case.interval, burst[-1].time) for burst in found)
+
+
+def _is_near(times: Sequence[float], time: float, tolerance: float) -> bool:
+    """Return whether one of the sorted `times` is within `tolerance` of `time`."""
+    return bisect_left(times, time - tolerance) < bisect_right(times, time + tolerance)
 
 
 def _repeats(symptom: Symptom) -> int:

@@ -61,8 +61,7 @@ def judge(trouble: Trouble) -> Assessment | None:
     kind = _kind(host)
     joins = [one for one in case.about(node, MessageKind.JOINED) if host_of(one.address) == host]
     # With a working address, the node would have passed some probes first.
-    wait = 2 * case.slack + 3 * case.interval * len(case.members) / max(len(case.writers), 1)
-    if joins and joins[0].time < trouble.start - wait and kind != "unspecified":
+    if joins and joins[0].time < trouble.start - trouble.first_probe_wait and kind != "unspecified":
         return None
     is_immediate = bool(joins) and joins[0].time <= trouble.start + case.slack
     fault = InferredFault(((trouble.start, None),), addresses=(host,))

@@ -6,7 +6,7 @@ Most nodes accuse each other, and no node or pair of sides accounts for it.
 from __future__ import annotations
 
 import math
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence
 from statistics import median
 
@@ -35,12 +35,19 @@ def search(case: PoolCase) -> Iterator[Explanation]:
     found: list[list[Symptom]] = []
     for burst in bursts(having(case.unexplained(), *PROBE_FAILURES), case.gap):
         for part in bursts(_without_hubs(case, burst), case.gap):
-            if _is_widespread(case, part, burst):
-                window = case.unexplained(part[0].time - case.slack, part[-1].time + case.gap)
+            start, end = part[0].time, part[-1].time
+            nearby = having(case.unexplained(start - case.gap, end + case.gap), *PROBE_FAILURES)
+            if nearby and _is_widespread(case, part, nearby):
+                window = case.unexplained(start - case.slack, end + case.gap)
                 case.explain_with_aftermath(window)
                 found.append(window)
-    if found := [window for window in found if window]:
-        yield _explanation(case, found)
+    by_kind: dict[bool, list[list[Symptom]]] = defaultdict(list)
+    for window in filter(None, found):
+        by_kind[len(having(window, Sign.SUSPECT)) > len(having(window, Sign.TCP_ONLY))].append(
+            window
+        )
+    for windows in by_kind.values():
+        yield _explanation(case, windows)
 
 
 def search_leftovers(case: PoolCase) -> Iterator[Explanation]:
@@ -70,20 +77,20 @@ def _without_hubs(case: PoolCase, burst: list[Symptom]) -> list[Symptom]:
     return burst
 
 
-def _is_widespread(case: PoolCase, part: list[Symptom], burst: list[Symptom]) -> bool:
+def _is_widespread(case: PoolCase, part: list[Symptom], nearby: list[Symptom]) -> bool:
+    """Return whether `part`, the failures without the hubs, is a fair part of all `nearby`."""
     start, end = part[0].time, part[-1].time
     if not accusers(part):  # The logs are merged, so only the targets are known.
-        counts = Counter(one.target for one in burst)
+        counts = Counter(one.target for one in nearby)
         is_even = max(counts.values()) <= 3 * median(counts.values())
-        return is_even and len(counts) > 2 and len(burst) >= 2 * len(counts)
-    nearby = [one for one in burst if start - case.gap <= one.time <= end + case.gap]
+        return is_even and len(counts) > 2 and len(nearby) >= 2 * len(counts)
     if len(having(nearby, Sign.SUSPECT)) > len(nearby) / 2:
         part, nearby = having(part, Sign.SUSPECT), having(nearby, Sign.SUSPECT)
     # Next to a faulty node, occasional failures elsewhere are background loss.
     if len(part) < 0.3 * max(_involvement(nearby).values()):
         return False
     refutations = having(case.unexplained(start, end + case.gap), Sign.REFUTED)
-    running = {*accusers(burst), *accusers(refutations), *targets(refutations)}
+    running = {*accusers(nearby), *accusers(refutations), *targets(refutations)}
     # Nodes that only others accuse may simply be down.
     mutual = [one for one in part if one.target in running or one.sign is Sign.TCP_ONLY]
     observers = len(case.observers(start))
@@ -116,7 +123,9 @@ def _explanation(case: PoolCase, windows: Sequence[list[Symptom]]) -> Explanatio
         return Explanation("udp-blocked", (), fit, summary, events, InferredFault(intervals))
     # A node whose probes all fail slows down to one in eight intervals.
     is_outage = len(suspicions) >= len(failures) / 2 and rate > 0.1
-    fault = InferredFault(intervals, loss=1.0 if is_outage else _loss_for(rate))
+    fault = InferredFault(
+        intervals, loss=1.0 if is_outage else _loss_for(rate), is_udp_only=not suspicions
+    )
     trouble = "failed" if is_outage else "loses packets"
     summary = f"{happened}, and no node stands out, so the network {trouble} everywhere"
     return Explanation("cluster-wide", (), fit, summary, events, fault)

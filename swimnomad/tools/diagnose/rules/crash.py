@@ -6,6 +6,8 @@ which memberlist does not log.
 
 from __future__ import annotations
 
+import math
+
 from swimnomad.scenario.spec.prose import times
 from swimnomad.tools.diagnose.findings import InferredFault
 from swimnomad.tools.diagnose.reasoning.rule import Assessment, Fit, Rule
@@ -49,7 +51,10 @@ def judge(trouble: Trouble) -> Assessment | None:
         return Assessment(Fit.PLAUSIBLE, summary, fault)
     if trouble.inbound(Sign.REFUSED) and not trouble.outbound(Sign.REFUTED):
         summary = f"{happened}; its host refuses connections, so the process died"
-        return Assessment(Fit.CERTAIN, summary, fault)
+        # If it never passed a probe, the refusals may come from a wrongly advertised address.
+        join = case.next_join(trouble.node, -math.inf)
+        is_new = join is not None and 0 <= trouble.start - join.time <= trouble.first_probe_wait
+        return Assessment(Fit.LIKELY if is_new and not log else Fit.CERTAIN, summary, fault)
     if log and log.last <= trouble.outages[-1].start + case.slack and trouble.is_gone:
         return Assessment(Fit.CERTAIN, f"{happened}; its own log ends then, so it crashed", fault)
     summary = f"{happened}, as if it had crashed"

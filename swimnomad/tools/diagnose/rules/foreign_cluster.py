@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from swimnomad.scenario.logs.messages import MessageKind
+from swimnomad.scenario.logs.messages import MessageKind, host_of
 from swimnomad.tools.diagnose.findings import Alternative, InferredFault
 from swimnomad.tools.diagnose.model import LogEvent
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
@@ -18,13 +18,16 @@ from swimnomad.tools.diagnose.reasoning.wording import node_text, nodes_text
 
 def search(case: PoolCase) -> Iterator[Explanation]:
     """Yield each node that is in contact with another cluster."""
-    events = [
-        event
-        for event in case.of_kind(
-            MessageKind.WRONG_LABEL, MessageKind.MERGE_REFUSED, MessageKind.UNEXPECTED_PING
-        )
-        if _is_foreign(case, event)
-    ]
+    kinds = MessageKind.WRONG_LABEL, MessageKind.MERGE_REFUSED, MessageKind.UNEXPECTED_PING
+    # The first line decides for its repeats, which continue after two clusters have merged.
+    decided: dict[tuple[object, ...], bool] = {}
+    events = []
+    for event in case.of_kind(*kinds):
+        key = event.kind, event.log, event.subject, host_of(event.address)
+        if key not in decided:
+            decided[key] = _is_foreign(case, event)
+        if decided[key]:
+            events.append(event)
     for node, peers, lines, is_corroborated in outsiders(case, events):
         kinds = {event.kind: event for event in reversed(lines)}
         alternatives = []
@@ -37,7 +40,7 @@ def search(case: PoolCase) -> Iterator[Explanation]:
             if not any(case.log_of(event).starts for event in lines):
                 alternatives.append(Alternative("address-change", (lines[0].subject,)))
         summary = (
-            f"{node_text(case, node)} and {nodes_text(case, peers)} belong to different clusters:"
+            f"{node_text(case, node)} is not in the same cluster as {nodes_text(case, peers)}:"
             f" {reason}"
         )
         fit = Fit.CERTAIN if is_corroborated else Fit.LIKELY

@@ -6,6 +6,7 @@ a stateful firewall its own connections still work, so it reaches its accusers o
 
 from __future__ import annotations
 
+from swimnomad.scenario.logs.messages import MessageKind
 from swimnomad.tools.diagnose.findings import InferredFault
 from swimnomad.tools.diagnose.reasoning.rule import Assessment, Fit, Rule
 from swimnomad.tools.diagnose.reasoning.symptoms import (
@@ -50,6 +51,11 @@ def judge(trouble: Trouble) -> Assessment | None:
             return None
         summary = f"{name} got no acks from {nodes_text(case, accused)}, and no peer confirmed that"
         return Assessment(Fit.LIKELY, f"{summary}, so it probably receives nothing", fault)
+    syncs = trouble.inbound(Sign.UNREACHABLE)
+    syncs = [one for one in syncs if one.event.kind is MessageKind.PUSH_PULL_FAILED]
+    if len(syncs) > 2 and not trouble.outages and case.product.packets == "udp":
+        summary = f"TCP connections to {name} fail, but no probe does, so TCP may be blocked"
+        return Assessment(Fit.PLAUSIBLE, summary, fault)
     if trouble.log is None and trouble.outages:
         return Assessment(Fit.POSSIBLE, f"Peers cannot reach {name}", fault)
     return None

@@ -26,7 +26,7 @@ def judge(trouble: Trouble) -> Assessment | None:
     if (trouble.is_gone and not tcp_only) or not (failures or timeouts or refutations):
         return None
     loss = _loss_for(rate if rate is not None else 0.1)
-    fault = InferredFault(intervals=trouble.periods, loss=loss)
+    fault = InferredFault(intervals=trouble.periods, loss=loss, is_udp_only=not suspicions)
     count = plural(failures or len(timeouts) or len(refutations), "probe")
     summary = (
         f"{count} to or from {trouble.name} failed{lasting(case, trouble.end - trouble.start)}"
@@ -42,7 +42,7 @@ def judge(trouble: Trouble) -> Assessment | None:
         is_clear = is_recovered or (rate is not None and rate < (0.7 if is_mixed else 0.5))
         if is_clear and failures >= 10 and trouble.stands_out:
             fit = Fit.CERTAIN
-        elif (is_partial or is_recovered or is_mixed) and failures >= 5:
+        elif is_recovered or ((is_partial or is_mixed) and failures >= 5):
             fit = Fit.LIKELY
         elif is_partial or rate is None:
             fit = Fit.PLAUSIBLE

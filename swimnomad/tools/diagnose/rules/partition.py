@@ -7,13 +7,13 @@ split ends. A side may be a single node.
 from __future__ import annotations
 
 import math
-from collections import defaultdict
 from collections.abc import Iterator, Sequence
 
 from swimnomad.scenario.spec.prose import plural
 from swimnomad.tools.diagnose.findings import Alternative, InferredFault
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
 from swimnomad.tools.diagnose.reasoning.rule import Assessment, Explanation, Fit, Rule, SearchStage
+from swimnomad.tools.diagnose.reasoning.sides import split_of
 from swimnomad.tools.diagnose.reasoning.symptoms import (
     Sign,
     Symptom,
@@ -24,12 +24,6 @@ from swimnomad.tools.diagnose.reasoning.symptoms import (
 )
 from swimnomad.tools.diagnose.reasoning.trouble import Trouble
 from swimnomad.tools.diagnose.reasoning.wording import lasting, nodes_text
-
-CROSSING_MIN = 0.9
-"""The fraction of failed probes that must cross the split; others may be unrelated."""
-CHECKS_MIN = 3
-"""Failed probes that must agree with the sides beyond those needed to derive them."""
-_Sides = dict[str, bool]
 
 
 def search(case: PoolCase) -> Iterator[Explanation]:
@@ -43,7 +37,6 @@ def search(case: PoolCase) -> Iterator[Explanation]:
 def _explain(case: PoolCase, probes: list[Symptom]) -> Explanation | None:
     start, end = probes[0].time, probes[-1].time
     window = case.unexplained(start - case.slack, end + 2 * case.gap)
-    pairs = list(dict.fromkeys((one.accuser, one.target) for one in probes))
     # Where probes are too sparse to connect a side, the members that it marked failed do.
     suspected = set(targets(probes))
     healed = _healed(case, window, suspected)
@@ -52,17 +45,14 @@ def _explain(case: PoolCase, probes: list[Symptom]) -> Explanation | None:
         for one in having(window, Sign.FAILED)
         if one.target in suspected and one.time < (healed or math.inf) - case.slack
     ]
-    sides, components = _two_sides([*pairs, *dict.fromkeys(failures)])
-    crossing = [pair for pair in pairs if sides[pair[0]] != sides[pair[1]]]
-    groups = [sorted(node for node in sides if sides[node] is side) for side in (True, False)]
-    if len(crossing) < CROSSING_MIN * len(pairs) or _is_hung(window, probes):
+    split = split_of([(one.accuser, one.target) for one in probes], failures)
+    if split is None or _is_hung(window, probes):
         return None
-    complaining = [group for group in groups if set(group) & set(accusers(probes))]
-    if len(complaining) == 2:
-        checks = len({*crossing, *failures}) - len(sides) + components
-        if min(map(len, groups)) < 2 or checks < CHECKS_MIN:
+    complaining = set(accusers(probes))
+    if complaining & set(split.small) and complaining & set(split.large):
+        if not split.is_proven:
             return None
-        small, large = sorted(groups, key=len)
+        small, large = split.small, split.large
         fit, alternatives = Fit.CERTAIN, []
         reason = "each side suspected the other, but not itself"
     else:
@@ -117,36 +107,10 @@ def _failed_together(case: PoolCase, probes: Sequence[Symptom], window: Sequence
         return False
     if having(window, Sign.REFUSED):
         return False
-    first = sorted(min(one.time for one in probes if one.target == node) for node in confirmed)
+    first = sorted({one.target: one.time for one in reversed(probes) if one.is_confirmed}.values())
     # The fewer logs there are, the longer it takes until one of them probes a given node.
     wait = case.interval * len(case.members) / len(accusers(probes))
     return first[1] - first[0] <= case.slack + 3 * wait
-
-
-def _two_sides(pairs: Sequence[tuple[str, str]]) -> tuple[_Sides, int]:
-    """Assign sides so that most pairs are split; also return the number of connected groups."""
-    peers: dict[str, list[str]] = defaultdict(list)
-    for one, other in pairs:
-        peers[one].append(other)
-        peers[other].append(one)
-    sides: _Sides = {}
-    components = 0
-    for root in sorted(peers, key=lambda node: -len(peers[node])):
-        if root in sides:
-            continue
-        components += 1
-        sides[root] = True
-        queue = [root]
-        for node in queue:
-            for peer in peers[node]:
-                if peer not in sides:
-                    sides[peer] = not sides[node]
-                    queue.append(peer)
-    # An unrelated failure may have put a node on the wrong side.
-    for node, own in peers.items():
-        if 2 * sum(sides[peer] == sides[node] for peer in own) > len(own):
-            sides[node] = not sides[node]
-    return sides, components
 
 
 def judge(trouble: Trouble) -> Assessment | None:

@@ -41,7 +41,8 @@ def judge(trouble: Trouble) -> Assessment | None:
         is_clear = len(unanswered) > 1 + 3 * len(tcp_only) and trouble.unanswered_rate >= 0.8
         is_clear &= len(unanswered) > 2 or bool(trouble.inbound(Sign.FAILED))
         fit = Fit.CERTAIN if is_clear and (is_quiet or len(unanswered) > 4) else Fit.LIKELY
-        if not is_quiet:
+        is_brief = count > 3 and not trouble.inbound(Sign.FAILED)
+        if is_brief or not is_quiet:
             reason = "it accepts connections but answers late, so the process is starved of CPU"
         elif refutations and _is_silent(trouble):
             reason = "its own log is silent then, so the process was paused"

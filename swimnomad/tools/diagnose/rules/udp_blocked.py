@@ -6,12 +6,18 @@ of them.
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+
 from swimnomad.scenario.spec.prose import plural
 from swimnomad.tools.diagnose.findings import InferredFault
-from swimnomad.tools.diagnose.reasoning.rule import Assessment, Fit, Rule
+from swimnomad.tools.diagnose.reasoning.case import PoolCase
+from swimnomad.tools.diagnose.reasoning.rule import Assessment, Explanation, Fit, Rule, SearchStage
+from swimnomad.tools.diagnose.reasoning.sides import split_of
 from swimnomad.tools.diagnose.reasoning.symptoms import (
     Sign,
     accusers,
+    bursts,
+    having,
     targets,
 )
 from swimnomad.tools.diagnose.reasoning.trouble import Trouble
@@ -19,6 +25,31 @@ from swimnomad.tools.diagnose.reasoning.wording import lasting, nodes_text
 
 BLOCKED_RATE = 0.7
 """The estimated rate of failed probes above which UDP counts as blocked rather than lossy."""
+
+
+def search(case: PoolCase) -> Iterator[Explanation]:
+    """Yield the blocks between two groups of nodes, such as subnets or datacenters."""
+    for burst in bursts(having(case.unexplained(), Sign.TCP_ONLY), case.gap):
+        split = split_of([(one.accuser, one.target) for one in burst if one.accuser])
+        # If only one side logs, it may just be two nodes with faults of their own.
+        if not split or not split.is_proven or not set(split.small) & set(accusers(burst)):
+            continue
+        small = set(split.small)
+        if sum(one.accuser in small and one.target in small for one in burst) > len(small):
+            continue
+        start, end = burst[0].time, burst[-1].time
+        case.explain(having(case.unexplained(start - case.slack, end), Sign.PING_TIMEOUT))
+        case.explain_with_aftermath(burst)
+        summary = (
+            f"{plural(len(burst), 'probe')} from {nodes_text(case, split.small)} to the other nodes"
+            f" and back succeeded only over TCP{lasting(case, end - start)}, so UDP is blocked"
+            " between these groups"
+        )
+        sides = tuple(split.small), tuple(split.large)
+        fault = InferredFault(((start - case.interval, end),), sides=sides)
+        fit = Fit.CERTAIN if set(split.large) & set(accusers(burst)) else Fit.LIKELY
+        events = [one.event for one in burst]
+        yield Explanation("udp-blocked", split.small, fit, summary, events, fault)
 
 
 def judge(trouble: Trouble) -> Assessment | None:
@@ -31,10 +62,14 @@ def judge(trouble: Trouble) -> Assessment | None:
         return None
     name, rate = trouble.name, trouble.udp_failure_rate
     peers = accusers(trouble.inbound(Sign.TCP_ONLY)) + targets(trouble.outbound(Sign.TCP_ONLY))
-    peers = list(dict.fromkeys(peers))
+    others = (
+        plural(len(set(peers)), "peer")
+        if len(set(peers)) > 1
+        else nodes_text(trouble.case, peers[:1])
+    )
     duration = lasting(trouble.case, trouble.end - trouble.start)
     summary = (
-        f"{plural(len(tcp_only), 'probe')} between {name} and {nodes_text(trouble.case, peers)}"
+        f"{plural(len(tcp_only), 'probe')} between {name} and {others}"
         f" succeeded only over TCP{duration}, so UDP is blocked"
     )
     fault = InferredFault(intervals=trouble.periods)
@@ -53,6 +88,7 @@ def judge(trouble: Trouble) -> Assessment | None:
 RULE = Rule(
     cause="udp-blocked",
     order=40,
+    searches=((SearchStage.GROUPS, search),),
     judge=judge,
     advice=(
         "Allow UDP as well as TCP on {port}, to and from {node}: host firewall, security groups,"

@@ -23,8 +23,8 @@ def search(case: PoolCase) -> Iterator[Explanation]:
         is_plain = any("remote state is" in event.detail.lower() for event in events)
         reason = "only one side encrypts gossip" if is_plain else "their gossip keys differ"
         summary = (
-            f"{node_text(case, node)} and {nodes_text(case, peers)} cannot read each other's"
-            f" messages, so {reason}"
+            f"{node_text(case, node)} cannot exchange messages with {nodes_text(case, peers)}:"
+            f" {reason}"
         )
         alternatives = []
         if len(peers) == 1:

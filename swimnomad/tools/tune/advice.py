@@ -12,8 +12,8 @@ from swimnomad.base.names import Value
 from swimnomad.scenario.products.product import Profile
 from swimnomad.scenario.spec.prose import listed, plural
 from swimnomad.scenario.spec.units import show_seconds
-from swimnomad.tools.tune.assessment import Assessment, Figures
 from swimnomad.tools.tune.limits import rounded
+from swimnomad.tools.tune.scorecard import Figures, Scorecard
 from swimnomad.tools.tune.search import SearchState, SettingsSearch
 from swimnomad.tools.tune.targets import MONTH, PERIODS, UNSEEN_FRACTION_MAX, Targets, display_name
 from swimnomad.tools.tune.timings import Timings
@@ -114,32 +114,32 @@ def advice_of(search: SettingsSearch) -> Advice:
     )
 
 
-def _option(assessment: Assessment, search: SettingsSearch, *, is_best: bool) -> Option:
+def _option(scorecard: Scorecard, search: SettingsSearch, *, is_best: bool) -> Option:
     targets = search.targets
-    name = f"profile {assessment.timings.profile}"
-    if is_best or assessment is search.current:
+    name = f"profile {scorecard.timings.profile}"
+    if is_best or scorecard is search.current:
         name = "recommended" if is_best else targets.baseline
-    unmet = assessment.unmet
-    is_unconfirmed = not targets.is_observed_enough or _is_scaled_down(assessment, search)
+    unmet = scorecard.unmet
+    is_unconfirmed = not targets.is_observed_enough or _is_scaled_down(scorecard, search)
     if targets.false_verdicts and is_unconfirmed and "false-verdicts" not in unmet:
         unmet = (*unmet, "false-verdicts")
     return Option(
         name,
-        assessment.timings,
-        assessment.figures(),
+        scorecard.timings,
+        scorecard.figures(),
         unmet,
-        is_rough=not assessment.is_complete,
-        storm_members=search.trials_of(assessment).storm_members,
+        is_rough=not scorecard.is_complete,
+        storm_members=search.trials_of(scorecard).storm_members,
     )
 
 
-def _is_scaled_down(assessment: Assessment, search: SettingsSearch) -> bool:
+def _is_scaled_down(scorecard: Scorecard, search: SettingsSearch) -> bool:
     """Return whether the bound rests on cluster-wide disturbances of a smaller cluster."""
-    is_smaller = search.trials_of(assessment).storm_members < search.targets.members
-    return is_smaller and any(one.is_of_all and done for one, done in assessment.results.items())
+    is_smaller = search.trials_of(scorecard).storm_members < search.targets.members
+    return is_smaller and any(one.is_of_all and done for one, done in scorecard.results.items())
 
 
-def _conclusion(best: Assessment, option: Option, search: SettingsSearch) -> Iterator[str]:
+def _conclusion(best: Scorecard, option: Option, search: SettingsSearch) -> Iterator[str]:
     targets, is_current = search.targets, best is search.current
     current = "current settings" if targets.baseline == "current" else "default settings"
     if search.state == "interrupted":
@@ -216,7 +216,7 @@ def _about_observation(targets: Targets, figures: Figures) -> Iterator[str]:
         )
 
 
-def _about_size(best: Assessment, search: SettingsSearch) -> Iterator[str]:
+def _about_size(best: Scorecard, search: SettingsSearch) -> Iterator[str]:
     """Say which figures come from the model or from a smaller cluster."""
     members, smaller = search.targets.members, search.trials_of(best).storm_members
     if search.backend == "model":
@@ -236,7 +236,7 @@ def _about_size(best: Assessment, search: SettingsSearch) -> Iterator[str]:
 
 
 def _about_figures(
-    shown: Sequence[Assessment], options: Sequence[Option], targets: Targets
+    shown: Sequence[Scorecard], options: Sequence[Option], targets: Targets
 ) -> Iterator[str]:
     """Say what each figure rests on."""
     names = [row_name(one, targets) for one in options]
@@ -245,8 +245,8 @@ def _about_figures(
     if len(set(counts)) > 1:
         crashes = listed([f"{n} crashes ({name})" for n, name in zip(counts, names, strict=True)])
     yield f"Detection is the slowest of {crashes}."
-    for name, assessment, option in zip(names, shown, options, strict=True):
-        if text := _about_trials(assessment, option.figures):
+    for name, scorecard, option in zip(names, shown, options, strict=True):
+        if text := _about_trials(scorecard, option.figures):
             yield f"{name.capitalize()}: {text}"
     if options[0].figures.longest_pause is not None:
         yield (
@@ -256,16 +256,16 @@ def _about_figures(
     yield "CPU starvation is not modelled; starved nodes are marked failed more often."
 
 
-def _about_trials(assessment: Assessment, figures: Figures) -> str:
+def _about_trials(scorecard: Scorecard, figures: Figures) -> str:
     """Describe the trials behind the bound on false positives, if it needs explaining."""
     done: Counter[str] = Counter()
     failed: Counter[str] = Counter()
-    for cause, results in assessment.results.items():
+    for cause, results in scorecard.results.items():
         done[TRIAL_NAMES[cause.kind]] += len(results)
         failed[TRIAL_NAMES[cause.kind]] += sum(one.failure_events > 0 for one in results)
     if figures.failure_events_max is not None:
         counts = [f"{n} of {plural(done[name], name)}" for name, n in failed.items() if n]
-        is_weighted = any(one.quantiles != (0, 1) for one in assessment.results)
+        is_weighted = any(one.quantiles != (0, 1) for one in scorecard.results)
         return (
             f"live members were marked failed in {listed(counts)}"
             f"{' (long ones are oversampled)' if is_weighted else ''}. Counting every observer,"

@@ -15,10 +15,10 @@ from typing import Any
 import msgspec
 
 from swimnomad.base.names import Value
-from swimnomad.tools.tune.assessment import Assessment
 from swimnomad.tools.tune.causes import stall_causes
 from swimnomad.tools.tune.distributions import quantile
 from swimnomad.tools.tune.estimates import ClosedForms
+from swimnomad.tools.tune.scorecard import Scorecard
 from swimnomad.tools.tune.targets import Targets
 from swimnomad.tools.tune.timings import Timings
 
@@ -63,11 +63,11 @@ class Candidates:
         ]
         self._all = [self._estimate(one) for one in dict.fromkeys(self._accepted())]
 
-    def propose(self, tried: Sequence[Assessment]) -> Timings | None:
+    def propose(self, tried: Sequence[Scorecard]) -> Timings | None:
         """Return the next settings to simulate, or None if no others promise to be better.
 
         Args:
-            tried: The assessments so far, starting with that of the current settings.
+            tried: The scorecards so far, starting with that of the current settings.
         """
         known = [(one, self._estimate(one.timings)) for one in tried]
         fitting = self._within_limits(known)
@@ -93,7 +93,7 @@ class Candidates:
         safest = [one for one in fresh if one.risk <= 1.5 * least]
         return min(safest, key=lambda one: self._cost(one, first)).timings
 
-    def _within_limits(self, known: Sequence[tuple[Assessment, _Estimated]]) -> list[_Estimated]:
+    def _within_limits(self, known: Sequence[tuple[Scorecard, _Estimated]]) -> list[_Estimated]:
         """Return the candidates that fit the targets for detection and traffic, or come closest."""
         targets = self._targets
         detection, traffic = targets.detect_within or math.inf, targets.bandwidth or math.inf

@@ -19,11 +19,11 @@ from swimnomad.base.names import Value
 from swimnomad.tools.batch.statistics import upper_bound
 from swimnomad.tools.engines import Engine
 from swimnomad.tools.sweep.store import RunStore
-from swimnomad.tools.tune.assessment import Assessment
 from swimnomad.tools.tune.candidates import Candidates
 from swimnomad.tools.tune.causes import FalsePositiveCause, burst_causes, stall_causes
 from swimnomad.tools.tune.distributions import quantile
 from swimnomad.tools.tune.estimates import ClosedForms
+from swimnomad.tools.tune.scorecard import Scorecard
 from swimnomad.tools.tune.simulation import Trial, TrialResult, run_trial
 from swimnomad.tools.tune.targets import Targets
 from swimnomad.tools.tune.timings import Timings
@@ -118,8 +118,8 @@ class SettingsSearch:
         self._deadline = SEARCH_FRACTION
         self._on_progress = on_progress
         self._estimates = ClosedForms(targets)
-        self.tried: list[Assessment] = []
-        """The assessment of each set of timings, starting with the current ones."""
+        self.tried: list[Scorecard] = []
+        """The scorecard of each set of timings, starting with the current ones."""
         self.current = self._add(targets.current)
 
     def run(self) -> None:
@@ -128,43 +128,43 @@ class SettingsSearch:
             self._search()
             self._deadline = 1.0
             shown = self.shown
-            for assessment in shown:
-                self._evaluate(assessment, is_shown=True)
+            for scorecard in shown:
+                self._evaluate(scorecard, is_shown=True)
             for kind in SHORTER:
-                for assessment in shown:
-                    self._find_survival(assessment, kind)
+                for scorecard in shown:
+                    self._find_survival(scorecard, kind)
         except _OutOfTime:
             pass
         except KeyboardInterrupt:
             self.state = "interrupted"
 
     @property
-    def best(self) -> Assessment:
+    def best(self) -> Scorecard:
         """The settings that miss the fewest targets by the least; the earliest win a tie."""
 
-        def rank(assessment: Assessment) -> tuple[int, float]:
-            ratios = assessment.ratios()
-            if "false-verdicts" in assessment.unmet:
+        def rank(scorecard: Scorecard) -> tuple[int, float]:
+            ratios = scorecard.ratios()
+            if "false-verdicts" in scorecard.unmet:
                 # The bound mostly reflects the number of trials, which differs between candidates.
-                rate = assessment.figures().false_positives / self.targets.simulated_rate
+                rate = scorecard.figures().false_positives / self.targets.simulated_rate
                 ratios["false-verdicts"] = (1 + rate) ** RATE_EXPONENT
-            return len(assessment.unmet), max([1.0, *ratios.values()])
+            return len(scorecard.unmet), max([1.0, *ratios.values()])
 
         return min((one for one in self.tried if one.is_usable), key=rank, default=self.current)
 
     @property
-    def shown(self) -> list[Assessment]:
+    def shown(self) -> list[Scorecard]:
         """The best settings, any other profiles of a product without settings, and the current."""
         profiles = [] if self.targets.tunable else self.tried[1:]
         return [one for one in dict.fromkeys((self.best, *profiles, self.current)) if one.is_usable]
 
-    def trials_of(self, assessment: Assessment) -> Trials:
+    def trials_of(self, scorecard: Scorecard) -> Trials:
         """Return the factory for the trials of these settings."""
-        return Trials(self.targets, assessment.timings, self._on)
+        return Trials(self.targets, scorecard.timings, self._on)
 
-    def _add(self, timings: Timings) -> Assessment:
+    def _add(self, timings: Timings) -> Scorecard:
         missed = self._estimates.missed_refutation(timings)
-        self.tried.append(Assessment(self.targets, timings, missed))
+        self.tried.append(Scorecard(self.targets, timings, missed))
         return self.tried[-1]
 
     def _search(self) -> None:
@@ -184,41 +184,41 @@ class SettingsSearch:
                     return
                 self._evaluate(self._add(timings), is_shown=False)
 
-    def _evaluate(self, assessment: Assessment, *, is_shown: bool) -> None:
+    def _evaluate(self, scorecard: Scorecard, *, is_shown: bool) -> None:
         """Measure traffic, detection and false positives. Stop at a miss, unless `is_shown`."""
-        if assessment.is_complete:
+        if scorecard.is_complete:
             return
 
         def is_dropped(*targets: str) -> bool:
-            return not is_shown and any(name in assessment.unmet for name in targets)
+            return not is_shown and any(name in scorecard.unmet for name in targets)
 
-        if assessment.bandwidth is None:
-            self._measure_idle(assessment)
-        self._add_crashes(assessment, self._effort.crashes // 5)
+        if scorecard.bandwidth is None:
+            self._measure_idle(scorecard)
+        self._add_crashes(scorecard, self._effort.crashes // 5)
         if is_dropped("bandwidth", "detect-within"):
             return
-        self._add_trials(assessment, dict.fromkeys(assessment.results, self._effort.first_trials))
-        if not is_shown and self._is_hopeless(assessment):
+        self._add_trials(scorecard, dict.fromkeys(scorecard.results, self._effort.first_trials))
+        if not is_shown and self._is_hopeless(scorecard):
             return
-        self._add_crashes(assessment, self._effort.crashes // 2)
-        margin = (self.targets.detect_within or math.inf) - assessment.detection
-        if 0 <= margin < CLEAR_ROUNDS * assessment.timings.probe_interval:
-            self._add_crashes(assessment, self._effort.crashes)
+        self._add_crashes(scorecard, self._effort.crashes // 2)
+        margin = (self.targets.detect_within or math.inf) - scorecard.detection
+        if 0 <= margin < CLEAR_ROUNDS * scorecard.timings.probe_interval:
+            self._add_crashes(scorecard, self._effort.crashes)
         if is_dropped("detect-within"):
             return
-        while more := self._more_trials(assessment, is_shown=is_shown):
-            self._add_trials(assessment, more)
-        assessment.is_complete = is_shown or not assessment.unmet
+        while more := self._more_trials(scorecard, is_shown=is_shown):
+            self._add_trials(scorecard, more)
+        scorecard.is_complete = is_shown or not scorecard.unmet
 
-    def _measure_idle(self, assessment: Assessment) -> None:
+    def _measure_idle(self, scorecard: Scorecard) -> None:
         """Measure the traffic, and derive the causes of false positives."""
-        trials, network = self.trials_of(assessment), self.targets.network
+        trials, network = self.trials_of(scorecard), self.targets.network
         wanted = [trials.quiet(self._seed(0, 0))]
         if self.backend == "model" and any(one.burst for one in (network, *network.links)):
             wanted.append(trials.quiet(self._seed(0, 0), is_for_bursts=True))
-        results = self._run(assessment, wanted)
+        results = self._run(scorecard, wanted)
         scale = self.targets.members / trials.storm_members if len(results) > 1 else 1.0
-        rate = self._estimates.suspicion_rate(assessment.timings)
+        rate = self._estimates.suspicion_rate(scorecard.timings)
         if not results[0].burst_rate:
             # The measured rate covers what the formula leaves out, such as a saturated link.
             rate = max(rate, results[0].suspicion_rate)
@@ -227,89 +227,89 @@ class SettingsSearch:
             *burst_causes(self.targets, scale * results[-1].burst_rate),
             *([FalsePositiveCause("suspicion", rate)] if rate else ()),
         ]
-        assessment.results = {cause: [] for cause in _merged(causes)}
-        assessment.bandwidth = results[0].bandwidth
+        scorecard.results = {cause: [] for cause in _merged(causes)}
+        scorecard.bandwidth = results[0].bandwidth
 
-    def _add_crashes(self, assessment: Assessment, total: int) -> None:
-        trials = self.trials_of(assessment)
+    def _add_crashes(self, scorecard: Scorecard, total: int) -> None:
+        trials = self.trials_of(scorecard)
         size = trials.crashes_per_run
-        numbers = range(len(assessment.crashes) // size, max(math.ceil(total / size), 1))
-        results = self._run(assessment, [trials.crashes(self._seed(1, one)) for one in numbers])
+        numbers = range(len(scorecard.crashes) // size, max(math.ceil(total / size), 1))
+        results = self._run(scorecard, [trials.crashes(self._seed(1, one)) for one in numbers])
         times = (time for result in results for time in result.detections)
-        assessment.crashes += [math.inf if time is None else time for time in times]
+        scorecard.crashes += [math.inf if time is None else time for time in times]
 
-    def _add_trials(self, assessment: Assessment, totals: dict[FalsePositiveCause, int]) -> None:
+    def _add_trials(self, scorecard: Scorecard, totals: dict[FalsePositiveCause, int]) -> None:
         """Run trials until each of these causes has its total."""
-        trials = self.trials_of(assessment)
-        for series, (cause, results) in enumerate(assessment.results.items(), 4):
+        trials = self.trials_of(scorecard)
+        for series, (cause, results) in enumerate(scorecard.results.items(), 4):
             if cause in totals and cause.needs_trials(self.targets):
                 seeds = (self._seed(series, one) for one in range(len(results), totals[cause]))
-                results += self._run(assessment, [trials.disturbance(cause, one) for one in seeds])
+                results += self._run(scorecard, [trials.disturbance(cause, one) for one in seeds])
 
     def _more_trials(
-        self, assessment: Assessment, *, is_shown: bool
+        self, scorecard: Scorecard, *, is_shown: bool
     ) -> dict[FalsePositiveCause, int]:
         """Return new totals for the causes that keep the bound above the target."""
-        bounds, most = assessment.bounds(), self._effort.trials
+        bounds, most = scorecard.bounds(), self._effort.trials
         wanted = self.targets.simulated_rate
         if math.fsum(bounds.values()) <= wanted:
             return {}
-        if self.targets.false_verdicts is None or self._is_hopeless(assessment):
+        if self.targets.false_verdicts is None or self._is_hopeless(scorecard):
             # More trials decide nothing, but a shown bound should not be far above the truth.
             if not is_shown:
                 return {}
             most = min(most, 4 * self._effort.first_trials)
-            wanted = max(wanted, 2 * assessment.figures().false_positives)
+            wanted = max(wanted, 2 * scorecard.figures().false_positives)
             if math.fsum(bounds.values()) <= wanted:
                 return {}
         return {
             cause: min(2 * len(results), most)
-            for cause, results in assessment.results.items()
+            for cause, results in scorecard.results.items()
             if 0 < len(results) < most and bounds[cause] > wanted / (2 * len(bounds))
         }
 
-    def _is_hopeless(self, assessment: Assessment) -> bool:
+    def _is_hopeless(self, scorecard: Scorecard) -> bool:
         """Return whether even the maximum number of trials is unlikely to meet the target."""
         if self.targets.false_verdicts is None:
             return False
         total = 0.0
-        for cause, results in assessment.results.items():
-            found = assessment.probability(cause)
+        for cause, results in scorecard.results.items():
+            found = scorecard.probability(cause)
             if any(one.failure_events for one in results):
                 total += cause.per_second * found.best
             else:
-                counted = upper_bound(0, self._effort.trials, assessment.confidence)
+                counted = upper_bound(0, self._effort.trials, scorecard.confidence)
                 total += cause.per_second * (min(counted, found.best) if results else 1.0)
         return total > self.targets.simulated_rate
 
-    def _find_survival(self, assessment: Assessment, kind: OutageKind) -> None:
+    def _find_survival(self, scorecard: Scorecard, kind: OutageKind) -> None:
         """Try shorter and shorter outages, until one causes no failure event in any trial."""
-        timings, trials = assessment.timings, self.trials_of(assessment)
-        count = assessment.survival_trials = self._effort.survival_trials
+        timings, trials = scorecard.timings, self.trials_of(scorecard)
+        count = scorecard.survival_trials = self._effort.survival_trials
         if kind == "pause":
             # A probe must fail and the suspicion must expire before anything can happen.
             seconds = timings.probe_interval + timings.suspicion_least(self.targets.members)
         else:
-            failed = SHORTER[kind] * min(self._failed_stalls(assessment), default=math.inf)
-            seconds = min(assessment.survives["pause"], failed)
+            failed = SHORTER[kind] * min(self._failed_stalls(scorecard), default=math.inf)
+            seconds = min(scorecard.survives["pause"], failed)
         series = 2 if kind == "pause" else 3
         while (seconds := _two_digits(seconds)) >= OUTAGE_MIN:
             done = 0
             while done < count:
                 numbers = range(done, min(2 * done + 1, count))
                 batch = [trials.survival(kind, seconds, self._seed(series, n)) for n in numbers]
-                if any(one.failure_events for one in self._run(assessment, batch)):
+                if any(one.failure_events for one in self._run(scorecard, batch)):
                     break
                 done = numbers.stop
             else:
-                assessment.survives[kind] = seconds
+                scorecard.survives[kind] = seconds
                 return
             seconds *= SHORTER[kind]
-        assessment.survives[kind] = 0.0
+        scorecard.survives[kind] = 0.0
 
-    def _failed_stalls(self, assessment: Assessment) -> Iterable[float]:
+    def _failed_stalls(self, scorecard: Scorecard) -> Iterable[float]:
         """Yield the durations of the stalls of the whole network that caused a false positive."""
-        for series, (cause, results) in enumerate(assessment.results.items(), 4):
+        for series, (cause, results) in enumerate(scorecard.results.items(), 4):
             if cause.stall is not None and cause.is_of_all:
                 for number, result in enumerate(results):
                     if result.failure_events:
@@ -319,7 +319,7 @@ class SettingsSearch:
     def _seed(self, series: int, number: int) -> int:
         return self._first_seed + series * SERIES_APART + number
 
-    def _run(self, assessment: Assessment, trials: Sequence[Trial]) -> list[TrialResult]:
+    def _run(self, scorecard: Scorecard, trials: Sequence[Trial]) -> list[TrialResult]:
         """Return the results of the trials in order, from the cache where possible.
 
         Raises:
@@ -337,7 +337,7 @@ class SettingsSearch:
                     if store is not None:
                         store.keep(trials[missing[number]].key, result)
                     self.runs += 1
-                    self._on_progress(TuneProgress(assessment.timings, self.runs))
+                    self._on_progress(TuneProgress(scorecard.timings, self.runs))
                     if done < len(missing):
                         self._check_time()
         return [result for result in found if result is not None]

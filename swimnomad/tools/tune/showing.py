@@ -7,8 +7,8 @@ from collections.abc import Iterator
 
 from swimnomad.base.durations import duration_text
 from swimnomad.tools.tune.advice import Advice, Option, row_name
-from swimnomad.tools.tune.assessment import Figures
 from swimnomad.tools.tune.limits import rounded
+from swimnomad.tools.tune.scorecard import Figures
 from swimnomad.tools.tune.search import OUTAGE_MIN, TuneProgress
 from swimnomad.tools.tune.targets import MONTH, Targets
 from swimnomad.tools.tune.timings import Timings

@@ -57,7 +57,7 @@ class Figures(Value, frozen=True):
 
 
 @dataclass(eq=False)
-class Assessment:
+class Scorecard:
     """The measurements of one set of timings.
 
     Attributes:

@@ -39,6 +39,7 @@ nav:
       - how-to/lab.md
       - how-to/python.md
       - how-to/embed.md
+      - how-to/own-program.md
       - how-to/testing.md
       - how-to/agents.md
       - how-to/observe.md
@@ -63,6 +64,7 @@ nav:
       - reference/scenarios.md
       - reference/products.md
       - reference/backends.md
+      - reference/programs.md
       - reference/networks.md
       - reference/results.md
       - reference/reports.md

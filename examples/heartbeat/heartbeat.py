@@ -3,7 +3,7 @@
 Usage: heartbeat.py NAME ADDRESS:PORT [PEER_ADDRESS:PORT ...]
 
 Every node sends its name to every peer twice a second. A peer that has been silent for two seconds
-is dead. It looks right, and it passes `kill-one`. `gc-pause` shows what it overlooks.
+is dead. It looks right, and it passes `kill-one`. `short-freeze` shows what it misses.
 """
 
 import socket

@@ -11,6 +11,7 @@ import pytest
 from swimnomad.errors import OperationError, UsageError
 from swimnomad.live.hosts.capped_log import LOG_BYTES_MAX
 from swimnomad.scenario.files.loader import load_text
+from swimnomad.scenario.files.shipped import find_scenario
 from swimnomad.scenario.run import run_file, run_scenario
 from tests.live.hosts.ordinary_user import ordinary_user
 
@@ -33,6 +34,20 @@ class Handler(http.server.BaseHTTPRequestHandler):
 print("serving", sys.argv[1])
 import socketserver
 socketserver.TCPServer(("", 8080), Handler).serve_forever()
+"""
+PROBER = """
+import http.server, json, socket, socketserver
+def is_up(number):  # The kernel of a host refuses the connection only if its node is dead.
+    with socket.socket() as probe:
+        return probe.connect_ex((f"10.77.0.{number}", 8080)) == 0
+class Handler(http.server.BaseHTTPRequestHandler):
+    def do_GET(self):
+        members = [{"name": f"node-{number}"} for number in range(1, 6) if is_up(number)]
+        self.send_response(200)
+        self.end_headers()
+        self.wfile.write(json.dumps({"members": members}).encode())
+socketserver.ThreadingTCPServer.request_queue_size = 1000
+socketserver.ThreadingTCPServer(("", 8080), Handler).serve_forever()
 """
 
 
@@ -135,21 +150,26 @@ def test_the_memberlist_example_needs_no_configuration(tmp_path):
     assert result.detection.p50_s > 4, "memberlist's shortest suspicion"
 
 
-def test_the_heartbeat_example_blames_its_peers_for_its_own_pause(tmp_path):
-    (tmp_path / "test.yaml").write_text(
-        """
-        cluster: {nodes: 3}
-        steps:
-          - {after: converged, pause: node-3}
-          - {after: 3s, resume: node-3}
-          - {after: 2s, kill: node-3, id: crash}
-        expect: [{detected: , within: 1m, of: crash}]
-        """
-    )
-    program = str(EXAMPLES / "heartbeat" / "program.yaml")
-    result = run_file(tmp_path / "test.yaml", "hosts", program=program, allow_commands=True)
-    assert result.passed, result.checks
-    assert result.false_positives >= 1
+def test_the_heartbeat_example_detects_a_crash_but_blames_its_peers_for_its_own_pause():
+    options = {"program": str(EXAMPLES / "heartbeat" / "program.yaml"), "allow_commands": True}
+    assert run_file(find_scenario("kill-one"), "hosts", **options).detection.count == 4
+    paused = run_file(find_scenario("short-freeze"), "hosts", **options)
+    assert not paused.passed
+    assert paused.false_positives >= 3
+
+
+def test_the_scenario_of_the_how_to_guide_produces_a_report(tmp_path):
+    page = (EXAMPLES.parent / "docs" / "how-to" / "own-program.md").read_text(encoding="utf-8")
+    text = page.partition("```yaml\n")[2].partition("```")[0]
+    assert text.count("\n") <= 15
+    (tmp_path / "crash.yaml").write_text(text)
+    (tmp_path / "node").write_text(f"#!{sys.executable}{PROBER}")
+    (tmp_path / "node").chmod(0o755)
+    words = "-m swimnomad run crash.yaml --on hosts --allow-commands --report out"
+    done = subprocess.run([sys.executable, *words.split()], cwd=tmp_path, capture_output=True)
+    assert done.returncode == 0, done
+    assert b"all 4 peers marked node-3 failed" in done.stdout
+    assert (tmp_path / "out" / "report.html").exists()
 
 
 @pytest.mark.parametrize(

@@ -15,6 +15,7 @@ from swimnomad.cli.common.failures import OPERATION_FAILED, STDOUT, write_json
 from swimnomad.cli.common.options import option, positive_seconds
 from swimnomad.cli.simulate.engine_options import engine_options, opened_engine
 from swimnomad.cli.simulate.kept_runs import cache_option, open_store
+from swimnomad.cli.simulate.program_options import binary_option
 from swimnomad.cli.simulate.run import FILE, check_parent, simulator_option
 
 if TYPE_CHECKING:
@@ -95,8 +96,10 @@ def _input(name: str, metavar: str, text: str) -> Callable[..., Callable[..., ob
     "--check",
     type=click.Choice(["live", "hosts"]),
     metavar="live|hosts",
-    help="Also run both scenarios on real agents and compare them with the simulator.",
+    help="Also run both scenarios on real agents and compare them with the simulator."
+    " hosts runs the product itself if it is Consul, Nomad, Serf or Alertmanager.",
 )
+@binary_option
 @simulator_option
 @engine_options
 @cache_option
@@ -116,6 +119,7 @@ def command(
     seed: int,
     save: Path | None,
     check: str | None,
+    binary: str,
     on: str,
     jobs: int | None,
     cluster: str | None,
@@ -154,8 +158,9 @@ def command(
     for name in ("recommended", targets.baseline):
         check_outputs(inputs, {"--json": json_path, "--save": save and saved_path(save, name)})
     check_possible(targets)
-    if check is not None:
-        check_real(targets, check)
+    if binary and check != "hosts":
+        raise click.UsageError("--binary requires --check hosts")
+    programs = None if check is None else check_real(targets, check, binary)
     if save is not None:
         make_directory(save)
     store = open_store(cache_dir, "tune")
@@ -174,7 +179,8 @@ def command(
     differs = False
     if save is not None or check is not None:
         with saved(advice, save) as files:
-            differs = check is not None and compare_files(files, check, seed)
+            if check is not None and programs is not None:
+                differs = compare_files(files, check, seed, programs)
     return OPERATION_FAILED if advice.recommended.unmet or differs else 0
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shutil
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
@@ -11,6 +12,7 @@ from typing import TYPE_CHECKING
 import click
 
 from swimnomad.cli.common.failures import writing
+from swimnomad.cli.simulate.program_options import ProgramChoice
 
 if TYPE_CHECKING:
     from swimnomad.tools.tune.advice import Advice
@@ -20,18 +22,47 @@ SIM_RUNS = 100
 """Number of simulated runs used as the baseline for a real run."""
 
 
-def check_real(targets: Targets, backend: str) -> None:
+def check_real(targets: Targets, backend: str, binary: str = "") -> ProgramChoice:
     """Check before the search that `backend` can run the resulting scenarios.
+
+    Returns:
+        The program to run: on `hosts` the real product if possible, otherwise swimnomad's agent.
 
     Raises:
         UsageError: If it cannot.
     """
+    from msgspec.structs import replace
+
     from swimnomad.scenario.files.loader import check_scenario
     from swimnomad.scenario.run import check_machine
+    from swimnomad.scenario.spec.programs import Program
     from swimnomad.tools.tune.saving import demonstration
 
-    check_machine(backend)
-    check_scenario(demonstration("--check", targets, targets.current), backend)
+    programs = ProgramChoice(_real_product(targets, binary) if backend == "hosts" else "", binary)
+    scenario = demonstration("--check", targets, targets.current)
+    if programs.program:
+        cluster = replace(scenario.cluster, program=Program(product=programs.program))
+        scenario = programs.apply(replace(scenario, cluster=cluster))
+    elif binary:
+        raise click.UsageError(f"--binary: swimnomad cannot start {targets.definition.title}")
+    check_scenario(scenario, backend)
+    check_machine(backend, scenario)
+    return programs
+
+
+def _real_product(targets: Targets, binary: str) -> str:
+    """Return the name of the product to run on `hosts`, or an empty string for none."""
+    from swimnomad.scenario.products.catalog import product_named
+
+    # Consul's two pools share their code, so the LAN pool can run with the WAN pool's timings.
+    product = product_named(targets.definition.name.removesuffix("-wan"))
+    if product.launcher is None:
+        return ""
+    # Without a named product, Consul is only a default, and need not be installed.
+    is_default = targets.baseline.startswith("profile") and not binary
+    if is_default and not any(map(shutil.which, product.launcher.binaries)):
+        return ""
+    return product.name
 
 
 def make_directory(directory: Path) -> None:
@@ -73,12 +104,16 @@ def saved(advice: Advice, directory: Path | None) -> Iterator[Sequence[Path]]:
         yield files
 
 
-def compare_files(files: Sequence[Path], backend: str, seed: int) -> bool:
+def compare_files(files: Sequence[Path], backend: str, seed: int, programs: ProgramChoice) -> bool:
     """Compare each scenario on real agents with the simulator; return whether any differs."""
     from swimnomad.cli.simulate.compare import compare_file
+    from swimnomad.scenario.spec.programs import Program
 
+    agents = "swimnomad's agents with the product's settings, not the product itself"
+    title = Program(product=programs.program).title if programs.program else agents
+    click.echo(f"\nChecking on {backend} with {title}.", err=True)
     differs = False
     for file in files:
         click.echo()
-        differs |= compare_file(file, backend, SIM_RUNS, seed)
+        differs |= compare_file(file, backend, SIM_RUNS, seed, programs)
     return differs

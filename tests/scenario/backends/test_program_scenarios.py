@@ -2,12 +2,14 @@
 
 import pytest
 
+from swimnomad.cli.simulate.tune_files import check_real
 from swimnomad.errors import ConfigError, UsageError
 from swimnomad.scenario.files.loader import load_scenario, load_text
 from swimnomad.scenario.files.shipped import find_scenario
 from swimnomad.scenario.files.writing import to_yaml
 from swimnomad.scenario.programs import as_configured, for_simulator, program_notes
 from swimnomad.scenario.run import run_file, run_scenario
+from swimnomad.tools.tune.targets import read_targets
 from tests.cli.cli_support import CommandLine
 
 CHECK = "\nduration: 5s\nexpect: [converged]"
@@ -171,3 +173,22 @@ def test_no_command_line_runs_a_command_without_permission(cli, tmp_path, words,
     assert done.status == 2
     assert error in done.err
     assert not (tmp_path / "started").exists()
+
+
+@pytest.mark.parametrize(
+    ("given", "program"),
+    [
+        ({"product": "consul"}, "consul"),
+        ({"product": "consul", "profile": "wan"}, "consul"),
+        ({"product": "alertmanager"}, "alertmanager"),
+        ({"product": "memberlist"}, ""),
+        ({}, ""),
+    ],
+)
+def test_tune_checks_a_named_product_itself(monkeypatch, tmp_path, given, program):
+    checked = []
+    monkeypatch.setenv("PATH", str(tmp_path))
+    monkeypatch.setattr("swimnomad.scenario.run.check_machine", lambda _, one: checked.append(one))
+    targets = read_targets(None, {"members": "5", "detect-within": "9s", **given}, "consul")
+    assert check_real(targets, "hosts").program == program
+    assert checked[0].cluster.main_program.product == (program or "swimnomad")

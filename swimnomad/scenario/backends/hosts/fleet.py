@@ -25,7 +25,7 @@ from swimnomad.nomad.config.gossip_keys import encode_key
 from swimnomad.scenario.backends.agents.api import AgentApi
 from swimnomad.scenario.backends.agents.fleet import agent_settings, can_replay
 from swimnomad.scenario.backends.agents.kept_files import journals_in, node_folder, number_journal
-from swimnomad.scenario.backends.hosts.listings import Listed, ListedMember
+from swimnomad.scenario.backends.hosts.listings import Listed, MemberEntry
 from swimnomad.scenario.backends.hosts.node import HostNode, ProgramFailed
 from swimnomad.scenario.logs.messages import host_of
 from swimnomad.scenario.products.launch import NodeSetup
@@ -104,7 +104,7 @@ class HostsFleet:
 
     async def _wait_complete(self) -> None:
         """Wait until every node lists the others with its label as alive."""
-        listed: dict[str, list[ListedMember]] = {}
+        listed: dict[str, list[MemberEntry]] = {}
 
         async def count_alive(name: str) -> int:
             listed[name] = await self.nodes[name].members()
@@ -127,7 +127,7 @@ class HostsFleet:
                     raise node.error(problem) from None
             raise
 
-    def _alive_in(self, members: Iterable[ListedMember]) -> list[str]:
+    def _alive_in(self, members: Iterable[MemberEntry]) -> list[str]:
         return [name for name, status in self.statuses(members).items() if status == "alive"]
 
     async def _introduce(self, name: str, to: str) -> None:
@@ -229,11 +229,11 @@ class HostsFleet:
         """Return the node with this name, member name or address, if there is one."""
         return self._known_as.get(word) or self._known_as.get(host_of(word))
 
-    def node_of(self, member: ListedMember) -> str | None:
+    def node_of(self, member: MemberEntry) -> str | None:
         """Return the node behind an entry of a member list, if there is one."""
         return self.node_named(member.name) or self.node_named(member.address)
 
-    def statuses(self, members: Iterable[ListedMember]) -> dict[str, Listed]:
+    def statuses(self, members: Iterable[MemberEntry]) -> dict[str, Listed]:
         """Return the status of each node in a member list."""
         found: dict[str, Listed] = {}
         for member in members:

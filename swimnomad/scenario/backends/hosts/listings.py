@@ -30,7 +30,7 @@ _PATH_STEP = re.compile(r"""\[["']([^"']*)["']\]|([^.\[\]]+)""")
 _EXCERPT = 80
 
 
-class ListedMember(NamedTuple):
+class MemberEntry(NamedTuple):
     """An entry of a member list. `name` may itself be an address."""
 
     name: str
@@ -65,7 +65,7 @@ def _descend(value: object, steps: list[str]) -> object:
     return value
 
 
-def parse_members(data: bytes, source: MemberSource) -> list[ListedMember]:
+def parse_members(data: bytes, source: MemberSource) -> list[MemberEntry]:
     """Parse a JSON member list, or a command's lines of the form `NAME` or `NAME STATUS`.
 
     Raises:
@@ -75,18 +75,18 @@ def parse_members(data: bytes, source: MemberSource) -> list[ListedMember]:
     if source.url or source.path or text.startswith(("[", "{")):
         return list(_json_members(select(_json(text), source.path), source))
     rows = [line.split() for line in text.splitlines() if line.strip()]
-    return [ListedMember(row[0], _status(row[-1], source) if row[1:] else "alive") for row in rows]
+    return [MemberEntry(row[0], _status(row[-1], source) if row[1:] else "alive") for row in rows]
 
 
-def _json_members(found: object, source: MemberSource) -> Iterator[ListedMember]:
+def _json_members(found: object, source: MemberSource) -> Iterator[MemberEntry]:
     if isinstance(found, dict):  # keyed by member name
         for name, entry in found.items():
             if isinstance(entry, dict | list) and not source.status:
                 if isinstance(entry, list):
                     raise MalformedMessage(f"{name!r} holds a list; set `path` to the member list")
-                yield ListedMember(name, "alive")
+                yield MemberEntry(name, "alive")
             else:
-                yield ListedMember(name, _status(select(entry, source.status), source))
+                yield MemberEntry(name, _status(select(entry, source.status), source))
         return
     if not isinstance(found, list | None):
         raise MalformedMessage(f"expected a list of members, got {_excerpt(found)}")
@@ -95,7 +95,7 @@ def _json_members(found: object, source: MemberSource) -> Iterator[ListedMember]
         if not isinstance(name, str):
             raise MalformedMessage(f"expected a member's name, got {_excerpt(name)}")
         status = _status(select(entry, source.status), source) if source.status else "alive"
-        yield ListedMember(name, status)
+        yield MemberEntry(name, status)
 
 
 def _status(value: object, source: MemberSource) -> Listed:
@@ -136,10 +136,10 @@ def parse_leader(data: bytes, source: LeaderSource) -> RaftInfo:
     return RaftInfo(leader or None, int(str(term)), tuple(map(str, peers)))
 
 
-def members_in_state(state: PushPull) -> list[ListedMember]:
+def members_in_state(state: PushPull) -> list[MemberEntry]:
     """Return the members in memberlist's reply to a push/pull."""
     return [
-        ListedMember(node.name, _LISTED_BY_STATE.get(node.state, "alive"), _ipv4(node.ip or b""))
+        MemberEntry(node.name, _LISTED_BY_STATE.get(node.state, "alive"), _ipv4(node.ip or b""))
         for node in state.nodes
     ]
 
@@ -149,20 +149,20 @@ def _ipv4(packed: bytes) -> str:
     return socket.inet_ntoa(packed[-4:]) if len(packed) >= 4 else ""
 
 
-def member_in_message(message: LogMessage) -> ListedMember | None:
+def member_in_message(message: LogMessage) -> MemberEntry | None:
     """Return the change to the member list that a known log message reports, if any."""
     status = LISTED_BY_MESSAGE.get(message.kind)
-    return status and ListedMember(message.subject, status, message.address)
+    return status and MemberEntry(message.subject, status, message.address)
 
 
-def member_in_line(line: str, patterns: LogPatterns) -> ListedMember | None:
+def member_in_line(line: str, patterns: LogPatterns) -> MemberEntry | None:
     """Return the change to the member list that a line reports, by the user's patterns."""
     # With no pattern for a graceful leave, the failure pattern stands for both.
     failed: Listed = "failed" if patterns.left else "gone"
     tried: dict[Listed, str] = {"left": patterns.left, failed: patterns.failed}
     for status, pattern in {**tried, "alive": patterns.alive}.items():
         if pattern and (found := re.search(pattern, line)):
-            return ListedMember(next(filter(None, found.groups()), ""), status)
+            return MemberEntry(next(filter(None, found.groups()), ""), status)
     return None
 
 

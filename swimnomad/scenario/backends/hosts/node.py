@@ -29,7 +29,7 @@ from swimnomad.protocol.wire.keyring import Keyring
 from swimnomad.protocol.wire.messages import PushPull
 from swimnomad.scenario.backends.agents.log_events import user_event_in
 from swimnomad.scenario.backends.hosts import listings
-from swimnomad.scenario.backends.hosts.listings import ListedMember
+from swimnomad.scenario.backends.hosts.listings import MemberEntry
 from swimnomad.scenario.logs.lines import parse_line, without_colours
 from swimnomad.scenario.logs.messages import LogMessage
 from swimnomad.scenario.products.launch import (
@@ -134,7 +134,7 @@ class HostNode:
         self.host = address_of(number)
         self.program = program
         self.directory = directory
-        self.logged: dict[str, ListedMember] = {}
+        self.logged: dict[str, MemberEntry] = {}
         self.on_log: Callable[[LogMessage | None], None] = lambda _: None
         self.on_event: Callable[[str], None] = lambda _: None
         self.failure: ProgramFailed | None = None
@@ -275,7 +275,7 @@ class HostNode:
         if self.failure:
             raise self.failure
 
-    async def members(self) -> list[ListedMember]:
+    async def members(self) -> list[MemberEntry]:
         """Return the current member list.
 
         Raises:
@@ -317,10 +317,10 @@ class HostNode:
         self._unparsable_since.pop(what, None)
         return found
 
-    async def _listed_by(self, source: MemberSource) -> list[ListedMember]:
+    async def _listed_by(self, source: MemberSource) -> list[MemberEntry]:
         return listings.parse_members(await self._fetch(source, "GET", {}), source)
 
-    async def _listed_by_memberlist(self) -> list[ListedMember]:
+    async def _listed_by_memberlist(self) -> list[MemberEntry]:
         """Read the member list with a push/pull that offers no state, and so changes nothing."""
         codec = StreamCodec(StreamSettings(compression=False), Keyring(), bytes)
         reader, why = codec.reader(dialer=True), "connection closed"

@@ -23,7 +23,7 @@ from swimnomad.scenario.backends.agents.api import AgentApi
 from swimnomad.scenario.backends.agents.backend import AgentsBackend
 from swimnomad.scenario.backends.agents.fleet import Fleet
 from swimnomad.scenario.backends.hosts.fleet import HostsFleet
-from swimnomad.scenario.backends.hosts.listings import ListedMember
+from swimnomad.scenario.backends.hosts.listings import MemberEntry
 from swimnomad.scenario.backends.hosts.node import HostNode, ProgramFailed
 from swimnomad.scenario.logs.messages import LogMessage, MessageKind
 from swimnomad.scenario.runtime.backend import RaftInfo
@@ -165,7 +165,7 @@ class HostsBackend(AgentsBackend):
                     await trio.sleep(POLL_INTERVAL)
         raise node.error(f"did not return its member list for {SILENCE_MAX:g} s: {why}")
 
-    def _checksum_of(self, name: str, members: Iterable[ListedMember]) -> str:
+    def _checksum_of(self, name: str, members: Iterable[MemberEntry]) -> str:
         statuses = {name: "alive", **self._hosts.statuses(members)}
         products = [node.program.definition for node in self._nodes.values()]
         if not all(product and product.serf for product in products):
@@ -244,7 +244,7 @@ class HostsBackend(AgentsBackend):
                     self.now, name, region, view.leader, view.term
                 )
 
-    def _note_members(self, name: str, members: Iterable[ListedMember]) -> None:
+    def _note_members(self, name: str, members: Iterable[MemberEntry]) -> None:
         """Record the differences between a node's member list and its previous one."""
         now, statuses = self.now, self._hosts.statuses(members)
         views = self._facts.views.get(name, {})
@@ -267,7 +267,7 @@ class HostsBackend(AgentsBackend):
         if message is None:
             return
         # A program with generated member names has logged the address when the member joined.
-        member = node.logged.get(message.subject, ListedMember(message.subject, "alive"))
+        member = node.logged.get(message.subject, MemberEntry(message.subject, "alive"))
         subject = self._hosts.node_of(member)
         match message.kind:
             case MessageKind.SUSPECT if subject and facts.views[name].get(subject) == "alive":

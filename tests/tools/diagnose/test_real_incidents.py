@@ -43,6 +43,16 @@ def test_logs_merged_without_their_writers_still_give_the_cause(name):
     assert all(map(result.is_right, result.confident)), str(result)
 
 
+@pytest.mark.parametrize("name", ["consul-freeze-debug", "serf-freeze-debug", "consul-udp"])
+def test_warnings_and_errors_alone_can_name_the_node(name):
+    incident = INCIDENTS[name]
+    texts = {
+        path: re.sub(r".*\[(INFO|DEBUG)].*\n", "", text) for path, text in incident.texts.items()
+    }
+    result = diagnose(incident._replace(texts=texts))
+    assert result.is_top_right, str(result)
+
+
 def test_a_finding_quotes_its_lines_and_names_the_products_port():
     incident = INCIDENTS["consul-udp"]
     (finding,) = diagnose(incident).findings

@@ -125,6 +125,7 @@ def symptoms_of(
             is_unnamed = fallback is not None and fallback.target in fallback.event.address
             if fallback and is_unnamed and event.time - fallback.time <= SAME_PROBE:
                 fallback.target = event.subject
+    _name_by_refutations(found, logs, gap)
     _confirm(found, gap)
     return found
 
@@ -154,6 +155,30 @@ def _connection_sign(event: LogEvent) -> Sign:
     if is_late and event.kind is MessageKind.FALLBACK_FAILED:
         return Sign.UNANSWERED
     return Sign.UNREACHABLE
+
+
+def _name_by_refutations(symptoms: Sequence[Symptom], logs: Sequence[NodeLog], gap: float) -> None:
+    """Name the addresses of unanswered TCP pings after the node that then refutes a suspicion.
+
+    At log level WARN, no line gives both the name and the address of a member.
+    """
+    votes: dict[str, Counter[str]] = defaultdict(Counter)
+    pending: dict[str, float] = {}
+    for one in symptoms:
+        if one.sign is Sign.UNANSWERED and one.target in one.event.address:
+            pending[one.target] = one.time
+        elif one.sign is Sign.REFUTED and one.target and not logs[one.event.log].address:
+            pending = {host: time for host, time in pending.items() if one.time - time <= gap}
+            for host in pending:
+                votes[host][one.target] += 1
+    names = {}
+    for host, counts in votes.items():
+        (name, count), *others = counts.most_common(2)
+        if not others or count > others[0][1]:
+            names[host] = name
+    for one in symptoms:
+        if (name := names.get(one.target, one.accuser)) != one.accuser:
+            one.target = name
 
 
 def _confirm(symptoms: Iterable[Symptom], gap: float) -> None:

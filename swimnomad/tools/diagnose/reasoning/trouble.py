@@ -254,8 +254,9 @@ class Trouble:
     def stands_out(self) -> bool:
         """Whether the node is part of clearly more failed probes than any node is by chance."""
         everywhere = having(self.case.symptoms_between(self.start, self.end), *PROBE_FAILURES)
-        by_chance = 2 / max(len(self.case.members), 3)
-        return len(self.both(*PROBE_FAILURES)) >= (by_chance + 0.2) * len(everywhere)
+        observers = max(len(self.case.observers(self.start)), 1)
+        by_chance = (self.log is not None) / observers + 1 / max(len(self.case.members), 3)
+        return len(self.both(*PROBE_FAILURES)) >= min(by_chance + 0.2, 0.95) * len(everywhere)
 
     def _rate(self, failures: Sequence[Symptom], probes_per_interval: float) -> float | None:
         if not probes_per_interval:

@@ -12,6 +12,7 @@ from statistics import median
 
 from swimnomad.scenario.spec.prose import plural
 from swimnomad.tools.diagnose.findings import InferredFault
+from swimnomad.tools.diagnose.reasoning.cadence import is_regular
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
 from swimnomad.tools.diagnose.reasoning.rule import Assessment, Explanation, Fit, Rule, SearchStage
 from swimnomad.tools.diagnose.reasoning.symptoms import (
@@ -118,7 +119,9 @@ def _explanation(case: PoolCase, windows: Sequence[list[Symptom]]) -> Explanatio
     happened = f"{plural(len(failures), 'probe')} among {nodes} failed{lasting(case, seconds)}"
     events = [one.event for one in symptoms]
     fit = Fit.CERTAIN if len(accusers(failures)) > 2 and len(failures) > 5 else Fit.LIKELY
-    if rate > 0.85 and len(suspicions) < len(failures) / 10:
+    beat = [one.time for one in failures if one.accuser == failures[0].accuser]
+    is_total = rate > 0.85 and is_regular(beat, case.log_of(failures[0].event).resolution)
+    if is_total and len(suspicions) < len(failures) / 10:
         summary = f"{happened} over UDP but succeeded over TCP, so UDP is blocked everywhere"
         return Explanation("udp-blocked", (), fit, summary, events, InferredFault(intervals))
     # A node whose probes all fail slows down to one in eight intervals.

@@ -56,7 +56,10 @@ def judge(trouble: Trouble) -> Assessment | None:
         is_new = join is not None and 0 <= trouble.start - join.time <= trouble.first_probe_wait
         return Assessment(Fit.LIKELY if is_new and not log else Fit.CERTAIN, summary, fault)
     if log and log.last <= trouble.outages[-1].start + case.slack and trouble.is_gone:
-        return Assessment(Fit.CERTAIN, f"{happened}; its own log ends then, so it crashed", fault)
+        # A healthy node's log may be quiet too, so one peer's word is not enough.
+        witnesses = {one.event.log for one in trouble.inbound(Sign.SUSPECT, Sign.FAILED)}
+        fit = Fit.CERTAIN if len(witnesses) > 1 else Fit.LIKELY
+        return Assessment(fit, f"{happened}; its own log ends then, so it crashed", fault)
     summary = f"{happened}, as if it had crashed"
     has_run = trouble.backlash or trouble.outbound(Sign.REFUTED, Sign.SUSPECT)
     if has_run or (log and not trouble.is_gone):

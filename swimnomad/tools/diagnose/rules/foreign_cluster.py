@@ -29,11 +29,11 @@ def search(case: PoolCase) -> Iterator[Explanation]:
         if decided[key]:
             events.append(event)
     for node, peers, lines, is_corroborated in outsiders(case, events):
-        kinds = {event.kind: event for event in reversed(lines)}
+        first = {event.kind: event for event in reversed(lines)}
         alternatives = []
-        if label := kinds.get(MessageKind.WRONG_LABEL):
+        if label := first.get(MessageKind.WRONG_LABEL):
             reason = f'messages with the label "{label.detail}" were discarded'
-        elif MessageKind.MERGE_REFUSED in kinds:
+        elif MessageKind.MERGE_REFUSED in first:
             reason = "a merge was refused because the datacenter or pool differs"
         else:
             reason = f"pings arrived for {lines[0].subject}, which is not a member here"

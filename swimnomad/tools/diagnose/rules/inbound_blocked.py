@@ -44,7 +44,9 @@ def judge(trouble: Trouble) -> Assessment | None:
         # A node that keeps refuting does receive.
         if len(trouble.inbound(Sign.REFUTED)) > max(len(heard) / 2, 1):
             return Assessment(Fit.PLAUSIBLE, summary, fault)
-        is_clear = len(targets(heard)) > 1 and len(suspicions) > 1
+        # The suspicions of a node that was cut off are refuted too, but only once it is back.
+        is_early = heard[0].time - trouble.start <= case.gap / 2
+        is_clear = is_early and len(targets(heard)) > 1 and len(suspicions) > 1
         return Assessment(Fit.CERTAIN if is_clear else Fit.LIKELY, summary, fault)
     if len(accused) > 1:
         if trouble.unheard_accusations and suspicions:

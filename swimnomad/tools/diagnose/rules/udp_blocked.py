@@ -81,7 +81,7 @@ def judge(trouble: Trouble) -> Assessment | None:
         return Assessment(Fit.LIKELY if len(tcp_only) > 1 else Fit.PLAUSIBLE, summary, fault)
     if rate < BLOCKED_RATE:
         return Assessment(Fit.POSSIBLE, summary, fault) if len(tcp_only) < 20 else None
-    is_clear = len(tcp_only) >= 10 and rate >= 0.85
+    is_clear = len(tcp_only) >= 10 and rate >= 0.85 and trouble.inbound(Sign.TCP_ONLY)
     return Assessment(Fit.CERTAIN if is_clear else Fit.LIKELY, summary, fault)
 
 

@@ -414,7 +414,11 @@ class HostNode:
         self._is_stopping = True
         launcher = self.program.launcher
         if launcher and "leave" in launcher.requests:
-            await self.request("leave")
+            try:
+                await self.request("leave")
+            except OperationError:
+                if self.is_running:  # Otherwise its exit has cut the request short.
+                    raise
         else:
             with suppress(ProcessLookupError):
                 os.killpg(self._process.pid, signal.Signals[f"SIG{self.program.leave_signal}"])

@@ -20,10 +20,9 @@ FAULTS = st.tuples(
 def test_membership_converges(faults: list[tuple[str, str, int]], seed: int) -> None:
     """Inject the faults one after another, then wait for every node to list every other."""
     sim = Simulation(nodes=NODES, start="converged", seed=seed)
-    inject = {"kill": sim.kill, "pause": sim.pause, "partition": sim.partition}
     try:
         for fault, node, seconds in faults:
-            inject[fault](node, duration=seconds)
+            getattr(sim, fault)(node, duration=seconds)
             sim.run(seconds + 1)
         sim.run(until=checks.converged(), timeout="5m")
     finally:

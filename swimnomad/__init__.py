@@ -25,6 +25,9 @@ _EXPORTS = {
         "tools.library.builders": "steps checks",
         "tools.library.arguments": "StepOptions StepSpec CheckSpec Duration Rate Targets Delay",
         "tools.library.sweeping": "sweep SweepResult",
+        "tools.library.tuning": "tune",
+        "tools.tune.advice": "Advice Option",
+        "tools.tune.scorecard": "Figures",
         "tools.diagnose.diagnosis": "diagnose Diagnosis",
         "tools.diagnose.findings": "Finding",
         "live.embed.api": "join PendingMember LocalMember AsyncMember BlockingMember",
@@ -57,6 +60,10 @@ __all__ = [  # noqa: RUF022 - in the order of the reference
     "Delay",
     "sweep",
     "SweepResult",
+    "tune",
+    "Advice",
+    "Option",
+    "Figures",
     "diagnose",
     "Diagnosis",
     "Finding",
@@ -116,6 +123,9 @@ if TYPE_CHECKING:
         StepResult,
     )
     from swimnomad.tools.library.sweeping import SweepResult, sweep
+    from swimnomad.tools.library.tuning import tune
+    from swimnomad.tools.tune.advice import Advice, Option
+    from swimnomad.tools.tune.scorecard import Figures
 else:  # Hidden from type checkers, which would otherwise accept any misspelled name.
 
     def __getattr__(name: str) -> object:

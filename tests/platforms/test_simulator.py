@@ -99,7 +99,7 @@ def test_sweep(machine, scenario):
 @slow
 def test_tune(machine):
     words = "--members", "3", "--detect-within", "20s", "--jobs", "2"
-    machine.swimnomad("tune", *words, "--json", "advice.json")
+    machine.swimnomad("tune", "--product", "consul", *words, "--json", "advice.json")
     assert json.loads((machine.directory / "advice.json").read_bytes())
 
 

@@ -8,7 +8,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, Literal
+from typing import Any, Literal, get_args
 
 import yaml
 
@@ -23,6 +23,8 @@ from swimnomad.tools.sweep.outcomes import CellValue, summary_rows
 from swimnomad.tools.sweep.simulator import choose_grid
 from swimnomad.tools.sweep.store import RunStore
 from swimnomad.tools.sweep.sweep import Sweep
+
+Simulator = Literal["auto", "sim", "model"]
 
 
 @dataclass(frozen=True)
@@ -45,7 +47,7 @@ def sweep(
     settings: Mapping[str, Iterable[object]],
     *,
     seeds: int | range = 20,
-    on: Literal["auto", "sim", "model"] = "auto",
+    on: Simulator = "auto",
     jobs: int | None = 1,
     cache_dir: str | os.PathLike[str] | None = None,
 ) -> SweepResult:
@@ -56,7 +58,7 @@ def sweep(
         settings: The values to try for each key of the scenario file, such as
             `{"cluster.nodes": [5, 50], "network.loss": ["1%", "5%"]}`.
         seeds: The seeds for each combination, or their number.
-        on: The simulator; `auto` uses the large-cluster model above 1,000 nodes.
+        on: `sim`, `model` for the large-cluster model, or `auto` to choose by cluster size.
         jobs: Number of parallel runs; None for one per core. With more than one, the script needs
             an `if __name__ == "__main__":` guard, as with `multiprocessing`.
         cache_dir: Directory for caching results; by default nothing is cached.
@@ -67,8 +69,7 @@ def sweep(
     chosen = range(1, seeds + 1) if isinstance(seeds, int) else seeds
     if not isinstance(chosen, range) or not chosen or chosen.step != 1:
         raise UsageError(f"seeds: expected a positive number or consecutive seeds, got {seeds!r}")
-    if on not in ("auto", "sim", "model"):
-        raise UsageError(f"on: expected auto, sim or model, got {on!r}")
+    check_simulator(on)
     if not settings:
         raise UsageError("settings: expected at least one key to vary")
     varied = {key: _values(key, values) for key, values in settings.items()}
@@ -97,6 +98,12 @@ def sweep(
         runs=with_values(running.outcomes.rows()),
         conclusion=conclusion(table, headings),
     )
+
+
+def check_simulator(on: str) -> None:
+    """Raise `UsageError` unless `on` is a `Simulator`."""
+    if on not in get_args(Simulator):
+        raise UsageError(f"on: expected auto, sim or model, got {on!r}")
 
 
 @contextmanager

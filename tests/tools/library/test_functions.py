@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 import swimnomad
+from swimnomad.cli import main
 from swimnomad.errors import UsageError
 
 
@@ -54,3 +55,33 @@ def test_diagnose_reads_the_logs_of_a_simulation_from_memory_and_from_files(tmp_
     for logs in (sim.logs(), tmp_path):
         finding = swimnomad.diagnose(logs).findings[0]
         assert (finding.cause, finding.nodes[0][:6]) == ("udp-blocked", "node-2")
+
+
+@pytest.mark.needs("time")
+def test_tune_gives_the_answer_of_the_command(tmp_path):
+    config = tmp_path / "consul #1.hcl"
+    config.write_text('gossip_lan {\n  probe_interval = "3s"\n}\n')
+    advice = swimnomad.tune(current=config, members=3, latency=0.001, detect_within=10)
+    assert (advice.keep, advice.recommended.unmet) == (False, ())
+    assert "gossip_lan" in advice.configuration
+    words = "--members 3 --latency 1ms --detect-within 10s --jobs 1".split()  # noqa: SIM905
+    words += ["--cache-dir", str(tmp_path), "--json", str(tmp_path / "advice.json")]
+    assert main(["tune", "--current", str(config), *words]) == 0
+    assert (tmp_path / "advice.json").read_bytes().strip() == advice.to_json()
+
+
+@pytest.mark.parametrize(
+    ("arguments", "message"),
+    [
+        ({"product": "konsul"}, "^product: .*did you mean 'consul'"),
+        ({"members": 2}, "^members: expected 3 to"),
+        ({"detect_within": "soon"}, "^detect_within: expected a duration"),
+        ({"false_positives": "1/fortnight"}, "^false_positives: expected a rate"),
+        ({"network": {"los": "1%"}}, "did you mean 'loss'"),
+        ({"time_limit": 0}, "^time_limit"),
+        ({"on": "live"}, "^on: expected"),
+    ],
+)
+def test_tune_rejects_invalid_arguments(arguments, message):
+    with pytest.raises(UsageError, match=message):
+        swimnomad.tune(**{"product": "consul", "members": 5, **arguments})

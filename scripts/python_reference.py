@@ -97,8 +97,8 @@ def signature(name: str, value: Callable[..., Any]) -> str:
     tail = "" if returns in ("T", "CheckSpec") or node.name == "__init__" else f" -> {returns}"
     head = f"{'async ' if isinstance(node, ast.AsyncFunctionDef) else ''}{name}("
     text = re.sub(r"(?<=\S)=(?=\S)", " = ", ast.unparse(node.args)).replace("'", '"')
-    # Break lines only between parameters.
-    text = re.sub(r" (?!\*|\w+: )", "\0", f"{head}{text}){tail}")
+    # Break lines only between parameters, and inside the longest types.
+    text = re.sub(r" (?!\*|\w+: |\| Sequence\[Literal)", "\0", f"{head}{text}){tail}")
     lines = textwrap.wrap(
         text, 100, subsequent_indent="    ", break_long_words=False, break_on_hyphens=False
     )

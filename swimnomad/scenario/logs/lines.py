@@ -55,6 +55,7 @@ _BEFORE_TIME: Final = re.compile(
     rf"|(?!{_LEVEL})(?P<service>\w[\w.@-]*) +\|(?= |$)"  # Compose, docker service logs
     r"|(?P<file>[\w./\\-]+?(?:\.(?:log|txt|out|json)[\w.-]*?|/syslog|/messages))"
     r"(?::\d+:(?!\d\d[:.])|:)"  # grep -Hn
+    r'|\{(?:[^{}]*?\b(?:pod|host|instance)="(?P<label>[^"]+)")?(?:,? ?\w+="[^"]*")*\}'  # logcli
     rf"|<\d{{1,3}}>(?:1 )?|>|\[(?!{_LEVEL})"  # syslog priority, quotation, bracketed time or name
 )
 _AFTER_TIME: Final = re.compile(
@@ -69,6 +70,7 @@ _WORDS: Final = re.compile(  # stern, kubetail, pdsh: names in front of a comple
 _SPACE: Final = re.compile(r"[\s\]\ufeff]*")
 _BODIES: Final = ("[INFO]", "[DEBUG]", "[WARN]", "[ERR", '{"', "level=", "ts=", "time=")
 """Common starts of a line without prefixes, which save trying every pattern."""
+_DATE: Final = re.compile(r"\d{4}[-/]\d\d[-/]|[A-Z][a-z]{2} +\d")
 _LOGFMT: Final = re.compile(r"[\w.@-]+=")
 _PAIR: Final = re.compile(r'(?<![^ ])([\w.@-]+)=("[^"\\]*(?:\\.[^"\\]*)*"?|[^ ]*)')
 _ESCAPE: Final = re.compile(r'\\([nt"\\])')
@@ -103,6 +105,10 @@ def parse_line(line: str) -> ParsedLine:
             return parsed
         line = inner
     parsed.text = line.rstrip()
+    if parsed.time is None and ("memberlist" in line or "serf: " in line):
+        # An unknown format, such as a CSV export, usually has its timestamp somewhere.
+        stamps = (match_timestamp(line, date.start()) for date in _DATE.finditer(line))
+        parsed.time = next((stamped[0] for stamped in stamps if stamped), None)
     parsed.debug = parsed.debug or "[DEBUG]" in line
     return parsed
 
@@ -115,8 +121,10 @@ def _without_prefixes(line: str, parsed: ParsedLine) -> str:
             break
         if stamped := match_timestamp(line, position):
             _add_time(parsed, stamped[0])
-            position, is_first, has_time = stamped[1], not has_time, True
-            found = _AFTER_TIME.match(line, position) if is_first else None
+            start, position, is_first, has_time = position, stamped[1], not has_time, True
+            # Syslog never has Go's date format, after which two words are part of the message.
+            is_syslog = is_first and "/" not in line[start:position]
+            found = _AFTER_TIME.match(line, position) if is_syslog else None
             if found is None and line.startswith("<"):
                 found = _RFC5424.match(line, position)
         else:
@@ -128,7 +136,9 @@ def _without_prefixes(line: str, parsed: ParsedLine) -> str:
         if found is not None:
             names = found.groupdict()
             source = names.get("source") or names.get("service") or names.get("file")
-            parsed.source = source or parsed.source
+            source = source or names.get("label")
+            if source and not source.startswith("localhost"):
+                parsed.source = source
             parsed.program = names.get("program") or parsed.program
             position = found.end()
     return line[position:]

@@ -13,7 +13,12 @@ from swimnomad.scenario.products.catalog import BY_NAME
 from swimnomad.tools.diagnose.model import Gap, LogEvent, Logs, NodeLog
 from swimnomad.tools.diagnose.reading import writers
 from swimnomad.tools.diagnose.reading.clocks import complete_times, remove_skew
-from swimnomad.tools.diagnose.reading.lives import Life, split_lives
+from swimnomad.tools.diagnose.reading.lives import (
+    Life,
+    count_gossip,
+    split_concatenated,
+    split_lives,
+)
 from swimnomad.tools.diagnose.reading.pools import separate_pools
 from swimnomad.tools.diagnose.reading.streams import Collector, LogStream
 
@@ -34,14 +39,16 @@ def assemble(product: str, streams: Sequence[LogStream], collector: Collector) -
     notes = complete_times(streams)
     timed = any(r.precision is not None for s in streams if s.gossip_lines for r in s.records)
     notes += _time_untimed(streams, timed)
+    streams = [part for stream in streams for part in split_concatenated(stream)]
     if product in ("consul", "serf", "memberlist"):
         separate_pools(streams)
     members = _members(streams, collector.members)
     log_format = BY_NAME[product].logs
     stable_names = log_format is None or not log_format.random_names
     by_stream = [split_lives(stream) for stream in streams if stream.records]
+    clues = writers.Clues(streams, members, collector.owners)
     for lives in by_stream:
-        writers.name_by_clues(lives, members, collector.owners, stable_names=stable_names)
+        clues.name(lives, stable_names=stable_names)
     # A log without gossip lines still shows when its node ran, if the node is known.
     lives = [life for lives in by_stream for life in lives if life.stream.gossip_lines or life.name]
     if timed:
@@ -116,7 +123,7 @@ def _by_node(lives: Sequence[Life]) -> list[list[Life]]:
         else:
             stream = life.stream
             place = stream.source or writers.without_extensions(stream.file)
-            groups["", place, stream.program].append(life)
+            groups["", place, stream.program, str(stream.part)].append(life)
     return list(groups.values())
 
 
@@ -128,7 +135,7 @@ def _labels(groups: Sequence[Sequence[Life]]) -> list[str]:
     return [
         label
         if group[0].name or (counts[label] == 1 and label not in taken)
-        else ":".join(filter(None, (group[0].stream.file, group[0].stream.source)))
+        else writers.label_of(group[0].stream, is_long=True)
         for group, label in zip(groups, labels, strict=True)
     ]
 
@@ -198,7 +205,7 @@ def _node_log(
         gossip_lines=sum(
             life.stream.gossip_lines
             if len(life.records) == len(life.stream.records)
-            else sum(r.event is not None and r.marker is None for r in life.records)
+            else count_gossip(life.records)
             for life in group
         ),
     )
@@ -221,5 +228,7 @@ def _notes(logs: Sequence[NodeLog]) -> list[str]:
     ]
     if unnamed := [log.name for log in logs if not log.named and not log.mixed]:
         listed = ", ".join(unnamed[:5]) + (" and more" if len(unnamed) > 5 else "")
-        notes.append(f"Cannot tell which node wrote {listed}; name each file after its node.")
+        notes.append(
+            f"Cannot tell which node wrote {listed}; a file that is named after its node helps."
+        )
     return notes

@@ -13,7 +13,7 @@ from swimnomad.scenario.logs.messages import MessageKind
 from swimnomad.scenario.logs.timestamps import Precision
 from swimnomad.tools.diagnose.model import LogEvent
 from swimnomad.tools.diagnose.reading.lives import Life
-from swimnomad.tools.diagnose.reading.streams import LogStream, Record
+from swimnomad.tools.diagnose.reading.streams import LogStream, KeptLine
 
 _SPREAD: Final = 2.5
 """Seconds within which gossip reaches all nodes. Smaller skews cannot be measured."""
@@ -67,7 +67,7 @@ def _with_year(seconds: float, latest: float) -> float:
         year -= 1
 
 
-def _fill_in(records: Sequence[Record]) -> None:
+def _fill_in(records: Sequence[KeptLine]) -> None:
     """Give lines without a timestamp that of a neighbour: the next for banners, else the last."""
     timed = [record for record in records if record.precision is not None]
     following = 0
@@ -84,6 +84,7 @@ def remove_skew(groups: Sequence[Sequence[Life]]) -> None:
     anchors = [_anchors(group) for group in groups]
     is_zoned = [all(life.is_zoned for life in group) for group in groups]
     waiting = sorted(range(len(groups)), key=lambda index: -len(anchors[index]))
+    components = []
     while waiting:
         # Logs that share no event, as on the two sides of a partition, are aligned separately.
         skews = {waiting.pop(0): 0.0}
@@ -103,6 +104,33 @@ def remove_skew(groups: Sequence[Sequence[Life]]) -> None:
             if abs(skew - centre) > _SPREAD:
                 for life in groups[index]:
                     life.shift(_rounded(skew - centre))
+        components.append([life for index in skews for life in groups[index]])
+    if components and not all(is_zoned):
+        _match_zones(components)
+
+
+def _match_zones(components: Sequence[Sequence[Life]]) -> None:
+    """Move logs in local time that share no event with the others, but would share their period."""
+    spans = [
+        (min(life.records[0].time for life in lives), max(life.records[-1].time for life in lives))
+        for lives in components
+    ]
+
+    def overlap(one: tuple[float, float], other: tuple[float, float], shift: float = 0) -> float:
+        return min(one[1] - shift, other[1]) - max(one[0] - shift, other[0])
+
+    def trust(index: int) -> tuple[bool, int]:
+        agreeing = (its for its, span in enumerate(spans) if overlap(span, spans[index]) >= 0)
+        return components[index][0].is_zoned, sum(len(components[its]) for its in agreeing)
+
+    main = spans[max(range(len(spans)), key=trust)]
+    for lives, span in zip(components, spans, strict=True):
+        if overlap(span, main) < 0 and not any(life.is_zoned for life in lives):
+            zone = round((sum(span) - sum(main)) / 2 / 3600) * 3600.0
+            shorter = min(span[1] - span[0], main[1] - main[0])
+            if abs(zone) <= 14 * 3600 and overlap(span, main, zone) >= 0.8 * shorter:
+                for life in lives:
+                    life.shift(zone)
 
 
 def _rounded(skew: float) -> float:

@@ -11,12 +11,13 @@ import msgspec
 from swimnomad.scenario.logs.messages import MessageKind, host_of
 from swimnomad.scenario.logs.timestamps import Precision
 from swimnomad.tools.diagnose.model import LogEvent
-from swimnomad.tools.diagnose.reading.streams import LogStream, Record
+from swimnomad.tools.diagnose.reading.streams import LogStream, KeptLine
 
 _START_SECONDS: Final = 2.0
 """How long before a `started` marker the process may have started."""
 _JOIN_SECONDS: Final = 60.0
 """How long after a start a failed join is normal, if the node joins later."""
+_PARTS_MAX: Final = 500
 _SETTLE_SECONDS: Final = 5.0
 _MEMBERSHIP: Final = (MessageKind.JOINED, MessageKind.FAILED, MessageKind.GONE, MessageKind.LEFT)
 
@@ -25,7 +26,7 @@ class Life(msgspec.Struct):
     """The lines that one process wrote to one stream."""
 
     stream: LogStream
-    records: list[Record]
+    records: list[KeptLine]
     events: list[LogEvent] = []
     start: LogEvent | None = None
     name: str = ""
@@ -49,12 +50,40 @@ class Life(msgspec.Struct):
                 record.event.time = record.time
 
 
-def split_lives(stream: LogStream) -> list[Life]:
-    """Return the lives in a stream whose records have their final times."""
+def split_concatenated(stream: LogStream) -> list[LogStream]:
+    """Put a stream in order of time, and split it where another node's log was appended."""
     records = stream.records
     steps = [later.time - earlier.time for earlier, later in pairwise(records)]
     if sum(step < 0 for step in steps) > 2 * sum(step > 0 for step in steps):
         records.reverse()  # Newest first, as from Grafana or `journalctl -r`.
+    cuts = [0]
+    for index in range(1, len(records)) if not stream.source else ():
+        previous, time = records[index - 1].time, records[index].time
+        if time < previous - _START_SECONDS:
+            # A resumed process may write one stale line; and summer time ends an hour back.
+            is_stale = all(later.time >= previous for later in records[index + 1 : index + 2])
+            is_winter = records[index].precision is not Precision.FULL and previous - time > 3000
+            cuts += [] if is_stale or is_winter else [index]
+    parts = [records[start:end] for start, end in pairwise([*cuts, len(records)])]
+    spans = sorted((part[0].time, part[-1].time) for part in parts if part)
+    if len(parts) > _PARTS_MAX or all(one[1] <= other[0] for one, other in pairwise(spans)):
+        if 1 < len(parts) <= _PARTS_MAX:  # Rotated files of one node, in the wrong order.
+            records.sort(key=lambda record: record.time)
+        return [stream]
+    return [
+        msgspec.structs.replace(stream, records=part, part=number, gossip_lines=count_gossip(part))
+        for number, part in enumerate(parts, 1)
+    ]
+
+
+def count_gossip(records: Sequence[KeptLine]) -> int:
+    """Return how many of the records are gossip messages."""
+    return sum(record.event is not None and record.marker is None for record in records)
+
+
+def split_lives(stream: LogStream) -> list[Life]:
+    """Return the lives in a stream whose records have their final times."""
+    records = stream.records
     for record in records:
         if record.event is not None:
             record.event.time = record.time
@@ -79,7 +108,7 @@ def _is_mixed(stream: LogStream) -> bool:
     return repeats > 0 and repeats >= 0.3 * total
 
 
-def _starts(records: Sequence[Record]) -> list[int]:
+def _starts(records: Sequence[KeptLine]) -> list[int]:
     """Return the index of each process's first record."""
     cuts: list[int] = []
     has_gossip, awaits_started = True, False
@@ -100,13 +129,13 @@ def _starts(records: Sequence[Record]) -> list[int]:
     return cuts
 
 
-def _is_same_start(earlier: Record, started: Record) -> bool:
+def _is_same_start(earlier: KeptLine, started: KeptLine) -> bool:
     if earlier.event and earlier.event.kind in (MessageKind.STOPPING, MessageKind.SHUTDOWN):
         return False
     return earlier.marker is None and abs(started.time - earlier.time) <= _START_SECONDS
 
 
-def _life(stream: LogStream, records: list[Record]) -> Life:
+def _life(stream: LogStream, records: list[KeptLine]) -> Life:
     life = Life(stream, records)
     is_stopping = False
     for record in records:

@@ -130,7 +130,9 @@ def _no_gossip(collector: Collector, inputs: str) -> str:
     if not collector.lines:
         return f"{inputs}: empty; expected the log of a product that uses memberlist"
     product = _winner(sum((stream.votes for stream in collector.streams), Counter[str]()))
-    hint = LOG_FORMATS[product].hint if product else ""
-    hint = hint or 'expected lines such as "memberlist: Suspect NAME has failed"'
+    hint = 'expected lines such as "memberlist: Suspect NAME has failed"'
+    if product:
+        quiet = "either no node was suspected in this period, or the log level is above info"
+        hint = LOG_FORMATS[product].hint or quiet
     count = f"{collector.lines:,} line{'s' if collector.lines != 1 else ''}"
     return f"{inputs}: no gossip messages in {count}; {hint}"

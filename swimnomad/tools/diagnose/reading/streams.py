@@ -48,7 +48,7 @@ _SECTION: Final = re.compile(r"==> (.+) <==\s*$")
 """The heading that `head` and `tail` print before each file."""
 
 
-class Record(msgspec.Struct, gc=False):
+class KeptLine(msgspec.Struct, gc=False):
     """A line with a timestamp, a gossip message or a marker."""
 
     time: float
@@ -69,7 +69,7 @@ class LogStream(msgspec.Struct):
     program: str
     modified: float
     """When the file was last written, as a reference for timestamps without a year."""
-    records: list[Record] = []
+    records: list[KeptLine] = []
     votes: Counter[str] = msgspec.field(default_factory=Counter)
     """How many lines look like each product's."""
     voted: int = 0
@@ -77,6 +77,10 @@ class LogStream(msgspec.Struct):
     debug: bool = False
     names_pools: bool = False
     utc_offset: float | None = None
+    is_whole_file: bool = False
+    """Whether no other stream of the file has gossip lines."""
+    part: int = 0
+    """The position, from 1, among logs that were concatenated without prefixes."""
 
 
 class _Member(msgspec.Struct, rename="pascal"):
@@ -108,6 +112,7 @@ class Collector:
         self._scanner = Scanner(total_bytes)
         self._events = self._plain = 0
         self._file = self._section = ""
+        self._latest: LogStream | None = None
         self._open: dict[tuple[str, str], LogStream] = {}
 
     def read(self, name: str, chunks: Iterator[bytes]) -> None:
@@ -118,8 +123,11 @@ class Collector:
             if self._read_metadata(directory, b"".join(start)):
                 return
             chunks = chain(start, chunks)
-        self._file, self._section, self._open = name, "", {}
+        self._file, self._section, self._open, self._latest = name, "", {}, None
         self.lines += self._scanner.scan(chunks, self._visit)
+        gossip = [stream for stream in self._open.values() if stream.gossip_lines]
+        if len(gossip) == 1:
+            gossip[0].is_whole_file = True
 
     def _read_metadata(self, directory: str, data: bytes) -> bool:
         try:
@@ -139,7 +147,7 @@ class Collector:
         if not raw:
             return
         if raw.endswith("<==") and (section := _SECTION.search(raw)):
-            self._section = section[1]
+            self._section, self._latest = section[1], None
             return
         line = parse_line(raw)
         stream = self._stream(line)
@@ -148,7 +156,7 @@ class Collector:
         if line.utc_offset is not None:
             stream.utc_offset = line.utc_offset
         time, precision = (line.time.seconds, line.time.precision) if line.time else (0.0, None)
-        record = Record(time, precision, number, run)
+        record = KeptLine(time, precision, number, run)
         if message := line.message():
             stream.gossip_lines += 1
             stream.debug = stream.debug or line.debug
@@ -176,6 +184,8 @@ class Collector:
         stream.records.append(record)
 
     def _stream(self, line: ParsedLine) -> LogStream | None:
+        if line.time is None and not line.source and self._latest is not None:
+            return self._latest  # A continuation line has no prefix.
         key = (line.source or self._section, line.program)
         stream = self._open.get(key)
         if stream is None and len(self.streams) < _STREAMS_MAX:
@@ -183,9 +193,10 @@ class Collector:
             self.streams.append(stream)
         elif stream is None and line.message():
             raise UsageError(f"the logs exceed the limit of {_STREAMS_MAX:,} files and hosts")
+        self._latest = stream
         return stream
 
-    def _mark(self, record: Record, text: str, raw: str) -> None:
+    def _mark(self, record: KeptLine, text: str, raw: str) -> None:
         for marker, pattern in _MARKERS:
             if found := pattern.search(text):
                 kind = MessageKind.STOPPING if marker == "stopping" else MessageKind.STARTED

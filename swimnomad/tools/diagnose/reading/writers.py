@@ -10,6 +10,7 @@ import re
 from bisect import bisect_left, bisect_right
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
+from itertools import chain
 from typing import Final
 
 from swimnomad.scenario.logs.messages import MessageKind
@@ -24,7 +25,9 @@ _ABOUT_OTHERS: Final = frozenset(
     }
 )
 """Messages that a node never logs about itself."""
-_EXTENSIONS: Final = re.compile(r"(?i)(?:\.(?:log|txt|out|err|jsonl?|gz|bz2|xz)(?:[.-]\d+)*)+$")
+_EXTENSIONS: Final = re.compile(
+    r"(?i)(?:-\d{10,})?(?:\.(?:log|txt|out|err|jsonl?|gz|bz2|xz)(?:[.-]\d+)*)+$"
+)
 _RANDOM_SUFFIX: Final = re.compile(r"-(?:[0-9a-f]{8}|[0-9a-f]{12})$")
 _IP: Final = re.compile(r"(?<!\d)\d{1,3}(?:[._-]\d{1,3}){3}(?!\d)")
 _REFUTED_WITHIN: Final = 30.0
@@ -32,9 +35,15 @@ _REFUTED_WITHIN: Final = 30.0
 Members = Mapping[str, Sequence[str]]
 
 
-def label_of(stream: LogStream) -> str:
-    """Return the prefix of the lines, or else the file's name without extensions."""
-    return _stem(stream.source or stream.file)
+def label_of(stream: LogStream, *, is_long: bool = False) -> str:
+    """Return the prefix of the lines, or else the file's name; if `is_long`, path and prefix."""
+    long = ":".join(filter(None, (stream.file, stream.source)))
+    label = long if is_long else _stem(stream.source or stream.file)
+    return f"{label} (part {stream.part})" if stream.part else label
+
+
+def _parts(path: str) -> list[str]:
+    return re.split(r"[/\\]", path)
 
 
 def without_extensions(path: str) -> str:
@@ -43,7 +52,7 @@ def without_extensions(path: str) -> str:
 
 
 def _stem(path: str) -> str:
-    return without_extensions(re.split(r"[/\\]", path)[-1]) or path
+    return without_extensions(_parts(path)[-1]) or path
 
 
 def _short(name: str) -> str:
@@ -57,36 +66,45 @@ def _others(life: Life) -> set[str]:
     return {event.subject for event in life.events if event.kind in _ABOUT_OTHERS}
 
 
-def name_by_clues(
-    lives: Sequence[Life], members: Members, owners: Mapping[str, str], *, stable_names: bool
-) -> None:
-    """Name the lives of one stream from each other, the metadata, the prefix and the path."""
-    stream = lives[0].stream
-    names = {life.name for life in lives} - {""}
-    for life in lives:
-        if life.name or life.mixed:
-            continue
-        others = _others(life)
-        path = stream.file.replace("\\", "/")
-        known = [name for directory, name in owners.items() if path.startswith(f"{directory}/")]
-        if stable_names and len(names) == 1:
-            known += names
-        # Other lives of a product with random names had another name.
-        candidates = [name for name in members if name not in others and name not in names]
-        found = (_member_in(clue, candidates, members) for clue in _clues(stream))
-        life.name = next((name for name in known if name not in others), "") or next(
-            filter(None, found), ""
-        )
+class Clues:
+    """Names lives from each other, from metadata, and from prefixes and paths."""
 
+    def __init__(
+        self, streams: Sequence[LogStream], members: Members, owners: Mapping[str, str]
+    ) -> None:
+        """`owners` has the agent whose logs are below each directory of a debug archive."""
+        self._members = members
+        self._owners = owners
+        files = {without_extensions(stream.file) for stream in streams}
+        # A directory that holds all logs, such as `n4-outage`, names the incident, not a writer.
+        directories = [set(_parts(file)[:-1]) for file in files]
+        self._shared = set.intersection(*directories) if len(files) > 1 else set()
 
-def _clues(stream: LogStream) -> Iterator[str]:
-    if stream.source:
-        yield _stem(stream.source)
-        yield stream.source
-        yield stream.source.rpartition("@")[2]  # service.1.task@host
-        return
-    yield _stem(stream.file)
-    yield from reversed(re.split(r"[/\\]", stream.file)[-4:-1])
+    def name(self, lives: Sequence[Life], *, stable_names: bool) -> None:
+        """Name those lives of one stream that have no name yet, as far as possible."""
+        stream = lives[0].stream
+        names = {life.name for life in lives} - {""}
+        path = "/".join(_parts(stream.file))
+        known = [name for place, name in self._owners.items() if path.startswith(f"{place}/")]
+        known += names if stable_names and len(names) == 1 else ()
+        for life in (life for life in lives if not life.name and not life.mixed):
+            others = _others(life)
+            # With random names, the other lives had another name.
+            excluded = others | names
+            candidates = [name for name in self._members if name not in excluded]
+            found = (_member_in(clue, candidates, self._members) for clue in self._texts(stream))
+            life.name = next(
+                (name for name in chain(known, found) if name not in {"", *others}), ""
+            )
+
+    def _texts(self, stream: LogStream) -> Iterator[str]:
+        if stream.source:
+            yield _stem(stream.source)
+            yield stream.source
+            yield stream.source.rpartition("@")[2]  # service.1.task@host
+        if not stream.part and (stream.is_whole_file or not stream.source):
+            yield _stem(stream.file)
+            yield from (name for name in _parts(stream.file)[-2:-5:-1] if name not in self._shared)
 
 
 def _member_in(clue: str, candidates: Sequence[str], members: Members) -> str:

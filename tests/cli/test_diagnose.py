@@ -1,0 +1,126 @@
+"""`swimnomad diagnose`: its output, its files and its exit status."""
+
+from __future__ import annotations
+
+import io
+import json
+import re
+from datetime import datetime
+from pathlib import Path
+
+import pytest
+
+from tests.cli.cli_support import CommandLine
+from tests.tools.diagnose.rewritten import INCIDENTS
+
+HOSTILE = "<script>\x1b]0;x\x07[bold]\u202e"
+
+
+@pytest.fixture
+def swimnomad(capsys, monkeypatch, tmp_path):
+    monkeypatch.chdir(tmp_path)
+    return CommandLine(capsys, monkeypatch)
+
+
+def save(name, edit=lambda text: text):
+    Path("logs").mkdir()
+    for file, text in INCIDENTS[name].texts.items():
+        Path("logs", file).write_text(edit(text), encoding="utf-8")
+
+
+def test_the_answer_says_what_was_read_then_cause_evidence_and_advice(swimnomad):
+    save("consul-deaf")
+    Path("logs/n7.log").unlink()
+    outcome = swimnomad("diagnose", "logs")
+    text = " ".join(outcome.out.split())
+    assert outcome.status == 0
+    assert re.match(r"Read \d+ lines and understood \d+ as gossip messages\. ", text)
+    assert "Logs of Consul from 6 nodes (n1, n2, n3, n4, n5 and n6)" in text
+    assert "No log from n7." in text
+    assert re.search(r"Cause: inbound-blocked \(n3\), high .* Evidence: .* What to do: ", text)
+    for file, number, message in re.findall(r"(logs/\S+):(\d+) +(.*)", outcome.out):
+        assert Path(file).read_text().splitlines()[int(number) - 1].endswith(message)
+
+
+def test_json_on_standard_output_is_all_that_is_printed(swimnomad):
+    save("consul-kill")
+    outcome = swimnomad("diagnose", "logs", "--json", "-", "--scenario", "a.yaml", "--report", "r")
+    [finding] = json.loads(outcome.out)["findings"]
+    expected = {"cause": "crash", "nodes": ["n7"], "confidence": "high", "alternatives": []}
+    assert {key: finding[key] for key in expected} == expected
+    assert finding["from"].endswith("Z")
+    assert datetime.fromisoformat(finding["from"]) < datetime.fromisoformat(finding["to"])
+    assert {"file", "line", "text"} <= finding["evidence"][0].keys()
+    assert Path("r/diagnosis.json").read_text() == outcome.out
+
+
+def test_a_healthy_cluster_has_no_finding_and_no_scenario(swimnomad):
+    save("consul-healthy-debug")
+    outcome = swimnomad("diagnose", "logs", "--scenario", "a.yaml", "--report", "r")
+    assert (outcome.status, Path("a.yaml").exists()) == (0, False)
+    assert "No evidence of a fault" in outcome.out
+    assert "no scenario was written" in outcome.err
+    assert "No evidence of a fault" in Path("r/report.html").read_text(encoding="utf-8")
+
+
+@pytest.mark.parametrize("words", [["-"], []])
+def test_standard_input(swimnomad, monkeypatch, words):
+    data = INCIDENTS["consul-udp"].texts["n1.log"].encode()
+    monkeypatch.setattr("sys.stdin", io.TextIOWrapper(io.BytesIO(data)))
+    [finding] = json.loads(swimnomad("diagnose", *words, "--json", "-").out)["findings"]
+    assert (finding["nodes"], finding["evidence"][0]["file"]) == (["n4"], "stdin")
+
+
+def test_the_scenario_runs_and_its_logs_give_the_same_diagnosis(swimnomad):
+    save("consul-kill")
+    outcome = swimnomad("diagnose", "logs", "--scenario", "incident.yaml")
+    assert re.search(r"failure events for n7 +6 +6", outcome.out)
+    assert swimnomad("run", "incident.yaml", "--logs", "simulated").status == 0
+    assert "Cause: crash (n7" in swimnomad("diagnose", "simulated").out
+
+
+def test_the_report_marks_what_is_inferred(swimnomad):
+    save("consul-deaf")
+    Path("logs/n3.log").unlink()
+    swimnomad("diagnose", "logs", "--report", "report")
+    page = Path("report/report.html").read_text(encoding="utf-8")
+    row = re.search(r'<tr><th scope="row" title="n3">.*?</tr>', page)[0]
+    assert "n3 (no log)" in row
+    assert row.count('class="inferred"') == 6
+    assert re.search(r'<rect [^>]*class="inferred"><title>inferred: inbound-blocked', page)
+
+
+def test_text_from_logs_stays_text(swimnomad):
+    save("consul-kill", lambda text: text.replace("n7", HOSTILE))
+    outcome = swimnomad("diagnose", "logs", "--scenario", "a.yaml", "--report", "r")
+    files = [Path(name).read_text("utf-8") for name in ("a.yaml", "r/report.html", "r/diagnosis.json")]
+    assert r"<script>\x1b]0;x\x07[bold]\u202e" in outcome.out
+    assert not re.search("[\x1b\x07\u202e]", "".join([outcome.out, *files]))
+    assert "<script" not in files[0] + files[1]
+    assert json.loads(files[2])["findings"][0]["nodes"] == [HOSTILE]
+
+
+def test_output_may_go_into_the_log_directory_twice(swimnomad):
+    save("consul-kill")
+    words = ("diagnose", "logs", "--report", "logs", "--json", "logs/result.json")
+    first, second = swimnomad(*words), swimnomad(*words)
+    assert (second.status, second.out.partition(".")[2]) == (0, first.out.partition(".")[2])
+
+
+@pytest.mark.parametrize(
+    ("words", "message"),
+    [
+        (["missing"], "missing: no such file or directory"),
+        (["logs", "--json", "logs/n1.log"], "--json would overwrite the input file"),
+        (["logs", "--json", "a", "--scenario", "a"], "would both write to a"),
+        (["logs", "--scenario", "missing/a.yaml"], "directory missing does not exist"),
+        (["logs", "--report", "logs/n1.log"], "is not a directory"),
+        (["logs", "--product", "consol"], "unknown product"),
+        (["logs", "--members", "9"], "--members requires --scenario"),
+    ],
+)
+def test_invalid_usage(swimnomad, words, message):
+    save("serf-oneway")
+    outcome = swimnomad("diagnose", *words)
+    assert (outcome.status, outcome.out) == (2, "")
+    assert message in outcome.err

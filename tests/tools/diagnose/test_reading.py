@@ -1,0 +1,237 @@
+"""Who wrote each line, and when."""
+
+from __future__ import annotations
+
+import os
+from datetime import UTC, datetime
+from pathlib import Path
+
+import pytest
+
+from swimnomad.scenario.logs.messages import MessageKind
+from swimnomad.scenario.logs.timestamps import rfc3339
+from swimnomad.tools.diagnose.analysis import analyse
+from swimnomad.tools.diagnose.reading import scanning
+from swimnomad.tools.diagnose.reading.reader import read_logs, read_texts
+from tests.tools.diagnose import rewritten
+from tests.tools.diagnose.rewritten import INCIDENTS
+
+FREEZE = INCIDENTS["consul-freeze-debug"].texts
+DEAF = INCIDENTS["consul-deaf"].texts
+SUSPECT = "[INFO] memberlist: Suspect {} has failed, no acks received"
+
+
+def summary(logs):
+    """Return the events without their file, line and text."""
+    return sorted((round(e.time), e.writer, e.pool, e.kind, e.subject) for e in logs.events)
+
+
+def causes(logs):
+    return [(finding.cause, *finding.nodes) for finding in analyse(logs)]
+
+
+@pytest.mark.parametrize(
+    ("name", "product", "writer"),
+    [
+        ("alertmanager", "alertmanager", None),
+        ("consul-journald", "consul", "db-1"),
+        ("consul-old-syslog", "consul", "db-1"),
+        ("dockerd-syslog", "swarm", "db-1"),
+        ("loki", "dskit", None),
+        ("nomad", "nomad", None),
+        ("weaviate", "weaviate", None),
+    ],
+)
+def test_line_formats(name, product, writer):
+    [logs] = read_logs([Path(__file__).with_name("line_formats") / f"{name}.log"])
+    region = ".global" if product == "nomad" else ""
+    assert logs.product == product
+    assert [log.name if log.named else None for log in logs.logs] == [writer]
+    assert [
+        (rfc3339(e.time)[:19], e.line, e.kind, e.subject or e.other, e.confirmations)
+        for e in logs.events
+    ] == [
+        ("2024-03-01T10:00:01", 1, "suspect", f"db-2{region}", None),
+        ("2024-03-01T10:00:05", 2, "marked-failed", f"db-2{region}", 2),
+        ("2024-03-01T10:00:09", 3, "refuted", f"db-3{region}", None),
+    ]
+
+
+@pytest.mark.parametrize("name", ["consul-deaf", "alertmanager-kill-debug", "nomad-udp-json"])
+def test_writers_are_named_by_their_start(name):
+    texts = INCIDENTS[name].texts
+    logs = read_texts(rewritten.anonymous(texts))
+    addresses = [f"10.77.0.{number}" for number in range(11, 11 + len(texts))]
+    assert [log.address for log in logs.logs] == addresses
+    assert [[log.name] for log in logs.logs] == [logs.names_at(one) for one in addresses]
+    assert all(len(log.starts) == 1 and not log.stops for log in logs.logs)
+
+
+@pytest.mark.parametrize("prefix", rewritten.PREFIXES)
+def test_a_prefix_names_the_writer_in_a_merged_file(prefix):
+    texts = rewritten.excerpts(DEAF)
+    assert summary(read_texts(rewritten.merged(texts, prefix))) == summary(read_texts(texts))
+
+
+@pytest.mark.parametrize(
+    "rewrite",
+    [
+        lambda texts: {"all.log": "".join(texts.values())},
+        lambda texts: {"all": "".join(f"==> {name} <==\n{text}" for name, text in texts.items())},
+        lambda texts: {name: "\n".join(text.splitlines()[::-1]) for name, text in texts.items()},
+        lambda texts: {**texts, "copy/n3.log": texts["n3.log"]},
+    ],
+    ids=["cat", "tail", "newest first", "duplicate"],
+)
+def test_the_arrangement_of_files_does_not_matter(rewrite):
+    def gossip(texts):
+        return [event for event in summary(read_texts(texts)) if event[3] != "started"]
+
+    assert gossip(rewrite(DEAF)) == gossip(DEAF)
+
+
+@pytest.mark.parametrize(
+    "path", ["db-1.log", "consul-DB-1.log.2", "db-1/consul.log", "ip-10-0-0-1.txt", "db-1.example.com"]
+)
+def test_the_path_names_the_writer(path):
+    peer = "2024/03/01 10:00:00 [INFO] serf: EventMemberJoin: db-1 10.0.0.1"
+    logs = read_texts({path: f"2024/03/01 10:00:01 {SUSPECT.format('db-10')}", "x.log": peer})
+    assert (logs.logs[0].name, logs.logs[0].named) == ("db-1", True)
+
+
+@pytest.mark.parametrize("path", ["n4.log", "n4-outage/consul.log"])
+def test_a_node_does_not_suspect_itself(path):
+    [log] = read_texts({path: f"2024/03/01 10:00:01 {SUSPECT.format('n4')}"}).logs
+    assert not log.named
+    assert log.name != "n4"
+
+
+def test_refutations_identify_an_anonymous_log():
+    logs = read_texts(rewritten.anonymous(rewritten.excerpts(FREEZE)))
+    assert [log.files for log in logs.logs_of("n4")] == [("d.txt",)]
+
+
+def test_lines_merged_without_prefixes_are_not_attributed_to_one_node():
+    lines = sorted(line for text in rewritten.excerpts(DEAF).values() for line in text.splitlines())
+    logs = read_texts({"n1.log": "\n".join(lines)})
+    assert [(log.mixed, log.named) for log in logs.logs] == [(True, False)]
+    assert "mixes the lines of several nodes" in logs.notes[0]
+
+
+def test_two_processes_with_one_name_are_separate_logs():
+    logs = read_texts(INCIDENTS["consul-conflict"].texts)
+    assert sorted(log.address for log in logs.logs_of("n3")) == ["10.77.0.13", "10.77.0.18"]
+
+
+def test_a_restart_with_a_random_name_starts_a_new_log():
+    start = 'ts=2024-03-01T10:0{}:00Z caller=memberlist_client.go:484 msg="Using memberlist cluster '
+    start += 'label and node name" cluster_label= node=loki-0-{}\n'
+    suspect = 'ts=2024-03-01T10:0{}:30Z msg="Suspect loki-1-0a1b2c3d has failed, no acks received"\n'
+    stop = 'ts=2024-03-01T10:00:50Z msg="leaving memberlist cluster"\n'
+    text = start.format(0, "aaaaaaaa") + suspect.format(0) + stop
+    logs = read_texts({"loki.log": text + start.format(1, "bbbbbbbb") + suspect.format(1)})
+    assert [(log.name, len(log.stops)) for log in logs.logs] == [
+        ("loki-0-aaaaaaaa", 1),
+        ("loki-0-bbbbbbbb", 0),
+    ]
+
+
+def test_the_pools_of_consul_before_1_7_are_told_apart_by_their_names():
+    def pools(texts):
+        events = read_texts(texts).events
+        return sorted((e.file, e.line, e.pool, e.subject) for e in events if e.subject)
+
+    assert any(pool == "wan" for _, _, pool, _ in pools(DEAF))
+    assert pools(rewritten.old_consul(DEAF)) == pools(DEAF)
+
+
+def test_a_name_used_in_two_datacenters_keeps_its_suffix():
+    line = "2024-03-01T10:00:01Z [INFO] agent.server.serf.{}: serf: EventMemberJoin: {} 10.0.0.{}\n"
+    joins = [("lan", "s1", 1), ("wan", "s1.eu", 1), ("wan", "s1.us", 2), ("wan", "s2.us", 3)]
+    logs = read_texts({"a.log": "".join(line.format(*join) for join in joins)})
+    assert logs.members == {"s1.eu": ["10.0.0.1"], "s1.us": ["10.0.0.2"], "s2": ["10.0.0.3"]}
+
+
+@pytest.mark.parametrize("name", INCIDENTS)
+def test_correct_clocks_are_left_alone(name):
+    assert not any(log.skew for log in read_texts(INCIDENTS[name].texts).logs)
+
+
+@pytest.mark.parametrize(
+    ("name", "skews"),
+    [
+        ("consul-freeze-debug", {"n2": 40, "n4": -25}),
+        ("serf-freeze-debug", {"n1": 7200, "n4": -5 * 3600 + 20}),
+        ("serf-loss-debug", {"n2": 3600}),  # No membership event is shared.
+    ],
+)
+def test_skew_and_time_zones_are_corrected(name, skews):
+    incident = INCIDENTS[name]
+    logs = read_texts(
+        {
+            file: rewritten.shifted(text, skews.get(file.removesuffix(".log"), 0))
+            for file, text in incident.texts.items()
+        }
+    )
+    assert {log.name: log.skew for log in logs.logs if log.skew} == pytest.approx(skews, abs=1)
+    assert causes(logs) == [(incident.cause, *incident.nodes)]
+    assert "Corrected for clock skew" in logs.notes[-1]
+
+
+def test_a_missing_year_comes_from_the_age_of_the_file(tmp_path):
+    path = tmp_path / "syslog"
+    times = ("Dec 31 23:59:59", "Jan  1 00:00:01")
+    path.write_text("".join(f"{time} a app: {SUSPECT.format('b')}\n" for time in times))
+    os.utime(path, (0, datetime(2024, 1, 5, tzinfo=UTC).timestamp()))
+    [logs] = read_logs([path])
+    assert [rfc3339(event.time)[:10] for event in logs.events] == ["2023-12-31", "2024-01-01"]
+    assert "no year" in logs.notes[0]
+
+
+def test_other_programs_on_the_host_do_not_fill_a_gap():
+    lines = [
+        f"Mar  1 10:00:00 a consul[4]: {SUSPECT.format('b')}",
+        "Mar  1 10:00:05 a sshd[9]: Accepted publickey",
+        "Mar  1 10:00:10 a consul[4]: agent: error joining: 1 error occurred:",
+        "                              * Failed to join 10.0.0.2: connection refused",
+    ]
+    [log] = read_texts({"syslog": "\n".join(lines)}).logs
+    assert [(gap.end - gap.start, gap.line) for gap in log.gaps] == [(10, 3)]
+
+
+def test_lines_without_timestamps_are_read_in_order():
+    logs = read_texts({"paste": f"{SUSPECT.format('b')}\n{SUSPECT.format('c')}"})
+    assert (logs.timed, [event.subject for event in logs.events]) == (False, ["b", "c"])
+
+
+def test_start_up_noise_is_flagged():
+    events = read_texts(INCIDENTS["serf-oneway"].texts).events
+    refused = [event.startup for event in events if event.kind is MessageKind.JOIN_FAILED]
+    assert refused == [True, True]
+
+
+def test_two_products_are_two_clusters(tmp_path):
+    for name in ("consul-kill", "nomad-udp-json"):
+        for file, text in INCIDENTS[name].texts.items():
+            (tmp_path / f"{name[:5]}-{file}").write_text(text)
+    found = {logs.product: causes(logs) for logs in read_logs([tmp_path])}
+    assert found == {"consul": [("crash", "n7")], "nomad": [("udp-blocked", "n2.global")]}
+    assert [logs.product for logs in read_logs([tmp_path], product="nomad")] == ["nomad"]
+
+
+@pytest.mark.parametrize("name", ["consul-freeze-debug", "alertmanager-kill-debug", "nomad-udp-json"])
+def test_sampling_a_large_log_loses_no_gossip_line_and_invents_no_gap(name, monkeypatch):
+    texts = INCIDENTS[name].texts
+    complete = read_texts(texts)
+    monkeypatch.setattr(scanning, "COMPLETE_BYTES", 0)
+    monkeypatch.setattr(scanning, "_HEAD_BYTES", 0)
+    sampled = read_texts(texts)
+
+    def lines(logs):
+        return [(e.file, e.line, e.writer, e.kind) for e in logs.events if e.kind != "started"]
+
+    assert (lines(sampled), sampled.lines) == (lines(complete), complete.lines)
+    assert causes(sampled) == causes(complete)
+    for part, whole in zip(sampled.logs, complete.logs, strict=True):
+        assert part.sampled
+        assert set(part.gaps) <= set(whole.gaps)

@@ -1,0 +1,99 @@
+"""The scenario that is inferred from findings."""
+
+from __future__ import annotations
+
+import shlex
+
+import msgspec
+import pytest
+
+from swimnomad.cli.simulate import tune
+from swimnomad.scenario.files.loader import load_text
+from swimnomad.tools.diagnose.analysis import analyse
+from swimnomad.tools.diagnose.findings import Finding, InferredFault
+from swimnomad.tools.diagnose.incident import incident_of
+from swimnomad.tools.diagnose.reading.reader import read_texts
+from swimnomad.tools.diagnose.reproduction import reproduce
+from swimnomad.tools.diagnose.rules import RULES
+from tests.tools.diagnose.rewritten import INCIDENTS
+
+START = 1709287200
+
+
+def logs_of(*members, hours=0, product="consul"):
+    lines = [f"{START} serf: EventMemberJoin: {name} 10.0.0.1" for name in members]
+    lines.append(f"{START + 3600 * hours + 40} agent: Synced node info")
+    return read_texts({"a.log": "\n".join(lines)}, product=product)
+
+
+def finding(cause, *nodes, intervals=((10, 20),)):
+    times = tuple((START + start, end and START + end) for start, end in intervals)
+    return Finding(cause, nodes, "high", START, START, "", fault=InferredFault(times))
+
+
+def reproduced(name):
+    logs = read_texts(INCIDENTS[name].texts)
+    return reproduce(logs, analyse(logs))
+
+
+@pytest.mark.needs("time")
+@pytest.mark.parametrize("name", [name for name, one in INCIDENTS.items() if one.cause in RULES])
+def test_the_simulator_gives_the_main_symptom_of_each_real_incident(name):
+    main = max(reproduced(name).symptoms, key=lambda symptom: symptom.logged)
+    assert min(main.simulated) / 1.5 <= main.logged <= max(main.simulated) * 1.5
+
+
+def test_pauses_get_a_scenario_and_a_valid_tune_command():
+    reproduction = reproduced("consul-freeze-debug")
+    scenario = load_text(reproduction.yaml)
+    assert (scenario.cluster.product, len(scenario.cluster.nodes)) == ("consul", 7)
+    assert [(step.word, step.args.target) for step in scenario.steps] == [("pause", ("n4",))] * 3
+    counts = {symptom.name: symptom for symptom in reproduction.symptoms}
+    assert (counts["refutations by n4"].logged, counts["refutations by n4"].simulated[0]) == (3, 3)
+    options = tune.command.make_context("tune", shlex.split(reproduction.tune_command)[2:]).params
+    assert (options["product"], options["members"]) == ("consul", "7")
+    assert options["stalls"].startswith("10s/")
+
+
+def test_settings_cannot_fix_a_firewall_or_nomad():
+    blocked = reproduce(logs_of("a", "b", "c"), [finding("udp-blocked", "b")])
+    assert (blocked.remedy, blocked.tune_command) == (
+        "No gossip setting can fix this (udp-blocked).",
+        "",
+    )
+    pause = msgspec.structs.replace(finding("pause", "b"), is_tunable=True)
+    nomad = reproduce(logs_of("a", "b", "c", product="nomad"), [pause])
+    assert (nomad.remedy.split(" for ")[0], nomad.tune_command) == ("Nomad has no settings", "")
+
+
+@pytest.mark.parametrize("intervals", [((10, 20),), ((10, None),), ((10, 15), (12, 30)), ()])
+@pytest.mark.parametrize("cause", RULES)
+def test_every_cause_has_a_valid_scenario(cause, intervals):
+    nodes = () if cause == "cluster-wide" else ("b",)
+    incident = incident_of(logs_of("a", "b", "c"), [finding(cause, *nodes, intervals=intervals)])
+    assert incident.scenario.steps
+
+
+def test_quiet_hours_between_faults_are_left_out():
+    pauses = finding("pause", "b", intervals=((10, 20), (7200, 7208)))
+    incident = incident_of(logs_of("a", "b", "c", hours=3), [pauses, finding("crash", "c")])
+    assert [step.word for step in incident.scenario.steps] == ["pause", "kill", "pause"]
+    assert incident.scenario.duration < 200
+
+
+def test_a_long_incident_is_cut():
+    blocked = finding("udp-blocked", "b", intervals=((10, None),))
+    incident = incident_of(logs_of("a", "b", "c", hours=48), [blocked], members=5)
+    assert incident.scenario.duration == 600
+    assert incident.scenario.cluster.nodes == ("a", "b", "c", "peer-1", "peer-2")
+    assert "only the start" in incident.notes[0]
+
+
+def test_names_from_logs_cannot_change_the_scenario():
+    names = ["*", "random", "leader", "a.eu", "a.us", "10.0.0.1", "true", "1e3", "x}\x1b,!!y:#"]
+    reproduction = reproduce(logs_of(*names), [finding("crash", "*")])
+    scenario = load_text(reproduction.yaml)
+    assert scenario == reproduction.incident.scenario
+    assert len(set(scenario.cluster.nodes)) == len(names)
+    assert scenario.steps[0].args.target == ("node",)
+    assert "\x1b" not in reproduction.yaml

@@ -6,6 +6,7 @@ import io
 import json
 import re
 from datetime import datetime
+from html.parser import HTMLParser
 from pathlib import Path
 
 import pytest
@@ -93,10 +94,17 @@ def test_the_report_marks_what_is_inferred(swimnomad):
 def test_text_from_logs_stays_text(swimnomad):
     save("consul-kill", lambda text: text.replace("n7", HOSTILE))
     outcome = swimnomad("diagnose", "logs", "--scenario", "a.yaml", "--report", "r")
-    files = [Path(name).read_text("utf-8") for name in ("a.yaml", "r/report.html", "r/diagnosis.json")]
+    files = [
+        Path(name).read_text("utf-8") for name in ("a.yaml", "r/report.html", "r/diagnosis.json")
+    ]
     assert r"<script>\x1b]0;x\x07[bold]\u202e" in outcome.out
     assert not re.search("[\x1b\x07\u202e]", "".join([outcome.out, *files]))
-    assert "<script" not in files[0] + files[1]
+    tags = set()
+    parser = HTMLParser()
+    parser.handle_starttag = lambda tag, attributes: tags.add(tag)
+    parser.feed(files[1])
+    assert tags & {"svg", "script"} == {"svg"}
+    assert "<" not in files[0]
     assert json.loads(files[2])["findings"][0]["nodes"] == [HOSTILE]
 
 
@@ -104,7 +112,7 @@ def test_output_may_go_into_the_log_directory_twice(swimnomad):
     save("consul-kill")
     words = ("diagnose", "logs", "--report", "logs", "--json", "logs/result.json")
     first, second = swimnomad(*words), swimnomad(*words)
-    assert (second.status, second.out.partition(".")[2]) == (0, first.out.partition(".")[2])
+    assert (second.status, second.out) == (0, first.out)
 
 
 @pytest.mark.parametrize(

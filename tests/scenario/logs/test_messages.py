@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-import re
-
 import pytest
+import re2
 
 from swimnomad.scenario.logs.lines import parse_line
 from swimnomad.scenario.logs.messages import LogMessage, MessageKind, host_of, keyword_pattern
@@ -12,6 +11,7 @@ from swimnomad.scenario.logs.messages import LogMessage, MessageKind, host_of, k
 B, C = "10.0.0.2:7946", "10.0.0.3:7946"
 READ = f"read tcp 10.0.0.1:5000->{B}: i/o timeout"
 DIAL = f"dial tcp {B}: connect: connection refused"
+KEYWORDS = re2.compile(keyword_pattern())
 KEYS = "No installed keys could decrypt the message"
 
 
@@ -64,7 +64,9 @@ MEMBERLIST = {
     "Failed push/pull merge: Member 'b' part of wrong datacenter 'eu'": message(
         "merge-refused", "b", detail="Member 'b' part of wrong datacenter 'eu'"
     ),
-    f"dropped input from {B}: label b'x' is not ours": message("wrong-label", address=B, detail="x"),
+    f"dropped input from {B}: label b'x' is not ours": message(
+        "wrong-label", address=B, detail="x"
+    ),
     f"handler queue full, dropping message (3) from={B}": message("queue-full"),
     "Using dynamic bind port 1": message("other", detail="Using dynamic bind port 1"),
 }
@@ -104,7 +106,7 @@ OTHERS = {
 )
 def test_wording_is_understood_and_found_in_large_files(line, expected):
     assert parse_line(line).message() == expected
-    assert re.search(keyword_pattern(), line)
+    assert KEYWORDS.search(line)
 
 
 @pytest.mark.parametrize(

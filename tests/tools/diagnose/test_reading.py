@@ -91,7 +91,8 @@ def test_the_arrangement_of_files_does_not_matter(rewrite):
 
 
 @pytest.mark.parametrize(
-    "path", ["db-1.log", "consul-DB-1.log.2", "db-1/consul.log", "ip-10-0-0-1.txt", "db-1.example.com"]
+    "path",
+    ["db-1.log", "consul-DB-1.log.2", "db-1/consul.log", "ip-10-0-0-1.txt", "db-1.example.com"],
 )
 def test_the_path_names_the_writer(path):
     peer = "2024/03/01 10:00:00 [INFO] serf: EventMemberJoin: db-1 10.0.0.1"
@@ -124,9 +125,9 @@ def test_two_processes_with_one_name_are_separate_logs():
 
 
 def test_a_restart_with_a_random_name_starts_a_new_log():
-    start = 'ts=2024-03-01T10:0{}:00Z caller=memberlist_client.go:484 msg="Using memberlist cluster '
-    start += 'label and node name" cluster_label= node=loki-0-{}\n'
-    suspect = 'ts=2024-03-01T10:0{}:30Z msg="Suspect loki-1-0a1b2c3d has failed, no acks received"\n'
+    time = "ts=2024-03-01T10:0{}"
+    start = time + ':00Z msg="Using memberlist cluster label and node name" node=loki-0-{}\n'
+    suspect = time + ':30Z msg="Suspect loki-1-0a1b2c3d has failed, no acks received"\n'
     stop = 'ts=2024-03-01T10:00:50Z msg="leaving memberlist cluster"\n'
     text = start.format(0, "aaaaaaaa") + suspect.format(0) + stop
     logs = read_texts({"loki.log": text + start.format(1, "bbbbbbbb") + suspect.format(1)})
@@ -219,7 +220,9 @@ def test_two_products_are_two_clusters(tmp_path):
     assert [logs.product for logs in read_logs([tmp_path], product="nomad")] == ["nomad"]
 
 
-@pytest.mark.parametrize("name", ["consul-freeze-debug", "alertmanager-kill-debug", "nomad-udp-json"])
+@pytest.mark.parametrize(
+    "name", ["consul-freeze-debug", "alertmanager-kill-debug", "nomad-udp-json"]
+)
 def test_sampling_a_large_log_loses_no_gossip_line_and_invents_no_gap(name, monkeypatch):
     texts = INCIDENTS[name].texts
     complete = read_texts(texts)

@@ -81,7 +81,7 @@ def test_a_log_reads_the_same_however_it_was_saved(data, save, tmp_path):
 def test_consul_debug_archive():
     diagnosis = diagnose(Path(__file__).with_name("archives") / "consul-debug.tar.gz")
     [log] = diagnosis.clusters[0].logs.logs
-    assert (log.name, log.address, len(log.files)) == ("db-1", "127.0.0.11", 3)
+    assert (log.name, log.address, len(log.files)) == ("db-1", "127.0.0.11", 2)
     assert [(one.cause, one.nodes) for one in diagnosis.findings] == [("crash", ("db-3",))]
 
 

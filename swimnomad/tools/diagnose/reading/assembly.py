@@ -88,7 +88,9 @@ def _time_untimed(streams: Sequence[LogStream], others_are_timed: bool) -> list[
     return [f"{file} has no timestamps, so durations in it are unknown." for file in files]
 
 
-def _members(streams: Sequence[LogStream], listed: Mapping[str, str]) -> dict[str, list[str]]:
+def _members(
+    streams: Sequence[LogStream], listed: Mapping[str, Mapping[str, str]]
+) -> dict[str, list[str]]:
     records = [record for stream in streams for record in stream.records if record.event]
     members: dict[str, list[str]] = {}
     for record in sorted(records, key=lambda record: record.time):
@@ -103,8 +105,10 @@ def _members(streams: Sequence[LogStream], listed: Mapping[str, str]) -> dict[st
             for host in map(host_of, (event.address, event.other_address)):
                 if host and host not in hosts:
                     hosts.append(host)
-    if not listed.keys().isdisjoint(members) or not members:
-        for name, host in listed.items():
+    files = {stream.file.replace("\\", "/") for stream in streams}
+    for directory, addresses in listed.items():
+        is_ours = not directory or any(file.startswith(f"{directory}/") for file in files)
+        for name, host in addresses.items() if is_ours else ():
             if host not in members.setdefault(name, []):
                 members[name].append(host)
     return members

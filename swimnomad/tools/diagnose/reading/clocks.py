@@ -13,7 +13,7 @@ from swimnomad.scenario.logs.messages import MessageKind
 from swimnomad.scenario.logs.timestamps import Precision
 from swimnomad.tools.diagnose.model import LogEvent
 from swimnomad.tools.diagnose.reading.lives import Life
-from swimnomad.tools.diagnose.reading.streams import LogStream, KeptLine
+from swimnomad.tools.diagnose.reading.streams import KeptLine, LogStream
 
 _SPREAD: Final = 2.5
 """Seconds within which gossip reaches all nodes. Smaller skews cannot be measured."""
@@ -128,7 +128,7 @@ def _match_zones(components: Sequence[Sequence[Life]]) -> None:
         if overlap(span, main) < 0 and not any(life.is_zoned for life in lives):
             zone = round((sum(span) - sum(main)) / 2 / 3600) * 3600.0
             shorter = min(span[1] - span[0], main[1] - main[0])
-            if abs(zone) <= 14 * 3600 and overlap(span, main, zone) >= 0.8 * shorter:
+            if abs(zone) <= 14 * 3600 and overlap(span, main, zone) >= shorter / 2:
                 for life in lives:
                     life.shift(zone)
 
@@ -162,6 +162,8 @@ def _shared_events(life: Life) -> Iterator[tuple[MessageKind, str, LogEvent, boo
         member = event.subject, event.pool
         if event.kind is MessageKind.MARKED_FAILED:
             timers[member] = event.time
+        if event.kind is MessageKind.REFUTED and life.name and not event.startup:
+            yield MessageKind.JOINED, life.name, event, True  # If it had failed, it is back now.
         if event.kind not in _SHARED or event.subject == life.name or event.detail == "forced":
             continue
         if event.kind is not MessageKind.JOINED or member in seen:
@@ -210,9 +212,13 @@ def _skew(anchors: Anchors, reference: Anchors, limit: float) -> float | None:
         return differences[start : bisect_right(differences, offset + _SPREAD)]
 
     best = max(map(near, differences), key=len)
-    if 2 * len(near(0.0)) >= len(best):
-        return statistics.median(near(0.0))
+    # Periodic faults also match at other offsets, so agreement at zero counts double.
+    exact = [difference for difference in near(0.0) if abs(difference) <= _SPREAD / 2]
+    if 2 * len(exact) >= len(best):
+        return statistics.median(exact)
     skew = statistics.median(best)
+    if len(near(0.0)) == len(best):
+        return statistics.median(near(0.0))
     is_zone = abs(skew) > _SKEW_MAX and abs(skew - round(skew / 1800) * 1800) < 60
     # A single match may be a node that learned of the event late, so it needs to be the only one.
     is_certain = (

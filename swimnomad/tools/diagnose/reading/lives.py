@@ -11,7 +11,7 @@ import msgspec
 from swimnomad.scenario.logs.messages import MessageKind, host_of
 from swimnomad.scenario.logs.timestamps import Precision
 from swimnomad.tools.diagnose.model import LogEvent
-from swimnomad.tools.diagnose.reading.streams import LogStream, KeptLine
+from swimnomad.tools.diagnose.reading.streams import KeptLine, LogStream
 
 _START_SECONDS: Final = 2.0
 """How long before a `started` marker the process may have started."""

@@ -31,6 +31,8 @@ _VOTES_MAX: Final = 50
 _TEXT_MAX: Final = 600
 _METADATA_CHUNKS: Final = 16
 _METADATA_FILES: Final = ("agent.json", "members.json", "cluster.json")
+_OWN_OUTPUT: Final = re.compile(rb'<!doctype html>|\{"findings":|Read [\d,]+ lines? and understood')
+"""The start of an earlier diagnosis, which quotes log lines and may lie next to the logs."""
 
 Marker = Literal["starting", "started", "stopping", "name"]
 _MARKER_FIELDS: Final[tuple[Marker, ...]] = ("name", "starting", "started", "stopping")
@@ -105,7 +107,8 @@ class Collector:
         self.streams: list[LogStream] = []
         self.owners: dict[str, str] = {}
         """The agent whose logs are below a directory."""
-        self.members: dict[str, str] = {}
+        self.members: dict[str, dict[str, str]] = {}
+        """The members and addresses of the cluster whose logs are below a directory."""
         self.lines = 0
         self.modified = 0.0
         """The modification time of the file being read."""
@@ -118,13 +121,14 @@ class Collector:
     def read(self, name: str, chunks: Iterator[bytes]) -> None:
         """Read one text file."""
         directory, _, base = name.replace("\\", "/").rpartition("/")
-        if base in _METADATA_FILES:
-            start = list(islice(chunks, _METADATA_CHUNKS))
-            if self._read_metadata(directory, b"".join(start)):
-                return
-            chunks = chain(start, chunks)
+        is_metadata = base in _METADATA_FILES
+        start = list(islice(chunks, _METADATA_CHUNKS if is_metadata else 1))
+        if is_metadata and self._read_metadata(directory, b"".join(start)):
+            return
+        if start and _OWN_OUTPUT.match(start[0]):
+            return
         self._file, self._section, self._open, self._latest = name, "", {}, None
-        self.lines += self._scanner.scan(chunks, self._visit)
+        self.lines += self._scanner.scan(chain(start, chunks), self._visit)
         gossip = [stream for stream in self._open.values() if stream.gossip_lines]
         if len(gossip) == 1:
             gossip[0].is_whole_file = True
@@ -139,7 +143,8 @@ class Collector:
         for member in found if isinstance(found, list) else found.members:
             # `consul debug` lists the WAN pool, whose names end in the datacenter.
             name = member.name.rpartition(".")[0] if member.port == 8302 else member.name
-            self.members[name or member.name] = member.addr
+            listed = self.members.setdefault(directory.removesuffix("/cluster"), {})
+            listed[name or member.name] = member.addr
         return True
 
     def _visit(self, raw: str, number: int, run: int) -> None:

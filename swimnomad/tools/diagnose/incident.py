@@ -230,7 +230,7 @@ def _fault(
             restart: Step = {"restart": {**target, "address": "new"}}
             return [(0.0, {"kill": target}), (min(seconds or 1.0, left - 1), restart)]
         case "wrong-key" | "foreign-cluster" if nodes:
-            restart = {"restart": {**target, "data": "empty", "label": "other", "join": False}}
+            restart = {"restart": {**target, "label": "other", "join": False}}
             return [(0.0, {"kill": target}), (0.5, restart)]
         case _:
             raise UsageError(f"no scenario step can inject {blame(finding.cause, finding.nodes)}")

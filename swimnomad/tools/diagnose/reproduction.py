@@ -32,9 +32,10 @@ _SYMPTOMS: Final = {
     _K.REFUTED: "refutations by {}",
     _K.ADDRESS_CONFLICT: "address conflicts for {}",
     _K.ADDRESS_UPDATED: "address updates for {}",
-    _K.WRONG_LABEL: "packets rejected by {}",
+    _K.WRONG_LABEL: "messages rejected by {}",
 }
-_SAME: Final = {_K.GONE: _K.FAILED, _K.WRONG_KEY: _K.WRONG_LABEL}
+_SAME: Final = {_K.GONE: _K.FAILED, _K.WRONG_KEY: _K.WRONG_LABEL, _K.MERGE_REFUSED: _K.WRONG_LABEL}
+_MINUTES: Final = {"month": 43_200, "week": 10_080, "day": 1440}
 _ABOUT_WRITER: Final = (_K.REFUTED, _K.WRONG_LABEL)
 
 Sighting = tuple[MessageKind, str, str]
@@ -177,13 +178,17 @@ def _remedy(incident: Incident) -> tuple[str, str]:
         if finding.fault.loss in (None, 1.0)
         for start, end in finding.fault.intervals
     )
+    unit = "month"
     if stalls:
         longest = max(1, math.ceil(max(length for _, length in stalls)))
         every = (stalls[-1][0] - stalls[0][0]) / (len(stalls) - 1) if stalls[1:] else 3600
-        words += ["--stalls", f"{longest}s/{max(math.ceil(every / 60), longest // 6 + 1)}m"]
+        minutes = max(math.ceil(every / 60), longest // 6 + 1)
+        words += ["--stalls", f"{longest}s/{minutes}m"]
+        # `tune` can confirm a rate of about one false positive in 200 stalls, but not much less.
+        unit = next((name for name, size in _MINUTES.items() if size <= 200 * minutes), "hour")
         detection = max(detection, 4 * longest)
     words += ["--detect-within", f"{math.ceil(detection / 10) * 10}s"]
-    words += ["--false-positives", "1/month"]
+    words += ["--false-positives", f"1/{unit}"]
     return (
         f"{cannot}Other gossip settings can tolerate this, but detect real crashes later. "
         "To find them, adjust the two targets and run:",

@@ -69,7 +69,9 @@ def merged(texts, prefix):
 
 def excerpts(texts):
     """Return the logs without the start of the cluster, and so without banners."""
-    joined = max(time_of(STAMP.search(text)) for name, text in texts.items() if "second" not in name)
+    joined = max(
+        time_of(STAMP.search(text)) for name, text in texts.items() if "second" not in name
+    )
     start = joined + timedelta(seconds=5)
     return {
         name: "\n".join(line for time, line in timed_lines(text) if time > start)

@@ -18,6 +18,9 @@ from swimnomad.tools.diagnose.rules import RULES
 from tests.tools.diagnose.rewritten import INCIDENTS
 
 START = 1709287200
+APPROXIMATED = {"consul-key", "consul-datacenter", "consul-advertise", "consul-starve"}
+"""Incidents whose scenario injects a similar fault in place of the real one."""
+EXACT = [name for name, one in INCIDENTS.items() if one.cause in RULES and name not in APPROXIMATED]
 
 
 def logs_of(*members, hours=0, product="consul"):
@@ -37,7 +40,7 @@ def reproduced(name):
 
 
 @pytest.mark.needs("time")
-@pytest.mark.parametrize("name", [name for name, one in INCIDENTS.items() if one.cause in RULES])
+@pytest.mark.parametrize("name", EXACT)
 def test_the_simulator_gives_the_main_symptom_of_each_real_incident(name):
     main = max(reproduced(name).symptoms, key=lambda symptom: symptom.logged)
     assert min(main.simulated) / 1.5 <= main.logged <= max(main.simulated) * 1.5

@@ -136,7 +136,8 @@ def name_by_peers(lives: Sequence[Life], members: Members) -> None:
         for event in life.events
         if event.kind is MessageKind.SUSPECT
     )
-    for life in unnamed:
+    # Each name that is found leaves fewer candidates for the other logs.
+    for life in (life for life in unnamed * 2 if not life.name):
         others = _others(life)
         candidates = members.keys() - others - {each.name for each in lives}
         votes: Counter[str] = Counter()
@@ -148,8 +149,8 @@ def name_by_peers(lives: Sequence[Life], members: Members) -> None:
         ranked = [*votes.most_common(2), ("", 0), ("", 0)]
         if ranked[0][1] > 2 * ranked[1][1] and 2 * ranked[0][1] >= len(refutations):
             life.name = ranked[0][0]
-        elif len(candidates) == 1 and len(others) >= max(2, len(members) - 1):
-            life.name = candidates.pop()  # It complains about every member but one.
+        elif len(candidates) == 1 and len(others) >= max(2, len(members) - len(lives)):
+            life.name = candidates.pop()  # The writer is the only member that is left over.
 
 
 def guess_name(life: Life, members: Members) -> str:

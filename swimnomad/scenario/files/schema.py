@@ -23,6 +23,7 @@ from swimnomad.scenario.products.catalog import BY_NAME, PRODUCTS
 from swimnomad.scenario.runtime.kinds import CheckKind, Condition, StepKind, TimedStep
 from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster
 from swimnomad.scenario.spec.problem import fields_of
+from swimnomad.scenario.spec.programs import BUILT_IN, Program
 from swimnomad.scenario.spec.settings import SETTING_KINDS
 from swimnomad.scenario.spec.units import BYTES_PATTERN, DURATION_PATTERN, NUMBER_PATTERN
 from swimnomad.scenario.steps import STEPS
@@ -75,6 +76,11 @@ def scenario_schema() -> Json:
     definitions["expectation"] = _words(CHECKS, _expectation_keys())
     cluster = _struct(ScenarioCluster)
     cluster["properties"]["config"] = _FILE
+    kind = cluster["properties"]["kind"]
+    kind["properties"] = dict.fromkeys(BUILT_IN, kind["additionalProperties"])
+    definitions["program"] = {
+        "anyOf": [_struct(Program), {"type": "string", "examples": [*BUILT_IN]}]
+    }
     return {
         "$schema": DIALECT,
         "title": "swimnomad scenario",
@@ -207,6 +213,8 @@ def _kind(kind: Any) -> Json:  # noqa: ANN401 - any type of the model
         return {"anyOf": [one, {"type": "array", "items": one}]}
     if origin is dict:
         return {"type": "object", "additionalProperties": _kind(arguments[1])}
+    if kind is Program:
+        return _ref("program")
     if kind is Latency:
         return _ref("latency")
     if kind is Bandwidth:

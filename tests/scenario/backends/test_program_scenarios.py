@@ -1,16 +1,21 @@
 """Loading scenarios for other programs: validation, settings and the permission to run commands."""
 
+from pathlib import Path
+
 import pytest
+import yaml
 
 from swimnomad.cli.simulate.tune_files import check_real
 from swimnomad.errors import ConfigError, UsageError
 from swimnomad.scenario.files.loader import load_scenario, load_text
+from swimnomad.scenario.files.schema import scenario_schema
 from swimnomad.scenario.files.shipped import find_scenario
 from swimnomad.scenario.files.writing import to_yaml
 from swimnomad.scenario.programs import as_configured, for_simulator, program_notes
 from swimnomad.scenario.run import run_file, run_scenario
 from swimnomad.tools.tune.targets import read_targets
 from tests.cli.cli_support import CommandLine
+from tests.scenario.files.test_scenario_schema import Validator
 
 CHECK = "\nduration: 5s\nexpect: [converged]"
 OWN = "cluster: {program: {command: [./node], %s}}"
@@ -108,6 +113,14 @@ def test_programs_survive_writing_and_loading():
         "hosts",
     )
     assert load_text(to_yaml(scenario), "hosts") == scenario
+
+
+@pytest.mark.parametrize("page", ["how-to/own-program.md", "reference/programs.md"])
+def test_documented_scenarios_load_and_match_the_schema(page):
+    markdown = (Path(__file__).resolve().parents[3] / "docs" / page).read_text(encoding="utf-8")
+    text = markdown.partition("```yaml\n")[2].partition("```")[0]
+    assert load_text(text, "hosts").cluster.main_program.commands
+    assert Validator(scenario_schema()).holds(yaml.safe_load(text))
 
 
 def test_a_program_runs_in_the_directory_of_its_file(tmp_path):

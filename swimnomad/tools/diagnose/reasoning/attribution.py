@@ -96,11 +96,11 @@ def _attribute(case: PoolCase) -> dict[str, list[list[Symptom]]]:
             heapq.heappush(heap, (-_score(case, node, burst), node, burst[0].time, burst[-1].time))
 
     for node in case.nodes:
-        offer(node, own_symptoms(case, node))
+        offer(node, case.own_symptoms(node))
     found: dict[str, list[list[Symptom]]] = defaultdict(list)
     while heap:
         score, node, start, end = heapq.heappop(heap)
-        burst = own_symptoms(case, node, start, end)
+        burst = case.own_symptoms(node, start, end)
         if burst and _score(case, node, burst) < -score:  # Another node took some in the meantime.
             offer(node, burst)
         elif burst and _stands_out(case, node, burst):
@@ -108,17 +108,6 @@ def _attribute(case: PoolCase) -> dict[str, list[list[Symptom]]]:
             _explain_side_effects(case, burst)
             found[node].append(burst)
     return found
-
-
-def own_symptoms(
-    case: PoolCase, node: str, start: float = -math.inf, end: float = math.inf
-) -> list[Symptom]:
-    """Return the unexplained symptoms that may be the fault of `node`, optionally in a period."""
-    return [
-        one
-        for one in case.unexplained(start, end, node)
-        if one.target == node or not one.is_confirmed
-    ]
 
 
 def _node_bursts(case: PoolCase, node: str, symptoms: list[Symptom]) -> list[list[Symptom]]:
@@ -179,9 +168,8 @@ def _stands_out(case: PoolCase, node: str, burst: Sequence[Symptom]) -> bool:
     pairs = {(one.accuser, one.target) for one in others}
     spread = min(len(accusers(others)) or len(pairs), len(targets(others)))
     background = 2 * spread / max(len(case.members), 2)
-    return count >= 3 + 3 * background or any(
-        one.is_confirmed for one in having(burst, Sign.SUSPECT)
-    )
+    is_confirmed = any(one.is_confirmed for one in having(burst, Sign.SUSPECT))
+    return is_confirmed or count >= 3 + 3 * background
 
 
 def _explain_side_effects(case: PoolCase, burst: Sequence[Symptom]) -> None:
@@ -196,14 +184,8 @@ def _explain_side_effects(case: PoolCase, burst: Sequence[Symptom]) -> None:
         if case.log_of(one.event).mixed or (is_anonymous and one.sign is Sign.TCP_ONLY)
     ]
     counts = Counter(one.target for one in having(unknown, *PROBE_FAILURES))
-    case.explain(
-        [
-            one
-            for one in unknown
-            if counts[one.target] <= max(failures / 2, 1)
-            and not (one.sign is Sign.FAILED and one.is_confirmed)
-        ]
-    )
+    rare = [one for one in unknown if counts[one.target] <= max(failures / 2, 1)]
+    case.explain([one for one in rare if not (one.sign is Sign.FAILED and one.is_confirmed)])
     # A small cluster has lost one of its few helpers for indirect pings.
     if len(tcp_only := having(nearby, Sign.TCP_ONLY)) <= failures / 4:
         case.explain(tcp_only)
@@ -254,7 +236,7 @@ def _merged(
 
 def explain_faint(case: PoolCase, rules: Sequence[Rule]) -> Iterator[Explanation]:
     """Yield a tentative explanation of the strongest leftover, for logs that show nothing else."""
-    candidates = [(node, own) for node in case.nodes if (own := own_symptoms(case, node))]
+    candidates = [(node, own) for node in case.nodes if (own := case.own_symptoms(node))]
     # A healthy cluster loses a ping or a connection now and then.
     timeouts = len(having(case.unexplained(), Sign.PING_TIMEOUT))
     candidates = [

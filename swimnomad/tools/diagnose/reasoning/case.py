@@ -145,13 +145,16 @@ class PoolCase:
         for symptom in symptoms:
             symptom.is_explained = True
 
+    def own_symptoms(
+        self, node: str, start: float = -math.inf, end: float = math.inf
+    ) -> list[Symptom]:
+        """Return the unexplained symptoms in a period that may be the fault of `node`."""
+        found = self.unexplained(start, end, node)
+        return [one for one in found if one.target == node or not one.is_confirmed]
+
     def explain_node(self, node: str, start: float, end: float) -> list[Symptom]:
-        """Explain and return a node's symptoms in a period, except peers' confirmed failures."""
-        own = [
-            symptom
-            for symptom in self.unexplained(start, end, node)
-            if symptom.target == node or not symptom.is_confirmed
-        ]
+        """Explain and return `own_symptoms`."""
+        own = self.own_symptoms(node, start, end)
         self.explain_with_aftermath(own, node)
         return own
 

@@ -15,9 +15,7 @@ from swimnomad.tools.diagnose.findings import InferredFault
 from swimnomad.tools.diagnose.model import LogEvent
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
 from swimnomad.tools.diagnose.reasoning.rule import Assessment, Explanation, Fit, Rule, SearchStage
-from swimnomad.tools.diagnose.reasoning.symptoms import (
-    Sign,
-)
+from swimnomad.tools.diagnose.reasoning.symptoms import Sign
 from swimnomad.tools.diagnose.reasoning.trouble import Trouble
 
 _UNROUTED = {

@@ -11,9 +11,7 @@ import math
 from swimnomad.scenario.spec.prose import times
 from swimnomad.tools.diagnose.findings import InferredFault
 from swimnomad.tools.diagnose.reasoning.rule import Assessment, Fit, Rule
-from swimnomad.tools.diagnose.reasoning.symptoms import (
-    Sign,
-)
+from swimnomad.tools.diagnose.reasoning.symptoms import Sign
 from swimnomad.tools.diagnose.reasoning.trouble import Trouble
 from swimnomad.tools.diagnose.reasoning.wording import lasting
 

@@ -9,10 +9,7 @@ from __future__ import annotations
 from swimnomad.scenario.logs.messages import MessageKind
 from swimnomad.tools.diagnose.findings import InferredFault
 from swimnomad.tools.diagnose.reasoning.rule import Assessment, Fit, Rule
-from swimnomad.tools.diagnose.reasoning.symptoms import (
-    Sign,
-    targets,
-)
+from swimnomad.tools.diagnose.reasoning.symptoms import Sign, targets
 from swimnomad.tools.diagnose.reasoning.trouble import Trouble
 from swimnomad.tools.diagnose.reasoning.wording import nodes_text
 
@@ -38,7 +35,7 @@ def judge(trouble: Trouble) -> Assessment | None:
     if heard:
         victims = nodes_text(case, accused or targets(heard))
         summary = (
-            f"{name} accused {victims}, which heard it and refuted; it can send but receives"
+            f"{name} accused {victims}, which refuted the suspicion; it can send but receives"
             " nothing, so inbound traffic is blocked"
         )
         # A node that keeps refuting does receive.

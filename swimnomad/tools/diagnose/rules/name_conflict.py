@@ -30,7 +30,7 @@ def search(case: PoolCase) -> Iterator[Explanation]:
         symptoms = case.explain_node(node, start - case.slack, end + 2 * case.gap)
         summary = f"Two nodes claim the name {node}, at {first or 'this address'} and {second}"
         # After a restart at a new address, it takes a few probes until the old one is suspected.
-        watchers = [name for name, logs in case.writers.items() if name != node]
+        watchers = case.writers.keys() - {node}
         is_watched = any(log.last > start + case.gap for log in case.logs.logs)
         is_clear = (len(watchers) > 1 and is_watched) or len(watchers) > 2
         if is_clear:

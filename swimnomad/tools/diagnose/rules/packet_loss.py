@@ -10,9 +10,7 @@ import math
 from swimnomad.scenario.spec.prose import plural
 from swimnomad.tools.diagnose.findings import InferredFault
 from swimnomad.tools.diagnose.reasoning.rule import Assessment, Fit, Rule
-from swimnomad.tools.diagnose.reasoning.symptoms import (
-    Sign,
-)
+from swimnomad.tools.diagnose.reasoning.symptoms import Sign
 from swimnomad.tools.diagnose.reasoning.trouble import Trouble
 from swimnomad.tools.diagnose.reasoning.wording import lasting
 
@@ -23,7 +21,8 @@ def judge(trouble: Trouble) -> Assessment | None:
     tcp_only, suspicions = trouble.both(Sign.TCP_ONLY), trouble.both(Sign.SUSPECT)
     timeouts, refutations = trouble.both(Sign.PING_TIMEOUT), trouble.both(Sign.REFUTED)
     failures, rate = len(tcp_only) + len(suspicions), trouble.udp_failure_rate
-    if (trouble.is_gone and not tcp_only) or not (failures or timeouts or refutations):
+    is_dead = trouble.is_gone and not tcp_only and not trouble.outbound(Sign.SUSPECT)
+    if is_dead or not (failures or timeouts or refutations):
         return None
     loss = _loss_for(rate if rate is not None else 0.1)
     fault = InferredFault(intervals=trouble.periods, loss=loss, is_udp_only=not suspicions)
@@ -37,6 +36,8 @@ def judge(trouble: Trouble) -> Assessment | None:
     is_recovered = len(timeouts) > 1.5 * failures + 2
     is_two_way = trouble.inbound(Sign.TCP_ONLY) or not trouble.inbound(Sign.SUSPECT)
     is_mixed = len(suspicions) > 1 and len(suspicions) >= len(tcp_only) / 10
+    # Without TCP pings, loss shows as suspicions in both directions that are refuted at once.
+    is_refuted = len(trouble.inbound(Sign.REFUTED)) > 1 and len(trouble.outbound(Sign.REFUTED)) > 1
     fit = Fit.POSSIBLE
     if len(tcp_only) > 1 and len(tcp_only) >= len(suspicions) / 4 and is_two_way:
         is_clear = is_recovered or (rate is not None and rate < (0.7 if is_mixed else 0.5))
@@ -46,10 +47,7 @@ def judge(trouble: Trouble) -> Assessment | None:
             fit = Fit.LIKELY
         elif is_partial or rate is None:
             fit = Fit.PLAUSIBLE
-    elif (is_recovered and not trouble.inbound(Sign.FAILED)) or (
-        is_partial
-        and min(map(len, (trouble.inbound(Sign.REFUTED), trouble.outbound(Sign.REFUTED)))) > 1
-    ):
+    elif (is_recovered and not trouble.inbound(Sign.FAILED)) or (is_partial and is_refuted):
         fit = Fit.LIKELY
     elif tcp_only and failures < 3:
         fit = Fit.PLAUSIBLE

@@ -12,11 +12,7 @@ from statistics import median
 from swimnomad.scenario.spec.prose import plural, times
 from swimnomad.tools.diagnose.findings import InferredFault
 from swimnomad.tools.diagnose.reasoning.rule import Assessment, Fit, Rule
-from swimnomad.tools.diagnose.reasoning.symptoms import (
-    PROBE_FAILURES,
-    Sign,
-    accusers,
-)
+from swimnomad.tools.diagnose.reasoning.symptoms import PROBE_FAILURES, Sign, accusers
 from swimnomad.tools.diagnose.reasoning.trouble import Trouble
 from swimnomad.tools.diagnose.reasoning.wording import lasting
 

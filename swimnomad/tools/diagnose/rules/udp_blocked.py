@@ -13,13 +13,7 @@ from swimnomad.tools.diagnose.findings import InferredFault
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
 from swimnomad.tools.diagnose.reasoning.rule import Assessment, Explanation, Fit, Rule, SearchStage
 from swimnomad.tools.diagnose.reasoning.sides import split_of
-from swimnomad.tools.diagnose.reasoning.symptoms import (
-    Sign,
-    accusers,
-    bursts,
-    having,
-    targets,
-)
+from swimnomad.tools.diagnose.reasoning.symptoms import Sign, accusers, bursts, having, targets
 from swimnomad.tools.diagnose.reasoning.trouble import Trouble
 from swimnomad.tools.diagnose.reasoning.wording import lasting, nodes_text
 

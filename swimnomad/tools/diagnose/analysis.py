@@ -43,9 +43,8 @@ def analyse(logs: Logs) -> list[Finding]:
 def _explanations(case: PoolCase) -> list[Explanation]:
     rules = list(RULES.values())
     found: list[Explanation] = []
+    explain_planned_stops(case)
     for stage in SearchStage:
-        if stage is SearchStage.GROUPS:
-            explain_planned_stops(case)
         if stage is SearchStage.NODES:
             found += explain_nodes(case, rules)
         for rule in rules:

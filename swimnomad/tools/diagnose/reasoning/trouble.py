@@ -7,6 +7,7 @@ import re
 from bisect import bisect_left, bisect_right
 from collections.abc import Sequence
 from functools import cached_property
+from itertools import groupby
 from typing import NamedTuple
 
 from swimnomad.scenario.logs.messages import MessageKind
@@ -150,6 +151,12 @@ class Trouble:
         return 2 * case.slack + 3 * case.interval * len(case.members) / max(len(case.writers), 1)
 
     @property
+    def is_newcomer(self) -> bool:
+        """Whether the trouble began as the node first joined, so that it may never have worked."""
+        join = self.case.next_join(self.node, -math.inf)
+        return join is not None and 0 <= self.start - join.time <= self.first_probe_wait
+
+    @property
     def is_gone(self) -> bool:
         """Whether the node was marked failed and had not come back when the logs end."""
         return bool(self.outages) and self.outages[-1].end is None
@@ -261,9 +268,23 @@ class Trouble:
     def _rate(self, failures: Sequence[Symptom], probes_per_interval: float) -> float | None:
         if not probes_per_interval:
             return None
-        periods = bursts(failures, 2 * self.case.gap / min(probes_per_interval, 1.0))
+        # Peers do not probe a node that is marked failed, so those periods do not count.
+        marks = [one.time for one in self.inbound(Sign.FAILED)]
+        spans = [(start, end or math.inf) for start, end in self.outages]
+        limits = [
+            time
+            for start, end in spans
+            if bisect_left(marks, start) < bisect_right(marks, end)
+            for time in (marks[bisect_left(marks, start)], end)
+        ]
+        periods = [
+            period
+            for index, group in groupby(failures, lambda one: bisect_right(limits, one.time))
+            if index % 2 == 0
+            for period in bursts(group, 2 * self.case.gap / min(probes_per_interval, 1.0))
+        ]
         seconds = sum(period[-1].time - period[0].time for period in periods)
-        count = sum(map(_repeats, failures)) - len(periods)
+        count = sum(_repeats(one) for period in periods for one in period) - len(periods)
         probes = probes_per_interval * seconds / self.case.interval
         return min(count / probes, 1.0) if count and probes else None
 

@@ -52,15 +52,13 @@ def search(case: PoolCase) -> Iterator[Explanation]:
 
 def _moves(case: PoolCase, node: str) -> list[tuple[LogEvent, LogEvent]]:
     """Return the failures of a node that were soon followed by a join at another address."""
-    stops = [stop for log in case.writers.get(node, ()) for stop in log.stops]
     found = []
-    for failure in case.about(node, MessageKind.FAILED):
-        join = case.next_join(node, failure.time)
-        if join is None or join.time - failure.time > RETURN_GAPS * case.gap:
-            continue
-        is_planned = any(0 <= failure.time - stop <= 4 * case.gap for stop in stops)
-        if join.address and failure.address not in ("", join.address) and not is_planned:
-            found.append((failure, join))
+    for symptom in case.unexplained(node=node):
+        failure = symptom.event
+        if failure.kind is MessageKind.FAILED and (join := case.next_join(node, failure.time)):
+            has_moved = join.address and failure.address not in ("", join.address)
+            if has_moved and join.time - failure.time <= RETURN_GAPS * case.gap:
+                found.append((failure, join))
     return found
 
 

@@ -6,8 +6,6 @@ which memberlist does not log.
 
 from __future__ import annotations
 
-import math
-
 from swimnomad.scenario.spec.prose import times
 from swimnomad.tools.diagnose.findings import InferredFault
 from swimnomad.tools.diagnose.reasoning.rule import Assessment, Fit, Rule
@@ -50,9 +48,8 @@ def judge(trouble: Trouble) -> Assessment | None:
     if trouble.inbound(Sign.REFUSED) and not trouble.outbound(Sign.REFUTED):
         summary = f"{happened}; its host refuses connections, so the process died"
         # If it never passed a probe, the refusals may come from a wrongly advertised address.
-        join = case.next_join(trouble.node, -math.inf)
-        is_new = join is not None and 0 <= trouble.start - join.time <= trouble.first_probe_wait
-        return Assessment(Fit.LIKELY if is_new and not log else Fit.CERTAIN, summary, fault)
+        fit = Fit.LIKELY if trouble.is_newcomer and not log else Fit.CERTAIN
+        return Assessment(fit, summary, fault)
     if log and log.last <= trouble.outages[-1].start + case.slack and trouble.is_gone:
         # A healthy node's log may be quiet too, so one peer's word is not enough.
         witnesses = {one.event.log for one in trouble.inbound(Sign.SUSPECT, Sign.FAILED)}

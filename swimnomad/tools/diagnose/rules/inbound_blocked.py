@@ -44,6 +44,7 @@ def judge(trouble: Trouble) -> Assessment | None:
         # The suspicions of a node that was cut off are refuted too, but only once it is back.
         is_early = heard[0].time - trouble.start <= case.gap / 2
         is_clear = is_early and len(targets(heard)) > 1 and len(suspicions) > 1
+        is_clear &= not trouble.is_newcomer  # It may advertise a wrong address instead.
         return Assessment(Fit.CERTAIN if is_clear else Fit.LIKELY, summary, fault)
     if len(accused) > 1:
         if trouble.unheard_accusations and suspicions:

@@ -59,6 +59,7 @@ SAVED = {
     **{codec: TEXT.encode(codec) for codec in ("utf-8-sig", "utf-16", "utf-16-be", "cp1252")},
     "crlf": DATA.replace(b"\n", b"\r\n"),
     "cr": DATA.replace(b"\n", b"\r"),
+    "no-break spaces": TEXT.replace(" ", "\xa0").encode(),
     "no final newline": DATA.rstrip(),
     "colours": DATA.replace(b"[INFO]", b"\x1b[1;34m[INFO]\x1b[0m"),
     "copytruncate": b"\0" * 10_000 + DATA,

@@ -232,7 +232,5 @@ def _notes(logs: Sequence[NodeLog]) -> list[str]:
     ]
     if unnamed := [log.name for log in logs if not log.named and not log.mixed]:
         listed = ", ".join(unnamed[:5]) + (" and more" if len(unnamed) > 5 else "")
-        notes.append(
-            f"Cannot tell which node wrote {listed}; a file that is named after its node helps."
-        )
+        notes.append(f"Cannot tell which node wrote {listed}; if you know, save it as NODE.log.")
     return notes

@@ -148,7 +148,8 @@ class Collector:
         return True
 
     def _visit(self, raw: str, number: int, run: int) -> None:
-        raw = without_colours(raw).strip()
+        # Text copied from a web page may have no-break spaces.
+        raw = without_colours(raw).replace("\xa0", " ").strip()
         if not raw:
             return
         if raw.endswith("<==") and (section := _SECTION.search(raw)):

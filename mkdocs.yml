@@ -31,6 +31,7 @@ nav:
   - Overview: index.md
   - Tutorial: tutorial.md
   - How-to guides:
+      - how-to/diagnose.md
       - how-to/rolling-restart.md
       - how-to/sweeps.md
       - how-to/tuning.md
@@ -66,6 +67,7 @@ nav:
       - reference/backends.md
       - reference/programs.md
       - reference/networks.md
+      - reference/diagnose.md
       - reference/results.md
       - reference/reports.md
       - reference/output-files.md

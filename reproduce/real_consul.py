@@ -7,6 +7,7 @@ docs/explanation/accuracy.md. It needs `consul` on PATH and takes about 20 minut
 from __future__ import annotations
 
 import argparse
+import json
 import subprocess
 import sys
 from collections.abc import Iterator, Sequence
@@ -34,7 +35,12 @@ def measure(scenario: str, runs: int) -> Comparison:
     done = subprocess.run(command, capture_output=True, text=True)
     if not done.stdout:
         raise SystemExit(done.stderr)
-    return msgspec.json.decode(done.stdout, type=Comparison)
+    document = json.loads(done.stdout)
+    for row in document["rows"]:  # The bounds of a check are written as booleans.
+        row["allowed"] = row["allowed"] and list(map(float, row["allowed"]))
+        for cell in row["cells"].values():
+            cell |= {key: float(cell[key]) for key in ("low", "high") if cell[key] is not None}
+    return msgspec.convert(document, Comparison)
 
 
 def table_rows(comparison: Comparison) -> Iterator[str]:

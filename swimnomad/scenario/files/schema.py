@@ -78,9 +78,8 @@ def scenario_schema() -> Json:
     cluster["properties"]["config"] = _FILE
     kind = cluster["properties"]["kind"]
     kind["properties"] = dict.fromkeys(BUILT_IN, kind["additionalProperties"])
-    definitions["program"] = {
-        "anyOf": [_struct(Program), {"type": "string", "examples": [*BUILT_IN]}]
-    }
+    name = {"description": f"{', '.join(BUILT_IN)}, a key of programs, or a file", "type": "string"}
+    definitions["program"] = {"anyOf": [_struct(Program), name]}
     return {
         "$schema": DIALECT,
         "title": "swimnomad scenario",

@@ -107,6 +107,16 @@ def test_a_node_does_not_suspect_itself(path):
     assert log.name != "n4"
 
 
+def test_a_peers_join_after_the_start_is_not_taken_for_the_writers():
+    lines = [
+        "agent: started state syncer",
+        "serf: EventMemberJoin: b 10.0.0.2",
+        SUSPECT.format("b"),
+    ]
+    [log] = read_texts({"x": "".join(f"2024/03/01 10:00:01 {line}\n" for line in lines)}).logs
+    assert not log.named
+
+
 def test_refutations_identify_an_anonymous_log():
     logs = read_texts(rewritten.anonymous(rewritten.excerpts(FREEZE)))
     assert [log.files for log in logs.logs_of("n4")] == [("d.txt",)]

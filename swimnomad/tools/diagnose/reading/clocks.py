@@ -21,6 +21,7 @@ _SKEW_MAX: Final = 900.0
 _ZONE_MAX: Final = 26 * 3600.0
 _ANCHORS_MAX: Final = 12
 """Occurrences of one membership event that are compared."""
+_CANDIDATES_MAX: Final = 100
 _SHARED: Final = (MessageKind.JOINED, MessageKind.FAILED, MessageKind.GONE, MessageKind.LEFT)
 _KNOWN_BEFORE: Final = (MessageKind.REJOIN, MessageKind.NAME_CONFLICT)
 
@@ -84,7 +85,8 @@ def remove_skew(groups: Sequence[Sequence[Life]]) -> None:
     anchors = [_anchors(group) for group in groups]
     is_zoned = [all(life.is_zoned for life in group) for group in groups]
     waiting = sorted(range(len(groups)), key=lambda index: -len(anchors[index]))
-    components = []
+    components = [list(groups[index]) for index in waiting if not anchors[index]]
+    waiting = [index for index in waiting if anchors[index]]
     while waiting:
         # Logs that share no event, as on the two sides of a partition, are aligned separately.
         skews = {waiting.pop(0): 0.0}
@@ -123,7 +125,8 @@ def _match_zones(components: Sequence[Sequence[Life]]) -> None:
         agreeing = (its for its, span in enumerate(spans) if overlap(span, spans[index]) >= 0)
         return components[index][0].is_zoned, sum(len(components[its]) for its in agreeing)
 
-    main = spans[max(range(len(spans)), key=trust)]
+    largest = sorted(range(len(spans)), key=lambda index: -len(components[index]))
+    main = spans[max(largest[:_CANDIDATES_MAX], key=trust)]
     for lives, span in zip(components, spans, strict=True):
         if overlap(span, main) < 0 and not any(life.is_zoned for life in lives):
             zone = round((sum(span) - sum(main)) / 2 / 3600) * 3600.0

@@ -19,6 +19,14 @@ _JOIN_SECONDS: Final = 60.0
 """How long after a start a failed join is normal, if the node joins later."""
 _PARTS_MAX: Final = 500
 _SETTLE_SECONDS: Final = 5.0
+_ABOUT_PEERS: Final = frozenset(
+    {
+        *(MessageKind.SUSPECT, MessageKind.MARKED_FAILED, MessageKind.PING_TIMEOUT),
+        *(MessageKind.TCP_ONLY, MessageKind.PUSH_PULL_FAILED, MessageKind.FAILED),
+        MessageKind.RECONNECT,
+    }
+)
+"""Messages that a node never logs about itself."""
 _MEMBERSHIP: Final = (MessageKind.JOINED, MessageKind.FAILED, MessageKind.GONE, MessageKind.LEFT)
 
 
@@ -40,6 +48,10 @@ class Life(msgspec.Struct):
         """Whether the timestamps have a known time zone."""
         known = self.stream.utc_offset is not None
         return known or any(record.precision is Precision.FULL for record in self.records[:50])
+
+    def peers(self) -> set[str]:
+        """Return the members that cannot be the writer."""
+        return {event.subject for event in self.events if event.kind in _ABOUT_PEERS}
 
     def shift(self, skew: float) -> None:
         """Subtract `skew` seconds from all times."""
@@ -160,6 +172,8 @@ def _read_start(life: Life, start: float) -> None:
     joins = [event for event in life.events if event.kind is MessageKind.JOINED]
     early = [event for event in joins if event.time - start < _JOIN_SECONDS]
     own = next((event for event in early if event.pool == "lan"), None)
+    # In a filtered or partial log the first join may be a peer's, which can fail later.
+    own = None if own is None or own.subject in life.peers() else own
     if own is not None and life.name in ("", own.subject, own.subject.rpartition(".")[0]):
         life.name, life.address = own.subject, host_of(own.address)
     joined = next((event.time for event in joins if event.subject != life.name), None)

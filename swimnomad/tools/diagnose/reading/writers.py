@@ -10,6 +10,7 @@ import re
 from bisect import bisect_left, bisect_right
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
+from functools import lru_cache
 from itertools import chain
 from typing import Final
 
@@ -17,14 +18,6 @@ from swimnomad.scenario.logs.messages import MessageKind
 from swimnomad.tools.diagnose.reading.lives import Life
 from swimnomad.tools.diagnose.reading.streams import LogStream
 
-_ABOUT_OTHERS: Final = frozenset(
-    {
-        *(MessageKind.SUSPECT, MessageKind.MARKED_FAILED, MessageKind.PING_TIMEOUT),
-        *(MessageKind.TCP_ONLY, MessageKind.PUSH_PULL_FAILED, MessageKind.FAILED),
-        MessageKind.RECONNECT,
-    }
-)
-"""Messages that a node never logs about itself."""
 _EXTENSIONS: Final = re.compile(
     r"(?i)(?:-\d{10,})?(?:\.(?:log|txt|out|err|jsonl?|gz|bz2|xz)(?:[.-]\d+)*)+$"
 )
@@ -55,6 +48,7 @@ def _stem(path: str) -> str:
     return without_extensions(_parts(path)[-1]) or path
 
 
+@lru_cache(maxsize=1 << 16)
 def _short(name: str) -> str:
     """Return a name without its domain, region or random suffix, in lower case."""
     if _IP.fullmatch(name):
@@ -62,8 +56,10 @@ def _short(name: str) -> str:
     return _RANDOM_SUFFIX.sub("", name.partition(".")[0]).lower()
 
 
-def _others(life: Life) -> set[str]:
-    return {event.subject for event in life.events if event.kind in _ABOUT_OTHERS}
+@lru_cache(maxsize=1 << 16)
+def _words(text: str) -> str:
+    """Return the letters and digits of a text, with a hyphen around each group."""
+    return f"-{re.sub('[^a-z0-9]+', '-', text)}-"
 
 
 class Clues:
@@ -88,7 +84,7 @@ class Clues:
         known = [name for place, name in self._owners.items() if path.startswith(f"{place}/")]
         known += names if stable_names and len(names) == 1 else ()
         for life in (life for life in lives if not life.name and not life.mixed):
-            others = _others(life)
+            others = life.peers()
             # With random names, the other lives had another name.
             excluded = others | names
             candidates = [name for name in self._members if name not in excluded]
@@ -109,10 +105,12 @@ class Clues:
 
 def _member_in(clue: str, candidates: Sequence[str], members: Members) -> str:
     """Return the only candidate that a host, pod or file name refers to, or ""."""
+    if clue in candidates:
+        return clue
     lower = clue.lower()
     hosts = {re.sub("[_-]", ".", found) for found in _IP.findall(clue)}
-    words = f"-{re.sub(r'[^a-z0-9]+', '-', lower)}-"
-    within = [n for n in candidates if f"-{re.sub(r'[^a-z0-9]+', '-', _short(n))}-" in words]
+    words = _words(lower)
+    within = [name for name in candidates if _words(_short(name)) in words]
     longest = max((len(_short(name)) for name in within), default=0)
     for matches in (
         [name for name in candidates if name.lower() == lower],
@@ -138,7 +136,7 @@ def name_by_peers(lives: Sequence[Life], members: Members) -> None:
     )
     # Each name that is found leaves fewer candidates for the other logs.
     for life in (life for life in unnamed * 2 if not life.name):
-        others = _others(life)
+        others = life.peers()
         candidates = members.keys() - others - {each.name for each in lives}
         votes: Counter[str] = Counter()
         refutations = [event for event in life.events if event.kind is MessageKind.REFUTED][:50]
@@ -156,7 +154,7 @@ def name_by_peers(lives: Sequence[Life], members: Members) -> None:
 def guess_name(life: Life, members: Members) -> str:
     """Return the label of a stream if it is probably a member that no log mentions, or ""."""
     label = label_of(life.stream)
-    if life.mixed or _short(label) in {_short(name) for name in _others(life)}:
+    if life.mixed or _short(label) in {_short(name) for name in life.peers()}:
         return ""
     for name in members:
         if re.sub(r"\d+", "0", _short(name)) == re.sub(r"\d+", "0", _short(label)):

@@ -46,6 +46,7 @@ nav:
       - how-to/observe.md
       - how-to/containers.md
       - how-to/dask.md
+      - how-to/upgrade.md
       - how-to/backup.md
       - how-to/recovery.md
   - Explanation:

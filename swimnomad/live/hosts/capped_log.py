@@ -18,6 +18,8 @@ LINE_BYTES_MAX = 65_536
 """Maximum length of a line that is yielded; the file keeps longer ones whole."""
 BYTES_PER_SECOND, LINES_PER_SECOND = 4_000_000, 10_000
 """Maximum read rates. A faster program blocks on its output instead of starving the run of CPU."""
+_LINES_PER_TURN = 50
+"""Lines after which other tasks run, so that one flood does not delay other nodes' events."""
 GAP = b"[swimnomad: log size limit reached; lines omitted here]\n"
 
 
@@ -43,8 +45,10 @@ class CappedLog:
             self.write(bytes(chunk))
             *lines, rest = (rest + chunk).split(b"\n")
             rest = rest[:LINE_BYTES_MAX]
-            for line in lines:
+            for number, line in enumerate(lines, 1):
                 yield _decoded(line)
+                if number % _LINES_PER_TURN == 0:
+                    await trio.lowlevel.checkpoint()
             await trio.sleep(max(len(chunk) / BYTES_PER_SECOND, len(lines) / LINES_PER_SECOND))
         if rest:
             self.write(b"\n")

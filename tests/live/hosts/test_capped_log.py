@@ -51,3 +51,19 @@ async def test_a_flood_is_read_at_a_limited_rate_and_loses_no_line(tmp_path, aut
 async def test_a_write_error_is_logged_once_and_lines_still_arrive(tmp_path, caplog):
     assert await follow(CappedLog(tmp_path / "missing" / "log"), [b"a\n", b"b\n"]) == ["a", "b"]
     assert caplog.text.count("cannot write") == 1
+
+
+async def test_a_flood_does_not_hold_up_another_log(tmp_path, autojump_clock):
+    seen = []
+
+    async def read(name, count):
+        async def output():
+            yield b"y\n" * count
+
+        async for _ in CappedLog(tmp_path / name).follow(output()):
+            seen.append(name)  # noqa: PERF401 - the order across tasks matters
+
+    async with trio.open_nursery() as nursery:
+        nursery.start_soon(read, "flood", 5000)
+        nursery.start_soon(read, "quiet", 200)
+    assert seen[:1000].count("quiet") == 200

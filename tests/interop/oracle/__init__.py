@@ -1,0 +1,1 @@
+"""Real memberlist and Serf in virtual time, as an oracle for the simulator."""

@@ -388,9 +388,7 @@ class LocalCluster:
             UsageError: If an address cannot be bound.
         """
         for name in self.nodes if names is None else names:
-            record = self.nodes[name]
-            if not record.enter:  # a private network namespace cannot have conflicts
-                check_free(record.place, name)
+            check_free(self.nodes[name].place, name)
 
     def _running_process(self, name: str) -> OwnProcess:
         if self.condition(name) == "stopped":
@@ -409,7 +407,7 @@ class LocalCluster:
             if label is not None:
                 record = self.nodes[name] = msgspec.structs.replace(record, label=label)
             self._node_directory(name).mkdir(parents=True, exist_ok=True)
-            command = [*record.enter, *record.command, *self._flags_of_others(record)]
+            command = [*record.command, *self._flags_of_others(record)]
             process = OwnProcess.spawn(command, self.log_path(name))
             self._processes[name] = process
             self.nodes[name] = msgspec.structs.replace(record, process=process.mark, paused=False)

@@ -17,13 +17,6 @@ JOURNAL = "journal"
 """Name of the journal file in a server's directory."""
 
 
-class NodeHost(Value, frozen=True):
-    """A node's addresses and the command prefix that runs a program on its host."""
-
-    place: AgentAddresses
-    enter: tuple[str, ...] = ()
-
-
 class ClusterSpec(Value, frozen=True):
     """The specification of a local cluster with servers s1, s2, … and clients c1, c2, ….
 
@@ -33,7 +26,6 @@ class ClusterSpec(Value, frozen=True):
             separate clusters.
         elects: Set `bootstrap_expect` per label, so that the servers elect a leader. Unless `flags`
             overrides it, failed servers stay in the Raft configuration until a force-leave.
-        hosts: The host of each node. If empty, nodes use consecutive addresses starting at `base`.
         serf_rpc: Enable Serf RPC on each server.
         has_journals: Write a journal next to each server's log, overwritten on restart.
         clients: Number of client nodes; their addresses follow the servers'.
@@ -50,7 +42,6 @@ class ClusterSpec(Value, frozen=True):
     flags: tuple[str, ...] = ()
     labels: tuple[str, ...] = ()
     elects: bool = False
-    hosts: tuple[NodeHost, ...] = ()
     clients: int = 0
     raft_protocol: int = 2
 
@@ -71,22 +62,22 @@ def plan_nodes(spec: ClusterSpec, directory: Path) -> dict[str, AgentRecord]:
         raise UsageError(f"a local cluster needs 1 to {NODES_MAX} nodes, got {spec.count}{clients}")
     if spec.clients and not spec.elects:
         raise UsageError("client nodes require Raft leader election to be enabled")
-    hosts = spec.hosts or tuple(map(NodeHost, plan_places(spec.base, total, spec.ports)))
+    places = plan_places(spec.base, total, spec.ports)
     labels = spec.labels or ("",) * spec.count
     if len(labels) != spec.count:
         raise UsageError(f"expected {spec.count} labels (one per node) or none, got {len(labels)}")
-    servers = zip(hosts[: spec.count], labels, strict=True)
+    servers = zip(places[: spec.count], labels, strict=True)
     nodes = {}
-    for number, (host, label) in enumerate(servers, start=1):
+    for number, (place, label) in enumerate(servers, start=1):
         name = f"s{number}"
-        command = _server_command(spec, name, host.place, directory / name)
+        command = _server_command(spec, name, place, directory / name)
         if spec.elects:
             command += ("--bootstrap-expect", str(labels.count(label)))
-        nodes[name] = AgentRecord(name, host.place, command, label=label, enter=host.enter)
-    for number, host in enumerate(hosts[spec.count :], start=1):
+        nodes[name] = AgentRecord(name, place, command, label=label)
+    for number, place in enumerate(places[spec.count :], start=1):
         name = f"c{number}"
-        command = _client_command(spec, name, host.place, directory / name)
-        nodes[name] = AgentRecord(name, host.place, command, enter=host.enter, role=Role.CLIENT)
+        command = _client_command(spec, name, place, directory / name)
+        nodes[name] = AgentRecord(name, place, command, role=Role.CLIENT)
     return nodes
 
 

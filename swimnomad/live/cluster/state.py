@@ -33,7 +33,7 @@ class AgentRecord(Value, frozen=True):
     """One agent of a local cluster; `process` is None until it is first started.
 
     `paused` is true between our SIGSTOP and SIGCONT. `label` is the memberlist label for its
-    current or next run. `enter` is the command prefix for a node on another host.
+    current or next run.
     """
 
     name: str
@@ -42,7 +42,6 @@ class AgentRecord(Value, frozen=True):
     process: ProcessMark | None = None
     paused: bool = False
     label: str = ""
-    enter: tuple[str, ...] = ()
     role: Role = Role.SERVER
 
 

@@ -1,4 +1,5 @@
-"""Runs scenarios with each agent in its own network namespace.
+"""Runs scenarios with each node in its own network namespace.
 
-Start with `backend.py`.
+`backend.py` starts the sandbox. Inside it, `program_backend.py` observes the nodes, `fleet.py`
+connects them, and `node.py` runs the program of each.
 """

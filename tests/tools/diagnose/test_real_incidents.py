@@ -53,6 +53,15 @@ def test_warnings_and_errors_alone_can_name_the_node(name):
     assert result.is_top_right, str(result)
 
 
+def test_excerpts_from_unknown_writers_are_not_mistaken_for_one_side_of_a_partition():
+    incident = INCIDENTS["consul-blackout"]
+    excerpts = [
+        text[text.rfind("\n", 0, text.index("Suspect")) :] for text in incident.texts.values()
+    ]
+    result = diagnose(incident._replace(texts=dict(zip("abcdefg", excerpts, strict=True))))
+    assert result.is_top_right, str(result)
+
+
 def test_a_finding_quotes_its_lines_and_names_the_products_port():
     incident = INCIDENTS["consul-udp"]
     (finding,) = diagnose(incident).findings

@@ -92,6 +92,8 @@ def _is_widespread(case: PoolCase, part: list[Symptom], nearby: list[Symptom]) -
         return False
     refutations = having(case.unexplained(start, end + case.gap), Sign.REFUTED)
     running = {*accusers(nearby), *accusers(refutations), *targets(refutations)}
+    if sum(not log.named for log in case.logs.logs) > 2:  # Any target may be one of the writers.
+        running.update(targets(nearby))
     # Nodes that only others accuse may simply be down.
     mutual = [one for one in part if one.target in running or one.sign is Sign.TCP_ONLY]
     observers = len(case.observers(start))

@@ -105,7 +105,9 @@ def _failed_together(case: PoolCase, probes: Sequence[Symptom], window: Sequence
     confirmed = targets(one for one in probes if one.is_confirmed)
     if len(confirmed) < 2 or any(node in case.writers for node in lost):
         return False
-    if having(window, Sign.REFUSED):
+    # Logs that do not name their writers may be those of the lost nodes.
+    unnamed = {one.accuser for one in probes if not case.log_of(one.event).named}
+    if having(window, Sign.REFUSED) or len(unnamed) > max(len(lost) / 2, 1):
         return False
     first = sorted({one.target: one.time for one in reversed(probes) if one.is_confirmed}.values())
     # The fewer logs there are, the longer it takes until one of them probes a given node.

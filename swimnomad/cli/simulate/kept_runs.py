@@ -31,6 +31,8 @@ def cache_option(command: Callable[..., object]) -> Callable[..., object]:
 def open_store(directory: Path | None, command: str) -> RunStore | None:
     """Open the result cache, or warn and return None if the command has to run without it.
 
+    The cache is closed when the command ends.
+
     Args:
         directory: The value of `--cache-dir`; None for the default directory.
         command: The command's name, for warnings.
@@ -45,7 +47,8 @@ def open_store(directory: Path | None, command: str) -> RunStore | None:
         click.echo(f"swimnomad {command}: warning: {text}", err=True)
 
     try:
-        return RunStore(directory or default_folder(), warn)
+        store = RunStore(directory or default_folder(), warn)
+        return click.get_current_context().with_resource(store)
     except UsageError as error:
         if directory is not None and not isinstance(error, CacheUnavailable):
             raise

@@ -139,8 +139,6 @@ def command(
         with opened_engine(jobs, cluster) as engine:
             is_complete = _run(sweep, engine, store, confirm=not yes)
     finally:  # Write even if a run crashed: the other results are still useful.
-        if store is not None:
-            store.close()
         files.write(sweep.outcomes)
     if report is not None:
         words = ["swimnomad", "sweep", file.word, "--seeds", f"{seeds[0]}..{seeds[-1]}"]

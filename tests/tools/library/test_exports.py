@@ -24,11 +24,12 @@ def python(*words, cwd=ROOT):
 
 
 def test_importing_the_package_loads_next_to_nothing():
-    code = "import sys; old = set(sys.modules); import swimnomad; print(*set(sys.modules) - old)"
+    before = "import __future__, importlib, sys, types, warnings; old = set(sys.modules)"
+    code = f"{before}; import swimnomad; print(*set(sys.modules) - old)"
     loaded = set(python("-c", code).stdout.split())
     assert "swimnomad" in loaded
     others = {name for name in loaded if not name.startswith(("importlib", "swimnomad.base"))}
-    assert others <= {"swimnomad", "__future__", "types", "warnings"}
+    assert others == {"swimnomad"}
 
 
 def test_type_checkers_and_programs_see_the_same_names():

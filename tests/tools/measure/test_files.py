@@ -130,6 +130,7 @@ def test_memory_does_not_grow_with_the_file(tmp_path, monkeypatch):
     monkeypatch.setattr(lines, "_CHUNK_BYTES", 4096)
     path = tmp_path / "ping.txt"
     path.write_text("\n".join([HEAD, *map(reply, range(1, 10_001)), summary(10_000, 10_000)]))
+    study_files([path])  # Imports and compiled patterns are not part of the cost per line.
     tracemalloc.start()
     try:
         study_files([path])

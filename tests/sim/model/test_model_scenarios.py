@@ -107,7 +107,7 @@ def test_traffic_is_that_of_the_exact_simulator() -> None:
         (
             "cluster",
             "raft: true",
-            "cluster.raft: not supported on model, which supports nodes, regions, zones, profile",
+            "cluster.raft: not supported on model, which supports nodes, regions, zones, product",
         ),
         ("cluster", "overrides: {reap_interval: 1s}", "cluster.overrides.reap_interval: not"),
         (

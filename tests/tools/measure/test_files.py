@@ -129,14 +129,18 @@ def test_a_file_over_the_limit_is_refused_unread(tmp_path, monkeypatch):
 def test_memory_does_not_grow_with_the_file(tmp_path, monkeypatch):
     monkeypatch.setattr(lines, "_CHUNK_BYTES", 4096)
     path = tmp_path / "ping.txt"
-    path.write_text("\n".join([HEAD, *map(reply, range(1, 10_001)), summary(10_000, 10_000)]))
-    study_files([path])  # Imports and compiled patterns are not part of the cost per line.
-    tracemalloc.start()
-    try:
-        study_files([path])
-        assert tracemalloc.get_traced_memory()[1] < path.stat().st_size / 5
-    finally:
-        tracemalloc.stop()
+
+    def peak(pings):
+        path.write_text("\n".join([HEAD, *map(reply, range(1, pings + 1)), summary(pings, pings)]))
+        tracemalloc.start()
+        try:
+            study_files([path])
+            return tracemalloc.get_traced_memory()[1]
+        finally:
+            tracemalloc.stop()
+
+    small = peak(2_000)
+    assert peak(12_000) - small < path.stat().st_size / 10
 
 
 def test_consul_coordinates_are_compared_only_within_a_pool():

@@ -1,7 +1,7 @@
 """Compare the simulator with real Consul agents: `python -m reproduce.real_consul`.
 
 Runs `swimnomad compare` on four built-in scenarios, and writes the table into
-docs/explanation/accuracy.md. It needs `consul` on PATH and takes about 20 minutes, mostly idle.
+docs/explanation/accuracy.md. It needs `consul` on PATH and takes about 15 minutes, mostly idle.
 """
 
 from __future__ import annotations

@@ -11,12 +11,14 @@ import os
 import subprocess
 import sys
 import sysconfig
+import tomllib
 import venv
 from pathlib import Path
 from urllib.request import urlopen
 
 import pytest
 
+from swimnomad import __version__
 from swimnomad.scenario.files.shipped import scenario_names
 from swimnomad.scenario.run import run_file
 
@@ -189,3 +191,9 @@ runpy.run_path(str(package / "shipped" / "pause_survival.py"))
         [python, "-c", code], cwd=swimnomad.folder, env=swimnomad.environment, check=True
     )
     assert (swimnomad.folder / "pause.html").exists()
+
+
+def test_the_program_has_the_version_of_the_package_and_the_changelog():
+    project = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf-8"))["project"]
+    assert __version__ == project["version"]
+    assert f"\n## {__version__}\n" in (ROOT / "CHANGELOG.md").read_text(encoding="utf-8")

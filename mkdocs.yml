@@ -52,6 +52,7 @@ nav:
   - Explanation:
       - explanation/swim.md
       - explanation/accuracy.md
+      - explanation/diagnosis.md
       - explanation/architecture.md
       - explanation/server-design.md
       - explanation/safe-rules.md

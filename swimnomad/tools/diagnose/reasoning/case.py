@@ -120,7 +120,7 @@ class PoolCase:
         joins = self.about(node, MessageKind.JOINED)
         for index in range(bisect_left(joins, after, key=_TIME), len(joins)):
             join = joins[index]
-            # A starting node logs a join for every member that it is told about.
+            # A starting node logs a join for every member in the list that it receives.
             is_new = any(0 <= join.time - start <= self.slack for start in self.log_of(join).starts)
             if join.writer != node and not is_new:
                 yield join

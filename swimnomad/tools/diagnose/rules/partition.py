@@ -68,7 +68,7 @@ def _explain(case: PoolCase, probes: list[Symptom]) -> Explanation | None:
     large = sorted({*large, *case.members} - set(small))
     side = set(small)
     own = [one for one in window if _crosses(one, side)]
-    # Each side goes on marking the other's nodes failed, one by one.
+    # Each side continues to mark the other's nodes failed, one by one.
     later = case.unexplained(window[-1].time, (healed or math.inf) + case.gap)
     own += [one for one in later[1:] if (one.event.writer in side) != (one.target in side)]
     case.explain_with_aftermath(own)

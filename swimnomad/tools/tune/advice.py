@@ -158,17 +158,15 @@ def _conclusion(best: Scorecard, option: Option, search: SettingsSearch) -> Iter
         yield f"The recommended settings meet {met}."
     else:
         missed = listed([display_name(name) for name in best.unmet])
-        if len(search.tried) == 1:
-            others = " No other settings promise better." if targets.tunable else ""
-            is_over = search.state == "complete"
-            yield f"The {current} miss {missed}.{others if is_over else ''}"
+        if is_current:
+            yield f"The {current} miss {missed}."
+            if targets.tunable and best.improvable and search.state == "complete":
+                yield "No other settings were found to do better."
         else:
-            which = f"{current} come closest" if is_current else "recommended ones come closest"
-            count = len(search.tried)
-            yield f"None of the {count} sets of settings tried meets all targets. The {which}."
+            yield f"The recommended settings come closest, but still miss {missed}."
         if "false-verdicts" in best.unmet and not option.figures.failed_trials:
             yield "The false positive target may be met, but the trials cannot confirm it."
-        if len(best.ratios()) > 1 and targets.tunable and search.state == "complete":
+        if len(best.ratios()) > 1 and not targets.probes_fixed and search.state == "complete":
             yield "The targets compete: relax one, and the others become easier to meet."
 
 

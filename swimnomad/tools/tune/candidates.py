@@ -87,7 +87,7 @@ class Candidates:
             ).timings
         # Nothing seems safe enough: try the safest, unless it is no better than what was tried.
         least = min((one.risk for one in fresh), default=math.inf)
-        compared = [found.risk for one, found in known if one.unmet == ("false-verdicts",)]
+        compared = [found.risk for one, found in known if one.improvable == ("false-verdicts",)]
         if not fresh or 1.5 * least >= min(compared, default=math.inf):
             return None
         safest = [one for one in fresh if one.risk <= 1.5 * least]
@@ -99,9 +99,11 @@ class Candidates:
         detection, traffic = targets.detect_within or math.inf, targets.bandwidth or math.inf
         measured, estimated = known[0]
         traffic *= estimated.traffic / (measured.bandwidth or estimated.traffic)
-        for number, (one, found) in enumerate(known):
-            # The current settings may be far from any candidate, so they do not correct the limit.
-            if number and "detect-within" in one.unmet:
+        if targets.probes_fixed:
+            detection = math.inf
+        for one, found in known:
+            if "detect-within" in one.improvable:
+                # The ratio is capped because a crash that timed out makes it infinite.
                 detection = min(detection, found.detection / min(one.ratios()["detect-within"], 2))
             if "bandwidth" in one.unmet:
                 traffic = min(traffic, found.traffic / one.ratios()["bandwidth"])

@@ -131,6 +131,13 @@ class Scorecard:
         """The names of the targets that the simulated figures miss."""
         return tuple(name for name, ratio in self.ratios().items() if ratio > 1)
 
+    @property
+    def improvable(self) -> tuple[str, ...]:
+        """The missed targets, except a detection time that the product's fixed timings dictate."""
+        return tuple(
+            name for name in self.unmet if name != "detect-within" or not self.targets.probes_fixed
+        )
+
     def figures(self) -> Figures:
         """Summarize the measurements."""
         best = upper = events = 0.0

@@ -42,6 +42,8 @@ CLEAR_ROUNDS = 3
 interval, it is e times rarer that no member has probed the crashed one."""
 RATE_EXPONENT = 0.25
 """Exponent that makes ratios of false positive rates comparable with the other ratios."""
+WORTH_A_CHANGE = 0.9
+"""Fraction of the current settings' worst miss that others must beat, if they also miss."""
 SHORTER: dict[OutageKind, float] = {"pause": 0.88, "stall": 0.6}
 """Ratio of each outage that is tried to the previous, failed one."""
 OUTAGE_MIN = 0.2
@@ -121,17 +123,18 @@ class SettingsSearch:
         self.tried: list[Scorecard] = []
         """The scorecard of each set of timings, starting with the current ones."""
         self.current = self._add(targets.current)
+        self._chosen: Scorecard | None = None
 
     def run(self) -> None:
         """Run the search. Its results stay consistent if it is interrupted."""
         try:
             self._search()
             self._deadline = 1.0
-            shown = self.shown
-            for scorecard in shown:
+            self._chosen = self.best
+            for scorecard in self.shown if self.state == "complete" else ():
                 self._evaluate(scorecard, is_shown=True)
             for kind in SHORTER:
-                for scorecard in shown:
+                for scorecard in self.shown:
                     self._find_survival(scorecard, kind)
         except _OutOfTime:
             pass
@@ -140,17 +143,19 @@ class SettingsSearch:
 
     @property
     def best(self) -> Scorecard:
-        """The settings that miss the fewest targets by the least; the earliest win a tie."""
+        """The settings that miss the fewest targets by the least."""
 
         def rank(scorecard: Scorecard) -> tuple[int, float]:
-            ratios = scorecard.ratios()
-            if "false-verdicts" in scorecard.unmet:
+            ratios, unmet = scorecard.ratios(), scorecard.improvable
+            if "false-verdicts" in unmet:
                 # The bound mostly reflects the number of trials, which differs between candidates.
                 rate = scorecard.figures().false_positives / self.targets.simulated_rate
                 ratios["false-verdicts"] = (1 + rate) ** RATE_EXPONENT
-            return len(scorecard.unmet), max([1.0, *ratios.values()])
+            worst = max((ratios[name] for name in unmet), default=1.0)
+            return len(unmet), worst * (WORTH_A_CHANGE if scorecard is self.current else 1.0)
 
-        return min((one for one in self.tried if one.is_usable), key=rank, default=self.current)
+        usable = (one for one in self.tried if one.is_usable)
+        return self._chosen or min(usable, key=rank, default=self.current)
 
     @property
     def shown(self) -> list[Scorecard]:
@@ -178,7 +183,7 @@ class SettingsSearch:
                         self._evaluate(self._add(self.targets.timings_of(profile)), is_shown=True)
                 return
             candidates = Candidates(self.targets)
-            while self.tried[-1].unmet and len(self.tried) <= self._effort.candidates:
+            while self.tried[-1].improvable and len(self.tried) <= self._effort.candidates:
                 timings = candidates.propose(self.tried)
                 if timings is None:
                     return
@@ -190,7 +195,7 @@ class SettingsSearch:
             return
 
         def is_dropped(*targets: str) -> bool:
-            return not is_shown and any(name in scorecard.unmet for name in targets)
+            return not is_shown and any(name in scorecard.improvable for name in targets)
 
         if scorecard.bandwidth is None:
             self._measure_idle(scorecard)
@@ -208,7 +213,7 @@ class SettingsSearch:
             return
         while more := self._more_trials(scorecard, is_shown=is_shown):
             self._add_trials(scorecard, more)
-        scorecard.is_complete = is_shown or not scorecard.unmet
+        scorecard.is_complete = is_shown or not scorecard.improvable
 
     def _measure_idle(self, scorecard: Scorecard) -> None:
         """Measure the traffic, and derive the causes of false positives."""

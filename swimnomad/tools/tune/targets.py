@@ -105,6 +105,11 @@ class Targets(Value, frozen=True):
         return tuple(name for name in TUNED if name in self.definition.settings)
 
     @property
+    def probes_fixed(self) -> bool:
+        """Whether neither a setting nor a profile can change the product's detection time."""
+        return "probe_interval" not in self.tunable and len(self.definition.profiles) == 1
+
+    @property
     def has_target(self) -> bool:
         """Whether there is anything to search for."""
         return bool(self.detect_within or self.false_verdicts or self.bandwidth)

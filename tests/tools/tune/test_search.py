@@ -83,6 +83,15 @@ def test_only_the_settings_of_the_product_are_simulated_and_printed(product) -> 
     check_scenario(demonstration("saved", advice.targets, advice.recommended.timings), "sim")
 
 
+def test_a_fixed_detection_time_does_not_prevent_meeting_other_targets() -> None:
+    options = {"product": "loki", "stalls": "1s/1h", "detect_within": "10s"}
+    engine = FormulaEngine()
+    advice = advised(engine, **options)
+    assert (advice.keep, advice.recommended.unmet) == (True, ("detect-within",))
+    assert all(set(one.scenario.cluster.overrides) <= {"compression"} for one in engine.trials)
+    assert "has fixed probe and suspicion timings" in " ".join(advice.notes)
+
+
 def test_a_product_with_profiles_is_shown_with_each() -> None:
     advice = advised(product="serf")
     assert [one.timings.profile for one in advice.options] == ["wan", "local", "lan"]
@@ -135,6 +144,16 @@ def test_an_interrupted_search_reports_what_it_knows() -> None:
         assert list(rows(advice))[1][-1] == "not measured"
     # Without trials, every stall counts as a false positive.
     assert interrupted_after(6).recommended.figures.false_positives_max >= 1 / 600
+
+
+def test_time_is_reserved_for_the_longest_pause_and_stall() -> None:
+    search = SettingsSearch(
+        targets_with(detect_within="20s"), FormulaEngine(), used=lambda: 0.8 * (search.runs > 25)
+    )
+    search.run()
+    advice = advice_of(search)
+    assert advice.state == "time is over"
+    assert all(one.figures.longest_stall for one in advice.options)
 
 
 def test_the_time_limit_ends_the_search() -> None:

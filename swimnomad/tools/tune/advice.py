@@ -18,7 +18,7 @@ from swimnomad.tools.tune.search import SearchState, SettingsSearch
 from swimnomad.tools.tune.targets import MONTH, PERIODS, UNSEEN_FRACTION_MAX, Targets, display_name
 from swimnomad.tools.tune.timings import Timings
 
-TRIAL_NAMES = {"stall": "stall", "burst": "loss burst", "suspicion": "failed probe"}
+TRIAL_NAMES = {"burst": "loss burst", "suspicion": "failed probe"}
 
 
 class Option(Value, frozen=True):
@@ -259,8 +259,9 @@ def _about_trials(scorecard: Scorecard, figures: Figures) -> str:
     done: Counter[str] = Counter()
     failed: Counter[str] = Counter()
     for cause, results in scorecard.results.items():
-        done[TRIAL_NAMES[cause.kind]] += len(results)
-        failed[TRIAL_NAMES[cause.kind]] += sum(one.failure_events > 0 for one in results)
+        name = TRIAL_NAMES.get(cause.kind, cause.kind)
+        done[name] += len(results)
+        failed[name] += sum(one.failure_events > 0 for one in results)
     if figures.failure_events_max is not None:
         counts = [f"{n} of {plural(done[name], name)}" for name, n in failed.items() if n]
         is_weighted = any(one.quantiles != (0, 1) for one in scorecard.results)

@@ -15,9 +15,9 @@ from typing import Any
 import msgspec
 
 from swimnomad.base.names import Value
-from swimnomad.tools.tune.causes import stall_causes
+from swimnomad.tools.tune.causes import double_stall_causes, stall_causes
 from swimnomad.tools.tune.distributions import quantile
-from swimnomad.tools.tune.estimates import ClosedForms
+from swimnomad.tools.tune.estimates import PROMPT_FRACTION, ClosedForms
 from swimnomad.tools.tune.scorecard import Scorecard
 from swimnomad.tools.tune.targets import Targets
 from swimnomad.tools.tune.timings import Timings
@@ -28,7 +28,7 @@ PROBE_TIMEOUT_MIN = 0.1
 """Shortest timeout in seconds, because real processes have delays that are not simulated."""
 OTHER_VALUES: dict[str, tuple[float, ...]] = {
     "retransmit_mult": (4, 6, 8),
-    "gossip_interval": (0.2,),
+    "gossip_interval": (0.1, 0.2),
     "push_pull_interval": (5.0, 10.0, 30.0, 60.0, 120.0),
 }
 """Values to try besides the current one, for the settings that only support failure detection."""
@@ -130,6 +130,10 @@ class Candidates:
         for cause, seconds in self._stalls:
             is_of_all = cause.is_of_all
             risk += cause.per_second * estimates.flap_risk(timings, seconds, is_of_all=is_of_all)
+        for cause in double_stall_causes(self._targets, estimates.refutation_time(timings)):
+            assert cause.stall is not None
+            seconds = quantile(cause.stall.lasting, 0.5)
+            risk += cause.per_second * estimates.double_stall_risk(timings, seconds)
         for per_second, seconds in self._bursts(timings):
             risk += per_second * estimates.flap_risk(timings, seconds, is_of_all=True)
         traffic = estimates.traffic(timings)
@@ -167,9 +171,9 @@ class Candidates:
                 yield msgspec.structs.replace(timings, probe_timeout=timeout)
 
     def _is_confirmable(self, mult: int) -> bool:
-        """Return whether a crash gets its confirmations in time, or needs none."""
+        """Return whether a crash gets its confirmations even if other members are down too."""
         members = self._targets.members
-        return mult > members or mult - 2 <= max(0.8 * (members - 2), 10)
+        return mult > members or mult - 2 <= max(PROMPT_FRACTION * (members - 2), 1)
 
     def _probe_timeout(self, interval: float) -> float | None:
         """Return a timeout that leaves time for indirect probes; None if the interval has none."""

@@ -4,6 +4,7 @@ A rate such as one false positive per month cannot be observed in minutes of sim
 each trial contains one disturbance, and its result is weighted by the rate of that disturbance:
 
 - a stall, at the rate in the network description;
+- two stalls in quick succession, of which the second cuts off the refutations after the first;
 - a burst of lost packets, at the rate measured in an idle cluster;
 - a suspicion that arises from independently lost or late packets, at a computed rate.
 
@@ -13,6 +14,7 @@ ten times rarer than the previous one, with separate trials.
 
 from __future__ import annotations
 
+import math
 import random
 from collections.abc import Iterator
 from typing import Literal
@@ -38,12 +40,14 @@ class FalsePositiveCause(Value, frozen=True):
         per_second: Its rate in the real network.
         stall: The description of a stall.
         quantiles: Lower and upper quantile of the length of a stall or burst.
+        gap_max: The longest time between the two halves of a double stall, in seconds.
     """
 
-    kind: Literal["stall", "burst", "suspicion"]
+    kind: Literal["stall", "double stall", "burst", "suspicion"]
     per_second: float
     stall: StallSpec | None = None
     quantiles: tuple[float, float] = (0.0, 1.0)
+    gap_max: float = 0.0
 
     @property
     def is_of_all(self) -> bool:
@@ -70,6 +74,14 @@ def stall_causes(targets: Targets) -> Iterator[FalsePositiveCause]:
             yield FalsePositiveCause("stall", (top - low) / spec.every, spec, (low, top))
             if is_last:
                 break
+
+
+def double_stall_causes(targets: Targets, gap_max: float) -> Iterator[FalsePositiveCause]:
+    """Yield the stalls of the whole network that another follows within `gap_max` seconds."""
+    specs = [spec for spec in targets.network.stalls if spec.of == "all"]
+    followed = -math.expm1(-gap_max * sum(1 / spec.every for spec in specs))
+    for spec in specs:
+        yield FalsePositiveCause("double stall", followed / spec.every, spec, gap_max=gap_max)
 
 
 def burst_causes(targets: Targets, per_second: float) -> Iterator[FalsePositiveCause]:

@@ -1,7 +1,7 @@
 """Closed forms for detection time, traffic and the rate of suspicions.
 
-`detection`, `traffic` and `flap_risk` are rough. They only decide which candidates are simulated,
-and are never shown. `suspicion_rate` and `missed_refutation` are factors of the reported bound, so
+Detection, traffic and the risks are rough. They only decide which candidates are simulated, and
+are never shown. `suspicion_rate` and `missed_refutation` are factors of the reported bound, so
 they err on the high side.
 """
 
@@ -19,6 +19,10 @@ from swimnomad.tools.tune.timings import Timings
 
 FIRST_PROBE_ROUNDS = 4.6
 """Probe intervals within which some member probes a crashed one, at p99: ln(100)."""
+PROMPT_FRACTION = 0.8
+"""Fraction of the peers that confirm a crash within the shortest suspicion timeout."""
+LAST_CONFIRMATION_PASSES = 1.7
+"""Probe passes within which all peers confirm a crash."""
 PROBE_BYTES = 96
 """Size of a ping and its ack. This and the next two sizes were measured in the simulator."""
 STATE_BYTES = 400
@@ -27,6 +31,10 @@ SEGMENTS = 6
 """Number of segments in a TCP fallback probe, which is assumed to fail if any is lost."""
 CONFIRMATION_ODDS = 0.2
 """Ratio of the suspicions with c + 1 confirmations to those with c, after a simulated stall."""
+DOUBLE_CONFIRMATION_ODDS = 0.35
+"""The same ratio after two stalls in quick succession."""
+CONFIRMATIONS_MAX = 12
+"""Number of confirmations above which suspicions are too rare to matter."""
 
 
 class ClosedForms:
@@ -57,8 +65,19 @@ class ClosedForms:
     def detection(self, timings: Timings) -> float:
         """Return the p99 time for all members to detect a crash, in seconds."""
         rounds = min(FIRST_PROBE_ROUNDS, self._members) + 1
-        suspicion = timings.suspicion_least(self._members)
+        shortest, longest, needed = self._suspicion(timings)
+        # The last peers may confirm a whole pass later than the others.
+        prompt = int(PROMPT_FRACTION * (self._members - 2))
+        all_confirm = LAST_CONFIRMATION_PASSES * (self._members - 1) * timings.probe_interval
+        unconfirmed = remaining_suspicion(min(prompt, needed), needed, 0.0, shortest, longest)
+        suspicion = max(shortest, min(unconfirmed, all_confirm))
         return rounds * timings.probe_interval + suspicion + self.spread(timings)
+
+    def _suspicion(self, timings: Timings) -> tuple[float, float, int]:
+        """Return the shortest and longest suspicion timeout, and the confirmations between them."""
+        shortest = timings.suspicion_least(self._members)
+        needed = timings.suspicion_mult - 2 if timings.suspicion_mult <= self._members else 0
+        return shortest, shortest * self._fixed["suspicion_max_timeout_mult"], max(needed, 0)
 
     def traffic(self, timings: Timings) -> float:
         """Return the idle traffic per member, in bytes per second."""
@@ -96,21 +115,40 @@ class ClosedForms:
         accuser's next probe of it, or after a push/pull. That races with the suspicion timeout.
         """
         members, interval = self._members, timings.probe_interval
-        shortest, spread = timings.suspicion_least(members), self.spread(timings)
+        shortest, longest, needed = self._suspicion(timings)
+        spread = self.spread(timings)
         if not is_of_all and outage + spread > interval + shortest:
             return 1.0
         period = timings.push_pull_period(members)
         wait = 1 / (1 / ((members + 8) * interval) + 2 / period)
-        needed = timings.suspicion_mult - 2 if timings.suspicion_mult <= members else 0
-        longest = shortest * self._fixed["suspicion_max_timeout_mult"]
         suspicions = (members if is_of_all else 1) * outage / (interval + outage / 3)
         missed = members * self.missed_refutation(timings)
         risk = 0.0
-        for count in range(min(max(needed, 0), 12) + 1):
+        for count in range(min(needed, CONFIRMATIONS_MAX) + 1):
             left = max(remaining_suspicion(count, needed, outage + spread, shortest, longest), 0)
             unrefuted = math.exp(-((left / wait) ** 2))
             risk += CONFIRMATION_ODDS**count * (unrefuted + missed * no_push_pull(left, period))
         return min(suspicions * risk, 1.0)
+
+    def refutation_time(self, timings: Timings) -> float:
+        """Return the seconds in which a suspicion and then its refutation reach all members."""
+        return 2 * self.spread(timings)
+
+    def double_stall_risk(self, timings: Timings, outage: float) -> float:
+        """Return the approximate probability of a flap if a second stall cuts off refutations.
+
+        The members that missed a refutation then depend on a push/pull.
+        """
+        shortest, longest, needed = self._suspicion(timings)
+        period = timings.push_pull_period(self._members)
+        risk = sum(
+            DOUBLE_CONFIRMATION_ODDS**count
+            * no_push_pull(
+                max(remaining_suspicion(count, needed, outage, shortest, longest), 0), period
+            )
+            for count in range(min(needed, CONFIRMATIONS_MAX) + 1)
+        )
+        return min(self._members * risk, 1.0)
 
 
 def no_push_pull(seconds: float, period: float) -> float:

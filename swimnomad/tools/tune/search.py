@@ -20,7 +20,12 @@ from swimnomad.tools.batch.statistics import upper_bound
 from swimnomad.tools.engines import Engine
 from swimnomad.tools.sweep.store import RunStore
 from swimnomad.tools.tune.candidates import Candidates
-from swimnomad.tools.tune.causes import FalsePositiveCause, burst_causes, stall_causes
+from swimnomad.tools.tune.causes import (
+    FalsePositiveCause,
+    burst_causes,
+    double_stall_causes,
+    stall_causes,
+)
 from swimnomad.tools.tune.distributions import quantile
 from swimnomad.tools.tune.estimates import ClosedForms
 from swimnomad.tools.tune.scorecard import Scorecard
@@ -75,7 +80,7 @@ class Effort(Value, frozen=True):
         def runs(seconds: float, least: int, most: int) -> int:
             return min(max(round(seconds / cost), least), most)
 
-        return cls(6, runs(10, 100, 300), runs(2, 6, 24), runs(35, 48, 400), runs(3, 8, 60))
+        return cls(6, runs(10, 100, 300), runs(2, 6, 24), runs(35, 48, 400), runs(3, 6, 60))
 
 
 class TuneProgress(Value, frozen=True):
@@ -229,6 +234,7 @@ class SettingsSearch:
             rate = max(rate, results[0].suspicion_rate)
         causes = [
             *stall_causes(self.targets),
+            *double_stall_causes(self.targets, self._estimates.refutation_time(scorecard.timings)),
             *burst_causes(self.targets, scale * results[-1].burst_rate),
             *([FalsePositiveCause("suspicion", rate)] if rate else ()),
         ]
@@ -254,7 +260,7 @@ class SettingsSearch:
     def _more_trials(
         self, scorecard: Scorecard, *, is_shown: bool
     ) -> dict[FalsePositiveCause, int]:
-        """Return new totals for the causes that keep the bound above the target."""
+        """Return a new total for the cause that adds most to a bound above the target."""
         bounds, most = scorecard.bounds(), self._effort.trials
         wanted = self.targets.simulated_rate
         if math.fsum(bounds.values()) <= wanted:
@@ -267,11 +273,13 @@ class SettingsSearch:
             wanted = max(wanted, 2 * scorecard.figures().false_positives)
             if math.fsum(bounds.values()) <= wanted:
                 return {}
-        return {
-            cause: min(2 * len(results), most)
-            for cause, results in scorecard.results.items()
-            if 0 < len(results) < most and bounds[cause] > wanted / (2 * len(bounds))
-        }
+        counts = {cause: len(results) for cause, results in scorecard.results.items()}
+        unfinished = [cause for cause, count in counts.items() if 0 < count < most]
+        cause = max(unfinished, key=bounds.__getitem__, default=None)
+        if cause is None or bounds[cause] < wanted / (2 * len(bounds)):
+            return {}
+        step = max(self._effort.first_trials, counts[cause] // 4)
+        return {cause: min(counts[cause] + step, most)}
 
     def _is_hopeless(self, scorecard: Scorecard) -> bool:
         """Return whether even the maximum number of trials is unlikely to meet the target."""
@@ -315,7 +323,7 @@ class SettingsSearch:
     def _failed_stalls(self, scorecard: Scorecard) -> Iterable[float]:
         """Yield the durations of the stalls of the whole network that caused a false positive."""
         for series, (cause, results) in enumerate(scorecard.results.items(), 4):
-            if cause.stall is not None and cause.is_of_all:
+            if cause.kind == "stall" and cause.stall is not None and cause.is_of_all:
                 for number, result in enumerate(results):
                     if result.failure_events:
                         fraction = cause.sample(self._seed(series, number))

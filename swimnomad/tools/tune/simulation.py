@@ -38,7 +38,7 @@ class Trial(Value, frozen=True):
 
     Attributes:
         kind: `crashes` and `quiet` run the scenario to its end. The others start a disturbance
-            after `scenario.settle` seconds: an `outage` is the scenario's only step, a `burst` is
+            after `scenario.settle` seconds: an `outage` is the scenario's steps, a `burst` is
             a run of lost packets, and a `suspicion` is a single failed probe.
         on: `sim` or `model`.
         burst_quantile: The quantile of a burst's length.
@@ -174,9 +174,11 @@ class _WatchedCluster:
         """Start the disturbance, and run until no suspicion is open."""
         trial, world = self._trial, self._world
         if trial.kind == "outage":
-            (step,) = trial.scenario.steps
-            run_to_end(self._runner.act(step, "1"))
-            self._run_while(lambda: True, step.args.length)
+            for number, step in enumerate(trial.scenario.steps, 1):
+                if isinstance(step.after, float):
+                    self._run_while(lambda: True, step.after)
+                run_to_end(self._runner.act(step, str(number)))
+                self._run_while(lambda: True, step.args.length)
         elif trial.kind == "burst":
             line = self._start_burst()
             self._run_while(lambda: line.forced_losses > 0, 2 * self._grace)

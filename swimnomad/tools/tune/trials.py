@@ -113,7 +113,10 @@ class Trials:
         scenario = self._scenario(members, on)
         if cause.stall is not None:
             length = quantile(cause.stall.lasting, cause.sample(seed))
-            return self._outage(scenario, _stall(cause.stall, length, scenario), seed, on)
+            steps = [TimedStep(_stall(cause.stall, length, scenario))]
+            if cause.kind == "double stall":
+                steps.append(_second_stall(cause.gap_max, scenario, seed))
+            return self._outage(scenario, steps, seed, on)
         kind: Literal["burst", "suspicion"] = "burst" if cause.kind == "burst" else "suspicion"
         settle = self._warm_up(seed, WARM_UP_ROUNDS if kind == "burst" else 1)
         scenario = msgspec.structs.replace(scenario, settle=settle)
@@ -125,17 +128,19 @@ class Trials:
         step: StepKind = StallStep(lasting=seconds)
         if kind == "pause":
             step = PauseStep(("random",), lasting=seconds)
-        trial = self._outage(self._scenario(members, on, has_stalls=False), step, seed, on)
+        trial = self._outage(
+            self._scenario(members, on, has_stalls=False), [TimedStep(step)], seed, on
+        )
         return msgspec.structs.replace(trial, stops_at_flap=True)
 
-    def _outage(self, scenario: Scenario, step: StepKind, seed: int, on: str) -> Trial:
+    def _outage(self, scenario: Scenario, steps: list[TimedStep], seed: int, on: str) -> Trial:
         # The start of the first pass is the worst time for an outage: the members that are
         # suspected during it will not be probed again before the next pass.
         scenario = msgspec.structs.replace(
             scenario,
-            steps=(TimedStep(step),),
+            steps=tuple(steps),
             settle=self._warm_up(seed, 1),
-            duration=step.length + self._bound.detection,
+            duration=sum(step.args.length for step in steps) + self._bound.detection,
         )
         return Trial("outage", scenario, seed, on)
 
@@ -176,6 +181,15 @@ class Trials:
             "push_pull_interval": period / push_pull_interval(1.0, members),
         }
         return msgspec.structs.replace(cluster, overrides=overrides)
+
+
+def _second_stall(gap_max: float, scenario: Scenario, seed: int) -> TimedStep:
+    """Return a random stall of the whole network, which starts soon after the previous one."""
+    rng = random.Random(f"{seed}/second")
+    specs = [spec for spec in scenario.network.stalls if spec.of == "all"]
+    (spec,) = rng.choices(specs, [1 / spec.every for spec in specs])
+    step = _stall(spec, quantile(spec.lasting, rng.random()), scenario)
+    return TimedStep(step, after=rng.uniform(0.0, gap_max))
 
 
 def _stall(spec: StallSpec, seconds: float, scenario: Scenario) -> StallStep:

@@ -43,6 +43,6 @@ def outcome(trial: Trial) -> TrialResult:
         return TrialResult(detections=tuple(times))
     if trial.kind == "quiet":
         return TrialResult(bandwidth=130 + 96 / interval)
-    outage = sum(step.args.length for step in scenario.steps)
+    outage = max((step.args.length for step in scenario.steps), default=0)
     reserve = shortest - outage - rng.expovariate(1 / REFUTED_AFTER)
     return TrialResult(failure_events=3 * (reserve < 0), reserve=reserve)

@@ -9,7 +9,12 @@ import pytest
 
 from swimnomad.base.faults import Latency
 from swimnomad.scenario.run import run_scenario
-from swimnomad.tools.tune.causes import FalsePositiveCause, burst_causes, stall_causes
+from swimnomad.tools.tune.causes import (
+    FalsePositiveCause,
+    burst_causes,
+    double_stall_causes,
+    stall_causes,
+)
 from swimnomad.tools.tune.distributions import fraction_above, quantile
 from swimnomad.tools.tune.estimates import ClosedForms
 from swimnomad.tools.tune.simulation import run_trial
@@ -72,6 +77,17 @@ def test_a_stall_between_two_sites_affects_only_them() -> None:
     (step,) = trial.scenario.steps
     assert (step.args.target, step.args.peers) == (("node-1", "node-4"), ("node-2", "node-5"))
     assert run_trial(trial).failure_events == 0
+
+
+def test_a_second_stall_soon_after_the_first_is_more_dangerous() -> None:
+    targets, trials = trials_for(5, "{stalls: {every: 10m, for: 5s}}")
+    (single,), (double,) = stall_causes(targets), double_stall_causes(targets, 1.2)
+    assert double.per_second == pytest.approx(single.per_second * 1.2 / 600, rel=0.01)
+    one, two = (
+        sum(run_trial(trials.disturbance(cause, seed)).failure_events > 0 for seed in range(20))
+        for cause in (single, double)
+    )
+    assert two > one
 
 
 def test_the_ranges_of_a_cause_add_up_and_end_in_a_negligible_tail() -> None:

@@ -57,6 +57,7 @@ nav:
       - explanation/server-design.md
       - explanation/safe-rules.md
       - explanation/scale.md
+      - explanation/tuning.md
       - explanation/speed.md
       - explanation/starved-members.md
       - explanation/compared.md

@@ -11,12 +11,12 @@ from __future__ import annotations
 import argparse
 import math
 import random
+import re
 import sys
 from collections.abc import Iterator, Sequence
+from pathlib import Path
 
-import msgspec
-
-from reproduce.tuned import FRESH_SEEDS, write_table
+from reproduce.tuned import FRESH_SEEDS
 from swimnomad.base.names import Value
 from swimnomad.scenario.runtime.flaps import Flap
 from swimnomad.scenario.runtime.kinds import Scenario
@@ -27,9 +27,10 @@ from swimnomad.tools.tune.advice import Option, advice_of
 from swimnomad.tools.tune.search import Effort, SettingsSearch
 from swimnomad.tools.tune.targets import HOUR, Targets, read_targets
 
+PAGE = Path(__file__).resolve().parent.parent / "docs" / "explanation" / "tuning.md"
 NETWORKS = 20
-PROBES = 60_000
-"""Probes in the brute-force runs of one set of settings: 3.3 hours for five members at 1 s."""
+PROBES = 30_000
+"""Probes in the brute-force runs of one set of settings: 1.7 hours for five members at 1 s."""
 RUNS = 4
 PASSING_FRACTION = 0.9
 
@@ -106,10 +107,8 @@ def brute_force(engine: Engine, targets: Targets, option: Option, probes: int) -
 
 def calibrate(engine: Engine, targets: Targets, probes: int = PROBES) -> Iterator[BruteForce]:
     """Yield the comparison for the default settings, then for the recommended ones if different."""
-    # Only the bound is compared, so the other figures need few runs.
-    effort = msgspec.structs.replace(
-        Effort.for_size(targets.members), crashes=30, survival_trials=1
-    )
+    # Fewer runs than usual make a bound wider, but it must hold all the same.
+    effort = Effort(candidates=2, crashes=20, first_trials=12, trials=48, survival_trials=1)
     search = SettingsSearch(targets, engine, effort=effort)
     search.run()
     for option in reversed(advice_of(search).options):
@@ -142,8 +141,15 @@ def main(arguments: Sequence[str]) -> int:
     lines += ["", f"The bounds were not exceeded on {passed} of {given.networks} networks."]
     print(*lines[-2:], sep="\n")
     if given.write:
-        write_table("calibration", lines)
+        write_table(lines)
     return int(passed < PASSING_FRACTION * given.networks)
+
+
+def write_table(lines: Sequence[str]) -> None:
+    """Replace the text between the comments `calibration` and `end` in the page."""
+    pattern = re.compile("(?<=<!-- calibration -->\n).*?(?=<!-- end -->)", re.DOTALL)
+    text = "\n".join(("", *lines, "", ""))
+    PAGE.write_text(pattern.sub(lambda _: text, PAGE.read_text(encoding="utf-8")), encoding="utf-8")
 
 
 if __name__ == "__main__":

@@ -8,10 +8,8 @@ from __future__ import annotations
 
 import argparse
 import math
-import re
 import sys
 from collections.abc import Sequence
-from pathlib import Path
 
 from swimnomad.tools.batch.statistics import nearest_rank
 from swimnomad.tools.engines import Engine, open_engine
@@ -23,7 +21,6 @@ from swimnomad.tools.tune.targets import Targets, read_targets
 from swimnomad.tools.tune.trials import Trials
 from swimnomad.tools.tune.tuning import find_settings
 
-PAGE = Path(__file__).resolve().parent.parent / "docs" / "explanation" / "tuning.md"
 FRESH_SEEDS = 10**15
 """The first seed, which is far from those of any search with a small seed."""
 CRASHES = 300
@@ -43,7 +40,6 @@ def main(arguments: Sequence[str]) -> int:
     """Run all examples and print the table."""
     parser = argparse.ArgumentParser(prog="python -m reproduce.tuned", description=__doc__)
     parser.add_argument("--jobs", type=int, help="number of processes")
-    parser.add_argument("--write", action="store_true", help="update the table in the docs")
     given = parser.parse_args(arguments)
     lines = [
         "| Example | Settings | `tune`: detection | false positives a month |"
@@ -57,8 +53,6 @@ def main(arguments: Sequence[str]) -> int:
             for option in find_settings(targets, engine, time_limit=math.inf).options:
                 lines.append(f"| {name} | {' | '.join(cells(engine, targets, option))} |")
                 print(lines[-1], flush=True)
-    if given.write:
-        write_table("tuned", lines)
     return 0
 
 
@@ -85,13 +79,6 @@ def cells(engine: Engine, targets: Targets, option: Option) -> tuple[str, ...]:
         f"{nearest_rank(times, 0.99):.1f} s",
         f"{failed} of {len(stalls)}" if stalls else "no stalls",
     )
-
-
-def write_table(name: str, lines: Sequence[str]) -> None:
-    """Replace the text between the comments `name` and `end` in the page."""
-    pattern = re.compile(f"(?<=<!-- {name} -->\n).*?(?=<!-- end -->)", re.DOTALL)
-    text = "\n".join(("", *lines, "", ""))
-    PAGE.write_text(pattern.sub(lambda _: text, PAGE.read_text(encoding="utf-8")), encoding="utf-8")
 
 
 if __name__ == "__main__":

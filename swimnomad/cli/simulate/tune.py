@@ -127,7 +127,7 @@ def command(
     json_path: Path | None,
     **options: str | None,
 ) -> int:
-    """Find gossip settings that your product accepts and that meet your targets.
+    """Find gossip settings that meet your targets.
 
     FILE is the product's current configuration, or a YAML file with the options below as keys. If
     the current settings meet the targets on your network, the answer is to keep them. Otherwise it
@@ -164,14 +164,10 @@ def command(
     if save is not None:
         make_directory(save)
     store = open_store(cache_dir, "tune")
-    try:
-        with opened_engine(jobs, cluster) as engine, _progress(targets, limit) as show:
-            advice = find_settings(
-                targets, engine, store, seed=seed, on=on, time_limit=limit, on_progress=show
-            )
-    finally:
-        if store is not None:
-            store.close()
+    with opened_engine(jobs, cluster) as engine, _progress(targets, limit) as show:
+        advice = find_settings(
+            targets, engine, store, seed=seed, on=on, time_limit=limit, on_progress=show
+        )
     if json_path != STDOUT:
         _print(advice, has_all_formats=form == "all")
     if json_path is not None:

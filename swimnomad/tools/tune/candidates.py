@@ -28,7 +28,7 @@ PROBE_TIMEOUT_MIN = 0.1
 """Shortest timeout in seconds, because real processes have delays that are not simulated."""
 OTHER_VALUES: dict[str, tuple[float, ...]] = {
     "retransmit_mult": (4, 6, 8),
-    "gossip_interval": (0.1, 0.2),
+    "gossip_interval": (0.2,),
     "push_pull_interval": (5.0, 10.0, 30.0, 60.0, 120.0),
 }
 """Values to try besides the current one, for the settings that only support failure detection."""

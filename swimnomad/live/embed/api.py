@@ -5,7 +5,7 @@ from __future__ import annotations
 import secrets
 import socket
 from collections.abc import AsyncIterator, Iterator, Mapping, Sequence
-from typing import Literal
+from typing import Literal, get_args
 
 from swimnomad.base.names import address_at
 from swimnomad.errors import UsageError
@@ -14,6 +14,7 @@ from swimnomad.live.embed.addresses import is_wildcard
 from swimnomad.live.embed.options import (
     SERF_PORT,
     MemberOptions,
+    checked,
     checked_address,
     checked_count,
     checked_key,
@@ -173,12 +174,15 @@ class LocalMember:
             tags: Tag values that a member must have.
         """
         self._session.check_process()
+        if status is not None and status not in (known := get_args(MemberStatus)):
+            raise UsageError(f"status: expected {', '.join(known)} or None, got {status!r}")
+        wanted = checked("tags", tags or {}, dict[str, str])
         # The records are immutable, and copying a dict's values is atomic.
         records = tuple(self._session.node.members.values())
         return [
             pool_member(one)
             for one in sorted(records, key=lambda one: one.name)
-            if status in (None, one.status.text) and (tags or {}).items() <= one.tags.items()
+            if status in (None, one.status.text) and wanted.items() <= one.tags.items()
         ]
 
 

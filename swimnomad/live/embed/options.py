@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import ipaddress
 import math
+import re
 from collections.abc import Mapping
 from typing import TypeVar
 
@@ -51,7 +52,8 @@ def checked(name: str, value: object, kind: type[T]) -> T:
         # Declaring bytes as built in stops msgspec from decoding a string as base64.
         return msgspec.convert(value, kind, builtin_types=(bytes,))
     except msgspec.ValidationError as error:
-        raise UsageError(f"{name}: {str(error).replace('Expected', 'expected')}") from None
+        problem, is_inside, _ = str(error).replace("Expected", "expected").partition(" - at ")
+        raise UsageError(f"{name}: {problem}{f' in {value!r:.80}' if is_inside else ''}") from None
 
 
 def checked_seconds(name: str, value: object) -> float:
@@ -75,6 +77,11 @@ def checked_strings(name: str, value: object) -> tuple[str, ...]:
 
 def checked_key(key: object) -> bytes:
     """Decode a gossip key given as base64 text or raw bytes, or raise `KeyringError`."""
+    # Base64 from a file or `b64encode` is bytes too, and 24 of them would pass for a raw key.
+    if isinstance(key, bytes) and re.fullmatch(
+        rb"[A-Za-z0-9+/]{22}==\s*|[A-Za-z0-9+/]{43}=\s*", key
+    ):
+        key = key.decode()
     if isinstance(key, str):
         return decode_key(key.strip())
     if not isinstance(key, bytes):
@@ -91,7 +98,7 @@ def checked_seeds(value: object) -> tuple[str, ...]:
             is_valid = bool(split_address(seed, SERF_PORT).host)
         except BadAddress:
             is_valid = False
-        if not is_valid:
+        if not is_valid or re.search(r"://|[,\s]", seed):
             raise UsageError(f"seeds: expected HOST or HOST:PORT, got {seed!r}")
     return seeds
 

@@ -196,6 +196,8 @@ class MemberSession:
             self._set_ready()
         elif seeds and not self.ready.done():
             reasons = "; ".join(self._problems) or f"no response from {seeds[0]}"
+            if "closed the stream" in reasons:  # A peer does not say why it rejects a stream.
+                reasons += "; check that this is its gossip port, and that keys and label match"
             self._fail(f"could not join the pool within {timeout:g} s: {reasons}")
 
     def _set_ready(self) -> None:

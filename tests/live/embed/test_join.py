@@ -187,7 +187,9 @@ def test_a_slow_consumer_is_told_how_many_events_it_lost():
     ("options", "complaint"),
     [
         ({"seeds": ["db:http"]}, "seeds: expected HOST or HOST:PORT, got 'db:http'"),
-        ({"tags": {"port": 80}}, "tags: expected `str`, got `int`"),
+        ({"seeds": ["http://127.0.0.1:7946"]}, "seeds: expected HOST or HOST:PORT"),
+        ({"seeds": "127.0.0.1,127.0.0.2"}, "seeds: expected HOST or HOST:PORT"),
+        ({"tags": {"port": 80}}, "tags: expected `str`, got `int` in {'port': 80}"),
         ({"tags": {"a": "x" * 600}}, "more than the 512 allowed"),
         ({"name": ""}, "name: expected 1 to 1024 bytes"),
         ({"bind": "localhost:1"}, "bind: expected IP or IP:PORT"),
@@ -204,7 +206,22 @@ def test_invalid_arguments_are_refused_before_anything_starts(options, complaint
         swimnomad.join(**options)
 
 
+@pytest.mark.parametrize("key", [KEY, KEY.encode(), f"{KEY}\n".encode(), bytes(16)])
+def test_a_key_is_base64_as_text_or_bytes_or_else_raw(key):
+    with join("a", keys=[key]) as member:
+        assert member.keys == [KEY]
+
+
+def test_a_seed_with_another_label_gives_a_hint(seed):
+    with pytest.raises(OperationError, match="keys and label match"):
+        join("a", seed.address, label="other", timeout=1).start()
+
+
 def test_failed_calls_do_not_stop_the_member(seed):
+    with pytest.raises(UsageError, match="status: expected alive, leaving, left, failed or None"):
+        seed.members(status="dead")
+    with pytest.raises(UsageError, match="tags: expected `str`, got `int`"):
+        seed.members(tags={"port": 80})
     with pytest.raises(UsageError, match="payload: expected `bytes`, got `str`"):
         seed.broadcast("e", "dGV4dA==")
     with pytest.raises(OperationError, match="512"):

@@ -8,6 +8,8 @@ from __future__ import annotations
 
 import json
 import os
+import re
+import signal
 import subprocess
 import sys
 import sysconfig
@@ -18,7 +20,7 @@ from urllib.request import urlopen
 
 import pytest
 
-from swimnomad import __version__
+from swimnomad import BroadcastEvent, MembershipEvent, __version__, join
 from swimnomad.scenario.files.shipped import scenario_names
 from swimnomad.scenario.run import run_file
 
@@ -197,3 +199,33 @@ def test_the_program_has_the_version_of_the_package_and_the_changelog():
     project = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf-8"))["project"]
     assert __version__ == project["version"]
     assert f"\n## {__version__}\n" in (ROOT / "CHANGELOG.md").read_text(encoding="utf-8")
+
+
+@pytest.mark.live
+def test_the_join_example_runs_from_the_wheel(swimnomad: Installed) -> None:
+    guide = (ROOT / "docs" / "how-to" / "embed.md").read_text()
+    example = re.findall(r"```python\n(.*?)```", guide, re.DOTALL)[0]
+    # A test run in the background inherits an ignored SIGINT.
+    prelude = """
+import signal, swimnomad
+assert "site-packages" in swimnomad.__file__
+signal.signal(signal.SIGINT, signal.default_int_handler)
+"""
+    seen = []
+    with join(bind="127.0.0.1:0", name="seed", settings={"leave_propagate_delay": 0.05}) as seed:
+        code = prelude + example.replace("10.0.0.1:7946", seed.address)
+        command = [swimnomad.program.with_name("python"), "-c", code]
+        with subprocess.Popen(command, cwd=swimnomad.folder, env=swimnomad.environment) as program:
+            try:
+                for event in seed.events(timeout=30):
+                    if isinstance(event, BroadcastEvent):
+                        seen.append((event.name, event.payload))
+                        program.send_signal(signal.SIGINT)
+                    elif isinstance(event, MembershipEvent) and event.member.name == "cache-1":
+                        seen.append((event.kind, event.member.tags))
+                        if event.kind != "join":
+                            break
+            finally:
+                program.kill()
+    tags = {"role": "cache"}
+    assert seen == [("join", tags), ("invalidate", b"user:42"), ("leave", tags)]

@@ -24,7 +24,7 @@ _VARIABLE = re.compile(r"\$\{([^{}\n]*+)\}")
 _FLAG = re.compile(
     r"""(?<![\w./-])(?P<dashes>[-\u2013\u2014]{0,2})(?P<name>[a-z]++\.[\w-]++)(?![./])
     (?=(?:
-        (?P<equals>=|["']?:[ \t])
+        (?P<equals>=|["']:|:[ \t])
       | [\s\\"',]++(?:-[ \t]|value:)?  # the next argument, or the next item of a list
     )[ \t\\"']*+(?P<value>[^\s\\"',;\]]*+))?""",
     re.VERBOSE,
@@ -122,6 +122,7 @@ class _Flattener:
         except ConfigError as error:
             if suffix in _SUFFIXES or not re.search(r"^[\w -]*+:(?!\S)|^- ", text, re.MULTILINE):
                 place = re.sub(r"^ At (\d+):\d+:", r"\1:", f" {error}")
+                place = place.replace(": ", ": not HCL or JSON: ", 1)
                 raise ConfigError(f"{self._path}:{place}") from None
         return self._yaml(text)
 
@@ -146,16 +147,16 @@ class _Flattener:
         elif not is_empty(node):
             yield ConfigEntry(line, path, node.value)
             is_new = not self._is_embedded and node.value not in self._strings
-            if is_new and path and _is_document(path[-1], node.value):
+            if is_new and path and (text := _document(path[-1], node.value)):
                 self._strings.add(node.value)
-                yield from self._embedded(node, line)
+                yield from self._embedded(node, text, line)
 
-    def _embedded(self, node: yaml.Node, line: int) -> list[ConfigEntry]:
+    def _embedded(self, node: yaml.Node, text: str, line: int) -> list[ConfigEntry]:
         self._is_embedded = True
         try:
-            entries = self.entries(node.value)
+            entries = self.entries(text)
         except ConfigError:
-            if self.has_block(_COMMENT.sub("", node.value)):
+            if self.has_block(_COMMENT.sub("", text)):
                 self.unread.append(line)
             return []
         finally:
@@ -167,8 +168,13 @@ class _Flattener:
         ]
 
 
-def _is_document(key: str, text: str) -> bool:
-    return "\n" in text or (text.startswith("{") and ("config" in key or key.endswith(".json")))
+def _document(key: str, text: str) -> str:
+    """Return the document that a YAML string holds, or an empty string."""
+    # Environment variables are written `NAME={…}` in Compose, and `value: {…}` in Kubernetes.
+    if assigned := re.match(r"\w+=(?=\{)", text):
+        return text[assigned.end() :]
+    is_named = "config" in key or key.endswith(".json") or key == "value"
+    return text if "\n" in text or (text.startswith("{") and is_named) else ""
 
 
 def _merged_pairs(node: yaml.MappingNode) -> list[tuple[yaml.Node, yaml.Node]]:

@@ -33,6 +33,14 @@ _GOSSIP_NAMES = {
     for name in (*product.settings, *product.synonyms)
     if name != "compression"  # Too common a key.
 }
+_DISTINCTIVE = re.compile(
+    r"(?:probe|gossip|push[_-]?pull|pull[_-]?push)[_-]?interval"
+    r"|probe[_-]?timeout|gossip[_-]?nodes|(?:suspicion|retransmit)[_-]?(?:mult|factor)",
+    re.IGNORECASE,
+)
+"""Names that suggest a gossip setting wherever they appear, in any spelling."""
+_NUMBER_FOLLOWS = re.compile(r"""[ \t"'\\:=]++\d""")
+_BLOCK_COMMENT = re.compile(r"(?<!\S)/\*.*?(?:\*/|\Z)", re.DOTALL)
 _VARIABLE = re.compile(r"\$[({]?(\w+)(?::-?([^)}]*))?[)}]?")
 
 
@@ -83,10 +91,41 @@ def read_configuration(path: Path, product: Product | None = None) -> ProductCon
     settings = {
         name: value for name, value in values.items() if value or name not in layout.zero_is_default
     }
+    unread = _unread(documents)
+    notes += unread
     if not settings and profile == (layout.profile or product.profile):
-        notes.insert(0, f"{path} has no gossip settings, so the defaults of {product.title} apply.")
+        notes.insert(0, _defaults_note(path, product, layout, is_certain=not unread))
     selected = next(one for one in product.profiles if one == profile)
     return ProductConfig(product, selected, settings, tuple(map(printable, dict.fromkeys(notes))))
+
+
+def _defaults_note(path: Path, product: Product, layout: ConfigLayout, *, is_certain: bool) -> str:
+    """Return the note for a configuration in which no setting was found."""
+    found = "has no gossip settings" if is_certain else "has no readable gossip settings"
+    note = f"{path} {found}, so the defaults of {product.title} apply."
+    if layout.flags and not layout.blocks:
+        note += f" Its settings are --{layout.flag_prefix}.* flags on the command line."
+    return note
+
+
+def _unread(documents: Sequence[ConfigDocument]) -> list[str]:
+    """Return a note for each file that names a gossip setting which no product reads there."""
+    notes = []
+    for document in documents:
+        found = [one for other, its in _READABLE for one in _find(other, its, document)]
+        read = {_letters(name) for one in found for name in _DISTINCTIVE.findall(one.key)}
+        text = _BLOCK_COMMENT.sub(lambda comment: "\n" * comment[0].count("\n"), document.text)
+        for name in _DISTINCTIVE.finditer(text):
+            if _letters(name[0]) not in read and _NUMBER_FOLLOWS.match(text, name.end()):
+                line = text.count("\n", 0, name.start()) + 1
+                reason = "which is misplaced or in an unsupported format"
+                notes.append(f"{document.path}:{line}: ignored {name[0]}, {reason}.")
+                break
+    return notes
+
+
+def _letters(name: str) -> str:
+    return re.sub("[_-]", "", name.lower())
 
 
 def _files(path: Path) -> list[Path]:
@@ -122,6 +161,9 @@ def _detect(path: Path, documents: Sequence[ConfigDocument], notes: list[str]) -
     for other, score in scores.items():
         if score == scores[best] and programs[other] != programs[best]:
             notes.append(f"Assumed {best.title}; specify the product if it is {other.title}.")
+    main = next(product for product in scores if programs[product] == programs[best])
+    if best is not main:
+        notes.append(f"Assumed {best.title}; specify the product {main.name} for its main pool.")
     return best
 
 

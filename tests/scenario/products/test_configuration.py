@@ -17,6 +17,7 @@ GOSSIP = {"gossip_interval": 0.5, "retransmit_mult": 3}
 
 CONSUL_HCL = """\
 # gossip_lan { probe_interval = "9s" }
+/* suspicion_mult = 9 */
 datacenter = "dc1"
 bind_addr  = "{{ GetInterfaceIP \\"eth0\\" }}"
 retry_join = ["provider=aws tag_key=role tag_value=server",]
@@ -136,7 +137,16 @@ def test_the_tempo_sample():
     }
 
 
+LOCAL_CONFIG = '{"gossip_lan": {"probe_interval": "2s", "probe_timeout": "1s"}}'
 FILES = [
+    ("compose.yml", f"environment: ['CONSUL_LOCAL_CONFIG={LOCAL_CONFIG}']", "consul", PROBES),
+    (
+        "pod.yaml",
+        f"env: [{{name: CONSUL_LOCAL_CONFIG, value: '{LOCAL_CONFIG}'}}]",
+        "consul",
+        PROBES,
+    ),
+    ("flags.json", '{"cluster.tcp-timeout":"1m"}', "alertmanager", {"tcp_timeout": 60.0}),
     ("agent.hcl", CONSUL_HCL, "consul", PROBES),
     ("agent.conf", CONSUL_HCL, "consul", PROBES),
     ("a.json", '{"gossip_lan": [{"suspicion_mult": "6"}]}', "consul", {"suspicion_mult": 6}),
@@ -218,6 +228,34 @@ def test_a_file_without_gossip_settings_means_the_defaults(read, name, text, giv
     found = read(name, text, given)
     assert (found.product.name, found.settings) == (product, {})
     assert f"no gossip settings, so the defaults of {found.product.title} apply" in found.notes[0]
+
+
+@pytest.mark.parametrize(
+    ("name", "text", "ignored"),
+    [
+        ("consul.hcl", 'server = true\ngosip_lan { probe_interval = "2s" }', "probe_interval"),
+        ("consul.json", '{"DebugConfig":\n{"GossipLANSuspicionMult": 6}}', "SuspicionMult"),
+        ("alertmanager.yml", "alertmanager_cluster:\n  probe-timeout: 1s", "probe-timeout"),
+    ],
+)
+def test_a_setting_that_was_not_read_is_reported(read, name, text, ignored):
+    defaults, note = read(name, text).notes
+    assert "has no readable gossip settings" in defaults
+    assert f"{name}:2: ignored {ignored}," in note
+
+
+def test_alertmanager_yml_points_to_the_flags(read):
+    assert "--cluster.* flags" in read("alertmanager.yml", "route: {receiver: a}").notes[0]
+
+
+def test_a_syntax_error_names_the_expected_format(read):
+    with pytest.raises(UsageError, match=r"consul\.hcl\.j2:2: not HCL or JSON: "):
+        read("consul.hcl.j2", "a = 1\n{% if x %}\ngossip_lan {}")
+
+
+def test_detecting_the_wan_pool_is_reported(read):
+    (note,) = read("consul.hcl", "gossip_wan { gossip_nodes = 5 }").notes
+    assert note.startswith("Assumed Consul's WAN pool; specify the product consul ")
 
 
 def test_each_consul_pool_reads_its_own_block(read):
@@ -344,7 +382,12 @@ def test_assumptions_are_reported(read, text, settings, note):
             None,
             ":2: tcp-timeout has a different value at",
         ),
-        ("a.hcl", '\ngossip_lan { probe_interval = "2s"', None, "a.hcl:2: object expected closing"),
+        (
+            "a.hcl",
+            '\ngossip_lan { probe_interval = "2s"',
+            None,
+            "a.hcl:2: not HCL or JSON: object expected",
+        ),
         ("a.conf", 'a="b"\ngossip_lan { probe_interval = 2s }', None, "a.conf:2: "),
         ("a.conf", "memberlist:\n\tgossip_nodes: 1\nb: [", None, ":2: not YAML"),
         ("a.yaml", "memberlist:gossip_nodes:1", "loki", "expected keys and values"),

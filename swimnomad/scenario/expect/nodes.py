@@ -98,6 +98,7 @@ def _since(now: int | None, before: int | None) -> int:
 class ArrivalCheck(CheckKind):
     """Base class for checks that the event or query `name` was delivered."""
 
+    NEEDS_SERF: ClassVar[bool] = True
     KIND: ClassVar = "news"
     SHORT: ClassVar[str] = "name"
     WORD: ClassVar[str] = ""

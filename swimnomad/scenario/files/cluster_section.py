@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from functools import partial
+import logging
+import os
+from functools import cache, partial
 from pathlib import Path
 
 import msgspec
@@ -47,4 +49,12 @@ def _read_named(name: str, folder: Path | None, product: Product | None) -> Prod
         raise UsageError(f"{text}; use product and overrides")
     if not name:
         raise UsageError("expected the name of a configuration file")
-    return read_configuration(folder / name, product)
+    config = read_configuration(folder / os.path.expanduser(name), product)
+    for note in config.notes:
+        _warn_once(note)
+    return config
+
+
+@cache  # A sweep loads its scenario for every combination.
+def _warn_once(note: str) -> None:
+    logging.getLogger("swimnomad").warning("note: %s", note)

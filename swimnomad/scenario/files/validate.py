@@ -155,11 +155,7 @@ class _Validator(Survey):
 
     def _arguments(self, args: StepKind, word: str, key: str) -> Problems:
         """Yield the problems of a step that do not depend on other steps."""
-        if not (args.LIVE or capabilities(self.on).has_all_steps):
-            yield Problem(key, f"not supported on {self.on}")
-        yield from unsupported(self._programs, word, key)
-        if args.NEEDS_RAFT:
-            yield from self._raft(word, key)
+        yield from self._requirements(args, word, key)
         for field, (least, most) in args.RANGES.items():
             found = getattr(args, field)
             if not least <= found <= most:
@@ -173,6 +169,18 @@ class _Validator(Survey):
             yield Problem(f"{key}.for", "must be greater than 0 s")
         if args.RECURS:
             yield from _recurrence(args, key)
+
+    def _requirements(self, args: StepKind | CheckKind, word: str, key: str) -> Problems:
+        """Yield errors for what a step or check needs from the backend, product and cluster."""
+        if not (args.LIVE or capabilities(self.on).has_all_steps):
+            yield Problem(key, f"not supported on {self.on}")
+        product = self.cluster.definition
+        if lacking := list(unsupported(self._programs, word, key)):
+            yield from lacking
+        elif args.NEEDS_SERF and not product.serf:
+            yield Problem(key, f"{word} requires Serf, which {product.title} does not use")
+        if args.NEEDS_RAFT:
+            yield from self._raft(word, key)
 
     def _raft(self, word: str, key: str) -> Problems:
         """Yield an error saying that `word` requires Raft, unless Raft is enabled."""
@@ -235,11 +243,7 @@ class _Validator(Survey):
 
     def _check(self, args: CheckKind, word: str, key: str, *, can_lead: bool = False) -> Problems:
         """Yield the errors in a check, used as an expectation or as a condition."""
-        if not (args.LIVE or capabilities(self.on).has_all_steps):
-            yield Problem(key, f"not supported on {self.on}")
-        if args.NEEDS_RAFT:
-            yield from self._raft(word, key)
-        yield from unsupported(self._programs, word, key)
+        yield from self._requirements(args, word, key)
         yield from self._targets(args, key)
         for field in ("of", "by", "to"):
             targets = getattr(args, field, None)

@@ -48,6 +48,7 @@ class StepKind(Value, frozen=True, rename=_key):
     ENDED_BY: ClassVar[str] = ""
     """The step that undoes this step; empty if the effect ends automatically."""
     NEEDS_RAFT: ClassVar[bool] = False
+    NEEDS_SERF: ClassVar[bool] = False
     IS_DETECTED: ClassVar[bool] = False
     """Whether peers should mark the target nodes failed afterwards."""
     TAKES_TIME: ClassVar[bool] = False
@@ -148,6 +149,7 @@ class CheckKind(msgspec.Struct, dict=True, rename={"seen": "as", "by": "seen-by"
     NEEDS_TIME: ClassVar[bool] = False
     """Whether the check needs time to pass. This is implied for the kind `count`."""
     NEEDS_RAFT: ClassVar[bool] = False
+    NEEDS_SERF: ClassVar[bool] = False
     HAS_BOUND: ClassVar[bool] = False
     """Whether the check supports `within: bound`."""
     RECOVERS: ClassVar[bool] = False

@@ -110,6 +110,7 @@ class ForceLeaveStep(NodeStep, frozen=True, tag="force-leave"):
     """Asks the node `by` (default: a random node) to force nodes into the `left` state."""
 
     LIVE: ClassVar[str] = "`PUT /v1/agent/force-leave`"
+    NEEDS_SERF: ClassVar[bool] = True
     ENDED_BY: ClassVar[str] = "join, or restart if the node is dead"
     TAKES_TIME: ClassVar[bool] = True
     TEXT: ClassVar[str] = "force {who} to leave"

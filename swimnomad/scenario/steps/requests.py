@@ -31,6 +31,7 @@ class EventStep(StepKind, frozen=True, tag="event"):
 
     SHORT: ClassVar[str] = "name"
     LIVE: ClassVar[str] = "`PUT /v1/swimnomad/event`"
+    NEEDS_SERF: ClassVar[bool] = True
     TAKES_TIME: ClassVar[bool] = True
     DISTURBS: ClassVar[bool] = False
     TEXT: ClassVar[str] = "send event {step.name} from {who}"
@@ -73,6 +74,7 @@ class KeyRotateStep(NodeStep, frozen=True, tag="key-rotate"):
     """
 
     LIVE: ClassVar[str] = "`/v1/agent/keyring`"
+    NEEDS_SERF: ClassVar[bool] = True
     LIVES: ClassVar[tuple[Life, ...]] = ("running",)
     TAKES_TIME: ClassVar[bool] = True
     DISTURBS: ClassVar[bool] = False

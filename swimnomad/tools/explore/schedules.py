@@ -23,7 +23,7 @@ from swimnomad.scenario.expect.nodes import InvariantsCheck
 from swimnomad.scenario.expect.views import ConvergedCheck
 from swimnomad.scenario.runtime.kinds import Expectation, NodeStep, Scenario, StepKind, TimedStep
 from swimnomad.scenario.spec.cluster import DiskCrash, ScenarioCluster, Targets
-from swimnomad.scenario.steps import links, machines, nodes, requests
+from swimnomad.scenario.steps import STEPS, links, machines, nodes, requests
 
 STEPS_MAX = 10
 """Maximum number of faults per schedule; more would mask each other and slow down shrinking."""
@@ -54,6 +54,7 @@ class ScheduleDraft:
         self.rng = rng
         self.lives = lives
         self.scale = cluster.scale
+        self.packets = cluster.definition.packets
         self.region = next(iter(cluster.groups))
         """The region in which new nodes start."""
         self.severity = rng.random()
@@ -132,6 +133,11 @@ def _at_running(make: Callable[[ScheduleDraft, Targets], StepKind]) -> Draw:
 def _on_links(kind: type[links.ShareStep]) -> Draw:
     """Return a generator of steps that affect a fraction of UDP packets."""
     return lambda draft: kind(*draft.where(), share=draft.share())
+
+
+def _loss(draft: ScheduleDraft) -> StepKind:
+    transport: Literal["udp", "both"] = "udp" if draft.packets == "udp" else "both"
+    return links.LossStep(*draft.where(), share=draft.share(), transport=transport)
 
 
 def _restart(draft: ScheduleDraft) -> StepKind | None:
@@ -241,7 +247,7 @@ TROUBLE: Mapping[str, Draw] = MappingProxyType(
         "prune": _prune,
         "partition": _partition,
         "heal": lambda _: links.HealStep(),
-        "loss": _on_links(links.LossStep),
+        "loss": _loss,
         "latency": _latency,
         "duplicate": _on_links(links.DuplicateStep),
         "reorder": _reorder,
@@ -301,6 +307,9 @@ def random_scenario(base: Scenario, rng: random.Random, settle: float) -> Scenar
     _live_through(lives, base.steps)
     draft = ScheduleDraft(rng, lives, cluster)
     trouble = RAFT_TROUBLE if cluster.raft else TROUBLE
+    if not cluster.definition.serf:
+        serf_only = {word for word, kind in STEPS.items() if kind.NEEDS_SERF}
+        trouble = {word: draw for word, draw in trouble.items() if word not in serf_only}
     words, weights = _vocabulary(rng, trouble)
     count = rng.randint(1, STEPS_MAX)
     pause_mean = rng.uniform(*WINDOW) * cluster.scale / count

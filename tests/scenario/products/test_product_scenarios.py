@@ -163,3 +163,23 @@ def test_a_sweep_finds_configuration_files_in_the_working_directory(tmp_path, mo
     monkeypatch.chdir(INPUTS)
     grid = Grid(tmp_path / "crash.yaml", [parse_setting("cluster.config=consul.hcl,tempo.yaml")])
     assert [grid.scenario(values).cluster.product for values in grid] == ["consul", "tempo"]
+
+
+@pytest.mark.parametrize(
+    "step", ["event: deploy", "query: load", "force-leave: node-1", "prune: node-1", "key-rotate: "]
+)
+def test_steps_that_need_serf_are_rejected_for_other_products(step):
+    steps = f"steps: [{{{step}}}]"
+    load("product: consul, encrypt: true", steps)
+    word = step.partition(":")[0]
+    with pytest.raises(ConfigError, match=f"{word} requires Serf, which Tempo does not use"):
+        load("product: tempo, encrypt: true", steps)
+
+
+def test_notes_about_a_configuration_file_are_logged_once(tmp_path, caplog, monkeypatch):
+    monkeypatch.setenv("HOME", str(tmp_path))
+    (tmp_path / "consul.hcl").write_text("server = true")
+    for _ in range(2):
+        load_file(tmp_path, "config: ~/consul.hcl")
+    (note,) = caplog.messages
+    assert note.endswith("consul.hcl has no gossip settings, so the defaults of Consul apply.")

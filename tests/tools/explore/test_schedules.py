@@ -117,3 +117,9 @@ def test_the_steps_of_the_base_come_first_and_its_expectations_are_left_out() ->
         assert [one.word for one in made.expect] == ["invariants", "converged"]
         touched = [s.word for s in made.steps[1:] if "node-2" in getattr(s.args, "target", ())]
         assert "pause" not in touched[:1], "it knows that the node is paused already"
+
+
+def test_a_product_without_serf_gets_no_steps_that_need_it() -> None:
+    loki = load_text("cluster: {nodes: 3, product: loki}\nduration: 5s\nexpect: [converged: ]")
+    for seed in range(20):
+        check_scenario(schedule(seed, loki), "sim")

@@ -124,6 +124,13 @@ def test_nomad_serf_and_our_agent_share_a_pool():
     )
 
 
+@pytest.mark.needs("serf")
+def test_serf_ignores_the_users_rpc_address_and_token(monkeypatch):
+    monkeypatch.setenv("SERF_RPC_ADDR", "127.0.0.1:1")  # a closed port in each host's namespace
+    monkeypatch.setenv("SERF_RPC_AUTH", "other")
+    run(cluster_of({"product": "serf", "timeout": "20s"}, 2) + "duration: 1s\nexpect: [converged]")
+
+
 @pytest.mark.needs("prometheus-alertmanager")
 def test_alertmanager_is_recognized_under_a_new_name_after_a_restart():
     result = run(

@@ -52,8 +52,13 @@ MEMBERS_MAX = 10_000
 TAIL_LINES, TAIL_WIDTH = 10, 300
 _POLL = 0.05
 _DRAIN_TIME = 2.0
-_ENVIRONMENT = {"CHECKPOINT_DISABLE": "1", "PYTHONUNBUFFERED": "1"}
-"""Turns off HashiCorp's update checks, and makes Python programs write each line at once."""
+_ENVIRONMENT = {
+    "CHECKPOINT_DISABLE": "1",  # HashiCorp's update checks
+    "PYTHONUNBUFFERED": "1",  # Log lines are timed on arrival.
+    # The user's values are for their own agents; `serf` commands must reach the host's.
+    "SERF_RPC_ADDR": "",
+    "SERF_RPC_AUTH": "",
+}
 Parsed = TypeVar("Parsed")
 
 

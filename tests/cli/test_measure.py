@@ -61,6 +61,7 @@ def test_json_has_the_network_and_where_it_is_from(swimnomad: CommandLine) -> No
         (("--from", "agent:port"), 2, "of a Serf agent, got 'agent:port'"),
         (("--from", "http://"), 2, "or https://HOST:PORT, got 'http://'"),
         (("--ping", "ping.txt", "--interval", "0s"), 2, "must be greater than 0s"),
+        (("--ping", "ping.txt", "--consul-token", "secret\r"), 2, "must be printable ASCII"),
     ],
 )
 def test_bad_input_is_named(

@@ -9,7 +9,13 @@ from typing import TYPE_CHECKING
 import click
 
 from swimnomad.cli.common.addresses import read_agent_url, read_serf_address
-from swimnomad.cli.common.options import agent_options, option, option_reader, positive_seconds
+from swimnomad.cli.common.options import (
+    agent_options,
+    check_token,
+    option,
+    option_reader,
+    positive_seconds,
+)
 
 if TYPE_CHECKING:
     from swimnomad.base.names import Address
@@ -58,6 +64,7 @@ def _read_agent(value: str) -> str | Address | Path:
     default="",
     envvar="CONSUL_HTTP_TOKEN",
     metavar="TOKEN",
+    callback=check_token,
     help="Consul ACL token with node:read. [env: CONSUL_HTTP_TOKEN]",
 )
 @option(

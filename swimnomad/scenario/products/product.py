@@ -62,11 +62,6 @@ class Product(Value, frozen=True, kw_only=True, eq=False):
         return self.profiles[0]
 
     @property
-    def reconnects(self) -> bool:
-        """Whether the product retries failed members by default, which heals long partitions."""
-        return self.values()["reconnect_interval"] != 0
-
-    @property
     def synonyms(self) -> dict[str, str]:
         """The product's configuration keys, each with swimnomad's name for it.
 

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 
-def plural(count: int, noun: str) -> str:
-    """Return a count with a regular noun, such as `1 node` or `1,200 nodes`."""
-    return f"{count:,} {noun}{'' if count == 1 else 's'}"
+def plural(count: int, noun: str, irregular: str = "") -> str:
+    """Return a count with its noun, such as `1 node` or `1,200 nodes`."""
+    return f"{count:,} {noun if count == 1 else irregular or f'{noun}s'}"
 
 
 def times(count: int) -> str:
@@ -29,3 +29,10 @@ def listed(items: Sequence[str]) -> str:
     # A comma keeps the last "and" apart from one inside an item.
     comma = "," if any(" and " in item for item in items) else ""
     return f"{', '.join(others)}{comma} and {last}"
+
+
+def abbreviated(items: Sequence[str], limit: int = 10) -> str:
+    """Join items like `listed`, in at most `limit` parts: `a, b and 7 more`."""
+    if len(items) <= limit:
+        return listed(items)
+    return f"{', '.join(items[: limit - 1])} and {len(items) - limit + 1:,} more"

@@ -9,23 +9,15 @@ from swimnomad.scenario.logs.lines import parse_line
 from swimnomad.scenario.logs.messages import MessageKind
 from swimnomad.scenario.logs.timestamps import rfc3339
 from swimnomad.scenario.products.catalog import product_named
-from swimnomad.scenario.spec.prose import listed, plural
+from swimnomad.scenario.spec.prose import abbreviated, listed, plural
 from swimnomad.tools.diagnose.diagnosis import Diagnosis
 from swimnomad.tools.diagnose.findings import Finding
 from swimnomad.tools.diagnose.model import LogEvent
 
-NAMES_MAX: Final = 10
 _WARNINGS: Final = (
     *(MessageKind.SUSPECT, MessageKind.FAILED, MessageKind.MARKED_FAILED),
     *(MessageKind.REFUTED, MessageKind.TCP_ONLY),
 )
-
-
-def name_list(names: Sequence[str]) -> str:
-    """Join names for a sentence, abbreviating a long list."""
-    if len(names) <= NAMES_MAX:
-        return listed(names)
-    return f"{', '.join(names[: NAMES_MAX - 1])} and {len(names) - NAMES_MAX + 1:,} more"
 
 
 def period(start: float, end: float) -> str:
@@ -43,7 +35,7 @@ def coverage(diagnosis: Diagnosis) -> list[str]:
     for each in diagnosis.clusters:
         logs = each.logs
         names = sorted({log.name for log in logs.logs if log.named}, key=natural_order)
-        writers = [f"{plural(len(names), 'node')} ({name_list(names)})"] if names else []
+        writers = [f"{plural(len(names), 'node')} ({abbreviated(names)})"] if names else []
         if unnamed := sum(not log.named and not log.mixed for log in logs.logs):
             writers.append(plural(unnamed, "unidentified node"))
         if any(log.mixed for log in logs.logs):
@@ -54,7 +46,7 @@ def coverage(diagnosis: Diagnosis) -> list[str]:
         sentences.append(f"Logs of {title} from {listed(writers)}{when}.")
         missing = sorted(logs.members.keys() - set(names), key=natural_order)
         if missing and all(log.named for log in logs.logs):
-            sentences.append(f"No log from {name_list(missing)}.")
+            sentences.append(f"No log from {abbreviated(missing)}.")
     return sentences
 
 
@@ -89,7 +81,7 @@ def facts(finding: Finding) -> list[str]:
 
 def blame(cause: str, nodes: Sequence[str]) -> str:
     """Format a cause with its nodes, such as `pause (n4)`."""
-    return f"{cause} ({name_list(nodes)})" if nodes else cause
+    return f"{cause} ({abbreviated(nodes)})" if nodes else cause
 
 
 def message_of(event: LogEvent) -> str:

@@ -8,7 +8,7 @@ from xml.etree.ElementTree import Element
 
 from swimnomad.scenario.logs.timestamps import rfc3339
 from swimnomad.scenario.products.catalog import product_named
-from swimnomad.scenario.spec.prose import plural
+from swimnomad.scenario.spec.prose import abbreviated, plural
 from swimnomad.tools.diagnose import charts, descriptions
 from swimnomad.tools.diagnose.diagnosis import DiagnosedLogs, Diagnosis
 from swimnomad.tools.diagnose.findings import Finding
@@ -122,7 +122,7 @@ def _logs(diagnosis: Diagnosis) -> Element:
             descriptions.period(log.first, log.last) if each.logs.timed else "–",
             f"{log.gossip_lines:,}",
             f"{log.skew:+g} s" if log.skew else "–",
-            descriptions.name_list(log.files),
+            abbreviated(log.files),
         )
         for each in diagnosis.clusters
         for log in each.logs.logs[:_LOGS_MAX]

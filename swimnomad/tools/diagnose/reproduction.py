@@ -14,8 +14,8 @@ from swimnomad.scenario.files.writing import to_yaml
 from swimnomad.scenario.logs.lines import parse_line
 from swimnomad.scenario.logs.messages import MessageKind
 from swimnomad.scenario.run import run_scenario
-from swimnomad.scenario.spec.prose import listed
-from swimnomad.tools.diagnose.descriptions import name_list, period
+from swimnomad.scenario.spec.prose import abbreviated, listed
+from swimnomad.tools.diagnose.descriptions import period
 from swimnomad.tools.diagnose.findings import Finding
 from swimnomad.tools.diagnose.incident import Incident, incident_of
 from swimnomad.tools.diagnose.model import Logs
@@ -85,7 +85,7 @@ def reproduce(logs: Logs, findings: Sequence[Finding], members: int | None = Non
     ]
     # Without Serf, most products log a failure only on the node whose own timer expired.
     has_failures = incident.product.serf or any(event.kind is _K.GONE for event in logs.events)
-    faulty = name_list(names) if (names := _faulty(incident)) else ""
+    faulty = abbreviated(names) if (names := _faulty(incident)) else ""
     symptoms = [
         SymptomCount(
             text.format(faulty if is_faulty else "other nodes" if faulty else "any node"),

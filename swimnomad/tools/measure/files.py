@@ -11,12 +11,13 @@ from pathlib import Path
 import msgspec
 
 from swimnomad.errors import UsageError
+from swimnomad.scenario.spec.prose import plural
 from swimnomad.tools.measure import mtr
 from swimnomad.tools.measure.agents import Estimates, describe_estimates
 from swimnomad.tools.measure.consul import NODES_PATH, read_consul
 from swimnomad.tools.measure.lines import DOCUMENT_MAX, name_of, read_lines
 from swimnomad.tools.measure.losses import study_pings
-from swimnomad.tools.measure.measurement import Measurement, counted
+from swimnomad.tools.measure.measurement import Measurement
 from swimnomad.tools.measure.ping import read_pings
 from swimnomad.tools.measure.runs import PingRun
 
@@ -54,7 +55,7 @@ def study_files(paths: Sequence[Path], interval: float | None = None) -> list[Me
             found, unknown = mtr.read_mtr_text(lines, source)
             hops += found
             if unknown:
-                warnings.append(f"{source}: {counted(unknown, 'line')} not understood")
+                warnings.append(f"{source}: {plural(unknown, 'line')} not understood")
         elif _OTHER_MTR.search(start):
             raise UsageError(f"{source}: unsupported mtr format; use --report, --csv or --json")
         else:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import codecs
-import re
 import sys
 from collections.abc import Iterator
 from contextlib import nullcontext
@@ -13,13 +12,13 @@ from typing import BinaryIO
 
 from swimnomad.base.texts import SAVE_AS, plain_lines
 from swimnomad.errors import UsageError
+from swimnomad.scenario.logs.lines import without_colours
 
 FILE_BYTES_MAX = 2**31
 """Maximum size of an input, enough for a month of `ping -D -i 0.2`."""
 DOCUMENT_MAX = 2**24
 """Maximum number of characters held in memory: one line, or a whole JSON or mtr file."""
 _CHUNK_BYTES = 2**18
-_COLOUR = re.compile(r"\x1b\[[\d;]{0,20}[mK]")
 
 
 def name_of(path: Path) -> str:
@@ -61,7 +60,7 @@ def _split(file: BinaryIO, source: str) -> Iterator[str]:
         if "\0" in text:
             problem = "the file contains NUL characters, so it is compressed or not plain text"
             raise UsageError(f"{source}: {problem}; {SAVE_AS}")
-        text = _COLOUR.sub("", text).replace("\xa0", " ").replace("\u202f", " ")
+        text = without_colours(text).replace("\xa0", " ").replace("\u202f", " ")
         # A final CR may be the first half of a CRLF.
         *lines, rest = plain_lines(text.removesuffix("\r")).split("\n")
         rest += "\r" if text.endswith("\r") else ""

@@ -16,10 +16,10 @@ from msgspec.structs import replace
 
 from swimnomad.base.faults import DELAY_MAX
 from swimnomad.scenario.spec.cluster import NetworkSpec, Observed, Stalled, StallSpec
+from swimnomad.scenario.spec.prose import abbreviated, plural
 from swimnomad.scenario.spec.units import DURATION_MAX, PERIOD_MAX, show_short
 from swimnomad.tools.measure.measurement import (
     Measurement,
-    counted,
     distribution,
     loss_bound,
     loss_note,
@@ -39,7 +39,6 @@ BURST_MIN = 1.5
 """Minimum ratio of the mean gap length to that of independent losses, for loss to be bursty."""
 BURSTS_MIN = 5
 """Minimum number of loss events needed to estimate the burst length."""
-TARGETS_SHOWN = 5
 
 
 @dataclass
@@ -104,14 +103,14 @@ def study_pings(runs: Sequence[PingRun], interval: float | None = None) -> Measu
     )
     used = [run for its in by_target.values() for run in its]
     notes = [
-        f"{counted(sum(run.sent for run in used), 'ping')} to {_listed(list(by_target))} in "
-        f"{show_time(seconds)}, {counted(sum(run.replies for run in used), 'reply', 'replies')}.",
+        f"{plural(sum(run.sent for run in used), 'ping')} to {abbreviated(list(by_target))} in "
+        f"{show_time(seconds)}, {plural(sum(run.replies for run in used), 'reply', 'replies')}.",
         "Latency is half the round-trip time.",
         loss_note(rate),
         *_stall_notes(paths, observed),
         *_assumptions(used, interval),
     ]
-    warnings = [f"ignored {_listed(silent)}, which never replied"] if silent else []
+    warnings = [f"ignored {abbreviated(silent)}, which never replied"] if silent else []
     return Measurement(network, tuple(notes), tuple(warnings))
 
 
@@ -215,18 +214,13 @@ def _assumptions(runs: Sequence[PingRun], interval: float | None) -> Iterator[st
         yield f"Windows ping waits for each reply; a lost ping counts as {each}."
     if jumps := sum(run.jumps for run in runs):
         yield (
-            f"Ignored {counted(jumps, 'jump')} in the timestamps: the measuring host was paused, "
+            f"Ignored {plural(jumps, 'jump')} in the timestamps: the measuring host was paused, "
             "or its clock was set."
         )
     if all(run.has_summary for run in runs):
         yield "The counts match the summary in the output."
     else:
         yield "Without a summary, an outage at the end shows only if timeouts are logged (ping -O)."
-
-
-def _listed(targets: Sequence[str]) -> str:
-    more = len(targets) - TARGETS_SHOWN
-    return ", ".join(targets[:TARGETS_SHOWN]) + (f" and {more} more" if more > 0 else "")
 
 
 def show_time(seconds: float) -> str:

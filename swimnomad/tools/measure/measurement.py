@@ -93,8 +93,3 @@ def loss_note(loss: float) -> str:
     """Describe a round-trip loss rate."""
     each = write_share(one_way(loss))
     return f"Loss: {write_share(rounded_rate(loss))} of round trips, or {each} in each direction."
-
-
-def counted(count: int, singular: str, plural: str = "") -> str:
-    """Return a count with its noun, such as `1 ping` or `2 pings`."""
-    return f"{count} {singular if count == 1 else plural or singular + 's'}"

@@ -13,9 +13,9 @@ from swimnomad.base.faults import DELAY_MAX, Latency
 from swimnomad.base.names import Value
 from swimnomad.errors import UsageError
 from swimnomad.scenario.spec.cluster import NetworkSpec, Observed
+from swimnomad.scenario.spec.prose import plural
 from swimnomad.tools.measure.measurement import (
     Measurement,
-    counted,
     loss_bound,
     loss_note,
     one_way,
@@ -116,8 +116,8 @@ def study_mtr(hops: Sequence[LastHop]) -> Measurement:
     return Measurement(
         NetworkSpec(latency=latency, loss=one_way(lost / sent), observed=observed),
         (
-            f"{counted(sent, 'ping')} to {hosts} (mtr's last hop), "
-            f"{counted(sent - lost, 'reply', 'replies')}.",
+            f"{plural(sent, 'ping')} to {hosts} (mtr's last hop), "
+            f"{plural(sent - lost, 'reply', 'replies')}.",
             "Latency is half the round-trip time, fitted to the best, mean and worst.",
             loss_note(lost / sent),
             "mtr reports only totals, so stalls and bursts count as random loss.",

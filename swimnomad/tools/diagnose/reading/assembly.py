@@ -10,6 +10,7 @@ from typing import Final
 from swimnomad.base.durations import duration_text
 from swimnomad.scenario.logs.messages import MessageKind, host_of
 from swimnomad.scenario.products.catalog import BY_NAME
+from swimnomad.scenario.spec.prose import abbreviated
 from swimnomad.tools.diagnose.model import Gap, LogEvent, Logs, NodeLog
 from swimnomad.tools.diagnose.reading import writers
 from swimnomad.tools.diagnose.reading.clocks import complete_times, remove_skew
@@ -220,10 +221,9 @@ def _notes(logs: Sequence[NodeLog]) -> list[str]:
     if skewed := [log for log in logs if log.skew]:
         shifts = [
             f"{log.name} {duration_text(abs(log.skew))} {'ahead' if log.skew > 0 else 'behind'}"
-            for log in skewed[:5]
+            for log in skewed
         ]
-        more = f" and {len(skewed) - 5} more" if len(skewed) > 5 else ""
-        notes.append(f"Corrected for clock skew or time zone: {', '.join(shifts)}{more}.")
+        notes.append(f"Corrected for clock skew or time zone: {abbreviated(shifts, 5)}.")
     notes += [
         f"{log.files[0]} mixes the lines of several nodes without naming them; one file per node, "
         "or a prefix on each line, gives a better diagnosis."
@@ -231,6 +231,6 @@ def _notes(logs: Sequence[NodeLog]) -> list[str]:
         if log.mixed
     ]
     if unnamed := [log.name for log in logs if not log.named and not log.mixed]:
-        listed = ", ".join(unnamed[:5]) + (" and more" if len(unnamed) > 5 else "")
+        listed = abbreviated(unnamed, 5)
         notes.append(f"Cannot tell which node wrote {listed}; if you know, save it as NODE.log.")
     return notes

@@ -11,6 +11,7 @@ from pathlib import Path
 
 from swimnomad.errors import UsageError
 from swimnomad.scenario.products.catalog import LOG_FORMATS
+from swimnomad.scenario.spec.prose import plural
 from swimnomad.tools.diagnose.model import Logs
 from swimnomad.tools.diagnose.reading.assembly import assemble
 from swimnomad.tools.diagnose.reading.sources import STDIN, UnreadableFile, list_files, read_source
@@ -134,5 +135,4 @@ def _no_gossip(collector: Collector, inputs: str) -> str:
     if product:
         quiet = "either no node was suspected in this period, or the log level is above info"
         hint = LOG_FORMATS[product].hint or quiet
-    count = f"{collector.lines:,} line{'s' if collector.lines != 1 else ''}"
-    return f"{inputs}: no gossip messages in {count}; {hint}"
+    return f"{inputs}: no gossip messages in {plural(collector.lines, 'line')}; {hint}"

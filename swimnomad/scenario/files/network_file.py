@@ -23,7 +23,7 @@ from swimnomad.scenario.spec.units import duration_seconds
 from swimnomad.scenario.spec.wiring import network_problems
 
 _PINGS_COMMENT = re.compile(
-    r"^# \d+ pings (?:of|to) .* in ([\d.]{1,9} \w+), \d+ \w+\.$", re.MULTILINE
+    r"^# [\d,]+ pings (?:of|to) .* in ([\d.]{1,9} \w+), [\d,]+ \w+\.$", re.MULTILINE
 )
 
 

@@ -25,6 +25,7 @@ def test_an_older_file_has_the_time_in_its_comment():
     ("comment", "observed"),
     [
         ("# Measured by swimnomad.\n# 9 pings to a, b in 2.5 days, 9 replies.", 216_000),
+        ("# Measured by swimnomad.\n# 3,600 pings to a in 60 min, 3,599 replies.", 3600),
         ("# Measured by swimnomad.\n# Coordinates for 3 nodes.", 0),
         ("# Written by hand.", None),
     ],

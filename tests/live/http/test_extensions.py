@@ -382,7 +382,7 @@ async def test_a_query_is_told_with_all_that_an_answer_needs() -> None:
         ("query?name=q&timeout=soon", "timeout: "),
         ("query?name=_serf_list-keys", "Queries cannot contain the '_serf_' prefix"),
         ("answer", "missing ltime"),
-        ("answer?ltime=1&id=2", "no such query waits for an answer"),
+        ("answer?ltime=1&id=2", "no such query"),
     ],
 )
 async def test_a_malformed_question_is_refused(target: str, error: str) -> None:

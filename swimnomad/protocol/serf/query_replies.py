@@ -20,7 +20,7 @@ from swimnomad.protocol.swim.node import SwimNode
 from swimnomad.protocol.wire.serf_bodies import Query, QueryResponse, Relay, ResponseFlag
 from swimnomad.protocol.wire.serf_messages import encode_serf
 
-NOT_WAITING = "no such query: it was never received, or has already been answered"
+NOT_WAITING = "no such query: it was never received, or has been answered"
 PAST_DEADLINE = "response is past the deadline"
 UNANSWERED_MAX = 1024
 """Maximum number of queries awaiting the application's response. The oldest are evicted."""

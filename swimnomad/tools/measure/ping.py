@@ -28,7 +28,7 @@ _TIME = r"\d{1,6}(?:[.,]\d{1,9})?"
 _ADDRESS = r"(?:\d{1,3}(?:\.\d{1,3}){3}|(?<![\w:])[\da-f]{0,4}(?::[\da-f]{0,4}){1,6}:[\da-f]{1,4})"
 
 _SEQUENCE = re.compile(r" (?:icmp_[sr]eq[= ]|seq=)(\d{1,9})\b")
-_TRIP = re.compile(rf"\W? (?:ident=\d+ )?(?:(?:ttl|hlim)=\d+ )?[^=<]+[=<]({_TIME}) ?[^\d\s.,]")
+_TRIP = re.compile(rf"\W? (?:(?:ident|ttl|hlim)=\d+ ?)*+[^=<]+[=<]({_TIME}) ?[^\d\s.,]")
 _HEAD = re.compile(
     r"\bPING6? ?(?:\([^)]*\) \S+ --> )?([^\s(]+(?: ?\([^)]*\))?)\)?:?(?: .*\d\D*[^:\d]|$)$"
 )
@@ -152,7 +152,8 @@ class _Parser:
                 self._open[address] = current  # the header spelled the address differently
             self._reply(address, sequence, _seconds(trip[1]), stamp)
             return True
-        if current is None or ("ttl=" in line and not trip):
+        # Only replies start with their size; without a time, such a line was cut off.
+        if current is None or (not trip and ("ttl=" in line or re.match(r"\d+ \D", line))):
             return False
         # These lines do not name the target, so use the run that was due to send this ping.
         due = (

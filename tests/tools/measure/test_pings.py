@@ -329,3 +329,12 @@ def test_where_the_output_does_not_tell_the_interval_it_can_be_given() -> None:
     assert study_pings([run]).network.stalls[0].lasting.a == 10.0
     assert study_pings([run], 0.5).network.stalls[0].lasting.a == 5.0
     assert not study_pings([run], 0.05).network.stalls
+
+
+def test_a_last_line_that_was_cut_off_is_neither_a_delay_nor_a_loss():
+    reply = "64 bytes from 10.0.0.2: icmp_seq={} ttl=64 time=1.25 ms"
+    last = reply.format(2)
+    for length in range(1, last.index(" ms") + 2):
+        log = read_pings([reply.format(1), last[:length]], "ping.txt")
+        (run,) = log.runs
+        assert (run.sent, run.trips, len(log.warnings)) == (1, {0.00125: 1}, 1), last[:length]

@@ -25,6 +25,7 @@ from swimnomad.base.suggestions import choices, did_you_mean
 from swimnomad.errors import ConfigError, SwimnomadError, UsageError
 from swimnomad.scenario.backends.sim.node_logs import NodeLogs
 from swimnomad.scenario.checker import EPSILON
+from swimnomad.scenario.expect import CONDITIONS
 from swimnomad.scenario.files.writing import to_yaml
 from swimnomad.scenario.results.terminal import check_lines
 from swimnomad.scenario.runner import POLL
@@ -230,7 +231,8 @@ class Simulation(StepMethods[StepResult]):
         (expectation,) = self._parse(
             "expect", {check.name: given(check.arguments), **timing}
         ).expect
-        if expectation.within is not None and not of and not always:
+        is_condition = check.name in CONDITIONS  # Validation explains what other checks need.
+        if expectation.within is not None and not of and not always and is_condition:
             # In a scenario, the limit would count from a step that is added later.
             limit = expectation.within
             if limit == "bound":
@@ -300,7 +302,8 @@ class Simulation(StepMethods[StepResult]):
         known = get_args(EventKind)
         for kind in kinds:
             if kind not in known:
-                raise UsageError(f"unknown kind {kind!r}; expected one of {choices(kind, known)}")
+                expected = choices(str(kind), known)
+                raise UsageError(f"unknown kind {kind!r}; expected one of {expected}")
         events = event_records(self._current().lines)
         return [event for event in events if event["kind"] in kinds] if kinds else events
 

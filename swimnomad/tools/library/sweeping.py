@@ -68,7 +68,7 @@ def sweep(
     """
     chosen = range(1, seeds + 1) if isinstance(seeds, int) else seeds
     if not isinstance(chosen, range) or not chosen or chosen.step != 1:
-        raise UsageError(f"seeds: expected a positive number or consecutive seeds, got {seeds!r}")
+        raise UsageError(f"seeds: expected a positive number or a range with step 1, got {seeds!r}")
     check_simulator(on)
     if not settings:
         raise UsageError("settings: expected at least one key to vary")

@@ -37,7 +37,7 @@ def test_sweep_repeats_a_simulation_and_returns_the_values_as_given(tmp_path):
         ({"settings": {"cluster.nodes": [3, "3"]}}, UsageError, "duplicate"),
         ({"settings": {}}, UsageError, "at least one key"),
         ({"seeds": 0}, UsageError, "seeds"),
-        ({"seeds": range(1, 9, 2)}, UsageError, "consecutive"),
+        ({"seeds": range(1, 9, 2)}, UsageError, "a range with step 1"),
         ({"jobs": 0}, UsageError, "jobs"),
     ],
 )

@@ -334,3 +334,13 @@ def test_saving_does_not_overwrite_the_network_file(tmp_path):
     with pytest.raises(UsageError, match="would overwrite the input file"):
         sim.save(network)
     assert "loss: 1%" in sim.scenario()
+
+
+def test_detection_before_any_fault_says_what_is_missing():
+    with pytest.raises(ConfigError, match="requires an earlier kill, pause or partition step"):
+        Simulation(3).expect(checks.detected(), within="5s")
+
+
+def test_a_list_of_event_kinds_is_rejected():
+    with pytest.raises(UsageError, match=r"unknown kind \['member'\]"):
+        Simulation(3).events(["member"])

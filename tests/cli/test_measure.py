@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 
+from swimnomad.cli.simulate.measure import _read_agent
 from swimnomad.scenario.files.network_file import read_network
 from tests.cli.cli_support import CommandLine
 from tests.tools.measure.test_captures import SEGMENTS
@@ -95,3 +96,8 @@ def test_coordinates_from_a_file_combine_with_pings(swimnomad):
     )
     assert found["network"]["latency"]["a"] == 0.00101
     assert found["network"]["observed"]["for"] == 1.2
+
+
+@pytest.mark.parametrize("address", ["127.0.0.1:8500", "127.0.0.1:4646"])
+def test_the_http_ports_need_no_scheme(address: str) -> None:
+    assert _read_agent(address) == f"http://{address}"

@@ -37,6 +37,8 @@ def _read_agents(values: tuple[str, ...]) -> tuple[str | Address | Path, ...]:
 def _read_agent(value: str) -> str | Address | Path:
     if "://" not in value and (value == "-" or value.endswith(".json") or os.path.isfile(value)):
         return Path(value)
+    if "/" not in value and value.endswith((":8500", ":4646")):  # as in CONSUL_HTTP_ADDR
+        value = f"http://{value}"
     if "/" in value:
         return read_agent_url(value.removesuffix("/v1/coordinate/nodes"))
     return read_serf_address(value)

@@ -217,9 +217,11 @@ def _assumptions(runs: Sequence[PingRun], interval: float | None) -> Iterator[st
             f"Ignored {plural(jumps, 'jump')} in the timestamps: the measuring host was paused, "
             "or its clock was set."
         )
-    if all(run.has_summary for run in runs):
+    if any(run.has_summary and not run.is_whole for run in runs):
+        yield "The start of the output is missing, so its summary cannot confirm the counts."
+    if all(run.has_summary and run.is_whole for run in runs):
         yield "The counts match the summary in the output."
-    else:
+    elif not all(run.has_summary for run in runs):
         yield "Without a summary, an outage at the end shows only if timeouts are logged (ping -O)."
 
 

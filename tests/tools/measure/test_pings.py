@@ -338,3 +338,10 @@ def test_a_last_line_that_was_cut_off_is_neither_a_delay_nor_a_loss():
         log = read_pings([reply.format(1), last[:length]], "ping.txt")
         (run,) = log.runs
         assert (run.sent, run.trips, len(log.warnings)) == (1, {0.00125: 1}, 1), last[:length]
+
+
+def test_a_summary_does_not_confirm_the_counts_of_a_file_without_its_start():
+    lines = ["64 bytes from 10.0.0.2: icmp_seq=500 ttl=64 time=1.25 ms"]
+    lines += ["500 packets transmitted, 500 received, 0% packet loss, time 499000ms"]
+    (note,) = [note for note in study_pings(runs_of(lines)).notes if "summary" in note]
+    assert note.startswith("The start of the output is missing")

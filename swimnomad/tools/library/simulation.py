@@ -25,7 +25,6 @@ from swimnomad.base.suggestions import choices, did_you_mean
 from swimnomad.errors import ConfigError, SwimnomadError, UsageError
 from swimnomad.scenario.backends.sim.node_logs import NodeLogs
 from swimnomad.scenario.checker import EPSILON
-from swimnomad.scenario.expect import CONDITIONS
 from swimnomad.scenario.files.writing import to_yaml
 from swimnomad.scenario.results.terminal import check_lines
 from swimnomad.scenario.runner import POLL
@@ -231,8 +230,8 @@ class Simulation(StepMethods[StepResult]):
         (expectation,) = self._parse(
             "expect", {check.name: given(check.arguments), **timing}
         ).expect
-        is_condition = check.name in CONDITIONS  # Validation explains what other checks need.
-        if expectation.within is not None and not of and not always and is_condition:
+        needs_step = check.name == "detected"  # Validation says so below.
+        if expectation.within is not None and not of and not always and not needs_step:
             # In a scenario, the limit would count from a step that is added later.
             limit = expectation.within
             if limit == "bound":

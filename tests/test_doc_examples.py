@@ -49,7 +49,9 @@ def test_every_page_has_examples(page):
 def test_a_suggested_command_is_accepted(line):
     """These open a browser or run for minutes, so they are only parsed."""
     command, words = root, shlex.split(line, comments=True)[1:]
+    # Click caches a command's help option, so without the root's settings later tests lack `-h`.
+    parent = click.Context(root, **root.context_settings)
     while isinstance(command, click.Group) and words:
-        command = command.get_command(click.Context(command), words.pop(0))
+        command = command.get_command(parent, words.pop(0))
         assert command is not None
-    command.make_context(command.name, words).close()
+    command.make_context(command.name, words, parent).close()

@@ -77,6 +77,6 @@ def test_alertmanager_gets_flags_that_work_without_a_suspicion_multiplier() -> N
 
 @pytest.mark.needs("time")
 def test_the_bounds_hold_on_a_network_of_the_calibration() -> None:
-    found = list(calibrate(SerialEngine(), random_targets(0, seed=1), probes=20_000))
-    assert found[0].count > 0
+    found = list(calibrate(SerialEngine(), random_targets(8, seed=1)))
+    assert found[0].count > 20
     assert all(one.passes for one in found)

@@ -15,7 +15,7 @@ from typing import Any
 import msgspec
 
 from swimnomad.base.names import Value
-from swimnomad.tools.tune.causes import double_stall_causes, stall_causes
+from swimnomad.tools.tune.causes import stall_causes
 from swimnomad.tools.tune.distributions import quantile
 from swimnomad.tools.tune.estimates import PROMPT_FRACTION, ClosedForms
 from swimnomad.tools.tune.scorecard import Scorecard
@@ -130,10 +130,6 @@ class Candidates:
         for cause, seconds in self._stalls:
             is_of_all = cause.is_of_all
             risk += cause.per_second * estimates.flap_risk(timings, seconds, is_of_all=is_of_all)
-        for cause in double_stall_causes(self._targets, estimates.refutation_time(timings)):
-            assert cause.stall is not None
-            seconds = quantile(cause.stall.lasting, 0.5)
-            risk += cause.per_second * estimates.double_stall_risk(timings, seconds)
         for per_second, seconds in self._bursts(timings):
             risk += per_second * estimates.flap_risk(timings, seconds, is_of_all=True)
         traffic = estimates.traffic(timings)

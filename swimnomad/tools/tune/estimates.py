@@ -31,8 +31,6 @@ SEGMENTS = 6
 """Number of segments in a TCP fallback probe, which is assumed to fail if any is lost."""
 CONFIRMATION_ODDS = 0.2
 """Ratio of the suspicions with c + 1 confirmations to those with c, after a simulated stall."""
-DOUBLE_CONFIRMATION_ODDS = 0.35
-"""The same ratio after two stalls in quick succession."""
 CONFIRMATIONS_MAX = 12
 """Number of confirmations above which suspicions are too rare to matter."""
 
@@ -133,22 +131,6 @@ class ClosedForms:
     def refutation_time(self, timings: Timings) -> float:
         """Return the seconds in which a suspicion and then its refutation reach all members."""
         return 2 * self.spread(timings)
-
-    def double_stall_risk(self, timings: Timings, outage: float) -> float:
-        """Return the approximate probability of a flap if a second stall cuts off refutations.
-
-        The members that missed a refutation then depend on a push/pull.
-        """
-        shortest, longest, needed = self._suspicion(timings)
-        period = timings.push_pull_period(self._members)
-        risk = sum(
-            DOUBLE_CONFIRMATION_ODDS**count
-            * no_push_pull(
-                max(remaining_suspicion(count, needed, outage, shortest, longest), 0), period
-            )
-            for count in range(min(needed, CONFIRMATIONS_MAX) + 1)
-        )
-        return min(self._members * risk, 1.0)
 
 
 def no_push_pull(seconds: float, period: float) -> float:

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Sequence
+from operator import attrgetter
 
-from swimnomad.scenario.logs.messages import MessageKind
+from swimnomad.scenario.logs.messages import MessageKind, host_of
 from swimnomad.tools.diagnose.model import LogEvent
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
 from swimnomad.tools.diagnose.reasoning.symptoms import Sign
@@ -36,10 +37,30 @@ def claimed_addresses(case: PoolCase, node: str, events: Sequence[LogEvent]) -> 
     return event.address, event.other_address
 
 
+def vacated_host(case: PoolCase, node: str, events: Sequence[LogEvent]) -> str:
+    """Return the host of a conflict that the node had left gracefully and for good, if any."""
+    changes = (MessageKind.JOINED, MessageKind.FAILED, MessageKind.LEFT)
+    history = sorted(
+        (one for kind in changes for one in case.about(node, kind)), key=attrgetter("time")
+    )
+    claimed = {host_of(address) for address in claimed_addresses(case, node, events)}
+    latest: dict[int, MessageKind] = {}
+    vacated = ""
+    for event in history:
+        if event.kind is MessageKind.JOINED and event.address == vacated:
+            vacated = ""
+        elif event.kind is MessageKind.LEFT and event.time < events[0].time:
+            is_forced = event.detail == "forced" or latest.get(event.log) is MessageKind.FAILED
+            if not is_forced and event.address in claimed:
+                vacated = event.address
+        latest[event.log] = event.kind
+    return vacated
+
+
 def is_old_address_dead(case: PoolCase, node: str, events: Sequence[LogEvent]) -> bool:
     """Return whether the node had stopped answering at its known address, or soon did."""
     first = events[0]
-    if first.detail in ("suspect", "dead", "left"):
+    if first.detail in ("suspect", "dead", "left") or vacated_host(case, node, events):
         return True
     nearby = case.symptoms_between(first.time - 4 * case.gap, first.time + 2 * case.gap, node)
     # A peer may learn the second address first, and suspect it once it has lost the vote.

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections import defaultdict
+import math
+from collections import Counter, defaultdict
 from collections.abc import Sequence
 from typing import NamedTuple
 
@@ -10,6 +11,10 @@ CROSSING_MIN = 0.9
 """The fraction of failed pairs that must cross the split; others may be unrelated."""
 CHECKS_MIN = 3
 """Failed pairs that must agree with the sides beyond those needed to derive them."""
+CHECKS_CERTAIN = 7
+"""The same number at which fewer than 1% of random failures would agree as well."""
+RUNNER_UP_MIN = 0.1
+"""The failed pairs of a side's second node, as a fraction of its first, that make it a group."""
 Pair = tuple[str, str]
 
 
@@ -20,6 +25,8 @@ class Split(NamedTuple):
     large: list[str]
     is_proven: bool
     """Whether each side has several nodes, and too many pairs agree for this to be chance."""
+    is_certain: bool
+    """Whether so many pairs agree that no other evidence is needed."""
 
 
 def split_of(pairs: Sequence[Pair], hints: Sequence[Pair] = ()) -> Split | None:
@@ -31,8 +38,20 @@ def split_of(pairs: Sequence[Pair], hints: Sequence[Pair] = ()) -> Split | None:
         return None
     groups = [sorted(node for node in sides if sides[node] is side) for side in (True, False)]
     small, large = sorted(groups, key=len)
-    checks = len({*crossing, *hints}) - len(sides) + components
-    return Split(small, large, len(small) > 1 and checks >= CHECKS_MIN)
+    agreeing = {pair for pair in (*pairs, *hints) if sides[pair[0]] != sides[pair[1]]}
+    # A pair agrees by chance half of the time, so each check is one bit of evidence. Choosing
+    # which pairs to dismiss as unrelated costs bits, or random failures would pass for a split.
+    dismissal = math.log2(math.comb(len(pairs), len(crossing)))
+    checks = len(agreeing) - len(sides) + components - dismissal
+    is_proven = checks >= CHECKS_MIN and _is_group(small, agreeing)
+    return Split(small, large, is_proven, is_proven and checks >= CHECKS_CERTAIN)
+
+
+def _is_group(side: Sequence[str], pairs: set[Pair]) -> bool:
+    """Return whether a side is more than one faulty node and the ends of stray failures."""
+    involvement = Counter(node for pair in pairs for node in pair)
+    counts = sorted((involvement[node] for node in side), reverse=True)
+    return len(counts) > 1 and counts[1] >= max(2, RUNNER_UP_MIN * counts[0])
 
 
 def _two_sides(pairs: Sequence[Pair]) -> tuple[dict[str, bool], int]:

@@ -168,6 +168,16 @@ class Trouble:
         return unanswered / max(len(self.inbound(*PROBE_FAILURES)), unanswered, 1)
 
     @cached_property
+    def is_reached_at_times(self) -> bool:
+        """Whether peers' TCP pings connected more than once in between their failed probes."""
+        suspicions, slack = self.inbound(Sign.SUSPECT), self.case.slack
+        if not suspicions:
+            return False
+        start, end = suspicions[0].time + slack, suspicions[-1].time - slack
+        connected = self.inbound(Sign.UNANSWERED, Sign.TCP_ONLY)
+        return sum(start < one.time < end for one in connected) > 1
+
+    @cached_property
     def heard_accusations(self) -> list[Symptom]:
         """Peers' refutations that show that the node could send while it could not receive.
 

@@ -15,6 +15,7 @@ from swimnomad.tools.diagnose.reasoning.conflicts import (
     claimed_addresses,
     conflicts_by_name,
     is_old_address_dead,
+    vacated_host,
 )
 from swimnomad.tools.diagnose.reasoning.rule import Explanation, Fit, Rule, SearchStage
 
@@ -40,14 +41,23 @@ def search(case: PoolCase) -> Iterator[Explanation]:
         start = min([events[0].time, *(failure.time for failure, _ in moves)])
         symptoms = case.explain_node(node, start - 4 * case.gap, events[-1].time + 2 * case.gap)
         summary = f"{node} came back at {host_of(new)} without having left at {host_of(old)}"
-        if rejections:
+        fit = Fit.CERTAIN
+        if rejections and (vacated := vacated_host(case, node, rejections)):
+            # The restart was no fault, but the errors need an explanation.
+            fit = Fit.PLAUSIBLE
+            old, new = (old, new) if host_of(old) == vacated else (new, old)
+            summary = (
+                f"{node} left gracefully at {vacated} and came back at {host_of(new)}, but at"
+                " least one peer missed the leave and still lists the old address"
+            )
+        elif rejections:
             summary += ", so its peers rejected the new address as a name conflict"
         else:
             summary += ", so its peers marked it failed in between"
         down = symptoms[0].time - case.interval if symptoms else start
         fault = InferredFault(((min(down, start), events[0].time),), addresses=(old, new))
         events += [one.event for one in symptoms]
-        yield Explanation("address-change", (node,), Fit.CERTAIN, summary, events, fault)
+        yield Explanation("address-change", (node,), fit, summary, events, fault)
 
 
 def _moves(case: PoolCase, node: str) -> list[tuple[LogEvent, LogEvent]]:

@@ -39,12 +39,15 @@ def judge(trouble: Trouble) -> Assessment | None:
             " nothing, so inbound traffic is blocked"
         )
         # A node that keeps refuting does receive.
-        if len(trouble.inbound(Sign.REFUTED)) > max(len(heard) / 2, 1):
+        is_refuting = len(trouble.inbound(Sign.REFUTED)) > max(len(heard) / 2, 1)
+        if is_refuting or trouble.is_reached_at_times:
             return Assessment(Fit.PLAUSIBLE, summary, fault)
         # The suspicions of a node that was cut off are refuted too, but only once it is back.
         is_early = heard[0].time - trouble.start <= case.gap / 2
         is_clear = is_early and len(targets(heard)) > 1 and len(suspicions) > 1
         is_clear &= not trouble.is_newcomer  # It may advertise a wrong address instead.
+        # Without its log, only being marked failed shows that it refuted nothing.
+        is_clear &= trouble.log is not None or bool(trouble.inbound(Sign.FAILED))
         return Assessment(Fit.CERTAIN if is_clear else Fit.LIKELY, summary, fault)
     if len(accused) > 1:
         if trouble.unheard_accusations and suspicions:

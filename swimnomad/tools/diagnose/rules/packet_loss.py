@@ -38,6 +38,8 @@ def judge(trouble: Trouble) -> Assessment | None:
     is_mixed = len(suspicions) > 1 and len(suspicions) >= len(tcp_only) / 10
     # Without TCP pings, loss shows as suspicions in both directions that are refuted at once.
     is_refuted = len(trouble.inbound(Sign.REFUTED)) > 1 and len(trouble.outbound(Sign.REFUTED)) > 1
+    # If TCP is lossy too, only some TCP pings connect. A starved node's kernel accepts them all.
+    is_patchy = trouble.is_reached_at_times and trouble.unanswered_rate < 0.5
     fit = Fit.POSSIBLE
     if len(tcp_only) > 1 and len(tcp_only) >= len(suspicions) / 4 and is_two_way:
         is_clear = is_recovered or (rate is not None and rate < (0.7 if is_mixed else 0.5))
@@ -48,6 +50,8 @@ def judge(trouble: Trouble) -> Assessment | None:
         elif is_partial or rate is None:
             fit = Fit.PLAUSIBLE
     elif (is_recovered and not trouble.inbound(Sign.FAILED)) or (is_partial and is_refuted):
+        fit = Fit.LIKELY
+    elif is_patchy and trouble.heard_accusations:
         fit = Fit.LIKELY
     elif tcp_only and failures < 3:
         fit = Fit.PLAUSIBLE

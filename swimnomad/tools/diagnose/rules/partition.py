@@ -9,6 +9,7 @@ from __future__ import annotations
 import math
 from collections.abc import Iterator, Sequence
 
+from swimnomad.scenario.logs.messages import MessageKind
 from swimnomad.scenario.spec.prose import plural
 from swimnomad.tools.diagnose.findings import Alternative, InferredFault
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
@@ -55,6 +56,8 @@ def _explain(case: PoolCase, probes: list[Symptom]) -> Explanation | None:
         small, large = split.small, split.large
         fit, alternatives = Fit.CERTAIN, []
         reason = "each side suspected the other, but not itself"
+        if not split.is_certain and not _has_confirmations(case, start, healed or end + case.gap):
+            fit, alternatives = Fit.LIKELY, [Alternative("cluster-wide", ())]
     else:
         lost = targets(probes)
         if not _failed_together(case, probes, window):
@@ -92,6 +95,12 @@ def _healed(case: PoolCase, window: Sequence[Symptom], suspected: set[str]) -> f
     joins = [case.next_join(node, window[0].time + case.slack) for node in suspected]
     refutations = [one.time for one in having(window, Sign.REFUTED) if one.target in suspected]
     return min([*(join.time for join in joins if join), *refutations], default=None)
+
+
+def _has_confirmations(case: PoolCase, start: float, end: float) -> bool:
+    """Return whether peers confirmed a suspicion, which a total outage would prevent."""
+    marks = case.of_kind(MessageKind.MARKED_FAILED)
+    return any(one.confirmations and start <= one.time < end - case.slack for one in marks)
 
 
 def _is_hung(window: Sequence[Symptom], probes: Sequence[Symptom]) -> bool:

@@ -6,14 +6,21 @@ of them.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
 from swimnomad.scenario.spec.prose import plural
-from swimnomad.tools.diagnose.findings import InferredFault
+from swimnomad.tools.diagnose.findings import Alternative, InferredFault
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
 from swimnomad.tools.diagnose.reasoning.rule import Assessment, Explanation, Fit, Rule, SearchStage
-from swimnomad.tools.diagnose.reasoning.sides import split_of
-from swimnomad.tools.diagnose.reasoning.symptoms import Sign, accusers, bursts, having, targets
+from swimnomad.tools.diagnose.reasoning.sides import Split, split_of
+from swimnomad.tools.diagnose.reasoning.symptoms import (
+    Sign,
+    Symptom,
+    accusers,
+    bursts,
+    having,
+    targets,
+)
 from swimnomad.tools.diagnose.reasoning.trouble import Trouble
 from swimnomad.tools.diagnose.reasoning.wording import lasting, nodes_text
 
@@ -43,7 +50,18 @@ def search(case: PoolCase) -> Iterator[Explanation]:
         fault = InferredFault(((start - case.interval, end),), sides=sides)
         fit = Fit.CERTAIN if set(split.large) & set(accusers(burst)) else Fit.LIKELY
         events = [one.event for one in burst]
-        yield Explanation("udp-blocked", split.small, fit, summary, events, fault)
+        lossy = [Alternative("packet-loss", sides[0])] if _is_partial(case, split, burst) else []
+        yield Explanation("udp-blocked", split.small, fit, summary, events, fault, lossy)
+
+
+def _is_partial(case: PoolCase, split: Split, burst: Sequence[Symptom]) -> bool:
+    """Return whether too few probes across the split failed to rule out packet loss."""
+    crossing = len(split.large) / (len(split.small) + len(split.large) - 1)
+    for node in set(split.small) & set(accusers(burst)):
+        own = [one for one in burst if node in (one.accuser, one.target)]
+        if (Trouble(case, node, own).udp_failure_rate or 0) >= BLOCKED_RATE * crossing:
+            return False
+    return True
 
 
 def judge(trouble: Trouble) -> Assessment | None:

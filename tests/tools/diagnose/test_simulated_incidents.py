@@ -106,6 +106,13 @@ def test_a_raised_probe_interval_does_not_turn_a_block_into_loss():
     assert blamed(findings) == [("udp-blocked", "node-2")]
 
 
+@pytest.mark.parametrize(("product", "port"), [("consul", 8301), ("nomad", 4648), ("loki", 7946)])
+def test_the_advice_is_for_the_simulated_product(product, port):
+    steps = "{at: 10s, block: {target: node-2, direction: in}}"
+    (first, *_) = findings_of(steps, nodes=4, cluster=f"product: {product}")
+    assert str(port) in first.advice[0]
+
+
 def test_faults_are_found_without_tcp_pings():
     steps = (
         "{at: 30s, pause: {target: node-4, for: 40s, every: 3m, times: 2}}, {at: 8m, kill: node-2}"

@@ -501,7 +501,7 @@ class SimBackend(Backend):
             if self.watch is not None:
                 self.watch.follow(spec.name, swim)
             if self._logs is not None:
-                self._logs.note_start(spec.name, core.serf)
+                self._logs.note_start(spec.name, core.serf, self._spec.product)
             return core
 
         return make

@@ -48,11 +48,13 @@ class NodeLogs:
         self._world = world
         world.observers.append(lambda _now, node, event: self.note(node, event))
 
-    def note_start(self, node: str, core: SerfNode) -> None:
-        """Log that a process is about to boot."""
+    def note_start(self, node: str, core: SerfNode, product: str = "") -> None:
+        """Log that a process is about to boot, and which product it simulates."""
         self._processes[node] = _Process(self._world, node, core)
         self._write(node, BANNER)
         self._write(node, f"    Node name: '{core.name}'")
+        if product:
+            self._write(node, f"    Simulated product: {product}")
         self._log(node, "INFO", "agent: Serf agent starting")
 
     def note_leave(self, nodes: Iterable[str]) -> None:

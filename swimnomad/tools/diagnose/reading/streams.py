@@ -14,7 +14,7 @@ from swimnomad.errors import UsageError
 from swimnomad.scenario.logs.lines import ParsedLine, parse_line, without_colours
 from swimnomad.scenario.logs.messages import MessageKind
 from swimnomad.scenario.logs.timestamps import Precision
-from swimnomad.scenario.products.catalog import LOG_FORMATS
+from swimnomad.scenario.products.catalog import BY_NAME, LOG_FORMATS
 from swimnomad.tools.diagnose.model import LogEvent
 from swimnomad.tools.diagnose.reading.scanning import Scanner
 
@@ -46,6 +46,8 @@ _ANY_MARKER: Final = re.compile(
     "|".join(pattern.pattern.replace("?P<name>", "?:") for _, pattern in _MARKERS)
 )
 _MARKS: Final = {name: re.compile(each.marks) for name, each in LOG_FORMATS.items()}
+_SIMULATED: Final = "Simulated product: "
+"""The header of a simulated log, whose names and ports are Nomad's whatever the product."""
 _SECTION: Final = re.compile(r"==> (.+) <==\s*$")
 """The heading that `head` and `tail` print before each file."""
 
@@ -75,6 +77,8 @@ class LogStream(msgspec.Struct):
     votes: Counter[str] = msgspec.field(default_factory=Counter)
     """How many lines look like each product's."""
     voted: int = 0
+    simulated: str = ""
+    """The product that the log says it simulates, which outvotes any other."""
     gossip_lines: int = 0
     debug: bool = False
     names_pools: bool = False
@@ -165,6 +169,8 @@ class Collector:
         record = KeptLine(time, precision, number, run)
         if message := line.message():
             stream.gossip_lines += 1
+            if stream.simulated:
+                stream.votes[stream.simulated] += 100
             stream.debug = stream.debug or line.debug
             if message.kind not in _ROUTINE or self._events < _ROUTINE_MAX:
                 is_wan = line.is_wan
@@ -174,6 +180,8 @@ class Collector:
                 event.subject, event.other = message.subject, message.other
                 event.address, event.other_address = message.address, message.other_address
                 event.confirmations, event.detail = message.confirmations, message.detail
+        elif raw.startswith(_SIMULATED) and (product := BY_NAME.get(raw.removeprefix(_SIMULATED))):
+            stream.simulated = product.name
         elif _ANY_MARKER.search(line.text):
             self._mark(record, line.text, raw)
         if stream.voted < _VOTES_MAX and (record.event or len(stream.records) < 20):

@@ -106,7 +106,7 @@ def test_a_raised_probe_interval_does_not_turn_a_block_into_loss():
     assert blamed(findings) == [("udp-blocked", "node-2")]
 
 
-@pytest.mark.parametrize(("product", "port"), [("consul", 8301), ("nomad", 4648), ("loki", 7946)])
+@pytest.mark.parametrize(("product", "port"), [("consul", 8301), ("nomad", 4648), ("serf", 7946)])
 def test_the_advice_is_for_the_simulated_product(product, port):
     steps = "{at: 10s, block: {target: node-2, direction: in}}"
     (first, *_) = findings_of(steps, nodes=4, cluster=f"product: {product}")

@@ -26,7 +26,7 @@ class Split(NamedTuple):
     is_proven: bool
     """Whether each side has several nodes, and too many pairs agree for this to be chance."""
     is_certain: bool
-    """Whether so many pairs agree that no other evidence is needed."""
+    """Whether enough pairs agree to need no other evidence."""
 
 
 def split_of(pairs: Sequence[Pair], hints: Sequence[Pair] = ()) -> Split | None:

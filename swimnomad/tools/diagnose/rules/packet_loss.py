@@ -49,9 +49,11 @@ def judge(trouble: Trouble) -> Assessment | None:
             fit = Fit.LIKELY
         elif is_partial or rate is None:
             fit = Fit.PLAUSIBLE
-    elif (is_recovered and not trouble.inbound(Sign.FAILED)) or (is_partial and is_refuted):
-        fit = Fit.LIKELY
-    elif is_patchy and trouble.heard_accusations:
+    elif (
+        (is_recovered and not trouble.inbound(Sign.FAILED))
+        or (is_partial and is_refuted)
+        or (is_patchy and trouble.heard_accusations)
+    ):
         fit = Fit.LIKELY
     elif tcp_only and failures < 3:
         fit = Fit.PLAUSIBLE

@@ -180,7 +180,7 @@ def _about_product(targets: Targets) -> Iterator[str]:
     elif not targets.tunable:
         yield f"{title} has no gossip settings; the table shows what its fixed timings do."
     elif "probe_interval" not in targets.tunable:
-        yield f"{title} has fixed probe and suspicion timings, which set the detection time."
+        yield f"{title} has fixed probe and suspicion timings, which limit the speed of detection."
 
 
 def _about_observation(targets: Targets, figures: Figures) -> Iterator[str]:

@@ -64,6 +64,7 @@ class Scorecard:
         targets: The product, its network and the targets.
         timings: The settings.
         missed_refutation: Probability that gossip fails to bring a refutation to a given member.
+        expected_detection: Closed-form detection time in seconds, if gossip reaches every member.
         bandwidth: Idle traffic per member, in bytes per second; None until measured.
         crashes: Detection time of each crash in seconds; infinity on timeout.
         results: The trials of each cause. A cause without any counts as certain to cause a flap.
@@ -75,6 +76,7 @@ class Scorecard:
     targets: Targets
     timings: Timings
     missed_refutation: float
+    expected_detection: float
     bandwidth: float | None = None
     crashes: list[float] = field(default_factory=list)
     results: dict[FalsePositiveCause, list[TrialResult]] = field(default_factory=dict)
@@ -134,9 +136,9 @@ class Scorecard:
     @property
     def improvable(self) -> tuple[str, ...]:
         """The missed targets, except a detection time that the product's fixed timings dictate."""
-        return tuple(
-            name for name in self.unmet if name != "detect-within" or not self.targets.probes_fixed
-        )
+        # Detection is much slower than expected if gossip is too sparse, which can be tuned.
+        is_fixed = self.targets.probes_fixed and self.detection < 1.25 * self.expected_detection
+        return tuple(name for name in self.unmet if name != "detect-within" or not is_fixed)
 
     def figures(self) -> Figures:
         """Summarize the measurements."""

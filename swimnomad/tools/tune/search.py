@@ -174,7 +174,8 @@ class SettingsSearch:
 
     def _add(self, timings: Timings) -> Scorecard:
         missed = self._estimates.missed_refutation(timings)
-        self.tried.append(Scorecard(self.targets, timings, missed))
+        expected = self._estimates.detection(timings)
+        self.tried.append(Scorecard(self.targets, timings, missed, expected))
         return self.tried[-1]
 
     def _search(self) -> None:

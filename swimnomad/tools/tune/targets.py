@@ -305,6 +305,11 @@ def read_targets(
     if "members" not in found:
         found["members"] = MEMBERS_ASSUMED
         notes.append(f"Assumed {MEMBERS_ASSUMED} members; set the size with --members.")
+    if network == NetworkSpec():
+        notes.append(
+            "Assumed a network without loss or stalls; describe yours with --latency,"
+            " --loss and --stalls, or --network."
+        )
     targets = Targets(
         network=network,
         profile=current.profile,
@@ -367,7 +372,9 @@ def _is_configuration(path: Path) -> bool:
         keys = set(re.findall(r"^([\w-]+):", data.decode(errors="replace"), re.MULTILINE))
     if keys == {"profile"}:
         return path.suffix == ".json"  # the Serf agent's configuration
-    return not (keys - {"profile"}) & _OWN_KEYS
+    if "observed" in keys:
+        raise UsageError(f"{path} is a measured network; pass it with --network")
+    return not {key.replace("_", "-") for key in keys - {"profile"}} & _OWN_KEYS
 
 
 def _from_file(path: Path) -> dict[str, Any]:

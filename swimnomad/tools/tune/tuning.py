@@ -57,5 +57,7 @@ def find_settings(
     )
     search.run()
     if not search.current.is_usable:
-        raise OperationError("stopped before any result was available", may_have_happened=False)
+        remedy = "; raise the time limit" if search.state == "time is over" else ""
+        text = f"stopped before any result was available{remedy}"
+        raise OperationError(text, may_have_happened=False)
     return advice_of(search)

@@ -80,3 +80,11 @@ def test_the_bounds_hold_on_a_network_of_the_calibration() -> None:
     found = list(calibrate(SerialEngine(), random_targets(8, seed=1)))
     assert found[0].count > 20
     assert all(one.passes for one in found)
+
+
+@pytest.mark.needs("time")
+def test_detection_that_sparse_gossip_delays_is_tuned_despite_fixed_probes() -> None:
+    options = {"members": "5", "detect-within": "60s"}
+    effort = msgspec.structs.replace(SMALL, candidates=6, crashes=300)
+    best, current = advised(CONFIGURATIONS / "tempo.yaml", options, effort).options
+    assert (best.unmet, current.unmet) == ((), ("detect-within",))

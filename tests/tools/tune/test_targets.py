@@ -118,3 +118,23 @@ def test_impossible_wishes_are_refused_before_any_run() -> None:
     with pytest.raises(UsageError, match="indistinguishable from a crash"):
         check_possible(read_targets(None, {"members": "20", "detect-within": "4s", **stalls}))
     check_possible(read_targets(None, {"members": "20", "detect-within": "12s", **stalls}))
+
+
+def test_a_perfect_network_is_stated_as_an_assumption() -> None:
+    (note,) = read_targets(None, TARGET).assumptions
+    assert note.startswith("Assumed a network without loss or stalls")
+    assert read_targets(None, {**TARGET, "loss": "1%"}).assumptions == ()
+
+
+@pytest.mark.parametrize(
+    ("text", "message"),
+    [
+        ("latency: 1ms\nobserved: {for: 1h}", "is a measured network; pass it with --network"),
+        ("detect_within: 20s", "did you mean 'detect-within'"),
+    ],
+)
+def test_a_file_that_is_almost_a_targets_file_gets_a_remedy(tmp_path, text, message) -> None:
+    path = tmp_path / "file.yaml"
+    path.write_text(text)
+    with pytest.raises(UsageError, match=message):
+        read_targets(path, {})

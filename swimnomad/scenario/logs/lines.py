@@ -187,7 +187,7 @@ def _read_fields(fields: Mapping[str, object], parsed: ParsedLine) -> str | None
     parsed.module = str(fields.get("@module") or fields.get("caller") or "")
     text = _first(fields, _MESSAGE_KEYS)
     if not text and (inner := _first(fields, _WRAPPER_KEYS)):
-        for labels in (fields.get("kubernetes"), fields.get("labels"), fields):
+        for labels in (*map(fields.get, ("kubernetes", "labels", "fields")), fields):
             if isinstance(labels, dict) and (source := _first(labels, _SOURCE_KEYS)):
                 parsed.source = source
                 break

@@ -27,6 +27,8 @@ class LogFormat(Value, frozen=True, kw_only=True):
     """A message at a graceful stop."""
     name: str = ""
     """A message at the start whose group `name` is the writer's member name."""
+    writer: str = ""
+    """Like `name`, but logged at any time."""
     events: Mapping[str, str] = msgspec.field(default_factory=dict)
     """The product's own gossip messages by `MessageKind`, with the groups of `LogMessage`."""
     random_names: bool = False

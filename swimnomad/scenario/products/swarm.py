@@ -12,6 +12,7 @@ _LOGS = LogFormat(
     marks=r'dockerd|\btime="[^"]+" level=\w+ msg="(?:memberlist: |Node |New memberlist)',
     stopping="Processing signal '(?:terminated|interrupt)'",
     name=r"(?:will use memberlist nodeID:|Gossip cluster hostname )(?P<name>\S+)",
+    writer=r"\((?P<name>[0-9a-f]{12})\)(?:: Node join event| - netID:| - healthscore:)",
     events={
         "joined": r"Node (?P<subject>[\w.-]+)/(?P<address>\S+), joined gossip cluster",
         "gone": r"Node (?P<subject>[\w.-]+)/(?P<address>\S+), left gossip cluster",

@@ -69,7 +69,7 @@ def _finding(case: PoolCase, explanation: Explanation) -> Finding:
     events = sorted(explanation.events, key=lambda event: event.time)
     telling = [event for event in events if event.kind not in _ROUTINE] or events
     fit = explanation.fit
-    if explanation.alternatives:
+    if explanation.alternatives or case.logs.clocks_disagree:
         fit = min(fit, Fit.LIKELY)
 
     def filled(text: str, nodes: Sequence[str]) -> str:

@@ -103,6 +103,8 @@ class Logs(msgspec.Struct, kw_only=True):
     """Number of lines read, gossip or not."""
     timed: bool = True
     """False if no line has a timestamp; the events are then one second apart."""
+    clocks_disagree: bool = False
+    """Whether effects precede their causes, because some clock skew could not be measured."""
     notes: Sequence[str] = ()
     """Assumptions made and files skipped, as sentences for the user."""
 

@@ -248,3 +248,49 @@ def test_sampling_a_large_log_loses_no_gossip_line_and_invents_no_gap(name, monk
     for part, whole in zip(sampled.logs, complete.logs, strict=True):
         assert part.sampled
         assert set(part.gaps) <= set(whole.gaps)
+
+
+def test_the_joins_of_a_fast_start_show_the_skew():
+    skews = dict(zip(DEAF, (0, 30, -37, -17, 37, 13, -30), strict=True))
+    for name in ("consul-udp", "consul-deaf"):
+        texts = INCIDENTS[name].texts
+        logs = read_texts({file: rewritten.shifted(texts[file], skews[file]) for file in skews})
+        assert [log.skew for log in logs.logs] == pytest.approx(list(skews.values()), abs=1)
+
+
+def test_unmeasured_skew_limits_the_confidence():
+    texts = {
+        name: "\n".join(line for line in text.splitlines() if "serf: " not in line)
+        for name, text in rewritten.excerpts(DEAF).items()
+    }
+    assert analyse(read_texts(texts))[0].confidence == "high"
+    logs = read_texts({**texts, "n3.log": rewritten.shifted(texts["n3.log"], 40)})
+    assert "clocks differ by an unknown amount" in logs.notes[0]
+    assert {finding.confidence for finding in analyse(logs)} == {"medium"}
+
+
+def test_a_merged_file_without_membership_events_is_not_blamed():
+    texts = rewritten.excerpts(INCIDENTS["consul-udp"].texts)
+    lines = sorted(line.strip() for text in texts.values() for line in text.splitlines())
+    assert causes(read_texts({"all.log": "\n".join(lines)})) == [("udp-blocked", "n4")]
+
+
+def test_a_random_name_carries_over_to_the_next_rotated_file():
+    incident = INCIDENTS["alertmanager-udp-debug"]
+    texts = {}
+    for name, text in incident.texts.items():
+        lines = text.splitlines()
+        cut = len(lines) * 2 // 3
+        texts |= {name: "\n".join(lines[cut:]), f"{name}.1": "\n".join(lines[:cut])}
+    assert summary(read_texts(texts)) == summary(read_texts(incident.texts))
+
+
+def test_a_message_that_reaches_the_journal_twice_counts_once():
+    bodies = [f"2024-03-01T10:00:01.120Z {SUSPECT.format('b')}", SUSPECT.format("b")]
+    text = "".join(f"Mar  1 11:00:01 a consul[41]: {body}\n" for body in bodies)
+    assert [event.line for event in read_texts({"syslog": text}).events] == [1]
+
+
+def test_lines_cut_by_a_pager_are_reported():
+    logs = read_texts({"a.log": "2024-03-01T10:00:01Z [INFO] memberlist: Suspect b has fa>"})
+    assert any(note.startswith("a.log:1 is cut off") for note in logs.notes)

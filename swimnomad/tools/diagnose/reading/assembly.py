@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections import Counter, defaultdict
 from collections.abc import Mapping, Sequence
 from itertools import pairwise
@@ -13,10 +14,11 @@ from swimnomad.scenario.products.catalog import BY_NAME
 from swimnomad.scenario.spec.prose import abbreviated
 from swimnomad.tools.diagnose.model import Gap, LogEvent, Logs, NodeLog
 from swimnomad.tools.diagnose.reading import writers
-from swimnomad.tools.diagnose.reading.clocks import complete_times, remove_skew
+from swimnomad.tools.diagnose.reading.clocks import clocks_disagree, complete_times, remove_skew
 from swimnomad.tools.diagnose.reading.lives import (
     Life,
     count_gossip,
+    drop_echoes,
     split_concatenated,
     split_lives,
 )
@@ -24,6 +26,8 @@ from swimnomad.tools.diagnose.reading.pools import separate_pools
 from swimnomad.tools.diagnose.reading.streams import Collector, LogStream
 
 GAP_SECONDS: Final = 2.0
+_HOSTS_MAX: Final = 10
+_CUT: Final = re.compile(r"(?<!<nil)>$|…|\w\.\.\.\w")
 _WITH_OWN_ADDRESS: Final = frozenset(
     {
         *(MessageKind.JOINED, MessageKind.FAILED, MessageKind.GONE, MessageKind.LEFT),
@@ -40,6 +44,9 @@ def assemble(product: str, streams: Sequence[LogStream], collector: Collector) -
     notes = complete_times(streams)
     timed = any(r.precision is not None for s in streams if s.gossip_lines for r in s.records)
     notes += _time_untimed(streams, timed)
+    for stream in streams:
+        if stream.source:
+            drop_echoes(stream)
     streams = [part for stream in streams for part in split_concatenated(stream)]
     if product in ("consul", "serf", "memberlist"):
         separate_pools(streams)
@@ -52,11 +59,14 @@ def assemble(product: str, streams: Sequence[LogStream], collector: Collector) -
         clues.name(lives, stable_names=stable_names)
     # A log without gossip lines still shows when its node ran, if the node is known.
     lives = [life for lives in by_stream for life in lives if life.stream.gossip_lines or life.name]
+    writers.name_by_rotation(lives)
     if timed:
+        for life in lives:
+            if not life.name and not life.stream.source and life.has_several_writers():
+                life.mixed = True
         remove_skew(_by_node(lives))
         writers.name_by_peers(lives, members)
-    for life in lives:
-        life.name = life.name or writers.guess_name(life, members)
+    writers.guess_names(lives, members)
 
     groups = _by_node(lives)
     logs, events = [], []
@@ -67,6 +77,11 @@ def assemble(product: str, streams: Sequence[LogStream], collector: Collector) -
         if logs[-1].named:
             members.setdefault(name, [])
     events.sort(key=lambda event: event.time)
+    is_skewed = timed and clocks_disagree(events)
+    if is_skewed:
+        notes.append(
+            "The nodes' clocks differ by an unknown amount, so no finding has high confidence."
+        )
     return Logs(
         product=product,
         events=events,
@@ -74,7 +89,8 @@ def assemble(product: str, streams: Sequence[LogStream], collector: Collector) -
         members=members,
         lines=collector.lines,
         timed=timed,
-        notes=[*notes, *_notes(logs)],
+        clocks_disagree=is_skewed,
+        notes=[*notes, *_notes(logs), *_cut_lines(events), *_hosts(lives)],
     )
 
 
@@ -214,6 +230,30 @@ def _node_log(
             for life in group
         ),
     )
+
+
+def _cut_lines(events: Sequence[LogEvent]) -> list[str]:
+    """Return a note if a pager has cut messages short, so that they were not recognised."""
+    for event in events:
+        if event.kind is MessageKind.OTHER and _CUT.search(event.text):
+            return [
+                f"{event.file}:{event.line} is cut off, so symptoms may be missing; redirect the "
+                "log to a file instead of copying it from a pager."
+            ]
+    return []
+
+
+def _hosts(lives: Sequence[Life]) -> list[str]:
+    """Return a note with the host or pod of each member whose name does not show it."""
+    hosts = {
+        life.name: life.stream.source
+        for life in lives
+        if life.name and life.stream.program and life.stream.source
+        if not writers.is_alike(life.name, life.stream.source)
+    }
+    listed = [f"{name} is {host}" for name, host in list(hosts.items())[:_HOSTS_MAX]]
+    more = " and more" if len(hosts) > _HOSTS_MAX else ""
+    return [f"Hosts of the members: {', '.join(listed)}{more}."] if hosts else []
 
 
 def _notes(logs: Sequence[NodeLog]) -> list[str]:

@@ -22,6 +22,7 @@ _ZONE_MAX: Final = 26 * 3600.0
 _ANCHORS_MAX: Final = 12
 """Occurrences of one membership event that are compared."""
 _CANDIDATES_MAX: Final = 100
+_PAIRS_MAX: Final = 20
 _SHARED: Final = (MessageKind.JOINED, MessageKind.FAILED, MessageKind.GONE, MessageKind.LEFT)
 _KNOWN_BEFORE: Final = (MessageKind.REJOIN, MessageKind.NAME_CONFLICT)
 
@@ -111,6 +112,23 @@ def remove_skew(groups: Sequence[Sequence[Life]]) -> None:
         _match_zones(components)
 
 
+def clocks_disagree(events: Sequence[LogEvent]) -> bool:
+    """Return whether sorted events show suspicions being refuted before they were raised."""
+    raised: dict[tuple[str, str, str], list[float]] = defaultdict(list)
+    for event in events:
+        if event.kind is MessageKind.SUSPECT:
+            raised[event.writer, event.subject, event.pool].append(event.time)
+    is_early = []
+    for event in events:
+        if event.kind is MessageKind.REFUTED and event.detail == "suspect" and not event.startup:
+            times = raised.get((event.other, event.writer, event.pool), [])
+            first = bisect_left(times, event.time - _SKEW_MAX)
+            if first < len(times) and times[first] < event.time + _SKEW_MAX:
+                is_early.append(times[first] > event.time + _SPREAD)
+    # One may be a suspicion that the accuser only took over in a push/pull.
+    return sum(is_early) >= max(2, len(is_early) / 4)
+
+
 def _match_zones(components: Sequence[Sequence[Life]]) -> None:
     """Move logs in local time that share no event with the others, but would share their period."""
     spans = [
@@ -179,6 +197,11 @@ def _shared_events(life: Life) -> Iterator[tuple[MessageKind, str, LogEvent, boo
                 yield MessageKind.STARTED, life.name, event, False
         elif event.time - joined.get(event.pool, 0.0) > _SPREAD:
             yield MessageKind.STARTED, event.subject, event, False
+        # Whichever of two nodes started later, they first see each other at the same time.
+        # Later joins count too, because the peer's log may begin at a restart.
+        is_paired = is_new and life.start and life.name and len(seen) < _PAIRS_MAX
+        if is_paired and event.kind is MessageKind.JOINED:
+            yield MessageKind.STARTED, " ".join(sorted((life.name, event.subject))), event, False
         seen.add(member)
 
 
@@ -214,7 +237,8 @@ def _skew(anchors: Anchors, reference: Anchors, limit: float) -> float | None:
         start = bisect_left(differences, offset - _SPREAD)
         return differences[start : bisect_right(differences, offset + _SPREAD)]
 
-    best = max(map(near, differences), key=len)
+    # A start also matches the same node's restart, so the smallest offset wins a tie.
+    best = max(map(near, sorted(differences, key=abs)), key=len)
     # Periodic faults also match at other offsets, so agreement at zero counts double.
     exact = [difference for difference in near(0.0) if abs(difference) <= _SPREAD / 2]
     if 2 * len(exact) >= len(best):

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Sequence
 from itertools import pairwise
+from operator import attrgetter
 from typing import Final
 
 import msgspec
@@ -19,6 +21,10 @@ _JOIN_SECONDS: Final = 60.0
 """How long after a start a failed join is normal, if the node joins later."""
 _PARTS_MAX: Final = 500
 _SETTLE_SECONDS: Final = 5.0
+_PROBE_SECONDS: Final = 0.5
+"""Half of the shortest default probe interval."""
+_ECHO_LINES: Final = 4
+_CONTENT: Final = attrgetter("kind", "pool", "subject", "other", "address", "detail")
 _ABOUT_PEERS: Final = frozenset(
     {
         *(MessageKind.SUSPECT, MessageKind.MARKED_FAILED, MessageKind.PING_TIMEOUT),
@@ -27,6 +33,8 @@ _ABOUT_PEERS: Final = frozenset(
     }
 )
 """Messages that a node never logs about itself."""
+_PROBE_RESULTS: Final = (MessageKind.SUSPECT, MessageKind.TCP_ONLY)
+_LOCAL_ADDRESS: Final = re.compile(r"(?:read|write) (?:tcp|udp)[46]? (\S+)->")
 _MEMBERSHIP: Final = (MessageKind.JOINED, MessageKind.FAILED, MessageKind.GONE, MessageKind.LEFT)
 
 
@@ -51,7 +59,24 @@ class Life(msgspec.Struct):
 
     def peers(self) -> set[str]:
         """Return the members that cannot be the writer."""
-        return {event.subject for event in self.events if event.kind in _ABOUT_PEERS}
+        # Without Serf, a node logs its own leave like a peer's failure, but as its last event.
+        changes = [event for event in self.events if event.kind in _MEMBERSHIP]
+        is_stopping = any(event.kind is MessageKind.STOPPING for event in self.events)
+        gone = () if is_stopping else changes[:-1]
+        return {event.subject for event in self.events if event.kind in _ABOUT_PEERS} | {
+            event.subject for event in gone if event.kind is MessageKind.GONE
+        }
+
+    def local_hosts(self) -> set[str]:
+        """Return the writer's IP addresses, as far as connection errors show them."""
+        found = (_LOCAL_ADDRESS.search(e.detail) for e in self.events if e.pool == "lan")
+        return {host_of(match[1]) for match in found if match}
+
+    def has_several_writers(self) -> bool:
+        """Return whether there are more local addresses or failed probes than one node has."""
+        times = [e.time for e in self.events if e.kind in _PROBE_RESULTS and e.pool == "lan"]
+        close = sum(0 <= later - earlier < _PROBE_SECONDS for earlier, later in pairwise(times))
+        return close >= max(2, 0.1 * len(times)) or len(self.local_hosts()) > 1
 
     def shift(self, skew: float) -> None:
         """Subtract `skew` seconds from all times."""
@@ -60,6 +85,25 @@ class Life(msgspec.Struct):
             record.time -= skew
             if record.event is not None:
                 record.event.time = record.time
+
+
+def drop_echoes(stream: LogStream) -> None:
+    """Keep one copy of each message that reached syslog both directly and through stdout."""
+    kept: list[KeptLine] = []
+    for record in stream.records:
+        if record.event and any(_is_echo(record, earlier) for earlier in kept[-_ECHO_LINES:]):
+            continue
+        kept.append(record)
+    stream.records = kept
+
+
+def _is_echo(record: KeptLine, earlier: KeptLine) -> bool:
+    one, other = record.event, earlier.event
+    if one is None or other is None or abs(record.time - earlier.time) >= 1:
+        return False
+    if record.precision is earlier.precision:
+        return one.text == other.text and record.time % 1 > 0
+    return _CONTENT(one) == _CONTENT(other)
 
 
 def split_concatenated(stream: LogStream) -> list[LogStream]:
@@ -151,6 +195,7 @@ def _life(stream: LogStream, records: list[KeptLine]) -> Life:
     life = Life(stream, records)
     is_stopping = False
     for record in records:
+        life.name = life.name or record.writer
         if (event := record.event) is None:
             continue
         if event.kind is MessageKind.STARTED:

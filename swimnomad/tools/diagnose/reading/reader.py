@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import time  # noqa: TID251 - timestamps without a year are dated by the wall clock
 from collections import Counter, defaultdict
 from collections.abc import Callable, Mapping, Sequence
@@ -112,7 +113,7 @@ def _clusters(
         if not stream.gossip_lines and own in by_product and stream.program in programs:
             by_product[own].append(stream)
     clusters = [
-        assemble(name, streams, collector)
+        assemble(product or _refined(name, streams), streams, collector)
         for name, streams in by_product.items()
         if product in (None, name)
     ]
@@ -120,6 +121,16 @@ def _clusters(
     if problems:
         clusters[0].notes = [f"Skipped {_listed(problems)}.", *clusters[0].notes]
     return clusters
+
+
+def _refined(product: str, streams: Sequence[LogStream]) -> str:
+    """Tell Tempo from Loki and Mimir, whose lines look the same, by the names of pods and files."""
+    if product != "dskit":
+        return product
+    texts = [f"{stream.file} {stream.source} {stream.program}" for stream in streams]
+    texts += [r.event.text for stream in streams for r in stream.records[:200] if r.event]
+    names = Counter(re.findall("tempo(?![a-z])|loki|mimir", " ".join(texts).lower()))
+    return "tempo" if 2 * names["tempo"] > names.total() else product
 
 
 def _winner(votes: Counter[str]) -> str:

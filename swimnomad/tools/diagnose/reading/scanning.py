@@ -34,7 +34,8 @@ Visitor = Callable[[str, int, int], None]
 def _keywords() -> Callable[[bytes], Iterator[re.Match[bytes]]]:
     patterns = [keyword_pattern(), " <=="]
     for each in LOG_FORMATS.values():
-        patterns += [each.starting, each.started, each.stopping, without_fields(each.name)]
+        patterns += [each.starting, each.started, each.stopping, each.writer]
+        patterns.append(without_fields(each.name))
     pattern = re.sub(r"\(\?P<\w+>", "(?:", "|".join(filter(None, patterns)))
     options = re2.Options()
     options.encoding = re2.Options.Encoding.LATIN1

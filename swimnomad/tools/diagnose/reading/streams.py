@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from codecs import BOM_UTF8
 from collections import Counter
 from collections.abc import Iterator
 from itertools import chain, islice
@@ -16,7 +17,8 @@ from swimnomad.scenario.logs.messages import MessageKind
 from swimnomad.scenario.logs.timestamps import Precision
 from swimnomad.scenario.products.catalog import BY_NAME, LOG_FORMATS
 from swimnomad.tools.diagnose.model import LogEvent
-from swimnomad.tools.diagnose.reading.scanning import Scanner
+from swimnomad.tools.diagnose.reading.scanning import LINE_BYTES_MAX, Scanner
+from swimnomad.tools.diagnose.reading.sources import UnreadableFile
 
 EVENTS_MAX: Final = 300_000
 """Limit on the gossip lines that are kept, which bounds memory."""
@@ -29,13 +31,15 @@ _PLAIN_MAX: Final = 400_000
 _STREAMS_MAX: Final = 20_000
 _VOTES_MAX: Final = 50
 _TEXT_MAX: Final = 600
-_METADATA_CHUNKS: Final = 16
+_JSON_CHUNKS: Final = 16
+"""Limit on the size of a JSON document, which is decoded as a whole."""
+_JSON_ARRAY: Final = re.compile(rb'(?:\xef\xbb\xbf)?\s*\[\s*\{\s*"')
 _METADATA_FILES: Final = ("agent.json", "members.json", "cluster.json")
 _OWN_OUTPUT: Final = re.compile(rb'<!doctype html>|\{"findings":|Read [\d,]+ lines? and understood')
 """The start of an earlier diagnosis, which quotes log lines and may lie next to the logs."""
 
-Marker = Literal["starting", "started", "stopping", "name"]
-_MARKER_FIELDS: Final[tuple[Marker, ...]] = ("name", "starting", "started", "stopping")
+Marker = Literal["starting", "started", "stopping", "name", "writer"]
+_MARKER_FIELDS: Final[tuple[Marker, ...]] = ("name", "starting", "started", "stopping", "writer")
 _MARKERS: Final = [
     (marker, re.compile(pattern))
     for marker in _MARKER_FIELDS
@@ -63,6 +67,8 @@ class KeptLine(msgspec.Struct, gc=False):
     event: LogEvent | None = None
     marker: Marker | None = None
     """The field of `LogFormat` that matched. For `name`, the event's subject is the name."""
+    writer: str = ""
+    """The writer's member name, if the line states it."""
 
 
 class LogStream(msgspec.Struct):
@@ -104,6 +110,19 @@ class _Metadata(msgspec.Struct, rename="pascal"):
     members: list[_Member] = []
 
 
+def _as_json_lines(data: bytes) -> list[bytes]:
+    """Return a JSON array of log entries, as Grafana exports it, with one entry on each line."""
+    try:
+        entries = msgspec.json.decode(data.removeprefix(BOM_UTF8), type=list[msgspec.Raw])
+    except (msgspec.DecodeError, UnicodeError, RecursionError):
+        if len(data.partition(b"\n")[0]) <= LINE_BYTES_MAX:
+            return [data]
+        raise UnreadableFile(
+            "the JSON array is damaged or too large; convert it with `jq -c '.[]'`"
+        ) from None
+    return [b"".join(bytes(entry).replace(b"\n", b"") + b"\n" for entry in entries)]
+
+
 class Collector:
     """Accumulates the streams of all files, and what debug archives say about the cluster."""
 
@@ -126,11 +145,15 @@ class Collector:
         """Read one text file."""
         directory, _, base = name.replace("\\", "/").rpartition("/")
         is_metadata = base in _METADATA_FILES
-        start = list(islice(chunks, _METADATA_CHUNKS if is_metadata else 1))
+        start = list(islice(chunks, 1))
+        is_array = bool(start and _JSON_ARRAY.match(start[0]) and b"memberlist" in start[0])
+        start += islice(chunks, _JSON_CHUNKS - 1 if is_metadata or is_array else 0)
         if is_metadata and self._read_metadata(directory, b"".join(start)):
             return
         if start and _OWN_OUTPUT.match(start[0]):
             return
+        if is_array:
+            start = _as_json_lines(b"".join(start))
         self._file, self._section, self._open, self._latest = name, "", {}, None
         self.lines += self._scanner.scan(chain(start, chunks), self._visit)
         gossip = [stream for stream in self._open.values() if stream.gossip_lines]
@@ -188,7 +211,7 @@ class Collector:
             stream.voted += record.event is not None
             weight = 10 if record.event else 1
             stream.votes.update({name: weight for name, mark in _MARKS.items() if mark.search(raw)})
-        if record.event is None:
+        if record.event is None and not record.writer:
             if precision is None:
                 return
             self._plain += 1
@@ -212,7 +235,9 @@ class Collector:
 
     def _mark(self, record: KeptLine, text: str, raw: str) -> None:
         for marker, pattern in _MARKERS:
-            if found := pattern.search(text):
+            if (found := pattern.search(text)) and marker == "writer":
+                record.writer = found["name"]
+            elif found:
                 kind = MessageKind.STOPPING if marker == "stopping" else MessageKind.STARTED
                 record.marker, record.event = marker, self._event(kind, raw, record.line)
                 record.event.subject = found["name"] if marker == "name" else ""

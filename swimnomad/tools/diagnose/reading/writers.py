@@ -1,17 +1,17 @@
 """Work out which member wrote each log, when no start-up message says so.
 
-The clues, strongest first: a debug archive's metadata, a line prefix, the file's path, and what the
-other logs say at the same time.
+The clues, strongest first: a debug archive's metadata, a line prefix, the file's path, the local
+address in connection errors, an older rotated file, and what the other logs say at the same time.
 """
 
 from __future__ import annotations
 
 import re
 from bisect import bisect_left, bisect_right
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from functools import lru_cache
-from itertools import chain
+from itertools import chain, pairwise
 from typing import Final
 
 from swimnomad.scenario.logs.messages import MessageKind
@@ -62,6 +62,11 @@ def _words(text: str) -> str:
     return f"-{re.sub('[^a-z0-9]+', '-', text)}-"
 
 
+def is_alike(name: str, host: str) -> bool:
+    """Return whether a host or pod name contains the member name."""
+    return _words(_short(name)) in _words(host.lower())
+
+
 class Clues:
     """Names lives from each other, from metadata, and from prefixes and paths."""
 
@@ -88,7 +93,9 @@ class Clues:
             # With random names, the other lives had another name.
             excluded = others | names
             candidates = [name for name in self._members if name not in excluded]
-            found = (_member_in(clue, candidates, self._members) for clue in self._texts(stream))
+            hosts = life.local_hosts()
+            clues = chain(self._texts(stream), hosts if len(hosts) == 1 else ())
+            found = (_member_in(clue, candidates, self._members) for clue in clues)
             life.name = next(
                 (name for name in chain(known, found) if name not in {"", *others}), ""
             )
@@ -123,6 +130,19 @@ def _member_in(clue: str, candidates: Sequence[str], members: Members) -> str:
     return ""
 
 
+def name_by_rotation(lives: Sequence[Life]) -> None:
+    """Give a process that continues in the next rotated file the name from the previous one."""
+    families: dict[tuple[str, str], list[Life]] = defaultdict(list)
+    for life in sorted(lives, key=lambda life: life.records[0].time):
+        if not life.mixed and not life.stream.part:
+            families[without_extensions(life.stream.file), life.stream.source].append(life)
+    for family in families.values():
+        for earlier, later in pairwise(family):
+            is_next = later.start is None and earlier.records[-1].time <= later.records[0].time
+            if is_next and not later.name and earlier.name not in later.peers():
+                later.name = earlier.name
+
+
 def name_by_peers(lives: Sequence[Life], members: Members) -> None:
     """Name the remaining lives from the other logs. All must be on one clock."""
     unnamed = [life for life in lives if not life.name and not life.mixed and life.events]
@@ -151,8 +171,17 @@ def name_by_peers(lives: Sequence[Life], members: Members) -> None:
             life.name = candidates.pop()  # The writer is the only member that is left over.
 
 
-def guess_name(life: Life, members: Members) -> str:
-    """Return the label of a stream if it is probably a member that no log mentions, or ""."""
+def guess_names(lives: Sequence[Life], members: Members) -> None:
+    """Name the remaining lives after their labels, if those are probably unmentioned members."""
+    hosts = {life.stream.source for life in lives}
+    # Swarm's members are named by random IDs, and MetalLB's after nodes rather than pods.
+    hosts_are_names = len(hosts) == 1 or not members
+    hosts_are_names |= not {*map(_short, hosts)}.isdisjoint(map(_short, members))
+    for life in lives:
+        life.name = life.name or _guess(life, members, hosts_are_names)
+
+
+def _guess(life: Life, members: Members, hosts_are_names: bool) -> str:
     label = label_of(life.stream)
     if life.mixed or _short(label) in {_short(name) for name in life.peers()}:
         return ""
@@ -161,4 +190,4 @@ def guess_name(life: Life, members: Members) -> str:
             _, dot, domain = name.partition(".")
             return label if _IP.fullmatch(label) else label.partition(".")[0] + dot + domain
     is_host = life.stream.source == label and life.stream.program
-    return label if is_host else ""
+    return label if is_host and hosts_are_names else ""

@@ -21,8 +21,10 @@ def explain_planned_stops(case: PoolCase) -> None:
     for node, time in _leaves(case):
         join = case.next_join(node, time + case.slack)
         case.explain_node(node, time - case.slack, join.time + case.slack if join else math.inf)
+    is_renamed = case.product.logs is not None and case.product.logs.random_names
     for node, logs in case.writers.items():
-        starts = sorted(start for log in logs for start in log.starts)
+        successors = case.logs.logs if is_renamed else logs
+        starts = sorted(start for log in successors for start in log.starts)
         for stop in (stop for log in logs for stop in log.stops):
             start = next((start for start in starts if start >= stop), math.inf)
             join = case.next_join(node, stop + case.slack)

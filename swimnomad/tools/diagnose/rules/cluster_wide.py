@@ -10,6 +10,7 @@ from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence
 from statistics import median
 
+from swimnomad.scenario.logs.messages import MessageKind
 from swimnomad.scenario.spec.prose import plural
 from swimnomad.tools.diagnose.findings import InferredFault
 from swimnomad.tools.diagnose.reasoning.cadence import is_regular
@@ -94,7 +95,8 @@ def _is_widespread(case: PoolCase, part: list[Symptom], nearby: list[Symptom]) -
     running = {*accusers(nearby), *accusers(refutations), *targets(refutations)}
     if sum(not log.named for log in case.logs.logs) > 2:  # Any target may be one of the writers.
         running.update(targets(nearby))
-    # Nodes that only others accuse may simply be down.
+    # Nodes that only others accuse may simply be down, also if they went down one after another.
+    running -= _stopped(case, nearby)
     mutual = [one for one in part if one.target in running or one.sign is Sign.TCP_ONLY]
     observers = len(case.observers(start))
     needed = max(2, (observers - _hubs_max(case)) / 2)
@@ -106,6 +108,19 @@ def _is_widespread(case: PoolCase, part: list[Symptom], nearby: list[Symptom]) -
     if mutual and len(accused) == observers > 2 and min(accused.values()) > 1:
         return True
     return len(accusers(mutual)) >= needed and len(targets(mutual)) >= max(2, needed / 2)
+
+
+def _stopped(case: PoolCase, failures: Sequence[Symptom]) -> set[str]:
+    """Return the nodes whose logs end before their first failed probe, and that never came back."""
+    first = {one.target: one.time for one in reversed(failures)}
+    return {
+        node
+        for node, time in first.items()
+        if node in case.writers
+        and all(log.last < time for log in case.writers[node])
+        and any(event.confirmations for event in case.about(node, MessageKind.MARKED_FAILED))
+        and not case.next_join(node, time)
+    }
 
 
 def _explanation(case: PoolCase, windows: Sequence[list[Symptom]]) -> Explanation:

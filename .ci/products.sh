@@ -23,7 +23,7 @@ install_alertmanager() {
   as_root apt-get update -qq
   mkdir -p "$prefix"
   (cd "$prefix" && apt-get download -qq prometheus-alertmanager && dpkg --extract ./*.deb .)
-  as_root cp -rn "$prefix/usr/share/prometheus" /usr/share/ # It exits without its templates.
+  as_root cp -r "$prefix/usr/share/prometheus" /usr/share/ # It exits without its templates.
   export PATH="$prefix/usr/bin:$PATH"
 }
 

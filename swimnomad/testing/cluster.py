@@ -152,7 +152,8 @@ class InProcessCluster:
         """
         for name, config in self._configs.items():
             if config.server.enabled:
-                await self._start(name, self._gossip_addresses()[:1])
+                # Not `start_join`: on a busy machine its one attempt can exceed the scaled timeout.
+                await self._start(name, ())
         await self._gather()
 
     async def _gather(self) -> None:

@@ -44,7 +44,7 @@ def main() -> None:
     commands = parser.add_subparsers(dest="command", required=True)
     simulated = commands.add_parser("simulated", help="random incidents in the simulator")
     simulated.add_argument("--incidents", type=int, default=500, help="number with a fault")
-    simulated.add_argument("--seed", type=int, default=200_000, help="first seed")
+    simulated.add_argument("--seed", type=int, default=300_000, help="first seed")
     simulated.add_argument("--jobs", type=int, default=jobs_default(), help="number of processes")
     commands.add_parser("recorded", help="the real incidents stored with the tests")
     commands.add_parser("single-logs", help="each log of those incidents on its own")

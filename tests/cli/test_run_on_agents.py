@@ -64,8 +64,9 @@ def test_a_run_shows_its_steps_and_keeps_what_agents_wrote(
     assert wanted <= set(names) <= wanted | {"node-3.journal-1"}
     log = (folder / "agents" / "node-3.log").read_text()
     assert len(re.findall("agent started", log)) == 2
-    outcome = swimnomad("replay", str(folder / "agents" / "node-1.journal"), "--node", "s1.global")
-    assert outcome.out.startswith("s1.global: equal"), outcome
+    member = {"live": "s1.global", "hosts": "node-1.global"}[backend]
+    outcome = swimnomad("replay", str(folder / "agents" / "node-1.journal"), "--node", member)
+    assert outcome.out.startswith(f"{member}: equal"), outcome
     check_record(folder / "record.jsonl", backend)
     assert (folder / "report.html").exists()
     result = json.loads((folder / "result.json").read_text())

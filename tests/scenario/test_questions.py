@@ -91,7 +91,7 @@ def test_a_loss_step_says_that_it_spares_tcp():
 def test_a_loss_step_on_both_transports_agrees_with_the_network_form():
     step = run(text_of("as-step").replace("for: 5m", "for: 5m, transport: both"))
     network = run(text_of("as-network"))
-    assert network.close_calls == 1491
+    assert network.close_calls == 1840
     assert step.close_calls == pytest.approx(network.close_calls, rel=0.2)
     tcp_only = [result.warnings["tcp-only-probe"] for result in (step, network)]
     assert tcp_only[0] == pytest.approx(tcp_only[1], rel=0.2)

@@ -183,15 +183,14 @@ def test_a_wheel_in_pure_python_gives_the_same_journals(tmp_path, monkeypatch, s
 
 def test_the_library_runs_from_the_wheel_and_is_marked_as_typed(swimnomad: Installed) -> None:
     code = """
-import pathlib, runpy, swimnomad
+import pathlib, runpy, sys, swimnomad
 package = pathlib.Path(swimnomad.__file__).parent
 assert package.parent.name == "site-packages" and (package / "py.typed").exists()
-runpy.run_path(str(package / "shipped" / "pause_survival.py"))
+runpy.run_path(sys.argv[1])
 """
     python = swimnomad.program.with_name("python")
-    subprocess.run(
-        [python, "-c", code], cwd=swimnomad.folder, env=swimnomad.environment, check=True
-    )
+    command = [python, "-c", code, ROOT / "scenarios" / "pause_survival.py"]
+    subprocess.run(command, cwd=swimnomad.folder, env=swimnomad.environment, check=True)
     assert (swimnomad.folder / "pause.html").exists()
 
 

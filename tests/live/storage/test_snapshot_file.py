@@ -154,7 +154,8 @@ async def test_a_clock_that_moves_without_an_event_is_written_too(tmp_path: Path
         async with kept.served():
             for number in (1, 2):
                 kept.node.handle(ForceLeave(number, "b", False), 1.0)
-                await until(lambda: f"clock: {number}\n" in kept.text())  # noqa: B023
+                await until(lambda: len(writes) == number)  # noqa: B023
+                assert f"clock: {number}\n" in kept.text()
     assert writes == ["appendLine"] * 2
 
 

@@ -16,6 +16,7 @@ from swimnomad.nomad.api.fields import to_json
 from swimnomad.nomad.api.jobs import AllocList, NodeGetAllocs
 from swimnomad.nomad.api.operations import OPERATIONS
 from swimnomad.nomad.interfaces.raft_api import SavedSnapshot
+from swimnomad.nomad.jobs import reads
 from swimnomad.nomad.jobs.specs import JOBS_MAX, TASKS_MAX
 from swimnomad.nomad.state.archive import pack, unpack
 from swimnomad.nomad.state.commands import DeleteTokens, UpsertTokens, encode_command
@@ -78,15 +79,21 @@ async def test_a_list_in_chunks_equals_the_list_encoded_at_once(query, encoding)
     assert found.headers["x-nomad-index"] == str(image.last_index)
 
 
-async def test_a_list_shows_one_index_although_jobs_are_purged_meanwhile():
+async def test_a_list_shows_one_index_although_jobs_are_purged_meanwhile(monkeypatch):
     site = await site_with(await large_image(4))
     before = await site.get("/v1/allocations")
-    purged = []
+    purged, scanning, by_prefix = [], trio.Event(), reads._by_prefix
+
+    def scan(*arguments):  # The read takes its index when its first time slice starts.
+        scanning.set()
+        return by_prefix(*arguments)
+
+    monkeypatch.setattr(reads, "_by_prefix", scan)
 
     async def purge():
         while site.state.work.job_ids():
             await trio.lowlevel.checkpoint()
-            if site.kept.reads.count > 1:
+            if scanning.is_set():
                 job_id = site.state.work.job_ids()[-1]
                 purged.append(site.state.work.change((), list(site.state.work.of_job(job_id))))
 

@@ -18,14 +18,14 @@ TYPE_CHECKING = False  # Importing `typing` would take longer than the rest of t
 _EXPORTS = {
     name: f"swimnomad.{module}"
     for module, names in {
-        "tools.library.simulation": "Simulation StepResult MemberView ExpectationFailed",
-        "tools.library.generated.options": "ClusterOptions",
-        "tools.library.events": "EventRecord EventKind",
+        "tools.scripting.simulation": "Simulation StepResult MemberView ExpectationFailed",
+        "tools.scripting.generated.options": "ClusterOptions",
+        "tools.scripting.events": "EventRecord EventKind",
         "scenario.runtime.result": "Result CheckResult",
-        "tools.library.builders": "steps checks",
-        "tools.library.arguments": "StepOptions StepSpec CheckSpec Duration Rate Targets Delay",
-        "tools.library.sweeping": "sweep SweepResult",
-        "tools.library.tuning": "tune",
+        "tools.scripting.builders": "steps checks",
+        "tools.scripting.arguments": "StepOptions StepSpec CheckSpec Duration Rate Targets Delay",
+        "tools.scripting.sweeping": "sweep SweepResult",
+        "tools.scripting.tuning": "tune",
         "tools.tune.advice": "Advice Option",
         "tools.tune.scorecard": "Figures",
         "tools.diagnose.diagnosis": "diagnose Diagnosis",
@@ -104,7 +104,7 @@ if TYPE_CHECKING:
     from swimnomad.scenario.runtime.result import CheckResult, Result
     from swimnomad.tools.diagnose.diagnosis import Diagnosis, diagnose
     from swimnomad.tools.diagnose.findings import Finding
-    from swimnomad.tools.library.arguments import (
+    from swimnomad.tools.scripting.arguments import (
         CheckSpec,
         Delay,
         Duration,
@@ -113,17 +113,17 @@ if TYPE_CHECKING:
         StepSpec,
         Targets,
     )
-    from swimnomad.tools.library.builders import checks, steps
-    from swimnomad.tools.library.events import EventKind, EventRecord
-    from swimnomad.tools.library.generated.options import ClusterOptions
-    from swimnomad.tools.library.simulation import (
+    from swimnomad.tools.scripting.builders import checks, steps
+    from swimnomad.tools.scripting.events import EventKind, EventRecord
+    from swimnomad.tools.scripting.generated.options import ClusterOptions
+    from swimnomad.tools.scripting.simulation import (
         ExpectationFailed,
         MemberView,
         Simulation,
         StepResult,
     )
-    from swimnomad.tools.library.sweeping import SweepResult, sweep
-    from swimnomad.tools.library.tuning import tune
+    from swimnomad.tools.scripting.sweeping import SweepResult, sweep
+    from swimnomad.tools.scripting.tuning import tune
     from swimnomad.tools.tune.advice import Advice, Option
     from swimnomad.tools.tune.scorecard import Figures
 else:  # Hidden from type checkers, which would otherwise accept any misspelled name.

@@ -9,7 +9,7 @@ import pytest
 
 from swimnomad import ExpectationFailed, Simulation, checks, steps
 from swimnomad.errors import UsageError
-from tests.tools.library.test_simulation import assert_replays
+from tests.tools.scripting.test_simulation import assert_replays
 
 CALLS = [
     lambda sim, seconds: sim.run(seconds),

@@ -17,10 +17,10 @@ from swimnomad.scenario.expect import CHECKS
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.run import run_scenario
 from swimnomad.scenario.steps import STEPS
-from swimnomad.tools.library.arguments import parse, python_name
-from swimnomad.tools.library.events import event_records
 from swimnomad.tools.report.reader import read_record
 from swimnomad.tools.report.recorder import Recorder
+from swimnomad.tools.scripting.arguments import parse, python_name
+from swimnomad.tools.scripting.events import event_records
 
 
 def run_text(text, seed, tmp_path):

@@ -34,7 +34,10 @@ from swimnomad.scenario.runtime.result import CheckResult, Result
 from swimnomad.scenario.spec.prose import plural
 from swimnomad.scenario.spec.units import DURATION_MAX, show_seconds
 from swimnomad.scenario.steps.loops import all_steps
-from swimnomad.tools.library.arguments import (
+from swimnomad.tools.report.page import make_page
+from swimnomad.tools.report.record import Ending, RunRecord
+from swimnomad.tools.report.recorder import header_of
+from swimnomad.tools.scripting.arguments import (
     CheckSpec,
     Duration,
     StepSpec,
@@ -46,14 +49,11 @@ from swimnomad.tools.library.arguments import (
     timed,
     validate,
 )
-from swimnomad.tools.library.events import EventKind, EventRecord, event_records
-from swimnomad.tools.library.generated.options import ClusterOptions, cluster_section
-from swimnomad.tools.library.generated.steps import StepMethods
-from swimnomad.tools.library.playback import Playback
-from swimnomad.tools.library.script import PLACES, Script, is_endless
-from swimnomad.tools.report.page import make_page
-from swimnomad.tools.report.record import Ending, RunRecord
-from swimnomad.tools.report.recorder import header_of
+from swimnomad.tools.scripting.events import EventKind, EventRecord, event_records
+from swimnomad.tools.scripting.generated.options import ClusterOptions, cluster_section
+from swimnomad.tools.scripting.generated.steps import StepMethods
+from swimnomad.tools.scripting.playback import Playback
+from swimnomad.tools.scripting.script import PLACES, Script, is_endless
 
 MOMENT = 0.001
 """Seconds between a step and a check that follows it immediately."""

@@ -15,8 +15,8 @@ import yaml
 from swimnomad.errors import ConfigError, UsageError
 from swimnomad.scenario.files.shipped import find_scenario, suggest_scenario
 from swimnomad.tools.engines import Engine, open_engine
-from swimnomad.tools.library.arguments import flow_text, yaml_node
-from swimnomad.tools.library.simulation import Simulation
+from swimnomad.tools.scripting.arguments import flow_text, yaml_node
+from swimnomad.tools.scripting.simulation import Simulation
 from swimnomad.tools.sweep.conclusion import conclusion
 from swimnomad.tools.sweep.grid import checked_setting
 from swimnomad.tools.sweep.outcomes import CellValue, summary_rows

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from swimnomad.tools.library.arguments import StepSpec
-from swimnomad.tools.library.generated.checks import CheckBuilder
-from swimnomad.tools.library.generated.steps import StepMethods
+from swimnomad.tools.scripting.arguments import StepSpec
+from swimnomad.tools.scripting.generated.checks import CheckBuilder
+from swimnomad.tools.scripting.generated.steps import StepMethods
 
 
 class StepBuilder(StepMethods[StepSpec]):

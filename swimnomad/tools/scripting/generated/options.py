@@ -8,7 +8,7 @@ import os
 from collections.abc import Mapping, Sequence
 from typing import Generic, Literal, TypedDict, TypeVar, Unpack
 
-from swimnomad.tools.library.arguments import (
+from swimnomad.tools.scripting.arguments import (
     CheckSpec, Delay, Duration, Rate, StepOptions, StepSpec, Targets, timed
 )
 

@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from typing import Literal
 
 from swimnomad.errors import UsageError
-from swimnomad.tools.library.arguments import (
+from swimnomad.tools.scripting.arguments import (
     Delay,
     Duration,
     Rate,
@@ -18,7 +18,7 @@ from swimnomad.tools.library.arguments import (
     seconds_of,
     timed,
 )
-from swimnomad.tools.library.sweeping import Simulator, check_simulator, workers
+from swimnomad.tools.scripting.sweeping import Simulator, check_simulator, workers
 from swimnomad.tools.tune.advice import Advice
 from swimnomad.tools.tune.targets import read_targets
 from swimnomad.tools.tune.tuning import TIME_LIMIT, find_settings

@@ -34,7 +34,7 @@ def causes(diagnosis):
 
 
 def as_swarm(name):
-    """Return an incident as one syslog file, in which `n3` is the ID `333333333333` on `host-3`."""
+    """Return an incident as one syslog file, in which `n3` has the ID `333333333333` and host 3."""
     lines = []
     for file, text in INCIDENTS[name].texts.items():
         for time, line in rewritten.timed_lines(text):

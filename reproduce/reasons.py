@@ -9,7 +9,7 @@ agents reach 15.1 s over 370 kills (`python -m reproduce.real_serf`). Of those t
 three stay below 12.7 s and one below 12 s; the others reach 13.0 to 16.1 s
 """,
     "kill-100-real-p50": """
-the band covers only the sampling error of the real kills. The medians differ by 0.15 s, less than
+the band covers only the sampling error of the real kills. The medians differ by 0.16 s, less than
 two standard errors of the difference, and the real agents shared two cores with other work
 """,
     "lifeguard-healthy": """

@@ -74,15 +74,14 @@ def page(session: Session) -> str:
     """The whole page in Markdown."""
     runs = session.runs
     rows = sum(len(run.measurements) for run in runs)
-    wall, cpu = sum(run.wall for run in runs), sum(run.cpu for run in runs)
+    cpu = sum(run.cpu for run in runs)
     missed = misses(runs)
     pythons = " and ".join(sorted({run.python for run in runs}))
     size = "Quick runs, too small to judge by" if session.quick else "Full runs"
     lines = [
         HEAD,
         f"{rows} rows, {rows - len(missed)} in band, {len(missed)} missed. {size}, "
-        f"{wall / 60:.1f} minutes "
-        f"({cpu / 60:.1f} of CPU time), seed {session.seed}, Python {pythons}.",
+        f"{cpu / 60:.1f} CPU-minutes, seed {session.seed}, Python {pythons}.",
     ]
     for run in runs:
         lines += _section(run)

@@ -29,7 +29,8 @@ exec {python} -m swimnomad "$@"
 
 # The tests use ports 8000 to 8999 and look up a host name, so each gets a network that has only
 # loopback. The PID namespace ends the agents that a failed test leaves behind.
-ISOLATED = sandboxed("sh", "-c", 'ip link set lo up && exec "$@"', "sh")
+# The sandbox sets its own PATH, so the directory of the `nomad` wrapper is put first inside it.
+ISOLATED = sandboxed("sh", "-c", 'ip link set lo up && PATH="$PWD:$PATH" exec "$@"', "sh")
 
 
 class ApiSuite:
@@ -60,7 +61,6 @@ class ApiSuite:
             key: value for key, value in os.environ.items() if not key.startswith("NOMAD_")
         }
         environment = inherited | {
-            "PATH": f"{self._folder}:{os.environ['PATH']}",
             "TMPDIR": str(self._folder),
             "CI": "1",  # The suite's own switch for slow machines: it waits four times as long.
         }

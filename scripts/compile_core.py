@@ -73,7 +73,9 @@ def compile_copy(folder: Path) -> None:
         for package, names in COMPILED.items()
         for name in names.split()
     ]
-    _run([sys.executable, "-m", "mypyc", "--ignore-missing-imports", *files], folder)
+    # The package's root imports every layer for its types; only the compiled modules must check.
+    options = ["--ignore-missing-imports", "--follow-imports=silent"]
+    _run([sys.executable, "-m", "mypyc", *options, *files], folder)
     for leftover in ("build", ".mypy_cache"):
         shutil.rmtree(folder / leftover, ignore_errors=True)
 

@@ -12,7 +12,11 @@ test_on_newest_python() {
     local python="$work/python/bin/python"
   fi
   git clone --quiet . "$work/swimnomad"
-  PYTEST_ADDOPTS="-m 'not needs and not containers and not nomad_api'" \
-    make -C "$work/swimnomad" test PYTHON="$python"
+  make -C "$work/swimnomad" setup PYTHON="$python"
+  (
+    cd "$work/swimnomad"
+    PYTHONDONTWRITEBYTECODE='' .venv/bin/python -m pytest -n 6 --dist worksteal -q \
+      -m 'not needs and not containers and not nomad_api'
+  )
   rm -rf "$work"
 }

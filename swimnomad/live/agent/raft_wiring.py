@@ -103,7 +103,11 @@ class LiveConsensus(Consensus):
         self._time = LiveTime(self._inbox.hasten)
         self.transport = make_transport(self._inbox)
         self.hub = EventHub()
-        stored = store.load()
+        try:
+            stored = store.load()
+        except BaseException:
+            store.close()  # Release the lock, so that the caller can repair the log and retry.
+            raise
         self.kept_peers = peers_of(stored.configuration)
         core = ConsensusCore(
             RaftNode(config, rng or random.Random(), stored),

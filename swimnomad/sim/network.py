@@ -11,6 +11,8 @@ from collections.abc import Callable
 from typing import Protocol
 
 from swimnomad.base.faults import (
+    HEADER_BYTES_V4,
+    HEADER_BYTES_V6,
     RETRANSMISSION_TIMEOUT,
     Bandwidth,
     Burst,
@@ -19,13 +21,13 @@ from swimnomad.base.faults import (
     Line,
     Transport,
     check_mtu,
-    exceeds_mtu,
 )
 from swimnomad.base.names import Address, Value
 from swimnomad.errors import UsageError
 from swimnomad.journal.writer import Journal
 from swimnomad.sim.packet_log import PacketLog
 from swimnomad.sim.schedule import Schedule
+from swimnomad.sim.traffic import MtuCounts
 
 HELD_MAX = 65_536
 """Maximum number of datagrams that a node's faults can hold; the excess is dropped."""
@@ -102,6 +104,7 @@ class Network:
         "_ways",
         "datagrams_lost",
         "log",
+        "mtu_counts",
         "places",
         "rng",
         "schedule",
@@ -114,6 +117,8 @@ class Network:
         self._default = _Way(Link())
         self.datagrams_lost = 0
         """Datagrams dropped by a link or a fault, or sent to an unused address."""
+        self.mtu_counts: dict[int, MtuCounts] = {}
+        """The datagrams on links with an MTU, by MTU."""
         self.log: PacketLog | None = None
         """Log of all gossip packets, or None if they are not recorded."""
         self.send_over_tcp: Callable[[Endpoint, Address, bytes], None] | None = None
@@ -245,13 +250,22 @@ class Network:
     def _pass(self, way: _Way, data: bytes, to: Address) -> float | None:
         """Return a datagram's queueing delay on a link in seconds, or None if it is dropped."""
         link = way.link
-        if exceeds_mtu(link.mtu, len(data), to.host):
+        if link.mtu and not self._fits(link.mtu, data, to):
             return None
         if link.burst is not None and way.line.loses(link.burst, self.rng):
             return None
         if link.bandwidth is None:
             return 0.0
         return way.line.wait(link.bandwidth, len(data), self.schedule.now, lossless=False)
+
+    def _fits(self, mtu: int, data: bytes, to: Address) -> bool:
+        """Count a datagram on a link with an MTU, and return whether it is small enough."""
+        size = len(data) + (HEADER_BYTES_V6 if ":" in to.host else HEADER_BYTES_V4)
+        counts = self.mtu_counts.get(mtu) or self.mtu_counts.setdefault(mtu, MtuCounts())
+        counts.packets += 1
+        counts.largest = max(counts.largest, size)
+        counts.dropped += size > mtu
+        return size <= mtu
 
     def _arrive(self, to: Address, data: bytes, source: Address, number: int) -> None:
         """Deliver a datagram at its destination; `number` identifies it in the packet log."""

@@ -1,6 +1,18 @@
-"""Traffic counters for a simulated host."""
+"""Traffic counters for simulated hosts and links."""
 
 from __future__ import annotations
+
+from dataclasses import dataclass
+
+
+@dataclass(slots=True)
+class MtuCounts:
+    """Counts of the datagrams on the links with one MTU."""
+
+    packets: int = 0
+    largest: int = 0
+    """Size of the largest IP packet in bytes, whether or not it was dropped."""
+    dropped: int = 0
 
 
 class Traffic:

@@ -48,6 +48,7 @@ from swimnomad.scenario.runtime.outages import Cause, Outage, Outages
 from swimnomad.scenario.runtime.pair_watch import Allowed, KindOf, PairWatch
 from swimnomad.scenario.runtime.tokens import History
 from swimnomad.scenario.spec.targets import OfStep
+from swimnomad.sim.traffic import MtuCounts
 
 Seen = Literal["alive", "failed", "left", "none"]
 """A member's status in an observer's list; `none` if it is not listed."""
@@ -101,7 +102,9 @@ class Facts:
         self.life_faults: dict[str, Fault] = {}
         """The pause, kill or leave of each node that is not running."""
         self.flaps = FlapLog()
-        self.leadership = Leadership()
+        self.leadership = Leadership(self._cut_off_since)
+        self.mtu_counts: Mapping[int, MtuCounts] | None = None
+        """The UDP packets on the links with each MTU; None if the backend cannot count them."""
         self.warnings = AgentWarnings()
         self.wrong_addresses: dict[str, set[str]] = {}
         """Maps each node that has had multiple addresses to the peers with an incorrect address."""
@@ -122,6 +125,7 @@ class Facts:
         self.history = History()
         """The clients' reads and writes."""
         self._flap_tracker = FlapTracker(self.flaps, self.faults, self.peer_views)
+        self._ever_failed: set[str] = set()
         self._grace = excuse_grace
         self._exempt_until: dict[str, float] = {}
         self.converged = self.watch(self.expected_view, 0.0, self.kind_of)
@@ -150,6 +154,28 @@ class Facts:
         """Return a node's status as seen by each running peer."""
         peers = (one for one in self.running_with(name) if one != name)
         return [self.views[peer].get(name, "none") for peer in peers]
+
+    def failed_members(self) -> list[str]:
+        """Return the members that at least one running node lists as failed."""
+        lists = [self.views[name] for name in self.running]
+        return [
+            name
+            for name in self.lives
+            if name in self._ever_failed and any(one.get(name) == "failed" for one in lists)
+        ]
+
+    def _cut_off_since(self, server: str) -> float | None:
+        """Return since when active partitions have separated a server from a quorum, or None."""
+        # Dead servers are left out, since they may no longer be voters.
+        pool = self.pool_of(server)
+        reachable = {one for one in self.running if self.pool_of(one) == pool} | {server}
+        quorum = len(reachable) // 2 + 1
+        for fault in self.faults.all:
+            if fault.end == math.inf and fault.other_side is not None:
+                reachable = {one for one in reachable if not fault.separates(server, one)}
+                if len(reachable | {server}) < quorum:
+                    return fault.start
+        return None
 
     def hit_by(self, step: OfStep) -> list[str]:
         """Return the nodes that `of STEP` or `not of STEP` selects; none before the step."""
@@ -290,6 +316,7 @@ class Facts:
             return
         report = Report(now, observer, subject, seen)
         if seen == "failed":
+            self._ever_failed.add(subject)
             self._on_failed(report)
         elif before == "failed":
             self._flap_tracker.unmarked(now, observer, subject)

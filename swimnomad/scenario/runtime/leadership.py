@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import dataclass, field
 
 
@@ -10,35 +11,68 @@ class RegionLeadership:
     """The leadership of one region, from its first election on."""
 
     leaders: list[str] = field(default_factory=list)
-    """The elected leaders in order, without immediate repetitions."""
+    """The winner of each election, in order."""
     gaps: list[float] = field(default_factory=list)
     """Duration of each completed leaderless period, in seconds."""
     leaderless_since: float | None = None
+    claimant: str | None = None
+    """The latest winner, until it steps down or exits."""
+    led_since: float = 0.0
+    """End of the latest leaderless period."""
+
+    def longest_gap(self, now: float) -> float:
+        """Return the longest leaderless period in seconds, including one that has not ended."""
+        ongoing = 0.0 if self.leaderless_since is None else now - self.leaderless_since
+        return max([ongoing, *self.gaps])
 
 
 class Leadership:
-    """Tracks leaders from each server's self-reported state. A paused leader does not count."""
+    """Tracks leaders from each server's self-reported state.
 
-    def __init__(self) -> None:
+    A paused leader does not count. A leader in a minority claims to lead until its lease expires,
+    but commits nothing, so its region has been leaderless since the partition started.
+
+    Args:
+        cut_off_since: Returns when a server was partitioned from a quorum, or None if it is not.
+    """
+
+    def __init__(self, cut_off_since: Callable[[str], float | None] = lambda _: None) -> None:
         self.regions: dict[str, RegionLeadership] = {}
-        self._claims: dict[str, str] = {}
-        """Servers that consider themselves the leader, each with its region."""
+        self.first_election: float | None = None
+        self._cut_off_since = cut_off_since
+        self._deposed: set[str] = set()
+        """Former leaders that have not yet heard of their successors."""
         self._paused: set[str] = set()
 
+    @property
+    def changes(self) -> int:
+        """The number of elections after each region's first, whoever won them."""
+        return sum(len(region.leaders) - 1 for region in self.regions.values())
+
     def elected(self, now: float, node: str, region: str) -> None:
-        """Note that a server became the leader."""
-        # A paused predecessor still claims to lead when it resumes, but can commit nothing.
-        self._claims = {one: its for one, its in self._claims.items() if its != region}
-        self._claims[node] = region
-        leaders = self.regions.setdefault(region, RegionLeadership()).leaders
-        if leaders[-1:] != [node]:
-            leaders.append(node)
-        self._update(now)
+        """Note that a server claims to be the leader. Polling may repeat a claim."""
+        its = self.regions.setdefault(region, RegionLeadership(led_since=now))
+        if its.claimant == node or (its.claimant and node in self._deposed):
+            return
+        if predecessor := its.claimant:
+            if self._cut_off_since(predecessor) is not None:
+                self.stepped_down(now, predecessor)
+            self._deposed.add(predecessor)
+        self._deposed.discard(node)
+        its.claimant = node
+        its.leaders.append(node)
+        if self.first_election is None:
+            self.first_election = now
+        self._update(now, its)
 
     def stepped_down(self, now: float, node: str) -> None:
         """Record that a server is not the leader, or that its process has exited."""
-        if self._claims.pop(node, None) is not None:
-            self._update(now)
+        self._deposed.discard(node)
+        for region in self.regions.values():
+            if region.claimant == node:
+                region.claimant = None
+                since = self._cut_off_since(node)
+                self._update(now if since is None else max(since, region.led_since), region)
 
     def set_paused(self, now: float, node: str, *, is_paused: bool) -> None:
         """Note whether a server's process is paused."""
@@ -46,13 +80,13 @@ class Leadership:
             self._paused.add(node)
         else:
             self._paused.discard(node)
-        self._update(now)
+        for region in self.regions.values():
+            self._update(now, region)
 
-    def _update(self, now: float) -> None:
-        led = {region for node, region in self._claims.items() if node not in self._paused}
-        for name, region in self.regions.items():
-            if name not in led and region.leaderless_since is None:
-                region.leaderless_since = now
-            elif name in led and region.leaderless_since is not None:
-                region.gaps.append(max(now - region.leaderless_since, 0.0))
-                region.leaderless_since = None
+    def _update(self, now: float, region: RegionLeadership) -> None:
+        is_led = region.claimant is not None and region.claimant not in self._paused
+        if not is_led and region.leaderless_since is None:
+            region.leaderless_since = now
+        elif is_led and region.leaderless_since is not None:
+            region.gaps.append(max(now - region.leaderless_since, 0.0))
+            region.leaderless_since, region.led_since = None, now

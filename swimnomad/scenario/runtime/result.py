@@ -52,6 +52,34 @@ class Load(Value, frozen=True):
     bytes: float
 
 
+class WriteOutage(Value, frozen=True):
+    """The longest time without a successful write for the clients of one `write` step.
+
+    Attributes:
+        step: The step's position in the file.
+        zone: Where the clients are; null if they reach every server.
+        has_ended: False if the clients stopped first, so that `outage_s` is a lower bound.
+    """
+
+    step: str
+    zone: str | None
+    outage_s: float
+    start_s: float
+    has_ended: bool
+
+
+class MtuTraffic(Value, frozen=True):
+    """The UDP packets on the links with one MTU. Sizes include the IP and UDP headers.
+
+    Only the exact simulator counts them; elsewhere all fields but the MTU are null.
+    """
+
+    mtu_bytes: int
+    packets: int | None = None
+    largest_packet_bytes: int | None = None
+    dropped: int | None = None
+
+
 class Result(Value, frozen=True):
     """The result of one run of one scenario.
 
@@ -73,6 +101,12 @@ class Result(Value, frozen=True):
         flaps: The number of `flap_episodes` that are not across a partition.
         warnings: The number of agent warnings by kind; null on the model.
         summary: The summary sentences shown at the top of the result.
+        leader_changes: Elections after each region's first; null without Raft.
+        leaderless_s: The longest time that a region had no leader after its first election, or the
+            length of the run if none was elected; null without Raft.
+        write_outage_s: The longest of the `write_outages`; null if no client wrote.
+        failed_members: Members that a running node lists as failed at the end.
+        mtu: One entry for each MTU in the `network` section.
     """
 
     scenario: str
@@ -99,6 +133,12 @@ class Result(Value, frozen=True):
     flap_episodes: tuple[Flap, ...] = ()
     warnings: dict[str, int] | None = None
     summary: tuple[str, ...] = ()
+    leader_changes: int | None = None
+    leaderless_s: float | None = None
+    write_outage_s: float | None = None
+    write_outages: tuple[WriteOutage, ...] = ()
+    failed_members: int | None = None
+    mtu: tuple[MtuTraffic, ...] = ()
 
     def to_json(self) -> builtins.bytes:
         """Encode the result as JSON, with the fields in declaration order."""

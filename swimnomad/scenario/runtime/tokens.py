@@ -39,10 +39,21 @@ Then = Callable[[TokenAnswer], None]
 """A callback that receives one response. It must not call back into the cluster."""
 
 
+class Workload(Value, frozen=True):
+    """One execution of a `write` step: its position in the file, its clients and their zone."""
+
+    step: str
+    zone: str | None
+    clients: frozenset[str]
+    start: float
+    end: float
+
+
 class History:
     """The operations of all clients, in order. In-flight operations count as indeterminate."""
 
     def __init__(self) -> None:
+        self.workloads: list[Workload] = []
         self._registers: dict[int, KeyAccess] = {}
         self._kept: dict[int, KeyAccess] = {}
         self._count = 0

@@ -1,0 +1,85 @@
+"""Computes what an operator would see of a run: leaders, write outages and failed members."""
+
+from __future__ import annotations
+
+from bisect import bisect_left
+from collections.abc import Sequence
+
+from msgspec.structs import replace
+
+from swimnomad.scenario.runtime.facts import Facts
+from swimnomad.scenario.runtime.linearizability import AccessKind, AccessOutcome, KeyAccess
+from swimnomad.scenario.runtime.result import MtuTraffic, Result, WriteOutage
+from swimnomad.scenario.runtime.tokens import Workload
+from swimnomad.scenario.spec.cluster import NetworkSpec, Setup
+
+
+def with_availability(result: Result, scenario: Setup, facts: Facts, now: float) -> Result:
+    """Return the result with its figures on leaders, writes, failed members and the MTU."""
+    history, leadership = facts.history, facts.leadership
+    accesses = (*history.registers, *history.kept)
+    by_step: dict[str, WriteOutage] = {}
+    for workload in history.workloads:
+        outage = write_outage(workload, accesses, leadership.first_election, now)
+        known = by_step.get(workload.step)  # A step in a loop has a workload for each round.
+        if outage is not None and (known is None or outage.outage_s > known.outage_s):
+            by_step[workload.step] = outage
+    result = replace(
+        result,
+        write_outage_s=max((one.outage_s for one in by_step.values()), default=None),
+        write_outages=tuple(by_step.values()),
+        failed_members=len(facts.failed_members()),
+        mtu=_mtu_traffic(scenario.network, facts),
+    )
+    if not scenario.cluster.raft:
+        return result
+    gaps = (region.longest_gap(now) for region in leadership.regions.values())
+    longest = round(max(gaps, default=result.cluster_seconds), 6)
+    return replace(result, leader_changes=leadership.changes, leaderless_s=longest)
+
+
+def write_outage(
+    workload: Workload, accesses: Sequence[KeyAccess], first_election: float | None, now: float
+) -> WriteOutage | None:
+    """Return a workload's longest time without a successful write; None if it tried no write.
+
+    The time between two acknowledged writes counts in full if a request sent in it did not succeed.
+    Otherwise the clients were idle for part of it, and only their wait for the second write counts.
+    """
+    start, end = workload.start, min(workload.end, now)
+    if first_election is not None and first_election < end:
+        start = max(start, first_election)  # A cluster that is still starting has no outage.
+    its = [
+        one
+        for one in accesses
+        if one.client in workload.clients and workload.start <= one.invoked < workload.end
+    ]
+    writes = [one for one in its if one.action is AccessKind.WRITE]
+    if not writes:
+        return None
+    acks = sorted(
+        (one.returned, one.invoked)
+        for one in writes
+        if one.outcome is AccessOutcome.DONE and one.returned is not None
+    )
+    failures = sorted(one.invoked for one in its if one.outcome is not AccessOutcome.DONE)
+    longest = 0.0, start, True
+    for number, (returned, invoked) in enumerate([*acks, (end, end)]):
+        has_failure = bisect_left(failures, start) < bisect_left(failures, returned)
+        since = start if has_failure else max(start, invoked)
+        longest = max(longest, (returned - since, since, number < len(acks)))
+        start = max(start, returned)
+    length, since, has_ended = longest
+    return WriteOutage(workload.step, workload.zone, round(length, 6), round(since, 6), has_ended)
+
+
+def _mtu_traffic(network: NetworkSpec, facts: Facts) -> tuple[MtuTraffic, ...]:
+    mtus = sorted({one.mtu for one in (network, *network.links) if one.mtu})
+    if facts.mtu_counts is None:
+        return tuple(MtuTraffic(mtu) for mtu in mtus)
+    return tuple(
+        MtuTraffic(mtu, counts.packets, counts.largest, counts.dropped)
+        if (counts := facts.mtu_counts.get(mtu))
+        else MtuTraffic(mtu, packets=0, dropped=0)
+        for mtu in mtus
+    )

@@ -84,7 +84,7 @@ def command(
         raise click.UsageError("PATH is missing; pass log files, a directory, or - to paste lines")
     if members is not None and scenario is None:
         raise click.UsageError("--members requires --scenario")
-    _check_targets(json_path, scenario, report)
+    check_targets(json_path, scenario, report)
     with files_read() as inputs, _progress(paths) as progress:
         diagnosis = diagnose(paths or "-", product=product, progress=progress)
     outputs = {"--json": json_path, "--scenario": scenario}
@@ -110,7 +110,7 @@ def command(
     unwritten.raise_any()
 
 
-def _check_targets(json_path: Path | None, scenario: Path | None, report: Path | None) -> None:
+def check_targets(json_path: Path | None, scenario: Path | None, report: Path | None) -> None:
     """Validate the output paths before a long read."""
     if scenario == STDOUT:
         raise click.BadParameter("expected a file, got -", param_hint="--scenario")

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+from collections.abc import Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -31,13 +32,18 @@ def echo_diagnosis(diagnosis: Diagnosis, *, suggests_scenario: bool) -> None:
     if not diagnosis.findings:
         echo_wrapped(descriptions.without_findings(diagnosis))
         return
-    for number, finding in enumerate(diagnosis.findings[:FINDINGS_MAX], 1):
-        _echo_finding(finding, f"{number}. " if len(diagnosis.findings) > 1 else "")
-        click.echo()
-    if (more := len(diagnosis.findings) - FINDINGS_MAX) > 0:
-        echo_wrapped(f"{plural(more, 'more finding')} not shown; --json lists all.")
+    echo_findings(diagnosis.findings)
     if suggests_scenario:
         echo_wrapped("To reproduce the incident in the simulator, add --scenario incident.yaml.")
+
+
+def echo_findings(findings: Sequence[Finding]) -> None:
+    """Print the most important findings, each followed by an empty line."""
+    for number, finding in enumerate(findings[:FINDINGS_MAX], 1):
+        _echo_finding(finding, f"{number}. " if len(findings) > 1 else "")
+        click.echo()
+    if (more := len(findings) - FINDINGS_MAX) > 0:
+        echo_wrapped(f"{plural(more, 'more finding')} not shown; --json lists all.")
 
 
 def _echo_finding(finding: Finding, number: str) -> None:
@@ -58,6 +64,9 @@ def _echo_finding(finding: Finding, number: str) -> None:
         cut = message if len(message) <= _MESSAGE_MAX else f"{message[:_MESSAGE_MAX]}..."
         writer = "" if event.writer in place else f"[{event.writer}] "
         echo_line(f"    {place.ljust(max(map(len, places)))}  {writer}{cut}")
+    width = max((len(one.writer) for one in finding.observations), default=0)
+    for one in finding.observations:
+        echo_line(f"    {one.writer.ljust(width)}  {one.text}")
     click.echo("  What to do:")
     for advice in finding.advice:
         echo_wrapped(f"- {advice}", indent="    ")

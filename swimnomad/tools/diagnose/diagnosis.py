@@ -13,8 +13,8 @@ from swimnomad.errors import UsageError
 from swimnomad.scenario.logs.timestamps import rfc3339
 from swimnomad.scenario.products.catalog import product_named
 from swimnomad.tools.diagnose.analysis import analyse
-from swimnomad.tools.diagnose.findings import Finding
-from swimnomad.tools.diagnose.model import Logs, NodeLog
+from swimnomad.tools.diagnose.findings import Finding, Observation
+from swimnomad.tools.diagnose.model import LogEvent, Logs, NodeLog
 from swimnomad.tools.diagnose.reading.reader import Progress, read_logs, read_texts
 
 _RANKS = {"high": 0, "medium": 1, "low": 2}
@@ -57,7 +57,11 @@ class Diagnosis(Value, frozen=True):
     def to_json(self) -> bytes:
         """Return the result as `diagnose --json` writes it."""
         document = {
-            "findings": [_finding_json(one, self.logs_of(one)) for one in self.findings],
+            "findings": [
+                finding_json(one, logs.product, timed=logs.timed)
+                for one in self.findings
+                for logs in [self.logs_of(one)]
+            ],
             "lines": self.lines,
             "gossip_lines": self.gossip_lines,
             "logs": [_log_json(log, each.logs) for each in self.clusters for log in each.logs.logs],
@@ -100,32 +104,31 @@ def diagnose(
     return Diagnosis(tuple(findings), tuple(clusters))
 
 
-def _time(seconds: float | None, logs: Logs) -> str | None:
-    return rfc3339(seconds) if seconds is not None and logs.timed else None
+def _time(seconds: float | None, timed: bool) -> str | None:
+    return rfc3339(seconds) if seconds is not None and timed else None
 
 
-def _finding_json(finding: Finding, logs: Logs) -> dict[str, object]:
+def _evidence_json(one: LogEvent | Observation, timed: bool) -> dict[str, object]:
+    file, line = (one.file, one.line) if isinstance(one, LogEvent) else (None, None)
+    time = _time(one.time, timed)
+    return {"file": file, "line": line, "time": time, "writer": one.writer, "text": one.text}
+
+
+def finding_json(finding: Finding, product: str, timed: bool = True) -> dict[str, object]:
+    """Return a finding as a JSON object. Unless `timed`, its times are null."""
+    evidence: list[LogEvent | Observation] = [*finding.evidence, *finding.observations]
     return {
         "cause": finding.cause,
         "nodes": finding.nodes,
         "confidence": finding.confidence,
-        "from": _time(finding.start, logs),
-        "to": _time(finding.end, logs),
+        "from": _time(finding.start, timed),
+        "to": _time(finding.end, timed),
         "alternatives": finding.alternatives,
-        "evidence": [
-            {
-                "file": event.file,
-                "line": event.line,
-                "time": _time(event.time, logs),
-                "writer": event.writer,
-                "text": event.text,
-            }
-            for event in finding.evidence
-        ],
+        "evidence": [_evidence_json(one, timed) for one in evidence],
         "summary": finding.summary,
         "decide": finding.decide,
         "advice": finding.advice,
-        "product": logs.product,
+        "product": product,
         "pool": finding.pool,
     }
 
@@ -136,8 +139,8 @@ def _log_json(log: NodeLog, logs: Logs) -> dict[str, object]:
         "product": logs.product,
         "address": log.address or None,
         "files": log.files,
-        "from": _time(log.first, logs),
-        "to": _time(log.last, logs),
+        "from": _time(log.first, logs.timed),
+        "to": _time(log.last, logs.timed),
         "gossip_lines": log.gossip_lines,
         "clock_skew_s": log.skew,
     }

@@ -19,6 +19,15 @@ class Alternative(Value, frozen=True):
     nodes: tuple[str, ...]
 
 
+class Observation(Value, frozen=True):
+    """Evidence that is not a log line: the result of a test that `probe` made."""
+
+    time: float
+    writer: str
+    """The node that made the test."""
+    text: str
+
+
 class InferredFault(Value, frozen=True):
     """Estimated parameters of the fault, from which a scenario can be written."""
 
@@ -60,3 +69,5 @@ class Finding(Value, frozen=True):
     pool: Pool = "lan"
     is_tunable: bool = False
     """Whether gossip settings can reduce the symptoms."""
+    observations: tuple[Observation, ...] = ()
+    """Test results, which are shown as evidence."""

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 from xml.etree.ElementTree import Element
 
@@ -12,7 +12,6 @@ from swimnomad.scenario.spec.prose import abbreviated, plural
 from swimnomad.tools.diagnose import charts, descriptions
 from swimnomad.tools.diagnose.diagnosis import DiagnosedLogs, Diagnosis
 from swimnomad.tools.diagnose.findings import Finding
-from swimnomad.tools.diagnose.model import Logs
 from swimnomad.tools.diagnose.reproduction import Reproduction
 from swimnomad.tools.report.markup import document, tag
 from swimnomad.tools.report.overview import overview_style, table
@@ -23,17 +22,11 @@ _LOGS_MAX = 200
 
 def diagnosis_page(diagnosis: Diagnosis, reproduction: Reproduction | None = None) -> str:
     """Return the report. All text from the logs is escaped."""
-    findings = diagnosis.findings
-    count = plural(len(findings), "finding") if findings else "no findings"
-    css = overview_style() + Path(__file__).with_name("page.css").read_text(encoding="utf-8")
-    return document(
-        f"Diagnosis: {count}",
-        css,
-        tag("h1", f"Diagnosis: {count}"),
-        tag("p", " ".join(descriptions.coverage(diagnosis)), class_="about"),
-        *(tag("p", note, class_="about") for note in diagnosis.notes),
-        None if findings else tag("p", descriptions.without_findings(diagnosis), id="summary"),
-        *(_finding(one, diagnosis.logs_of(one)) for one in findings[:_FINDINGS_MAX]),
+    return findings_page(
+        "Diagnosis",
+        [" ".join(descriptions.coverage(diagnosis)), *diagnosis.notes],
+        diagnosis.findings,
+        descriptions.without_findings(diagnosis),
         *(part for each in diagnosis.clusters for part in _charts(each, len(diagnosis.clusters))),
         *(_reproduction(reproduction) if reproduction else ()),
         tag("h2", "Logs"),
@@ -41,30 +34,60 @@ def diagnosis_page(diagnosis: Diagnosis, reproduction: Reproduction | None = Non
     )
 
 
-def _finding(finding: Finding, logs: Logs) -> Element:
+def findings_page(
+    title: str,
+    about: Sequence[str],
+    findings: Sequence[Finding],
+    all_clear: str,
+    *sections: Element,
+) -> str:
+    """Return a page with the paragraphs `about`, the findings or `all_clear`, and `sections`."""
+    title += f": {plural(len(findings), 'finding') if findings else 'no findings'}"
+    css = overview_style() + Path(__file__).with_name("page.css").read_text(encoding="utf-8")
+    return document(
+        title,
+        css,
+        tag("h1", title),
+        *(tag("p", text, class_="about") for text in about),
+        None if findings else tag("p", all_clear, id="summary"),
+        *map(_finding, findings[:_FINDINGS_MAX]),
+        *sections,
+    )
+
+
+def _finding(finding: Finding) -> Element:
     facts = [f"Inferred cause: {descriptions.blame(finding.cause, finding.nodes)}"]
     others = [descriptions.blame(other.cause, other.nodes) for other in finding.alternatives]
-    evidence = [
-        (
-            rfc3339(event.time)[11:23] if logs.timed else "",
-            event.writer,
-            tag("span", f"{Path(event.file).name}:{event.line}", title=event.file),
-            tag("code", descriptions.message_of(event), title=event.text),
-        )
-        for event in finding.evidence
-    ]
     return tag(
         "section",
         tag("h3", finding.summary),
         tag("p", " · ".join([*facts, *descriptions.facts(finding)]), class_="quiet"),
         tag("p", tag("b", "Also possible: "), ", ".join(others)) if others else None,
         tag("p", tag("b", "To decide: "), *_with_code(finding.decide)) if finding.decide else None,
-        tag("h4", "Logged evidence"),
-        table(("Time (UTC)", "Writer", "Line", "Message"), evidence),
+        *_evidence(finding),
         tag("h4", "What to do"),
         tag("ul", *(tag("li", *_with_code(advice)) for advice in finding.advice)),
         class_=f"finding {finding.confidence}",
     )
+
+
+def _evidence(finding: Finding) -> Iterator[Element]:
+    if finding.observations:
+        yield tag("h4", "Evidence")
+        results = [(rfc3339(one.time)[11:23], one.writer, one.text) for one in finding.observations]
+        yield table(("Time (UTC)", "Tested by", "Result"), results)
+    if finding.evidence:
+        yield tag("h4", "Logged evidence")
+        lines = [
+            (
+                "" if finding.start is None else rfc3339(event.time)[11:23],
+                event.writer,
+                tag("span", f"{Path(event.file).name}:{event.line}", title=event.file),
+                tag("code", descriptions.message_of(event), title=event.text),
+            )
+            for event in finding.evidence
+        ]
+        yield table(("Time (UTC)", "Writer", "Line", "Message"), lines)
 
 
 def _with_code(text: str) -> list[Element | str]:

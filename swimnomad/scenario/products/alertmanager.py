@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
+from swimnomad.scenario.products.hints import ProductHints
 from swimnomad.scenario.products.launch import (
     Launch,
     Launcher,
@@ -96,4 +97,16 @@ ALERTMANAGER = Product(
     syntax=_syntax,
     launcher=_LAUNCHER,
     logs=_LOGS,
+    hints=ProductHints(
+        port="port 9094",
+        members="`amtool cluster show`",
+        advertise="`--cluster.advertise-address`",
+        name="`--cluster.peer-name`",
+        keys="",
+        join="`--cluster.peer`",
+        tls="`--cluster.tls-config`",
+        isolate="Give each cluster its own `--cluster.label`",
+        forget="",
+        other_ports={9093: "HTTP"},
+    ),
 )

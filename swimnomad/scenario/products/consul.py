@@ -10,6 +10,7 @@ from collections.abc import Mapping
 
 import msgspec
 
+from swimnomad.scenario.products.hints import ProductHints
 from swimnomad.scenario.products.launch import (
     Launch,
     Launcher,
@@ -121,6 +122,21 @@ CONSUL = Product(
     syntax=_syntax,
     launcher=_LAUNCHER,
     logs=_LOGS,
+    hints=ProductHints(
+        port="port 8301",
+        members="`consul members`",
+        advertise="`advertise_addr`",
+        name="`node_name`",
+        keys="`encrypt` and `consul keyring -list`; a keyring in the data directory wins",
+        join="`retry_join`",
+        tls="`ca_file`, `cert_file` and the `verify_*` settings",
+        rpc="TCP port 8300",
+        peers="`consul operator raft list-peers -stale`",
+        isolate="Give each cluster its own `encrypt` key, and check `retry_join` and `datacenter`",
+        forget="Run `consul force-leave -prune NAME` to drop the old entry",
+        new_id="Remove the file `node-id` from the clone's data directory, or change its `node_id`",
+        other_ports={8300: "RPC", 8500: "HTTP", 8501: "HTTPS", 8502: "gRPC", 8600: "DNS"},
+    ),
 )
 
 CONSUL_WAN = Product(
@@ -135,4 +151,10 @@ CONSUL_WAN = Product(
     ),
     serf=True,
     syntax=_syntax,
+    hints=CONSUL.hints._replace(
+        port="port 8302",
+        members="`consul members -wan`",
+        advertise="`advertise_addr_wan`",
+        join="`retry_join_wan`",
+    ),
 )

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import json
 
+from swimnomad.scenario.products.hints import ProductHints
 from swimnomad.scenario.products.launch import (
     Launch,
     Launcher,
@@ -83,4 +84,18 @@ NOMAD = Product(
     serf=True,
     launcher=NOMAD_LAUNCHER,
     logs=_LOGS,
+    hints=ProductHints(
+        port="port 4648",
+        members="`nomad server members`",
+        advertise="`advertise.serf`",
+        name="`name`",
+        keys="`server.encrypt` and the output of `nomad operator gossip keyring list`",
+        join="`server_join`",
+        tls="the `tls` block",
+        rpc="TCP port 4647",
+        peers="`nomad operator raft list-peers -stale`",
+        isolate="Give each cluster its own `server.encrypt` key, and check `server_join`",
+        forget="Run `nomad server force-leave -prune NAME` to drop the old entry",
+        other_ports={4646: "HTTP", 4647: "RPC"},
+    ),
 )

@@ -18,6 +18,7 @@ from swimnomad.nomad.config.gossip_settings import (
 )
 from swimnomad.protocol.serf.config import SerfConfig
 from swimnomad.protocol.swim.config import PROFILES
+from swimnomad.scenario.products.hints import ProductHints
 from swimnomad.scenario.products.launch import Launcher
 from swimnomad.scenario.products.layout import ConfigLayout
 from swimnomad.scenario.products.log_format import LogFormat
@@ -53,6 +54,8 @@ class Product(Value, frozen=True, kw_only=True, eq=False):
     """Where the settings are in the product's configuration; None if that cannot be read."""
     logs: LogFormat | None = None
     """How to recognise the product's logs; None for a library."""
+    hints: ProductHints = ProductHints()
+    """The ports, settings and commands that advice names."""
     launcher: Launcher | None = None
     """How to run the product on the `hosts` backend; None if that is not supported."""
 

@@ -9,6 +9,7 @@ import json
 from collections.abc import Mapping
 
 from swimnomad.nomad.config.tags import NOMAD_VERSION
+from swimnomad.scenario.products.hints import ProductHints
 from swimnomad.scenario.products.launch import (
     Launch,
     Launcher,
@@ -98,4 +99,15 @@ SERF_AGENT = Product(
     syntax=_syntax,
     launcher=_LAUNCHER,
     logs=_LOGS,
+    hints=ProductHints(
+        port="port 7946",
+        members="`serf members`",
+        advertise="`-advertise`",
+        name="`-node`",
+        keys="`-encrypt` and the output of `serf keys -list`",
+        join="`-join` and `-retry-join`",
+        isolate="Give each cluster its own `-encrypt` key",
+        forget="Run `serf force-leave -prune NAME` to drop the old entry",
+        other_ports={7373: "RPC"},
+    ),
 )

@@ -5,6 +5,7 @@ Source: moby/moby, libnetwork/networkdb/cluster.go, clusterInit.
 
 from __future__ import annotations
 
+from swimnomad.scenario.products.hints import ProductHints
 from swimnomad.scenario.products.log_format import LogFormat
 from swimnomad.scenario.products.product import Product
 
@@ -26,4 +27,12 @@ SWARM = Product(
     aliases=("docker-swarm", "docker"),
     defaults={"reconnect_interval": 1.0},
     logs=_LOGS,
+    hints=ProductHints(
+        port="port 7946",
+        members="`docker node ls`",
+        advertise="`--advertise-addr` of `docker swarm join`",
+        keys="the swarm that each node belongs to (`docker info`), whose managers send the keys",
+        isolate="Run `docker swarm leave` on hosts that still belong to an old swarm",
+        forget="Remove the old entry with `docker node rm`",
+    ),
 )

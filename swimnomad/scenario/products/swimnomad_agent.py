@@ -14,7 +14,7 @@ from swimnomad.scenario.products.launch import (
     NodeSetup,
 )
 from swimnomad.scenario.products.layout import ConfigLayout
-from swimnomad.scenario.products.nomad import NOMAD_LAUNCHER
+from swimnomad.scenario.products.nomad import NOMAD, NOMAD_LAUNCHER
 from swimnomad.scenario.products.product import Product, Profile
 from swimnomad.scenario.products.syntax import hcl_block
 
@@ -61,4 +61,10 @@ SWIMNOMAD = Product(
     compat="safe",
     syntax=_syntax,
     launcher=_LAUNCHER,
+    hints=NOMAD.hints._replace(
+        members="`swimnomad members`",
+        keys="`server.encrypt` and the output of `swimnomad keyring list`",
+        peers="the Raft configuration",
+        forget="Run `swimnomad force-leave NAME` to drop the old entry",
+    ),
 )

@@ -52,6 +52,7 @@ class Clients:
         self._history = facts.history
         self._rng = rng
         self._idle = [f"client-{place}.{number}" for number in range(1, count + 1)]
+        self.names = frozenset(self._idle)
         self._registers: dict[str, str] = {}
         """The accessor ID of each register, by key."""
         self._making = 0

@@ -16,7 +16,7 @@ from swimnomad.scenario.runtime.fault_log import Fault
 from swimnomad.scenario.runtime.kinds import NodeStep, StepKind, Survey, word_of
 from swimnomad.scenario.runtime.observer import Life
 from swimnomad.scenario.runtime.step_context import StepContext
-from swimnomad.scenario.runtime.tokens import ANSWER_TIME
+from swimnomad.scenario.runtime.tokens import ANSWER_TIME, Workload
 from swimnomad.scenario.spec.cluster import Targets
 from swimnomad.scenario.spec.problem import Problem, Problems
 from swimnomad.scenario.spec.quantities import Duration
@@ -151,6 +151,8 @@ class WriteStep(StepKind, frozen=True, tag="write"):
         rng = random.Random(run.rng.getrandbits(64))
         clients = Clients(self.clients, place, backend, run.facts, rng)
         start = backend.now
+        workload = Workload(place, None, clients.names, start, start + self.lasting)
+        run.facts.history.workloads.append(workload)
         for turn in range(int(self.lasting * self.rate + ROUNDING)):
             run.agenda.add(start + turn / self.rate, title, clients.turn, disturbs=False)
         # By then the last request has been answered, or has timed out.

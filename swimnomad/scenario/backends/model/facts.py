@@ -100,6 +100,12 @@ class ModelFacts:
         times = [its - one.time for one in kills for its in one.reports.of(one.subjects)]
         return detection_of(np.sort(np.concatenate(times)).tolist() if times else ())
 
+    def failed_members(self) -> int:
+        """Return the number of members that at least one running node lists as failed."""
+        views = self.cluster.views
+        is_failed = views.holds_dead(views.rows)
+        return int((is_failed & self.cluster.members.is_running).any(1).sum())
+
     def _on_changes(self, changes: ViewChanges) -> None:
         if (is_refuted := (changes.before == SUSPECT) & (changes.after == ALIVE)).any():
             self._on_refuted(ViewChanges(*select(is_refuted, *changes)))

@@ -99,6 +99,7 @@ class ModelRunner(Runner):
             closest_call=facts.close_calls.closest,
             reserve_s=facts.close_calls.reserve,
             warnings=None,
+            failed_members=facts.failed_members(),
         )
 
     async def _result(self) -> Result:

@@ -117,6 +117,7 @@ class SimBackend(Backend):
         self._journal = Journal(seed, journal_path, on_disk_full) if has_journal else None
         self._observe = observe
         self.world = World(seed, self._journal)
+        facts.mtu_counts = self.world.network.mtu_counts
         if logs is not None:
             logs.watch(self.world)
         self.tasks = VirtualTasks(self.world.schedule) if is_driven else None

@@ -27,8 +27,16 @@ install_alertmanager() {
   export PATH="$prefix/usr/bin:$PATH"
 }
 
+install_dskit_node() {
+  local bin="$PWD/.venv/dskit/bin"
+  echo "== building dskit-node"
+  GOBIN="$bin" go install -C examples/dskit -buildvcs=false
+  export PATH="$bin:$PATH"
+}
+
 install_products() {
   install_from_conda consul 1.7.3
   install_from_conda nomad 1.11.3
   install_alertmanager
+  install_dskit_node
 }

@@ -25,6 +25,7 @@ PROGRAMS = {
     "chromium": "the Debian package chromium",
     "consul": "the conda-forge package consul, version 1.7.3",
     "curl": "the Debian package curl",
+    "dskit-node": "it with `go install -C examples/dskit`",
     "fping": "the Debian package fping",
     "go": "Go, or requirements/go.txt",
     "ip": "the Debian package iproute2",

@@ -11,6 +11,7 @@ from collections.abc import Mapping
 import msgspec
 
 from swimnomad.protocol.swim.config import DATAGRAM_BYTES_MAX
+from swimnomad.scenario.products.hints import ProductHints
 from swimnomad.scenario.products.layout import ConfigLayout
 from swimnomad.scenario.products.log_format import LogFormat
 from swimnomad.scenario.products.product import WITHOUT_RECONNECT, Product, Profile
@@ -77,6 +78,19 @@ DSKIT = Product(
     syntax=_syntax,
     layout=_LAYOUT,
     logs=_LOGS,
+    hints=ProductHints(
+        port="port 7946",
+        members="the `/memberlist` page",
+        advertise="`memberlist.advertise_addr`",
+        name="`memberlist.node_name`",
+        keys="the TLS settings under `memberlist`",
+        join="`memberlist.join_members`",
+        tls="the `tls_*` settings under `memberlist`",
+        isolate="Give each cluster its own `memberlist.cluster_label`",
+        forget="Keep `memberlist.randomize_node_name` on, or set `dead_node_reclaim_time`",
+        rejoin="Set `memberlist.rejoin_interval`, for example to 60s",
+        other_ports={3100: "HTTP", 3200: "HTTP", 8080: "HTTP", 9095: "gRPC"},
+    ),
 )
 
 TEMPO = msgspec.structs.replace(

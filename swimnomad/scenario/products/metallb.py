@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
+from swimnomad.scenario.products.hints import ProductHints
 from swimnomad.scenario.products.log_format import LogFormat
 from swimnomad.scenario.products.product import Product, Profile
 
@@ -32,4 +33,11 @@ METALLB = Product(
     defaults={"reconnect_interval": 60.0},
     syntax=_syntax,
     logs=_LOGS,
+    hints=ProductHints(
+        port="port 7946",
+        advertise="`METALLB_ML_BIND_ADDR`",
+        keys="the `memberlist` secret, which a speaker reads only when it starts",
+        isolate="Give each cluster its own `memberlist` secret",
+        forget="",
+    ),
 )

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
+from swimnomad.scenario.products.hints import ProductHints
 from swimnomad.scenario.products.log_format import LogFormat
 from swimnomad.scenario.products.product import WITHOUT_RECONNECT, Product, Profile
 
@@ -29,4 +30,16 @@ WEAVIATE = Product(
     defaults={**WITHOUT_RECONNECT, "dead_node_reclaim_time": 60.0},
     syntax=_syntax,
     logs=_LOGS,
+    hints=ProductHints(
+        port="the port in `CLUSTER_GOSSIP_BIND_PORT`",
+        members="`/v1/nodes`",
+        advertise="`CLUSTER_ADVERTISE_ADDR`",
+        name="`CLUSTER_HOSTNAME`",
+        keys="",
+        join="`CLUSTER_JOIN`",
+        rpc="the port in `RAFT_PORT`",
+        isolate="Check `CLUSTER_JOIN`, and block gossip between clusters with a network policy",
+        forget="Restart the peers that still list the old address",
+        other_ports={8080: "HTTP", 8300: "Raft"},
+    ),
 )

@@ -20,6 +20,7 @@ from swimnomad.scenario.checker import COSTLY_POLL, EPSILON, Checker
 from swimnomad.scenario.results.executed import ExecutedStep
 from swimnomad.scenario.results.summary import Summary
 from swimnomad.scenario.runtime.agenda import Agenda
+from swimnomad.scenario.runtime.availability import with_availability
 from swimnomad.scenario.runtime.backend import Backend
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.fault_log import NETWORK_LOSS, Fault
@@ -458,7 +459,7 @@ class Runner:
         checks = [*self._failures, *self._checker.results()]
         facts, since = self._facts, self._converged_since()
         calls = facts.close_calls
-        return Result(
+        result = Result(
             scenario=self._scenario.name,
             backend=self._backend.name,
             seed=self._seed,
@@ -481,6 +482,7 @@ class Runner:
             flap_episodes=facts.flaps.episodes,
             warnings=dict(facts.warnings.counts.most_common()),
         )
+        return with_availability(result, self._scenario, facts, self._backend.now)
 
     def _summarize(self, result: Result, *, is_over: bool) -> tuple[str, ...]:
         return Summary(

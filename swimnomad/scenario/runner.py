@@ -133,7 +133,7 @@ class Runner:
         labels = {name: scenario.cluster.label_of(name) for name in names}
         self._facts.labels.update({name: label for name, label in labels.items() if label})
         self._facts.regions.update(names)
-        self._facts.places.update(scenario.cluster.node_places)
+        self._facts.places = scenario.cluster.node_places
         self._facts.set_lives(0.0, dict.fromkeys(names, "running"))
         await backend.open(scenario.cluster, scenario.network)
         await self._context.lasting.install_network(scenario.network)

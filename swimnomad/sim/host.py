@@ -183,8 +183,10 @@ class Host:
         """Whether the process exists, paused or not."""
         return self.core is not None
 
-    def boot(self, core: Core, incarnation: int = 1) -> None:
+    def boot(self, core: Core, incarnation: int = 1, advertise: Address | None = None) -> None:
         """Start a process that runs `core` at the host's address.
+
+        `advertise` is the address that it announces, if that is not the host's.
 
         The journal is replayable only if the core takes all its randomness from `World.rng_for`.
         """
@@ -195,7 +197,7 @@ class Host:
             self._note("boot", address=self.address, recipe=recipe)
         self.boots += 1
         self._network.attach(self)
-        self.give(Start(self.address, incarnation))
+        self.give(Start(advertise or self.address, incarnation))
         self._let_ticks_rest(True)
 
     def kill(self) -> None:

@@ -32,6 +32,10 @@ class Clock:
         """Convert local time to simulated time."""
         return self._base + (own - self._own_base) / self.rate
 
+    def is_skewed(self, now: float) -> bool:
+        """Return whether the clock runs fast or slow, or is stalled. An offset does not count."""
+        return self.rate != 1.0 or self._base > now
+
     def set_rate(self, rate: float, now: float) -> None:
         """Change the clock rate from `now` on.
 

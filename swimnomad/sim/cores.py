@@ -6,6 +6,7 @@ from typing import Any
 
 from swimnomad.errors import UsageError
 from swimnomad.nomad.gossip.core import NomadCore
+from swimnomad.protocol.serf.node import SerfNode
 from swimnomad.protocol.swim.core import Core
 from swimnomad.protocol.swim.node import SwimNode
 
@@ -29,6 +30,18 @@ def gossip_node(core: Core | None) -> SwimNode:
     node = find_gossip_node(core)
     if node is None:
         raise UsageError(f"{type(core).__name__} has no gossip layer")
+    return node
+
+
+def serf_node(core: Core | None) -> SerfNode:
+    """Return the `SerfNode` inside a core.
+
+    Raises:
+        UsageError: If `core` is None or has no Serf layer.
+    """
+    node = getattr(core, "serf", core)
+    if not isinstance(node, SerfNode):
+        raise UsageError(f"{type(core).__name__} has no Serf layer")
     return node
 
 

@@ -1,16 +1,27 @@
 """Virtual time: a heap of actions ordered by time, with ties in insertion order.
 
-`_schedule.c` is an optional C implementation of both classes.
+`_schedule.c` is an optional C implementation of `Timers` and `Schedule`.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Hashable
 from heapq import heappop, heappush
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from swimnomad.base.native import find_native
 from swimnomad.protocol.swim.effects import SetTimer
+
+
+class Jump(NamedTuple):
+    """A period of idle time that is being skipped; see `idle.py`."""
+
+    drained: float
+    """Time by which the probes and push/pulls that were in flight have finished."""
+    wake: Callable[[], None]
+    """Ends the jump on all hosts."""
+    polls: list[Callable[[], None]]
+    """Actions to run when it has ended."""
 
 
 class Timers:

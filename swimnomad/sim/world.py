@@ -12,7 +12,7 @@ from swimnomad.journal.writer import Journal
 from swimnomad.sim.collector import collected_rarely
 from swimnomad.sim.host import Host, Observer, core_seed
 from swimnomad.sim.network import Link, Network
-from swimnomad.sim.schedule import new_schedule
+from swimnomad.sim.schedule import Jump, new_schedule
 from swimnomad.sim.streams import StreamNetwork
 
 GOSSIP_PORT = 4648
@@ -41,6 +41,10 @@ class World:
         self.hosts: dict[str, Host] = {}
         self.observers: list[Observer] = []
         self.streams = StreamNetwork(self.network)
+        self.links: list[Link] = []
+        """The links that were set, other than the default."""
+        self.jump: Jump | None = None
+        """The idle time that is being skipped, if any."""
         self._addresses = 0
 
     @property
@@ -77,6 +81,7 @@ class World:
         Raises:
             UsageError: If no addresses are left.
         """
+        self._wake()
         self._addresses += 1
         number = self._addresses
         if number > HOSTS_MAX:
@@ -93,11 +98,13 @@ class World:
     ) -> None:
         """Set the link from one region or node to another; see `Network.set_link`."""
         self.network.set_link(source, target, link, transport)
+        self.links.append(link)
         if self.journal is not None:
             self._note(source, "set-link", target=target, link=link, transport=transport)
 
     def set_fault(self, node: str, name: str, fault: LinkFault) -> None:
         """Add a fault to a node, replacing any fault with the same name."""
+        self._wake()
         self.hosts[node].faults.set_fault(name, fault)
         self.network.release(node)
         self._note(node, "set-fault", name=name, rule=fault)
@@ -131,6 +138,13 @@ class World:
             if host.faults.list_faults():
                 self.clear_faults(node)
 
+    def poll_later(self, delay: float, action: Callable[[], None]) -> None:
+        """Schedule an observer's next poll, which is postponed while idle time is skipped."""
+        if self.jump is not None:
+            self.jump.polls.append(action)
+        else:
+            self.schedule.at(self.now + delay, action)
+
     def run_until(self, time: float) -> None:
         """Run the simulation until `time`, in seconds since the start."""
         with collected_rarely():
@@ -155,6 +169,10 @@ class World:
                     return not condition()
                 schedule.step()
         return True
+
+    def _wake(self) -> None:
+        if self.jump is not None:
+            self.jump.wake()
 
     def _note(self, node: str, fault: str, **details: object) -> None:
         if self.journal is not None:

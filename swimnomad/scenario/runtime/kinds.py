@@ -312,6 +312,8 @@ class Scenario(Setup, frozen=True):
     settle: float = 0.0
     """Warm-up time in seconds before traffic is measured; 0 disables both.
     Scenario files cannot set this; `compare` does."""
+    skip_idle: bool = False
+    """Whether the simulator skips the time in which nothing can change."""
 
     @property
     def waits_for_effects(self) -> bool:

@@ -12,7 +12,8 @@ from typing import Final
 
 import msgspec
 
-from swimnomad.scenario.logs.messages import LogMessage, parse_message
+from swimnomad.scenario.logs.catalog import catalog
+from swimnomad.scenario.logs.messages import QUOTED, LogMessage, parse_message, unquoted
 from swimnomad.scenario.logs.timestamps import Precision, Timestamp, match_timestamp
 
 
@@ -31,11 +32,21 @@ class ParsedLine(msgspec.Struct, gc=False):
     """The syslog tag or container name."""
     module: str = ""
     """The logger's name and other context in a structured line."""
-    debug: bool = False
+    level: str = ""
+    """The level in lower case, as logged, or "" if the line has none."""
+
+    @property
+    def debug(self) -> bool:
+        return self.level == "debug"
+
+    @property
+    def is_warning(self) -> bool:
+        """Whether the line is logged as a warning or worse."""
+        return self.level.startswith(_WARNING_LEVELS)
 
     def message(self) -> LogMessage | None:
-        """Return the gossip message in the line, if any."""
-        return parse_message(self.text, from_memberlist="memberlist_logger" in self.module)
+        """Return the message in the line, if the catalog knows it or it is about gossip."""
+        return parse_message(self.text, self.module)
 
     @property
     def is_wan(self) -> bool | None:
@@ -48,6 +59,18 @@ _ESCAPES: Final = ("\x1b", "#033", "\\u001b", "^[")
 _COLOURS: Final = re.compile(rf"(?:{'|'.join(map(re.escape, _ESCAPES))})\[[0-9;]*[mK]")
 _POOL: Final = re.compile(r"\b(?:memberlist|serf)\.(lan|wan)\b")
 _LEVEL: Final = r"(?i:trace|debug?|info|warn(?:ing)?|err(?:or)?|fatal)\b"
+_WARNING_LEVELS: Final = ("warn", "err", "crit", "fata", "pani", "emerg", "alert")
+_LEVEL_IN_TEXT: Final = re.compile(
+    r"\[(TRACE|DEBUG|INFO|WARN(?:ING)?|ERR(?:OR)?|CRIT|FATAL)\]"
+    r"|^(?:==> )?(DEBUG?|INFO|WARN(?:ING)?|ERROR?|FATAL?|Error|Warning"
+    r"|panic(?=:)|fatal(?= error:))\b"
+)
+WARNING_PATTERN: Final = (
+    r"WARN|ERR[O\]]|FATA|CRIT\]|Error[: ]|Warning[: ]|panic:|fatal error:|[WEF]\d{4} \d\d:"
+    r'|(?:level|lvl|severity)\\?"?[=:] ?\\?"?(?:warn|err|crit|fatal|panic)'
+)
+"""An RE2 pattern that every warning and error matches, before unquoting."""
+_KLOG_LEVELS: Final = {"I": "info", "W": "warning", "E": "error", "F": "fatal"}
 _HOST: Final = rf"(?!{_LEVEL})(?P<source>\w[\w.-]*)"
 _TAG: Final = r"(?P<program>[\w./@-]+)"
 _BEFORE_TIME: Final = re.compile(
@@ -72,18 +95,15 @@ _BODIES: Final = ("[INFO]", "[DEBUG]", "[WARN]", "[ERR", '{"', "level=", "ts=", 
 """Common starts of a line without prefixes, which save trying every pattern."""
 _DATE: Final = re.compile(r"\d{4}[-/]\d\d[-/]|[A-Z][a-z]{2} +\d")
 _LOGFMT: Final = re.compile(r"[\w.@-]+=")
-_PAIR: Final = re.compile(r'(?<![^ ])([\w.@-]+)=("[^"\\]*(?:\\.[^"\\]*)*"?|[^ ]*)')
-_ESCAPE: Final = re.compile(r'\\([nt"\\])')
+_PAIR: Final = re.compile(rf"(?<![^ ])([\w.@-]+)=({QUOTED}|[^ ]*)")
 
 _MESSAGE_KEYS: Final = ("@message", "msg", "memberlist")
 _WRAPPER_KEYS: Final = ("log", "MESSAGE", "line", "message")
 _TIME_KEYS: Final = ("@timestamp", "ts", "time", "timestamp", "t", "__REALTIME_TIMESTAMP")
 _SOURCE_KEYS: Final = ("pod", "pod_name", "_HOSTNAME", "hostname", "host", "container_name")
-_NAMING_KEYS: Final = (
-    *("received", "node event", "name", "node", "node name", "addr", "node addr"),
-    *("advertise-addr", "err", "error"),
-)
-"""Fields that the products' patterns need, in the order in which they expect them."""
+_LEVEL_KEYS: Final = ("level", "@level", "lvl", "severity")
+_NAMING_KEYS: Final = ("received", "node event", "name", "node", "err", "error")
+"""Fields that follow the message in this order, before those that catalog entries name."""
 _LAYERS_MAX: Final = 8
 
 
@@ -109,8 +129,14 @@ def parse_line(line: str) -> ParsedLine:
         # An unknown format, such as a CSV export, usually has its timestamp somewhere.
         stamps = (match_timestamp(line, date.start()) for date in _DATE.finditer(line))
         parsed.time = next((stamped[0] for stamped in stamps if stamped), None)
-    parsed.debug = parsed.debug or "[DEBUG]" in line
+    _read_level(parsed)
     return parsed
+
+
+def _read_level(parsed: ParsedLine) -> None:
+    """Prefer a level in the text: products pass on their libraries' lines at one fixed level."""
+    if found := _LEVEL_IN_TEXT.search(parsed.text):
+        parsed.level = (found[1] or found[2]).lower()
 
 
 def _without_prefixes(line: str, parsed: ParsedLine) -> str:
@@ -121,6 +147,8 @@ def _without_prefixes(line: str, parsed: ParsedLine) -> str:
             break
         if stamped := match_timestamp(line, position):
             _add_time(parsed, stamped[0])
+            if line[position + 1].isdigit():
+                parsed.level = _KLOG_LEVELS.get(line[position], parsed.level)
             start, position, is_first, has_time = position, stamped[1], not has_time, True
             # Syslog never has Go's date format, after which two words are part of the message.
             is_syslog = is_first and "/" not in line[start:position]
@@ -166,15 +194,8 @@ def _fields(body: str) -> Mapping[str, object]:
             return {}
     if not _LOGFMT.match(body):
         return {}
-    fields = {key: _unquoted(value) for key, value in _PAIR.findall(body)}
+    fields = {key: unquoted(value) for key, value in _PAIR.findall(body)}
     return fields if len(fields) > 1 else {}
-
-
-def _unquoted(value: str) -> str:
-    if not value.startswith('"'):
-        return value
-    value = value[1:].removesuffix('"')
-    return _ESCAPE.sub(lambda m: " " if m[1] in "nt" else m[1], value) if "\\" in value else value
 
 
 def _read_fields(fields: Mapping[str, object], parsed: ParsedLine) -> str | None:
@@ -183,7 +204,7 @@ def _read_fields(fields: Mapping[str, object], parsed: ParsedLine) -> str | None
         if key in fields and (stamped := match_timestamp(str(fields[key]))):
             _add_time(parsed, stamped[0])
             break
-    parsed.debug = str(fields.get("level") or fields.get("@level")).lower() == "debug"
+    parsed.level = _first(fields, _LEVEL_KEYS).lower() or parsed.level
     parsed.module = str(fields.get("@module") or fields.get("caller") or "")
     text = _first(fields, _MESSAGE_KEYS)
     if not text and (inner := _first(fields, _WRAPPER_KEYS)):
@@ -194,10 +215,16 @@ def _read_fields(fields: Mapping[str, object], parsed: ParsedLine) -> str | None
         parsed.program = _first(fields, ("SYSLOG_IDENTIFIER", "_COMM")) or parsed.program
         return without_colours(inner)
     if "memberlist: " not in text and "serf: " not in text:
-        text += "".join(f" {key}={fields[key]}" for key in _NAMING_KEYS if key in fields)
+        keys = dict.fromkeys((*_NAMING_KEYS, *catalog().field_keys))
+        text += "".join(f" {key}={_quoted(fields[key])}" for key in keys if key in fields)
     parsed.text = text.strip()
-    parsed.debug = parsed.debug if "] memberlist: " not in text else "[DEBUG]" in text
+    _read_level(parsed)
     return None
+
+
+def _quoted(value: object) -> str:
+    text = " ".join(str(value).split())
+    return '"{}"'.format(text.replace("\\", "\\\\").replace('"', '\\"')) if " " in text else text
 
 
 def _first(fields: Mapping[str, object], keys: tuple[str, ...]) -> str:

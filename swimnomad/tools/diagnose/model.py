@@ -12,6 +12,7 @@ from typing import Literal
 
 import msgspec
 
+from swimnomad.scenario.logs.catalog import CatalogEntry
 from swimnomad.scenario.logs.messages import MessageKind, host_of
 
 Pool = Literal["lan", "wan"]
@@ -19,7 +20,7 @@ Pool = Literal["lan", "wan"]
 
 
 class LogEvent(msgspec.Struct, kw_only=True, gc=False):
-    """A gossip message in a log. `MessageKind` says which fields each kind sets."""
+    """A known message or any warning in a log. `MessageKind` says which fields each kind sets."""
 
     time: float
     writer: str
@@ -40,6 +41,50 @@ class LogEvent(msgspec.Struct, kw_only=True, gc=False):
     line: int = 0
     text: str = ""
     """The line as logged, without colour codes. It may contain control characters."""
+    entry: CatalogEntry | None = None
+    error: CatalogEntry | None = None
+    """The catalog's entries for the message, and for the error that it quotes."""
+    is_warning: bool = False
+    """Whether the level is warning or worse; without a level, whether the message is harmful."""
+    topic: str = ""
+    """What similar lines have in common: the catalog's wording, or the text without numbers."""
+    count: int = 1
+    """Number of lines that the event stands for, which exceeds 1 if a flood was folded."""
+    duration: float = 0.0
+    """Seconds from `time` to the last of those lines."""
+
+    @property
+    def _known(self) -> list[CatalogEntry]:
+        return [each for each in (self.entry, self.error) if each is not None]
+
+    @property
+    def cause(self) -> str:
+        """The cause that the line suggests, or "". An error in an unknown message suggests none."""
+        if self.entry is None and self.kind is MessageKind.OTHER:
+            return ""
+        return next((each.cause for each in reversed(self._known) if each.cause), "")
+
+    @property
+    def harmless(self) -> bool:
+        """Whether the catalog says that the line needs no action."""
+        if self.entry is None:
+            return False
+        if self.error is not None and (self.error.harmless or self.error.cause):
+            return self.error.harmless
+        return self.entry.harmless and self.kind is self.entry.kind
+
+    @property
+    def meaning(self) -> str:
+        """What the message and its error mean, as far as the catalog knows."""
+        return " ".join(each.meaning for each in self._known)
+
+    @property
+    def check(self) -> str:
+        """What to check. A specific error says that better than the message that quotes it."""
+        known = self._known
+        if self.error is not None and (self.cause or self.error.kind is not MessageKind.OTHER):
+            known.reverse()
+        return next((each.check for each in known if each.check), "")
 
 
 class Gap(msgspec.Struct, frozen=True, gc=False):
@@ -82,6 +127,7 @@ class NodeLog(msgspec.Struct, kw_only=True):
     skew: float = 0.0
     """Seconds that were subtracted from the timestamps to match the other logs."""
     gossip_lines: int = 0
+    """Number of lines that the catalog knows, or that memberlist or Serf wrote."""
 
     def wrote_between(self, start: float, end: float) -> bool:
         """Return whether a line is known to lie strictly between two times."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import msgspec
 import pytest
 import re2
 
@@ -81,7 +82,7 @@ OTHERS = {
     f"[ERR] serf: Node name conflicts with another node at {B}. Names must be": message(
         "name-conflict", other_address=B
     ),
-    "[WARN] serf: Intent queue depth: 130": message("queue-full"),
+    "[WARN] serf: Intent queue depth: 130": message("queue-full", detail="130"),
     f"level=debug component=cluster received=NotifyLeave node=b addr={B}": message(
         "gone", "b", address=B
     ),
@@ -105,7 +106,7 @@ OTHERS = {
     [*((f"[WARN] memberlist: {text}", one) for text, one in MEMBERLIST.items()), *OTHERS.items()],
 )
 def test_wording_is_understood_and_found_in_large_files(line, expected):
-    assert parse_line(line).message() == expected
+    assert msgspec.structs.replace(parse_line(line).message(), entry=None, error=None) == expected
     assert KEYWORDS.search(line)
 
 
@@ -114,7 +115,7 @@ def test_wording_is_understood_and_found_in_large_files(line, expected):
     [
         "[ERROR] agent: Failed to send report: timeout",
         '[ERROR] raft: failed to receive snapshot: error="EOF"',
-        'level=info msg="joined memberlist cluster" reached_nodes=3',
+        'level=info msg="starting module" module=memberlist-kv',
         "{",
         "",
     ],

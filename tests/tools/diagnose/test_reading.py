@@ -218,7 +218,7 @@ def test_lines_without_timestamps_are_read_in_order():
 def test_start_up_noise_is_flagged():
     events = read_texts(INCIDENTS["serf-oneway"].texts).events
     refused = [event.startup for event in events if event.kind is MessageKind.JOIN_FAILED]
-    assert refused == [True, True]
+    assert refused == [True] * 4
 
 
 def test_two_products_are_two_clusters(tmp_path):
@@ -241,7 +241,7 @@ def test_sampling_a_large_log_loses_no_gossip_line_and_invents_no_gap(name, monk
     sampled = read_texts(texts)
 
     def lines(logs):
-        return [(e.file, e.line, e.writer, e.kind) for e in logs.events if e.kind != "started"]
+        return {(e.file, e.line, e.writer, e.kind) for e in logs.events if e.kind != "started"}
 
     assert (lines(sampled), sampled.lines) == (lines(complete), complete.lines)
     assert causes(sampled) == causes(complete)

@@ -9,6 +9,7 @@ from itertools import pairwise
 from typing import Final
 
 from swimnomad.base.durations import duration_text
+from swimnomad.scenario.logs.kinds import GOSSIP_KINDS
 from swimnomad.scenario.logs.messages import MessageKind, host_of
 from swimnomad.scenario.products.catalog import BY_NAME
 from swimnomad.scenario.spec.prose import abbreviated
@@ -18,7 +19,7 @@ from swimnomad.tools.diagnose.reading.clocks import clocks_disagree, complete_ti
 from swimnomad.tools.diagnose.reading.lives import (
     Life,
     count_gossip,
-    drop_echoes,
+    drop_duplicates,
     split_concatenated,
     split_lives,
 )
@@ -42,11 +43,11 @@ _WITH_OWN_ADDRESS: Final = frozenset(
 def assemble(product: str, streams: Sequence[LogStream], collector: Collector) -> Logs:
     """Return the logs of one cluster."""
     notes = complete_times(streams)
-    timed = any(r.precision is not None for s in streams if s.gossip_lines for r in s.records)
+    timed = any(r.precision is not None for s in streams if s.has_messages for r in s.records)
     notes += _time_untimed(streams, timed)
-    for stream in streams:
-        if stream.source:
-            drop_echoes(stream)
+    if doubled := [stream.file for stream in streams if drop_duplicates(stream)]:
+        files = abbreviated(list(dict.fromkeys(doubled)), 5)
+        notes.append(f"Every line appears more than once in {files}; the copies were ignored.")
     streams = [part for stream in streams for part in split_concatenated(stream)]
     if product in ("consul", "serf", "memberlist"):
         separate_pools(streams)
@@ -58,7 +59,7 @@ def assemble(product: str, streams: Sequence[LogStream], collector: Collector) -
     for lives in by_stream:
         clues.name(lives, stable_names=stable_names)
     # A log without gossip lines still shows when its node ran, if the node is known.
-    lives = [life for lives in by_stream for life in lives if life.stream.gossip_lines or life.name]
+    lives = [life for lives in by_stream for life in lives if life.stream.has_messages or life.name]
     writers.name_by_rotation(lives)
     if timed:
         for life in lives:
@@ -101,7 +102,7 @@ def _time_untimed(streams: Sequence[LogStream], others_are_timed: bool) -> list[
     for stream in untimed:
         for index, record in enumerate(stream.records):
             record.time = (start if others_are_timed else 0.0) + index
-    files = dict.fromkeys(stream.file for stream in untimed if stream.gossip_lines)
+    files = dict.fromkeys(stream.file for stream in untimed if stream.has_messages)
     return [f"{file} has no timestamps, so durations in it are unknown." for file in files]
 
 
@@ -115,7 +116,7 @@ def _members(
         assert event is not None
         if event.other:
             members.setdefault(event.other, [])
-        if not event.subject:
+        if not event.subject or event.kind not in GOSSIP_KINDS:
             continue
         hosts = members.setdefault(event.subject, [])
         if event.kind in _WITH_OWN_ADDRESS:
@@ -176,6 +177,7 @@ def _events(group: Sequence[Life], name: str, index: int) -> list[LogEvent]:
                     event.subject,
                     event.other,
                     event.address,
+                    event.topic,
                 )
                 if first_seen.setdefault(key, life.stream) is not life.stream:
                     continue
@@ -235,7 +237,7 @@ def _node_log(
 def _cut_lines(events: Sequence[LogEvent]) -> list[str]:
     """Return a note if a pager has cut messages short, so that they were not recognised."""
     for event in events:
-        if event.kind is MessageKind.OTHER and _CUT.search(event.text):
+        if event.kind is MessageKind.OTHER and not event.entry and _CUT.search(event.text):
             return [
                 f"{event.file}:{event.line} is cut off, so symptoms may be missing; redirect the "
                 "log to a file instead of copying it from a pager."

@@ -9,10 +9,11 @@ from collections.abc import Iterator, Sequence
 from datetime import UTC, datetime
 from typing import Final
 
+from swimnomad.scenario.logs.kinds import GOSSIP_KINDS
 from swimnomad.scenario.logs.messages import MessageKind
 from swimnomad.scenario.logs.timestamps import Precision
 from swimnomad.tools.diagnose.model import LogEvent
-from swimnomad.tools.diagnose.reading.lives import Life
+from swimnomad.tools.diagnose.reading.lives import PREAMBLE, Life
 from swimnomad.tools.diagnose.reading.streams import KeptLine, LogStream
 
 _SPREAD: Final = 2.5
@@ -35,6 +36,7 @@ def complete_times(streams: Sequence[LogStream]) -> list[str]:
     notes = []
     dated = next(filter(None, map(_first_dated, streams)), None)
     for stream in streams:
+        _adopt_zone(stream.records)
         reference = _first_dated(stream) or dated
         for record in stream.records:
             if record.precision is Precision.NO_YEAR:
@@ -50,6 +52,21 @@ def complete_times(streams: Sequence[LogStream]) -> list[str]:
     if any(precision in local and stream.utc_offset is None for stream, precision in gossip):
         notes.append("Timestamps without a time zone were read as UTC.")
     return notes
+
+
+def _adopt_zone(records: Sequence[KeptLine]) -> None:
+    """Put stray lines in local time, like yamux's in Consul's log, between their neighbours."""
+    local = [record for record in records if record.precision is Precision.NO_ZONE]
+    zoned = [record for record in records if record.precision is Precision.FULL] if local else []
+    if not zoned or any(record.event and record.event.kind in GOSSIP_KINDS for record in local):
+        return
+    for record in local:
+        index = bisect_left(zoned, record.line, key=lambda each: each.line)
+        earliest, latest = sorted(
+            zoned[at].time for at in (max(index - 1, 0), min(index, len(zoned) - 1))
+        )
+        is_between = earliest <= record.time <= latest
+        record.time, record.precision = record.time if is_between else earliest, Precision.FULL
 
 
 def _first_dated(stream: LogStream) -> float | None:
@@ -77,7 +94,8 @@ def _fill_in(records: Sequence[KeptLine]) -> None:
         if record.precision is not None:
             following += 1
         else:
-            index = following if record.marker else following - 1
+            is_banner = record.marker or (record.event and record.event.kind in PREAMBLE)
+            index = following if is_banner else following - 1
             record.time = timed[max(0, min(index, len(timed) - 1))].time
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections import Counter
 from collections.abc import Sequence
 from itertools import pairwise
 from operator import attrgetter
@@ -10,6 +11,7 @@ from typing import Final
 
 import msgspec
 
+from swimnomad.scenario.logs.kinds import GOSSIP_KINDS
 from swimnomad.scenario.logs.messages import MessageKind, host_of
 from swimnomad.scenario.logs.timestamps import Precision
 from swimnomad.tools.diagnose.model import LogEvent
@@ -24,7 +26,10 @@ _SETTLE_SECONDS: Final = 5.0
 _PROBE_SECONDS: Final = 0.5
 """Half of the shortest default probe interval."""
 _ECHO_LINES: Final = 4
-_CONTENT: Final = attrgetter("kind", "pool", "subject", "other", "address", "detail")
+_DOUBLED_FRACTION: Final = 0.9
+PREAMBLE: Final = (MessageKind.OTHER, MessageKind.EXPECTING)
+"""Kinds that a process may log before its start-up message."""
+_CONTENT: Final = attrgetter("kind", "pool", "subject", "other", "address", "detail", "topic")
 _ABOUT_PEERS: Final = frozenset(
     {
         *(MessageKind.SUSPECT, MessageKind.MARKED_FAILED, MessageKind.PING_TIMEOUT),
@@ -87,23 +92,37 @@ class Life(msgspec.Struct):
                 record.event.time = record.time
 
 
-def drop_echoes(stream: LogStream) -> None:
-    """Keep one copy of each message that reached syslog both directly and through stdout."""
+def drop_duplicates(stream: LogStream) -> int:
+    """Keep one copy of each line that was collected twice, and return how many were dropped."""
+    timed = [record for record in stream.records if record.precision is not None]
+    copies = Counter((record.time, record.digest) for record in timed)
+    # A process can also log the same text twice within a second, but not all the time.
+    is_doubled = sum(count > 1 for count in copies.values()) > _DOUBLED_FRACTION * len(copies)
+    is_doubled = is_doubled and len(copies) > 1
     kept: list[KeptLine] = []
+    seen: set[tuple[float, int]] = set()
     for record in stream.records:
-        if record.event and any(_is_echo(record, earlier) for earlier in kept[-_ECHO_LINES:]):
+        event, key = record.event, (record.time, record.digest)
+        is_exact = record.time % 1 > 0 and event is not None and event.kind in GOSSIP_KINDS
+        # Without a prefix, a distant copy may come from another node's log in the same file.
+        is_same_log = stream.source or (kept and kept[-1].digest == record.digest)
+        if key in seen and (is_doubled or (is_exact and is_same_log)):
+            continue
+        if is_doubled or is_exact:
+            seen.add(key)
+        if event and stream.source and any(_is_echo(record, one) for one in kept[-_ECHO_LINES:]):
             continue
         kept.append(record)
-    stream.records = kept
+    dropped, stream.records = len(stream.records) - len(kept), kept
+    return dropped if is_doubled else 0
 
 
 def _is_echo(record: KeptLine, earlier: KeptLine) -> bool:
+    """Return whether a message reached syslog both directly and through stdout."""
     one, other = record.event, earlier.event
     if one is None or other is None or abs(record.time - earlier.time) >= 1:
         return False
-    if record.precision is earlier.precision:
-        return one.text == other.text and record.time % 1 > 0
-    return _CONTENT(one) == _CONTENT(other)
+    return record.precision is not earlier.precision and _CONTENT(one) == _CONTENT(other)
 
 
 def split_concatenated(stream: LogStream) -> list[LogStream]:
@@ -133,8 +152,8 @@ def split_concatenated(stream: LogStream) -> list[LogStream]:
 
 
 def count_gossip(records: Sequence[KeptLine]) -> int:
-    """Return how many of the records are gossip messages."""
-    return sum(record.event is not None and record.marker is None for record in records)
+    """Return how many of the records are known messages."""
+    return sum(r.event.count for r in records if r.event is not None and r.is_known)
 
 
 def split_lives(stream: LogStream) -> list[Life]:
@@ -171,7 +190,10 @@ def _starts(records: Sequence[KeptLine]) -> list[int]:
     for index, record in enumerate(records):
         if record.marker in ("starting", "name"):
             if has_gossip:
-                cuts.append(index)
+                first = index
+                while first > 0 and _is_preamble(records[first - 1], record):
+                    first -= 1
+                cuts.append(first)
             has_gossip, awaits_started = False, True
         elif record.marker == "started":
             if not awaits_started:
@@ -180,9 +202,14 @@ def _starts(records: Sequence[KeptLine]) -> list[int]:
                     first -= 1
                 cuts.append(first)
             awaits_started = False
-        elif record.event is not None:
+        elif record.event is not None and record.event.kind not in PREAMBLE:
             has_gossip = True
     return cuts
+
+
+def _is_preamble(earlier: KeptLine, starting: KeptLine) -> bool:
+    is_near = abs(starting.time - earlier.time) <= _START_SECONDS
+    return is_near and earlier.event is not None and earlier.event.kind in PREAMBLE
 
 
 def _is_same_start(earlier: KeptLine, started: KeptLine) -> bool:

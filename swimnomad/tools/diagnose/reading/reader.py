@@ -12,7 +12,7 @@ from pathlib import Path
 
 from swimnomad.errors import UsageError
 from swimnomad.scenario.products.catalog import LOG_FORMATS
-from swimnomad.scenario.spec.prose import plural
+from swimnomad.scenario.spec.prose import abbreviated, plural
 from swimnomad.tools.diagnose.model import Logs
 from swimnomad.tools.diagnose.reading.assembly import assemble
 from swimnomad.tools.diagnose.reading.sources import STDIN, UnreadableFile, list_files, read_source
@@ -94,6 +94,12 @@ def _clusters(
     collector: Collector, product: str | None, inputs: str, problems: Sequence[str]
 ) -> list[Logs]:
     gossip = [stream for stream in collector.streams if stream.gossip_lines]
+    # Other programs have warnings too. They count only if nothing else was found.
+    origins = {(stream.file, stream.program) for stream in gossip}
+    foreign = []
+    for stream in (s for s in collector.streams if s.unknown_lines and not s.gossip_lines):
+        is_ours = not origins or stream.votes or (stream.file, stream.program) in origins
+        (gossip if is_ours else foreign).append(stream)
     if not gossip:
         raise UsageError(_listed([_no_gossip(collector, inputs), *problems]))
     votes = sum((stream.votes for stream in gossip), Counter[str]())
@@ -110,7 +116,7 @@ def _clusters(
     programs = {stream.program for stream in gossip}
     for stream in collector.streams:
         own = _winner(stream.votes)
-        if not stream.gossip_lines and own in by_product and stream.program in programs:
+        if not stream.has_messages and own in by_product and stream.program in programs:
             by_product[own].append(stream)
     clusters = [
         assemble(product or _refined(name, streams), streams, collector)
@@ -118,19 +124,23 @@ def _clusters(
         if product in (None, name)
     ]
     clusters.sort(key=lambda logs: -sum(log.gossip_lines for log in logs.logs))
+    if foreign:
+        count = plural(sum(stream.unknown_lines for stream in foreign), "warning")
+        names = abbreviated(sorted({stream.program or stream.file for stream in foreign}))
+        clusters[0].notes = [f"Ignored {count} of other programs ({names}).", *clusters[0].notes]
     if problems:
         clusters[0].notes = [f"Skipped {_listed(problems)}.", *clusters[0].notes]
     return clusters
 
 
 def _refined(product: str, streams: Sequence[LogStream]) -> str:
-    """Tell Tempo from Loki and Mimir, whose lines look the same, by the names of pods and files."""
+    """Tell Tempo and Mimir from Loki, whose lines look the same, by the names of pods and files."""
     if product != "dskit":
         return product
     texts = [f"{stream.file} {stream.source} {stream.program}" for stream in streams]
     texts += [r.event.text for stream in streams for r in stream.records[:200] if r.event]
     names = Counter(re.findall("tempo(?![a-z])|loki|mimir", " ".join(texts).lower()))
-    return "tempo" if 2 * names["tempo"] > names.total() else product
+    return next((name for name in ("tempo", "mimir") if 2 * names[name] > names.total()), product)
 
 
 def _winner(votes: Counter[str]) -> str:

@@ -1,7 +1,7 @@
 """Select the lines to parse. Small inputs are parsed completely, large ones only in part.
 
-In a large input, RE2 finds the lines that may be gossip. The others matter only for their
-timestamps, so a sample is enough, plus the lines before a refutation, which show a pause.
+In a large input, RE2 finds the warnings and the known messages. The other lines matter only for
+their timestamps, so a sample is enough, plus the lines before a refutation, which show a pause.
 """
 
 from __future__ import annotations
@@ -13,6 +13,7 @@ from typing import Final
 
 import re2
 
+from swimnomad.scenario.logs.lines import WARNING_PATTERN
 from swimnomad.scenario.logs.messages import keyword_pattern
 from swimnomad.scenario.products.catalog import LOG_FORMATS
 from swimnomad.scenario.products.log_format import without_fields
@@ -32,7 +33,7 @@ Visitor = Callable[[str, int, int], None]
 
 @cache
 def _keywords() -> Callable[[bytes], Iterator[re.Match[bytes]]]:
-    patterns = [keyword_pattern(), " <=="]
+    patterns = [keyword_pattern(), WARNING_PATTERN, " <=="]
     for each in LOG_FORMATS.values():
         patterns += [each.starting, each.started, each.stopping, each.writer]
         patterns.append(without_fields(each.name))
@@ -40,6 +41,7 @@ def _keywords() -> Callable[[bytes], Iterator[re.Match[bytes]]]:
     options = re2.Options()
     options.encoding = re2.Options.Encoding.LATIN1
     options.never_capture = True
+    options.max_mem = 64 << 20  # With the default, the DFA for all keywords would not fit.
     find: Callable[[bytes], Iterator[re.Match[bytes]]]
     find = re2.compile(f"(?:{pattern}).*".encode(), options).finditer
     return find

@@ -12,11 +12,13 @@ from typing import Final, Literal
 import msgspec
 
 from swimnomad.errors import UsageError
+from swimnomad.scenario.logs.kinds import GOSSIP_KINDS
 from swimnomad.scenario.logs.lines import ParsedLine, parse_line, without_colours
-from swimnomad.scenario.logs.messages import MessageKind
+from swimnomad.scenario.logs.messages import LogMessage, MessageKind, unknown_message
 from swimnomad.scenario.logs.timestamps import Precision
 from swimnomad.scenario.products.catalog import BY_NAME, LOG_FORMATS
 from swimnomad.tools.diagnose.model import LogEvent
+from swimnomad.tools.diagnose.reading.floods import Floods, Topics
 from swimnomad.tools.diagnose.reading.scanning import LINE_BYTES_MAX, Scanner
 from swimnomad.tools.diagnose.reading.sources import UnreadableFile
 
@@ -64,11 +66,15 @@ class KeptLine(msgspec.Struct, gc=False):
     """None if the line has no timestamp."""
     line: int
     run: int
+    digest: int
+    """A hash of the message, to recognise copies."""
     event: LogEvent | None = None
     marker: Marker | None = None
     """The field of `LogFormat` that matched. For `name`, the event's subject is the name."""
     writer: str = ""
     """The writer's member name, if the line states it."""
+    is_known: bool = False
+    """Whether the line counts among the stream's `gossip_lines`."""
 
 
 class LogStream(msgspec.Struct):
@@ -86,6 +92,9 @@ class LogStream(msgspec.Struct):
     simulated: str = ""
     """The product that the log says it simulates, which outvotes any other."""
     gossip_lines: int = 0
+    unknown_lines: int = 0
+    """Number of warnings that are not in the catalog."""
+    floods: Floods = msgspec.field(default_factory=Floods)
     debug: bool = False
     names_pools: bool = False
     utc_offset: float | None = None
@@ -93,6 +102,11 @@ class LogStream(msgspec.Struct):
     """Whether no other stream of the file has gossip lines."""
     part: int = 0
     """The position, from 1, among logs that were concatenated without prefixes."""
+
+    @property
+    def has_messages(self) -> bool:
+        """Whether any line is a known message or a warning."""
+        return self.gossip_lines + self.unknown_lines > 0
 
 
 class _Member(msgspec.Struct, rename="pascal"):
@@ -123,6 +137,10 @@ def _as_json_lines(data: bytes) -> list[bytes]:
     return [b"".join(bytes(entry).replace(b"\n", b"") + b"\n" for entry in entries)]
 
 
+def _is_gossip(message: LogMessage, line: ParsedLine) -> bool:
+    return message.kind in GOSSIP_KINDS or "memberlist: " in line.text or "serf: " in line.text
+
+
 class Collector:
     """Accumulates the streams of all files, and what debug archives say about the cluster."""
 
@@ -136,6 +154,7 @@ class Collector:
         self.modified = 0.0
         """The modification time of the file being read."""
         self._scanner = Scanner(total_bytes)
+        self._topics = Topics()
         self._events = self._plain = 0
         self._file = self._section = ""
         self._latest: LogStream | None = None
@@ -189,27 +208,24 @@ class Collector:
         if line.utc_offset is not None:
             stream.utc_offset = line.utc_offset
         time, precision = (line.time.seconds, line.time.precision) if line.time else (0.0, None)
-        record = KeptLine(time, precision, number, run)
+        record = KeptLine(time, precision, number, run, hash((line.module, line.text)))
         if message := line.message():
             stream.gossip_lines += 1
             if stream.simulated:
                 stream.votes[stream.simulated] += 100
-            stream.debug = stream.debug or line.debug
-            if message.kind not in _ROUTINE or self._events < _ROUTINE_MAX:
-                is_wan = line.is_wan
-                stream.names_pools = stream.names_pools or is_wan is not None
-                record.event = event = self._event(message.kind, raw, number)
-                event.pool = "wan" if is_wan else "lan"
-                event.subject, event.other = message.subject, message.other
-                event.address, event.other_address = message.address, message.other_address
-                event.confirmations, event.detail = message.confirmations, message.detail
+            stream.debug = stream.debug or (line.debug and _is_gossip(message, line))
+            record.is_known = True
+            self._add_message(stream, record, line, message, raw)
         elif raw.startswith(_SIMULATED) and (product := BY_NAME.get(raw.removeprefix(_SIMULATED))):
             stream.simulated = product.name
         elif _ANY_MARKER.search(line.text):
             self._mark(record, line.text, raw)
+        elif line.is_warning:
+            stream.unknown_lines += 1
+            self._add_message(stream, record, line, unknown_message(line.text), raw)
         if stream.voted < _VOTES_MAX and (record.event or len(stream.records) < 20):
             stream.voted += record.event is not None
-            weight = 10 if record.event else 1
+            weight = 10 if record.is_known or record.marker else 1
             stream.votes.update({name: weight for name, mark in _MARKS.items() if mark.search(raw)})
         if record.event is None and not record.writer:
             if precision is None:
@@ -219,6 +235,29 @@ class Collector:
                 record.run = -number  # It replaces its predecessor, so it starts no gap.
                 stream.records.pop()
         stream.records.append(record)
+
+    def _add_message(
+        self, stream: LogStream, record: KeptLine, line: ParsedLine, message: LogMessage, raw: str
+    ) -> None:
+        known = message.entry or message.error
+        is_warning = line.is_warning if line.level else known is None or not known.harmless
+        if not is_warning and message.kind in _ROUTINE and self._events >= _ROUTINE_MAX:
+            return
+        topic = self._topics.of(message, line.text)
+        is_gossip = message.kind in GOSSIP_KINDS
+        if not is_gossip and stream.floods.fold(topic, message, record.time):
+            return
+        is_wan = line.is_wan
+        stream.names_pools = stream.names_pools or is_wan is not None
+        record.event = event = self._event(message.kind, raw, record.line)
+        event.time, event.pool = record.time, "wan" if is_wan else "lan"
+        event.subject, event.other = message.subject, message.other
+        event.address, event.other_address = message.address, message.other_address
+        event.confirmations, event.detail = message.confirmations, message.detail[:_TEXT_MAX]
+        event.entry, event.error = message.entry, message.error
+        event.is_warning, event.topic = is_warning, topic
+        if not is_gossip:
+            stream.floods.add(event)
 
     def _stream(self, line: ParsedLine) -> LogStream | None:
         if line.time is None and not line.source and self._latest is not None:

@@ -80,6 +80,17 @@ class MtuTraffic(Value, frozen=True):
     dropped: int | None = None
 
 
+class SkippedTime(Value, frozen=True):
+    """The idle time that a run with `skip-idle` skipped. Traffic in that time is extrapolated.
+
+    `reason` says why nothing was skipped, and is null otherwise.
+    """
+
+    seconds: float
+    jumps: int
+    reason: str | None
+
+
 class Result(Value, frozen=True):
     """The result of one run of one scenario.
 
@@ -107,6 +118,7 @@ class Result(Value, frozen=True):
         write_outage_s: The longest of the `write_outages`; null if no client wrote.
         failed_members: Members that a running node lists as failed at the end.
         mtu: One entry for each MTU in the `network` section.
+        skipped: Null without `skip-idle`.
     """
 
     scenario: str
@@ -139,6 +151,7 @@ class Result(Value, frozen=True):
     write_outages: tuple[WriteOutage, ...] = ()
     failed_members: int | None = None
     mtu: tuple[MtuTraffic, ...] = ()
+    skipped: SkippedTime | None = None
 
     def to_json(self) -> builtins.bytes:
         """Encode the result as JSON, with the fields in declaration order."""

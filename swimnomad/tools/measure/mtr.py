@@ -5,6 +5,7 @@ Only the last hop counts: routers on the way limit their ICMP replies, which loo
 
 from __future__ import annotations
 
+import math
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any
@@ -14,12 +15,14 @@ from swimnomad.base.names import Value
 from swimnomad.errors import UsageError
 from swimnomad.scenario.spec.cluster import NetworkSpec, Observed
 from swimnomad.scenario.spec.prose import plural
+from swimnomad.scenario.spec.units import write_share
 from swimnomad.tools.measure.measurement import (
     Measurement,
     loss_bound,
     loss_note,
     one_way,
     rounded,
+    rounded_rate,
 )
 from swimnomad.tools.measure.stamps import StampReader
 
@@ -34,6 +37,8 @@ class LastHop(Value, frozen=True):
     host: str
     sent: int
     lost: int
+    lost_max: int
+    """The most lost pings that round to the reported percentage."""
     best: float
     mean: float
     worst: float
@@ -55,7 +60,8 @@ def read_mtr_text(lines: Iterable[str], source: str) -> tuple[list[LastHop], int
             reports.append({})
         elif reports and text.startswith("MTR."):
             row = dict(zip(columns, text.split(","), strict=False))
-            reports[-1] = {**row, "host": row.get("Ip", "")}
+            # The column with a blank heading holds the number of lost pings.
+            reports[-1] = {"Drop": row.get(" ", ""), **row, "host": row.get("Ip", "")}
         elif reports and (found := _HOP.match(text)):
             row = dict(zip(reversed(columns), reversed(text.split()), strict=False))
             reports[-1] = {**row, "host": found[1]}
@@ -94,10 +100,23 @@ def _last_hop(row: Mapping[str, object], source: str) -> LastHop:
         raise invalid from None
     if not (0 <= loss <= 100 and 1 <= sent < 1e9 and 0 <= best <= mean <= worst <= DELAY_MAX * 1e3):
         raise invalid
-    lost = round(sent * loss / 100)
+    lost, lost_max = _lost_pings(row, int(sent), loss)
     if lost >= int(sent):
         raise UsageError(f"{source}: the last hop never replied, so mtr did not reach the target")
-    return LastHop(host, int(sent), lost, best / 1000, mean / 1000, worst / 1000)
+    return LastHop(host, int(sent), lost, lost_max, best / 1000, mean / 1000, worst / 1000)
+
+
+def _lost_pings(row: Mapping[str, object], sent: int, percent: float) -> tuple[int, int]:
+    """Return the estimated and the largest possible number of lost pings."""
+    # Text reports have one decimal, and CSV two. JSON has two or more, without trailing zeros.
+    text = row["Loss%"]
+    decimals = len(re.sub(r"^\d*[.,]?|%$", "", text)) if isinstance(text, str) else 2
+    margin = sent * 0.5 * 10**-decimals / 100
+    estimate = sent * percent / 100
+    count = str(row.get("Drop", ""))
+    if re.fullmatch("[0-9]{1,9}", count) and abs(int(count) - estimate) <= margin + 1:
+        return int(count), int(count)
+    return round(estimate), max(round(estimate), math.floor(estimate + margin))
 
 
 def study_mtr(hops: Sequence[LastHop]) -> Measurement:
@@ -111,15 +130,21 @@ def study_mtr(hops: Sequence[LastHop]) -> Measurement:
         # With the mean at this quantile, the distribution has the measured mean.
         percent = min(max(round(100 * (high - middle) / (high - low), 1), 0.1), 99.9)
         latency = Latency("quantiles", values=(low, middle, high), shares=(0, percent / 100, 1))
-    observed = Observed(0.0, loss_max=one_way(loss_bound(lost, lost, sent)))
+    lost_max = sum(hop.lost_max for hop in hops)
+    observed = Observed(0.0, loss_max=one_way(loss_bound(lost_max, lost_max, sent)))
+    replies, loss = plural(sent - lost, "reply", "replies"), [loss_note(lost / sent)]
+    if lost_max > lost:
+        replies = f"at least {plural(sent - lost_max, 'reply', 'replies')}"
+        most = f"up to {write_share(rounded_rate(lost_max / sent))} of round trips"
+        loss = [*loss, f"It may be {most}."] if lost else [f"Loss: {most}."]
+        loss.append("mtr rounds the percentage of lost pings; only `mtr --csv` has their number.")
     hosts = ", ".join(dict.fromkeys(hop.host for hop in hops))
     return Measurement(
         NetworkSpec(latency=latency, loss=one_way(lost / sent), observed=observed),
         (
-            f"{plural(sent, 'ping')} to {hosts} (mtr's last hop), "
-            f"{plural(sent - lost, 'reply', 'replies')}.",
+            f"{plural(sent, 'ping')} to {hosts} (mtr's last hop), {replies}.",
             "Latency is half the round-trip time, fitted to the best, mean and worst.",
-            loss_note(lost / sent),
+            *loss,
             "mtr reports only totals, so stalls and bursts count as random loss.",
         ),
     )

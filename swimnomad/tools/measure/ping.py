@@ -36,9 +36,11 @@ _SUMMARY_HEAD = re.compile(r"--- (.+) ---")
 _SUMMARY = re.compile(r"(?<![\w./])(\d{1,10}) [^\d,\uff0c]+[,\uff0c]\D*(\d{1,10}) \D.*%(.*)")
 _ELAPSED = re.compile(r"(\d{1,12}) ?[^\d\s]{1,3}$")
 
-_FPING = re.compile(rf"(\S+) +: \[(\d{{1,9}})\], (?:\d+ bytes, ({_TIME}) ms|timed out)")
-_FPING_SUMMARY = re.compile(r"(\S+) +: xmt/rcv/%\w+ = (\d{1,10})/(\d{1,10})/")
-_FPING_LIST = re.compile(r"(\S{1,255}) +:((?: [-\d][-\d., ]*))$")
+_FPING_TARGET = r"(\S{1,255}(?: \(\S{1,64}\))?)"
+"""A name or an address or, with `-A -n`, both: `db1 (10.0.0.2)`."""
+_FPING = re.compile(rf"{_FPING_TARGET} +: \[(\d{{1,9}})\], (?:\d+ bytes, ({_TIME}) ms|timed out)")
+_FPING_SUMMARY = re.compile(rf"{_FPING_TARGET} +: xmt/rcv/%\w+ = (\d{{1,10}})/(\d{{1,10}})/")
+_FPING_LIST = re.compile(rf"{_FPING_TARGET} +:((?: [-\d][-\d., ]*))$")
 
 _WINDOWS_HEAD = re.compile(rf"({_ADDRESS})[\]%\s].*(?<![\w.:])\d{{1,5}} \D+:$")
 _WINDOWS_REPLY = re.compile(r"([=<])(\d{1,6}) ?(?:ms|[^\x00-\x7f]{1,4})(?: TTL=\d+)?$")

@@ -1,4 +1,4 @@
-"""Timestamps before the lines of a log: from `ping -D`, `ts`, `date`, syslog or PowerShell."""
+"""Timestamps before the lines of a log: from `ping -D`, fping, `ts`, `date`, syslog, PowerShell."""
 
 from __future__ import annotations
 
@@ -11,7 +11,8 @@ _EPOCH = re.compile(r"\[?(\d{10}(?:[.,]\d{1,9})?)\]?[:,]?(?:\s+|$)")
 _CLOCK = re.compile(
     r"(?P<before>[^=]{0,40}?)(?<![\d:a-f])(?P<hour>\d\d?):(?P<minute>\d\d):"
     r"(?P<second>\d\d(?:[.,]\d{1,9})?)(?: ?(?P<half>[AP]M)\b)?"
-    r"(?:Z| ?[+-]\d\d:?\d\d| [A-Z+\d-]{2,5} \d{4}\b(?! p))?\]?(?:[:,]| [-|])?(?:\s+|$)"
+    r"(?:Z| ?[+-]\d\d:?\d\d| [A-Z+\d-]{2,5} \d{4}\b(?! p)| [A-Z\d]{2,5}(?=\]))?"
+    r"\]?(?:[:,]| [-|])?(?:\s+|$)"
 )
 _DATE = re.compile(r"(\d{4})[-/](\d\d)[-/](\d\d)")
 

@@ -29,7 +29,11 @@ LAST_HOP = ("100 pings to 192.0.2.7", "latency: 10ms\nloss: 2.53%\nobserved: {fo
 TWO_STALLS = ("50 pings", "in 10 s", "counts match", "10ms\nstalls: {every: 5s, for: 2s}\n")
 EXPECTED = {
     "consul-coordinates/nodes.json": ("3 nodes", "latency: 1.01ms\nobserved: {for: 0s}"),
+    "fping-mtr/fping-ctime.txt": ("20 pings to 10.0.0.2 in 20 s, 20 replies",),
+    "fping-mtr/fping-name-addr.txt": ("20 pings to db1 (10.0.0.2)", "counts match"),
     "fping-mtr/fping.txt": ONE_LOST,
+    "fping-mtr/mtr-day.csv": ("86,365 replies", "loss: 0.0203%"),
+    "fping-mtr/mtr-day.txt": ("Loss: up to 0.0498% of round trips", "loss-at-most: 0.0321%"),
     "fping-mtr/mtr.json": LAST_HOP,
     "fping-mtr/mtr.txt": LAST_HOP,
     "ping-ends-in-outage/linux-O.txt": ("50 pings", "20 replies", "at least 6 s", "for: 6s}"),
@@ -73,6 +77,18 @@ def test_one_stall_in_a_month_gives_a_valid_file(tmp_path):
     network = study(tmp_path, "\n".join(pings)).network
     (tmp_path / "network.yaml").write_text(network_to_yaml(network))
     assert read_network(tmp_path / "network.yaml").observed.seconds == 2_590_000
+
+
+def test_mtr_csv_gives_the_exact_number_of_lost_pings(tmp_path):
+    text = (INPUTS / "fping-mtr/mtr-day.csv").read_text().replace("0.04,86400,35", "0.00,86400,3")
+    assert "86,397 replies" in study(tmp_path, text).notes[0]
+
+
+def test_mtr_loss_bound_covers_rounding_down(tmp_path):
+    text = (INPUTS / "fping-mtr/mtr-day.txt").read_text().replace("0.0%", "0.1%")
+    network = study(tmp_path, text).network
+    assert network.loss == pytest.approx(0.001 / 2, rel=0.01)
+    assert network.observed.loss_max > 0.0015 / 2
 
 
 def test_mtr_reports_add_up_and_keep_the_mean(tmp_path):
@@ -177,6 +193,7 @@ async def test_consul_is_recognized_by_its_endpoint():
         ("fping -c 5 -p 20 -D 127.0.0.1 127.0.0.2", 10),
         ("fping -C 5 -p 20 127.0.0.1 ::1", 10),
         ("fping -C 5 -p 20 -q 127.0.0.1", 5),
+        ("fping -C 5 -p 20 -A -n 127.0.0.1", 5),
         ("mtr -n -c 1 -G 0.1 --report 127.0.0.1", 1),
         ("mtr -n -c 1 -G 0.1 --csv 127.0.0.1", 1),
         ("mtr -n -c 1 -G 0.1 --json 127.0.0.1", 1),

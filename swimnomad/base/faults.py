@@ -417,8 +417,10 @@ class FaultTable:
 
         The driver buffers them and checks again when the faults change.
         """
-        rules = self._rules.get(("udp", inbound), ())
-        return any(rule.fault.held and rule.matches(remote) for rule in rules)
+        for rule in self._rules.get(("udp", inbound), ()):
+            if rule.fault.held and rule.matches(remote):
+                return True
+        return False
 
     def deliveries(
         self,

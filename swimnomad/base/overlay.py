@@ -7,11 +7,23 @@ in the cluster size: 2 GB per table at 10,000 members.
 
 from __future__ import annotations
 
-from collections.abc import ItemsView, Iterator, Mapping, MutableMapping, ValuesView
+from collections.abc import Callable, ItemsView, Iterator, Mapping, MutableMapping, ValuesView
 from typing import Any, TypeVar
 
 K = TypeVar("K")
 V = TypeVar("V")
+
+
+class _Changes(dict[K, V]):
+    """The items set in an overlay. Indexing falls back to the base, and then to None."""
+
+    __slots__ = ("base", "removed")
+
+    def __init__(self, base: Mapping[K, V], removed: dict[K, None]) -> None:
+        self.base, self.removed = base, removed
+
+    def __missing__(self, key: K) -> V | None:
+        return None if key in self.removed else self.base.get(key)
 
 
 class Overlay(MutableMapping[K, V]):
@@ -20,17 +32,23 @@ class Overlay(MutableMapping[K, V]):
     Iteration, `items` and `values` return snapshots rather than live views.
     """
 
-    __slots__ = ("_length", "_own", "_removed", "base")
+    __slots__ = ("_length", "_own", "_removed", "base", "find")
 
     def __init__(self, base: Mapping[K, V]) -> None:
         self.base = base
-        self._own: dict[K, V] = {}
         self._removed: dict[K, None] = {}
         """Keys removed from `base`. Includes re-added keys, which move to the end of the order."""
+        self._own = _Changes(base, self._removed)
+        self.find: Callable[[K], V | None] = self._own.__getitem__
+        """Like `get`, but as fast as a dict for changed keys, which gossip looks up most."""
         self._length = len(base)
 
     def __getitem__(self, key: K) -> V:
-        return self._own[key] if key in self._own or key in self._removed else self.base[key]
+        if key in self._own:
+            return self._own[key]
+        if key in self._removed:
+            raise KeyError(key)
+        return self.base[key]
 
     def get(self, key: K, default: Any = None) -> Any:  # noqa: ANN401 - as `dict.get`
         if key in self._own:
@@ -61,7 +79,8 @@ class Overlay(MutableMapping[K, V]):
     def __copy__(self) -> Overlay[K, V]:
         """Return a copy that shares the same base."""
         other = Overlay(self.base)
-        other._own, other._removed = dict(self._own), dict(self._removed)
+        other._own.update(self._own)
+        other._removed.update(self._removed)
         other._length = self._length
         return other
 

@@ -18,6 +18,7 @@ from typing import ClassVar, Protocol
 from swimnomad.base.faults import RETRANSMISSION_TIMEOUT
 from swimnomad.base.names import Address, Stream
 from swimnomad.protocol.swim.inputs import StreamEnded, StreamFailed, StreamOpened, StreamReceived
+from swimnomad.protocol.wire.cache import keep_in_flight
 from swimnomad.sim.network import Endpoint, Network
 from swimnomad.sim.packet_log import Way
 
@@ -105,6 +106,7 @@ class StreamNetwork:
         self._network = network
         self._schedule = network.schedule
         self._dialled = 0
+        keep_in_flight(16 << 20)
 
     def dial(self, host: StreamHost, stream: Stream, to: Address, data: bytes) -> None:
         """Start connecting, and send `data` once the connection is established."""

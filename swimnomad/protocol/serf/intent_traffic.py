@@ -9,6 +9,8 @@ Source: serf v0.9.5, serf/serf.go, handleNodeJoinIntent, handleNodeLeaveIntent, 
 
 from __future__ import annotations
 
+from typing import Final
+
 from swimnomad.base.names import address_at
 from swimnomad.protocol.serf.context import SerfContext
 from swimnomad.protocol.serf.events import Status
@@ -18,6 +20,9 @@ from swimnomad.protocol.serf.timers import PruneDue
 from swimnomad.protocol.swim.inputs import SendUserMessage
 from swimnomad.protocol.wire.serf_bodies import JoinIntent, LeaveIntent
 from swimnomad.protocol.wire.serf_messages import encode_serf
+
+_STALE_JOINS_MAX: Final = 512
+_STALE_JOIN_BYTES_MAX: Final = 256
 
 
 class IntentTraffic:
@@ -33,9 +38,15 @@ class IntentTraffic:
         """Apply a gossiped join intent, and rebroadcast `payload` unchanged if it is new."""
         context = self._context
         decision = context.membership.on_join_intent(intent.node, intent.ltime, now)
-        if decision is not IGNORE:  # Most intents are duplicates.
+        if decision is not IGNORE:
             context.emit(decision.event)
             context.queues.intents.queue(payload)
+        # The member's Lamport time now covers this intent and only grows, so copies can be skipped.
+        table = context.table
+        if table.get(intent.node) is not None and len(payload) <= _STALE_JOIN_BYTES_MAX:
+            if len(table.stale_joins) >= _STALE_JOINS_MAX:
+                table.stale_joins.clear()
+            table.stale_joins.add(payload)
 
     def on_leave(self, intent: LeaveIntent, payload: bytes, now: float) -> None:
         """Apply a gossiped leave intent, and rebroadcast `payload` unchanged if it is new."""

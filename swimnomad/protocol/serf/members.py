@@ -35,7 +35,7 @@ class SerfMemberTable:
     encoded state.
     """
 
-    __slots__ = ("_failed", "_left", "_members", "_view", "get", "version")
+    __slots__ = ("_failed", "_left", "_members", "_view", "get", "stale_joins", "version")
 
     def __init__(self) -> None:
         self._members: MutableMapping[str, Member] = {}
@@ -46,6 +46,8 @@ class SerfMemberTable:
         self._failed: dict[str, None] = {}
         self._left: dict[str, None] = {}
         self.version = 0
+        self.stale_joins: set[bytes] = set()
+        """Encoded join intents that cannot change the table, unless a member is erased first."""
 
     def __len__(self) -> int:
         """Return the number of members in any status."""
@@ -120,9 +122,9 @@ class SerfMemberTable:
 
     def fill(self, members: Mapping[str, Member]) -> None:
         """Replace the contents with these alive members, which other tables may share."""
-        self._members = Overlay(members)
+        self._members = overlay = Overlay(members)
         self._view = MappingProxyType(self._members)
-        self.get = self._members.get
+        self.get = overlay.find
         self.version += 1
 
     def refresh(self, member: Member) -> Member:
@@ -134,6 +136,7 @@ class SerfMemberTable:
         """Remove a member and return its last record, or None if it was unknown."""
         self._failed.pop(name, None)
         self._left.pop(name, None)
+        self.stale_joins.clear()
         self.version += 1
         return self._members.pop(name, None)
 

@@ -304,7 +304,8 @@ class SerfNode:
         Raises:
             UsageError: If a command arrives before `Start`, or `Start` arrives twice.
         """
-        if self._context.lifecycle is _SHUTDOWN:
+        context = self._context
+        if context.lifecycle is _SHUTDOWN:
             self._refuse(incoming)
         elif type(incoming) is DatagramReceived or (
             type(incoming) is TimerFired and not isinstance(incoming.timer, SerfTimer)
@@ -312,8 +313,11 @@ class SerfNode:
             self._feed(incoming, now)
         else:
             self._on_other(incoming, now)
-        self._settle(now)
-        effects, self._context.effects = self._context.effects, []
+        if context.orders or context.queues.intents.finished:
+            self._settle(now)
+        if context.queues.is_waiting() and self.swim.is_resting:
+            self._feed(LetTicksRest(True), now)  # Any input makes it check the queues.
+        effects, context.effects = context.effects, []
         return effects
 
     def _on_other(self, incoming: SerfInput, now: float) -> None:
@@ -350,13 +354,21 @@ class SerfNode:
 
     def _feed(self, incoming: SwimInput, now: float) -> None:
         """Pass an input to the gossip layer and translate its events, preserving their order."""
+        context = self._context
         for effect in self.swim.handle(incoming, now):
             if type(effect) is Emit:
-                handler = self._on_swim_event.get(type(effect.event))
+                event = effect.event
+                if (
+                    type(event) is UserMessageReceived
+                    and event.payload in context.table.stale_joins
+                    and context.note_sample is None
+                ):
+                    continue  # Most messages in a join storm.
+                handler = self._on_swim_event.get(type(event))
                 if handler is not None:
-                    handler(effect.event, now)
+                    handler(event, now)
                     continue
-            self._context.effects.append(effect)
+            context.effects.append(effect)
 
     def _settle(self, now: float) -> None:
         """Process finished broadcasts and the inputs queued for the gossip layer.
@@ -370,8 +382,6 @@ class SerfNode:
             if not context.orders:
                 break
             self._feed(context.orders.popleft(), now)
-        if self.swim.is_resting and context.queues.is_waiting():
-            self._feed(LetTicksRest(True), now)  # Any input makes it check the queues.
 
     def _on_start(self, start: Start, now: float) -> None:
         self._feed(start, now)

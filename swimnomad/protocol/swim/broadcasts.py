@@ -20,6 +20,7 @@ from __future__ import annotations
 import math
 from bisect import bisect_left, insort
 from functools import lru_cache
+from itertools import chain
 from typing import Final
 
 
@@ -38,6 +39,7 @@ def retransmit_limit(multiplier: int, nodes: int) -> int:
 _NUMBER_BITS: Final = 44
 """Width of the serial number in a queue key. A key is `-(length << bits | serial)`, so keys sort
 longest first, then newest. A join storm queues millions, and integers are cheap to compare."""
+_SPARE_NAMES: Final = 32
 
 
 class TransmitLimitedQueue:
@@ -55,7 +57,6 @@ class TransmitLimitedQueue:
         "_items_max",
         "_messages",
         "_multiplier",
-        "_names",
         "_numbers",
         "_shortest",
         "_tiers",
@@ -70,9 +71,9 @@ class TransmitLimitedQueue:
         self._tiers: list[list[int]] = [[]]
         """A sorted list of keys for each transmit count."""
         self._messages: dict[int, bytes] = {}
-        self._names: dict[int, str] = {}
         self._tokens: dict[int, object] = {}
         self._by_name: dict[str, int] = {}
+        """The latest key for each name, whose message may have left the queue since."""
         self.count = 0
         """Number of queued messages."""
         self._bytes = 0
@@ -103,10 +104,13 @@ class TransmitLimitedQueue:
         if length < self._shortest or not self.count:
             self._shortest = length
         if name is not None:
-            if name in self._by_name:
-                self._remove(self._by_name[name])
-            self._by_name[name] = key
-            self._names[key] = name
+            by_name = self._by_name
+            if (replaced := by_name.get(name, 0)) in self._messages:
+                self._remove(replaced)
+            elif len(by_name) > 2 * self.count + _SPARE_NAMES:
+                by_name = {one: old for one, old in by_name.items() if old in self._messages}
+                self._by_name = by_name
+            by_name[name] = key
         if notify is not None:
             self._tokens[key] = notify
         self._messages[key] = message
@@ -134,42 +138,47 @@ class TransmitLimitedQueue:
         if tiers[-1] and len(tiers) < limit:
             tiers.append([])
         taken: list[bytes] = []
-        sent: list[tuple[int, int]] = []  # Moved at the end, so no item is sent twice in one fetch.
+        # Moved at the end, so that no item is sent twice in one fetch.
+        sent: list[tuple[int, list[int]]] = []
         free, shortest = budget - overhead, self._shortest
+        first_fit = -(free + 1 << _NUMBER_BITS)
         for transmits, tier in enumerate(tiers, 1):
-            # Lengths decrease within a tier, so a message skipped as too long stays too long
-            # and the search can resume at `at`.
-            at = 0
-            while tier and free >= shortest:
-                at = bisect_left(tier, -(free + 1 << _NUMBER_BITS), at)
-                if at == len(tier):
-                    break
+            while tier and tier[-1] > first_fit:
+                at = 0 if tier[0] > first_fit else bisect_left(tier, first_fit)
                 # Later messages are at most as long as this one, so this many are sure to fit.
                 end = at + (free + overhead) // (len(messages[tier[at]]) + overhead)
-                for key in tier[at:end]:
+                keys = tier[at:end]
+                del tier[at:end]
+                sent.append((transmits, keys))
+                for key in keys:
                     message = messages[key]
                     free -= overhead + len(message)
                     taken.append(message)
-                    sent.append((transmits, key))
-                del tier[at:end]
+                first_fit = -(free + 1 << _NUMBER_BITS)
             if free < shortest:
                 break
-        for transmits, key in sent:
-            if transmits < limit:
-                insort(tiers[transmits], key)
+        for transmits, keys in sent:
+            if transmits >= limit:
+                self._finish(keys)
+                continue
+            tier = tiers[transmits]
+            at = bisect_left(tier, keys[0])
+            if at == len(tier) or tier[at] > keys[-1]:  # Neighbours usually stay neighbours.
+                tier[at:at] = keys
             else:
-                self._finish(key)
+                for key in keys:
+                    insort(tier, key)
         return taken
 
     def _fetch_all(self, limit: int) -> list[bytes]:
         """Fetch every queued message. This is the fast path for when they all fit."""
         tiers, messages = self._tiers, self._messages
-        taken = [messages[key] for tier in tiers if tier for key in tier]
+        taken = [messages[key] for key in chain.from_iterable(tiers)]
         # Prepending an empty tier increments every transmit count at once.
         tiers.insert(0, [])
         for tier in tiers[limit:]:
-            for key in tier:
-                self._finish(key)
+            if tier:
+                self._finish(tier)
         del tiers[limit:]
         return taken
 
@@ -180,7 +189,7 @@ class TransmitLimitedQueue:
         """
         for tier in reversed(self._tiers):
             while tier and self.count > keep:
-                self._finish(tier.pop())
+                self._finish([tier.pop()])
 
     def take_finished(self) -> list[object]:
         """Return the `notify` tokens of the messages finished since the last call, in order."""
@@ -196,16 +205,14 @@ class TransmitLimitedQueue:
 
     def _remove(self, key: int) -> None:
         for tier in self._tiers:
-            at = bisect_left(tier, key)
-            if at < len(tier) and tier[at] == key:
-                self._finish(tier.pop(at))
+            if tier and tier[-1] >= key and tier[at := bisect_left(tier, key)] == key:
+                self._finish([tier.pop(at)])
                 return
 
-    def _finish(self, key: int) -> None:
-        """Discard a message that has already been removed from its tier."""
-        self.count -= 1
-        self._bytes -= len(self._messages.pop(key))
-        if key in self._names:
-            del self._by_name[self._names.pop(key)]
-        if key in self._tokens:
-            self.finished.append(self._tokens.pop(key))
+    def _finish(self, keys: list[int]) -> None:
+        """Discard messages that have already been removed from their tier."""
+        self.count -= len(keys)
+        for key in keys:
+            self._bytes -= len(self._messages.pop(key))
+        if self._tokens:
+            self.finished += [self._tokens.pop(key) for key in keys if key in self._tokens]

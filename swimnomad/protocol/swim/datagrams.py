@@ -73,13 +73,14 @@ class Sender:
         else:
             self.send(to, message)
 
-    def gossip(self, entry: NodeEntry) -> bool:
-        """Send a packet of queued broadcasts, and return whether there were any to send."""
+    def gossip(self, entries: list[NodeEntry]) -> None:
+        """Send each member a packet of queued broadcasts, until none are left."""
         budget = self._context.config.packet_bytes_max - HEADER_BYTES - self._codec.overhead
-        parts = self.fetch(budget)
-        if parts:
+        for entry in entries:
+            parts = self.fetch(budget)
+            if not parts:
+                return
             self.send_parts(entry.address, parts, entry)
-        return bool(parts)
 
     def has_news(self) -> bool:
         """Return whether any broadcast is queued."""
@@ -89,10 +90,12 @@ class Sender:
         """Return the broadcasts that fit in `budget` bytes, membership messages first."""
         context = self._context
         parts = context.queue.fetch(PART_OVERHEAD_BYTES, budget, len(context.table.order))
+        if not (context.has_application and context.delegate.has_broadcasts()):
+            return parts
         left = budget - sum(map(len, parts)) - PART_OVERHEAD_BYTES * len(parts)
         if left > _USER_OVERHEAD:
-            for payload in context.delegate.broadcasts(_USER_OVERHEAD, left, context.now):
-                parts.append(USER_PREFIX + payload)
+            payloads = context.delegate.broadcasts(_USER_OVERHEAD, left, context.now)
+            parts += [USER_PREFIX + payload for payload in payloads]
         return parts
 
     def send_parts(self, to: Address, parts: list[bytes], entry: NodeEntry | None) -> None:

@@ -13,6 +13,8 @@ Source: memberlist v0.5.1, state.go, gossip.
 
 from __future__ import annotations
 
+from typing import Final
+
 from swimnomad.protocol.swim.context import SwimContext
 from swimnomad.protocol.swim.datagrams import Sender
 from swimnomad.protocol.swim.members import NodeEntry
@@ -23,6 +25,7 @@ from swimnomad.protocol.wire.messages import NodeState
 
 LATE_FRACTION = 0.5
 """Delay at which a tick counts as late, as a fraction of the gossip interval."""
+_SUSPECT: Final = NodeState.SUSPECT
 
 
 class Gossiper:
@@ -61,9 +64,7 @@ class Gossiper:
         if not has_news:
             return  # Consume no randomness, so skipping idle ticks cannot change the run.
         count = context.config.gossip_nodes
-        for entry in select_random(context.table, count, self._gets_gossip, context.rng):
-            if not self._sender.gossip(entry):
-                break
+        self._sender.gossip(select_random(context.table, count, self._gets_gossip, context.rng))
 
     def let_rest(self, allowed: bool) -> None:
         """Set whether idle ticks are skipped."""
@@ -89,10 +90,10 @@ class Gossiper:
         return is_late
 
     def _gets_gossip(self, entry: NodeEntry) -> bool:
+        if entry.state <= _SUSPECT:
+            return entry is not self._context.own
         if entry is self._context.own or entry.state is NodeState.LEFT:
             return False
-        if entry.state is not NodeState.DEAD:
-            return True
         # A member declared dead by mistake can refute only if it hears of it.
         keep = self._context.config.gossip_to_the_dead_time
         return self._context.now - entry.state_change <= keep

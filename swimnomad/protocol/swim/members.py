@@ -195,8 +195,8 @@ class MemberTable:
         """Fill the table with shared live entries, keeping the local node's own entry."""
         (own,) = self.order
         self._shared = entries
-        self._by_name = Overlay(entries)
-        self.get = self._by_name.get
+        self._by_name = overlay = Overlay(entries)
+        self.get = overlay.find
         self._by_name[own.name] = own
         self.order = list(self._by_name.values())
         shuffle(self.order, self._rng)
@@ -275,7 +275,10 @@ class ClaimDecision(enum.Enum):
 
 # Module-level aliases for the most common results, because enum attribute lookup is slow.
 STALE: Final = ClaimDecision.STALE
+UNKNOWN: Final = ClaimDecision.UNKNOWN
 ADD: Final = ClaimDecision.ADD
+ACCEPT: Final = ClaimDecision.ACCEPT
+CONFIRM: Final = ClaimDecision.CONFIRM
 REFUTE: Final = ClaimDecision.REFUTE
 
 
@@ -300,26 +303,26 @@ def judge(entry: NodeEntry | None, claim: Claim, rules: Rules, now: float) -> Cl
     This function has no side effects. The caller applies allowlists, hooks and version checks,
     which can only reject a claim that would otherwise win.
     """
-    if isinstance(claim, Alive):
+    if type(claim) is Alive:
         return judge_alive(entry, claim, rules, now)
     if entry is None:
-        return ClaimDecision.UNKNOWN
+        return UNKNOWN
     # Suspect and dead win at an equal incarnation, whereas alive needs a higher one. That is
     # why a refutation has to increment the incarnation.
     if claim.incarnation < entry.incarnation:
         return STALE
-    if isinstance(claim, Suspect):
+    if type(claim) is Suspect:
         if entry.suspicion is not None:
-            return ClaimDecision.CONFIRM
+            return CONFIRM
         if entry.state is not _ALIVE:
             return STALE
-        return ClaimDecision.REFUTE if claim.node == rules.own_name else ClaimDecision.ACCEPT
+        return REFUTE if claim.node == rules.own_name else ACCEPT
     # Dead never becomes left, or left dead, without an alive in between: the first claim stays.
-    if not entry.is_live:
+    if entry.state > _SUSPECT:
         return STALE
     if claim.node == rules.own_name and not rules.has_left:
-        return ClaimDecision.REFUTE
-    return ClaimDecision.ACCEPT
+        return REFUTE
+    return ACCEPT
 
 
 def judge_alive(entry: NodeEntry | None, claim: Alive, rules: Rules, now: float) -> ClaimDecision:
@@ -337,7 +340,7 @@ def judge_alive(entry: NodeEntry | None, claim: Alive, rules: Rules, now: float)
     if is_self:
         return _judge_own_alive(entry, claim)
     if claim.incarnation > entry.incarnation or (has_moved and not rules.is_safe):
-        return ClaimDecision.ACCEPT
+        return ACCEPT
     if entry.state is not _ALIVE and rules.is_safe:
         return ClaimDecision.REMIND
     return STALE
@@ -356,7 +359,7 @@ def _judge_own_alive(entry: NodeEntry, claim: Alive) -> ClaimDecision:
         and (claim.meta or b"") == entry.meta
         and claim.versions == entry.versions
     )
-    return STALE if is_echo else ClaimDecision.REFUTE
+    return STALE if is_echo else REFUTE
 
 
 def _is_reclaimable(entry: NodeEntry, rules: Rules, now: float) -> bool:

@@ -27,9 +27,12 @@ from swimnomad.protocol.swim.events import (
     SelfRefuted,
 )
 from swimnomad.protocol.swim.members import (
+    ACCEPT,
     ADD,
+    CONFIRM,
     REFUTE,
     STALE,
+    UNKNOWN,
     ClaimDecision,
     NodeEntry,
     judge,
@@ -107,11 +110,11 @@ class Membership:
             context.emit(view_of(entry, NodeJoined))
             return
         match decision:
-            case ClaimDecision.PLACEHOLDER:
-                self._add(claim, b"", 0, _DEAD, _NEVER)
             case ClaimDecision.ACCEPT:
                 assert entry is not None
                 self._accept_alive(entry, claim)
+            case ClaimDecision.PLACEHOLDER:
+                self._add(claim, b"", 0, _DEAD, _NEVER)
             case ClaimDecision.REFUTE:
                 self._refute(claim.incarnation, "alive", claim.node, source)
             case ClaimDecision.CONFLICT:
@@ -209,17 +212,16 @@ class Membership:
         context = self._context
         entry = context.table.get(claim.node)
         decision = judge(entry, claim, context.rules, context.now)
-        if decision is STALE or decision is ClaimDecision.UNKNOWN:
+        if decision is STALE or decision is UNKNOWN:
             return
         assert entry is not None
-        match decision:
-            case ClaimDecision.CONFIRM:
-                self._confirm(entry, claim)
-            case ClaimDecision.REFUTE:
-                self._refute(claim.incarnation, "suspect", claim.accuser, source)
-            case _:
-                assert decision is ClaimDecision.ACCEPT
-                self._suspect(entry, claim)
+        if decision is CONFIRM:
+            self._confirm(entry, claim)
+        elif decision is REFUTE:
+            self._refute(claim.incarnation, "suspect", claim.accuser, source)
+        else:
+            assert decision is ACCEPT
+            self._suspect(entry, claim)
 
     def _accuser_of(self, claim: Suspect) -> str | None:
         # A node never suspects itself. Such a claim comes from a push/pull, whose records do not
@@ -288,9 +290,9 @@ class Membership:
         context = self._context
         entry = context.table.get(claim.node)
         decision = judge(entry, claim, context.rules, context.now)
-        if decision is ClaimDecision.REFUTE:
+        if decision is REFUTE:
             self._refute(claim.incarnation, "dead", claim.accuser, source)
-        if decision is not ClaimDecision.ACCEPT:
+        if decision is not ACCEPT:
             return
         assert entry is not None
         # A graceful leave is encoded as a dead message that the node sent about itself.

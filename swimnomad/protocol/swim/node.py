@@ -31,7 +31,7 @@ from swimnomad.protocol.swim.config import SwimConfig
 from swimnomad.protocol.swim.context import NoteSample, SwimContext
 from swimnomad.protocol.swim.datagrams import USER_PREFIX, Sender
 from swimnomad.protocol.swim.delegate import Delegate, NoDelegate
-from swimnomad.protocol.swim.effects import Effect
+from swimnomad.protocol.swim.effects import Effect, Emit
 from swimnomad.protocol.swim.events import NodeJoined, NodeView, UserMessageReceived
 from swimnomad.protocol.swim.gossip import Gossiper
 from swimnomad.protocol.swim.inputs import (
@@ -93,6 +93,8 @@ from swimnomad.protocol.wire.messages import (
 
 _StreamInput = StreamOpened | StreamReceived | StreamEnded | StreamFailed
 _Command = Start | Converge | LetTicksRest | Join | Leave | UpdateMeta | SendUserMessage | Shutdown
+_ALIVE: Final = NodeState.ALIVE
+_SUSPECT: Final = NodeState.SUSPECT
 _find_probe: Final = known_probes.get
 _find_claim: Final = known_claims.get
 
@@ -125,6 +127,7 @@ class SwimNode:
         "_prober",
         "_relays",
         "_sender",
+        "_skips_stale_alive",
         "_streams",
         "_takes_bare",
     )
@@ -146,6 +149,10 @@ class SwimNode:
             config, keyring, nonces, compression=config.compression
         )
         self._takes_bare = not self._packets.must_check_label
+        # Otherwise even a duplicate may be reported as dropped, or as a name conflict.
+        self._skips_stale_alive = (
+            not self._context.allowed.is_restricted and config.versions[2] >= 2
+        )
         plain_packets, plain_stream_codec = codecs(config, keyring, nonces, compression=False)
         self._sender = Sender(self._context, self._packets, plain_packets)
         self._membership = Membership(self._context, self._sender)
@@ -432,13 +439,44 @@ class SwimNode:
             context.drop(source, "datagram", str(error))
             return
         context.can_remind = True
-        # Skip a malformed message but still process the rest of the packet.
+        find = context.table.get
         for raw in packet.messages:
-            try:
-                message = _find_claim(raw) or decode_untrusted(raw)
-            except MalformedMessage as error:
-                context.drop(source, "message", str(error))
-                continue
+            message = _find_claim(raw)
+            # Fast path: most messages in a storm are duplicates, which `members.judge` finds stale.
+            if type(message) is Alive:
+                entry = find(message.node)
+                if (
+                    entry is not None
+                    and message.incarnation <= entry.incarnation
+                    and entry.state is _ALIVE
+                    and message.ip == entry.ip
+                    and message.port == entry.port
+                    and entry is not context.own
+                    and self._skips_stale_alive
+                ):
+                    continue
+            elif type(message) is UserMessage:
+                if message.payload:
+                    context.effects.append(
+                        Emit(UserMessageReceived(message.payload, source, False))
+                    )
+                    continue
+            elif type(message) is Suspect or type(message) is Dead:
+                entry = find(message.node)
+                if (
+                    entry is None
+                    or entry.state > _SUSPECT
+                    or message.incarnation < entry.incarnation
+                ):
+                    continue
+                if type(message) is Suspect and entry.suspicion and entry.suspicion.is_settled:
+                    continue
+            else:
+                try:
+                    message = decode_untrusted(raw)
+                except MalformedMessage as error:  # The rest of the packet is still processed.
+                    context.drop(source, "message", str(error))
+                    continue
             self._on_message[type(message)](message, source)
         context.can_remind = False
         for problem in packet.problems:

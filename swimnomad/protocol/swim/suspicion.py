@@ -14,6 +14,7 @@ LHA-Suspicion.
 from __future__ import annotations
 
 import math
+from functools import lru_cache
 
 from swimnomad.errors import UsageError
 from swimnomad.protocol.swim.config import SwimConfig
@@ -21,6 +22,7 @@ from swimnomad.protocol.swim.config import SwimConfig
 _NS = 1_000_000_000
 
 
+@lru_cache(maxsize=256)
 def suspicion_timeout_min(nodes: int, probe_interval: float, multiplier: int) -> float:
     """Return the minimum time a suspect has to refute before it is declared dead.
 
@@ -48,6 +50,7 @@ def suspicion_timeout_min(nodes: int, probe_interval: float, multiplier: int) ->
     return multiplier * scale_thousandths * interval_ns // 1000 / _NS
 
 
+@lru_cache(maxsize=256)
 def remaining_suspicion(
     confirmations: int, needed: int, elapsed: float, shortest: float, longest: float
 ) -> float:
@@ -90,7 +93,16 @@ class Suspicion:
     source of that same suspicion.
     """
 
-    __slots__ = ("_accusers", "_confirmations", "_longest", "_needed", "_shortest", "_started")
+    __slots__ = (
+        "_accusers",
+        "_confirmations",
+        "_longest",
+        "_needed",
+        "_shortest",
+        "_started",
+        "deadline",
+        "is_settled",
+    )
 
     def __init__(self, config: SwimConfig, nodes: int, accuser: str | None, now: float) -> None:
         shortest = config.suspicion_min_fixed
@@ -103,11 +115,10 @@ class Suspicion:
         self._confirmations = 0
         # A dict serves as an ordered set. It holds at most `_needed` + 1 names.
         self._accusers: dict[str, None] = {} if accuser is None else {accuser: None}
-
-    @property
-    def deadline(self) -> float:
+        self.deadline = self.deadline_with(0)
         """The time at which the suspect will be declared dead. May be in the past."""
-        return self.deadline_with(self._confirmations)
+        self.is_settled = False
+        """If true, no further accusation is counted."""
 
     def deadline_with(self, confirmations: int) -> float:
         """Return the deadline that would apply with the given number of confirmations."""
@@ -142,7 +153,9 @@ class Suspicion:
             self._accusers[accuser] = None
             return True
         if self._confirmations >= self._needed:
+            self.is_settled = True
             return False
         self._accusers[accuser] = None
         self._confirmations += 1
+        self.deadline = self.deadline_with(self._confirmations)
         return True

@@ -15,13 +15,25 @@ T = TypeVar("T")
 COUNT_MAX: Final = 8
 BYTES_MAX: Final = 8 << 20
 """Maximum size of a cached key in bytes, enough for the state of about 30,000 Nomad servers."""
+_IN_FLIGHT_MAX: Final = 256
+_in_flight_bytes = 0
+
+
+def keep_in_flight(total_bytes: int) -> None:
+    """Let each cache hold up to 256 entries, if their keys take about `total_bytes` at most.
+
+    This pays only if the receivers are in this process: when a simulated partition heals, hundreds
+    of stalled push/pulls arrive at once.
+    """
+    global _in_flight_bytes
+    _in_flight_bytes = total_bytes
 
 
 class Cache(Generic[T]):
     """An LRU cache keyed by bytes. Values are shared, so they must be immutable.
 
     Args:
-        count_max: Maximum number of entries.
+        count_max: Maximum number of entries, unless `keep_in_flight` allows more.
     """
 
     __slots__ = ("_count_max", "_values")
@@ -37,7 +49,9 @@ class Cache(Generic[T]):
         values = self._values
         values[data] = value
         values.move_to_end(data)
-        if len(values) > self._count_max:
+        while (count := len(values)) > self._count_max and (
+            count > _IN_FLIGHT_MAX or count * len(data) >= _in_flight_bytes
+        ):
             values.popitem(last=False)
 
     def get(self, data: bytes) -> T | None:

@@ -56,16 +56,19 @@ _REPEATED_COUNT: Final = 256
 
 _streams: Final[Cache[bytes]] = Cache()
 _messages: Final[Cache[bytes]] = Cache()
+_short_messages: Final[Cache[bytes]] = Cache(_REPEATED_COUNT)
 _REMEMBERED_BYTES_MAX: Final = 16_384
 
 
 def wrap(message: bytes) -> bytes:
     """Wrap `message` in a compress message, even if that makes it longer."""
-    stream = _streams.get(message)
-    if stream is None:
+    if len(message) <= _SHORT_BYTES_MAX:  # A TCP ping, which must not evict a state.
         stream = lzw.compress(message)
-        _streams.put(message, stream)
-        _messages.put(stream, message)
+        _short_messages.put(stream, message)
+        return _wrapped(stream)
+    stream = _streams.get(message) or lzw.compress(message)
+    _streams.put(message, stream)
+    _messages.put(stream, message)
     return _wrapped(stream)
 
 
@@ -139,7 +142,7 @@ def unwrap_untrusted(body: bytes, limit: int) -> bytes:
 
 def _decompress_untrusted(data: bytes, limit: int) -> bytes:
     """Decompress LZW data, caching small results."""
-    message = _messages.get(data)
+    message = _messages.get(data) or _short_messages.get(data)
     if message is not None and len(message) <= limit:
         return message
     if len(data) > _REPEATED_BYTES_MAX or limit < _REMEMBERED_BYTES_MAX:

@@ -123,11 +123,17 @@ class PacketCodec:
         If `parts` lists the messages in it, a receiver in the same process can skip unpacking.
         """
         assert message
-        data = wrap_if_shorter(message) if self._compression else message
-        if crc:
-            data = add_crc(data)
-        if parts is not None and len(data) + len(message) <= _REMEMBERED_BYTES_MAX:
-            _packets.put(data, Packet(tuple(parts)))
+        global _last_packed
+        last = _last_packed
+        if last[0] == message and last[1] == crc and last[2] == self._compression:
+            data = last[3]
+        else:
+            data = wrap_if_shorter(message) if self._compression else message
+            if crc:
+                data = add_crc(data)
+            if parts is not None and len(data) + len(message) <= _REMEMBERED_BYTES_MAX:
+                _packets.put(data, Packet(tuple(parts)))
+                _last_packed = message, crc, self._compression, data
         primary = self._keyring.primary
         if primary is not None and self._settings.verify_outgoing:
             version = self._settings.encryption_version
@@ -172,6 +178,8 @@ class PacketCodec:
 _packets: Final[Cache[Packet]] = Cache(1024)
 """Cache of recently unpacked packets, valid for the default limits."""
 _REMEMBERED_BYTES_MAX: Final = 16_384
+_last_packed: tuple[bytes, bool, bool, bytes] = b"", False, False, b""
+"""The latest gossip message, its checksum and compression flags, and its unencrypted packet."""
 
 
 def _limits_of(settings: PacketSettings) -> tuple[int, int, int]:

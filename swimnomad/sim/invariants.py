@@ -255,7 +255,10 @@ class Invariants:
     def _look(self) -> None:
         """Poll the hosts for active faults, and check agreement if it is due."""
         world, hosts = self._world, self._world.hosts
-        world.schedule.at(world.now + LOOK_INTERVAL, self._look)
+        if self._is_agreement_due:
+            world.schedule.at(world.now + LOOK_INTERVAL, self._look)
+        else:
+            world.poll_later(LOOK_INTERVAL, self._look)
         if (count := max(len(hosts), 1)) != self._host_count:
             self._host_count = count
             self._bound, self._patience = self._bound_of(count), self._patience_of(count)

@@ -19,6 +19,7 @@ from swimnomad.protocol.swim.inputs import (
     StreamOpened,
     StreamReceived,
     TimerFired,
+    TimerSkipped,
 )
 
 # Re-exported for packages that build a `SendQuery` but may not import `wire`.
@@ -118,6 +119,7 @@ SerfInput = (
     | StreamEnded
     | StreamFailed
     | TimerFired
+    | TimerSkipped
     | Join
     | Leave
     | Rejoin

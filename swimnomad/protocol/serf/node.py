@@ -80,7 +80,7 @@ from swimnomad.protocol.serf.timers import (
     ReconnectTick,
     SerfTimer,
 )
-from swimnomad.protocol.serf.user_events import UserEvents
+from swimnomad.protocol.serf.user_events import UserEventBuffer, UserEvents
 from swimnomad.protocol.swim.config import SwimConfig
 from swimnomad.protocol.swim.context import NoteSample
 from swimnomad.protocol.swim.effects import Effect, Emit, Event
@@ -108,9 +108,11 @@ from swimnomad.protocol.swim.inputs import (
     Start,
     SwimInput,
     TimerFired,
+    TimerSkipped,
     UpdateMeta,
 )
 from swimnomad.protocol.swim.node import SwimNode
+from swimnomad.protocol.swim.ticker import Ticker
 from swimnomad.protocol.wire.keyring import Keyring
 from swimnomad.protocol.wire.serf_bodies import (
     JoinIntent,
@@ -273,6 +275,16 @@ class SerfNode:
         return Ltimes(member, self._events.buffer.newest, self._received_queries.buffer.newest)
 
     @property
+    def has_broadcasts(self) -> bool:
+        """Whether either layer has a message to gossip."""
+        return bool(self.swim.queue_length) or self._context.queues.is_waiting()
+
+    @property
+    def event_buffer(self) -> UserEventBuffer:
+        """The recent user events. Read-only."""
+        return self._events.buffer
+
+    @property
     def counters(self) -> Mapping[str, int]:
         """Counters for events, queries and replies, in total and per name."""
         return MappingProxyType(self._context.counters)
@@ -324,6 +336,8 @@ class SerfNode:
         match incoming:
             case TimerFired(timer) if isinstance(timer, SerfTimer):
                 self._on_timer(timer, now)
+            case TimerSkipped(timer, due) if isinstance(timer, SerfTimer):
+                self._on_skipped(timer, due, now)
             case Start():
                 self._on_start(incoming, now)
             case Converge(roster):
@@ -463,6 +477,20 @@ class SerfNode:
                 context.set_tick(timer, config.queue_check_interval, now)
             case _:
                 raise UsageError(f"unknown Serf timer {timer!r}")
+
+    def _on_skipped(self, timer: SerfTimer, due: float, now: float) -> None:
+        context, config = self._context, self._context.config
+        match timer:
+            case ReapTick():
+                interval = config.reap_interval
+                context.membership.intents.reap(now, config.recent_intent_timeout)
+            case ReconnectTick():
+                interval = config.reconnect_interval
+            case QueueCheckTick():
+                interval = config.queue_check_interval
+            case _:
+                raise UsageError(f"the timer {timer!r} cannot be skipped")
+        context.set_timer(timer, Ticker(due, interval).advance(now))
 
     def _on_set_tags(self, command: SetTags, now: float) -> None:
         context = self._context

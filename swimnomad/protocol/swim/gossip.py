@@ -72,6 +72,11 @@ class Gossiper:
         if self.is_resting and not allowed:
             self.wake()
 
+    def skip(self) -> None:
+        """Move a suspended tick to the present, which `wake` would do one interval at a time."""
+        if self.is_resting and self._ticker.due <= self._context.now:
+            self._ticker.advance(self._context.now)
+
     def stop(self) -> None:
         """Prevent a suspended tick from being rearmed."""
         self.is_resting = False

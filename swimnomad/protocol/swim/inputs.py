@@ -116,6 +116,17 @@ class TimerFired(Value, frozen=True, gc=False):
     timer: Timer
 
 
+class TimerSkipped(Value, frozen=True):
+    """A periodic timer was withheld from `due` until now, because the pool was idle.
+
+    The node continues as if every tick had happened and found nothing. This is not part of the
+    protocol: it lets a simulation skip idle time; see `serf/idle.py`.
+    """
+
+    timer: Timer
+    due: float
+
+
 class JoinTarget(Value, frozen=True):
     """One resolved address to join. `name` is the node name if known, else empty."""
 
@@ -170,6 +181,7 @@ SwimInput = (
     | StreamEnded
     | StreamFailed
     | TimerFired
+    | TimerSkipped
     | Join
     | Leave
     | UpdateMeta

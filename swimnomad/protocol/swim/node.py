@@ -51,6 +51,7 @@ from swimnomad.protocol.swim.inputs import (
     SwimInput,
     Timer,
     TimerFired,
+    TimerSkipped,
     UpdateMeta,
 )
 from swimnomad.protocol.swim.joins import Joins
@@ -342,7 +343,7 @@ class SwimNode:
             case _:
                 pass  # A packet, stream or timer that was already in flight.
 
-    def _on_other(self, incoming: _StreamInput | _Command) -> None:
+    def _on_other(self, incoming: _StreamInput | _Command | TimerSkipped) -> None:
         match incoming:
             case StreamOpened(stream, peer):
                 self._streams.on_opened(stream, peer)
@@ -364,6 +365,8 @@ class SwimNode:
                 self._on_shutdown()
             case LetTicksRest(allowed):
                 self._gossiper.let_rest(allowed)
+            case TimerSkipped(timer, due):
+                self._on_skipped(timer, due)
             case Converge(roster):
                 self._on_converge(roster)
             case Start():
@@ -414,6 +417,15 @@ class SwimNode:
         context.table.fill(entries)
         context.queue.prune(0)
         self._exchanger.settle(roster)
+
+    def _on_skipped(self, timer: Timer, due: float) -> None:
+        if isinstance(timer, ProbeTick):
+            self._prober.skip()
+            self._gossiper.skip()
+        elif isinstance(timer, PushPullTick):
+            self._exchanger.skip(due)
+        else:
+            raise UsageError(f"the timer {timer!r} cannot be skipped")
 
     def _on_shutdown(self) -> None:
         context = self._context

@@ -124,6 +124,22 @@ class Prober:
         else:
             self._start_round()
 
+    def skip(self) -> None:
+        """Continue as if every probe since the overdue tick had succeeded."""
+        context = self._context
+        table, interval = context.table, context.config.probe_interval
+        first = self._ticker.due
+        due = self._ticker.advance(context.now)
+        context.set_timer(_TICK, due)
+        probes = round((due - first) / interval)
+        rest_of_pass = sum(map(self._is_probeable, table.order[self._index :]))
+        if probes > rest_of_pass:
+            # Only the last pass matters: its shuffle and compaction supersede the earlier ones.
+            probes = (probes - rest_of_pass - 1) % max(table.live_count - 1, 1) + 1
+            self._start_pass(due - probes * interval)
+        for _ in range(probes):
+            self._next_target()
+
     # --- choosing ---------------------------------------------------------------------------------
 
     def _next_target(self) -> NodeEntry | None:
@@ -135,9 +151,7 @@ class Prober:
             checked += 1
             index = self._index
             if index >= size:
-                self._index = 0
-                keep = context.config.gossip_to_the_dead_time
-                context.count("forgotten", table.compact(context.now, keep))
+                self._start_pass(context.now)
                 continue
             self._index = index + 1
             if not context.config.round_robin:
@@ -148,6 +162,12 @@ class Prober:
             if entry.state <= _SUSPECT and entry is not context.own:
                 return entry
         return None
+
+    def _start_pass(self, now: float) -> None:
+        context = self._context
+        self._index = 0
+        keep = context.config.gossip_to_the_dead_time
+        context.count("forgotten", context.table.compact(now, keep))
 
     def _is_probeable(self, entry: NodeEntry) -> bool:
         return entry.is_live and entry is not self._context.own

@@ -26,6 +26,7 @@ from swimnomad.protocol.swim.members import NodeEntry, TableRecords
 from swimnomad.protocol.swim.membership import Membership
 from swimnomad.protocol.swim.selection import select_random
 from swimnomad.protocol.swim.streams import Streams
+from swimnomad.protocol.swim.ticker import Ticker
 from swimnomad.protocol.swim.timers import PushPullTick
 from swimnomad.protocol.wire.messages import (
     Alive,
@@ -169,6 +170,13 @@ class Exchanger:
         if wait > 0:
             self._has_waited = True
             context.set_timer(PushPullTick(), context.now + context.rng.random() * wait)
+
+    def skip(self, due: float) -> None:
+        """Schedule the next push/pull as if all those since `due` had taken place."""
+        context = self._context
+        wait = push_pull_interval(context.config.push_pull_interval, len(context.table))
+        self._has_waited = True
+        context.set_timer(PushPullTick(), Ticker(due, wait).advance(context.now))
 
     def on_tick(self) -> None:
         """Run a push/pull with a random member. The first tick is skipped."""

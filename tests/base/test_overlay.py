@@ -24,9 +24,11 @@ def test_it_behaves_as_a_copy_of_its_base(changes):
         else:
             overlay[key] = plain[key] = value
         assert list(earlier.items()) == earlier_items
+        assert earlier.find(key) == dict(earlier_items).get(key)
         assert list(overlay.items()) == list(plain.items())
         assert (list(overlay), len(overlay)) == (list(plain), len(plain))
         for one in KEYS:
             assert (one in overlay, overlay.get(one, -1)) == (one in plain, plain.get(one, -1))
+            assert overlay.find(one) == plain.get(one)
             assert one in overlay.changed_keys() or plain.get(one) == BASE.get(one)
     assert set(overlay.changed_keys()) <= {key for key, _ in changes}

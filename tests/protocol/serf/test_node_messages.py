@@ -94,6 +94,27 @@ def exchange(host: Host, state: MemberState, *, is_join: bool = False) -> Member
 # -- intents
 
 
+def test_a_repeated_join_intent_is_skipped_until_its_member_is_erased(host: Host) -> None:
+    introduce(host, "x")
+    for _ in range(3):
+        deliver(host, JoinIntent(20, "x"))
+    assert queued(host, "intent") == 1
+    bury(host, "x")
+    deliver(host, LeaveIntent(21, "x", prune=True))
+    assert "x" not in host.node.members
+    deliver(host, JoinIntent(20, "x"))
+    assert queued(host, "intent") == 3
+
+
+def test_repeated_join_intents_are_counted_in_the_metrics(host: Host) -> None:
+    samples: list[str] = []
+    host.node.tell_samples(lambda metric, _: samples.append(metric))
+    introduce(host, "x")
+    for _ in range(3):
+        deliver(host, JoinIntent(20, "x"))
+    assert samples.count("serf.msgs.received") == 3
+
+
 def test_an_intent_about_a_stranger_is_passed_on_once(host: Host) -> None:
     """serf-37: unknown name is buffered, second copy not rebroadcast."""
     for _ in range(2):

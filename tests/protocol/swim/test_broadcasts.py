@@ -147,3 +147,11 @@ def test_fetch_equals_a_full_sort(steps: list[bytes | tuple[int, int, int]]) -> 
         else:
             assert queue.fetch(*step) == model.fetch(*step)
         assert len(queue) == len(model.items)
+
+
+def test_names_of_finished_messages_do_not_accumulate() -> None:
+    queue = TransmitLimitedQueue(1, 100)
+    for number in range(1000):
+        queue.queue(b"alive", name=f"node-{number}")
+        assert queue.fetch(2, 1400, 1) == [b"alive"]
+    assert len(queue._by_name) < 50

@@ -21,6 +21,22 @@ def codec(**settings: Any) -> StreamCodec:
     return StreamCodec(StreamSettings(**settings), Keyring(), lambda: bytes(12))
 
 
+@pytest.fixture(autouse=True)
+def default_limits(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Undo `keep_in_flight`, which any earlier simulation in this process has called."""
+    monkeypatch.setattr(cache, "_in_flight_bytes", 0)
+
+
+@pytest.mark.parametrize(("size", "kept"), [(10, 256), (1000, 99), (50_000, cache.COUNT_MAX)])
+def test_keep_in_flight_raises_the_entry_limit_within_a_byte_budget(size: int, kept: int) -> None:
+    cache.keep_in_flight(100_000)
+    recent: Cache[int] = Cache()
+    keys = [number.to_bytes(size) for number in range(300)]
+    for key in keys:
+        recent.put(key, 1)
+    assert [key for key in keys if recent.get(key)] == keys[-kept:]
+
+
 def test_the_last_few_are_remembered_and_use_keeps_them() -> None:
     recent: Cache[int] = Cache()
     for number in range(cache.COUNT_MAX):

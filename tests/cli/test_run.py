@@ -43,6 +43,13 @@ FIELDS = [
     "flap_episodes",
     "warnings",
     "summary",
+    "leader_changes",
+    "leaderless_s",
+    "write_outage_s",
+    "write_outages",
+    "failed_members",
+    "mtu",
+    "skipped",
 ]
 HOLDS = """\
 cluster: {nodes: 3, profile: lan}

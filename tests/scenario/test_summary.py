@@ -106,4 +106,23 @@ steps:
 duration: 30s
 """)
     assert re.search(r"paused node-3 for up to 2\d", result.summary[1])
-    assert result.summary[-1] == "Apart from node-3 (still paused), membership is converged."
+    assert result.summary[-1] == (
+        "Apart from node-3 (still paused), membership is converged; "
+        "node-3 is still listed as failed."
+    )
+
+
+@pytest.mark.parametrize(
+    ("targets", "text"),
+    [
+        (["a", "a"], "a for 1 s (twice)"),
+        (["a", "b", "c"], "all 3 nodes for 1 s in turn"),
+        (["a", "[b, c]"], "all 3 nodes for 1 s in turn"),
+        (["a", "b", "c", "a"], "one node for 1 s (4 times, across all 3 nodes)"),
+        (["[a, b]", "b"], "up to 2 nodes for 1 s (twice, across a and b)"),
+    ],
+)
+def test_nodes_of_separate_steps_are_not_described_as_hit_at_once(targets, text):
+    steps = ", ".join(f"{{after: 2s, pause: {{target: {one}, for: 1s}}}}" for one in targets)
+    result = run(f"cluster: {{nodes: [a, b, c]}}\nsteps: [{steps}]\nduration: 10s")
+    assert result.summary[0].endswith(f"the scenario paused {text}.")

@@ -93,8 +93,8 @@ def _phrases(
         if nodes == previous and group[0].word in ("restart", "force-leave"):
             yield phrase.replace(_WHO, "it" if len(nodes) == 1 else "them")
         else:
-            who = describe_nodes(nodes, scenario, total)
-            yield phrase.replace(_WHO, who) + _duration(group, now) + _count(group, len(nodes))
+            who, count = _targets(group, describe_nodes(nodes, scenario, total))
+            yield phrase.replace(_WHO, who) + _duration(group, now) + count
         previous = nodes
 
 
@@ -113,14 +113,21 @@ def _duration(group: Sequence[ExecutedStep], now: float) -> str:
     return f" for {longest}" if shortest == longest else f" for up to {longest}"
 
 
-def _count(group: Sequence[ExecutedStep], nodes: int) -> str:
-    if len(group) == 1:
-        return ""
-    if sum(len(step.nodes) for step in group) > nodes:
-        is_same = all(len(step.nodes) == nodes for step in group)
-        return f" ({times(len(group))})" if is_same else f" (in {len(group):,} steps)"
-    are_batches = all(len(step.nodes) <= len(group[0].nodes) for step in group)
-    return " in turn" if are_batches else ""
+def _targets(group: Sequence[ExecutedStep], names: str) -> tuple[str, str]:
+    """Return the nodes that each step of a group hit, and a suffix that says how often.
+
+    `names` describes the nodes of all steps together, which were not necessarily hit at once.
+    """
+    hits = [frozenset(step.nodes) for step in group]
+    count, sizes = times(len(group)), [len(hit) for hit in hits]
+    if len(set(hits)) == 1:
+        return names, f" ({count})" if len(group) > 1 else ""
+    if all(getattr(step.args, "target", None) == ("leader",) for step in group):
+        return "the leader", f" ({count})"
+    if sum(sizes) == len(frozenset().union(*hits)):
+        return names, " in turn" if group[0].time < group[-1].time else ""
+    size = "one node" if max(sizes) == 1 else plural(max(sizes), "node")
+    return size if min(sizes) == max(sizes) else f"up to {size}", f" ({count}, across {names})"
 
 
 def _product(cluster: ScenarioCluster) -> str:

@@ -7,6 +7,12 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 
 from swimnomad.base.texts import printable
+from swimnomad.scenario.results.availability import (
+    describe_leader,
+    describe_mtu,
+    describe_writes,
+    was_unavailable,
+)
 from swimnomad.scenario.results.executed import ExecutedStep, describe_nodes, describe_steps
 from swimnomad.scenario.runtime.agent_warnings import WARNING_TEXTS
 from swimnomad.scenario.runtime.check_context import wrong_views
@@ -14,11 +20,10 @@ from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.fault_log import ENDS_PROCESS, NETWORK_LOSS
 from swimnomad.scenario.runtime.flap_text import FAULT_NOUNS, describe_flaps
 from swimnomad.scenario.runtime.kinds import Scenario
-from swimnomad.scenario.runtime.leadership import RegionLeadership
 from swimnomad.scenario.runtime.linearizability import AccessOutcome
 from swimnomad.scenario.runtime.result import Result
 from swimnomad.scenario.spec.capabilities import capabilities
-from swimnomad.scenario.spec.prose import all_of, listed, plural, times
+from swimnomad.scenario.spec.prose import all_of, listed, plural
 from swimnomad.scenario.spec.targets import some_names
 from swimnomad.scenario.spec.units import show_seconds
 
@@ -48,7 +53,7 @@ class Summary:
     has_failed_step: bool
 
     def sentences(self) -> tuple[str, ...]:
-        """Return the sentences. Flaps, if there are any, come first."""
+        """Return the sentences. Flaps come first, and an outage follows the scenario's steps."""
         flaps = [flap for flap in self.result.flap_episodes if not flap.across_partition]
         done = describe_steps(self.scenario, self._shown_steps(), self.result.nodes, self.now)
         if self.has_failed_step and self.is_over:
@@ -58,10 +63,14 @@ class Summary:
             parts = [[describe_flaps(flaps, self._name)], [done], failures]
         else:
             parts = [[done], failures, [self._no_flaps()]]
+        service = [*self._leaders(), *self._clients(), *self._messages()]
+        service += map(describe_mtu, self.result.mtu[:CLAUSES_MAX])
+        place = parts.index([done]) + 1 if was_unavailable(self.result) else len(parts)
+        parts.insert(place, service)
+        recovery = [self._convergence(), *self._failed_members(), *self._final_statuses()]
         parts += [
-            [*self._leaders(), *self._clients(), *self._messages()],
             list(self._warnings()),
-            [self._convergence(), *self._final_statuses(), *self._checked("peers", "health-score")],
+            [*recovery, *self._checked("peers", "health-score")],
         ]
         parts = [clauses for clauses in parts if clauses]
         if len(parts) > SENTENCES_MAX:
@@ -145,30 +154,10 @@ class Summary:
         if self.scenario.cluster.raft and not regions:
             yield "no leader was elected"
         for name, region in list(regions.items())[:CLAUSES_MAX]:
-            yield (f"in {name}, " if len(regions) > 1 else "") + self._leader(region)
-
-    def _leader(self, region: RegionLeadership) -> str:
-        leaders, gaps = region.leaders, region.gaps
-        if region.leaderless_since is not None:
-            length = show_seconds(self.now - region.leaderless_since)
-            return f"there was no leader for the last {length}"
-        if not gaps and len(leaders) == 1:
-            return f"{leaders[0]} remained the leader"
-        if len(leaders) == 1:
-            change = f"{leaders[0]} was re-elected"
-        elif len(leaders) == 2:
-            change = f"{leaders[1]} took over from {leaders[0]}"
-        else:
-            change = f"the leader changed {times(len(leaders) - 1)}"
-        if not gaps:
-            return f"{change} with no leaderless period"
-        total = show_seconds(sum(gaps))
-        if len(gaps) == 1:
-            return f"there was no leader for {total}, then {change}"
-        longest = show_seconds(max(gaps))
-        return f"there was no leader for {total} in total (longest gap {longest}), and {change}"
+            yield (f"in {name}, " if len(regions) > 1 else "") + describe_leader(region, self.now)
 
     def _clients(self) -> Iterator[str]:
+        yield from describe_writes(self.result.write_outages)
         history = self.facts.history
         accesses = (*history.registers, *history.kept)
         counts = Counter(
@@ -274,8 +263,16 @@ class Summary:
             for step in self.steps
         )
 
+    def _failed_members(self) -> Iterator[str]:
+        if count := self.result.failed_members:
+            names = self.facts.failed_members()
+            who = self._name(names) if names else plural(count, "member")
+            if count > 1 and who.startswith(("zone ", "region ")):
+                who = f"all {count:,} members of {who}"
+            yield f"{who} {'is' if count == 1 else 'are'} still listed as failed"
+
     def _final_statuses(self) -> Iterator[str]:
-        """Yield the final status of stopped nodes, except for crashes that all peers detected."""
+        """Yield the final status of stopped nodes, unless all peers list them as failed."""
         facts = self.facts
         stopped = [name for name, life in facts.lives.items() if life in ("killed", "left")]
         if self.converged_since is None or len(stopped) > STOPPED_NODES_MAX:
@@ -287,7 +284,7 @@ class Summary:
             if len(views) > 1 and not has_pruned:
                 views.discard("none")  # A peer that has restarted since has never heard of it.
             statuses: tuple[str, ...] = tuple(sorted(views))
-            if statuses and (statuses, facts.lives[name]) != (("failed",), "killed"):
+            if statuses not in ((), ("failed",)):
                 by_status.setdefault(statuses, []).append(name)
         for statuses, names in by_status.items():
             if statuses == ("none",):

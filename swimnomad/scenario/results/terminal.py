@@ -99,6 +99,12 @@ def _warning_list(result: Result) -> Iterator[str]:
 def _figures(result: Result, verbose: bool) -> Iterator[str]:
     counts = f"flaps: {result.flaps:,}, false positives: {result.false_positives:,}"
     yield counts if result.close_calls is None else f"{counts}, close calls: {result.close_calls:,}"
+    if result.leaderless_s is not None:
+        text = f"leader changes: {result.leader_changes:,}, "
+        text += f"longest leaderless: {show_seconds(result.leaderless_s)}"
+        if result.write_outage_s is not None:
+            text += f", longest write outage: {show_seconds(result.write_outage_s)}"
+        yield text
     if verbose:
         yield from _details(result)
     if result.busy_seconds:
@@ -125,6 +131,7 @@ def _details(result: Result) -> Iterator[str]:
         events = plural(result.excused_reports, "failure event")
         yield f"during a fault: {events} about paused, partitioned or restarted nodes"
     if result.messages is not None:
-        yield f"sent: {result.messages} messages, {result.bytes} bytes"
+        how = " (partly extrapolated)" if result.skipped and result.skipped.jumps else ""
+        yield f"sent: {result.messages} messages, {result.bytes} bytes{how}"
     if result.journal_sha256:
         yield f"journal: sha256 {result.journal_sha256}"

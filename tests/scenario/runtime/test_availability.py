@@ -1,0 +1,156 @@
+"""Leader changes, leaderless periods, write outages, failed members and MTU drops in a result."""
+
+import random
+
+import msgspec
+import pytest
+
+from swimnomad.scenario.files.loader import load_text
+from swimnomad.scenario.results.availability import describe_writes
+from swimnomad.scenario.run import run_scenario
+from swimnomad.scenario.runtime.availability import write_outage
+from swimnomad.scenario.runtime.leadership import Leadership
+from swimnomad.scenario.runtime.linearizability import AccessKind, AccessOutcome, KeyAccess
+from swimnomad.scenario.runtime.observer import LeadershipChanged
+from swimnomad.scenario.runtime.result import Result, WriteOutage
+from swimnomad.scenario.runtime.tokens import Workload
+
+RAFT = "cluster: {nodes: 3, raft: true}\n"
+OK, FAILED = AccessOutcome.DONE, AccessOutcome.NOT_DONE
+
+
+def run(text, on="sim"):
+    return run_scenario(load_text(text, on=on), 1, on=on)
+
+
+def test_first_election_is_not_an_outage():
+    result = run(RAFT + "steps: [{write: {rate: 10, for: 6s}}]")
+    assert (result.leader_changes, result.leaderless_s, result.failed_members) == (0, 0, 0)
+    assert result.write_outage_s < 0.5
+    assert result.write_outages[0].start_s > 1
+
+
+def test_leader_crash_interrupts_writes():
+    result = run(RAFT + "steps: [{after: peers, write: {for: 10s}}, {after: 2s, kill: leader}]")
+    assert (result.leader_changes, result.failed_members) == (1, 1)
+    assert 1 < result.leaderless_s <= result.write_outage_s < result.leaderless_s + 2
+    assert result.summary[1].startswith("There was no leader for")
+    assert "the longest write outage was" in result.summary[1]
+    assert "is still listed as failed" in result.summary[-1]
+
+
+def test_leader_in_a_minority_does_not_count_from_the_start_of_the_partition():
+    events = []
+    scenario = load_text(RAFT + "steps: [{at: 5s, partition: leader}]\nduration: 12s")
+    result = run_scenario(scenario, 1, watched_by=events.append)
+    _, second = (one for one in events if isinstance(one, LeadershipChanged) and one.node)
+    assert result.leader_changes == 1
+    assert result.leaderless_s == pytest.approx(second.time - 5, abs=1e-5)
+
+
+def test_partitioned_follower_causes_no_leaderless_period():
+    result = run(RAFT + "steps: [{at: 5s, partition: node-3}]\nduration: 12s")
+    assert "node-3 remained" not in " ".join(result.summary)
+    assert (result.leader_changes, result.leaderless_s) == (0, 0)
+
+
+def test_outage_that_lasts_to_the_end_is_counted():
+    steps = "[{after: peers, write: {for: 10s}}, {after: 2s, kill: [node-1, node-2]}]"
+    result = run(f"{RAFT}steps: {steps}")
+    (outage,) = result.write_outages
+    assert not outage.has_ended
+    assert outage.outage_s == pytest.approx(8.5, abs=0.5)
+    assert result.leaderless_s > 8
+    assert "write outage was at least 8" in result.summary[1]
+
+
+def test_cluster_that_never_elects_a_leader_is_leaderless_for_the_whole_run():
+    result = run(RAFT + "steps: [{kill: [node-1, node-2]}]\nduration: 10s")
+    assert (result.leader_changes, result.leaderless_s) == (0, 10)
+
+
+def test_stalled_leader_disk_causes_elections_without_flaps():
+    result = run("""
+cluster: {nodes: 3, raft: true}
+steps:
+  - {after: peers, write: {rate: 10, for: 24s}}
+  - repeat:
+      times: 3
+      every: 8s
+      steps: [{disk: {target: leader, slow: 2s}, id: slow}, {after: 2s, heal: slow}]
+""")
+    assert (result.leader_changes, result.flaps) == (3, 0)
+    assert 2 <= result.write_outage_s < 4
+    assert "slowed the disk of the leader by 2 s per write for 2 s (3 times)" in result.summary[0]
+
+
+def test_stale_claim_of_a_deposed_leader_is_not_an_election():
+    leadership = Leadership()
+    for now, node in enumerate("aababb"):
+        leadership.elected(now, node, "eu")
+    assert leadership.changes == 1
+    leadership.stepped_down(7, "b")
+    leadership.elected(9, "b", "eu")
+    assert (leadership.changes, leadership.regions["eu"].longest_gap(20)) == (2, 2)
+
+
+@pytest.mark.parametrize(
+    ("writes", "expected"),
+    [
+        pytest.param([(0, 0.1, OK), (15, 15.2, OK)], (0.2, 15, True), id="idle clients"),
+        pytest.param([(0, 1, OK), (2, 3, FAILED), (8, 9, OK)], (8, 1, True), id="failed write"),
+        pytest.param([(0, 1, OK), (2, 9, OK)], (7, 2, True), id="slow write"),
+        pytest.param([(3, 4, FAILED)], (20, 0, False), id="no success"),
+    ],
+)
+def test_write_outage(writes, expected):
+    accesses = [KeyAccess("a", "key", AccessKind.WRITE, "", *write) for write in writes]
+    other_side = KeyAccess("b", "key", AccessKind.WRITE, "", 5, 5.1)
+    workload = Workload("1", "east", frozenset("a"), 0, 20)
+    found = write_outage(workload, [*accesses, other_side], first_election=0, now=30)
+    assert found == WriteOutage("1", "east", *expected)
+
+
+def test_summary_gives_the_write_outage_of_each_side():
+    outages = [WriteOutage("1", "a", 92.0, 5, True), WriteOutage("2", "b", 11.0, 5, True)]
+    assert list(describe_writes(outages)) == [
+        "the longest write outage was 92 s from zone a and 11 s from zone b"
+    ]
+
+
+@pytest.mark.parametrize("on", ["sim", "model"])
+def test_gossip_cluster_has_failed_members_but_no_leader_figures(on):
+    result = run("cluster: {nodes: 8, start: converged}\nsteps: [{kill: [node-1, node-2]}]", on)
+    assert (result.leader_changes, result.leaderless_s, result.write_outage_s) == (None,) * 3
+    assert result.failed_members == 2
+    assert "are still listed as failed" in result.summary[-1]
+
+
+def test_members_that_left_or_came_back_are_not_failed():
+    result = run("steps: [{after: converged, leave: node-1}, {kill: {target: node-2, for: 15s}}]")
+    assert result.detection.count
+    assert result.failed_members == 0
+
+
+def test_stored_result_without_availability_fields_reads_as_unobserved():
+    stored = msgspec.to_builtins(run("duration: 1s"))
+    older = {key: stored[key] for key in list(stored)[: list(stored).index("summary")]}
+    assert msgspec.convert(older, Result).failed_members is None
+
+
+@pytest.mark.parametrize(("mtu", "drops"), [(400, True), (9000, False)])
+def test_mtu_reports_the_largest_packet_and_the_drops(mtu, drops):
+    payload = random.Random(1).randbytes(220).hex()
+    result = run(f"""
+cluster: {{nodes: 4, start: converged}}
+network: {{mtu: {mtu}}}
+steps: [{{event: {{name: deploy, payload: "{payload}"}}}}]
+duration: 3s
+""")
+    (traffic,) = result.mtu
+    assert traffic.mtu_bytes == mtu
+    assert 400 < traffic.largest_packet_bytes < 700
+    assert (0 < traffic.dropped < traffic.packets) == drops
+    text = " ".join(result.summary)
+    assert f"MTU of {mtu:,} bytes dropped {traffic.dropped or 'none'} of {traffic.packets}" in text
+    assert f"the largest had {traffic.largest_packet_bytes} bytes" in text

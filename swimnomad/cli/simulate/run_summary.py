@@ -24,9 +24,16 @@ def seed_line(result: Result) -> str:
 
 
 def outcome(result: Result) -> str:
-    """Return the status of a run and its number of flaps."""
+    """Return the status of a run, its flaps and, with Raft, its leader changes and outages."""
     status = "FAILED" if not result.passed else "passed" if result.checks else "finished"
-    return f"{status}, {plural(result.flaps, 'flap')}"
+    parts = [status, plural(result.flaps, "flap")]
+    if result.leader_changes is not None:
+        parts.append(plural(result.leader_changes, "leader change"))
+    if result.leaderless_s:
+        parts.append(f"leaderless {show_seconds(result.leaderless_s)}")
+    if result.write_outage_s is not None:
+        parts.append(f"write outage {show_seconds(result.write_outage_s)}")
+    return ", ".join(parts)
 
 
 def failed_checks(result: Result) -> str:

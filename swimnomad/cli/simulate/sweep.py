@@ -53,6 +53,7 @@ def _settings(texts: tuple[str, ...]) -> tuple[Setting, ...]:
 )
 @seeds_option(default=SEEDS, show_default=True)
 @simulator_option
+@option("--skip-idle", is_flag=True, help="Skip the time in which nothing can change (sim only).")
 @engine_options
 @option(
     "--json",
@@ -95,6 +96,7 @@ def command(
     settings: tuple[Setting, ...],
     seeds: range,
     on: str,
+    skip_idle: bool,
     jobs: int | None,
     cluster: str | None,
     json_path: Path | None,
@@ -123,7 +125,7 @@ def command(
     if open_browser and report is None:
         raise click.UsageError("--open requires --report DIR")
     with files_read(file.path) as inputs:
-        grid, which = choose_grid(file.path, settings, on)
+        grid, which = choose_grid(file.path, settings, on, skip_idle=skip_idle)
         store = open_store(cache_dir, "sweep")
         sweep = Sweep(grid, seeds, store)
     check_outputs(inputs, {"--json": json_path, "--csv": csv_path, "--parquet": parquet_path})
@@ -143,6 +145,7 @@ def command(
     if report is not None:
         words = ["swimnomad", "sweep", file.word, "--seeds", f"{seeds[0]}..{seeds[-1]}"]
         words += ["--on", on] if on != "auto" else []
+        words += ["--skip-idle"] if skip_idle else []
         _report(sweep, report, jobs, words, is_complete=is_complete, open_browser=open_browser)
     return 0 if is_complete else OPERATION_FAILED
 

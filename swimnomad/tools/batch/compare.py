@@ -7,15 +7,14 @@ plus a tolerance.
 If both came from the same distribution, a real value would fall outside the range of n seeds with
 probability 2 / (n + 1): about 2% for the default of 100. Comparing distributions would need too
 many real runs. Several real runs are reduced to their median, so that one outlier cannot skew the
-result. Checks, flaps and false positives are compared in every run, since a single occurrence
-matters.
+result. Checks and counts are compared in every run, since a single occurrence matters.
 
 The tolerances cover only the overhead of a real machine:
 
 - Times: 0.5 s. Real steps use signals and HTTP requests, and a busy CPU wakes processes late,
   whereas simulated steps are instantaneous. Process startup time is excluded.
 - Traffic: 5%. Each late timer delays the next, so a real node sends slightly less.
-- Checks, flaps and false positives: none.
+- Checks and counts, such as flaps and leader changes: none.
 
 A difference that recurs with another seed is a bug in the simulator or the agents. Fix it rather
 than widening a tolerance.
@@ -170,6 +169,10 @@ def _measures(scenario: Scenario, example: Result) -> Iterator[tuple[str, Unit, 
         yield f"detection, {name}", Unit.SECONDS, attrgetter(f"detection.{name}_s")
     yield "flaps", Unit.COUNT, attrgetter("flaps")
     yield "false positives", Unit.COUNT, attrgetter("false_positives")
+    yield "failed members at the end", Unit.COUNT, attrgetter("failed_members")
+    yield "leader changes", Unit.COUNT, attrgetter("leader_changes")
+    yield "longest time without a leader", Unit.SECONDS, attrgetter("leaderless_s")
+    yield "longest write outage", Unit.SECONDS, attrgetter("write_outage_s")
     yield "messages sent by a node", Unit.RATE, lambda run: run.load.messages if run.load else None
     yield "bytes sent by a node", Unit.RATE, lambda run: run.load.bytes if run.load else None
 

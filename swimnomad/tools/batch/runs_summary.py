@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING
 
 from swimnomad.scenario.runtime.flap_text import describe_flaps
@@ -11,19 +11,35 @@ from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.tools.batch.statistics import Estimate, percentile
 
 if TYPE_CHECKING:
-    from swimnomad.scenario.runtime.result import Result
+    from swimnomad.scenario.runtime.result import Result, SkippedTime
 
 
 def summarize_runs(results: Sequence[Result]) -> Iterator[str]:
-    """Yield summary lines for flaps, detection and convergence. `results` must not be empty."""
+    """Yield sentences on the flaps, availability, detection and convergence of one or more runs."""
     yield from _flaps(results)
+    yield from _leaders(results)
+    yield from _writes(results)
     lasts = [run.detection.max_s for run in results if run.detection.max_s is not None]
     if lasts:
         yield (
             f"The slowest peer detected a crash after {show_seconds(percentile(lasts, 0.5).value)} "
             f"in the median run, and after {show_seconds(max(lasts))} in the worst."
         )
+    if failed := [run.failed_members for run in results if run.failed_members]:
+        most = ("" if min(failed) == max(failed) else "up to ") + plural(max(failed), "member")
+        runs = f"{len(failed):,} of {plural(len(results), 'run')}"
+        yield f"{runs} ended with {most} listed as failed."
     yield from _convergence(results)
+    if skipping := describe_skipping([run.skipped for run in results if run.skipped]):
+        yield skipping
+
+
+def describe_skipping(skipped: Collection[SkippedTime]) -> str | None:
+    """Return a sentence on the effect of `skip-idle` on some runs; None if no run used it."""
+    if any(one.jumps for one in skipped):
+        return "Idle time was skipped, and the traffic in it is extrapolated."
+    reasons = sorted({one.reason for one in skipped if one.reason})
+    return f"No idle time was skipped, because {reasons[0]}." if reasons else None
 
 
 def show_interval(found: Estimate) -> str:
@@ -50,6 +66,39 @@ def _flaps(results: Sequence[Result]) -> Iterator[str]:
     yield (
         f"{sum(map(bool, counts)):,} of {runs} had flaps: {sum(counts) / len(counts):,.3g} per run "
         f"on average, at most {worst.flaps:,} (seed {worst.seed})."
+    )
+
+
+def _leaders(results: Sequence[Result]) -> Iterator[str]:
+    gaps = {run.seed: run.leaderless_s for run in results if run.leaderless_s is not None}
+    changes = [run.leader_changes for run in results if run.leader_changes]
+    runs = plural(len(gaps), "run")
+    if changes:
+        total = plural(sum(changes), "leader change")
+        yield f"{len(changes):,} of {runs} had a new election, with {total} in all."
+    elif gaps:
+        yield f"There was no leader change in {runs}."
+    if any(gaps.values()):
+        yield f"The longest time without a leader was {_median_and_worst(gaps)}."
+
+
+def _writes(results: Sequence[Result]) -> Iterator[str]:
+    by_step: dict[tuple[str, str | None], dict[int, float]] = {}
+    for run in results:
+        for one in run.write_outages:
+            by_step.setdefault((one.step, one.zone), {})[run.seed] = one.outage_s
+    for (step, zone), outages in by_step.items():
+        whose = f" from zone {zone}" if zone else ""
+        whose += f" in step {step}" if len(by_step) > 1 else ""
+        yield f"The longest write outage{whose} was {_median_and_worst(outages)}."
+
+
+def _median_and_worst(seconds: Mapping[int, float]) -> str:
+    """Describe durations that are keyed by seed."""
+    median = show_seconds(percentile(list(seconds.values()), 0.5).value)
+    seed = max(seconds, key=seconds.__getitem__)
+    return (
+        f"{median} in the median run, and {show_seconds(seconds[seed])} in the worst (seed {seed})"
     )
 
 

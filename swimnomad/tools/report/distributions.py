@@ -67,6 +67,8 @@ def distributions_of(results: Sequence[Result]) -> list[Distribution]:
     add("Detection time of the median peer", lambda result: result.detection.p50_s, is_due=False)
     add("Convergence after the last step", lambda result: result.convergence_s, is_due=True)
     add("Longest flap", _longest_flap, is_due=False)
+    add("Longest time without a leader", lambda result: result.leaderless_s, is_due=False)
+    add("Longest write outage", lambda result: result.write_outage_s, is_due=False)
     for place, title in _timed_checks(results):
         add(title, partial(_time_of, place=place), is_due=True)
     calls = {one.seed: one.closest_call.left_s for one in results if one.closest_call is not None}

@@ -152,8 +152,20 @@ def _figures(runs: RunSet) -> Element:
         hit = sum(bool(result.close_calls) for result in runs.results)
         text = f"{calls} in {plural(hit, 'run')}, smallest margin {_nearest(runs.results)}"
         pairs.append(("Close calls", tag("dd", text if calls else "none")))
+    pairs += [(name, tag("dd", value)) for name, value in _availability(runs.results)]
     pairs.append(("Backend", tag("dd", runs.backend)))
     return tag("dl", *(tag("div", tag("dt", name), value) for name, value in pairs))
+
+
+def _availability(results: Sequence[Result]) -> Iterator[tuple[str, Element | str]]:
+    """Yield the name and value of each availability figure that was observed."""
+    if any(run.leader_changes is not None for run in results):
+        yield "Leader changes", _total([run.leader_changes or 0 for run in results])
+        yield "Longest without a leader", _longest(run.leaderless_s for run in results)
+    if any(run.write_outage_s is not None for run in results):
+        yield "Longest write outage", _longest(run.write_outage_s for run in results)
+    if any(run.failed_members is not None for run in results):
+        yield "Failed members at the end", _total([run.failed_members or 0 for run in results])
 
 
 def _total(counts: Sequence[int]) -> Element | str:

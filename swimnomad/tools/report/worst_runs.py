@@ -10,6 +10,7 @@ from bisect import insort
 from collections import Counter
 from collections.abc import Callable, Mapping
 
+from swimnomad.scenario.results.availability import was_unavailable
 from swimnomad.scenario.runtime.result import Result
 
 FAILED_MAX = 100
@@ -34,6 +35,9 @@ REASONS: Mapping[str, Callable[[Result], float | None]] = {
     "failed": lambda result: None if result.passed else -result.seed,
     "flaps": lambda result: result.flaps or None,
     "false positives": lambda result: result.false_positives or None,
+    "leader changes": lambda result: result.leader_changes or None,
+    "no leader": lambda result: result.leaderless_s or None,
+    "write outage": lambda result: result.write_outage_s if was_unavailable(result) else None,
     "slow detection": lambda result: result.detection.max_s,
     "slow convergence": _slowness,
     "close call": _closest,

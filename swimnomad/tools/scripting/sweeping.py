@@ -48,6 +48,7 @@ def sweep(
     *,
     seeds: int | range = 20,
     on: Simulator = "auto",
+    skip_idle: bool = False,
     jobs: int | None = 1,
     cache_dir: str | os.PathLike[str] | None = None,
 ) -> SweepResult:
@@ -59,6 +60,7 @@ def sweep(
             `{"cluster.nodes": [5, 50], "network.loss": ["1%", "5%"]}`.
         seeds: The seeds for each combination, or their number.
         on: `sim`, `model` for the large-cluster model, or `auto` to choose by cluster size.
+        skip_idle: Whether to skip the time in which nothing can change (`sim` only).
         jobs: Number of parallel runs; None for one per core. With more than one, the script needs
             an `if __name__ == "__main__":` guard, as with `multiprocessing`.
         cache_dir: Directory for caching results; by default nothing is cached.
@@ -76,7 +78,7 @@ def sweep(
     parsed = [checked_setting(key, list(values)) for key, values in varied.items()]
     with _scenario_path(scenario) as path, workers(jobs, cache_dir) as (engine, store):
         try:
-            grid, _ = choose_grid(path, parsed, on)
+            grid, _ = choose_grid(path, parsed, on, skip_idle=skip_idle)
             running = Sweep(grid, chosen, store)
         except UsageError as error:
             if "--set" not in str(error):

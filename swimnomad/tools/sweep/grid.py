@@ -52,13 +52,21 @@ class Grid:
         path: The scenario file.
         settings: The settings to vary; at least one.
         on: The simulator to validate combinations for, or None to only parse them.
+        skip_idle: Whether to set `skip-idle` in every combination.
 
     Raises:
         UsageError: If a setting is repeated or there are too many combinations.
         ConfigError: If the file cannot be read.
     """
 
-    def __init__(self, path: Path, settings: Sequence[Setting], on: str | None = "sim") -> None:
+    def __init__(
+        self,
+        path: Path,
+        settings: Sequence[Setting],
+        on: str | None = "sim",
+        *,
+        skip_idle: bool = False,
+    ) -> None:
         self.on = on or "sim"
         self._checked_for = on
         self.path = path
@@ -78,6 +86,7 @@ class Grid:
         load_tree(self._root, path, on if on == "sim" else None)
         if {"cluster.product", "cluster.config"} & set(keys):
             self._root = _without_timings(self._root)
+        self._fixed = [("skip-idle", "true")] if skip_idle else []
 
     def __len__(self) -> int:
         return prod(len(setting.values) for setting in self.settings)
@@ -93,11 +102,12 @@ class Grid:
             UsageError: If a value or the combination is invalid.
         """
         root: yaml.Node = self._root
-        for setting, value in zip(self.settings, values, strict=True):
-            parts = _parts(setting.key)
+        keys = (setting.key for setting in self.settings)
+        for key, value in (*self._fixed, *zip(keys, values, strict=True)):
+            parts = _parts(key)
             if parts[0] == "network" and len(parts) > 1:
                 root = _with_network(root, self.path.parent)
-            root = _replaced(root, parts, _value_node(setting.key, value), "")
+            root = _replaced(root, parts, _value_node(key, value), "")
         assert isinstance(root, yaml.MappingNode)
         try:
             return load_tree(root, self.path, self._checked_for)

@@ -21,6 +21,8 @@ NEVER = math.inf
 """The time recorded for an event that never occurred."""
 
 FLAPS, DETECTION, TRAFFIC = "flaps", "detection_p99_s", "bytes_per_node_second"
+LEADER_CHANGES, LEADERLESS, WRITE_OUTAGE = "leader_changes", "leaderless_s", "write_outage_s"
+FAILED_MEMBERS, SKIPPED = "failed_members", "skipped_s"
 """Names of the measures that the conclusion and the trade-off chart use."""
 
 
@@ -28,6 +30,8 @@ class Quantity(Enum):
     """The kind of value that a measure produces."""
 
     SECONDS = "s"
+    PERIOD = "s, if observed"
+    """Seconds too, but a missing value means that it was not observed, rather than "never"."""
     COUNT = "in a run"
     RATE = "1/s"
     BYTES = "B/s"
@@ -52,8 +56,8 @@ class Measure:
     @property
     def label(self) -> str:
         """The axis label: the title followed by "per run" or "per node" where that applies."""
-        per = {Quantity.SECONDS: "", Quantity.COUNT: " per run"}.get(self.quantity, " per node")
-        return self.title + per
+        per = {Quantity.COUNT: " per run", Quantity.RATE: " per node", Quantity.BYTES: " per node"}
+        return self.title + per.get(self.quantity, "")
 
 
 def _per_node_second(total: float | None, result: Result) -> float | None:
@@ -104,17 +108,50 @@ MEASURES: Mapping[str, Measure] = {
         "episodes in which at least one peer marked a live node failed, except across a partition",
         lambda result: result.flaps,
     ),
+    LEADER_CHANGES: Measure(
+        "leader changes",
+        Quantity.COUNT,
+        "elections after the first",
+        lambda result: result.leader_changes,
+    ),
+    LEADERLESS: Measure(
+        "leaderless",
+        Quantity.PERIOD,
+        "the longest time without a leader",
+        lambda result: result.leaderless_s,
+    ),
+    WRITE_OUTAGE: Measure(
+        "write outage",
+        Quantity.PERIOD,
+        "the longest time without a successful write",
+        lambda result: result.write_outage_s,
+    ),
+    FAILED_MEMBERS: Measure(
+        "failed members",
+        Quantity.COUNT,
+        "members that are listed as failed at the end",
+        lambda result: result.failed_members,
+    ),
+    SKIPPED: Measure(
+        "skipped",
+        Quantity.PERIOD,
+        "idle time that was skipped, in which traffic is extrapolated",
+        lambda result: result.skipped.seconds if result.skipped else None,
+    ),
 }
 """The measures by column name in JSON, CSV and Parquet output, in column order."""
 
 
 def display_order(names: Iterable[str]) -> list[str]:
-    """Sort the names of measures for display, with flaps first."""
-    return sorted(names, key=lambda name: name != FLAPS)
+    """Sort the names of measures for display, with flaps and availability first."""
+    first = FLAPS, LEADER_CHANGES, LEADERLESS, WRITE_OUTAGE
+    return sorted(names, key=lambda name: first.index(name) if name in first else len(first))
 
 
 def show_number(number: float | None, quantity: Quantity) -> str:
     """Format a number with its unit, or as `–` if it is unknown."""
+    if number == NEVER and quantity is not Quantity.SECONDS:
+        return "–"
     if quantity is Quantity.COUNT and number is not None and 0 < number < 100:
         return f"{number:.3g}" if number >= 0.001 else f"{number:.6f}"
     scale, unit = _unit(quantity, number)
@@ -129,7 +166,8 @@ def show_round(number: float, quantity: Quantity) -> str:
 
 def show_interval(found: Estimate, quantity: Quantity) -> str:
     """Format an interval with a single unit, or as `–` if both bounds are unknown."""
-    if found.low is None and found.high is None:
+    is_unobserved = found.value == NEVER and quantity is not Quantity.SECONDS
+    if is_unobserved or (found.low is None and found.high is None):
         return "–"
     scale, unit = _unit(quantity, found.high or found.low)
     return f"{_digits(found.low, scale)} … {_digits(found.high, scale)}{unit}"
@@ -141,7 +179,7 @@ def _unit(quantity: Quantity, number: float | None) -> tuple[float, str]:
         return 1.0, ""
     if quantity is Quantity.BYTES:
         return (1000.0, " kB/s") if number >= 1000 else (1.0, " B/s")
-    return 1.0, " s" if quantity is Quantity.SECONDS else "/s"
+    return 1.0, "/s" if quantity is Quantity.RATE else " s"
 
 
 def _digits(number: float | None, scale: float) -> str:
@@ -163,4 +201,6 @@ def estimate(values: Sequence[float], quantity: Quantity) -> Estimate:
         values: One value per run, possibly `NEVER`. Must not be empty.
         quantity: The kind of value.
     """
-    return mean_count(values) if quantity is Quantity.COUNT else percentile(values, 0.5)
+    if quantity is not Quantity.COUNT:
+        return percentile(values, 0.5)
+    return Estimate(NEVER, None, None) if NEVER in values else mean_count(values)

@@ -9,10 +9,20 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from swimnomad.base.names import Value
-from swimnomad.scenario.runtime.result import Result
+from swimnomad.scenario.runtime.result import Result, SkippedTime
+from swimnomad.tools.batch.runs_summary import describe_skipping
 from swimnomad.tools.batch.statistics import Estimate, is_changed, wilson_interval
 from swimnomad.tools.sweep.grid import Grid, Setting
-from swimnomad.tools.sweep.measures import DETECTION, FLAPS, MEASURES, NEVER, Quantity, estimate
+from swimnomad.tools.sweep.measures import (
+    DETECTION,
+    FLAPS,
+    LEADERLESS,
+    MEASURES,
+    NEVER,
+    WRITE_OUTAGE,
+    Quantity,
+    estimate,
+)
 
 if TYPE_CHECKING:
     import numpy as np
@@ -31,8 +41,8 @@ class Combination(Value, frozen=True):
         passed: Fraction of runs that passed all checks.
         measures: Estimate of each measure; null if the event did not occur in most runs.
         changes: Measures significantly higher (1) or lower (-1) than in the first combination.
-        slowest_seed: The run with the slowest detection or, if nothing was detected, with the most
-            flaps, false positives and close calls.
+        slowest_seed: The run with the longest write outage. Ties go to the longest time without a
+            leader, the slowest detection, and the most flaps, false positives and close calls.
     """
 
     settings: dict[str, str]
@@ -60,6 +70,7 @@ class SweepTable(Value, frozen=True):
         settings: The settings that were varied.
         combinations: The combinations with at least one run, in grid order.
         backend: `sim` or `model`.
+        skipping: A sentence on the effect of `skip-idle`; null without it.
     """
 
     scenario: str
@@ -67,6 +78,7 @@ class SweepTable(Value, frozen=True):
     settings: tuple[Setting, ...]
     combinations: tuple[Combination, ...]
     backend: str = "sim"
+    skipping: str | None = None
 
     def is_nonzero(self, name: str) -> bool:
         """Return whether any combination has a finite value above 0 for a measure."""
@@ -93,6 +105,8 @@ class Outcomes:
         self.seeds = seeds
         self.combinations = list(grid)
         self.scenario_name = ""
+        self._skipped: set[SkippedTime] = set()
+        """The distinct outcomes of `skip-idle`, without their amounts."""
         shape = (len(grid), len(seeds), len(MEASURES) + 1)
         self._numbers: NDArray[np.float64] = np.full(shape, np.nan)
         """For each run, a pass flag followed by its measures; NaN if it has not run."""
@@ -103,6 +117,8 @@ class Outcomes:
         numbers = [float(result.passed), *(NEVER if one is None else one for one in found)]
         self._numbers[combination, result.seed - self.seeds[0]] = numbers
         self.scenario_name = result.scenario
+        if result.skipped:
+            self._skipped.add(SkippedTime(0.0, min(result.skipped.jumps, 1), result.skipped.reason))
 
     def has(self, combination: int, seed: int) -> bool:
         """Return whether this run has been recorded."""
@@ -126,7 +142,14 @@ class Outcomes:
             for place in np.flatnonzero(~np.isnan(self._numbers[:, :, 0]).all(axis=1)).tolist()
         ]
         seeds = self.seeds[0], self.seeds[-1]
-        return SweepTable(self.scenario_name, seeds, self.grid.settings, tuple(found), self.grid.on)
+        return SweepTable(
+            self.scenario_name,
+            seeds,
+            self.grid.settings,
+            tuple(found),
+            self.grid.on,
+            describe_skipping(self._skipped),
+        )
 
     def _combination(self, place: int, names: Sequence[str]) -> Combination:
         import numpy as np
@@ -161,6 +184,8 @@ class Outcomes:
             "false_positives",
             FLAPS,
             DETECTION,
+            LEADERLESS,
+            WRITE_OUTAGE,
         )  # the last key has the highest priority
         known = np.nan_to_num(runs, nan=-1.0, posinf=np.finfo(float).max)
         ranks = [-known[:, _column(name)] for name in order]
@@ -187,7 +212,8 @@ def _column(name: str) -> int:
 
 
 def _plain(name: str, number: float) -> float | None:
-    return int(number) if MEASURES[name].quantity is Quantity.COUNT else _finite(number)
+    is_count = MEASURES[name].quantity is Quantity.COUNT and math.isfinite(number)
+    return int(number) if is_count else _finite(number)
 
 
 def _finite(number: float | None) -> float | None:

@@ -10,14 +10,19 @@ from swimnomad.scenario.spec.quantities import LARGE
 from swimnomad.tools.sweep.grid import Grid, Setting
 
 
-def choose_grid(path: Path, settings: Sequence[Setting], on: str) -> tuple[Grid, str]:
+def choose_grid(
+    path: Path, settings: Sequence[Setting], on: str, *, skip_idle: bool = False
+) -> tuple[Grid, str]:
     """Return the grid and a note naming its simulator; the note is empty for the default.
 
-    `auto` selects the model if any combination is large and the model supports all of them.
+    `auto` selects the model if any combination is large and the model supports all of them. Only
+    the exact simulator supports `skip_idle`.
 
     Raises:
         UsageError: If the file or a combination is invalid.
     """
+    if skip_idle:
+        return Grid(path, settings, "sim" if on == "auto" else on, skip_idle=True), ""
     if on != "auto":
         return Grid(path, settings, on), "using the large-cluster model" if on == "model" else ""
     unchecked = Grid(path, settings, None)

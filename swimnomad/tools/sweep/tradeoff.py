@@ -13,6 +13,8 @@ from swimnomad.tools.sweep.charts import LETTER, TICKS_MAX
 from swimnomad.tools.sweep.measures import (
     DETECTION,
     FLAPS,
+    LEADER_CHANGES,
+    LEADERLESS,
     MEASURES,
     TRAFFIC,
     show_number,
@@ -23,6 +25,7 @@ from swimnomad.tools.sweep.outcomes import SweepTable
 AXES = (
     (DETECTION, FLAPS),
     (DETECTION, "false_positives"),
+    (LEADERLESS, LEADER_CHANGES),
     (DETECTION, TRAFFIC),
     (TRAFFIC, FLAPS),
     (TRAFFIC, "false_positives"),

@@ -92,7 +92,7 @@ def test_results_cached_by_an_older_version_are_not_read_as_0_flaps(swimnomad, m
         ),
         (
             [(4, 3.0), (1, 4.0), (0, 6.0), (0, 9.0)],
-            "2 of 4 combinations have no flaps; the others have up to 4 per run (mult=1). "
+            "mult=3 is the smallest value with no flaps; mult=1 has 4 per run. "
             "Of those without flaps, mult=3 detects a crash fastest, in 6.00 s (p99), "
             "compared with 3.00 s with mult=1.",
         ),
@@ -106,11 +106,53 @@ def test_results_cached_by_an_older_version_are_not_read_as_0_flaps(swimnomad, m
             "Only mult=2 has no flaps; mult=1 has 4 per run. "
             "With mult=2, most runs do not detect the crash.",
         ),
+        (
+            [(50, 5.0), (20, 8.0), (1, 12.0), (1, 20.0), (0, 37.0)],
+            "mult=3 is the smallest value that removes most flaps (98%): 1 per run, down from 50 "
+            "with mult=1. Only mult=5 has none. Detecting a crash (p99) takes 5.00 s with mult=1, "
+            "12.0 s with mult=3 and 37.0 s with mult=5.",
+        ),
+        (
+            [(0, None), (0, None), (9, None)],
+            "mult=2 is the largest value with no flaps; mult=3 has 9 per run. "
+            "No run detected a crash, so the effect on detection time is unknown.",
+        ),
         ([(1, None), (1, None)], "Every combination has 1 flap per run."),
     ],
 )
 def test_conclusion(rows, text):
     assert " ".join(conclusion(table_of(*rows), HEADINGS)) == f"{text} No check failed."
+
+
+def raft_outcomes(*rows):
+    """Return one combination per (leader changes, leaderless time), from mult=1 up."""
+    values = ",".join(str(number + 1) for number in range(len(rows)))
+    outcomes = Outcomes(Grid(Path("gc.yaml"), [parse_setting(f"{KEY}={values}")]), range(20))
+    for place, (changes, gap) in enumerate(rows):
+        figures = {"leader_changes": changes, "leaderless_s": gap, "write_outage_s": gap}
+        for seed in range(20):
+            outcomes.add(place, msgspec.structs.replace(result(seed), **figures))
+    return outcomes
+
+
+def test_leader_changes_are_the_headline_if_flaps_do_not_differ():
+    assert conclusion(raft_outcomes((6, 1.5), (1, 12.0)).table(), HEADINGS)[:3] == [
+        "Every combination has leader changes. "
+        "Leader changes per run range from 1 with mult=2 to 6 with mult=1.",
+        "The longest time without a leader ranges from 1.50 s with mult=1 to 12.0 s with mult=2.",
+        "The longest write outage ranges from 1.50 s with mult=1 to 12.0 s with mult=2.",
+    ]
+
+
+def test_combination_without_raft_has_no_leader_figures():
+    outcomes = raft_outcomes((None, None), (2, 1.5))
+    rows = [(row["leader_changes"], row["leaderless_s"]) for row in outcomes.rows()]
+    assert (rows[0], rows[-1]) == ((None, None), (2, 1.5))
+    table = outcomes.table()
+    assert "Every combination with Raft has 2 leader changes per run." in conclusion(
+        table, HEADINGS
+    )
+    assert "never" not in sweep_page(table, HEADINGS, {}, "again").partition("</style>")[2]
 
 
 def test_conclusion_warns_of_too_few_seeds():
@@ -120,7 +162,7 @@ def test_conclusion_warns_of_too_few_seeds():
 def test_page_starts_with_conclusion_and_tradeoff_and_omits_zero_charts():
     table = table_of((4, 3.0), (1, 4.0), (2, 5.0), (0, 6.0), (0, 9.0), (0, None))
     html = sweep_page(table, HEADINGS, {}, "again")
-    marks = ("3 of 6 combinations have no flaps", 'class="tradeoff"', "Repeat:", 'id="flaps"')
+    marks = ("smallest value with no flaps", 'class="tradeoff"', "Repeat:", 'id="flaps"')
     assert sorted(marks, key=html.index) == list(marks)
     page = PageReader(html)
     kinds = [one["class"] for one in page.named("circle") if "class" in one]

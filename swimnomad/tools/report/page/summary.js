@@ -2,7 +2,7 @@
 
 import { namesOf } from "./incidents.js";
 import { nameOf, visible } from "./record.js";
-import { clock, count, durationRange, listed } from "./words.js";
+import { clock, count, duration, durationRange, listed } from "./words.js";
 
 /** Return the outcome of the checks as { status, text }, or null if there is nothing to say. */
 export function outcome(run) {
@@ -23,11 +23,16 @@ export function outcome(run) {
 export function figures(run, flaps, episodes) {
   const { result } = run;
   const calls = episodes.reduce((sum, one) => sum + one.closeCalls, 0);
+  const time = (seconds) => (typeof seconds === "number" ? duration(seconds) : null);
   return [
     ["Flaps", result?.flaps ?? flaps.filter((one) => !one.isAcrossPartition).length],
     ["False positives", result?.false_positives],
     ["Close calls", result?.close_calls ?? calls],
-  ].filter(([, value]) => value !== undefined);
+    ["Leader changes", result?.leader_changes],
+    ["Longest without a leader", time(result?.leaderless_s)],
+    ["Longest write outage", time(result?.write_outage_s)],
+    ["Failed members at the end", result?.failed_members],
+  ].filter(([, value]) => value !== undefined && value !== null);
 }
 
 /**

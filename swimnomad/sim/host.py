@@ -18,6 +18,7 @@ from swimnomad.base.names import Address, Stream, Value
 from swimnomad.errors import UsageError
 from swimnomad.journal.recipe import recipe_of
 from swimnomad.journal.writer import Journal
+from swimnomad.protocol.serf.idle import ROUTINE_TIMERS
 from swimnomad.protocol.swim.core import Core
 from swimnomad.protocol.swim.effects import (
     CancelTimer,
@@ -37,12 +38,13 @@ from swimnomad.protocol.swim.inputs import (
     Start,
     StreamOpened,
     TimerFired,
+    TimerSkipped,
 )
 from swimnomad.sim.clock import Clock
 from swimnomad.sim.cores import find_gossip_node
 from swimnomad.sim.cpu_limit import LimitedProcess
 from swimnomad.sim.network import Network
-from swimnomad.sim.schedule import Schedule
+from swimnomad.sim.schedule import Jump, Schedule
 from swimnomad.sim.starvation import Action, LateReader
 from swimnomad.sim.streams import StreamEnd, StreamInput, StreamNetwork
 from swimnomad.sim.traffic import Traffic
@@ -111,6 +113,7 @@ class Host:
         "core",
         "faults",
         "is_paused",
+        "jump",
         "name",
         "region",
         "streams",
@@ -139,6 +142,8 @@ class Host:
         """The core of the running process, or None if there is no process."""
         self.boots = 0
         self.is_paused = False
+        self.jump: Jump | None = None
+        """The current jump, during which periodic timers are withheld."""
         self.streams: dict[Stream, StreamEnd] = {}
         self.companions: list[Companion] = []
         """Components that run alongside the core for the lifetime of the process."""
@@ -169,6 +174,12 @@ class Host:
         return self._late is not None
 
     @property
+    def has_fault(self) -> bool:
+        """Whether the process, its links or its clock are faulty."""
+        is_skewed = self._clock is not None and self._clock.is_skewed(self._schedule.now)
+        return self.is_paused or self.is_starved or self.faults.has_effect or is_skewed
+
+    @property
     def clock_time(self) -> float:
         """The host's local time, in seconds since the simulation started."""
         now = self._schedule.now
@@ -191,6 +202,7 @@ class Host:
         The journal is replayable only if the core takes all its randomness from `World.rng_for`.
         """
         assert self.core is None, f"{self.name} is already running"
+        self._wake()
         self.core = core
         if self._journal is not None:
             recipe = recipe_of(core, core_seed(self._seed, self.name, self.boots))
@@ -203,6 +215,7 @@ class Host:
     def kill(self) -> None:
         """Kill the process without notifying its peers, and reset its connections."""
         assert self.core is not None, f"{self.name} is not running"
+        self._wake()
         self._note("kill")
         self._end()
 
@@ -351,6 +364,10 @@ class Host:
         core = self.core
         assert core is not None, f"{self.name} is not running"
         now = own = self._schedule.now
+        if self.jump is not None and not (
+            now <= self.jump.drained and isinstance(incoming, DatagramReceived | StreamInput)
+        ):
+            self._wake()
         clock = None
         if self._clock is not None:
             # Rounding must not put the clock before its last reading or the timer that just fired.
@@ -382,6 +399,17 @@ class Host:
                     observer(now, self.name, effect.event)
             else:
                 self._carry_out_stream(effect)
+
+    def catch_up(self) -> None:
+        """Report the timers that were withheld during a jump to the core."""
+        overdue, self._overdue = self._overdue, []
+        for setting, _ in overdue:
+            if self._is_set(setting):
+                self.give(TimerSkipped(setting.timer, setting.at), setting.at)
+
+    def _wake(self) -> None:
+        if self.jump is not None:
+            self.jump.wake()
 
     def receive_datagram(self, data: bytes, source: Address) -> None:
         """Receive a datagram from the network, ignoring empty ones as memberlist does."""
@@ -499,7 +527,7 @@ class Host:
                 raise AssertionError(f"unknown effect {effect!r}")
 
     def _fire(self, setting: SetTimer) -> None:
-        if self.is_paused:
+        if self.is_paused or (self.jump is not None and isinstance(setting.timer, ROUTINE_TIMERS)):
             self._overdue.append((setting, self._timers.changes))
         elif self._late is not None:
             self._late.add_timer(partial(self._fire_late, setting))
@@ -526,6 +554,8 @@ class Host:
             companion.reschedule_timers()
 
     def _own_clock(self) -> Clock:
+        """Return the clock in order to change it."""
+        self._wake()
         if self._clock is None:
             self._clock = Clock()
         return self._clock

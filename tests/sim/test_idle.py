@@ -1,0 +1,74 @@
+"""A jump leaves each node where it would be if it had run all the time."""
+
+from __future__ import annotations
+
+import pytest
+
+from swimnomad.protocol.serf.idle import ROUTINE_TIMERS, is_settled
+from swimnomad.protocol.swim.events import PingCompleted
+from swimnomad.sim.cluster import SimCluster
+from swimnomad.sim.idle import IdleSkipper
+from swimnomad.sim.world import World
+
+
+def cluster_of(size, *, skips):
+    cluster = SimCluster(World(1))
+    cluster.build_converged({"global": size}, "lan")
+    return cluster, IdleSkipper(cluster.world) if skips else None
+
+
+def probes_after(seconds, *, skips):
+    """Return the routine timers at a time, and node-1's next probe targets."""
+    cluster, skipper = cluster_of(6, skips=skips)
+    world, targets = cluster.world, []
+    world.run_until(seconds)
+    if skipper:
+        assert skipper.is_skipping
+        world.hosts["node-2"].set_clock_rate(1.001)  # Ends the jump and prevents the next.
+    timers = {
+        type(timer): setting.at
+        for timer, setting in world.hosts["node-1"]._timers.settings.items()
+        if isinstance(timer, ROUTINE_TIMERS)
+    }
+
+    def observe(now, node, event):
+        if node == "node-1" and isinstance(event, PingCompleted):
+            targets.append(event.node)
+
+    world.observers.append(observe)
+    world.run_for(15)
+    return timers, targets
+
+
+@pytest.mark.parametrize("seconds", [100.5, 101.5, 103.5])
+def test_timers_and_probe_passes_keep_their_phase(seconds):
+    timers, targets = probes_after(seconds, skips=True)
+    full_timers, _ = probes_after(seconds, skips=False)
+    assert len(timers) == len(ROUTINE_TIMERS)
+    assert timers == pytest.approx(full_timers)
+    # The first probe was in the first second, and a pass probes each of the five peers once.
+    rest_of_pass = -int(min(timers[ROUTINE_TIMERS[0]], seconds + 1)) % 5
+    for start in (rest_of_pass, rest_of_pass + 5):
+        assert len(set(targets[start : start + 5])) == 5
+
+
+def test_jump_shuffles_the_probe_order_and_forgets_dead_members():
+    cluster, skipper = cluster_of(10, skips=True)
+    swim = cluster.core("node-1").serf.swim
+    cluster.kill("node-10")
+    cluster.world.run_while(lambda: not skipper.is_skipping, 100)
+    before = [entry.name for entry in swim.table if entry.is_live]
+    assert "node-10.global" in swim.table
+    cluster.world.run_for(1000)
+    skipper.wake()
+    after = [entry.name for entry in swim.table]
+    assert after != before
+    assert sorted(after) == sorted(before)
+
+
+def test_pool_with_an_undetected_crash_is_not_settled():
+    cluster, _ = cluster_of(3, skips=False)
+    nodes = {host.address: host.core.serf for host in cluster.world.hosts.values()}
+    assert is_settled(nodes)
+    nodes.popitem()
+    assert not is_settled(nodes)

@@ -68,6 +68,7 @@ class ClusterOptions(TypedDict, total=False):
 
 {fields}
     config: str | os.PathLike[str]
+    clients: int
 
 
 def cluster_section(options: ClusterOptions) -> dict[str, object]:
@@ -80,6 +81,7 @@ MARKED = {
     "signed": "Duration",
     "share": "Rate",
     "nodes": "int | Sequence[str]",
+    "selection": "int | str | Sequence[str]",
     "settings": "Mapping[str, object]",
     "product": "str",
 }

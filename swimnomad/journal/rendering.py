@@ -15,6 +15,7 @@ import msgspec
 
 from swimnomad.base.faults import Latency, LinkFault
 from swimnomad.base.names import MEMBERS_CACHED, Address, Stream
+from swimnomad.protocol.raft.config import RaftConfig
 from swimnomad.protocol.swim.effects import CancelTimer, SendDatagram, SetTimer
 from swimnomad.protocol.swim.inputs import DatagramReceived, TimerFired
 
@@ -145,6 +146,7 @@ _RENDERERS: Final[dict[type, Callable[[Any], str]]] = {
     Address: _render_address,
     Latency: _render_sparse,
     LinkFault: _render_sparse,
+    RaftConfig: _render_sparse,
     Stream: lambda value: f'"{"in" if value.inbound else "out"}-{value.number}"',
     tuple: _render_sequence,
     list: _render_sequence,

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+
 from msgspec.structs import replace
 
 from swimnomad.base.texts import printable
@@ -9,11 +11,12 @@ from swimnomad.errors import UsageError
 from swimnomad.protocol.swim.config import PROFILES, profile_settings
 from swimnomad.scenario.products.product import Product
 from swimnomad.scenario.runtime.kinds import Scenario, TimedStep
+from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.spec.programs import OWN_AGENT, Program
 from swimnomad.scenario.spec.prose import listed
+from swimnomad.scenario.steps.boots import RestartStep
 from swimnomad.scenario.steps.loops import LoopStep, all_steps
-from swimnomad.scenario.steps.nodes import RestartStep
 
 
 def programs_of(scenario: Scenario) -> list[Program]:
@@ -44,6 +47,14 @@ def check_commands_allowed(scenario: Scenario, remedy: str) -> None:
         )
 
 
+def with_default_timings(scenario: Scenario) -> Scenario:
+    """Return a scenario that names no profile, with the default profile of its real program."""
+    products = _real_products(scenario)
+    if scenario.cluster.product or not products:
+        return scenario
+    return replace(scenario, cluster=replace(scenario.cluster, profile=products[0].profile))
+
+
 def as_configured(scenario: Scenario) -> Scenario:
     """Return the scenario with the gossip settings that its programs really get.
 
@@ -55,18 +66,24 @@ def as_configured(scenario: Scenario) -> Scenario:
         return scenario
     has_profile = cluster.profile in product.profiles and cluster.scale == 1
     wanted = {**({} if has_profile else _profile_changes(cluster)), **cluster.settings}
+    wanted |= cluster.overrides
     cluster = replace(
         cluster.with_product(product.name),
         profile=cluster.profile if has_profile else product.profile,
-        overrides={name: value for name, value in wanted.items() if name in product.settings},
+        overrides={name: value for name, value in wanted.items() if name in product.changeable},
     )
     return replace(scenario, cluster=cluster)
+
+
+def _real_products(scenario: Scenario) -> list[Product]:
+    products = [one.definition for one in programs_of(scenario) if one.definition]
+    return [product for product in products if product is not OWN_AGENT.definition]
 
 
 def _configured_product(scenario: Scenario) -> Product | None:
     """Return the product that limits the settings of the whole pool, if there is one."""
     products = [one.definition for one in programs_of(scenario) if one.definition]
-    others = [product for product in products if product is not OWN_AGENT.definition]
+    others = _real_products(scenario)
     fixed = [product for product in others if len(product.profiles) == 1]
     if fixed:
         return fixed[0]
@@ -80,12 +97,30 @@ def _profile_changes(cluster: ScenarioCluster) -> dict[str, object]:
     return {name: value for name, value in own.items() if value != lan.get(name)}
 
 
-def program_notes(scenario: Scenario) -> list[str]:
-    """Return sentences that name the programs, and the settings that they cannot take."""
+def may_leave(scenario: Scenario) -> bool:
+    """Return whether a step of the scenario makes a node leave gracefully."""
+    steps = all_steps(scenario.steps)
+    return any("leave" in (one.word, getattr(one.args, "how", "")) for one in steps)
+
+
+def launch_changes(scenario: Scenario) -> dict[str, str]:
+    """Return the settings that the launchers of the scenario's programs change by themselves."""
+    changes: dict[str, str] = {}
+    for launcher in filter(None, (one.launcher for one in programs_of(scenario))):
+        changes |= launcher.changes
+        if launcher.leave_setting and may_leave(scenario):
+            changes[launcher.leave_setting] = "true"
+    return changes
+
+
+def program_notes(scenario: Scenario, on: str) -> list[str]:
+    """Return sentences that say what ran, and how it differs from the scenario's product."""
     cluster, programs = scenario.cluster, programs_of(scenario)
     if programs == [OWN_AGENT]:
-        return []
-    notes = [f"The nodes ran {listed(list(dict.fromkeys(one.title for one in programs)))}."]
+        return list(_stand_in_notes(cluster, on))
+    titles = listed(list(dict.fromkeys(one.title for one in programs)))
+    changes = [f"{name} = {value}" for name, value in launch_changes(scenario).items()]
+    notes = [f"The nodes ran {titles}{f', started with {listed(changes)}' if changes else ''}."]
     if cluster.overrides and any(one.command for one in programs):
         notes.append("The overrides were not applied to the command, which has its own settings.")
     product, real = _configured_product(scenario), as_configured(scenario).cluster
@@ -107,6 +142,19 @@ def program_notes(scenario: Scenario) -> list[str]:
             f"{listed(missed)}, which {product.title} does not let you change."
         )
     return notes
+
+
+def _stand_in_notes(cluster: ScenarioCluster, on: str) -> Iterator[str]:
+    """Yield what is assumed when swimnomad's own code stands in for a product's Raft."""
+    product = cluster.definition
+    if not cluster.raft or product is OWN_AGENT.definition:
+        return
+    if not capabilities(on).is_simulated:
+        yield f"swimnomad's agents stood in for {product.title}, and elect a leader sooner."
+    elif "raft_multiplier" not in product.agent_settings:
+        yield f"Raft had Nomad's timings, because none are defined for {product.title}."
+    elif product.raft_note and "raft_prevote_disabled" not in cluster.overrides:
+        yield product.raft_note
 
 
 def for_simulator(scenario: Scenario) -> Scenario:

@@ -107,7 +107,7 @@ def run_scenario(
     start = perf_counter()
     if not allow_commands:
         check_commands_allowed(scenario, "pass allow_commands=True")
-    notes = program_notes(scenario)
+    notes = program_notes(scenario, on)
     scenario = as_configured(scenario)
     facts = Facts(excuse_grace(scenario))
     facts.observer = watched_by

@@ -9,7 +9,7 @@ from typing import Protocol
 
 import msgspec
 
-from swimnomad.base.names import Operation, Value
+from swimnomad.base.names import Address, Operation, Value
 from swimnomad.errors import UsageError
 from swimnomad.journal.recipe import NODE_ID_BITS
 from swimnomad.nomad.config.agent import AgentConfig
@@ -44,7 +44,8 @@ class NodeSpec(Value, frozen=True):
 
     `expect` is the Raft `bootstrap_expect` value, or 0 for a server that joins a region with a
     leader. When it boots a Raft server, the cluster fills in the host address, the stored node ID
-    and the Raft protocol version.
+    and the Raft protocol version. `raft` replaces the cluster's Raft settings, a client runs no
+    Raft at all, and `advertise` is an IP address to announce in place of the host's.
     """
 
     name: str
@@ -55,6 +56,9 @@ class NodeSpec(Value, frozen=True):
     address: str = ""
     node_id: str = ""
     raft_protocol: int = 2
+    raft: RaftSettings | None = None
+    is_client: bool = False
+    advertise: str = ""
 
     @property
     def member_name(self) -> str:
@@ -134,6 +138,7 @@ class SimCluster:
         self.servers = None if raft is None else Servers(world, raft, self._force_leave, self.stop)
         """The Raft servers, or None in a gossip-only cluster."""
         self.specs: dict[str, NodeSpec] = {}
+        self.join_retry = JOIN_RETRY_INTERVAL
         self._make_core = make_core
         self._cores: dict[str, GossipCore] = {}
         self._snapshots: dict[str, PoolSnapshot] = {}
@@ -303,12 +308,13 @@ class SimCluster:
         return core.serf.members if core else {}
 
     def _boot(self, name: str, join: tuple[str, ...]) -> None:
-        spec, host, servers = self.specs[name], self.host(name), self.servers
+        spec, host = self.specs[name], self.host(name)
+        servers = None if spec.is_client else self.servers
         stored = None
         if servers is not None:
             stored = servers.disk(name).load()
             kept = self._node_ids.get(name, "")
-            protocol = servers.settings.protocol
+            protocol = (spec.raft or servers.settings).protocol
             spec = msgspec.structs.replace(
                 spec, address=host.address.host, node_id=kept, raft_protocol=protocol
             )
@@ -316,11 +322,12 @@ class SimCluster:
         if servers is not None:
             self._node_ids[name] = core.serf.local_member.tags.get("id", "")
         self._cores[name] = core
-        host.boot(core)
+        advertise = Address(spec.advertise, host.address.port) if spec.advertise else None
+        host.boot(core, advertise=advertise)
         if (snapshot := self._snapshots.get(name)) is not None:
             host.give(snapshot.rejoin())
         if servers is not None and stored is not None:
-            servers.boot(host, spec.region, spec.expect, stored)
+            servers.boot(host, spec.region, spec.expect, stored, spec.raft or servers.settings)
         if join:
             self._join_first(name, host.boots, join)
 
@@ -332,7 +339,7 @@ class SimCluster:
 
         def retry(outcome: Event) -> None:
             if isinstance(outcome, JoinFinished) and not outcome.joined:
-                at = schedule.now + JOIN_RETRY_INTERVAL
+                at = schedule.now + self.join_retry
                 schedule.at(at, self._join_first, name, boot, join)
 
         self.command(name, lambda operation: Join(operation, targets), retry)

@@ -18,7 +18,7 @@ from swimnomad.scenario.runtime.backend import run_to_end
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.result import Result
 from swimnomad.scenario.spec.cluster import ScenarioCluster
-from swimnomad.scenario.steps.nodes import RestartStep
+from swimnomad.scenario.steps.boots import RestartStep
 
 EXPECT = "duration: 30s\nexpect: [{false-positives: 0, always: true}]\n"
 TWO = "nodes: [a-1, a-2, b-1, b-2], labels: {red: a-*, blue: b-*}"

@@ -23,6 +23,7 @@ from swimnomad.protocol.wire.serf_messages import encode_serf
 from swimnomad.scenario.backends.shared.message_texts import describe_message
 from swimnomad.scenario.runtime.kinds import TimedStep
 from swimnomad.scenario.steps import STEPS
+from swimnomad.scenario.steps.boots import RestartStep, StartStep
 from swimnomad.scenario.steps.links import (
     BlockStep,
     CorruptStep,
@@ -45,9 +46,8 @@ from swimnomad.scenario.steps.nodes import (
     KillStep,
     PauseStep,
     PruneStep,
-    RestartStep,
+    ReplaceStep,
     ResumeStep,
-    StartStep,
 )
 from swimnomad.scenario.steps.requests import (
     AnnounceStep,
@@ -67,6 +67,7 @@ STEP_TEXTS = {
     "force-leave": (ForceLeaveStep(A), "force a to leave"),
     "prune": (PruneStep(A), "prune a"),
     "kill": (KillStep(A), "kill a"),
+    "replace": (ReplaceStep(A, overrides={"encrypt": True}), "replace a with encrypt = true"),
     "restart": (RestartStep(A, data="empty"), "restart a with empty data"),
     "pause": (PauseStep(A), "pause a"),
     "resume": (ResumeStep(A), "resume a"),

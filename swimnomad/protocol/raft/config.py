@@ -7,6 +7,8 @@ still consider itself leader after the next one is elected.
 
 from __future__ import annotations
 
+from msgspec import UNSET, UnsetType
+
 from swimnomad.base.names import Value
 from swimnomad.errors import UsageError
 from swimnomad.protocol.raft.servers import TEXT_BYTES_MAX, ServerAddress, ServerId
@@ -46,6 +48,9 @@ class RaftConfig(Value, frozen=True):
     without a full snapshot transfer."""
     pre_vote: bool = True
     """Whether to run a pre-vote before each election; see `elections`."""
+    periodic_timer: bool | UnsetType = UNSET
+    """Whether a follower notices a silent leader only at periodic checks, as in hashicorp/raft;
+    see `elections`. Unset means no, and is left out of journals."""
 
     append_entries_max: int = 64
     """Maximum number of entries per message."""

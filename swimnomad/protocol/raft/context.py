@@ -268,6 +268,8 @@ class RaftContext:
         """Whether votes must be withheld because of recent contact with a leader."""
         if self.state is State.LEADER:
             return True
+        if self.config.periodic_timer:
+            return self.leader is not None
         return (
             self.leader is not None
             and self.last_contact is not None

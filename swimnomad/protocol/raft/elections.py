@@ -7,7 +7,12 @@ A partitioned server has no leader contact, and every election would increment i
 return, that higher term would depose a healthy leader. A server therefore first runs a pre-vote,
 which changes no terms and is denied by voters that still hear from a leader.
 
-Source: Ongaro 2014, §3.4, §4.2.3, §9.6.
+hashicorp/raft does not restart the election timer when the leader makes contact. It checks for
+silence every one to two timeouts, and a follower denies votes until its own check has failed. An
+election then needs a quorum of followers to have noticed, which takes about two timeouts instead of
+1.3. `periodic_timer` selects that behaviour.
+
+Source: Ongaro 2014, §3.4, §4.2.3, §9.6; hashicorp/raft v1.7.3, raft.go, runFollower, requestVote.
 """
 
 from __future__ import annotations
@@ -149,8 +154,11 @@ class Elections:
         if context.state is State.LEADER:
             return
         # Leader messages are too frequent to reset the timer each time, so check here instead.
-        due = self._patient_since + self._patience
+        timeout, is_periodic = context.config.heartbeat_timeout, context.config.periodic_timer
+        due = self._patient_since + (timeout if is_periodic else self._patience)
         if context.state is State.FOLLOWER and due > context.now:
+            if is_periodic:
+                due = context.now + context.stretch(timeout)
             context.set_timer(ElectionTimeout(), due)
             return
         context.set_leader(None)

@@ -52,11 +52,11 @@ class LeaderCheck(CheckKind, tag="leader"):
 
     def time_needed(self, cluster: ScenarioCluster, count: int) -> float:
         """Return the maximum duration of an election."""
-        return election_bound()
+        return election_bound(cluster.agent_values["raft_multiplier"])
 
     def reaction_time(self, cluster: ScenarioCluster, count: int) -> float:
         """Return the election bound: Raft notices a fault long before gossip does."""
-        return election_bound()
+        return self.time_needed(cluster, count)
 
     @property
     def expects_health(self) -> bool:
@@ -69,7 +69,11 @@ class LeaderCheck(CheckKind, tag="leader"):
         return f"{what} {self._servers()}"
 
     def _servers(self) -> str:
-        return named(self.by, self.scene.facts, "all servers")
+        facts = self.scene.facts
+        if self.by == ("*",) or facts.places.servers.issuperset(facts.lives):
+            return named(self.by, facts, "all servers")
+        servers = [name for name in facts.lives if name in facts.places.servers]
+        return named([name for name in servers if name in self._by] or self.by, facts)
 
     def begin(self, scene: Scene) -> None:
         super().begin(scene)
@@ -82,7 +86,7 @@ class LeaderCheck(CheckKind, tag="leader"):
 
     async def judge(self) -> Judgement:
         facts, backend = self.scene.facts, self.scene.backend
-        asked = [name for name in facts.running if name in self._by]
+        asked = [name for name in facts.running_servers if name in self._by]
         views = await backend.raft_views(asked)
         self._leaders, self._wrong = [], []
         for servers in facts.groups(asked):
@@ -138,7 +142,7 @@ class PeersCheck(CheckKind, tag="peers"):
 
     def time_needed(self, cluster: ScenarioCluster, count: int) -> float:
         """Return the convergence bound plus the time that the leader takes to react."""
-        return peers_bound(cluster.bound(count))
+        return peers_bound(cluster.bound(count), cluster.agent_values["raft_multiplier"])
 
     def begin(self, scene: Scene) -> None:
         super().begin(scene)
@@ -149,7 +153,7 @@ class PeersCheck(CheckKind, tag="peers"):
 
     async def judge(self) -> Judgement:
         scene, facts = self.scene, self.scene.facts
-        running = facts.running
+        running = facts.running_servers
         views = await scene.backend.raft_views(running)
         paused = {name for name, life in facts.lives.items() if life == "paused"}
         self._wrong = [
@@ -174,9 +178,8 @@ class PeersCheck(CheckKind, tag="peers"):
         facts = self.scene.facts
         region = facts.regions.get(name)
         seen = facts.views.get(name, {})
-        alive = {
-            one for one, how in seen.items() if how == "alive" and facts.regions.get(one) == region
-        }
+        near = (one for one in facts.places.servers if facts.regions.get(one) == region)
+        alive = {one for one in near if seen.get(one) == "alive"}
         for what, names in (("Raft peers", set(view.peers)), ("live members", alive | {name})):
             if missing := sorted(servers - names):
                 yield f"missing {what}: {some(missing)}"
@@ -260,8 +263,8 @@ class NoLostWritesCheck(WritesCheck, tag="no-lost-writes"):
     async def _all_tokens(self) -> TokenAnswer:
         backend = self.scene.backend
         # The run may have ended with a leader's death: the others need time for an election.
-        limit = backend.now + election_bound()
-        while (leader := await leading(backend, self.scene.facts.running)) is None:
+        limit = backend.now + election_bound(self.scene.cluster.agent_values["raft_multiplier"])
+        while (leader := await leading(backend, self.scene.facts.running_servers)) is None:
             if backend.now >= limit:
                 return TokenAnswer(AccessOutcome.NOT_DONE, why="there is no leader")
             await backend.wait_until(backend.now + LOOK_INTERVAL)

@@ -16,12 +16,15 @@ from swimnomad.scenario.files.reading import Reader, is_empty
 from swimnomad.scenario.products.catalog import product_named
 from swimnomad.scenario.products.product import Product
 from swimnomad.scenario.spec.cluster import ScenarioCluster
+from swimnomad.scenario.spec.quantities import NODES_MAX, Nodes
+from swimnomad.scenario.spec.targets import matching
 
 
 def read_cluster(reader: Reader, node: yaml.Node, folder: Path | None) -> ScenarioCluster:
     """Parse the `cluster` section.
 
     The settings of a `config` file become overrides, so the result does not depend on the file.
+    `clients` becomes a list of nodes.
     """
     found = reader.pairs(node, "cluster") if isinstance(node, yaml.MappingNode) else {}
     if "product" in found and not is_empty(found["product"]):
@@ -31,7 +34,16 @@ def read_cluster(reader: Reader, node: yaml.Node, folder: Path | None) -> Scenar
         read = partial(_read_named, folder=folder, product=reader.product)
         config = reader.quantity(found["config"], "cluster.config", read)
         reader.product = config.product
-    cluster: ScenarioCluster = reader.struct(node, ScenarioCluster, "cluster", others=("config",))
+    others = ("config", "clients")
+    cluster: ScenarioCluster = reader.struct(node, ScenarioCluster, "cluster", others=others)
+    if "clients" in found:
+        if "nodes" not in found and isinstance(cluster.servers, int):
+            cluster = msgspec.structs.replace(cluster, nodes=cluster.servers)
+        count = reader.read(found["clients"], int, "cluster.clients")
+        if cluster.regions or not 1 <= count + sum(cluster.sizes.values()) <= NODES_MAX:
+            text = f"expected a single region with at most {NODES_MAX} nodes"
+            reader.fail_at("cluster.clients", text)
+        cluster = _with_clients(cluster, count)
     if config is None:
         return cluster
     return msgspec.structs.replace(
@@ -41,6 +53,19 @@ def read_cluster(reader: Reader, node: yaml.Node, folder: Path | None) -> Scenar
         compat=cluster.compat if "compat" in found else config.product.compat,
         overrides={**config.settings, **cluster.overrides},
     )
+
+
+def _with_clients(cluster: ScenarioCluster, count: int) -> ScenarioCluster:
+    """Add the nodes `client-1` and so on, spread over the zones. The servers stay the same."""
+    places, clients = cluster.node_places, [f"client-{number + 1}" for number in range(count)]
+    cluster = msgspec.structs.replace(cluster, servers=cluster.server_names or tuple(places))
+    if not cluster.zones:
+        return msgspec.structs.replace(cluster, nodes=(*places, *clients))
+    zones: dict[str, Nodes] = {
+        zone: (*matching(zone, places, places), *clients[first :: len(cluster.zones)])
+        for first, zone in enumerate(cluster.zones)
+    }
+    return msgspec.structs.replace(cluster, zones=zones)
 
 
 def _read_named(name: str, folder: Path | None, product: Product | None) -> ProductConfig:

@@ -36,6 +36,7 @@ from swimnomad.scenario.files.validate_form import (
     why_unknown,
 )
 from swimnomad.scenario.files.yaml_nodes import TEXT_BYTES_MAX, compose
+from swimnomad.scenario.programs import with_default_timings
 from swimnomad.scenario.runtime.kinds import (
     STEP_TIMEOUT,
     CheckKind,
@@ -141,7 +142,7 @@ def read_step(text: str, before: Scenario, on: str) -> TimedStep:
 
 
 def read_overrides(text: str) -> dict[str, object]:
-    """Parse gossip settings in the form of `cluster.overrides`.
+    """Parse settings in the form of `cluster.overrides`.
 
     Raises:
         ConfigError: If a setting is invalid.
@@ -201,6 +202,8 @@ def _load(
         chosen = find_program(program, scenario.cluster)
         cluster = msgspec.structs.replace(scenario.cluster, program=chosen)
         scenario = msgspec.structs.replace(scenario, cluster=cluster)
+    if not {"cluster.profile", "cluster.scale"} & reader.lines.keys():
+        scenario = with_default_timings(scenario)
     with parser.errors.collect():
         for places in ("regions", "zones"):
             if getattr(scenario.cluster, places) and "cluster.nodes" in reader.lines:
@@ -246,6 +249,7 @@ class _Parser:
             if key not in parts:
                 self._is_complete = False
                 self._knows_nodes &= key in TOP_KEYS and key != "cluster"
+        parts["skip_idle"] = parts.pop("skip-idle", False)
         defaults = {"description": "", "cluster": ScenarioCluster(), "network": NetworkSpec()}
         return Scenario(**{**defaults, "duration": 0.0, "steps": (), "expect": (), **parts})
 
@@ -274,7 +278,7 @@ class _Parser:
             return self._readable(node, key, self.step)
         if key == "expect":
             return self._readable(node, key, self._expectation)
-        kinds = {"name": str, "description": str, "duration": Duration}
+        kinds = {"name": str, "description": str, "duration": Duration, "skip-idle": bool}
         return self._reader.read(node, kinds[key], key)
 
     def _readable(

@@ -9,6 +9,7 @@ import msgspec
 from swimnomad.base.faults import Latency
 from swimnomad.errors import UsageError
 from swimnomad.nomad.config.gossip_settings import gossip_settings
+from swimnomad.scenario.products.agent_settings import RAFT_TYPES
 from swimnomad.scenario.runtime.kinds import Condition, Scenario, TimedStep
 from swimnomad.scenario.spec.cluster import LinkSpec, NetworkSpec, ScenarioCluster
 from swimnomad.scenario.spec.problem import Problem, Problems, fields_of
@@ -48,7 +49,7 @@ def model_problems(scenario: Scenario) -> Problems:
         cluster, ScenarioCluster(product=cluster.product), "cluster", CLUSTER_KEYS
     )
     for name in cluster.overrides:
-        if not (cluster.product and name in WITHOUT_EFFECT):
+        if not (cluster.product and name in (*WITHOUT_EFFECT, *RAFT_TYPES)):
             yield from _word(name, "cluster.overrides", SETTINGS)
     try:
         if cluster.scale > 0:  # Other values are rejected for every backend.

@@ -29,7 +29,8 @@ from swimnomad.base.faults import QUANTILES_MAX, Bandwidth, Latency
 from swimnomad.base.names import Value
 from swimnomad.base.suggestions import choices
 from swimnomad.base.texts import printable
-from swimnomad.errors import UsageError
+from swimnomad.errors import KeyringError, UsageError
+from swimnomad.nomad.config.gossip_keys import decode_key
 from swimnomad.nomad.config.gossip_settings import SET_ELSEWHERE
 from swimnomad.scenario.files.errors import Errors, InvalidFile, read_each
 from swimnomad.scenario.files.traces import Traces
@@ -183,6 +184,12 @@ class Reader:
             if isinstance(node, yaml.ScalarNode):
                 return self.quantity(node, key, _parse_count)
             return self.read(node, tuple[str, ...], key)
+        if marker == "selection":
+            if isinstance(node, yaml.ScalarNode) and node.value.lstrip("-").isdecimal():
+                return self.quantity(node, key, _parse_int)
+            return self.read(node, tuple[str, ...], key)
+        if marker == "key":
+            return self.quantity(node, key, _parse_key)
         if marker == "settings":
             return self._settings(node, key)
         if marker == "product":
@@ -198,7 +205,7 @@ class Reader:
         return dict(zip(found, values, strict=True))
 
     def _settings(self, node: _Node, key: str) -> dict[str, object]:
-        """Read gossip settings, and return them under swimnomad's names."""
+        """Read settings, and return them under swimnomad's names."""
         settings: dict[str, object] = {}
 
         def read(value: _Node, written: str, full: str) -> None:
@@ -476,6 +483,16 @@ def _parse_bool(text: str) -> bool:
     if text in ("false", "False", "FALSE"):
         return False
     raise UsageError(f"expected true or false, got {text!r}")
+
+
+def _parse_key(text: str) -> bool | str:
+    if text.lower() in ("true", "false", ""):
+        return text.lower() == "true"
+    try:
+        decode_key(text)
+    except KeyringError:
+        raise UsageError("expected true, false, or a key of 16, 24 or 32 bytes in Base64") from None
+    return text
 
 
 def _parse_int(text: str, allowed: str = "a whole number of up to 9 digits") -> int:

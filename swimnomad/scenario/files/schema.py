@@ -76,6 +76,7 @@ def scenario_schema() -> Json:
     definitions["expectation"] = _words(CHECKS, _expectation_keys())
     cluster = _struct(ScenarioCluster)
     cluster["properties"]["config"] = _FILE
+    cluster["properties"]["clients"] = _kind(int)
     kind = cluster["properties"]["kind"]
     kind["properties"] = dict.fromkeys(BUILT_IN, kind["additionalProperties"])
     name = {"description": f"{', '.join(BUILT_IN)}, a key of programs, or a file", "type": "string"}
@@ -91,6 +92,7 @@ def scenario_schema() -> Json:
                 "cluster": {"anyOf": [cluster, _NOTHING]},
                 "network": {"anyOf": [_struct(NetworkSpec), _FILE, _NOTHING]},
                 "duration": _ref("duration"),
+                "skip-idle": _kind(bool),
                 "steps": {
                     "anyOf": [{"type": "array", "items": _ref("step")}, _ref("step"), _NOTHING]
                 },
@@ -227,6 +229,10 @@ def _annotated(marker: str) -> Json:
     if marker == "nodes":
         names = {"type": "array", "items": _kind(str), "minItems": 1}
         return {"anyOf": [{"type": "integer", "minimum": 1}, names]}
+    if marker == "selection":
+        return _kind(tuple[str, ...])
+    if marker == "key":
+        return {"type": ["string", "boolean"]}
     return _ref(marker)
 
 

@@ -13,6 +13,7 @@ step can refer to nodes and IDs that an earlier step introduced.
 from __future__ import annotations
 
 import math
+import re
 from collections.abc import Iterable, Sequence
 
 from swimnomad.base.faults import Latency
@@ -25,6 +26,7 @@ from swimnomad.scenario.files.validate_programs import (
     name_problems,
     pool_problems,
     program_problems,
+    setting_name_problems,
     unsupported,
 )
 from swimnomad.scenario.programs import programs_of
@@ -41,6 +43,8 @@ from swimnomad.scenario.runtime.kinds import (
 from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.scenario.spec.problem import Problem, Problems, key_of
 from swimnomad.scenario.spec.targets import (
+    CLIENTS,
+    SERVERS,
     TARGET_FIELDS,
     is_random,
     leader_region,
@@ -52,6 +56,7 @@ from swimnomad.scenario.spec.targets import (
 from swimnomad.scenario.spec.units import is_duration
 from swimnomad.scenario.spec.validate_cluster import cluster_problems, size_problems
 from swimnomad.scenario.spec.wiring import network_problems
+from swimnomad.scenario.steps.boots import BootStep, RestartStep, StartStep
 from swimnomad.scenario.steps.loops import (
     BATCH_ID,
     EACH,
@@ -60,13 +65,13 @@ from swimnomad.scenario.steps.loops import (
     RollingStep,
     all_steps,
 )
-from swimnomad.scenario.steps.nodes import RestartStep, StartStep
 
 STEPS_MAX = 100_000
 """Maximum number of executed steps; a few nested repeats would otherwise never end."""
 NAMES_SHOWN_MAX = 8
 ACTED_UPON = ("target", "peers", "side")
 """The step arguments that must select at least one node."""
+_REPLACEMENT = re.compile(r"-r[\d*?]+$")
 IN_A_CHECK = "a check takes node names, globs, zones, regions and `of STEP`"
 
 
@@ -102,7 +107,7 @@ class _Validator(Survey):
         later = [name for args in started for name in args.target]
         yield from _local(cluster_problems(scenario.cluster, self.on, later))
         yield from _local(program_problems(scenario.cluster, self.on))
-        yield from pool_problems(scenario.cluster, self._programs)
+        yield from pool_problems(scenario.cluster, self._programs, self.on)
         yield from _local(network_problems(scenario.network, self.places, self.on))
         for place, step in enumerate(scenario.steps):
             yield from self._step(step, f"steps[{place}]", is_repeated=False)
@@ -145,6 +150,8 @@ class _Validator(Survey):
         """Yield the errors in a step's arguments."""
         yield from _local(self._arguments(args, word, key))
         yield from args.problems(self, key)
+        if isinstance(args, BootStep):
+            yield from setting_name_problems(self._programs, args.changes, f"{key}.overrides")
         if isinstance(args, RestartStep):
             yield from self._restart(args, key)
         elif isinstance(args, RepeatStep):
@@ -194,7 +201,7 @@ class _Validator(Survey):
             yield from name_problems(self.cluster, args.program, f"{key}.program", self.on)
 
     def _repeated(self, args: RepeatStep, key: str) -> Problems:
-        length = _round_length(args)
+        length = minimum_length(args.steps)
         if 0 < args.every < length:
             text = f"{args.every:g} s is shorter than one round, which takes {length:g} s"
             yield Problem(f"{key}.every", text)
@@ -228,7 +235,7 @@ class _Validator(Survey):
             yield Problem(f"{key}.steps", "expected at least one step, got none")
         for place, inner in enumerate(steps):
             if isinstance(inner.args, StartStep) and not is_once:
-                text = "a node can be started only once; use restart"
+                text = "a node can be started only once; use restart, or replace for a new name"
                 yield Problem(f"{key}.steps[{place}]", text)
             yield from self._step(inner, f"{key}.steps[{place}]", is_repeated=True)
 
@@ -313,8 +320,14 @@ class _Validator(Survey):
                     if not 1 <= count <= len(self.names):
                         text = f"expected 1 to {len(self.names)} random nodes, got {target!r}"
                         yield Problem(where, text)
-                elif target and not matching(target, self.names, self.places):
+                elif target and not self._may_match(target):
                     yield Problem(where, self._unknown_target(target, key), is_local=True)
+
+    def _may_match(self, target: str) -> bool:
+        """Return whether a target matches a known node, or one that may have replaced it."""
+        has_replaced = any(step.word == "replace" for step in self.steps.values())
+        forms = (target, _REPLACEMENT.sub("", target)) if has_replaced else (target,)
+        return any(matching(form, self.names, self.places) for form in forms)
 
     def _unknown_target(self, target: str, key: str) -> str:
         """Return the error for an unknown target, with a suggestion if there is one."""
@@ -326,6 +339,8 @@ class _Validator(Survey):
             return f"`{EACH}` can only be used inside `rolling`"
         if self.cluster.zones or self.cluster.regions:
             text += f", {', '.join(self.cluster.zones or self.cluster.regions)}"
+        if target in (SERVERS, CLIENTS):
+            return f"the cluster has no {target}; use `cluster.servers` to make some nodes servers"
         if target in self.ids:
             return f"{text}; for the nodes of that step write `of {target}`"
         if form := rewritten(target):
@@ -364,12 +379,15 @@ def _length(step: TimedStep) -> float:
     """Return a step's minimum duration in seconds, which is known only for repeats."""
     if not isinstance(step.args, RepeatStep):
         return 0.0
-    return step.args.times * max(step.args.every, _round_length(step.args))
+    return step.args.times * max(step.args.every, minimum_length(step.args.steps))
 
 
-def _round_length(args: RepeatStep) -> float:
-    """Return the minimum duration of one round of a repeat, in seconds."""
-    return sum(_begin(step, 0.0) + _length(step) for step in args.steps)
+def minimum_length(steps: Sequence[TimedStep]) -> float:
+    """Return the minimum duration of consecutive steps, in seconds."""
+    end = 0.0
+    for step in steps:
+        end = _begin(step, end) + _length(step)
+    return end
 
 
 def _recurrence(args: StepKind, key: str) -> Problems:

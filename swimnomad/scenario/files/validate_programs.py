@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import itertools
 import re
 from collections.abc import Iterable, Sequence
 
@@ -14,6 +15,7 @@ from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.spec.problem import Problem, Problems, fields_of
 from swimnomad.scenario.spec.programs import BUILT_IN, OWN_AGENT, PLACEHOLDERS, Program
 from swimnomad.scenario.spec.targets import matching
+from swimnomad.scenario.spec.validate_cluster import no_clients
 
 UNIVERSAL = frozenset(
     {
@@ -156,7 +158,17 @@ def _texts(texts: Iterable[str], key: str) -> Problems:
                 yield Problem(key, f"unknown placeholder {{{name}}}; expected one of {known}")
 
 
-def pool_problems(cluster: ScenarioCluster, programs: Sequence[Program]) -> Problems:
+def setting_name_problems(programs: Sequence[Program], names: Iterable[str], key: str) -> Problems:
+    """Yield errors for settings that one of the programs does not have."""
+    for program, name in itertools.product(programs, names):
+        try:
+            if program.definition:
+                program.definition.setting(name)
+        except UsageError as error:
+            yield Problem(f"{key}.{name}", str(error))
+
+
+def pool_problems(cluster: ScenarioCluster, programs: Sequence[Program], on: str) -> Problems:
     """Yield errors for programs that cannot share a pool, or cannot take its settings."""
     pools = {one.launcher.pool: one.title for one in programs if one.launcher}
     if len(pools) > 1:
@@ -169,12 +181,15 @@ def pool_problems(cluster: ScenarioCluster, programs: Sequence[Program]) -> Prob
     if cluster.raft and len(products) > 1:
         one, other = (product.title for product in products[:2])
         yield Problem("cluster.raft", f"{one} and {other} cannot share a Raft cluster")
+    if cluster.has_clients and not capabilities(on).is_simulated:
+        for program in programs:
+            if program.definition and not program.definition.clients_gossip:
+                yield Problem("cluster.servers", no_clients(program.title))
+            elif "clients" not in program.features:
+                text = "clients need --on sim, or --on hosts with --program consul"
+                yield Problem("cluster.servers", text)
+    yield from setting_name_problems(programs, cluster.overrides, "cluster.overrides")
     for product in products:
-        for name in cluster.overrides:
-            try:
-                product.setting(name)
-            except UsageError as error:
-                yield Problem(f"cluster.overrides.{name}", str(error))
         is_follower = OWN_AGENT.definition in products and product is not OWN_AGENT.definition
         if is_follower and len(product.profiles) > 1:
             try:

@@ -51,6 +51,8 @@ def to_yaml(scenario: Scenario, comment: str = "") -> str:
         document["network"] = network
     if scenario.duration:
         document["duration"] = write_duration(scenario.duration)
+    if scenario.skip_idle:
+        document["skip-idle"] = True
     if scenario.steps:
         document["steps"] = [_step(step) for step in scenario.steps]
     if scenario.expect:
@@ -217,9 +219,9 @@ def written_value(value: Any, kind: Any) -> object:  # noqa: ANN401 - any value 
 
 def _annotated(value: Any, marker: str) -> object:  # noqa: ANN401 - any value of the model
     match marker:
-        case "nodes":
+        case "nodes" | "selection":
             return value if isinstance(value, int) else list(value)
-        case "product":
+        case "product" | "key":
             return value
         case "settings":
             return {name: written_value(item, SETTING_KINDS[name]) for name, item in value.items()}

@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from swimnomad.scenario.products.hints import ProductHints
+from swimnomad.scenario.products.joining import Joining
 from swimnomad.scenario.products.launch import (
     Launch,
     Launcher,
@@ -31,8 +32,10 @@ _FLAGS = {
 
 
 def _syntax(product: Product, changed: Mapping[str, object], _profile: Profile) -> str:
-    own = product.own_names(changed)
-    return "".join(f"--cluster.{name}={bare(value)}\n" for name, value in own.items())
+    texts = {name: bare(value) for name, value in changed.items()}
+    if "advertise_addr" in changed:
+        texts["advertise_addr"] = f"{changed['advertise_addr']}:9094"
+    return "".join(f"--cluster.{name}={text}\n" for name, text in product.own_names(texts).items())
 
 
 def _launch(node: NodeSetup) -> Launch:
@@ -58,6 +61,7 @@ _LAUNCHER = Launcher(
     members=MemberSource(
         url="http://{address}:9093/api/v2/status", path="cluster.peers", name="address"
     ),
+    changes={"log.level": "debug"},
 )
 
 _LOGS = LogFormat(
@@ -82,6 +86,7 @@ ALERTMANAGER = Product(
         "reconnect_timeout": 6 * 3600.0,
     },
     settings=_FLAGS,
+    agent_settings={"advertise_addr": "advertise-address"},
     layout=ConfigLayout(
         programs=("alertmanager",),
         markers=r"^(?:route|receivers)\.",
@@ -93,6 +98,12 @@ ALERTMANAGER = Product(
         flag_prefix="cluster",
         flags={flag: name for name, flag in _FLAGS.items()},
         zero_is_default=("reconnect_timeout",),
+    ),
+    joining=Joining(
+        port=9094,
+        addresses_at=("-cluster.peer", "additionalpeers"),
+        port_at=("-cluster.listen-address",),
+        label_at=("-cluster.label", "clusterlabel"),
     ),
     syntax=_syntax,
     launcher=_LAUNCHER,

@@ -10,7 +10,9 @@ from collections.abc import Mapping
 
 import msgspec
 
+from swimnomad.scenario.products.agent_settings import AGENT_TYPES, AgentDefaults
 from swimnomad.scenario.products.hints import ProductHints
+from swimnomad.scenario.products.joining import Joining
 from swimnomad.scenario.products.launch import (
     Launch,
     Launcher,
@@ -22,12 +24,16 @@ from swimnomad.scenario.products.launch import (
 from swimnomad.scenario.products.layout import ConfigLayout
 from swimnomad.scenario.products.log_format import SIGNALLED, LogFormat
 from swimnomad.scenario.products.product import Product, Profile
-from swimnomad.scenario.products.syntax import hcl_block, hcl_lines
+from swimnomad.scenario.products.syntax import hcl_blocks
 
 _IN_BLOCK = (
     *("gossip_interval", "gossip_nodes", "probe_interval", "probe_timeout"),
     *("retransmit_mult", "suspicion_mult"),
 )
+_BLOCKS = {"raft_multiplier": "performance", "cleanup_dead_servers": "autopilot"}
+"""The other settings that are not at the top level, each with its block."""
+_VERIFY = {name: f"encrypt_{name}" for name in ("verify_incoming", "verify_outgoing")}
+_JOIN_RETRY = 30.0
 _DEFAULTS = {
     "dead_node_reclaim_time": 30.0,
     "leave_propagate_delay": 3.0,
@@ -37,28 +43,22 @@ _DEFAULTS = {
 
 def _syntax(product: Product, changed: Mapping[str, object], profile: Profile) -> str:
     own = product.own_names(changed)
-    inside = {name: own.pop(name) for name in tuple(own) if name in _IN_BLOCK}
-    return hcl_block(f"gossip_{profile}", inside) + hcl_lines(own)
+    return hcl_blocks(own, {**dict.fromkeys(_IN_BLOCK, f"gossip_{profile}"), **_BLOCKS})
 
 
 def _launch(node: NodeSetup) -> Launch:
-    """Start a client agent, or a server if the cluster runs Raft."""
+    """Start a client agent or a server."""
     config: dict[str, object] = {
         "node_name": node.name,
         "bind_addr": node.host,
         "client_addr": node.host,
         "data_dir": str(node.data),
         "retry_join": node.seeds,
-        "retry_interval": "1s",
-        "leave_on_terminate": True,
         "disable_update_check": True,
         "encrypt": node.key,
-        "autopilot": {"cleanup_dead_servers": node.cleanup},
     }
     if node.servers:
-        # The multiplier 1 gives the Raft timings of Nomad and of the simulator.
         config |= {"server": True, "bootstrap_expect": node.servers}
-        config["performance"] = {"raft_multiplier": 1}
     files = {node.directory / "agent.json": json.dumps(config)}
     if node.gossip:
         files[node.directory / "gossip.hcl"] = node.gossip
@@ -86,11 +86,14 @@ _LAUNCHER = Launcher(
         peers="Stats.raft.latest_configuration",
     ),
     requests={
+        "leave": NodeRequest(url=_API + "/leave"),
         "join": NodeRequest(url=_API + "/join/{target}"),
         "force-leave": NodeRequest(url=_API + "/force-leave/{member}"),
         "prune": NodeRequest(url=_API + "/force-leave/{member}?prune=1"),
     },
-    features=frozenset({"encrypt"}),
+    features=frozenset({"encrypt", "clients", "write", "linearizable", "no-lost-writes"}),
+    changes={"disable_update_check": "true"},
+    key_values="http://{address}:8500/v1/kv",
 )
 
 _LAYOUT = ConfigLayout(
@@ -100,6 +103,18 @@ _LAYOUT = ConfigLayout(
     is_closed=True,
     keys={"reconnect_timeout": "reconnect_timeout"},
     zero_is_default=("reconnect_timeout",),
+)
+
+_JOINING = Joining(
+    port=8301,
+    rpc_byte=b"\x00",
+    roles=("consul", "node"),
+    addresses_at=("retry_join", "start_join", "-retry-join", "-join"),
+    port_at=("ports.serf_lan", "-serf-lan-port"),
+    key_at=("encrypt", "-encrypt"),
+    datacenter_at=("datacenter", "-datacenter"),
+    keyring_at=("data_dir", "-data-dir"),
+    keyring_file="serf/local.keyring",
 )
 
 _LOGS = LogFormat(
@@ -116,8 +131,17 @@ CONSUL = Product(
     title="Consul",
     aliases=("consul-lan",),
     defaults=_DEFAULTS,
-    settings={**{name: name for name in _IN_BLOCK}, "reconnect_timeout": "reconnect_timeout"},
+    settings={**{name: name for name in (*_IN_BLOCK, "reconnect_timeout")}, **_VERIFY},
+    # Pre-vote is on from 1.20. The default here is that of 1.7.3, which the tests compare with.
+    agent_defaults=AgentDefaults(
+        raft_multiplier=5, raft_protocol=3, raft_prevote_disabled=True, cleanup_dead_servers=True
+    ),
+    agent_settings={name: name for name in AGENT_TYPES},
+    raft_note="Elections were simulated as in Consul before 1.20; for later versions, "
+    "which elect a leader sooner, override raft_prevote_disabled with false.",
+    join_retry=_JOIN_RETRY,
     layout=_LAYOUT,
+    joining=_JOINING,
     serf=True,
     syntax=_syntax,
     launcher=_LAUNCHER,
@@ -146,6 +170,17 @@ CONSUL_WAN = Product(
     # Consul takes the default of `gossip_wan.gossip_nodes` from the LAN profile.
     defaults={**_DEFAULTS, "gossip_nodes": 3},
     settings={**CONSUL.settings, "reconnect_timeout": "reconnect_timeout_wan"},
+    agent_settings={"encrypt": "encrypt", "advertise_addr": "advertise_addr_wan"},
+    clients_gossip=False,
+    join_retry=_JOIN_RETRY,
+    joining=msgspec.structs.replace(
+        _JOINING,
+        port=8302,
+        addresses_at=("retry_join_wan", "start_join_wan", "-retry-join-wan", "-join-wan"),
+        port_at=("ports.serf_wan", "-serf-wan-port"),
+        datacenter_at=(),
+        keyring_file="serf/remote.keyring",
+    ),
     layout=msgspec.structs.replace(
         _LAYOUT, blocks=("gossip_wan",), keys={"reconnect_timeout_wan": "reconnect_timeout"}
     ),

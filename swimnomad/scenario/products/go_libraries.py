@@ -27,7 +27,10 @@ _MEMBERLIST_FIELDS = {
     "dead_node_reclaim_time": "DeadNodeReclaimTime",
     "compression": "EnableCompression",
     "packet_bytes_max": "UDPBufferSize",
+    "verify_incoming": "GossipVerifyIncoming",
+    "verify_outgoing": "GossipVerifyOutgoing",
 }
+_NODE_FIELDS = {"encrypt": "SecretKey", "advertise_addr": "AdvertiseAddr"}
 _SERF_FIELDS = {
     "reconnect_interval": "ReconnectInterval",
     "reconnect_timeout": "ReconnectTimeout",
@@ -79,6 +82,7 @@ MEMBERLIST = Product(
     profiles=("lan", "wan", "local"),
     defaults=WITHOUT_RECONNECT,
     settings=_MEMBERLIST_FIELDS,
+    agent_settings=_NODE_FIELDS,
     syntax=_memberlist,
 )
 
@@ -87,6 +91,7 @@ SERF_LIBRARY = Product(
     title="the Serf library",
     profiles=MEMBERLIST.profiles,
     settings={**_MEMBERLIST_FIELDS, **_SERF_FIELDS},
+    agent_settings=_NODE_FIELDS,
     serf=True,
     syntax=_serf,
 )

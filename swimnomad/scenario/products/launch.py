@@ -68,14 +68,14 @@ class NodeSetup(Value, frozen=True, kw_only=True):
     seeds: tuple[str, ...]
     """The gossip addresses of the nodes to join."""
     gossip: str
-    """The gossip settings in the product's syntax."""
+    """The changed settings, except for the key, in the product's syntax."""
     profile: str
     key: str
     """The gossip key in Base64, or empty."""
     servers: int
-    """The number of servers that elect a leader; 0 without Raft."""
-    cleanup: bool
-    """Whether Autopilot removes failed servers."""
+    """The number of servers that elect a leader; 0 if the node is not a server."""
+    may_leave: bool
+    """Whether the scenario has a step that makes a node leave."""
     region: str
     """The Nomad region, if the pool includes Nomad servers or swimnomad agents."""
     journal: Path | None
@@ -89,7 +89,11 @@ class Launch(Value, frozen=True):
 
 
 class Launcher(Value, frozen=True, kw_only=True, eq=False):
-    """Everything needed to run a product on the `hosts` backend."""
+    """Everything needed to run a product on the `hosts` backend.
+
+    A launcher sets names, addresses and directories, and what the scenario asks for. Any other
+    difference from the product's defaults must be listed in `changes`.
+    """
 
     binaries: tuple[str, ...]
     """The names to look for on PATH; empty for this installation's own agent."""
@@ -104,6 +108,12 @@ class Launcher(Value, frozen=True, kw_only=True, eq=False):
     """The request for each supported step; URLs get a PUT. Without `leave`, SIGTERM is sent."""
     features: frozenset[str] = frozenset()
     """The other optional steps, checks and `cluster` keys that the product supports."""
+    changes: Mapping[str, str] = msgspec.field(default_factory=dict)
+    """The settings that differ from the product's defaults in every run, with their values."""
+    leave_setting: str = ""
+    """The setting that is turned on if `NodeSetup.may_leave`, so that SIGTERM is a leave."""
+    key_values: str = ""
+    """The URL of Consul's key-value API, which `write` then uses in place of ACL tokens."""
 
 
 Placeholders = Mapping[str, str | Sequence[str]]

@@ -6,8 +6,11 @@ Source: hashicorp/nomad, nomad/config.go, DefaultConfig, and nomad/server.go, se
 from __future__ import annotations
 
 import json
+from collections.abc import Mapping
 
+from swimnomad.scenario.products.agent_settings import AgentDefaults
 from swimnomad.scenario.products.hints import ProductHints
+from swimnomad.scenario.products.joining import Joining
 from swimnomad.scenario.products.launch import (
     Launch,
     Launcher,
@@ -18,7 +21,26 @@ from swimnomad.scenario.products.launch import (
 )
 from swimnomad.scenario.products.layout import ConfigLayout
 from swimnomad.scenario.products.log_format import SIGNALLED, LogFormat
-from swimnomad.scenario.products.product import Product
+from swimnomad.scenario.products.product import Product, Profile
+from swimnomad.scenario.products.syntax import hcl_blocks
+
+NOMAD_BLOCKS = {
+    **dict.fromkeys(("raft_multiplier", "raft_protocol", "encrypt"), "server"),
+    "cleanup_dead_servers": "autopilot",
+    "advertise_addr": "advertise",
+}
+"""The block of each setting."""
+_CONSUL_OFF = ("auto_advertise", "server_auto_join", "client_auto_join")
+
+
+def nomad_syntax(changed: Mapping[str, object]) -> str:
+    """Format settings that are in `NOMAD_BLOCKS`."""
+    own = {"serf" if name == "advertise_addr" else name: value for name, value in changed.items()}
+    return hcl_blocks(own, {**NOMAD_BLOCKS, "serf": "advertise"})
+
+
+def _syntax(_product: Product, changed: Mapping[str, object], _profile: Profile) -> str:
+    return nomad_syntax(changed)
 
 
 def _launch(node: NodeSetup) -> Launch:
@@ -26,23 +48,23 @@ def _launch(node: NodeSetup) -> Launch:
     server: dict[str, object] = {
         "enabled": True,
         "bootstrap_expect": node.servers,
-        "num_schedulers": 1,
         "encrypt": node.key,
     }
     if node.seeds:
-        server["server_join"] = {"retry_join": node.seeds, "retry_interval": "1s"}
+        server["server_join"] = {"retry_join": node.seeds}
     config = {
         "name": node.name,
         "bind_addr": node.host,
         "data_dir": str(node.data),
-        "leave_on_terminate": True,
+        "leave_on_terminate": node.may_leave,
         "disable_update_check": True,
         "server": server,
-        "autopilot": {"cleanup_dead_servers": node.cleanup},
-        "consul": dict.fromkeys(("auto_advertise", "server_auto_join", "client_auto_join"), False),
+        "consul": dict.fromkeys(_CONSUL_OFF, False),
     }
-    path = node.directory / "agent.json"
-    return Launch(["agent", f"-config={path}"], {path: json.dumps(config)})
+    files = {node.directory / "agent.json": json.dumps(config)}
+    if node.gossip:
+        files[node.directory / "settings.hcl"] = node.gossip
+    return Launch(["agent", *(f"-config={path}" for path in files)], files)
 
 
 _API = "http://{address}:4646/v1/agent"
@@ -64,6 +86,22 @@ NOMAD_LAUNCHER = Launcher(
         "prune": NodeRequest(url=_API + "/force-leave?node={member}&prune=true"),
     },
     features=frozenset({"encrypt"}),
+    changes={"disable_update_check": "true", **{f"consul.{name}": "false" for name in _CONSUL_OFF}},
+    leave_setting="leave_on_terminate",
+)
+
+_JOINING = Joining(
+    port=4648,
+    rpc_byte=b"\x01",
+    roles=("nomad",),
+    addresses_at=(
+        *("server.server_join.retry_join", "server.server_join.start_join"),
+        *("server.retry_join", "server.start_join", "-retry-join", "-join"),
+    ),
+    port_at=("ports.serf",),
+    key_at=("server.encrypt", "-encrypt"),
+    keyring_at=("data_dir", "-data-dir"),
+    keyring_file="server/serf.keyring",
 )
 
 _LOGS = LogFormat(
@@ -77,10 +115,16 @@ NOMAD = Product(
     title="Nomad",
     profiles=("wan",),
     defaults={"reconnect_timeout": 72 * 3600.0},
+    agent_defaults=AgentDefaults(raft_protocol=3, cleanup_dead_servers=True),
+    agent_settings={name: name for name in NOMAD_BLOCKS},
+    clients_gossip=False,
+    join_retry=30.0,
+    syntax=_syntax,
     layout=ConfigLayout(
         programs=("nomad",),
         markers=r"^(?:region|datacenter|data_dir|server\.enabled|client\.enabled)$",
     ),
+    joining=_JOINING,
     serf=True,
     launcher=NOMAD_LAUNCHER,
     logs=_LOGS,

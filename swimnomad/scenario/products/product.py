@@ -18,7 +18,9 @@ from swimnomad.nomad.config.gossip_settings import (
 )
 from swimnomad.protocol.serf.config import SerfConfig
 from swimnomad.protocol.swim.config import PROFILES
+from swimnomad.scenario.products.agent_settings import AgentDefaults
 from swimnomad.scenario.products.hints import ProductHints
+from swimnomad.scenario.products.joining import Joining
 from swimnomad.scenario.products.launch import Launcher
 from swimnomad.scenario.products.layout import ConfigLayout
 from swimnomad.scenario.products.log_format import LogFormat
@@ -42,7 +44,19 @@ class Product(Value, frozen=True, kw_only=True, eq=False):
     defaults: Mapping[str, object] = msgspec.field(default_factory=dict)
     """Values that differ from the profile. Those not in `settings` are fixed."""
     settings: Mapping[str, str] = msgspec.field(default_factory=dict)
-    """The settings that users can change, each with the product's own name for it."""
+    """The gossip settings that users can change, each with the product's own name for it."""
+    agent_defaults: AgentDefaults = AgentDefaults()
+    agent_settings: Mapping[str, str] = msgspec.field(default_factory=dict)
+    """Like `settings`, for Raft, the gossip key and the advertise address."""
+    not_simulated: tuple[str, ...] = ()
+    """The product's own settings that affect membership or elections, but are not simulated.
+    A dotted name is a path in its configuration."""
+    clients_gossip: bool = True
+    """Whether agents that are not servers are members of the pool."""
+    join_retry: float = 2.0
+    """Seconds before an agent retries a failed initial join."""
+    raft_note: str = ""
+    """What a simulated result assumes about the version, unless pre-vote is set explicitly."""
     serf: bool = False
     """Whether the product runs Serf, with its events, queries and graceful leave."""
     packets: Literal["udp", "tcp"] = "udp"
@@ -52,6 +66,8 @@ class Product(Value, frozen=True, kw_only=True, eq=False):
     """Formats settings and a profile as configuration; None if nothing can be configured."""
     layout: ConfigLayout | None = None
     """Where the settings are in the product's configuration; None if that cannot be read."""
+    joining: Joining = Joining()
+    """The gossip port, and where the configuration has the key, label and join addresses."""
     logs: LogFormat | None = None
     """How to recognise the product's logs; None for a library."""
     hints: ProductHints = ProductHints()
@@ -65,21 +81,28 @@ class Product(Value, frozen=True, kw_only=True, eq=False):
         return self.profiles[0]
 
     @property
+    def changeable(self) -> dict[str, str]:
+        """All settings that users can change, each with the product's own name for it."""
+        return {**self.settings, **self.agent_settings}
+
+    @property
     def synonyms(self) -> dict[str, str]:
         """The product's configuration keys, each with swimnomad's name for it.
 
         The exported fields of Go structs are not keys, and one of them negates its setting.
         """
-        return {own: ours for ours, own in self.settings.items() if own.islower()}
+        return {own: ours for ours, own in self.changeable.items() if own.islower()}
 
     def values(
         self, changed: Mapping[str, object] | None = None, profile: Profile | None = None
     ) -> dict[str, object]:
-        """Return the effective value of every gossip setting, after applying `changed`."""
+        """Return the effective value of every setting, after applying `changed`."""
         given = {**self.defaults, **(changed or {})}
         base = SerfConfig(swim=gossip_settings(profile or self.profile))
         config = serf_settings(given, base)
         return {
+            **msgspec.structs.asdict(self.agent_defaults),
+            **given,
             **{name: getattr(config.swim, name) for name in SWIM_TYPES},
             **{name: getattr(config, name) for name in SERF_TYPES},
         }
@@ -90,15 +113,22 @@ class Product(Value, frozen=True, kw_only=True, eq=False):
         Raises:
             UsageError: If users of the product cannot change such a setting.
         """
-        if name in self.settings:
+        settings, synonyms = self.changeable, self.synonyms
+        if name in settings:
             return name
-        if name in self.synonyms:
-            return self.synonyms[name]
-        if not self.settings:
-            raise UsageError(f"{self.title} has no setting {name!r}, nor any other gossip setting")
-        known = [own if own in self.synonyms else ours for ours, own in self.settings.items()]
-        hint = did_you_mean(name, known) if name not in {*SWIM_TYPES, *SERF_TYPES} else ""
-        raise UsageError(f"{self.title} has no setting {name!r}; it has {', '.join(known)}{hint}")
+        if name in synonyms:
+            return synonyms[name]
+        plain = name.replace("-", "_").lower()
+        if any(plain in (key, key.rpartition(".")[2]) for key in self.not_simulated):
+            raise UsageError(f"{name} is a setting of {self.title}, but it is not simulated")
+        known = [own if own in synonyms else ours for ours, own in settings.items()]
+        if name in {*SWIM_TYPES, *SERF_TYPES}:
+            problem, hint = f"{self.title} has no setting {name!r}", ""
+        else:  # The product may have it, since the definitions list only some of its settings.
+            problem = f"{name!r} is not a simulated setting of {self.title}"
+            hint = did_you_mean(name, known)
+        others = f"expected one of {', '.join(known)}" if known else "it has no gossip settings"
+        raise UsageError(f"{problem}; {others}{hint}")
 
     def render(self, changed: Mapping[str, object], profile: Profile | None = None) -> str:
         """Format settings in the product's syntax, in the given order.
@@ -123,4 +153,4 @@ class Product(Value, frozen=True, kw_only=True, eq=False):
 
     def own_names(self, changed: Mapping[str, object]) -> dict[str, object]:
         """Return the settings under the product's own names."""
-        return {self.settings[name]: value for name, value in changed.items()}
+        return {self.changeable[name]: value for name, value in changed.items()}

@@ -10,6 +10,7 @@ from collections.abc import Mapping
 
 from swimnomad.nomad.config.tags import NOMAD_VERSION
 from swimnomad.scenario.products.hints import ProductHints
+from swimnomad.scenario.products.joining import Joining
 from swimnomad.scenario.products.launch import (
     Launch,
     Launcher,
@@ -34,7 +35,7 @@ def _launch(node: NodeSetup) -> Launch:
     config, keyring = node.directory / "gossip.json", node.data / "keyring"
     files = {config: node.gossip}
     arguments = ["agent", f"-config-file={config}", f"-bind={node.host}:{_PORT}"]
-    arguments += [f"-snapshot={node.data / 'snapshot'}", "-rejoin", "-retry-interval=1s"]
+    arguments.append(f"-snapshot={node.data / 'snapshot'}")  # The data that `restart` keeps.
     arguments += [f"-retry-join={seed}" for seed in node.seeds]
     if node.region:  # Nomad's servers admit only members that are named and tagged like them.
         tags = {"role": "nomad", "region": node.region, "dc": "dc1", "port": "4647", "vsn": "1"}
@@ -73,6 +74,7 @@ _LAUNCHER = Launcher(
         "key-rotate": _command("keys", "-{action}={key}"),
     },
     features=frozenset({"encrypt", "event-delivered", "query-answered"}),
+    changes={"snapshot_path": "set"},
 )
 
 _LOGS = LogFormat(
@@ -88,12 +90,20 @@ SERF_AGENT = Product(
     aliases=("serf-agent",),
     profiles=("lan", "wan", "local"),
     settings={name: name for name in _SETTINGS},
+    agent_settings={"encrypt": "encrypt_key", "advertise_addr": "advertise"},
+    join_retry=30.0,
     layout=ConfigLayout(
         programs=("serf",),
         markers=r"^(?:bind|node_name|discover|encrypt_key|event_handlers|rpc_addr|snapshot_path)$",
         keys={name: name for name in ("profile", *_SETTINGS)},
         profile="lan",
         zero_is_default=_SETTINGS,
+    ),
+    joining=Joining(
+        addresses_at=("start_join", "retry_join", "-join", "-retry-join"),
+        port_at=("bind", "-bind"),
+        key_at=("encrypt_key", "-encrypt"),
+        keyring_at=("keyring_file", "-keyring-file"),
     ),
     serf=True,
     syntax=_syntax,

@@ -26,6 +26,7 @@ SWARM = Product(
     title="Docker Swarm",
     aliases=("docker-swarm", "docker"),
     defaults={"reconnect_interval": 1.0},
+    agent_settings={"advertise_addr": "advertise-addr"},
     logs=_LOGS,
     hints=ProductHints(
         port="port 7946",

@@ -8,19 +8,22 @@ from msgspec.structs import replace
 
 from swimnomad.nomad.config.blocks import GossipConfig
 from swimnomad.nomad.config.gossip_settings import SERF_TYPES, SWIM_TYPES
+from swimnomad.scenario.products.agent_settings import AGENT_TYPES
 from swimnomad.scenario.products.launch import (
     Launch,
     NodeRequest,
     NodeSetup,
 )
 from swimnomad.scenario.products.layout import ConfigLayout
-from swimnomad.scenario.products.nomad import NOMAD, NOMAD_LAUNCHER
+from swimnomad.scenario.products.nomad import NOMAD, NOMAD_BLOCKS, NOMAD_LAUNCHER, nomad_syntax
 from swimnomad.scenario.products.product import Product, Profile
 from swimnomad.scenario.products.syntax import hcl_block
 
 
 def _syntax(_product: Product, changed: Mapping[str, object], profile: Profile) -> str:
-    return hcl_block("gossip", {"profile": profile, **changed})
+    gossip = {name: value for name, value in changed.items() if name not in AGENT_TYPES}
+    others = {name: value for name, value in changed.items() if name in NOMAD_BLOCKS}
+    return hcl_block("gossip", {"profile": profile, **gossip}) + nomad_syntax(others)
 
 
 def _launch(node: NodeSetup) -> Launch:
@@ -43,6 +46,8 @@ _LAUNCHER = replace(
     binaries=(),
     launch=_launch,
     requests={**NOMAD_LAUNCHER.requests, "leave": _LEAVE},
+    changes={},
+    leave_setting="",
 )
 
 SWIMNOMAD = Product(
@@ -50,6 +55,7 @@ SWIMNOMAD = Product(
     title="swimnomad",
     profiles=("lan", "wan", "local", "nomad", "paper"),
     settings={name: name for name in (*SWIM_TYPES, *SERF_TYPES)},
+    agent_settings={name: name for name in AGENT_TYPES},
     layout=ConfigLayout(
         programs=("swimnomad",),
         markers=r"^gossip\.",
@@ -57,6 +63,7 @@ SWIMNOMAD = Product(
         profile=GossipConfig().profile,
         not_simulated=("scale", "compat"),
     ),
+    joining=replace(NOMAD.joining, label_at=("gossip.label",)),
     serf=True,
     compat="safe",
     syntax=_syntax,

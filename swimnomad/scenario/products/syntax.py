@@ -33,6 +33,15 @@ def hcl_block(name: str, settings: Mapping[str, object]) -> str:
     return f"{name} {{\n{hcl_lines(settings, '  ')}}}\n" if settings else ""
 
 
+def hcl_blocks(settings: Mapping[str, object], blocks: Mapping[str, str]) -> str:
+    """Return settings as HCL, each in its block or, if `blocks` lacks it, at the top level."""
+    grouped: dict[str, dict[str, object]] = {}
+    for name, value in settings.items():
+        grouped.setdefault(blocks.get(name, ""), {})[name] = value
+    top = grouped.pop("", {})
+    return "".join(hcl_block(block, its) for block, its in grouped.items()) + hcl_lines(top)
+
+
 def bare(value: object) -> str:
     """Format a duration, number or boolean for YAML or a flag."""
     return duration_text(value) if isinstance(value, float) else json.dumps(value)

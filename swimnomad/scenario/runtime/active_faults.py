@@ -15,6 +15,8 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Literal
 
+from msgspec.structs import replace
+
 from swimnomad.base.faults import LinkFault
 from swimnomad.base.names import Value
 from swimnomad.errors import OperationError
@@ -177,6 +179,22 @@ class LastingFaults:
         if node in self.cut_off():
             self.facts.excuse((node,))
         await self.install()
+
+    def inherit(self, old: str, new: str) -> None:
+        """Extend the link faults of a node to the node that replaces it."""
+
+        def extended(names: Collection[str]) -> tuple[str, ...]:
+            return (*names, new) if old in names else tuple(names)
+
+        for rules in (self._standing, self._rules):
+            for name, rule in rules.items():
+                rules[name] = replace(
+                    rule, targets=extended(rule.targets), peers=extended(rule.peers)
+                )
+        for cause in self._causes.values():
+            fault = self._logged[cause]
+            fault.nodes = fault.nodes and frozenset(extended(fault.nodes))
+            fault.other_side = fault.other_side and frozenset(extended(fault.other_side))
 
     def forget(self, node: str) -> None:
         """Forget the faults that were installed in a node's process, which has exited."""

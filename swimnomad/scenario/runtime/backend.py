@@ -12,16 +12,11 @@ from typing import Any, Protocol, TypeVar
 
 from swimnomad.base.faults import Latency, LinkFault
 from swimnomad.base.names import Value
-from swimnomad.errors import UsageError
 from swimnomad.protocol.serf.inputs import KeyAction
 from swimnomad.scenario.runtime.tokens import Then, TokenRequest
-from swimnomad.scenario.spec.cluster import DiskCrash, NetworkSpec, ScenarioCluster
-from swimnomad.scenario.spec.programs import Program
+from swimnomad.scenario.spec.cluster import DiskCrash, NetworkSpec, NodeSettings, ScenarioCluster
 
 T = TypeVar("T")
-
-FIRST_KEY = bytes(range(32))
-"""The initial gossip key of an encrypted cluster."""
 
 OPERATION_TIMEOUT = 120.0
 """Seconds after which a join or leave without a result counts as indeterminate."""
@@ -78,7 +73,9 @@ class Backend(Protocol):
         """Schedule an instantaneous action, which runs even while a step is in progress."""
         ...
 
-    async def start(self, name: str, region: str, join: Sequence[str], copy_of: str = "") -> None:
+    async def start(
+        self, name: str, settings: NodeSettings, region: str, join: Sequence[str], copy_of: str = ""
+    ) -> None:
         """Boot a new node, with a copy of the disk of the server `copy_of` if that is given."""
         ...
 
@@ -89,18 +86,14 @@ class Backend(Protocol):
     async def restart(
         self,
         name: str,
+        settings: NodeSettings,
         *,
         same_data: bool,
         new_address: bool,
         join: Sequence[str],
-        label: str | None = None,
     ) -> None:
-        """Restart a dead node, with a new label if one is given."""
+        """Restart a dead node with these settings."""
         ...
-
-    def set_program(self, name: str, program: Program) -> None:
-        """Select the program that a dead node runs after its restart."""
-        raise UsageError(f"other programs are not supported on {self.name}")
 
     async def join(self, names: Sequence[str], to: Sequence[str]) -> None:
         """Join nodes to others, and wait for the result."""
@@ -202,8 +195,11 @@ class Backend(Protocol):
         """Return the Raft state of running servers, skipping any that are unresponsive."""
         ...
 
-    def ask(self, name: str, request: TokenRequest, then: Then) -> None:
-        """Send a client request to a node, running or not, with a timeout of `ANSWER_TIME`."""
+    def ask(self, name: str, request: TokenRequest, then: Then, *, is_local: bool = False) -> None:
+        """Send a client request to a node, running or not, with a timeout of `ANSWER_TIME`.
+
+        A client that `is_local` is on the node's side of any partition.
+        """
         ...
 
     async def usage(self) -> dict[str, Usage]:

@@ -1,6 +1,6 @@
 """Clients that write and read ACL tokens during a scenario, and record their history.
 
-Each client sends one request at a time, to a random server in any state, and times out after a few
+Each client sends one request at a time, to a random node in any state, and times out after a few
 seconds. There are two kinds of token:
 
 - A few registers are renamed and read repeatedly. Their history must be linearizable.
@@ -11,6 +11,7 @@ seconds. There are two kinds of token:
 from __future__ import annotations
 
 import random
+from collections.abc import Sequence
 
 import msgspec
 
@@ -18,7 +19,8 @@ from swimnomad.scenario.runtime.backend import Backend
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.linearizability import AccessKind, AccessOutcome, KeyAccess
 from swimnomad.scenario.runtime.observer import OperationEnded
-from swimnomad.scenario.runtime.tokens import TokenAnswer, TokenRequest
+from swimnomad.scenario.runtime.tokens import Then, TokenAnswer, TokenRequest
+from swimnomad.scenario.spec.targets import Names
 
 REGISTERS = 4
 """Number of tokens that are written repeatedly."""
@@ -36,7 +38,8 @@ class Clients:
         place: The step's position in the file, which is used in client names.
         backend: The cluster.
         facts: Provides the servers, and records the history.
-        rng: Picks the client, operation and server of each request.
+        rng: Picks the client, operation and node of each request.
+        source: The nodes whose agents the clients use; empty for all.
     """
 
     def __init__(
@@ -46,11 +49,14 @@ class Clients:
         backend: Backend,
         facts: Facts,
         rng: random.Random,
+        source: Sequence[str] = (),
     ) -> None:
         self._backend = backend
         self._facts = facts
         self._history = facts.history
         self._rng = rng
+        self._source = Names(source or ("*",), facts.places)
+        self._is_local = bool(source)
         self._idle = [f"client-{place}.{number}" for number in range(1, count + 1)]
         self.names = frozenset(self._idle)
         self._registers: dict[str, str] = {}
@@ -64,7 +70,7 @@ class Clients:
             return
         rng = self._rng
         client = self._idle.pop(rng.randrange(len(self._idle)))
-        server = rng.choice(list(self._facts.lives))
+        server = rng.choice([name for name in self._facts.current if name in self._source])
         if len(self._registers) + self._making < REGISTERS:
             self._create(client, server, "register")
             return
@@ -91,7 +97,7 @@ class Clients:
                 if answer.outcome is AccessOutcome.DONE:
                     self._registers[name] = answer.accessor
 
-        self._backend.ask(server, TokenRequest("create", name=name), then)
+        self._ask(server, TokenRequest("create", name=name), then)
 
     def _use(self, client: str, server: str, key: str, *, is_read: bool) -> None:
         """Read or rename a register."""
@@ -108,7 +114,10 @@ class Clients:
             self._finish(server, access, answer.outcome)
 
         request = TokenRequest("read" if is_read else "rename", accessor, value or "")
-        self._backend.ask(server, request, then)
+        self._ask(server, request, then)
+
+    def _ask(self, node: str, request: TokenRequest, then: Then) -> None:
+        self._backend.ask(node, request, then, is_local=self._is_local)
 
     def _finish(self, server: str, access: KeyAccess, outcome: AccessOutcome) -> None:
         """Report a completed operation to the observer, and free its client."""

@@ -25,6 +25,7 @@ from collections.abc import (
     MutableMapping,
 )
 from contextlib import contextmanager
+from itertools import count
 from typing import Literal, TypeVar
 
 from swimnomad.base.names import Value
@@ -47,7 +48,7 @@ from swimnomad.scenario.runtime.observer import (
 from swimnomad.scenario.runtime.outages import Cause, Outage, Outages
 from swimnomad.scenario.runtime.pair_watch import Allowed, KindOf, PairWatch
 from swimnomad.scenario.runtime.tokens import History
-from swimnomad.scenario.spec.targets import OfStep
+from swimnomad.scenario.spec.targets import NodePlaces, OfStep
 from swimnomad.sim.traffic import MtuCounts
 
 Seen = Literal["alive", "failed", "left", "none"]
@@ -81,8 +82,12 @@ class Facts:
         """The label of each node that has one. Different labels mean different clusters."""
         self.regions: dict[str, str] = {}
         """Region of every node."""
-        self.places: dict[str, str] = {}
+        self.places = NodePlaces()
         """Zone of every node, or its region if it is in no zone."""
+        self.successors: dict[str, str] = {}
+        """The node that has replaced each replaced node."""
+        self.origins: dict[str, str] = {}
+        """For each replacement, the first node in its line."""
         self.hits: dict[str, tuple[str, ...]] = {}
         """The nodes that each step with an ID acted on most recently."""
         self.ended: set[str] = set()
@@ -135,6 +140,29 @@ class Facts:
         """The nodes that are running and not paused, in order of first boot."""
         return [name for name, life in self.lives.items() if life == "running"]
 
+    @property
+    def running_servers(self) -> list[str]:
+        """The running nodes that take part in Raft."""
+        return [name for name in self.running if name in self.places.servers]
+
+    @property
+    def current(self) -> list[str]:
+        """The nodes that have not been replaced, in order of first boot."""
+        return [name for name in self.lives if name not in self.successors]
+
+    def successor(self, name: str) -> str:
+        """Return the node that has a node's place now."""
+        while name in self.successors:
+            name = self.successors[name]
+        return name
+
+    def replace(self, name: str) -> str:
+        """Note that a node is being replaced, and return the name of the new node."""
+        origin = self.origins.get(name, name)
+        new = next(one for turn in count(1) if (one := f"{origin}-r{turn}") not in self.lives)
+        self.successors[name], self.origins[new] = new, origin
+        return new
+
     def set_label(self, name: str, label: str) -> None:
         """Set the label that a stopped node will boot with."""
         assert self.lives.get(name) not in ("running", "paused")
@@ -168,7 +196,7 @@ class Facts:
         """Return since when active partitions have separated a server from a quorum, or None."""
         # Dead servers are left out, since they may no longer be voters.
         pool = self.pool_of(server)
-        reachable = {one for one in self.running if self.pool_of(one) == pool} | {server}
+        reachable = {one for one in self.running_servers if self.pool_of(one) == pool} | {server}
         quorum = len(reachable) // 2 + 1
         for fault in self.faults.all:
             if fault.end == math.inf and fault.other_side is not None:

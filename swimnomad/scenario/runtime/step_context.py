@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import random
-from collections.abc import Sequence
+from collections.abc import Container, Sequence
 from dataclasses import dataclass
 from typing import TypeVar
 
@@ -12,16 +12,24 @@ import msgspec
 from swimnomad.errors import UsageError
 from swimnomad.scenario.runtime.active_faults import LastingFaults
 from swimnomad.scenario.runtime.agenda import Agenda
-from swimnomad.scenario.runtime.backend import FIRST_KEY, Backend
+from swimnomad.scenario.runtime.backend import Backend
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.observer import Life
-from swimnomad.scenario.spec.cluster import ScenarioCluster
+from swimnomad.scenario.spec.cluster import NodeSettings, ScenarioCluster
 from swimnomad.scenario.spec.targets import TARGET_FIELDS, leader_region, of_step, resolve
 
 Args = TypeVar("Args", bound=msgspec.Struct)
 ANY_LIFE: tuple[Life, ...] = ("running", "paused", "killed", "left")
 JOIN_SEEDS_MAX = 3
 """Maximum number of running nodes that a started or restarted node joins."""
+
+
+class _SettingsByNode(dict[str, NodeSettings]):
+    def __init__(self, cluster: ScenarioCluster) -> None:
+        self._cluster = cluster
+
+    def __missing__(self, name: str) -> NodeSettings:
+        return self._cluster.node_settings(name)
 
 
 @dataclass(eq=False, repr=False)
@@ -37,8 +45,10 @@ class StepContext:
     def __post_init__(self) -> None:
         self.lasting = LastingFaults(self.cluster, self.backend, self.facts, self.agenda)
         """The active faults."""
-        self.key = FIRST_KEY
+        self.key = self.cluster.key_of(True)
         """The current gossip key, if the cluster is encrypted."""
+        self.settings = _SettingsByNode(self.cluster)
+        """The settings of each node's latest start."""
         self.acting = ""
         """The ID of the current step; empty if it has none."""
 
@@ -47,17 +57,25 @@ class StepContext:
         if self.acting:
             self.facts.set_hits(self.backend.now, self.acting, tuple(names))
 
-    def choose(self, targets: Sequence[str], *lives: Life) -> tuple[str, ...]:
+    def choose(
+        self, targets: Sequence[str], *lives: Life, among: Container[str] | None = None
+    ) -> tuple[str, ...]:
         """Return the selected nodes, which must be in one of the given states (default: any).
+
+        With `among`, globs and random picks select only those nodes.
 
         Raises:
             UsageError: If a target matches no node, or a node in another state.
         """
         facts, lives = self.facts, lives or ANY_LIFE
-        eligible = [name for name, life in facts.lives.items() if life in lives]
+        eligible = [name for name in facts.current if facts.lives[name] in lives]
+        if among is not None:
+            eligible = [name for name in eligible if name in among]
         names = resolve(targets, list(facts.lives), eligible, self.rng, facts.places)
         for name in names:
-            if name not in eligible:
+            if name in facts.successors and lives is not ANY_LIFE:
+                raise UsageError(f"{name} has been replaced by {facts.successor(name)}")
+            if facts.lives[name] not in lives:
                 allowed = " or ".join(lives)
                 raise UsageError(f"{name} is {facts.lives[name]}; it must be {allowed}")
         self.note_hit(names)
@@ -70,6 +88,28 @@ class StepContext:
     def seeds(self, name: str) -> list[str]:
         """Return the nodes that a booting node joins: the first few running in its cluster."""
         return self.facts.running_with(name)[:JOIN_SEEDS_MAX]
+
+    async def boot(
+        self,
+        name: str,
+        settings: NodeSettings,
+        region: str,
+        *,
+        joins: bool = True,
+        copy_of: str = "",
+    ) -> None:
+        """Start a new node. It takes the place of the node that it replaces, if any."""
+        facts = self.facts
+        self.settings[name] = settings
+        facts.set_label(name, settings.label)
+        facts.regions[name] = region
+        facts.places[name] = facts.places.get(facts.origins.get(name, ""), region)
+        if settings.is_server:
+            facts.places.servers.add(name)
+        seeds = self.seeds(name) if joins else []
+        facts.set_lives(self.backend.now, {name: "running"})
+        await self.backend.start(name, settings, region, seeds, copy_of)
+        await self.lasting.node_runs(name)
 
     async def settled(self, args: Args) -> Args:
         """Return the arguments with `leader` and `of STEP` replaced by node names.
@@ -99,7 +139,7 @@ class StepContext:
         if (region := leader_region(target)) is None:
             return (target,)
         leaders: list[str] = []
-        for servers in facts.groups(facts.running):
+        for servers in facts.groups(facts.running_servers):
             if region in ("", facts.regions.get(servers[0])):
                 if (leader := await leading(self.backend, servers)) is None:
                     raise UsageError(f"{target}: there is no leader at this point of the run")

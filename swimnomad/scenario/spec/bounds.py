@@ -97,16 +97,16 @@ def convergence_bound(
     )
 
 
-def election_bound() -> float:
+def election_bound(multiplier: float = 1.0) -> float:
     """Return the maximum time in seconds for a connected majority to elect a leader."""
-    raft = timings()
+    raft = timings(multiplier)
     return 2 * raft["heartbeat_timeout"] + ELECTION_ROUNDS * 2 * raft["election_timeout"]
 
 
-def peers_bound(gossip: ConvergenceBound) -> float:
+def peers_bound(gossip: ConvergenceBound, multiplier: float = 1.0) -> float:
     """Return the maximum time in seconds for Raft's peer set to match gossip."""
     forced_out = AUTOPILOT_INTERVAL + gossip.spread + gossip.push_pull
-    return gossip.total + election_bound() + forced_out + SWEEP_INTERVAL
+    return gossip.total + election_bound(multiplier) + forced_out + SWEEP_INTERVAL
 
 
 def push_pull_scale(nodes: int) -> int:

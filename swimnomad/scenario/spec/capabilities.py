@@ -34,6 +34,8 @@ class Capabilities(Value, frozen=True, kw_only=True):
     """Whether a node can be limited to a fraction of a CPU."""
     runs_programs: bool = False
     """Whether nodes can run programs other than swimnomad's agent."""
+    has_node_settings: bool = False
+    """Whether nodes can differ in their settings and in their role."""
     exposes_api: bool = True
     """Whether other programs on this machine can reach the agents' HTTP APIs."""
 
@@ -43,13 +45,18 @@ CAPABILITIES: Mapping[str, Capabilities] = {
         is_simulated=True,
         has_journal=True,
         has_all_steps=True,
+        has_node_settings=True,
         simulates_links=True,
         has_cpu_limits=True,
         exposes_api=False,
     ),
     "live": Capabilities(nodes_max=LOCAL_NODES_MAX, has_tcp_loss=False),
     "hosts": Capabilities(
-        nodes_max=LOCAL_NODES_MAX, has_cpu_limits=True, runs_programs=True, exposes_api=False
+        nodes_max=LOCAL_NODES_MAX,
+        has_cpu_limits=True,
+        runs_programs=True,
+        has_node_settings=True,
+        exposes_api=False,
     ),
     "compose": Capabilities(),
     "model": Capabilities(

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections import Counter
+from collections.abc import Mapping
 from functools import lru_cache
 from typing import Any, Literal
 
@@ -9,12 +11,22 @@ import msgspec
 
 from swimnomad.base.faults import Bandwidth, Latency
 from swimnomad.base.names import Value
+from swimnomad.nomad.config.gossip_keys import decode_key
+from swimnomad.scenario.products.agent_settings import AGENT_TYPES
 from swimnomad.scenario.products.catalog import product_named
 from swimnomad.scenario.products.product import Product, Profile
 from swimnomad.scenario.spec.bounds import ConvergenceBound, convergence_bound
 from swimnomad.scenario.spec.programs import OWN_AGENT, Program
-from swimnomad.scenario.spec.quantities import Duration, Nodes, Period, ProductName, Settings, Share
-from swimnomad.scenario.spec.targets import matching
+from swimnomad.scenario.spec.quantities import (
+    Duration,
+    Nodes,
+    Period,
+    ProductName,
+    Selection,
+    Settings,
+    Share,
+)
+from swimnomad.scenario.spec.targets import NodePlaces, matching
 from swimnomad.sim.cluster import node_names
 
 Targets = tuple[str, ...]
@@ -23,6 +35,26 @@ DiskCrash = Literal["keep", "lose", "tear"]
 """What a crash does to the latest disk write: it may complete, is lost, or is half written."""
 _IMPLIED: Any = ""
 """Placeholder for a default that depends on the product; `__post_init__` replaces it."""
+FIRST_KEY = bytes(range(32))
+"""The gossip key of an encrypted cluster, unless its scenario names another."""
+
+
+class NodeSettings(Value, frozen=True, kw_only=True):
+    """Everything that a node is configured with at one of its starts."""
+
+    values: Mapping[str, Any]
+    """Every setting of `AGENT_TYPES`, and the gossip settings that replace the profile's."""
+    key: bytes = b""
+    """The gossip key, if any. If it is unchanged at a restart, a stored keyring is used."""
+    label: str = ""
+    program: Program = OWN_AGENT
+    is_server: bool = False
+    """Whether the node runs Raft."""
+
+    @property
+    def gossip(self) -> dict[str, object]:
+        """The gossip settings that replace the profile's."""
+        return {name: value for name, value in self.values.items() if name not in AGENT_TYPES}
 
 
 class ScenarioCluster(Value, frozen=True, rename={"raft_protocol": "raft-protocol"}):
@@ -43,7 +75,7 @@ class ScenarioCluster(Value, frozen=True, rename={"raft_protocol": "raft-protoco
     compat: Literal["safe", "upstream"] = _IMPLIED
     """Whether nodes follow the safe rules or, as products do, those of memberlist and Serf."""
     overrides: Settings = msgspec.field(default_factory=dict)
-    """Settings that override the profile; `scale` does not apply to them."""
+    """Settings that override the profile and the product; `scale` does not apply to them."""
     labels: dict[str, Targets] = msgspec.field(default_factory=dict)
     """The nodes that have each label, including nodes started later. Nodes with different labels
     reject each other's packets, and so form separate clusters."""
@@ -55,16 +87,21 @@ class ScenarioCluster(Value, frozen=True, rename={"raft_protocol": "raft-protoco
     """The nodes that run each program other than `program`."""
     raft: bool = False
     """Whether the servers of each region elect a leader and replicate state."""
-    raft_protocol: Literal["2", "3"] = "2"
-    """Nomad's `raft_protocol`: servers are identified by address (2) or by ID (3)."""
-    cleanup: bool = False
-    """Whether the leader forces out failed servers, as Nomad's Autopilot does by default."""
+    raft_protocol: Literal["2", "3"] | None = None
+    """Whether servers are identified by address (2) or by ID (3). Default: the product's, or 2."""
+    cleanup: bool | None = None
+    """Whether the leader forces out failed servers. Default: as the product does, or false."""
     encrypt: bool = False
     """Whether gossip is encrypted. All nodes start with the same key."""
     start: Literal["empty", "converged"] = "empty"
     """`empty`: nodes boot alone and join. `converged`: all nodes already know each other."""
+    servers: Selection = ()
+    """The nodes that run Raft: a number per region, spread over the zones, or targets. The other
+    nodes are clients, which only gossip. This implies `raft`; without it, all nodes are servers."""
 
     def __post_init__(self) -> None:
+        if self.servers != ():
+            msgspec.structs.force_setattr(self, "raft", True)
         if not self.profile:
             profile = self.definition.profile if self.product else "local"
             msgspec.structs.force_setattr(self, "profile", profile)
@@ -74,6 +111,8 @@ class ScenarioCluster(Value, frozen=True, rename={"raft_protocol": "raft-protoco
             ours = self.definition.synonyms
             overrides = {ours.get(name, name): value for name, value in self.overrides.items()}
             msgspec.structs.force_setattr(self, "overrides", overrides)
+        if "encrypt" in self.overrides:
+            msgspec.structs.force_setattr(self, "encrypt", bool(self.overrides["encrypt"]))
 
     @property
     def definition(self) -> Product:
@@ -82,8 +121,39 @@ class ScenarioCluster(Value, frozen=True, rename={"raft_protocol": "raft-protoco
 
     @property
     def settings(self) -> dict[str, object]:
-        """All settings that replace the profile's: the product's defaults, then `overrides`."""
-        return {**self.definition.defaults, **self.overrides}
+        """The gossip settings that replace the profile's: the product's, then `overrides`."""
+        given = {name: value for name, value in self.overrides.items() if name not in AGENT_TYPES}
+        return {**self.definition.defaults, **given}
+
+    @property
+    def agent_values(self) -> dict[str, Any]:
+        """The effective value of every setting in `AGENT_TYPES`."""
+        protocol = self.raft_protocol and int(self.raft_protocol)
+        keys = {"raft_protocol": protocol, "cleanup_dead_servers": self.cleanup}
+        return {
+            **msgspec.structs.asdict(self.definition.agent_defaults),
+            **{name: value for name, value in keys.items() if value is not None},
+            "encrypt": self.encrypt,
+            **{name: value for name, value in self.overrides.items() if name in AGENT_TYPES},
+        }
+
+    def key_of(self, value: object) -> bytes:
+        """Return the key for a value of the setting `encrypt`; empty for no encryption."""
+        if value is True:
+            own = self.overrides.get("encrypt")
+            return decode_key(own) if isinstance(own, str) else FIRST_KEY
+        return decode_key(value) if isinstance(value, str) else b""
+
+    def node_settings(self, name: str) -> NodeSettings:
+        """Return the settings of a node's first start."""
+        values = {**self.settings, **self.agent_values}
+        return NodeSettings(
+            values=values,
+            key=self.key_of(values["encrypt"]),
+            label=self.label_of(name),
+            program=self.node_programs.get(name, OWN_AGENT) if self.kind else self.main_program,
+            is_server=self.is_server(name),
+        )
 
     def with_product(self, name: str) -> ScenarioCluster:
         """Return the cluster with another product, and that product's profile and rules.
@@ -116,14 +186,38 @@ class ScenarioCluster(Value, frozen=True, rename={"raft_protocol": "raft-protoco
         return _node_regions(tuple(self.groups.items())).copy()
 
     @property
-    def node_places(self) -> dict[str, str]:
+    def node_places(self) -> NodePlaces:
         """The zone of every node, or its region if there are no zones, in boot order."""
-        return _node_regions(tuple((self.zones or self.groups).items())).copy()
+        return NodePlaces(self._places, self.server_names)
+
+    @property
+    def _places(self) -> Mapping[str, str]:
+        return _node_regions(tuple((self.zones or self.groups).items()))
+
+    @property
+    def server_names(self) -> tuple[str, ...]:
+        """The initial nodes that run Raft, in boot order."""
+        if not self.raft:
+            return ()
+        return _servers(tuple((self.zones or self.groups).items()), self.servers, bool(self.zones))
+
+    @property
+    def has_clients(self) -> bool:
+        """Whether the cluster has servers, and also initial nodes that are not servers."""
+        return self.raft and len(self.server_names) < sum(self.sizes.values())
+
+    def is_server(self, name: str) -> bool:
+        """Return whether a node runs Raft. A later node does if `servers` names it or all do."""
+        if name in self._places:
+            return name in self.server_names
+        targets = () if isinstance(self.servers, int) else self.servers
+        is_named = any(matching(one, (name,)) for one in targets)
+        return is_named or (self.raft and not self.has_clients)
 
     def expected_servers(self, name: str) -> int:
         """Return `bootstrap_expect` for a node: the initial servers with its region and label."""
         regions, label = self.node_regions, self.label_of(name)
-        others = [one for one, region in regions.items() if region == regions[name]]
+        others = [one for one in self.server_names if regions[one] == regions[name]]
         return sum(self.label_of(one) == label for one in others)
 
     @property
@@ -152,8 +246,7 @@ class ScenarioCluster(Value, frozen=True, rename={"raft_protocol": "raft-protoco
     def label_of(self, name: str) -> str:
         """Return a node's initial label, or an empty string."""
         for label, targets in self.labels.items():
-            places = _node_regions(tuple((self.zones or self.groups).items()))
-            if any(matching(one, (name,), places) for one in targets):
+            if any(matching(one, (name,), self._places) for one in targets):
                 return label
         return ""
 
@@ -173,6 +266,25 @@ def _node_regions(groups: tuple[tuple[str, int | tuple[str, ...]], ...]) -> dict
         names = [name for name, its in numbered.items() if its == region]
         found.update(dict.fromkeys(names if isinstance(nodes, int) else nodes, region))
     return found
+
+
+@lru_cache(maxsize=2)
+def _servers(
+    groups: tuple[tuple[str, Nodes], ...], servers: Selection, are_zones: bool
+) -> tuple[str, ...]:
+    places = _node_regions(groups)
+    if not isinstance(servers, int):
+        chosen = {name for one in servers or ("*",) for name in matching(one, places, places)}
+        return tuple(name for name in places if name in chosen)
+    ranks: dict[str, int] = {}
+    counts: Counter[str] = Counter()
+    for name, place in places.items():
+        ranks[name] = counts[place]
+        counts[place] += 1
+    if are_zones:  # The first node of each zone, then the second, and so on.
+        chosen = set(sorted(places, key=ranks.__getitem__)[:servers])
+        return tuple(name for name in places if name in chosen)
+    return tuple(name for name in places if ranks[name] < servers)
 
 
 class LinkFields(Value, frozen=True, rename="kebab"):

@@ -20,7 +20,9 @@ LOCAL_NODES_MAX = 250
 """Maximum number of nodes on `live` and `hosts`, where all addresses share one subnet."""
 Nodes = Annotated[int | tuple[str, ...], "nodes"]
 """A number of nodes, or their names."""
+Selection = Annotated[int | tuple[str, ...], "selection"]
+"""A number of nodes, or the targets that select them."""
 ProductName = Annotated[str, "product"]
 """The name or alias of a product; see `products/catalog.py`."""
 Settings = Annotated[dict[str, object], "settings"]
-"""Gossip settings by name; see `settings.py`."""
+"""Settings by name; see `settings.py`."""

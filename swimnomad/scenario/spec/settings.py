@@ -1,7 +1,8 @@
-"""The gossip settings of `cluster.overrides`, and how they are applied to agents."""
+"""The settings of `overrides`, and how they are applied to agents."""
 
 from __future__ import annotations
 
+import json
 import random
 from collections.abc import Mapping
 from types import MappingProxyType
@@ -21,6 +22,9 @@ from swimnomad.nomad.config.gossip_settings import (
 )
 from swimnomad.protocol.serf.config import SerfConfig
 from swimnomad.protocol.swim.config import PROFILES
+from swimnomad.scenario.products.agent_settings import AGENT_TYPES, RAFT_TYPES
+from swimnomad.scenario.products.product import Product
+from swimnomad.scenario.products.syntax import plain
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.spec.problem import Problem, Problems
 from swimnomad.scenario.spec.quantities import Duration, Share
@@ -40,7 +44,7 @@ def _kind(name: str, kind: Any) -> Any:  # noqa: ANN401 - types
 
 
 SETTING_KINDS: Mapping[str, Any] = MappingProxyType(
-    {name: _kind(name, kind) for name, kind in {**SWIM_TYPES, **SERF_TYPES}.items()}
+    {name: _kind(name, kind) for name, kind in {**SWIM_TYPES, **SERF_TYPES, **AGENT_TYPES}.items()}
 )
 """The type of each setting."""
 
@@ -62,23 +66,65 @@ def agent_keys(overrides: Mapping[str, object]) -> dict[str, object]:
     }
 
 
-def override_problems(cluster: ScenarioCluster) -> Problems:
+def setting_texts(product: Product, settings: Mapping[str, object]) -> dict[str, str]:
+    """Return settings for display, under the product's names. Keys are not shown."""
+    own = {name: key for key, name in product.synonyms.items()}
+    shown = {name: bool(one) if name == "encrypt" else one for name, one in plain(settings).items()}
+    return {
+        own.get(name, name): value if isinstance(value, str) else json.dumps(value)
+        for name, value in shown.items()
+    }
+
+
+def changed_settings(cluster: ScenarioCluster) -> dict[str, str]:
+    """Return every setting of the cluster that differs from its product's default, for display."""
+    product = cluster.definition
+    defaults = product.values(None, cluster.profile)
+    changed: dict[str, object] = {
+        name: value
+        for name, value in {**cluster.overrides, **cluster.agent_values}.items()
+        if value != defaults.get(name) and (cluster.raft or name not in RAFT_TYPES)
+    }
+    if PROFILES[cluster.profile] != PROFILES[product.profile]:
+        changed["profile"] = cluster.profile
+    if cluster.compat != product.compat:
+        changed["compat"] = cluster.compat
+    if cluster.scale != 1:
+        changed["scale"] = f"{cluster.scale:g}"
+    if cluster.main_program.args:
+        changed["args"] = "custom"  # They may contain a key.
+    return setting_texts(product, changed)
+
+
+def override_problems(profile: str, overrides: Mapping[str, object], key: str) -> Problems:
     """Yield errors for overrides that the simulator accepts but real agents do not."""
     try:
-        check_for_agents({k: v for k, v in cluster.overrides.items() if v is not None})
+        check_for_agents({k: v for k, v in overrides.items() if v is not None})
     except UsageError as error:
-        yield Problem("cluster.overrides", str(error))
-    for name, value in cluster.overrides.items():
-        usual = PROFILES[cluster.profile].get(name)
+        yield Problem(key, str(error))
+    for name, value in overrides.items():
+        usual = PROFILES[profile].get(name)
         if value is None and usual is not None:
             text = f"cannot be disabled on real agents; set a number (the default is {usual})"
-            yield Problem(f"cluster.overrides.{name}", text)
+            yield Problem(f"{key}.{name}", text)
+
+
+_SERVER_TAGS = ("raft_vsn", "rpc_addr", "port")
 
 
 class TunedAgent(AgentConfig, frozen=True):
     """An agent configuration with overrides that configuration files cannot express."""
 
     overrides: Mapping[str, object] = msgspec.field(default_factory=dict)
+    is_client: bool = False
+    """Whether the node is a client that gossips, as Consul's do."""
+
+    def server_tags(self, node_id: str) -> dict[str, str]:
+        """Return the node's Serf tags. Those of a client lack the role and the Raft tags."""
+        tags = AgentConfig.server_tags(self, node_id)
+        if not self.is_client:
+            return tags
+        return {**{key: tags[key] for key in tags if key not in _SERVER_TAGS}, "role": "node"}
 
     def serf_config(self, node_id: str = "") -> SerfConfig:
         """Return the agent's Serf configuration with the overrides applied."""

@@ -1,7 +1,8 @@
 """Targets, which select nodes by name, glob, zone, region or role, or at random.
 
-Roles are resolved only when a step begins: `leader`, `leader eu` (of one region), `of crash` (the
-nodes that the step `crash` acted on), `not of crash` (all others).
+`servers` and `clients` select the nodes that run Raft and those that only gossip. Other roles are
+resolved only when a step begins: `leader`, `leader eu` (of one region), `of crash` (the nodes that
+the step `crash` acted on), `not of crash` (all others).
 """
 
 from __future__ import annotations
@@ -16,7 +17,7 @@ from typing import NamedTuple
 from swimnomad.errors import UsageError
 from swimnomad.scenario.spec.prose import listed, plural
 
-TARGET_FIELDS = ("target", "peers", "side", "against", "to", "by", "of")
+TARGET_FIELDS = ("target", "peers", "side", "against", "to", "by", "of", "source")
 """The step and check arguments that hold targets."""
 _RANDOM = re.compile(r"random(?: (\d{1,5}))?")
 _LEADER = re.compile(r"leader(?: (\S+))?")
@@ -31,6 +32,15 @@ NAMES_SHOWN_MAX = 4
 Places = Mapping[str, str]
 """The zone of each node, or its region if the cluster has no zones."""
 NO_PLACES: Places = MappingProxyType({})
+SERVERS, CLIENTS = "servers", "clients"
+
+
+class NodePlaces(dict[str, str]):
+    """The `Places` of a cluster, with its servers."""
+
+    def __init__(self, places: Places = NO_PLACES, servers: Iterable[str] = ()) -> None:
+        super().__init__(places)
+        self.servers = set(servers)
 
 
 class OfStep(NamedTuple):
@@ -100,15 +110,19 @@ _OTHER_WORDS = {"all": "'*'", "everybody": "'*'", "any": "random", "one": "rando
 
 
 def matching(text: str, names: Iterable[str], places: Places = NO_PLACES) -> list[str]:
-    """Return the names that match a node name, glob, zone or region, preserving order."""
+    """Return the names that match a node name, glob, zone, region or role, preserving order."""
     if text == "*":
         return list(names)
     if not is_glob(text):
         if text in names:
             return [text]
-        # A node's name wins over a zone or region of the same name.
-        is_place = bool(places) and text not in places
-        return [name for name in names if places.get(name) == text] if is_place else []
+        # A node's name wins over a zone or region of the same name, and that over a role.
+        if not places or text in places:
+            return []
+        is_role = text in (SERVERS, CLIENTS) and text not in places.values()
+        if is_role and isinstance(places, NodePlaces) and places.servers:
+            return [name for name in names if (name in places.servers) == (text == SERVERS)]
+        return [name for name in names if places.get(name) == text]
     return [name for name in names if name == text or fnmatchcase(name, text)]
 
 

@@ -1,4 +1,4 @@
-"""Validation of the `cluster` section: size, names, settings, labels and Raft.
+"""Validation of the `cluster` section: size, names, settings, labels and servers.
 
 A label (memberlist's packet label) separates clusters that can reach each other: a node rejects
 every packet and connection whose label differs from its own.
@@ -6,11 +6,13 @@ every packet and connection whose label differs from its own.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections import Counter
+from collections.abc import Iterable, Mapping, Sequence
+from ipaddress import IPv4Address
 
 from swimnomad.errors import UsageError
 from swimnomad.nomad.config.gossip_settings import gossip_settings, serf_settings
-from swimnomad.protocol.raft.config import RaftConfig
+from swimnomad.protocol.raft.config import MULTIPLIER_MAX, RaftConfig
 from swimnomad.protocol.serf.config import SerfConfig
 from swimnomad.protocol.wire.labels import LABEL_BYTES_MAX
 from swimnomad.scenario.products.swimnomad_agent import SWIMNOMAD
@@ -18,7 +20,7 @@ from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.spec.problem import Problem, Problems
 from swimnomad.scenario.spec.settings import override_problems
-from swimnomad.scenario.spec.targets import NAME_ALLOWED, is_name, is_random, matching
+from swimnomad.scenario.spec.targets import NAME_ALLOWED, is_late, is_name, is_random, matching
 from swimnomad.sim.model.limits import MEMBERS_MAX
 
 SERVERS_MAX = RaftConfig(id="any", address="any").servers_max
@@ -56,23 +58,62 @@ def cluster_problems(cluster: ScenarioCluster, on: str, later: Sequence[str]) ->
                 yield Problem(f"cluster.{kind}s.{place}", f"not a name for a {kind}")
     yield from _node_names(cluster)
     yield from _product(cluster, on)
-    yield from _settings(cluster, on)
+    yield from setting_problems(cluster, cluster.overrides, "cluster.overrides", on)
+    if "advertise_addr" in cluster.overrides:
+        text = "belongs to a single node; set it in the `overrides` of a step"
+        yield Problem("cluster.overrides.advertise_addr", text)
     if cluster.labels:
         yield from _labels(cluster, dict.fromkeys([*cluster.node_regions, *later]))
 
 
 def _raft(cluster: ScenarioCluster) -> Problems:
     """Yield errors in the Raft options."""
-    if cluster.raft_protocol != "2" and not cluster.raft:
+    if cluster.raft_protocol == "3" and not cluster.raft:
         yield Problem("cluster.raft-protocol", "requires raft: true")
     if cluster.cleanup and not cluster.raft:
         yield Problem(
             "cluster.cleanup", "requires raft: true, because the leader performs the cleanup"
         )
-    for region, size in cluster.sizes.items() if cluster.raft else ():
-        if size > SERVERS_MAX:
-            text = f"supports up to {SERVERS_MAX} servers per region, got {size} in {region}"
-            yield Problem("cluster.raft", text)
+    if cluster.raft:
+        yield from _servers(cluster)
+
+
+def _servers(cluster: ScenarioCluster) -> Problems:
+    key, product = (
+        "cluster.raft" if cluster.servers == () else "cluster.servers",
+        cluster.definition,
+    )
+    places, regions = cluster.node_places, cluster.node_regions
+    if isinstance(cluster.servers, int):
+        if not 1 <= cluster.servers <= (most := min(cluster.sizes.values())):
+            text = (
+                f"expected 1 to {most} of the nodes, got {cluster.servers}; servers count as nodes"
+            )
+            yield Problem(key, text)
+    else:
+        for target in cluster.servers:
+            if is_late(target) or not matching(target, places, dict(places)):
+                yield Problem(key, f"{target!r} matches no node; expected a number, names or globs")
+    counts = Counter(regions[name] for name in cluster.server_names)
+    for region in cluster.sizes:
+        if counts[region] > SERVERS_MAX:
+            text = f"supports up to {SERVERS_MAX} servers per region, got {counts[region]}"
+            hint = (
+                "; use `servers` to make only some nodes servers" if cluster.servers == () else ""
+            )
+            yield Problem(key, f"{text} in {region}{hint}")
+        elif not counts[region]:
+            yield Problem(key, f"{region} has no server")
+    if cluster.has_clients and not product.clients_gossip:
+        yield Problem(key, no_clients(product.title))
+
+
+def no_clients(title: str) -> str:
+    """Return the error for clients in a pool that has only servers."""
+    return (
+        f"the clients of {title} do not gossip, so they are not part of a scenario; "
+        "give only the servers as nodes, with raft: true"
+    )
 
 
 def _node_names(cluster: ScenarioCluster) -> Problems:
@@ -109,20 +150,36 @@ def _product(cluster: ScenarioCluster, on: str) -> Problems:
             product.setting(name)
         except UsageError as error:
             yield Problem(f"cluster.overrides.{name}", str(error))
-    if product.packets == "tcp" and not capabilities(on).is_simulated:
+    is_command = capabilities(on).runs_programs and cluster.main_program.command
+    if product.packets == "tcp" and not capabilities(on).is_simulated and not is_command:
         text = f"{product.title} sends packets over TCP, which is not supported on {on}"
         yield Problem("cluster.product", f"{text}; use --on sim")
 
 
-def _settings(cluster: ScenarioCluster, on: str) -> Problems:
-    """Yield errors for gossip settings that nodes would reject at startup."""
+def setting_problems(
+    cluster: ScenarioCluster, overrides: Mapping[str, object], key: str, on: str
+) -> Problems:
+    """Yield errors for `overrides`, of the cluster or a step, that nodes would reject."""
+    settings = {**cluster.settings, **overrides}
     try:
-        swim = gossip_settings(cluster.profile, cluster.scale, cluster.settings)
-        serf_settings(cluster.settings, SerfConfig(swim=swim)).validate()
+        swim = gossip_settings(cluster.profile, cluster.scale, settings)
+        serf_settings(settings, SerfConfig(swim=swim)).validate()
     except UsageError as error:
-        yield Problem("cluster.overrides", str(error))
+        yield Problem(key, str(error))
+    for name, allowed in _RANGES.items():
+        if name in overrides and overrides[name] not in allowed:
+            text = f"expected {allowed[0]} to {allowed[-1]}, got {overrides[name]}"
+            yield Problem(f"{key}.{name}", text)
+    if address := overrides.get("advertise_addr"):
+        try:
+            IPv4Address(address)
+        except ValueError:
+            yield Problem(f"{key}.advertise_addr", f"expected an IPv4 address, got {address!r}")
     if not capabilities(on).is_simulated:
-        yield from override_problems(cluster)
+        yield from override_problems(cluster.profile, overrides, key)
+
+
+_RANGES = {"raft_multiplier": range(1, MULTIPLIER_MAX + 1), "raft_protocol": range(2, 4)}
 
 
 def _labels(cluster: ScenarioCluster, names: Iterable[str]) -> Problems:

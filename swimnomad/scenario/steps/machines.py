@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import ClassVar
 
 from swimnomad.base.faults import Latency
+from swimnomad.errors import UsageError
 from swimnomad.live.hosts.cpu_groups import SHARE_MIN
 from swimnomad.scenario.runtime.fault_log import Fault
 from swimnomad.scenario.runtime.kinds import NodeStep, Survey
@@ -146,7 +147,9 @@ class DiskStep(NodeStep, frozen=True, tag="disk"):
             yield Problem(key, "expected at least one of crash, full and slow")
 
     async def do(self, run: StepContext, place: str) -> tuple[str, ...]:
-        names = run.choose(self.target)
+        names = run.choose(self.target, among=run.facts.places.servers)
+        if client := next((name for name in names if name not in run.facts.places.servers), None):
+            raise UsageError(f"{client} is a client, and so has no Raft log")
         for name in names:
             await run.backend.set_disk(name, crash=self.crash, full=self.full, slow=self.slow)
         run.lasting.add_node_fault("disk", names)

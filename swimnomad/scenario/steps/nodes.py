@@ -1,74 +1,27 @@
-"""Steps that start and stop processes, and that change membership."""
+"""Steps that stop and pause processes, and that change membership."""
 
 from __future__ import annotations
 
 import math
+from collections.abc import Sequence
 from functools import partial
 from typing import ClassVar, Literal
 
-from swimnomad.base.suggestions import choices
+from msgspec.structs import replace
+
 from swimnomad.errors import UsageError
 from swimnomad.scenario.runtime.fault_log import Fault
 from swimnomad.scenario.runtime.kinds import NodeStep, StepKind, Survey, word_of
 from swimnomad.scenario.runtime.observer import Life
 from swimnomad.scenario.runtime.step_context import StepContext
-from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.scenario.spec.cluster import Targets
 from swimnomad.scenario.spec.problem import Problem, Problems
 from swimnomad.scenario.spec.quantities import Duration
-from swimnomad.scenario.spec.targets import NAME_ALLOWED, Names, is_name, some_names
+from swimnomad.scenario.spec.targets import Names, some_names
 from swimnomad.scenario.spec.units import show_short
-from swimnomad.scenario.spec.validate_cluster import text_problems
+from swimnomad.scenario.steps.boots import BootStep, RestartStep
 
 ROUNDING = 1e-9
-
-
-class StartStep(StepKind, frozen=True, tag="start"):
-    """Boots new nodes in `region`, each of which joins up to three running nodes.
-
-    With `join: false` they stay alone. With `copy-of: node-2`, a server starts from a copy of that
-    server's disk and node ID. Clusters of real agents have a fixed size.
-    """
-
-    SHORT: ClassVar[str] = "target"
-    LIVE: ClassVar[str] = ""
-    ENDED_BY: ClassVar[str] = "kill or leave"
-    target: Targets
-    region: str = "global"
-    join: bool = True
-    copy_of: str = ""
-
-    def problems(self, survey: Survey, key: str) -> Problems:
-        """Require new names and a known region."""
-        regions = survey.cluster.groups
-        if self.region not in regions:
-            text = (
-                f"unknown region {self.region!r}; expected one of {choices(self.region, regions)}"
-            )
-            yield Problem(f"{key}.region", text)
-        for name in self.target:
-            if not is_name(name):
-                yield Problem(key, f"expected {NAME_ALLOWED}, got {name!r}")
-            if name in survey.names:
-                text = f"node {name!r} already exists; use restart for a dead node"
-                yield Problem(key, text)
-            survey.names[name] = survey.places[name] = self.region
-
-    async def do(self, run: StepContext, place: str) -> tuple[str, ...]:
-        facts, backend = run.facts, run.backend
-        for name in self.target:
-            if name in facts.lives:
-                raise UsageError(f"node {name} already exists; use restart for a dead node")
-            facts.set_label(name, run.cluster.label_of(name))
-            facts.regions[name] = facts.places[name] = self.region
-            seeds = run.seeds(name) if self.join else []
-            facts.set_lives(backend.now, {name: "running"})
-            await backend.start(name, self.region, seeds, self.copy_of)
-            await run.lasting.node_runs(name)
-        return self.target
-
-    def text(self, who: str) -> str:
-        return f"start {who}" + (f" with a copy of {self.copy_of}'s disk" if self.copy_of else "")
 
 
 class JoinStep(StepKind, frozen=True, tag="join"):
@@ -101,9 +54,13 @@ class GracefulLeaveStep(NodeStep, frozen=True, tag="leave"):
 
     async def do(self, run: StepContext, place: str) -> tuple[str, ...]:
         names = run.choose(self.target, "running")
-        run.facts.set_lives(run.backend.now, dict.fromkeys(names, "left"))
-        await run.backend.leave(names)
+        await _leave(run, names)
         return names
+
+
+async def _leave(run: StepContext, names: Sequence[str]) -> None:
+    run.facts.set_lives(run.backend.now, dict.fromkeys(names, "left"))
+    await run.backend.leave(names)
 
 
 class ForceLeaveStep(NodeStep, frozen=True, tag="force-leave"):
@@ -175,59 +132,6 @@ class KillStep(OutageStep, frozen=True, tag="kill"):
         await run.backend.kill(name)
 
 
-class RestartStep(NodeStep, frozen=True, tag="restart"):
-    """Restarts dead nodes.
-
-    `data` is `same` or `empty`, and `address` is `same` or `new`. With `join: false` a node joins
-    no others, and `label` moves it to another cluster (`''` for no label). Real agents keep their
-    address, and join automatically. On `hosts`, `program` switches to another program or version.
-    """
-
-    LIVE: ClassVar[str] = "same address only"
-    LIVES: ClassVar[tuple[Life, ...]] = ("killed", "left")
-    data: Literal["same", "empty"] = "same"
-    address: Literal["same", "new"] = "same"
-    join: bool = True
-    label: str | None = None
-    """The new label, empty for none; None keeps the current one."""
-    program: str = ""
-    """A built-in product or a name from `cluster.programs`; empty keeps the current one."""
-
-    def problems(self, survey: Survey, key: str) -> Problems:
-        if not capabilities(survey.on).has_all_steps and self.address == "new":
-            yield Problem(key, f"address: new is not supported on {survey.on}")
-        if not capabilities(survey.on).has_all_steps and not self.join:
-            text = f"join: false is not supported on {survey.on}, where agents join automatically"
-            yield Problem(key, text)
-        yield from text_problems(self.label or "", f"{key}.label")
-
-    async def act(self, run: StepContext, name: str, place: str) -> None:
-        # A new process has no faults installed, and may have an address that the rules lack.
-        run.lasting.forget(name)
-        if self.label is not None:
-            run.facts.set_label(name, self.label)
-        if self.program:
-            run.backend.set_program(name, run.cluster.program_named(self.program))
-        seeds = run.seeds(name) if self.join else []
-        if self.address == "new":
-            run.facts.moves(name)
-        run.facts.set_lives(run.backend.now, {name: "running"})
-        await run.backend.restart(
-            name,
-            same_data=self.data == "same",
-            new_address=self.address == "new",
-            join=seeds,
-            label=self.label,
-        )
-        await run.lasting.node_runs(name)
-
-    def text(self, who: str) -> str:
-        changes = [f"{self.data} data"] if self.data != "same" else []
-        changes += ["a new address"] if self.address != "same" else []
-        changes += [f"the program {self.program}"] if self.program else []
-        return f"restart {who}" + (f" with {' and '.join(changes)}" if changes else "")
-
-
 class PauseStep(OutageStep, frozen=True, tag="pause"):
     """Pauses processes; the kernel still accepts packets and connections for them.
 
@@ -257,6 +161,52 @@ class ResumeStep(NodeStep, frozen=True, tag="resume"):
         run.facts.set_lives(run.backend.now, {name: "running"})
         await run.backend.resume(name)
         await run.lasting.node_runs(name)
+
+
+class ReplaceStep(BootStep, frozen=True, tag="replace"):
+    """Replaces nodes by new ones, as a Deployment rollout or an autoscaling group does.
+
+    The old node stops (`how`: `leave` or `kill`). The new one has its zone, role and settings, but
+    a new address and name: `node-3` becomes `node-3-r1`, then `node-3-r2`. With `overlap`, the new
+    node starts that long before the old one stops. `overrides` and `encrypt` work as in `restart`.
+    """
+
+    LIVE: ClassVar[str] = ""
+    TAKES_TIME: ClassVar[bool] = True
+    how: Literal["leave", "kill"] = "leave"
+    overlap: Duration = 0.0
+
+    @property
+    def span(self) -> float:
+        """Seconds until the old nodes are stopped."""
+        return self.overlap
+
+    async def do(self, run: StepContext, place: str) -> tuple[str, ...]:
+        names = run.choose([run.facts.successor(one) for one in self.target])
+        if not self.overlap:
+            await self._stop(run, names, place)
+        for name in names:
+            new, settings = run.facts.replace(name), run.settings[name]
+            if run.key != run.cluster.key_of(True):  # The key has been rotated.
+                settings = replace(settings, key=run.key)
+            run.lasting.inherit(name, new)
+            await run.boot(new, self.applied(run, settings), run.facts.regions[name])
+        if self.overlap:
+            stop = partial(self._stop, run, names, place)
+            run.agenda.add(run.backend.now + self.overlap, f"{place} (replace)", stop)
+        return names
+
+    async def _stop(self, run: StepContext, names: tuple[str, ...], place: str) -> None:
+        lives = run.facts.lives
+        leaving = [name for name in names if self.how == "leave" and lives[name] == "running"]
+        for name in names:
+            if name not in leaving and lives[name] in KillStep.LIVES:
+                await KillStep((name,)).act(run, name, place)
+        if leaving:
+            await _leave(run, leaving)
+
+    def text(self, who: str) -> str:
+        return f"replace {who}" + self.with_changes([] if self.how == "leave" else ["no leave"])
 
 
 class ChurnStep(StepKind, frozen=True, tag="churn"):

@@ -20,6 +20,7 @@ from swimnomad.scenario.runtime.tokens import ANSWER_TIME, Workload
 from swimnomad.scenario.spec.cluster import Targets
 from swimnomad.scenario.spec.problem import Problem, Problems
 from swimnomad.scenario.spec.quantities import Duration
+from swimnomad.scenario.spec.targets import is_random
 
 KEY_ATTEMPTS_MAX = 20
 """Maximum attempts per keyring change, since a query can miss a node."""
@@ -125,10 +126,15 @@ class TagsStep(NodeStep, frozen=True, tag="tags"):
         await run.backend.set_tags(name, self.set, self.remove)
 
 
-class WriteStep(StepKind, frozen=True, tag="write"):
+def _write_key(field: str) -> str:
+    return {"lasting": "for", "source": "from"}.get(field, field)
+
+
+class WriteStep(StepKind, frozen=True, tag="write", rename=_write_key):
     """Runs `clients` that write and read ACL tokens, while the following steps run.
 
-    Together they send `rate` requests per second `for` a time, to any server, even a dead one.
+    Together they send `rate` requests per second `for` a time, to any node, even a dead one.
+    With `from`, such as a zone, they use only the agents there, which must reach a leader.
     """
 
     SHORT: ClassVar[str] = "rate"
@@ -140,8 +146,11 @@ class WriteStep(StepKind, frozen=True, tag="write"):
     rate: int = 10
     lasting: Duration = 30.0
     clients: int = 5
+    source: Targets = ()
 
     def problems(self, survey: Survey, key: str) -> Problems:
+        if any(map(is_random, self.source)):
+            yield Problem(f"{key}.from", "expected a zone, `clients`, node names or globs")
         if len(survey.cluster.sizes) > 1 or survey.cluster.labels:
             yield Problem(key, "not supported with several regions or labelled clusters")
 
@@ -149,9 +158,11 @@ class WriteStep(StepKind, frozen=True, tag="write"):
         """Schedule all requests. Each one's kind and server are picked when it is due."""
         title, backend = f"{place} (write)", run.backend
         rng = random.Random(run.rng.getrandbits(64))
-        clients = Clients(self.clients, place, backend, run.facts, rng)
+        clients = Clients(self.clients, place, backend, run.facts, rng, self.source)
         start = backend.now
-        workload = Workload(place, None, clients.names, start, start + self.lasting)
+        workload = Workload(
+            place, ", ".join(self.source) or None, clients.names, start, start + self.lasting
+        )
         run.facts.history.workloads.append(workload)
         for turn in range(int(self.lasting * self.rate + ROUNDING)):
             run.agenda.add(start + turn / self.rate, title, clients.turn, disturbs=False)

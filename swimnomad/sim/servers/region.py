@@ -24,7 +24,7 @@ class Servers:
 
     Args:
         world: The world in which the servers run.
-        settings: Raft settings for all servers.
+        settings: The default Raft settings.
         force_leave: Makes a node (first argument) force-leave a failed member (second argument).
         stop: Stops the process of a node whose disk has failed.
 
@@ -86,7 +86,9 @@ class Servers:
             found = self._regions[region] = RaftInvariants(self._on_broken)
         return found
 
-    def boot(self, host: Host, region: str, expect: int, stored: Stored) -> None:
+    def boot(
+        self, host: Host, region: str, expect: int, stored: Stored, settings: RaftSettings
+    ) -> None:
         """Start a server from its `stored` state, alongside a newly booted gossip core."""
         assert host.core is not None
         name, disk, watch = host.name, self.disk(host.name), self.invariants(region)
@@ -94,7 +96,7 @@ class Servers:
             self._world,
             host,
             disk,
-            self.settings,
+            settings,
             force_leave=partial(self._soon, host, self._force_leave, name),
             on_failure=partial(self._soon, host, self._stop, name),
             make_node=self.make_node,

@@ -14,7 +14,7 @@ from swimnomad.protocol.raft.config import RaftConfig, timings
 
 
 class RaftSettings(Value, frozen=True):
-    """Raft settings shared by all servers in a cluster.
+    """The Raft settings of a server.
 
     `multiplier` is Nomad's `raft_multiplier` and `cleanup_dead_servers` is the autopilot setting.
     `protocol` is Nomad's `raft_protocol`: version 3 identifies servers by ID, version 2 by address.

@@ -23,7 +23,7 @@ from swimnomad.scenario.expect.nodes import InvariantsCheck
 from swimnomad.scenario.expect.views import ConvergedCheck
 from swimnomad.scenario.runtime.kinds import Expectation, NodeStep, Scenario, StepKind, TimedStep
 from swimnomad.scenario.spec.cluster import DiskCrash, ScenarioCluster, Targets
-from swimnomad.scenario.steps import STEPS, links, machines, nodes, requests
+from swimnomad.scenario.steps import STEPS, boots, links, machines, nodes, requests
 
 STEPS_MAX = 10
 """Maximum number of faults per schedule; more would mask each other and slow down shrinking."""
@@ -146,18 +146,18 @@ def _restart(draft: ScheduleDraft) -> StepKind | None:
     has_data, has_moved = draft.rng.random() < 0.5, draft.rng.random() < 0.5
     if not target:
         return None
-    return nodes.RestartStep(
+    return boots.RestartStep(
         target, data="same" if has_data else "empty", address="new" if has_moved else "same"
     )
 
 
-def _start(draft: ScheduleDraft) -> nodes.StartStep | None:
+def _start(draft: ScheduleDraft) -> boots.StartStep | None:
     if draft.started == STARTED_MAX:
         return None
     draft.started += 1
     name = f"extra-{draft.started}"
     draft.lives[name] = "running"
-    return nodes.StartStep((name,), draft.region)
+    return boots.StartStep((name,), draft.region)
 
 
 def _copy(draft: ScheduleDraft) -> StepKind | None:

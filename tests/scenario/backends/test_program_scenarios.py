@@ -83,20 +83,22 @@ def test_the_profile_is_translated_as_far_as_consul_has_the_settings():
         "probe_timeout": 0.2,
         "gossip_interval": 0.1,
     }
-    assert "except for tcp_timeout, indirect_checks" in program_notes(scenario)[1]
+    assert "except for tcp_timeout, indirect_checks" in program_notes(scenario, "hosts")[1]
 
 
 def test_default_timings_leave_a_product_at_its_own_defaults():
     scenario = built_in("gc-pause", "alertmanager")
     assert as_configured(scenario).cluster.overrides == {}
-    assert program_notes(scenario) == ["The nodes ran Alertmanager."]
+    assert program_notes(scenario, "hosts") == [
+        "The nodes ran Alertmanager, started with log.level = debug."
+    ]
 
 
 def test_the_simulator_gets_the_fixed_timings_of_nomad():
     scenario = built_in("kill-one", "nomad")
     cluster = for_simulator(scenario).cluster
     assert (cluster.product, cluster.profile, cluster.program) == ("nomad", "wan", None)
-    assert "local profile was not applied" in program_notes(scenario)[1]
+    assert "local profile was not applied" in program_notes(scenario, "hosts")[1]
 
 
 def test_programs_survive_writing_and_loading():

@@ -205,12 +205,12 @@ expect:
         (
             "steps:\n  - explode: node-1\n" + EXPECT,
             2,
-            "unknown step; expected one of start, join, leave, force-leave, prune, kill, restart",
+            "unknown step; expected one of start, restart, join, leave, force-leave, prune, kill",
         ),
         (
             "steps:\n  - at: 5s\n" + EXPECT,
             2,
-            "expected one step, got none; the steps are start, join, leave, force-leave, prune",
+            "expected one step, got none; the steps are start, restart, join, leave",
         ),
         (
             "steps:\n  - kill: node-1\n    pause: node-2\n" + EXPECT,

@@ -10,9 +10,10 @@ from swimnomad.scenario.files.loader import check_scenario, load_text
 from swimnomad.scenario.files.writing import to_yaml
 from swimnomad.scenario.run import run_scenario
 from swimnomad.scenario.runtime.kinds import TimedStep
+from swimnomad.scenario.steps.boots import RestartStep
 from swimnomad.scenario.steps.links import HealStep, LossStep
 from swimnomad.scenario.steps.machines import SkewStep, StarveStep
-from swimnomad.scenario.steps.nodes import GracefulLeaveStep, RestartStep
+from swimnomad.scenario.steps.nodes import GracefulLeaveStep
 from swimnomad.tools.explore.shrink import RUNS_MAX, Shrinker, Shrunk, _plainer_delays
 from swimnomad.tools.explore.trial import run_trial
 

@@ -39,7 +39,7 @@ from swimnomad.scenario.runtime.observer import ApiListening, ignore
 from swimnomad.scenario.runtime.result import Result
 from swimnomad.scenario.runtime.tokens import Then, TokenRequest
 from swimnomad.scenario.spec.capabilities import capabilities
-from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster
+from swimnomad.scenario.spec.cluster import NetworkSpec, NodeSettings, ScenarioCluster
 
 HTTP_TIMEOUT = 10.0
 WATCH_TIMEOUT = 10.0
@@ -121,7 +121,6 @@ class AgentsBackend(Backend):
         """Cancel scopes of the scheduled actions that have not finished."""
         self._members: dict[str, str] = {}
         """Scenario node names, by member name."""
-        self._has_raft = False
         self._watcher: AgentsWatch | None = None
         """Publishes events to the run's observer; None if there is no observer."""
 
@@ -137,7 +136,6 @@ class AgentsBackend(Backend):
         self._members = {self._fleet.member_name(name): name for name in names}
         self._zero = time.time()
         self._nursery.start_soon(self._busy.run)
-        self._has_raft = cluster.raft
         self._facts.close_calls.is_followed = True
         if self._facts.observer is not ignore:
             places = {name: self._fleet.place(name) for name in names}
@@ -193,15 +191,15 @@ class AgentsBackend(Backend):
     async def restart(
         self,
         name: str,
+        settings: NodeSettings,
         *,
         same_data: bool,
         new_address: bool,
         join: Sequence[str],
-        label: str | None = None,
     ) -> None:
         """Restart a dead agent, which joins the nodes listed in its configuration."""
         assert not new_address, "the loader must reject a new address"
-        await self._fleet.start(name, wipe=not same_data, label=label)
+        await self._fleet.start(name, settings, wipe=not same_data)
         await self._watch(name)
 
     async def join(self, names: Sequence[str], to: Sequence[str]) -> None:
@@ -328,7 +326,7 @@ class AgentsBackend(Backend):
             peers=tuple(by_address.get(peer, peer) for peer in peers),
         )
 
-    def ask(self, name: str, request: TokenRequest, then: Then) -> None:
+    def ask(self, name: str, request: TokenRequest, then: Then, *, is_local: bool = False) -> None:
         """Send a client request to an agent in the background, and pass the reply to `then`."""
         self._nursery.start_soon(self._ask, name, request, then)
 
@@ -376,6 +374,9 @@ class AgentsBackend(Backend):
         """Return whether a node runs swimnomad's agent, which reports its traffic and warnings."""
         return True
 
+    def _is_server(self, name: str) -> bool:
+        return name in self._facts.places.servers
+
     def _gone(self, name: str) -> None:
         if self._facts.lives[name] != "paused":
             self._facts.leadership.stepped_down(self.now, name)
@@ -414,14 +415,14 @@ class AgentsBackend(Backend):
             self._saw(now, name, member["Name"], SEEN_BY_STATUS.get(member["Status"]))
         if self._watcher is not None:
             await self._watcher.begin(name, self._zero)
-        if self._watcher is not None or self._has_raft:
+        if self._watcher is not None or self._is_server(name):
             for server, view in (await self.raft_views((name,))).items():
                 self._note_leadership(self.now, server, is_leader=view.leader == server)
                 if self._watcher is not None:
                     self._watcher.name_leader(self.now, server, view)
 
     def _note_leadership(self, time: float, name: str, *, is_leader: bool) -> None:
-        if is_leader and self._has_raft:
+        if is_leader and self._is_server(name):
             self._facts.leadership.elected(time, name, self._facts.pool_of(name))
         else:
             self._facts.leadership.stepped_down(time, name)

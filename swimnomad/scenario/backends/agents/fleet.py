@@ -10,11 +10,13 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Protocol
 
+from msgspec.structs import asdict, replace
+
 from swimnomad.base.faults import LinkFault
 from swimnomad.live.cluster.agent_addresses import AgentAddresses
 from swimnomad.nomad.config.gossip_keys import encode_key
-from swimnomad.scenario.runtime.backend import FIRST_KEY
-from swimnomad.scenario.spec.cluster import ScenarioCluster
+from swimnomad.scenario.products.agent_settings import AgentDefaults
+from swimnomad.scenario.spec.cluster import NodeSettings, ScenarioCluster
 from swimnomad.scenario.spec.settings import agent_keys
 
 
@@ -40,13 +42,13 @@ class Fleet(Protocol):
         """Stop all nodes, including paused ones, and clean up. Safe to call before `up`."""
         ...
 
-    async def start(self, name: str, *, wipe: bool, label: str | None) -> None:
+    async def start(self, name: str, settings: NodeSettings, *, wipe: bool) -> None:
         """Restart a dead node at its address, and wait until it responds. It joins automatically.
 
         Args:
             name: The node to restart.
+            settings: Its settings. The label also determines the nodes that it joins.
             wipe: Whether to delete its data first, making it a new node with the same name.
-            label: Its new label, which also determines the nodes it joins; None keeps the old one.
         """
         ...
 
@@ -101,19 +103,26 @@ def can_replay(cluster: ScenarioCluster) -> bool:
     return not cluster.encrypt
 
 
-def agent_settings(cluster: ScenarioCluster, label: str = "") -> Mapping[str, object]:
-    """Return the JSON configuration of agents with this label, in addition to their flags."""
-    gossip = {"scale": cluster.scale, "compat": cluster.compat, **agent_keys(cluster.settings)}
-    settings: dict[str, object] = {"gossip": {**gossip, "label": label} if label else gossip}
-    server: dict[str, object] = {}
-    if cluster.encrypt:
-        server["encrypt"] = encode_key(FIRST_KEY)
-    if cluster.raft_protocol != "2":
-        server["raft_protocol"] = int(cluster.raft_protocol)
-    if server:
-        settings["server"] = server
+def agent_settings(
+    cluster: ScenarioCluster, node: NodeSettings | None = None
+) -> Mapping[str, object]:
+    """Return the JSON configuration of one agent, or of all, in addition to the flags."""
+    node = node or replace(cluster.node_settings(""), label="")
+    values = node.values
+    gossip = {"scale": cluster.scale, "compat": cluster.compat, **agent_keys(node.gossip)}
+    settings: dict[str, object] = {
+        "gossip": {**gossip, "label": node.label} if node.label else gossip
+    }
+    server: dict[str, object] = {"encrypt": encode_key(node.key)} if node.key else {}
     if cluster.raft:
-        settings["autopilot"] = {"cleanup_dead_servers": cluster.cleanup}
+        usual = asdict(AgentDefaults())
+        timing = ("raft_protocol", "raft_multiplier")
+        server |= {name: values[name] for name in timing if values[name] != usual[name]}
+        settings["autopilot"] = {"cleanup_dead_servers": values["cleanup_dead_servers"]}
         # Scenario clients write ACL tokens, and start without a token of their own.
         settings["acl"] = {"enabled": True, "enforced": False}
+    if server:
+        settings["server"] = server
+    if values["advertise_addr"]:
+        settings["advertise"] = {"serf": values["advertise_addr"]}
     return settings

@@ -21,7 +21,7 @@ from swimnomad.scenario.backends.agents.kept_files import journals_in, number_jo
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.kinds import Scenario
 from swimnomad.scenario.runtime.result import Result
-from swimnomad.scenario.spec.cluster import ScenarioCluster
+from swimnomad.scenario.spec.cluster import NodeSettings, ScenarioCluster
 
 
 def run_live(
@@ -96,10 +96,10 @@ class ProcessFleet:
             cluster, self._cluster = self._cluster, None
             await cluster.down()
 
-    async def start(self, name: str, *, wipe: bool, label: str | None) -> None:
+    async def start(self, name: str, settings: NodeSettings, *, wipe: bool) -> None:
         """Restart a dead agent, which joins the nodes listed in its configuration."""
         number_journal(self._up.log_path(self._agents[name]).parent)
-        await self._up.start(self._agents[name], wipe=wipe, label=label)
+        await self._up.start(self._agents[name], wipe=wipe, label=settings.label)
 
     async def leave(self, name: str) -> None:
         await self._up.leave(self._agents[name])

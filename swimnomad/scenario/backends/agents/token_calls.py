@@ -1,6 +1,13 @@
-"""Sends the token requests of scenario clients to real agents over HTTP."""
+"""Sends the token requests of scenario clients to real agents over HTTP.
+
+Consul's tokens need an ACL system, so there a token is a key, and its name is the value.
+"""
 
 from __future__ import annotations
+
+import base64
+from collections.abc import Awaitable, Callable
+from functools import partial
 
 import httpx
 import msgspec
@@ -11,7 +18,7 @@ from swimnomad.nomad.state.records import MANAGEMENT
 from swimnomad.scenario.runtime.linearizability import AccessOutcome
 from swimnomad.scenario.runtime.tokens import ANSWER_TIME, TokenAnswer, TokenRequest
 
-NOT_REACHED = ("No cluster leader", "failed to get conn")
+NOT_REACHED = ("No cluster leader", "failed to get conn", "No known Consul servers")
 """Error substrings that prove that a request was never applied."""
 
 
@@ -34,27 +41,58 @@ async def ask_for_tokens(
             fields["AccessorID"] = request.accessor
         body = msgspec.json.encode(fields)
     method = "GET" if body is None else "PUT"
+    call = partial(client.request, method, root + path, content=body, timeout=None)
+    return await _send(call, request, _tokens_in)
+
+
+async def ask_for_keys(client: httpx.AsyncClient, root: str, request: TokenRequest) -> TokenAnswer:
+    """Like `ask_for_tokens`, with the key-value API at `root`."""
+    if request.action in ("create", "rename"):
+        url = f"{root}/tokens/{request.accessor or request.name}"
+        call = partial(client.put, url, content=request.name, timeout=None)
+    else:
+        query = "consistent&recurse" if request.action == "list" else "consistent"
+        call = partial(client.get, f"{root}/tokens/{request.accessor}?{query}", timeout=None)
+    return await _send(call, request, _keys_in)
+
+
+async def _send(
+    call: Callable[[], Awaitable[httpx.Response]],
+    request: TokenRequest,
+    parse: Callable[[TokenRequest, bytes], TokenAnswer],
+) -> TokenAnswer:
     with trio.move_on_after(ANSWER_TIME):
         try:
-            answer = await client.request(method, root + path, content=body, timeout=None)
+            answer = await call()
         except (httpx.ConnectError, httpx.ConnectTimeout) as error:
             return TokenAnswer(AccessOutcome.NOT_DONE, why=type(error).__name__)
         except httpx.HTTPError as error:
             return TokenAnswer(AccessOutcome.UNKNOWN, why=type(error).__name__)
-        return _answer(request, answer)
+        if answer.status_code == httpx.codes.OK:
+            return parse(request, answer.content)
+        return _failure(request, answer)
     return TokenAnswer(AccessOutcome.UNKNOWN, why="no answer")
 
 
-def _answer(request: TokenRequest, answer: httpx.Response) -> TokenAnswer:
-    """Convert an agent's HTTP response into a `TokenAnswer`."""
-    if answer.status_code == httpx.codes.OK:
-        if request.action == "list":
-            tokens = msgspec.json.decode(answer.content, type=tuple[_Token, ...])
-        else:
-            tokens = (msgspec.json.decode(answer.content, type=_Token),)
-        names = tuple(token.name for token in tokens)
-        return TokenAnswer(AccessOutcome.DONE, tokens[0].accessor_id if tokens else "", names)
-    if request.action == "read" and answer.status_code == httpx.codes.NOT_FOUND:
+def _tokens_in(request: TokenRequest, body: bytes) -> TokenAnswer:
+    if request.action == "list":
+        tokens = msgspec.json.decode(body, type=tuple[_Token, ...])
+    else:
+        tokens = (msgspec.json.decode(body, type=_Token),)
+    names = tuple(token.name for token in tokens)
+    return TokenAnswer(AccessOutcome.DONE, tokens[0].accessor_id if tokens else "", names)
+
+
+def _keys_in(request: TokenRequest, body: bytes) -> TokenAnswer:
+    if request.action in ("create", "rename"):
+        return TokenAnswer(AccessOutcome.DONE, request.accessor or request.name)
+    names = tuple(base64.b64decode(one["Value"]).decode() for one in msgspec.json.decode(body))
+    return TokenAnswer(AccessOutcome.DONE, request.accessor, names)
+
+
+def _failure(request: TokenRequest, answer: httpx.Response) -> TokenAnswer:
+    """Convert an error response into a `TokenAnswer`. A missing token is not a failure."""
+    if request.action in ("read", "list") and answer.status_code == httpx.codes.NOT_FOUND:
         return TokenAnswer(AccessOutcome.DONE, request.accessor)
     is_refused = answer.is_client_error or any(part in answer.text for part in NOT_REACHED)
     outcome = AccessOutcome.NOT_DONE if is_refused else AccessOutcome.UNKNOWN

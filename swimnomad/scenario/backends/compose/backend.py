@@ -34,7 +34,7 @@ from swimnomad.scenario.backends.compose.project import (
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.kinds import Scenario
 from swimnomad.scenario.runtime.result import Result
-from swimnomad.scenario.spec.cluster import ScenarioCluster
+from swimnomad.scenario.spec.cluster import NodeSettings, ScenarioCluster
 
 READY_TIMEOUT = 120.0
 """Seconds to wait for all agents to see each other."""
@@ -150,20 +150,20 @@ class ComposeFleet:
             if kept.stat().st_size:  # It is empty if the agent was killed before the first flush.
                 self._journals.setdefault(name, []).append(kept)
 
-    async def start(self, name: str, *, wipe: bool, label: str | None) -> None:
+    async def start(self, name: str, settings: NodeSettings, *, wipe: bool) -> None:
         """Restart a dead agent in its existing network namespace."""
         if self._faults.pop(name, None):  # Faults end with the process on every backend.
             await self._filter(name)
         # The new process would overwrite the journal.
         await self._keep_journal(name, f"{name}.journal-{len(self.journals(name)) + 1}")
         container = self._agent(name)
-        if wipe or label is not None:
+        is_new = wipe or settings.label != self._labels[self._numbers[name]]
+        self._labels[self._numbers[name]] = settings.label
+        if is_new:
             await self._engine.run("rm", "--force", container)
         if wipe:  # The volume has the same name as its container.
             await self._engine.run("volume", "rm", container)
-        if label is not None:
-            self._labels[self._numbers[name]] = label
-        if wipe or label is not None:
+        if is_new:
             await self._compose("up", "--detach", "--no-deps", agent_of(self._numbers[name]))
         else:
             await self._engine.run("start", container)

@@ -29,10 +29,9 @@ from swimnomad.scenario.backends.hosts.listings import Listed, MemberEntry
 from swimnomad.scenario.backends.hosts.node import HostNode, ProgramFailed
 from swimnomad.scenario.logs.messages import host_of
 from swimnomad.scenario.products.launch import NodeSetup
-from swimnomad.scenario.programs import programs_of
-from swimnomad.scenario.runtime.backend import FIRST_KEY
+from swimnomad.scenario.programs import may_leave, programs_of
 from swimnomad.scenario.runtime.kinds import Scenario
-from swimnomad.scenario.spec.cluster import ScenarioCluster
+from swimnomad.scenario.spec.cluster import NodeSettings, ScenarioCluster
 from swimnomad.scenario.spec.targets import some_names
 
 START_TIME, START_TIME_EACH = 60.0, 3.0
@@ -72,7 +71,8 @@ class HostsFleet:
             name: HostNode(name, number, program, node_folder(directory, number), api.client)
             for number, (name, program) in enumerate(cluster.node_programs.items())
         }
-        self._labels = {name: cluster.label_of(name) for name in self.nodes}
+        self._settings = {name: cluster.node_settings(name) for name in self.nodes}
+        self._may_leave = may_leave(scenario)
         products = [one.definition.name for one in programs_of(scenario) if one.definition]
         self._region = "global" if {"nomad", "swimnomad"} & set(products) else ""
         self._known_as = {
@@ -111,8 +111,9 @@ class HostsFleet:
             return len({name, *self._alive_in(listed[name])})
 
         timeout = max(map(self._timeout, self.nodes.values()))
+        labels = {name: settings.label for name, settings in self._settings.items()}
         try:
-            await wait_until_complete(self._labels, count_alive, self._introduce, timeout)
+            await wait_until_complete(labels, count_alive, self._introduce, timeout)
         except ProgramFailed:
             raise
         except OperationError:
@@ -138,12 +139,12 @@ class HostsFleet:
 
     def _peers(self, node: HostNode) -> list[HostNode]:
         """Return the other nodes with the same label."""
-        label = self._labels[node.name]
+        label = self._settings[node.name].label
         others = (one for one in self.nodes.values() if one is not node)
-        return [one for one in others if self._labels[one.name] == label]
+        return [one for one in others if self._settings[one.name].label == label]
 
     async def _spawn(self, node: HostNode) -> None:
-        cluster, peers = self._cluster, self._peers(node)
+        cluster, peers, settings = self._cluster, self._peers(node), self._settings[node.name]
         seeds = [one for one in peers if one.is_running]
         if node.program.launcher:  # The products keep retrying, so a seed may start later.
             seeds += [one for one in peers if not one.is_running]
@@ -155,25 +156,30 @@ class HostsFleet:
             seeds=tuple(f"{one.host}:{one.port}" for one in seeds[:JOIN_TARGETS_MAX]),
             gossip=self._gossip(node),
             profile=cluster.profile,
-            key=encode_key(FIRST_KEY) if cluster.encrypt else "",
-            servers=cluster.expected_servers(node.name) if cluster.raft else 0,
-            cleanup=cluster.cleanup,
+            key=encode_key(settings.key),
+            servers=cluster.expected_servers(node.name) if settings.is_server else 0,
+            may_leave=self._may_leave,
             region=self._region,
-            journal=node.directory / JOURNAL if self._has_journals else None,
+            journal=node.directory / JOURNAL if self._has_journals and not settings.key else None,
         )
         await node.start(setup, [f"{one.host}:{one.port}" for one in peers], self._nursery)
 
     def _gossip(self, node: HostNode) -> str:
-        """Return the cluster's gossip settings in the syntax of the node's product."""
+        """Return a node's changed settings in the syntax of its product."""
         cluster, product = self._cluster, node.program.definition
+        settings = self._settings[node.name]
         if node.is_own:
-            return msgspec.json.encode(agent_settings(cluster, self._labels[node.name])).decode()
+            return msgspec.json.encode(agent_settings(cluster, settings)).decode()
         if product is None:
             return ""
-        settings = {
-            key: value for key, value in cluster.overrides.items() if key in product.settings
+        profile = "wan" if cluster.profile == "nomad" else cluster.profile
+        defaults = product.values(None, profile)
+        changed = {
+            name: value
+            for name, value in settings.values.items()
+            if name in product.changeable and name != "encrypt" and value != defaults[name]
         }
-        return product.render(settings, "wan" if cluster.profile == "nomad" else cluster.profile)
+        return product.render(changed, profile)
 
     async def down(self) -> None:
         """Stop all nodes. The network disappears with the sandbox."""
@@ -182,13 +188,15 @@ class HostsFleet:
                 for node in self.nodes.values():
                     nursery.start_soon(node.stop)
 
-    async def start(self, name: str, *, wipe: bool, label: str | None) -> None:
+    async def start(self, name: str, settings: NodeSettings, *, wipe: bool) -> None:
         node = self.nodes[name]
         number_journal(node.directory)
         if wipe:
             shutil.rmtree(node.directory / "data", ignore_errors=True)
-        if label is not None:
-            self._labels[name] = label
+        if settings.key != self._settings[name].key:  # A stored keyring would take precedence.
+            for keyring in node.directory.glob("data/**/*keyring"):
+                keyring.unlink()
+        self._settings[name], node.program = settings, settings.program
         await self._spawn(node)
         await node.wait_ready(self._timeout(node))
 

@@ -22,6 +22,7 @@ from swimnomad.protocol.serf.inputs import KeyAction
 from swimnomad.scenario.backends.agents.api import AgentApi
 from swimnomad.scenario.backends.agents.backend import AgentsBackend
 from swimnomad.scenario.backends.agents.fleet import Fleet
+from swimnomad.scenario.backends.agents.token_calls import ask_for_keys
 from swimnomad.scenario.backends.hosts.fleet import HostsFleet
 from swimnomad.scenario.backends.hosts.listings import MemberEntry
 from swimnomad.scenario.backends.hosts.node import HostNode, ProgramFailed
@@ -29,8 +30,8 @@ from swimnomad.scenario.logs.messages import LogMessage, MessageKind
 from swimnomad.scenario.runtime.backend import RaftInfo
 from swimnomad.scenario.runtime.facts import Facts, Seen
 from swimnomad.scenario.runtime.observer import ClaimRefuted, ViewChanged
-from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster
-from swimnomad.scenario.spec.programs import Program
+from swimnomad.scenario.runtime.tokens import Then, TokenRequest
+from swimnomad.scenario.spec.cluster import NetworkSpec, NodeSettings, ScenarioCluster
 
 POLL_INTERVAL = 0.2
 """Seconds between two reads of a member list or a leader, unless the reads are slow."""
@@ -81,22 +82,26 @@ class HostsBackend(AgentsBackend):
     async def restart(
         self,
         name: str,
+        settings: NodeSettings,
         *,
         same_data: bool,
         new_address: bool,
         join: Sequence[str],
-        label: str | None = None,
     ) -> None:
         try:
             await super().restart(
-                name, same_data=same_data, new_address=new_address, join=join, label=label
+                name, settings, same_data=same_data, new_address=new_address, join=join
             )
         except ProgramFailed:
             self._has_ended = True  # The step reports it.
             raise
 
-    def set_program(self, name: str, program: Program) -> None:
-        self._nodes[name].program = program
+    async def _ask(self, name: str, request: TokenRequest, then: Then) -> None:
+        node = self._nodes[name]
+        if node.program.launcher and (url := node.program.launcher.key_values):
+            then(await ask_for_keys(self._api.client, url.format(address=node.host), request))
+        else:
+            await super()._ask(name, request, then)
 
     async def join(self, names: Sequence[str], to: Sequence[str]) -> None:
         for name in names:
@@ -212,7 +217,7 @@ class HostsBackend(AgentsBackend):
         """Read what the log does not report: the leader, and for some programs the members."""
         name, replied = node.name, self.now
         with scope:
-            while self._has_raft or not node.logs_members:
+            while self._is_server(name) or not node.logs_members:
                 began = self.now
                 is_slowed = name in self._starving or name in self._limited
                 try:
@@ -235,7 +240,7 @@ class HostsBackend(AgentsBackend):
         name = node.name
         if not node.logs_members:
             self._note_members(name, await node.members())
-        if self._has_raft:
+        if self._is_server(name):
             view = await self._raft_info(name)
             self._note_leadership(self.now, name, is_leader=view.leader == name)
             if self._watcher is not None:

@@ -43,11 +43,10 @@ from swimnomad.protocol.wire.keyring import Keyring
 from swimnomad.scenario.backends.sim.clients import OutsideClients
 from swimnomad.scenario.backends.sim.events import SimEvents
 from swimnomad.scenario.backends.sim.junk_sender import JunkSender
-from swimnomad.scenario.backends.sim.server_cluster import ServerCluster
+from swimnomad.scenario.backends.sim.server_cluster import ServerCluster, raft_settings
 from swimnomad.scenario.backends.sim.virtual_tasks import TimePasses, VirtualTasks
 from swimnomad.scenario.files.capacity import guard_memory
 from swimnomad.scenario.runtime.backend import (
-    FIRST_KEY,
     OPERATION_TIMEOUT,
     Backend,
     RaftInfo,
@@ -57,7 +56,7 @@ from swimnomad.scenario.runtime.backend import (
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.observer import StartedConverged, ignore
 from swimnomad.scenario.runtime.tokens import Then, TokenRequest
-from swimnomad.scenario.spec.cluster import DiskCrash, NetworkSpec, ScenarioCluster
+from swimnomad.scenario.spec.cluster import DiskCrash, NetworkSpec, NodeSettings, ScenarioCluster
 from swimnomad.scenario.spec.settings import TunedAgent
 from swimnomad.scenario.spec.wiring import default_link, links_of, sites_in_turn
 from swimnomad.sim.cluster import (
@@ -72,7 +71,6 @@ from swimnomad.sim.cluster import (
 from swimnomad.sim.converged import converge
 from swimnomad.sim.host import Host
 from swimnomad.sim.invariants import Invariants
-from swimnomad.sim.servers.settings import RaftSettings
 from swimnomad.sim.tcp_packets import TcpPackets
 from swimnomad.sim.world import World
 
@@ -138,8 +136,8 @@ class SimBackend(Backend):
         self._names: dict[str, str] = {}
         self.watch: SimWatch | None = None
         """Publishes events to the run's observer; None if there is no observer."""
-        self._new_labels: dict[str, str] = {}
-        """Labels assigned by restarts, by node."""
+        self._settings: dict[str, NodeSettings] = {}
+        """The settings of each node's latest start."""
         self._keys: dict[str, Sequence[bytes]] = {}
         """Persisted gossip keys by node, if they differ from the configured keys."""
 
@@ -153,7 +151,8 @@ class SimBackend(Backend):
         self._spec = cluster
         guard_memory(self.world, sum(cluster.sizes.values()))
         self.cluster = self._make_cluster(cluster)
-        self._clients = OutsideClients(self.cluster)
+        self.cluster.join_retry = cluster.definition.join_retry
+        self._clients = OutsideClients(self.cluster, are_local=bool(cluster.product))
         events = SimEvents(self._facts, self._names, self.host_of)
         self.world.observers.append(events.on_event)
         self._facts.close_calls.is_followed = True
@@ -179,7 +178,7 @@ class SimBackend(Backend):
         )
         if cluster.start == "converged":
             for name, region in cluster.node_regions.items():
-                self.cluster.start(self._node_spec(name, region))
+                self.cluster.start(self._initial_spec(name, region))
             clusters: dict[str, list[Host]] = {}
             for name, host in self.world.hosts.items():
                 clusters.setdefault(cluster.label_of(name), []).append(host)
@@ -190,7 +189,7 @@ class SimBackend(Backend):
             return
         firsts: dict[str, str] = {}
         for name, region in cluster.node_regions.items():
-            spec = self._node_spec(name, region)
+            spec = self._initial_spec(name, region)
             first = firsts.setdefault(cluster.label_of(name), name)
             self.cluster.start(spec, join=(first,) if name != first else ())
             await self._run_until(self.world.now + BOOT_SPACING)
@@ -198,19 +197,29 @@ class SimBackend(Backend):
     def _make_cluster(self, cluster: ScenarioCluster) -> SimCluster:
         if not cluster.raft:
             return SimCluster(self.world, self._core_factory)
-        settings = RaftSettings(
-            cleanup_dead_servers=cluster.cleanup, protocol=int(cluster.raft_protocol)
-        )
+        settings = raft_settings(cluster, cluster.agent_values)
         made = ServerCluster(self.world, self._core_factory, settings, self._facts)
         if self.invariants is not None and made.servers is not None:
             made.servers.report = self.invariants.report
         return made
 
-    def _node_spec(self, name: str, region: str) -> NodeSpec:
-        """Return the spec of one of the cluster's initial nodes."""
+    def _initial_spec(self, name: str, region: str) -> NodeSpec:
+        settings = self._spec.node_settings(name)
+        expect = self._spec.expected_servers(name) if settings.is_server else 0
+        return self._node_spec(name, settings, region, expect)
+
+    def _node_spec(
+        self, name: str, settings: NodeSettings, region: str, expect: int = 0
+    ) -> NodeSpec:
+        """Keep the settings for a node's next boot, and return its spec."""
         cluster = self._spec
-        expect = cluster.expected_servers(name) if cluster.raft else 0
-        return NodeSpec(name, region, cluster.profile, cluster.scale, expect)
+        self._settings[name] = settings
+        return NodeSpec(
+            *(name, region, cluster.profile, cluster.scale, expect),
+            raft=raft_settings(cluster, settings.values) if settings.is_server else None,
+            is_client=cluster.raft and not settings.is_server,
+            advertise=settings.values["advertise_addr"],
+        )
 
     async def close(self) -> None:
         """Cancel pending tasks, publish the last events and close the journal."""
@@ -237,11 +246,17 @@ class SimBackend(Backend):
         """Schedule `action`, which must not suspend, to run at `time`."""
         self.world.schedule.at(time, lambda: run_to_end(action()))
 
-    async def start(self, name: str, region: str, join: Sequence[str], copy_of: str = "") -> None:
+    async def start(
+        self, name: str, settings: NodeSettings, region: str, join: Sequence[str], copy_of: str = ""
+    ) -> None:
         """Boot a new node."""
-        spec = NodeSpec(name, region, self._spec.profile, self._spec.scale)
+        spec = self._node_spec(name, settings, region)
         self._names[spec.member_name] = name
-        self._assign_sites(name)
+        places = self.world.network.places
+        if (origin := self._facts.origins.get(name, "")) in places:
+            places[name] = places[origin]
+        else:
+            self._assign_sites(name)
         self.cluster.start(spec, join, copy_of)
 
     def _assign_sites(self, *names: str) -> None:
@@ -262,18 +277,18 @@ class SimBackend(Backend):
     async def restart(
         self,
         name: str,
+        settings: NodeSettings,
         *,
         same_data: bool,
         new_address: bool,
         join: Sequence[str],
-        label: str | None = None,
     ) -> None:
         """Restart a dead node. Its link faults ended with its previous process."""
         self.world.clear_faults(name)
-        if not same_data:
+        if not same_data or settings.key != self._settings[name].key:
             self._keys.pop(name, None)
-        if label is not None:
-            self._new_labels[name] = label
+        before = self.cluster.specs[name]
+        self.cluster.specs[name] = self._node_spec(name, settings, before.region, before.expect)
         self.cluster.restart(name, same_data=same_data, new_address=new_address, join=join)
 
     async def join(self, names: Sequence[str], to: Sequence[str]) -> None:
@@ -423,9 +438,9 @@ class SimBackend(Backend):
             for name, server in servers.items()
         }
 
-    def ask(self, name: str, request: TokenRequest, then: Then) -> None:
+    def ask(self, name: str, request: TokenRequest, then: Then, *, is_local: bool = False) -> None:
         """Send a client request to a node, and pass the reply to `then`."""
-        self._clients.ask(name, request, then)
+        self._clients.ask(name, request, then, is_local=is_local)
 
     async def set_disk(self, name: str, *, crash: DiskCrash, full: bool, slow: float) -> None:
         """Replace the faults of a node's disk."""
@@ -468,8 +483,9 @@ class SimBackend(Backend):
         return terms.total + (RECONNECT_ROUNDS - 1) * terms.reconnect
 
     def _make_core(self, spec: NodeSpec, rng: random.Random) -> GossipCore:
-        """Create the protocol stack of a Nomad server with the scenario's settings."""
+        """Create the gossip stack of a node with its current settings."""
         cluster, name = self._spec, spec.name.removesuffix(TWIN_MARK)
+        settings = self._settings[name]
         config = TunedAgent(
             name=name,
             region=spec.region,
@@ -479,16 +495,18 @@ class SimBackend(Backend):
                 profile=spec.profile,
                 scale=spec.scale,
                 compat=cluster.compat,
-                label=self._new_labels.get(name, cluster.label_of(name)),
+                label=settings.label,
+                allow_any_serf=cluster.has_clients,
             ),
-            overrides=cluster.settings,
+            overrides=settings.gossip,
+            is_client=spec.is_client,
         )
-        keys = self._keys.get(name, (FIRST_KEY,))
+        keys = self._keys.get(name, (settings.key,))
         return NomadCore(
             config,
             rng,
             node_id=node_id_of(spec, rng),
-            keyring=Keyring(keys, primary=keys[0]) if cluster.encrypt else None,
+            keyring=Keyring(keys, primary=keys[0]) if settings.key else None,
             keep_keys=partial(self._keep_keys, name),
         )
 

@@ -2,12 +2,26 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
+from typing import Any
+
 from swimnomad.protocol.raft.effects import Event
 from swimnomad.protocol.raft.events import BecameLeader, LostLeadership
 from swimnomad.scenario.runtime.facts import Facts
+from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.sim.cluster import CoreFactory, SimCluster
 from swimnomad.sim.servers.settings import RaftSettings
 from swimnomad.sim.world import World
+
+
+def raft_settings(cluster: ScenarioCluster, values: Mapping[str, Any]) -> RaftSettings:
+    """Return the Raft settings of a server with these values of `AGENT_TYPES`."""
+    limits = {"pre_vote": not values["raft_prevote_disabled"]}
+    if cluster.definition.compat == "upstream":
+        limits["periodic_timer"] = True
+    return RaftSettings(
+        values["raft_multiplier"], values["cleanup_dead_servers"], values["raft_protocol"], limits
+    )
 
 
 class ServerCluster(SimCluster):

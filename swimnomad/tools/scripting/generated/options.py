@@ -25,11 +25,13 @@ class ClusterOptions(TypedDict, total=False):
     overrides: Mapping[str, object]
     labels: Mapping[str, str | Sequence[str]]
     raft: bool
-    raft_protocol: Literal["2", "3"]
-    cleanup: bool
+    raft_protocol: Literal["2", "3"] | None
+    cleanup: bool | None
     encrypt: bool
     start: Literal["empty", "converged"]
+    servers: int | str | Sequence[str]
     config: str | os.PathLike[str]
+    clients: int
 
 
 def cluster_section(options: ClusterOptions) -> dict[str, object]:

@@ -23,15 +23,41 @@ class StepMethods(Generic[T]):
 
     def start(
         self, target: Targets, *, region: str = "global", join: bool = True, copy_of: str = "",
-        **options: Unpack[StepOptions]
+        server: bool = False, overrides: Mapping[str, object] | None = None,
+        encrypt: bool | None = None, **options: Unpack[StepOptions]
     ) -> T:
         """Boots new nodes in `region`, each of which joins up to three running nodes.
 
         With `join=False` they stay alone. With `copy_of="node-2"`, a server starts from a copy of
-        that server's disk and node ID. Clusters of real agents have a fixed size.
+        that server's disk and node ID. In a cluster with clients, a node is a client unless it has
+        `server=True` or matches `cluster.servers`. `overrides` and `encrypt` work as in `restart`.
+        Clusters of real agents have a fixed size.
         """
         return self._step(StepSpec("start", {
-            "target": target, "region": region, "join": join, "copy-of": copy_of
+            "target": target, "region": region, "join": join, "copy-of": copy_of, "server": server,
+            "overrides": overrides, "encrypt": encrypt
+        }, options))
+
+    def restart(
+        self, target: Targets, *, data: Literal["same", "empty"] = "same",
+        address: Literal["same", "new"] = "same", join: bool = True, label: str | None = None,
+        program: str = "", overrides: Mapping[str, object] | None = None,
+        encrypt: bool | None = None, **options: Unpack[StepOptions]
+    ) -> T:
+        """Restarts dead nodes.
+
+        `data` is `same` or `empty`, and `address` is `same` or `new`. With `join=False` a node
+        joins no others, and `label` moves it to another cluster (`''` for no label). Real agents
+        keep their address, and join automatically. On `hosts`, `program` switches to another
+        program or version.
+
+        `overrides` changes settings, which then stay changed; `encrypt` is short for that setting.
+        A node whose key changes loses its stored keyring. On `live` and `compose`, settings are
+        fixed.
+        """
+        return self._step(StepSpec("restart", {
+            "target": target, "data": data, "address": address, "join": join, "label": label,
+            "program": program, "overrides": overrides, "encrypt": encrypt
         }, options))
 
     def join(self, target: Targets, *, to: Targets = (), **options: Unpack[StepOptions]) -> T:
@@ -63,23 +89,6 @@ class StepMethods(Generic[T]):
             "target": target, "for": timed(duration), "every": timed(every), "times": times
         }, options))
 
-    def restart(
-        self, target: Targets, *, data: Literal["same", "empty"] = "same",
-        address: Literal["same", "new"] = "same", join: bool = True, label: str | None = None,
-        program: str = "", **options: Unpack[StepOptions]
-    ) -> T:
-        """Restarts dead nodes.
-
-        `data` is `same` or `empty`, and `address` is `same` or `new`. With `join=False` a node
-        joins no others, and `label` moves it to another cluster (`''` for no label). Real agents
-        keep their address, and join automatically. On `hosts`, `program` switches to another
-        program or version.
-        """
-        return self._step(StepSpec("restart", {
-            "target": target, "data": data, "address": address, "join": join, "label": label,
-            "program": program
-        }, options))
-
     def pause(
         self, target: Targets, *, duration: Duration | None = None, every: Duration | None = None,
         times: int | None = None, **options: Unpack[StepOptions]
@@ -95,6 +104,23 @@ class StepMethods(Generic[T]):
     def resume(self, target: Targets, **options: Unpack[StepOptions]) -> T:
         """Resumes paused nodes: overdue timers fire first, then queued input is read."""
         return self._step(StepSpec("resume", {"target": target}, options))
+
+    def replace(
+        self, target: Targets, *, how: Literal["leave", "kill"] = "leave", overlap: Duration = "0s",
+        overrides: Mapping[str, object] | None = None, encrypt: bool | None = None,
+        **options: Unpack[StepOptions]
+    ) -> T:
+        """Replaces nodes by new ones, as a Deployment rollout or an autoscaling group does.
+
+        The old node stops (`how`: `leave` or `kill`). The new one has its zone, role and settings,
+        but a new address and name: `node-3` becomes `node-3-r1`, then `node-3-r2`. With `overlap`,
+        the new node starts that long before the old one stops. `overrides` and `encrypt` work as in
+        `restart`.
+        """
+        return self._step(StepSpec("replace", {
+            "target": target, "how": how, "overlap": timed(overlap), "overrides": overrides,
+            "encrypt": encrypt
+        }, options))
 
     def churn(
         self, target: Targets = "*", *, every: Duration = "10s", down: Duration = "10s",
@@ -323,16 +349,17 @@ class StepMethods(Generic[T]):
         }, options))
 
     def write(
-        self, rate: int = 10, *, duration: Duration = "30s", clients: int = 5,
+        self, rate: int = 10, *, duration: Duration = "30s", clients: int = 5, from_: Targets = (),
         **options: Unpack[StepOptions]
     ) -> T:
         """Runs `clients` that write and read ACL tokens, while the following steps run.
 
-        Together they send `rate` requests per second for a `duration`, to any server, even a dead
-        one.
+        Together they send `rate` requests per second for a `duration`, to any node, even a dead
+        one. With `from_`, such as a zone, they use only the agents there, which must reach a
+        leader.
         """
         return self._step(StepSpec("write", {
-            "rate": rate, "for": timed(duration), "clients": clients
+            "rate": rate, "for": timed(duration), "clients": clients, "from": from_
         }, options))
 
     def flood(

@@ -1,0 +1,40 @@
+"""The settings of an agent outside its gossip layer: Raft, the gossip key and its address."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from types import MappingProxyType
+from typing import Annotated, Any
+
+from swimnomad.base.names import Value
+
+Key = Annotated[bool | str, "key"]
+"""A gossip key in Base64, True for the cluster's key, or False for no encryption."""
+
+RAFT_TYPES: Mapping[str, Any] = MappingProxyType(
+    {
+        "raft_multiplier": int,
+        "raft_protocol": int,
+        "raft_prevote_disabled": bool,
+        "cleanup_dead_servers": bool,
+    }
+)
+"""The type of each setting that only servers use."""
+AGENT_TYPES: Mapping[str, Any] = MappingProxyType(
+    {**RAFT_TYPES, "encrypt": Key, "advertise_addr": str}
+)
+
+
+class AgentDefaults(Value, frozen=True, kw_only=True):
+    """A product's defaults of the settings in `AGENT_TYPES`."""
+
+    raft_multiplier: int = 1
+    """Multiplier for Raft's heartbeat timeout, election timeout and leader lease."""
+    raft_protocol: int = 2
+    """Whether Raft identifies servers by address (2) or by ID (3)."""
+    raft_prevote_disabled: bool = False
+    cleanup_dead_servers: bool = False
+    """Whether Autopilot forces out failed servers."""
+    encrypt: bool = False
+    advertise_addr: str = ""
+    """The IP address that a node announces; empty for its own."""

@@ -1,0 +1,29 @@
+"""What a node of a product needs in order to join, and where its configuration keeps it."""
+
+from __future__ import annotations
+
+from swimnomad.base.names import Value
+
+Places = tuple[str, ...]
+"""Dotted configuration keys, at any depth, and flags, which start with a dash."""
+
+
+class Joining(Value, frozen=True, kw_only=True):
+    """The facts about a product that `probe` uses."""
+
+    port: int = 7946
+    """The default gossip port."""
+    rpc_byte: bytes = b""
+    """The first byte of a connection to the MessagePack RPC port, if the product has one."""
+    roles: tuple[str, ...] = ()
+    """The values of the Serf tag `role` that identify the product."""
+    addresses_at: Places = ()
+    port_at: Places = ()
+    key_at: Places = ()
+    label_at: Places = ()
+    datacenter_at: Places = ()
+    """The setting that must equal the members' Serf tag `dc`."""
+    keyring_at: Places = ()
+    """The path of the keyring file, which takes precedence over the key, or of its directory."""
+    keyring_file: str = ""
+    """The path of the keyring file within that directory."""

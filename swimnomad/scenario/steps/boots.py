@@ -1,0 +1,175 @@
+"""Steps that start processes, with the same settings as before or with changed ones."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import ClassVar, Literal
+
+import msgspec
+from msgspec.structs import replace
+
+from swimnomad.base.suggestions import choices
+from swimnomad.errors import UsageError
+from swimnomad.scenario.products.swimnomad_agent import SWIMNOMAD
+from swimnomad.scenario.runtime.kinds import NodeStep, Survey
+from swimnomad.scenario.runtime.observer import Life
+from swimnomad.scenario.runtime.step_context import StepContext
+from swimnomad.scenario.spec.capabilities import capabilities
+from swimnomad.scenario.spec.cluster import NodeSettings
+from swimnomad.scenario.spec.problem import Problem, Problems
+from swimnomad.scenario.spec.prose import listed
+from swimnomad.scenario.spec.quantities import Settings
+from swimnomad.scenario.spec.settings import setting_texts
+from swimnomad.scenario.spec.targets import NAME_ALLOWED, is_name
+from swimnomad.scenario.spec.validate_cluster import setting_problems, text_problems
+
+
+class BootStep(NodeStep, frozen=True, kw_only=True):
+    """Base class for the steps that can change the settings of the nodes that they start."""
+
+    overrides: Settings = msgspec.field(default_factory=dict)
+    encrypt: bool | None = None
+
+    @property
+    def changes(self) -> dict[str, object]:
+        """The settings that the step changes."""
+        return {**({} if self.encrypt is None else {"encrypt": self.encrypt}), **self.overrides}
+
+    def problems(self, survey: Survey, key: str) -> Problems:
+        if not self.changes:
+            return
+        key = f"{key}.overrides"
+        if not capabilities(survey.on).has_node_settings:
+            yield Problem(key, f"not supported on {survey.on}; use --on sim or --on hosts")
+        elif survey.cluster.main_program.command:
+            yield Problem(key, "cannot be applied to a command; restart with another `program`")
+        for name in self.changes:
+            try:
+                survey.cluster.definition.setting(name)
+            except UsageError as error:
+                yield Problem(f"{key}.{name}", str(error))
+        yield from setting_problems(survey.cluster, self.changes, key, survey.on)
+
+    def applied(self, run: StepContext, settings: NodeSettings) -> NodeSettings:
+        """Return a node's settings with the step's changes."""
+        changes = self.changes
+        key = run.cluster.key_of(changes["encrypt"]) if "encrypt" in changes else settings.key
+        return replace(settings, values={**settings.values, **changes}, key=key)
+
+    def with_changes(self, others: Sequence[str]) -> str:
+        """Return a phrase such as ` with empty data and probe_interval = 2s`, or nothing."""
+        texts = setting_texts(SWIMNOMAD, self.changes)
+        if isinstance(self.changes.get("encrypt"), str):
+            texts["encrypt"] = "a given key"
+        changes = [*others, *(f"{name} = {text}" for name, text in texts.items())]
+        return f" with {listed(changes)}" if changes else ""
+
+
+class StartStep(BootStep, frozen=True, tag="start"):
+    """Boots new nodes in `region`, each of which joins up to three running nodes.
+
+    With `join: false` they stay alone. With `copy-of: node-2`, a server starts from a copy of that
+    server's disk and node ID. In a cluster with clients, a node is a client unless it has
+    `server: true` or matches `cluster.servers`. `overrides` and `encrypt` work as in `restart`.
+    Clusters of real agents have a fixed size.
+    """
+
+    LIVE: ClassVar[str] = ""
+    ENDED_BY: ClassVar[str] = "kill or leave"
+    region: str = "global"
+    join: bool = True
+    copy_of: str = ""
+    server: bool = False
+
+    def problems(self, survey: Survey, key: str) -> Problems:
+        """Require new names and a known region."""
+        yield from super().problems(survey, key)
+        if self.server and not survey.cluster.raft:
+            yield Problem(f"{key}.server", "requires Raft; set cluster.raft: true")
+        regions = survey.cluster.groups
+        if self.region not in regions:
+            text = (
+                f"unknown region {self.region!r}; expected one of {choices(self.region, regions)}"
+            )
+            yield Problem(f"{key}.region", text)
+        for name in self.target:
+            if not is_name(name):
+                yield Problem(key, f"expected {NAME_ALLOWED}, got {name!r}")
+            if name in survey.names:
+                text = f"node {name!r} already exists; use restart for a dead node"
+                yield Problem(key, text)
+            survey.names[name] = survey.places[name] = self.region
+
+    async def do(self, run: StepContext, place: str) -> tuple[str, ...]:
+        for name in self.target:
+            if name in run.facts.lives:
+                raise UsageError(f"node {name} already exists; use restart for a dead node")
+            settings = self.applied(run, run.cluster.node_settings(name))
+            if self.server:
+                settings = replace(settings, is_server=True)
+            await run.boot(name, settings, self.region, joins=self.join, copy_of=self.copy_of)
+        return self.target
+
+    def text(self, who: str) -> str:
+        copy = [f"a copy of {self.copy_of}'s disk"] if self.copy_of else []
+        return f"start {who}{self.with_changes(copy)}"
+
+
+class RestartStep(BootStep, frozen=True, tag="restart"):
+    """Restarts dead nodes.
+
+    `data` is `same` or `empty`, and `address` is `same` or `new`. With `join: false` a node joins
+    no others, and `label` moves it to another cluster (`''` for no label). Real agents keep their
+    address, and join automatically. On `hosts`, `program` switches to another program or version.
+
+    `overrides` changes settings, which then stay changed; `encrypt` is short for that setting. A
+    node whose key changes loses its stored keyring. On `live` and `compose`, settings are fixed.
+    """
+
+    LIVE: ClassVar[str] = "same address only"
+    LIVES: ClassVar[tuple[Life, ...]] = ("killed", "left")
+    data: Literal["same", "empty"] = "same"
+    address: Literal["same", "new"] = "same"
+    join: bool = True
+    label: str | None = None
+    """The new label, empty for none; None keeps the current one."""
+    program: str = ""
+    """A built-in product or a name from `cluster.programs`; empty keeps the current one."""
+
+    def problems(self, survey: Survey, key: str) -> Problems:
+        yield from super().problems(survey, key)
+        if not capabilities(survey.on).has_all_steps and self.address == "new":
+            yield Problem(key, f"address: new is not supported on {survey.on}")
+        if not capabilities(survey.on).has_all_steps and not self.join:
+            text = f"join: false is not supported on {survey.on}, where agents join automatically"
+            yield Problem(key, text)
+        yield from text_problems(self.label or "", f"{key}.label")
+
+    async def act(self, run: StepContext, name: str, place: str) -> None:
+        # A new process has no faults installed, and may have an address that the rules lack.
+        run.lasting.forget(name)
+        settings = self.applied(run, run.settings[name])
+        if self.label is not None:
+            settings = replace(settings, label=self.label)
+            run.facts.set_label(name, self.label)
+        if self.program:
+            settings = replace(settings, program=run.cluster.program_named(self.program))
+        run.settings[name] = settings
+        seeds = run.seeds(name) if self.join else []
+        if self.address == "new":
+            run.facts.moves(name)
+        run.facts.set_lives(run.backend.now, {name: "running"})
+        await run.backend.restart(
+            name,
+            settings,
+            same_data=self.data == "same",
+            new_address=self.address == "new",
+            join=seeds,
+        )
+        await run.lasting.node_runs(name)
+
+    def text(self, who: str) -> str:
+        changes = [f"{self.data} data"] if self.data != "same" else []
+        changes += ["a new address"] if self.address != "same" else []
+        changes += [f"the program {self.program}"] if self.program else []
+        return f"restart {who}{self.with_changes(changes)}"

@@ -8,13 +8,16 @@ from __future__ import annotations
 
 import random
 from collections.abc import Callable, Coroutine, Mapping, Sequence
-from typing import Any, Protocol, TypeVar
+from typing import TYPE_CHECKING, Any, Protocol, TypeVar
 
 from swimnomad.base.faults import Latency, LinkFault
 from swimnomad.base.names import Value
 from swimnomad.protocol.serf.inputs import KeyAction
 from swimnomad.scenario.runtime.tokens import Then, TokenRequest
 from swimnomad.scenario.spec.cluster import DiskCrash, NetworkSpec, NodeSettings, ScenarioCluster
+
+if TYPE_CHECKING:
+    from swimnomad.sim.idle import IdleSkipper
 
 T = TypeVar("T")
 
@@ -64,6 +67,14 @@ class Backend(Protocol):
     async def wait_until(self, time: float) -> None:
         """Advance to `time`. Afterwards the facts include everything that nodes observed."""
         ...
+
+    def skip_idle(self) -> IdleSkipper | None:
+        """Skip idle time from now on; return None if this backend cannot."""
+        return None
+
+    async def wait_while(self, condition: Callable[[], bool], time: float) -> None:
+        """Advance to `time`, or until `condition` is false. Needed only with `skip_idle`."""
+        raise NotImplementedError
 
     def start_soon(self, action: Callable[[], Coroutine[Any, Any, None]]) -> None:
         """Run an action in the background. It is cancelled when the backend is closed."""

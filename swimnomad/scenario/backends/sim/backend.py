@@ -70,6 +70,7 @@ from swimnomad.sim.cluster import (
 )
 from swimnomad.sim.converged import converge
 from swimnomad.sim.host import Host
+from swimnomad.sim.idle import IdleSkipper
 from swimnomad.sim.invariants import Invariants
 from swimnomad.sim.tcp_packets import TcpPackets
 from swimnomad.sim.world import World
@@ -133,6 +134,7 @@ class SimBackend(Backend):
         self._spec = ScenarioCluster()
         self._junk_sender: JunkSender | None = None
         self._checksums = Checksums()
+        self._idle: IdleSkipper | None = None
         self._names: dict[str, str] = {}
         self.watch: SimWatch | None = None
         """Publishes events to the run's observer; None if there is no observer."""
@@ -236,6 +238,13 @@ class SimBackend(Backend):
             await TimePasses(time, is_cut_short=True)
         else:
             await self._run_until(time)
+
+    def skip_idle(self) -> IdleSkipper:
+        self._idle = IdleSkipper(self.world)
+        return self._idle
+
+    async def wait_while(self, condition: Callable[[], bool], time: float) -> None:
+        await self._run_until(time, condition)
 
     def start_soon(self, action: Callable[[], Coroutine[Any, Any, None]]) -> None:
         """Run `action` concurrently with the caller, in virtual time."""
@@ -452,6 +461,8 @@ class SimBackend(Backend):
 
     async def usage(self) -> dict[str, Usage]:
         """Return the traffic that each node has sent."""
+        if self._idle is not None:
+            self._idle.count_traffic()
         return {
             name: Usage(
                 host.traffic.datagrams_sent + host.traffic.streams_opened,

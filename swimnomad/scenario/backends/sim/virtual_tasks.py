@@ -6,6 +6,7 @@ how far time advances, which lets a user watch the simulation and interact with 
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable, Coroutine, Generator
 from functools import partial
 from typing import Any, TypeVar
@@ -84,7 +85,7 @@ class VirtualTasks:
         else:
             self.start(main())
         while not results:
-            self.advance(self._schedule.now + 1.0, lambda: bool(results))
+            self.advance(math.inf, lambda: bool(results))
         return results[0]
 
     def close(self) -> None:

@@ -139,10 +139,9 @@ class SimWatch:
     # --- traffic ----------------------------------------------------------------------------------
 
     def _tick(self) -> None:
-        schedule = self._world.schedule
-        now = schedule.now
+        now = self._world.now
         self._observer(TrafficSampled(now, self._sent.take()))
         if now >= self._messages_due:
             self._messages_due = now + MESSAGES_INTERVAL
             self.messages.publish(now)
-        schedule.at(now + TICK, self._tick)
+        self._world.poll_later(TICK, self._tick)

@@ -171,7 +171,11 @@ async def test_pages_tell_what_the_heads_of_scenarios_say(tmp_path: Path) -> Non
                 result = read_record(record).ending.result
                 assert await tab.evaluate(CLOSE_CALLS) == result["close_calls"], name
                 assert await text_of(tab, "#summary") == " ".join(result["summary"])
-                assert await text_of(tab, "#figures") == FIGURES.format(**result)
+                figures = await text_of(tab, "#figures")
+                assert figures.startswith(FIGURES.format(**result))
+                assert figures.endswith(f"Failed members at the end {result['failed_members']}")
+                changes = result["leader_changes"]
+                assert (f"Leader changes {changes} Longest" in figures) == (changes is not None)
                 dots = await tab.evaluate("document.querySelectorAll('#timeline .flap').length")
                 assert dots == result["flaps"], name
                 for part, phrases in story.items():

@@ -90,6 +90,18 @@ def test_a_time_must_lie_where_the_seeds_do_or_half_a_second_beside(
         assert any(line.startswith(expected) for line in found.differences)
 
 
+def test_availability_is_compared() -> None:
+    def failover(seconds: float) -> Result:
+        figures = {"leader_changes": 1, "leaderless_s": seconds, "write_outage_s": seconds + 0.5}
+        return msgspec.structs.replace(run(), failed_members=1, **figures)
+
+    found = held_against([failover(1.2), failover(1.9)], failover(12.0))
+    differing = [row.name for row in found.rows if row.cells["live"].differs]
+    assert differing == ["longest time without a leader", "longest write outage"]
+    assert row_of(found, "leader changes").allowed == (1, 1)
+    assert row_of(found, "failed members at the end").allowed == (1, 1)
+
+
 def test_of_several_runs_the_median_counts() -> None:
     times = (4.0, 9.0, 10.0)
     found = held_against(SPAN, *(run("live", after=one) for one in times))

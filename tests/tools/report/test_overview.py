@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 import pytest
+from msgspec.structs import replace
 
 from swimnomad.scenario.runtime.flaps import Flap
 from swimnomad.scenario.runtime.result import Result
@@ -76,6 +77,20 @@ def test_flaps_are_counted_by_node_and_their_runs_are_marked() -> None:
     (longest,) = distributions_of(runs.results)
     assert (longest.title, longest.values) == ("Longest flap", {1: 1.0, 3: 3.5})
     assert "3 in 2 runs" in PageReader(scenarios_page([runs], ["index.html"])).text
+
+
+def test_availability_is_in_the_headline_and_its_worst_run_is_notable() -> None:
+    results = [
+        replace(result(seed), leader_changes=1, leaderless_s=float(seed), failed_members=1)
+        for seed in range(1, 6)
+    ]
+    runs = run_set(results)
+    text = PageReader(overview_page(runs)).text
+    assert "5 of 5 runs had a new election, with 5 leader changes in all." in text
+    assert "without a leader was 3 s in the median run, and 5 s in the worst (seed 5)" in text
+    assert "5 of 5 runs ended with 1 member listed as failed." in text
+    assert "write outage" not in text
+    assert "no leader" in runs.reasons[5]
 
 
 def test_what_others_say_stays_text() -> None:

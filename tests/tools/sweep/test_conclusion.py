@@ -30,6 +30,13 @@ steps:
 expect:
   - {false-positives: 0, always: true}
 """
+SLOW_DISK = """\
+cluster: {nodes: 3, product: consul, raft: true}
+steps:
+  - {after: leader, write: {rate: 10, for: 20s}}
+  - {after: 2s, disk: {target: leader, slow: 2s}, id: slow}
+  - {after: 10s, heal: slow}
+"""
 KEY = "cluster.overrides.suspicion_mult"
 HEADINGS = {KEY: "mult"}
 
@@ -69,6 +76,17 @@ def test_gc_pause_sweep_shows_5_5_and_0_flaps_everywhere(swimnomad):
     assert [float(row["flaps"]) for row in table] == [5, 5, 0]
     each = swimnomad(*words.split(), "--each-run", "--csv", "-").out
     assert [row["flaps"] for row in csv.DictReader(each.splitlines())] == ["5", "5", "0"]
+
+
+def test_slow_disk_sweep_shows_the_write_outage(swimnomad):
+    Path("disk.yaml").write_text(SLOW_DISK)
+    words = "sweep disk.yaml --set steps[1].disk.slow=100ms,8s --seeds 1..1 --jobs 1 --keep cache"
+    outcome = swimnomad(*words.split(), "--csv", "out.csv")
+    assert "longest write outage ranges from 0.1" in outcome.out
+    fast, slow = csv.DictReader(Path("out.csv").read_text().splitlines())
+    assert (float(fast["leader_changes"]), float(fast["leaderless_s"])) == (0, 0)
+    assert float(slow["leader_changes"]) >= 1
+    assert float(fast["write_outage_s"]) < 1 < float(slow["write_outage_s"])
 
 
 def test_results_cached_by_an_older_version_are_not_read_as_0_flaps(swimnomad, monkeypatch):

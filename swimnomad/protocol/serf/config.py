@@ -63,7 +63,8 @@ class SerfConfig(Value, frozen=True):
     user_event_bytes_max: int = 512
     """Maximum size of an outgoing event's name and payload, in bytes. At most 9,216."""
     intents_max: int = 65_536
-    """Maximum number of buffered intents about unknown nodes, as a defence against floods."""
+    """Maximum number of buffered intents about unknown nodes, as a defence against floods. With 0,
+    a member's own leave message counts as a leave even without its intent, as in memberlist."""
     event_buffer_bytes_max: int = 8 * 1024 * 1024
     """Maximum bytes of names and payloads in the event buffer, which every push/pull carries."""
     waits_max: int = 1024

@@ -34,7 +34,7 @@ from swimnomad.protocol.serf.intents import IntentBuffer, IntentKind
 from swimnomad.protocol.serf.lamport import LamportClock
 from swimnomad.protocol.serf.members import SerfMemberTable, replace
 from swimnomad.protocol.serf.tags import tags_of_meta
-from swimnomad.protocol.swim.events import NodeView
+from swimnomad.protocol.swim.events import NodeLeft, NodeView
 from swimnomad.protocol.swim.inputs import Roster
 
 _ALIVE: Final = Status.ALIVE
@@ -140,17 +140,19 @@ class SerfMembership:
         events.append(MemberJoined(self.table.store(member)))
         return events
 
-    def on_node_left(self, node: NodeView, now: float) -> MemberEvent | None:
+    def on_node_left(self, node: NodeLeft, now: float) -> MemberEvent | None:
         """Mark a node as left if its leave intent arrived first, and as failed otherwise.
 
         As in Serf, the gossip layer's own distinction between dead and left is ignored, because
-        members older than memberlist 0.2.1 do not make it.
+        members older than memberlist 0.2.1 do not make it. The exception is a node that buffers no
+        intents, which stands in for plain memberlist.
         """
         known = self.table.get(node.name)
         self.ghosts.pop(node.name, None)
         if known is None:
             return None
-        if known.status is _LEAVING:
+        has_left = known.status is _ALIVE and not self._config.intents_max and node.on_purpose
+        if known.status is _LEAVING or has_left:
             return MemberLeft(self.table.store(replace(known, status=Status.LEFT, leave_time=now)))
         if known.status is _ALIVE:
             return MemberFailed(

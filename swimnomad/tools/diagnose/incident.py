@@ -70,7 +70,7 @@ def incident_of(logs: Logs, findings: Sequence[Finding], members: int | None = N
     """
     chosen = _independent(findings)
     product = product_named("consul-wan" if chosen[0].pool == "wan" else logs.product)
-    names = _scenario_names(_members(logs, chosen, members))
+    names = scenario_names(_members(logs, chosen, members))
     cluster = ScenarioCluster(product=product.name)
     interval = float(str(product.values()["probe_interval"]))
     longest = interval * max(120, min(_PROBES_MAX, _NODE_PROBES_MAX // len(names)))
@@ -135,7 +135,7 @@ def _members(logs: Logs, findings: Sequence[Finding], size: int | None) -> list[
     return names + [next(spare) for _ in range(count - len(names))]
 
 
-def _scenario_names(members: Sequence[str]) -> dict[str, str]:
+def scenario_names(members: Sequence[str]) -> dict[str, str]:
     """Map member names, which are untrusted, to distinct names that are valid in a scenario."""
     names: dict[str, str] = {}
     for member in members:

@@ -50,6 +50,7 @@ FIELDS = [
     "failed_members",
     "mtu",
     "skipped",
+    "settings",
 ]
 HOLDS = """\
 cluster: {nodes: 3, profile: lan}

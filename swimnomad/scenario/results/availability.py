@@ -47,12 +47,12 @@ def describe_leader(region: RegionLeadership, now: float) -> str:
 
 def describe_writes(outages: Sequence[WriteOutage]) -> Iterator[str]:
     """Yield a clause with the longest write outage of each `write` step, if there are any."""
-    zones = [one.zone for one in outages]
+    sources = [one.source for one in outages]
     parts = []
     for one in outages:
-        part = f"{'' if one.has_ended else 'at least '}{show_seconds(one.outage_s)}"
-        part += f" from zone {one.zone}" if one.zone else ""
-        is_ambiguous = len(zones) > 1 and (not one.zone or zones.count(one.zone) > 1)
+        part = f"{'at least ' if one.is_lower_bound else ''}{show_seconds(one.outage_s)}"
+        part += f" from {one.source}" if one.source else ""
+        is_ambiguous = len(sources) > 1 and (not one.source or sources.count(one.source) > 1)
         parts.append(f"{part} in step {one.step}" if is_ambiguous else part)
     if parts:
         yield f"the longest write outage was {listed(parts)}"

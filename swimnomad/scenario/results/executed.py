@@ -9,6 +9,7 @@ from typing import NamedTuple
 
 from swimnomad.scenario.runtime.fault_log import Fault
 from swimnomad.scenario.runtime.kinds import Scenario, StepKind, word_of
+from swimnomad.scenario.runtime.result import Result
 from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster
 from swimnomad.scenario.spec.prose import all_of, listed, plural, times
 from swimnomad.scenario.spec.targets import some_names
@@ -44,10 +45,11 @@ class ExecutedStep(NamedTuple):
 
 
 def describe_steps(
-    scenario: Scenario, steps: Sequence[ExecutedStep], nodes: int, now: float
+    scenario: Scenario, steps: Sequence[ExecutedStep], result: Result, now: float
 ) -> str:
-    """Summarize the steps executed up to `now` on a cluster of `nodes` nodes."""
-    cluster = f"cluster of {plural(nodes, 'node')}{_product(scenario.cluster)}"
+    """Summarize the cluster, and the steps executed up to `now`."""
+    nodes = result.nodes
+    cluster = f"cluster of {_size(scenario.cluster, nodes)}{_product(scenario.cluster, result)}"
     cluster += _network(scenario.network)
     phrases = list(_phrases(scenario, steps, nodes, now))
     if not phrases:
@@ -130,11 +132,19 @@ def _targets(group: Sequence[ExecutedStep], names: str) -> tuple[str, str]:
     return size if min(sizes) == max(sizes) else f"up to {size}", f" ({count}, across {names})"
 
 
-def _product(cluster: ScenarioCluster) -> str:
-    if not cluster.product:
+def _size(cluster: ScenarioCluster, nodes: int) -> str:
+    if not cluster.has_clients:
+        return plural(nodes, "node")
+    servers = len(cluster.server_names)
+    clients = sum(cluster.sizes.values()) - servers
+    return f"{plural(servers, 'server')} and {plural(clients, 'client')}"
+
+
+def _product(cluster: ScenarioCluster, result: Result) -> str:
+    if result.settings is None:
         return ""
-    count = len(cluster.overrides)
-    settings = plural(count, "custom setting") if count else "default settings"
+    changed = (f"{name} = {value}" for name, value in result.settings.items())
+    settings = ", ".join(changed) or "default settings"
     return f" running {cluster.definition.title} ({settings})"
 
 

@@ -53,9 +53,9 @@ class Summary:
     has_failed_step: bool
 
     def sentences(self) -> tuple[str, ...]:
-        """Return the sentences. Flaps come first, and an outage follows the scenario's steps."""
+        """Return the sentences. Flaps usually come first, and availability follows the steps."""
         flaps = [flap for flap in self.result.flap_episodes if not flap.across_partition]
-        done = describe_steps(self.scenario, self._shown_steps(), self.result.nodes, self.now)
+        done = describe_steps(self.scenario, self._shown_steps(), self.result, self.now)
         if self.has_failed_step and self.is_over:
             done += "; a step failed, so the run ended early"
         failures = [*self._kills(), *self._partitions()]
@@ -65,8 +65,11 @@ class Summary:
             parts = [[done], failures, [self._no_flaps()]]
         service = [*self._leaders(), *self._clients(), *self._messages()]
         service += map(describe_mtu, self.result.mtu[:CLAUSES_MAX])
-        place = parts.index([done]) + 1 if was_unavailable(self.result) else len(parts)
-        parts.insert(place, service)
+        writes = self.result.write_outages
+        if flaps and any(one.source for one in writes):  # The scenario asks about writes.
+            parts[:2] = parts[1], parts[0]
+        is_early = writes or was_unavailable(self.result)
+        parts.insert(parts.index([done]) + 1 if is_early else len(parts), service)
         recovery = [self._convergence(), *self._failed_members(), *self._final_statuses()]
         parts += [
             list(self._warnings()),
@@ -86,6 +89,13 @@ class Summary:
 
     def _name(self, nodes: Collection[str]) -> str:
         return describe_nodes(nodes, self.scenario, self.result.nodes)
+
+    def _members(self, names: Sequence[str]) -> str:
+        """Name a few members, or count them."""
+        replaced = len(self.facts.successors)
+        if len(names) == 1 or not all(name in self.facts.successors for name in names):
+            return some_names(names)
+        return (all_of if len(names) == replaced else plural)(len(names), "replaced member")
 
     def _shown_steps(self) -> list[ExecutedStep]:
         """Return the steps, excluding user events that only serve as markers for checks."""
@@ -243,7 +253,12 @@ class Summary:
     def _changes(self) -> Iterator[tuple[float, str]]:
         """Yield the time and name of each event that may have changed membership."""
         for fault in self.facts.faults.all:
-            if fault.word in ENDS_PROCESS:
+            if (
+                fault.word in ENDS_PROCESS
+                and set(fault.nodes or ()) <= self.facts.successors.keys()
+            ):
+                yield fault.start, "the replacement"
+            elif fault.word in ENDS_PROCESS:
                 yield fault.start, "the crash" if fault.word == "kill" else "the leave"
                 yield fault.end, "the restart"
             elif fault.start < fault.end and fault.word not in (NETWORK_LOSS, "disk"):
@@ -266,9 +281,7 @@ class Summary:
     def _failed_members(self) -> Iterator[str]:
         if count := self.result.failed_members:
             names = self.facts.failed_members()
-            who = self._name(names) if names else plural(count, "member")
-            if count > 1 and who.startswith(("zone ", "region ")):
-                who = f"all {count:,} members of {who}"
+            who = self._members(names) if names else plural(count, "member")
             yield f"{who} {'is' if count == 1 else 'are'} still listed as failed"
 
     def _final_statuses(self) -> Iterator[str]:
@@ -288,12 +301,12 @@ class Summary:
                 by_status.setdefault(statuses, []).append(name)
         for statuses, names in by_status.items():
             if statuses == ("none",):
-                yield f"no peer lists {some_names(names)} any more"
+                yield f"no peer lists {self._members(names)} any more"
             elif len(statuses) == 1:
-                yield f"all peers list {some_names(names)} as {statuses[0]}"
+                yield f"all peers list {self._members(names)} as {statuses[0]}"
             else:
                 either = " or ".join(one.replace("none", "removed") for one in statuses)
-                yield f"peers disagree on the status of {some_names(names)}: {either}"
+                yield f"peers disagree on the status of {self._members(names)}: {either}"
         if len(pools := {facts.labels.get(name, "") for name in facts.running}) > 1:
             yield f"the {len(pools)} labelled clusters stayed separate"
         elif any(step.word == "join" for step in self.steps):

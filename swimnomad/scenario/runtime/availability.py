@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+import math
 from bisect import bisect_left
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 
 from msgspec.structs import replace
 
@@ -12,10 +13,14 @@ from swimnomad.scenario.runtime.linearizability import AccessKind, AccessOutcome
 from swimnomad.scenario.runtime.result import MtuTraffic, Result, WriteOutage
 from swimnomad.scenario.runtime.tokens import Workload
 from swimnomad.scenario.spec.cluster import NetworkSpec, Setup
+from swimnomad.scenario.spec.settings import changed_settings
+
+IDLE_MAX = 1.5
+"""Seconds without a request that even the lowest `rate` does not explain."""
 
 
 def with_availability(result: Result, scenario: Setup, facts: Facts, now: float) -> Result:
-    """Return the result with its figures on leaders, writes, failed members and the MTU."""
+    """Return the result with its settings, availability figures and MTU counts."""
     history, leadership = facts.history, facts.leadership
     accesses = (*history.registers, *history.kept)
     by_step: dict[str, WriteOutage] = {}
@@ -30,6 +35,7 @@ def with_availability(result: Result, scenario: Setup, facts: Facts, now: float)
         write_outages=tuple(by_step.values()),
         failed_members=len(facts.failed_members()),
         mtu=_mtu_traffic(scenario.network, facts),
+        settings=changed_settings(scenario.cluster) if scenario.cluster.product else None,
     )
     if not scenario.cluster.raft:
         return result
@@ -57,20 +63,32 @@ def write_outage(
     writes = [one for one in its if one.action is AccessKind.WRITE]
     if not writes:
         return None
-    acks = sorted(
+    acks = [
         (one.returned, one.invoked)
         for one in writes
         if one.outcome is AccessOutcome.DONE and one.returned is not None
-    )
+    ]
+    # Nothing is known about a time in which no request was sent, so it ends any outage.
+    pauses = [(time, time) for pause in _pauses(its) for time in pause]
     failures = sorted(one.invoked for one in its if one.outcome is not AccessOutcome.DONE)
-    longest = 0.0, start, True
-    for number, (returned, invoked) in enumerate([*acks, (end, end)]):
+    longest = 0.0, start, bool(pauses)
+    for number, (returned, invoked) in enumerate([*sorted(acks + pauses), (end, end)]):
         has_failure = bisect_left(failures, start) < bisect_left(failures, returned)
         since = start if has_failure else max(start, invoked)
-        longest = max(longest, (returned - since, since, number < len(acks)))
+        longest = max(longest, (returned - since, since, bool(pauses) or number == len(acks)))
         start = max(start, returned)
-    length, since, has_ended = longest
-    return WriteOutage(workload.step, workload.zone, round(length, 6), round(since, 6), has_ended)
+    length, since, is_bound = longest
+    return WriteOutage(workload.step, workload.source, round(length, 6), round(since, 6), is_bound)
+
+
+def _pauses(accesses: Sequence[KeyAccess]) -> Iterator[tuple[float, float]]:
+    """Yield the periods in which a step such as `leave` kept all clients from sending."""
+    busy_until = math.inf
+    for number, one in enumerate(sorted(accesses, key=lambda one: one.invoked)):
+        if one.invoked > busy_until + IDLE_MAX:
+            yield busy_until, one.invoked
+        returned = math.inf if one.returned is None else one.returned
+        busy_until = max(busy_until, returned) if number else returned
 
 
 def _mtu_traffic(network: NetworkSpec, facts: Facts) -> tuple[MtuTraffic, ...]:

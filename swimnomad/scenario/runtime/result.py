@@ -57,15 +57,15 @@ class WriteOutage(Value, frozen=True):
 
     Attributes:
         step: The step's position in the file.
-        zone: Where the clients are; null if they reach every server.
-        has_ended: False if the clients stopped first, so that `outage_s` is a lower bound.
+        source: The step's `from`, such as a zone; null without one.
+        is_lower_bound: Whether the clients stopped during the outage, or another step delayed them.
     """
 
     step: str
-    zone: str | None
+    source: str | None
     outage_s: float
     start_s: float
-    has_ended: bool
+    is_lower_bound: bool
 
 
 class MtuTraffic(Value, frozen=True):
@@ -119,6 +119,8 @@ class Result(Value, frozen=True):
         failed_members: Members that a running node lists as failed at the end.
         mtu: One entry for each MTU in the `network` section.
         skipped: Null without `skip-idle`.
+        settings: Every setting that differs from the product's default, under the product's name
+            for it; null without a product.
     """
 
     scenario: str
@@ -152,6 +154,7 @@ class Result(Value, frozen=True):
     failed_members: int | None = None
     mtu: tuple[MtuTraffic, ...] = ()
     skipped: SkippedTime | None = None
+    settings: dict[str, str] | None = None
 
     def to_json(self) -> builtins.bytes:
         """Encode the result as JSON, with the fields in declaration order."""

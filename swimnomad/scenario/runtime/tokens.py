@@ -40,10 +40,10 @@ Then = Callable[[TokenAnswer], None]
 
 
 class Workload(Value, frozen=True):
-    """One execution of a `write` step: its position in the file, its clients and their zone."""
+    """One execution of a `write` step: its position in the file, its `from` and its clients."""
 
     step: str
-    zone: str | None
+    source: str | None
     clients: frozenset[str]
     start: float
     end: float

@@ -86,9 +86,9 @@ def _writes(results: Sequence[Result]) -> Iterator[str]:
     by_step: dict[tuple[str, str | None], dict[int, float]] = {}
     for run in results:
         for one in run.write_outages:
-            by_step.setdefault((one.step, one.zone), {})[run.seed] = one.outage_s
-    for (step, zone), outages in by_step.items():
-        whose = f" from zone {zone}" if zone else ""
+            by_step.setdefault((one.step, one.source), {})[run.seed] = one.outage_s
+    for (step, source), outages in by_step.items():
+        whose = f" from {source}" if source else ""
         whose += f" in step {step}" if len(by_step) > 1 else ""
         yield f"The longest write outage{whose} was {_median_and_worst(outages)}."
 

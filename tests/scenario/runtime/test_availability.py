@@ -58,7 +58,7 @@ def test_outage_that_lasts_to_the_end_is_counted():
     steps = "[{after: peers, write: {for: 10s}}, {after: 2s, kill: [node-1, node-2]}]"
     result = run(f"{RAFT}steps: {steps}")
     (outage,) = result.write_outages
-    assert not outage.has_ended
+    assert outage.is_lower_bound
     assert outage.outage_s == pytest.approx(8.5, abs=0.5)
     assert result.leaderless_s > 8
     assert "write outage was at least 8" in result.summary[1]
@@ -97,10 +97,11 @@ def test_stale_claim_of_a_deposed_leader_is_not_an_election():
 @pytest.mark.parametrize(
     ("writes", "expected"),
     [
-        pytest.param([(0, 0.1, OK), (15, 15.2, OK)], (0.2, 15, True), id="idle clients"),
-        pytest.param([(0, 1, OK), (2, 3, FAILED), (8, 9, OK)], (8, 1, True), id="failed write"),
-        pytest.param([(0, 1, OK), (2, 9, OK)], (7, 2, True), id="slow write"),
-        pytest.param([(3, 4, FAILED)], (20, 0, False), id="no success"),
+        pytest.param([(0, 0.1, OK), (1, 1.2, OK)], (0.2, 1, False), id="idle clients"),
+        pytest.param([(0, 1, OK), (2, 7, FAILED), (8, 9, OK)], (8, 1, False), id="failed write"),
+        pytest.param([(0, 1, OK), (2, 9, OK)], (7, 2, False), id="slow write"),
+        pytest.param([(1, 4, FAILED)], (20, 0, True), id="no success"),
+        pytest.param([(0, 0.1, OK), (9, 9, FAILED), (9, 10, OK)], (1, 9, True), id="delayed"),
     ],
 )
 def test_write_outage(writes, expected):
@@ -112,9 +113,9 @@ def test_write_outage(writes, expected):
 
 
 def test_summary_gives_the_write_outage_of_each_side():
-    outages = [WriteOutage("1", "a", 92.0, 5, True), WriteOutage("2", "b", 11.0, 5, True)]
+    outages = [WriteOutage("1", "a", 92.0, 5, False), WriteOutage("2", "b", 11.0, 5, False)]
     assert list(describe_writes(outages)) == [
-        "the longest write outage was 92 s from zone a and 11 s from zone b"
+        "the longest write outage was 92 s from a and 11 s from b"
     ]
 
 

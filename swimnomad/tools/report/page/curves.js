@@ -228,9 +228,10 @@ export class Curves {
     const columns = Math.min(Math.max(Math.floor(room / 440), 1), 3);
     const width = Math.floor((room - (columns - 1) * 32) / columns);
     this.element.style.gridTemplateColumns = `repeat(${columns}, minmax(0, 1fr))`;
+    const hasSkipped = this.run.result?.skipped?.jumps;
     const parts = [
       ["Detection", drawDetections],
-      ["Traffic", drawTraffic],
+      [hasSkipped ? "Traffic, without the skipped time" : "Traffic", drawTraffic],
       ["Health", drawHealth],
     ];
     this.element.replaceChildren(

@@ -148,7 +148,8 @@ def test_the_summary_names_the_product_and_says_when_its_defaults_apply(tmp_path
     summary = run_scenario(load_file(tmp_path, "config: a.hcl")).summary[0]
     assert summary.startswith("In a cluster of 10 nodes running Consul (default settings), ")
     summary = run_scenario(load_file(tmp_path, f"config: {INPUTS / 'consul.hcl'}")).summary[0]
-    assert summary.startswith("In a cluster of 10 nodes running Consul (4 custom settings), ")
+    changed = "gossip_interval = 400ms, probe_interval = 2s, probe_timeout = 1s, suspicion_mult = 6"
+    assert summary.startswith(f"In a cluster of 10 nodes running Consul ({changed}), ")
 
 
 def test_a_sweep_over_products_replaces_the_profile_of_the_file(tmp_path):

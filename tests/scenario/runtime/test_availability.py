@@ -1,6 +1,7 @@
 """Leader changes, leaderless periods, write outages, failed members and MTU drops in a result."""
 
 import random
+import re
 
 import msgspec
 import pytest
@@ -155,3 +156,29 @@ duration: 3s
     text = " ".join(result.summary)
     assert f"MTU of {mtu:,} bytes dropped {traffic.dropped or 'none'} of {traffic.packets}" in text
     assert f"the largest had {traffic.largest_packet_bytes} bytes" in text
+
+
+def test_each_side_of_a_partition_has_its_own_write_outage():
+    result = run("""
+cluster: {zones: {a: 2, b: 2, c: 2}, product: consul, servers: 3, overrides: {raft_multiplier: 1}}
+steps:
+  - {after: leader, write: {from: a, for: 40s}}
+  - write: {from: b, for: 40s}
+  - {after: 3s, partition: {side: a, for: 20s}}
+""")
+    minority, majority = result.write_outages
+    assert (minority.source, majority.source) == ("a", "b")
+    assert majority.outage_s < 12
+    assert minority.outage_s >= 20
+    assert result.settings == {"raft_multiplier": "1"}
+    assert "3 servers and 3 clients running Consul (raft_multiplier = 1)" in result.summary[0]
+    assert re.search(r"write outage was .* from a and .* from b", result.summary[1])
+
+
+def test_summary_counts_the_replaced_members_that_stay_listed():
+    result = run("""
+cluster: {nodes: 3, product: consul, start: converged}
+steps: [{rolling: {steps: [{replace: {target: each, how: kill}}, {after: 10s, event: x}]}}]
+""")
+    assert "replaced members are still listed as failed" in result.summary[-1]
+    assert result.failed_members == 3

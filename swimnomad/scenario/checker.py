@@ -77,6 +77,14 @@ class Checker:
             (one.due for one in self._pending if one.is_open and one.due > now), default=math.inf
         )
 
+    def needs_polling(self) -> bool:
+        """Return whether a check may pass before its deadline although the cluster is idle."""
+        return any(
+            one.is_unconfirmed or one.judged_at <= one.start or one.check.IS_COSTLY
+            for one in self._pending
+            if one.is_open and one.check and one.expectation.within is not None
+        )
+
     async def open(self) -> None:
         """Start the checks that are not tied to a step."""
         for pending in self._pending:

@@ -11,7 +11,7 @@ import random
 from collections.abc import Callable, Collection, Sequence
 from contextlib import suppress
 from functools import partial
-from typing import NoReturn
+from typing import TYPE_CHECKING, NoReturn
 
 import msgspec
 
@@ -37,11 +37,15 @@ from swimnomad.scenario.runtime.result import CheckResult, Result, detection_of
 from swimnomad.scenario.runtime.stalls import StallSource
 from swimnomad.scenario.runtime.step_context import StepContext
 from swimnomad.scenario.runtime.traffic import TrafficMeter
+from swimnomad.scenario.skipping import skipped_sentences, skipped_time
 from swimnomad.scenario.spec.capabilities import capabilities
-from swimnomad.scenario.spec.units import show_seconds
+from swimnomad.scenario.spec.units import DURATION_MAX, show_seconds
 from swimnomad.scenario.steps.links import HealStep
 from swimnomad.scenario.steps.loops import BATCH_ID, RepeatStep, RollingStep
 from swimnomad.scenario.steps.nodes import ChurnStep
+
+if TYPE_CHECKING:
+    from swimnomad.sim.idle import IdleSkipper
 
 POLL = 0.1
 
@@ -89,6 +93,7 @@ class Runner:
         self._executed: list[ExecutedStep] = []
         self._recurring: dict[str, TimedStep] = {}
         """Recurring faults that have not been healed, by step position."""
+        self._idle: IdleSkipper | None = None
         network = scenario.network
         if network.loss or any(link.loss for link in network.links):
             facts.faults.add(Fault(NETWORK_LOSS, -math.inf, None))
@@ -139,6 +144,8 @@ class Runner:
         await self._context.lasting.install_network(scenario.network)
         for number in range(len(scenario.network.stalls)):
             StallSource(scenario.network, number, self._context.lasting, self._seed).plan()
+        if scenario.skip_idle:
+            self._idle = backend.skip_idle()
         if scenario.settle:
             await self.wait_until(self._origin)
             await self._traffic.begin()
@@ -377,7 +384,7 @@ class Runner:
                             wanted = f"after {word}, within {show_seconds(step.timeout)}"
                             self._fail_step(label, wanted, check.measured())
                         pause = COSTLY_POLL if check.IS_COSTLY else POLL
-                        await self.wait_until(min(limit, self._backend.now + pause))
+                        await self._pause(pause, limit)
             case seconds:
                 await self.wait_until(self._backend.now + seconds)
 
@@ -386,10 +393,24 @@ class Runner:
         while self._backend.now < time - EPSILON:
             await self._poll(time)
 
+    async def _pause(self, seconds: float, limit: float = math.inf) -> None:
+        """Wait before a condition is evaluated again. It cannot change while time is skipped."""
+        if self._is_idle():
+            await self._poll(limit)
+        else:
+            await self.wait_until(min(limit, self._backend.now + seconds))
+
+    def _is_idle(self) -> bool:
+        return self._idle is not None and self._idle.is_skipping
+
     async def _poll(self, limit: float) -> None:
         backend = self._backend
         due = self._checker.next_deadline(), max(self._agenda.next_time, backend.now)
-        await backend.wait_until(min(limit, backend.now + POLL, *due))
+        if self._is_idle():
+            pause = POLL if self._checker.needs_polling() else DURATION_MAX
+            await backend.wait_while(self._is_idle, min(limit, backend.now + pause, *due))
+        else:
+            await backend.wait_until(min(limit, backend.now + POLL, *due))
         await self._do_agenda()
         await self._checker.judge()
 
@@ -428,7 +449,7 @@ class Runner:
         if undecided := self._checker.undecided():
             self._tell(f"waiting for checks: {', '.join(dict.fromkeys(undecided))}")
         while self._checker.undecided():
-            await self.wait_until(self._backend.now + POLL)
+            await self._pause(POLL)
         await self._checker.finish(self._calm_since)
 
     def _fail_step(self, label: str, expected: str, measured: str) -> NoReturn:
@@ -479,13 +500,14 @@ class Runner:
             excused_reports=facts.excused_reports,
             reserve_s=calls.reserve if capabilities(self._backend.name).is_simulated else None,
             flaps=facts.flaps.count,
+            skipped=skipped_time(self._idle) if self._scenario.skip_idle else None,
             flap_episodes=facts.flaps.episodes,
             warnings=dict(facts.warnings.counts.most_common()),
         )
         return with_availability(result, self._scenario, facts, self._backend.now)
 
     def _summarize(self, result: Result, *, is_over: bool) -> tuple[str, ...]:
-        return Summary(
+        summary = Summary(
             scenario=self._scenario,
             result=result,
             facts=self._facts,
@@ -494,4 +516,5 @@ class Runner:
             converged_since=self._converged_since(),
             is_over=is_over,
             has_failed_step=bool(self._failures),
-        ).sentences()
+        )
+        return (*summary.sentences(), *skipped_sentences(result))

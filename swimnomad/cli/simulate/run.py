@@ -81,6 +81,11 @@ simulator_option = option(
 )
 
 
+skip_idle_option = option(
+    "--skip-idle", is_flag=True, help="Skip the time in which nothing can change (sim only)."
+)
+
+
 @option_reader
 def check_parent(path: Path) -> Path:
     """Validate an output path up front, so that a long run does not end in a write error."""
@@ -115,6 +120,7 @@ FILE = click.Path(path_type=Path)
     help="Random seed; on sim and model it determines the whole run. [default: 1]",
 )
 @seeds_option()
+@skip_idle_option
 @engine_options
 @option(
     "--json",
@@ -170,6 +176,7 @@ def command(
     allow_commands: bool,
     seed: int | None,
     seeds: range | None,
+    skip_idle: bool,
     jobs: int | None,
     cluster: str | None,
     json_path: Path | None,
@@ -199,6 +206,8 @@ def command(
             raise click.UsageError(
                 f"{flag} is not supported by the model backend, which records no events"
             )
+    if skip_idle and backend != "sim":
+        raise click.UsageError("--skip-idle requires the sim backend")
     if journal is not None and no_journal:
         raise click.UsageError("--journal and --no-journal cannot be combined")
     is_many = seeds is not None or len(files) > 1
@@ -234,6 +243,7 @@ def command(
         verbose=verbose,
         logs=logs,
         programs=programs,
+        skip_idle=skip_idle,
     )
     status = runs.run_many(seeds or range(one, one + 1), jobs) if is_many else runs.run_one(one)
     if open_browser and report is not None:
@@ -258,6 +268,7 @@ class Runs:
     verbose: bool = False
     logs: Path | None = None
     programs: ProgramChoice = field(default_factory=ProgramChoice)
+    skip_idle: bool = False
     has_journals: bool = True
     """Whether to save journals in the report directory."""
     reports: RunReports | None = field(default=None, init=False)
@@ -265,6 +276,9 @@ class Runs:
 
     def __post_init__(self) -> None:
         """Load every scenario up front, so that an invalid file is reported before any run."""
+        from msgspec.structs import replace
+
+        from swimnomad.scenario.skipping import skipping_hint
         from swimnomad.scenario.spec.capabilities import capabilities
 
         with files_read(*(file.path for file in self.files)) as self._inputs:
@@ -272,6 +286,11 @@ class Runs:
                 file: self.programs.load(file.path, self.backend) for file in self.files
             }
         check_outputs(self._inputs, {"--json": self.json_path, "--journal": self.journal})
+        for file, scenario in self.scenarios.items():
+            if self.skip_idle:
+                self.scenarios[file] = replace(scenario, skip_idle=True)
+            elif self.backend == "sim" and (hint := skipping_hint(scenario)):
+                click.echo(hint, err=True)
         self._capabilities = capabilities(self.backend)
         self.is_quiet = self.json_path == STDOUT
         self._unwritten = Unwritten()
@@ -529,6 +548,7 @@ class Runs:
     def _repeat(self, file: ScenarioFile, seed: int) -> str:
         """Return the command that reproduces a run."""
         words = ["swimnomad", "run", file.word, "--on", self.backend, *self.programs.arguments]
+        words += ["--skip-idle"] if self.skip_idle else []
         return shlex.join([*words, "--seed", str(seed)])
 
 

@@ -119,6 +119,7 @@ class Simulation(StepMethods[StepResult]):
         name: Title of the report and of the saved scenario.
         network: The `network` section of a scenario file, or the name of a network file or of a
             built-in network.
+        skip_idle: Whether to skip the time in which nothing can change.
         cluster: The other keys of a scenario file's `cluster` section; see `ClusterOptions`.
 
     Raises:
@@ -132,15 +133,16 @@ class Simulation(StepMethods[StepResult]):
         seed: int = 1,
         name: str = "simulation",
         network: Mapping[str, object] | str | os.PathLike[str] | None = None,
+        skip_idle: bool = False,
         **cluster: Unpack[ClusterOptions],
     ) -> None:
-        reject_unknown(
-            "Simulation", cluster, ["nodes", "seed", "network", *ClusterOptions.__annotations__]
-        )
+        known = ["nodes", "seed", "network", "skip_idle", *ClusterOptions.__annotations__]
+        reject_unknown("Simulation", cluster, known)
         self._seed = operator.index(seed)
         section = given({"nodes": nodes, **cluster_section(cluster)})
         with files_read() as self._inputs:
-            setup = parse(given({"name": name, "cluster": section, "network": network}))
+            top = {"name": name, "cluster": section, "network": network, "skip-idle": skip_idle}
+            setup = parse(given(top))
         validate(setup)
         self._script = Script(setup)
         self._wall_seconds = 0.0

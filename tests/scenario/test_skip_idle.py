@@ -1,0 +1,262 @@
+"""`skip-idle`: what is skipped, what is not, and that skipping does not change the outcome."""
+
+from __future__ import annotations
+
+import pytest
+from msgspec.structs import replace
+
+import swimnomad
+from swimnomad import checks
+from swimnomad.journal.replay import replay
+from swimnomad.scenario.files.loader import load_text
+from swimnomad.scenario.files.writing import to_yaml
+from swimnomad.scenario.run import run_file, run_scenario
+from swimnomad.scenario.skipping import skipping_hint
+from swimnomad.sim import idle
+
+CONSUL = "cluster: {nodes: 5, product: consul, start: converged}\n"
+HOUR = 3600.0
+
+
+def run(text, seed=1, *, skip_idle=True, on="sim", **options):
+    return run_scenario(replace(load_text(text, on), skip_idle=skip_idle), seed, on=on, **options)
+
+
+def test_key_is_read_and_written():
+    scenario = load_text(CONSUL + "skip-idle: true\nduration: 1h")
+    assert scenario.skip_idle
+    assert load_text(to_yaml(scenario)) == scenario
+
+
+def test_result_has_no_skipped_time_by_default():
+    assert run(CONSUL + "duration: 20s", skip_idle=False).skipped is None
+
+
+def test_quiet_week_is_one_jump():
+    result = run(CONSUL + "duration: 7d\nexpect: [{converged: , always: true}, invariants]")
+    assert result.passed
+    assert result.cluster_seconds == 168 * HOUR
+    assert (result.skipped.jumps, result.skipped.reason) == (1, None)
+    assert result.skipped.seconds > 168 * HOUR - 60
+    assert "traffic in the skipped time is extrapolated" in result.summary[-1]
+
+
+@pytest.mark.parametrize(("step", "hours"), [("kill", 72), ("leave", 24)])
+def test_departed_member_is_reaped_on_time(step, hours):
+    steps = f"steps: [{{at: 1h, {step}: node-5}}]\n"
+    result = run(CONSUL + steps + "expect: [{status: {of: node-5, as: none}, within: 5d}]")
+    assert hours * HOUR < result.checks[0].after_s < hours * HOUR + 30
+    assert result.cluster_seconds < (hours + 1) * HOUR + 31
+    assert result.cluster_seconds - result.skipped.seconds < 150
+
+
+def test_step_waits_for_a_condition_across_jumps():
+    result = run(
+        CONSUL
+        + """steps:
+          - {kill: node-5}
+          - {after: {status: {of: node-5, as: none}}, timeout: 4d, event: reaped}
+        """
+    )
+    assert result.passed
+    assert 72 * HOUR < result.cluster_seconds < 72 * HOUR + 120
+
+
+def test_check_that_waits_out_the_reaction_time_is_decided_as_without_skipping():
+    text = CONSUL + "steps: [{at: 30s, pause: {target: node-1, for: 100ms}}]\n"
+    text += "expect: [{converged: , within: 1d}]"
+    assert run(text).cluster_seconds == pytest.approx(
+        run(text, skip_idle=False).cluster_seconds, abs=0.2
+    )
+
+
+def test_timed_checks_are_decided_during_a_jump():
+    expect = "expect: [{agree: , at: 2h}, {status: {of: node-1, as: failed}, within: 3h}]"
+    result = run(CONSUL + expect)
+    assert [check.passed for check in result.checks] == [True, False]
+    assert result.cluster_seconds == 3 * HOUR
+
+
+@pytest.mark.parametrize(
+    ("network", "reason"),
+    [
+        ("{loss: 0.01%}", idle.LOSSY),
+        ("{links: [{between: [node-1, node-2], loss: 1%}]}", idle.LOSSY),
+        ("{mtu: 1280}", idle.LIMITED),
+        ("{latency: {uniform: [1ms, 260ms]}}", idle.SLOW),
+        ("{latency: {pareto: [1ms, 2]}}", idle.SLOW),
+        ("{corrupt: 0.01%}", idle.FAULT),
+    ],
+)
+def test_unreliable_network_skips_nothing(network, reason):
+    text = f"{CONSUL}network: {network}\nduration: 40s"
+    result = run(text)
+    assert (result.skipped.seconds, result.skipped.reason) == (0, reason)
+    assert result.summary[-1] == f"No idle time was skipped, because {reason}."
+    assert result.journal_sha256 == run(text, skip_idle=False).journal_sha256
+
+
+@pytest.mark.parametrize(
+    "fault",
+    [
+        "pause: node-1",
+        "starve: {target: node-1, delay: 1ms}",
+        "skew: {target: node-1, rate: 1.01}",
+        "skew: {target: node-1, jump: -1h}",
+        "latency: 1ms",
+        "partition: {side: node-1}",
+    ],
+)
+def test_fault_ends_a_jump_and_prevents_the_next(fault):
+    result = run(f"{CONSUL}duration: 3660s\nsteps: [{{at: 1h, {fault}}}]")
+    assert result.skipped.jumps == 1
+    assert HOUR - 60 < result.skipped.seconds < HOUR
+
+
+def test_raft_cluster_skips_nothing():
+    result = run("cluster: {nodes: 3, raft: true}\nduration: 10s")
+    assert result.skipped.reason == idle.RAFT
+
+
+def test_other_backend_says_that_it_cannot_skip():
+    result = run("cluster: {nodes: 50, start: converged}\nduration: 5s", on="model")
+    assert (
+        result.summary[-1] == "No idle time was skipped, because only the sim backend can do that."
+    )
+
+
+def test_reaping_follows_a_clock_that_has_jumped():
+    steps = "steps: [{kill: node-5}, {at: 1h, skew: {target: node-1, jump: 10h}}]\n"
+    gone = "expect: [{status: {of: node-5, as: none, seen-by: node-1}, within: 4d}]"
+    assert run(CONSUL + steps + gone).checks[0].after_s == pytest.approx(61 * HOUR, abs=30)
+
+
+def test_background_step_and_recurring_fault_end_jumps():
+    result = run(
+        CONSUL
+        + """steps:
+          - {background: true, repeat: {times: 2, every: 3h, steps: [
+              {after: 1h, kill: node-1}, {after: 10m, restart: node-1}]}}
+          - {at: 30m, kill: {target: node-2, for: 5m, every: 2h, times: 3}}
+duration: 8h
+expect: [converged, invariants]"""
+    )
+    assert result.passed
+    assert result.detection.count == 5 * 4
+    assert result.detection.max_s < 15
+
+
+def test_stalls_of_the_network_end_jumps():
+    text = CONSUL + "network: {stalls: {every: 1h, for: 30s, of: one}}\nduration: 5h"
+    result = run(text)
+    assert result.flaps >= result.skipped.jumps - 1 > 0
+
+
+def test_packets_from_outside_end_a_jump():
+    flood = "steps: [{at: 1h, flood: {target: node-1, rate: 10, for: 5s}}]\nduration: 2h"
+    assert run(CONSUL + flood).warnings["dropped-message"] >= 45
+
+
+def test_healed_partition_is_reconnected_before_a_jump():
+    steps = "steps: [{partition: {side: [node-1, node-2], for: 90s}}]\n"
+    result = run(CONSUL + steps + "duration: 1d\nexpect: [converged]")
+    assert result.passed
+    assert result.skipped.seconds > 23 * HOUR
+
+
+def test_node_that_restarts_without_joining_is_reconnected_before_a_jump():
+    steps = "steps: [{kill: node-1}, {at: 1h, restart: {target: node-1, data: empty, join: false}}]"
+    assert run(CONSUL + steps + "\nduration: 1d\nexpect: [converged]").passed
+
+
+def test_event_that_gossip_missed_is_delivered_before_a_jump():
+    result = run(
+        CONSUL
+        + """steps:
+          - {at: 1h, block: {target: node-5, transport: udp, for: 3s}}
+          - {event: {name: deploy, target: node-1}}
+expect: [{event-delivered: deploy, within: 1d}]"""
+    )
+    assert result.passed
+    assert result.checks[0].after_s > 3
+
+
+def test_separate_clusters_are_skipped_together():
+    cluster = "cluster: {nodes: 4, labels: {blue: [node-1, node-2]}}\n"
+    assert run(cluster + "duration: 1d").skipped.seconds > 23.9 * HOUR
+
+
+@pytest.mark.parametrize("how", ["kill", "leave"])
+def test_new_nodes_need_not_list_the_members_that_they_replaced(how):
+    step = f"{{replace: {{target: random, how: {how}}}}}"
+    steps = f"steps: [{{repeat: {{times: 3, every: 2h, steps: [{step}]}}}}]\n"
+    result = run(CONSUL + steps + "duration: 4d\nexpect: [converged, agree]")
+    assert result.passed
+    assert result.failed_members == 0
+    assert result.cluster_seconds - result.skipped.seconds < 400
+
+
+@pytest.mark.parametrize(
+    "overrides", ["{encrypt: MDEyMzQ1Njc4OWFiY2RlZg==}", "{advertise_addr: 172.17.0.2}"]
+)
+def test_misconfigured_node_is_not_hidden_by_a_jump(overrides):
+    restart = f"{{restart: {{target: node-5, overrides: {overrides}}}}}"
+    result = run(f"{CONSUL}steps: [{{at: 1h, kill: node-5}}, {restart}]\nduration: 3720s")
+    assert result.warnings
+    assert result.skipped.seconds < HOUR
+
+
+@pytest.mark.parametrize("product", ["consul", "loki"])
+def test_extrapolated_traffic_matches_simulated_traffic(product):
+    text = f"cluster: {{nodes: 6, product: {product}}}\nduration: 10m\n"
+    text += "steps: [{at: 10s, kill: node-6}]"
+    fast, full = run(text, has_journal=False), run(text, has_journal=False, skip_idle=False)
+    assert fast.skipped.seconds > 400
+    assert fast.messages == pytest.approx(full.messages, rel=0.02)
+    assert fast.bytes == pytest.approx(full.bytes, rel=0.05)
+
+
+def test_journal_with_jumps_replays(tmp_path):
+    path = tmp_path / "run.journal"
+    steps = "steps: [{at: 1h, kill: node-5}, {at: 2h, restart: node-5}]\nduration: 3h"
+    result = run(CONSUL + steps, journal_path=path)
+    assert '"TimerSkipped"' in path.read_text()
+    assert result.journal_sha256 == run(CONSUL + steps).journal_sha256
+    with path.open() as lines:
+        assert replay(lines, "node-1").difference is None
+
+
+def test_simulation_does_not_depend_on_how_waits_are_divided(tmp_path):
+    def simulate(parts):
+        sim = swimnomad.Simulation(5, product="consul", skip_idle=True)
+        for step in (sim.kill, sim.restart):
+            for _ in range(parts):
+                sim.run(2 * HOUR / parts)
+                sim.result()
+            step("node-5")
+        sim.run("1d")
+        return sim
+
+    whole, divided = simulate(1), simulate(8)
+    events, result = divided.events(), divided.result()
+    assert events == whole.events()
+    assert (result.bytes, result.skipped) == (whole.result().bytes, whole.result().skipped)
+    divided.expect(checks.converged())  # This simulates the run again.
+    assert divided.events()[:-1] == events
+    divided.save(tmp_path / "saved.yaml")
+    saved = run_file(tmp_path / "saved.yaml")
+    assert (saved.detection, saved.skipped) == (result.detection, result.skipped)
+
+
+@pytest.mark.parametrize(
+    ("text", "is_suggested"),
+    [
+        ("duration: 1d", True),
+        ("steps: [{repeat: {times: 24, every: 1h, steps: [{event: tick}]}}]", True),
+        ("duration: 10m", False),
+        ("duration: 1d\nskip-idle: true", False),
+        ("duration: 1d\nnetwork: {loss: 1%}", False),
+    ],
+)
+def test_skipping_is_suggested_only_for_long_runs_that_can_use_it(text, is_suggested):
+    assert ("--skip-idle" in skipping_hint(load_text(CONSUL + text))) == is_suggested

@@ -430,7 +430,7 @@ class Runner:
                     self._tell_faults()
 
     def _node_count(self) -> int:
-        return len(self._facts.lives)
+        return len(self._facts.lives) - len(self._facts.successors)
 
     def _converged_since(self) -> float | None:
         return self._facts.converged.holds_since

@@ -118,6 +118,7 @@ def command(
     Exit status: 0 if all runs finish, 1 otherwise, 2 for invalid usage or an invalid file.
     """
     from swimnomad.cli.simulate.sweep_output import SweepFiles
+    from swimnomad.scenario.skipping import skipping_hint
     from swimnomad.tools.sweep.simulator import choose_grid
     from swimnomad.tools.sweep.sweep import Sweep
 
@@ -131,6 +132,8 @@ def command(
     check_outputs(inputs, {"--json": json_path, "--csv": csv_path, "--parquet": parquet_path})
     if which:
         click.echo(which, err=True)
+    if grid.on == "sim" and (hint := skipping_hint(sweep.scenarios[0])):
+        click.echo(hint, err=True)
     if report is not None:
         from swimnomad.cli.simulate.sweep_report import make_directory
 

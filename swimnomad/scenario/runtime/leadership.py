@@ -46,7 +46,7 @@ class Leadership:
 
     @property
     def changes(self) -> int:
-        """The number of elections after each region's first, whoever won them."""
+        """The number of elections after each region's first, including re-elections."""
         return sum(len(region.leaders) - 1 for region in self.regions.values())
 
     def elected(self, now: float, node: str, region: str) -> None:

@@ -76,7 +76,8 @@ expect:
 def test_the_result_is_the_json_object_of_the_command_line(lab: Lab) -> None:
     result = lab.run(KILL.replace("WITHIN", "60s"), seed=3)
     found = json.loads(result.to_json())
-    assert list(found) == [*RESULT_KEYS, "flaps", "flap_episodes", "warnings", "summary"]
+    released = [*RESULT_KEYS, "flaps", "flap_episodes", "warnings", "summary"]
+    assert list(found)[: len(released)] == released  # tests/cli/test_run.py lists every field.
     assert list(found["checks"][0]) == [
         "name",
         "passed",

@@ -89,6 +89,14 @@ def test_slow_disk_sweep_shows_the_write_outage(swimnomad):
     assert float(fast["write_outage_s"]) < 1 < float(slow["write_outage_s"])
 
 
+def test_sweep_with_skip_idle_reports_the_skipped_time(swimnomad):
+    Path("idle.yaml").write_text("cluster: {nodes: 3, start: converged}\nduration: 10m")
+    words = f"sweep idle.yaml --set {KEY}=4 --seeds 1..1 --jobs 1 --keep cache --skip-idle --json -"
+    table = swimnomad(*words.split()).json()
+    assert table["combinations"][0]["measures"]["skipped_s"]["value"] > 500
+    assert "extrapolated" in table["skipping"]
+
+
 def test_results_cached_by_an_older_version_are_not_read_as_0_flaps(swimnomad, monkeypatch):
     Path("gc.yaml").write_text(GC_PAUSE.replace("times: 5", "times: 1"))
     words = f"sweep gc.yaml --set {KEY}=2 --seeds 1..1 --jobs 1 --keep cache --json -".split()

@@ -88,6 +88,7 @@ Found = tuple[CatalogEntry, dict[str, str]]
 """An entry, and the text of its placeholders."""
 
 
+@cache
 def shown(wording: str) -> str:
     """Return a wording with words such as NAME in place of its placeholders."""
     return _PLACEHOLDER.sub(lambda found: _PARTS[found[1]][0], wording)

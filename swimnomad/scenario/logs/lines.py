@@ -73,6 +73,7 @@ WARNING_PATTERN: Final = (
 _KLOG_LEVELS: Final = {"I": "info", "W": "warning", "E": "error", "F": "fatal"}
 _HOST: Final = rf"(?!{_LEVEL})(?P<source>\w[\w.-]*)"
 _TAG: Final = r"(?P<program>[\w./@-]+)"
+_LINE_START: Final = r'\d{4}[-/]\d\d[-/]|[A-Z][a-z]{2} [ \d]\d \d\d:|\{"|(?:level|ts|time)=|==> '
 _BEFORE_TIME: Final = re.compile(
     r"\[pod/(?P<source>[^/\]\s]+)/(?P<program>[^\]\s]+)\]"  # kubectl logs --prefix
     rf"|(?!{_LEVEL})(?P<service>\w[\w.@-]*) +\|(?= |$)"  # Compose, docker service logs
@@ -84,11 +85,12 @@ _BEFORE_TIME: Final = re.compile(
 _AFTER_TIME: Final = re.compile(
     rf"(?: [A-Z]{{3,4}}(?= \S+ \S+\[\d+\]:))? {_HOST} {_TAG}(?:\[\d+\])?:(?= |$)"  # syslog
     r"| (?:stdout|stderr) [FP] "  # CRI
+    rf"| (?!{_LEVEL})(?P<label>\w[\w./-]*) +(?={_LINE_START})"  # aws logs tail
 )
 _RFC5424: Final = re.compile(rf" {_HOST} {_TAG} \S+ \S+ (?:-|(?:\[[^\]]*\])+) ")
 _WORDS: Final = re.compile(  # stern, kubetail, pdsh: names in front of a complete log line
     rf"(?:[\w-]+ (?=\S+ [a-z]\S* ))??{_HOST}(?:\]|:| {_TAG})?\s+"
-    r"(?=\d{4}[-/]\d\d[-/]|[A-Z][a-z]{2} [ \d]\d \d\d:|\{\"|(?:level|ts|time)=|==> )"
+    rf"(?={_LINE_START})"
 )
 _SPACE: Final = re.compile(r"[\s\]\ufeff]*")
 _BODIES: Final = ("[INFO]", "[DEBUG]", "[WARN]", "[ERR", '{"', "level=", "ts=", "time=")

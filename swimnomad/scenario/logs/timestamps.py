@@ -89,6 +89,34 @@ def _minute(text: str, zone: str) -> float | None:
     return moment.timestamp() + (offset if "-" in zone else -offset)
 
 
+def with_year(seconds: float, latest: float) -> float:
+    """Move a time to the last year in which it is not after `latest`."""
+    moment = datetime.fromtimestamp(seconds, UTC)
+    year = datetime.fromtimestamp(latest, UTC).year
+    while True:
+        try:
+            if (moved := moment.replace(year=year).timestamp()) <= latest:
+                return moved
+        except ValueError:  # February 29
+            pass
+        year -= 1
+
+
+def parse_moment(text: str) -> float:
+    """Return the time of a date with an optional time of day and zone, which defaults to UTC.
+
+    Raises:
+        ValueError: If the text is not in the form of ISO 8601.
+    """
+    try:
+        moment = datetime.fromisoformat(text.strip().upper().removesuffix(" UTC").replace("/", "-"))
+    except ValueError:
+        moment = None
+    if moment is None or not 1971 <= moment.year <= 2999:
+        raise ValueError(f'expected a time such as "2024-03-01 10:00", got {text!r}')
+    return moment.replace(tzinfo=moment.tzinfo or UTC).timestamp()
+
+
 def rfc3339(seconds: float) -> str:
     """Format a time in UTC with milliseconds, as in `2024-03-01T10:00:01.120Z`."""
     moment = datetime.fromtimestamp(round(seconds, 3), UTC)

@@ -173,7 +173,7 @@ def test_correct_clocks_are_left_alone(name):
     [
         ("consul-freeze-debug", {"n2": 40, "n4": -25}),
         ("serf-freeze-debug", {"n1": 7200, "n4": -5 * 3600 + 20}),
-        ("serf-loss-debug", {"n2": 3600}),  # No membership event is shared.
+        ("serf-loss-debug", {"n2": 3600}),  # Only suspicions and refutations are shared.
     ],
 )
 def test_skew_and_time_zones_are_corrected(name, skews):
@@ -294,3 +294,32 @@ def test_a_message_that_reaches_the_journal_twice_counts_once():
 def test_lines_cut_by_a_pager_are_reported():
     logs = read_texts({"a.log": "2024-03-01T10:00:01Z [INFO] memberlist: Suspect b has fa>"})
     assert any(note.startswith("a.log:1 is cut off") for note in logs.notes)
+
+
+def test_logs_that_share_no_event_keep_their_clocks():
+    message = "[WARN] memberlist: Was able to reach n6 via TCP but not UDP"
+    hours = {"a": "10:44:20", "b": "13:13:00", "c": "13:33:00"}
+    text = "".join(f"Jan 10 {time} {host} consul: {message}\n" for host, time in hours.items())
+    assert [log.skew for log in read_texts({"syslog": text}).logs] == [0, 0, 0]
+
+
+def test_one_event_that_a_node_learned_late_is_no_skew():
+    line = "2024-03-01T10:{}Z [INFO] serf: EventMemberFailed: c 10.0.0.3"
+    logs = read_texts({"a.log": line.format("00:00"), "b.log": line.format("07:46")})
+    assert [log.skew for log in logs.logs] == [0, 0]
+
+
+def test_a_stray_line_in_local_time_stays_between_its_neighbours():
+    lines = [
+        f"2024-03-01T12:00:01+02:00 {SUSPECT.format('b')}",
+        "2024/03/01 12:00:02 [ERR] yamux: keepalive failed: i/o deadline reached",
+        f"2024-03-01T12:00:03+02:00 {SUSPECT.format('b')}",
+    ]
+    [log] = read_texts({"a.log": "\n".join(lines)}).logs
+    assert log.last - log.first == 2
+
+
+def test_warnings_of_other_programs_are_counted_but_not_diagnosed():
+    text = f"Mar  1 10:00:00 a consul[4]: {SUSPECT.format('b')}\nMar  1 10:00:05 a cron: [WARN] x"
+    logs = read_texts({"syslog": text})
+    assert (len(logs.events), logs.notes[0]) == (1, "Ignored 1 warning of other programs (cron).")

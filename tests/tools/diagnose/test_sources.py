@@ -153,9 +153,9 @@ def test_an_oversized_member_is_rejected_before_it_is_read(save):
         read_logs([save(entry.tobuf())])
 
 
-def test_too_many_gossip_lines_are_rejected(save, monkeypatch):
+def test_too_many_gossip_lines_with_one_timestamp_are_rejected(save, monkeypatch):
     monkeypatch.setattr(streams, "EVENTS_MAX", 5)
-    with pytest.raises(UsageError, match="input:12: the logs exceed the limit of 5 gossip lines"):
+    with pytest.raises(UsageError, match="input:12: more than 5 gossip lines have the same"):
         read_logs([save(DATA * 10)])
 
 

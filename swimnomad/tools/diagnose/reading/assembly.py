@@ -24,7 +24,8 @@ from swimnomad.tools.diagnose.reading.lives import (
     split_lives,
 )
 from swimnomad.tools.diagnose.reading.pools import separate_pools
-from swimnomad.tools.diagnose.reading.streams import Collector, LogStream
+from swimnomad.tools.diagnose.reading.records import LogStream
+from swimnomad.tools.diagnose.reading.streams import Collector
 
 GAP_SECONDS: Final = 2.0
 _HOSTS_MAX: Final = 10
@@ -46,8 +47,7 @@ def assemble(product: str, streams: Sequence[LogStream], collector: Collector) -
     timed = any(r.precision is not None for s in streams if s.has_messages for r in s.records)
     notes += _time_untimed(streams, timed)
     if doubled := [stream.file for stream in streams if drop_duplicates(stream)]:
-        files = abbreviated(list(dict.fromkeys(doubled)), 5)
-        notes.append(f"Every line appears more than once in {files}; the copies were ignored.")
+        notes.append(f"The lines of {files_text(doubled)} are duplicated; the copies were ignored.")
     streams = [part for stream in streams for part in split_concatenated(stream)]
     if product in ("consul", "serf", "memberlist"):
         separate_pools(streams)
@@ -93,6 +93,11 @@ def assemble(product: str, streams: Sequence[LogStream], collector: Collector) -
         clocks_disagree=is_skewed,
         notes=[*notes, *_notes(logs), *_cut_lines(events), *_hosts(lives)],
     )
+
+
+def files_text(files: Sequence[str]) -> str:
+    """Return the name of a single file, or else the number of files."""
+    return files[0] if len(set(files)) == 1 else f"{len(set(files)):,} files"
 
 
 def _time_untimed(streams: Sequence[LogStream], others_are_timed: bool) -> list[str]:

@@ -6,15 +6,14 @@ import statistics
 from bisect import bisect_left, bisect_right
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
-from datetime import UTC, datetime
 from typing import Final
 
 from swimnomad.scenario.logs.kinds import GOSSIP_KINDS
 from swimnomad.scenario.logs.messages import MessageKind
-from swimnomad.scenario.logs.timestamps import Precision
+from swimnomad.scenario.logs.timestamps import Precision, with_year
 from swimnomad.tools.diagnose.model import LogEvent
 from swimnomad.tools.diagnose.reading.lives import PREAMBLE, Life
-from swimnomad.tools.diagnose.reading.streams import KeptLine, LogStream
+from swimnomad.tools.diagnose.reading.records import KeptLine, LogStream
 
 _SPREAD: Final = 2.5
 """Seconds within which gossip reaches all nodes. Smaller skews cannot be measured."""
@@ -24,6 +23,8 @@ _ANCHORS_MAX: Final = 12
 """Occurrences of one membership event that are compared."""
 _CANDIDATES_MAX: Final = 100
 _PAIRS_MAX: Final = 20
+_ANSWERS_MIN: Final = 2
+"""Refuted suspicions that establish a time zone; one could match by accident."""
 _SHARED: Final = (MessageKind.JOINED, MessageKind.FAILED, MessageKind.GONE, MessageKind.LEFT)
 _KNOWN_BEFORE: Final = (MessageKind.REJOIN, MessageKind.NAME_CONFLICT)
 
@@ -41,7 +42,7 @@ def complete_times(streams: Sequence[LogStream]) -> list[str]:
         for record in stream.records:
             if record.precision is Precision.NO_YEAR:
                 latest = reference + 183 * 86400 if reference else stream.modified + 2 * 86400
-                record.time = _with_year(record.time, latest)
+                record.time = with_year(record.time, latest)
             if record.precision in (Precision.NO_YEAR, Precision.NO_ZONE):
                 record.time -= stream.utc_offset or 0.0
         _fill_in(stream.records)
@@ -71,19 +72,6 @@ def _adopt_zone(records: Sequence[KeptLine]) -> None:
 
 def _first_dated(stream: LogStream) -> float | None:
     return next((record.time for record in stream.records if record.precision), None)
-
-
-def _with_year(seconds: float, latest: float) -> float:
-    """Move a time to the last year in which it is not after `latest`."""
-    moment = datetime.fromtimestamp(seconds, UTC)
-    year = datetime.fromtimestamp(latest, UTC).year
-    while True:
-        try:
-            if (moved := moment.replace(year=year).timestamp()) <= latest:
-                return moved
-        except ValueError:  # February 29
-            pass
-        year -= 1
 
 
 def _fill_in(records: Sequence[KeptLine]) -> None:
@@ -148,7 +136,7 @@ def clocks_disagree(events: Sequence[LogEvent]) -> bool:
 
 
 def _match_zones(components: Sequence[Sequence[Life]]) -> None:
-    """Move logs in local time that share no event with the others, but would share their period."""
+    """Move logs in local time by whole hours, if that lets refutations follow their suspicions."""
     spans = [
         (min(life.records[0].time for life in lives), max(life.records[-1].time for life in lives))
         for lives in components
@@ -163,13 +151,36 @@ def _match_zones(components: Sequence[Sequence[Life]]) -> None:
 
     largest = sorted(range(len(spans)), key=lambda index: -len(components[index]))
     main = spans[max(largest[:_CANDIDATES_MAX], key=trust)]
+    pairs = zip(components, spans, strict=True)
+    main_lives = [life for lives, span in pairs if overlap(span, main) >= 0 for life in lives]
     for lives, span in zip(components, spans, strict=True):
         if overlap(span, main) < 0 and not any(life.is_zoned for life in lives):
             zone = round((sum(span) - sum(main)) / 2 / 3600) * 3600.0
             shorter = min(span[1] - span[0], main[1] - main[0])
-            if abs(zone) <= 14 * 3600 and overlap(span, main, zone) >= shorter / 2:
+            is_plausible = abs(zone) <= 14 * 3600 and overlap(span, main, zone) >= shorter / 2
+            if is_plausible and _answered(lives, main_lives, zone) >= _ANSWERS_MIN:
                 for life in lives:
                     life.shift(zone)
+
+
+def _answered(moved: Sequence[Life], others: Sequence[Life], shift: float) -> int:
+    """Count the suspicions that the other side would refute at once, if `moved` were shifted."""
+    count = 0
+    for accusers, accused, offset in ((moved, others, shift), (others, moved, -shift)):
+        raised = {
+            (life.name, event.subject, round(event.time - offset) + delay)
+            for life in accusers
+            for event in life.events
+            if event.kind is MessageKind.SUSPECT
+            for delay in range(-1, round(_SPREAD) + 1)
+        }
+        count += sum(
+            (event.other, life.name, round(event.time)) in raised
+            for life in accused
+            for event in life.events
+            if event.kind is MessageKind.REFUTED
+        )
+    return count
 
 
 def _rounded(skew: float) -> float:
@@ -264,9 +275,9 @@ def _skew(anchors: Anchors, reference: Anchors, limit: float) -> float | None:
     skew = statistics.median(best)
     if len(near(0.0)) == len(best):
         return statistics.median(near(0.0))
-    is_zone = abs(skew) > _SKEW_MAX and abs(skew - round(skew / 1800) * 1800) < 60
-    # A single match may be a node that learned of the event late, so it needs to be the only one.
-    is_certain = (
-        len(best) > 2 or is_zone or (len(differences) == len(best) and abs(skew) < _SKEW_MAX)
-    )
+    # A single match may be a node that learned of the event late, or a different event.
+    tolerance = _SPREAD if len(best) == 1 else 60
+    is_zone = abs(skew) > _SKEW_MAX and abs(skew - round(skew / 1800) * 1800) < tolerance
+    is_unanimous = len(differences) == len(best) > 1 and abs(skew) < _SKEW_MAX
+    is_certain = len(best) > 2 or is_zone or is_unanimous
     return skew if len(best) >= 0.6 * shared and is_certain else None

@@ -15,7 +15,7 @@ from swimnomad.scenario.logs.kinds import GOSSIP_KINDS
 from swimnomad.scenario.logs.messages import MessageKind, host_of
 from swimnomad.scenario.logs.timestamps import Precision
 from swimnomad.tools.diagnose.model import LogEvent
-from swimnomad.tools.diagnose.reading.streams import KeptLine, LogStream
+from swimnomad.tools.diagnose.reading.records import KeptLine, LogStream
 
 _START_SECONDS: Final = 2.0
 """How long before a `started` marker the process may have started."""

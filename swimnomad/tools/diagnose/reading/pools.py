@@ -7,7 +7,7 @@ from collections.abc import Iterator, Sequence
 
 from swimnomad.scenario.logs.messages import MessageKind
 from swimnomad.tools.diagnose.model import LogEvent
-from swimnomad.tools.diagnose.reading.streams import LogStream
+from swimnomad.tools.diagnose.reading.records import LogStream
 
 _WAN_PORT = ":8302"
 

@@ -11,12 +11,16 @@ from contextlib import suppress
 from pathlib import Path
 
 from swimnomad.errors import UsageError
+from swimnomad.scenario.logs.timestamps import rfc3339
 from swimnomad.scenario.products.catalog import LOG_FORMATS
 from swimnomad.scenario.spec.prose import abbreviated, plural
 from swimnomad.tools.diagnose.model import Logs
-from swimnomad.tools.diagnose.reading.assembly import assemble
+from swimnomad.tools.diagnose.reading.assembly import assemble, files_text
+from swimnomad.tools.diagnose.reading.records import LogStream
+from swimnomad.tools.diagnose.reading.scanning import LINE_BYTES_MAX
 from swimnomad.tools.diagnose.reading.sources import STDIN, UnreadableFile, list_files, read_source
-from swimnomad.tools.diagnose.reading.streams import Collector, LogStream
+from swimnomad.tools.diagnose.reading.streams import Collector
+from swimnomad.tools.diagnose.reading.window import Window
 
 Progress = Callable[[int, int], None]
 """Receives the bytes read so far and the total, which is 0 if unknown."""
@@ -24,7 +28,12 @@ _LISTED_MAX = 5
 
 
 def read_logs(
-    paths: Sequence[Path], *, product: str | None = None, progress: Progress | None = None
+    paths: Sequence[Path],
+    *,
+    product: str | None = None,
+    progress: Progress | None = None,
+    since: float | None = None,
+    until: float | None = None,
 ) -> list[Logs]:
     """Return the logs of each product found, the one with the most gossip lines first.
 
@@ -32,14 +41,19 @@ def read_logs(
         paths: Files, directories, archives, or `-` for standard input.
         product: The name of the product, if the lines do not show it or only it is wanted.
         progress: Called after each piece of input.
+        since: The time of the first line to diagnose, in seconds since the Unix epoch.
+        until: The time of the last one.
 
     Raises:
-        UsageError: If a path does not exist, or no file has a gossip line.
+        UsageError: If a path does not exist, or no line in the period is a known message or a
+            warning.
     """
+    if since is not None and until is not None and since >= until:
+        raise UsageError("--since must be earlier than --until")
     files = list_files(paths)
     statuses = [_status(file) for file in files]
     total, done = sum(size for size, _ in statuses), 0
-    collector = Collector(total)
+    collector = Collector(total, Window(since, until))
 
     def advance(size: int) -> None:
         nonlocal done
@@ -66,9 +80,9 @@ def read_texts(texts: Mapping[str, str], *, product: str | None = None) -> Logs:
     """Return the logs of one cluster, given the text of each file by name.
 
     Raises:
-        UsageError: If no text has a gossip line.
+        UsageError: If no line is a known message or a warning.
     """
-    collector = Collector(0)
+    collector = Collector(0, Window())
     collector.modified = time.time()
     for name, text in texts.items():
         collector.read(name, iter([text.removesuffix("\n").encode() + b"\n"]))
@@ -93,10 +107,11 @@ def _listed(problems: Sequence[str]) -> str:
 def _clusters(
     collector: Collector, product: str | None, inputs: str, problems: Sequence[str]
 ) -> list[Logs]:
+    collector.window.trim(collector.streams)
     gossip = [stream for stream in collector.streams if stream.gossip_lines]
     # Other programs have warnings too. They count only if nothing else was found.
     origins = {(stream.file, stream.program) for stream in gossip}
-    foreign = []
+    foreign: list[LogStream] = []
     for stream in (s for s in collector.streams if s.unknown_lines and not s.gossip_lines):
         is_ours = not origins or stream.votes or (stream.file, stream.program) in origins
         (gossip if is_ours else foreign).append(stream)
@@ -124,13 +139,32 @@ def _clusters(
         if product in (None, name)
     ]
     clusters.sort(key=lambda logs: -sum(log.gossip_lines for log in logs.logs))
+    clusters[0].notes = [*_notes(collector, problems, foreign), *clusters[0].notes]
+    return clusters
+
+
+def _notes(
+    collector: Collector, problems: Sequence[str], foreign: Sequence[LogStream]
+) -> list[str]:
+    """Return what was skipped or changed while the files were read."""
+    notes = [f"Skipped {_listed(problems)}."] if problems else []
+    notes += collector.window.notes()
+    if collector.cut:
+        notes.append(f"Symptoms may be missing: {_cut(collector)}.")
+    if collector.wrapped:
+        notes.append(f"Joined the wrapped lines of {files_text(collector.wrapped)}.")
     if foreign:
         count = plural(sum(stream.unknown_lines for stream in foreign), "warning")
         names = abbreviated(sorted({stream.program or stream.file for stream in foreign}))
-        clusters[0].notes = [f"Ignored {count} of other programs ({names}).", *clusters[0].notes]
-    if problems:
-        clusters[0].notes = [f"Skipped {_listed(problems)}.", *clusters[0].notes]
-    return clusters
+        notes.append(f"Ignored {count} of other programs ({names}).")
+    return notes
+
+
+def _cut(collector: Collector) -> str:
+    return (
+        f"only the first {LINE_BYTES_MAX >> 10} KiB of {abbreviated(collector.cut, _LISTED_MAX)} "
+        "were read; save the log with one message on each line"
+    )
 
 
 def _refined(product: str, streams: Sequence[LogStream]) -> str:
@@ -151,6 +185,11 @@ def _no_gossip(collector: Collector, inputs: str) -> str:
     inputs = "stdin" if inputs == "-" else inputs
     if not collector.lines:
         return f"{inputs}: empty; expected the log of a product that uses memberlist"
+    if collector.cut:
+        return _cut(collector)
+    if outside := collector.window.outside:
+        first, last = map(rfc3339, outside)
+        return f"{inputs}: no gossip messages in this period; there are some from {first} to {last}"
     product = _winner(sum((stream.votes for stream in collector.streams), Counter[str]()))
     hint = 'expected lines such as "memberlist: Suspect NAME has failed"'
     if product:

@@ -22,6 +22,7 @@ COMPLETE_BYTES: Final = 16 << 20
 """Inputs up to this total size are parsed line by line."""
 LINE_BYTES_MAX: Final = 8192
 """Longer lines are truncated."""
+GOSSIP: Final = re.compile(rb"memberlist(?:: |_logger)|serf: ")
 _SAMPLE_BYTES: Final = 128 << 10
 _HEAD_BYTES: Final = 8 << 10
 _CONTEXT_BYTES: Final = 2 << 10
@@ -55,10 +56,12 @@ class Scanner:
         self._complete = COMPLETE_BYTES if total_bytes <= COMPLETE_BYTES else 0
         self._context = _CONTEXT_BUDGET
         self._runs = 0
+        self.cut = 0
+        """The last line of the last file whose truncated part had gossip messages, or 0."""
 
     def scan(self, chunks: Iterator[bytes], visit: Visitor) -> int:
         """Visit the lines of one file, and return how many it has. Run 0 is a complete read."""
-        number = run = 0
+        number = run = self.cut = 0
         for chunk in chunks:
             is_complete = len(chunk) <= self._complete and run == 0
             self._complete = self._complete - len(chunk) if is_complete else 0
@@ -69,7 +72,9 @@ class Scanner:
                     run = self._runs = self._runs + 1
                 for line in chunk[start : end - 1].split(b"\n"):
                     number += 1
-                    visit(_decoded(line[:LINE_BYTES_MAX]), number, run)
+                    if len(line) > LINE_BYTES_MAX and GOSSIP.search(line, LINE_BYTES_MAX):
+                        self.cut = number
+                    visit(decoded(line[:LINE_BYTES_MAX]), number, run)
                 position = end
         return number
 
@@ -96,7 +101,8 @@ class Scanner:
                 yield start, position
 
 
-def _decoded(line: bytes) -> str:
+def decoded(line: bytes) -> str:
+    """Return the text of a line in UTF-8 or Windows-1252."""
     try:
         return line.decode()
     except UnicodeDecodeError:

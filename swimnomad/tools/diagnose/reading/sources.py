@@ -28,6 +28,8 @@ UNPACKED_BYTES_MAX: Final = 4 << 30
 """Limit on the unpacked size of one archive or compressed file."""
 ARCHIVE_FILES_MAX: Final = 100_000
 CHUNK_BYTES: Final = 1 << 20
+DOCUMENT_BYTES_MAX: Final = 32 << 20
+"""Limit on a JSON document, which is decoded as a whole and may be a single line."""
 _DEPTH_MAX: Final = 4
 """Levels of packing; gzipped logs in a tar.gz have three."""
 _HEAD_BYTES: Final = 4096
@@ -263,7 +265,7 @@ def _chunks(stream: _Stream, encoding: str | None) -> Iterator[bytes]:
         if end:
             yield b"".join((rest, memoryview(data)[:end]))
             rest = data[end:]
-        elif len(rest) < CHUNK_BYTES:
+        elif len(rest) < DOCUMENT_BYTES_MAX:
             rest += data
     if rest:
         yield rest + b"\n"

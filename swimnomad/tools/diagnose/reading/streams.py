@@ -3,11 +3,9 @@
 from __future__ import annotations
 
 import re
-from codecs import BOM_UTF8
-from collections import Counter
 from collections.abc import Iterator
 from itertools import chain, islice
-from typing import Final, Literal
+from typing import Final
 
 import msgspec
 
@@ -15,16 +13,22 @@ from swimnomad.errors import UsageError
 from swimnomad.scenario.logs.kinds import GOSSIP_KINDS
 from swimnomad.scenario.logs.lines import ParsedLine, parse_line, without_colours
 from swimnomad.scenario.logs.messages import LogMessage, MessageKind, unknown_message
-from swimnomad.scenario.logs.timestamps import Precision
 from swimnomad.scenario.products.catalog import BY_NAME, LOG_FORMATS
 from swimnomad.tools.diagnose.model import LogEvent
-from swimnomad.tools.diagnose.reading.floods import Floods, Topics
-from swimnomad.tools.diagnose.reading.scanning import LINE_BYTES_MAX, Scanner
-from swimnomad.tools.diagnose.reading.sources import UnreadableFile
+from swimnomad.tools.diagnose.reading.exports import as_log_lines
+from swimnomad.tools.diagnose.reading.floods import Topics
+from swimnomad.tools.diagnose.reading.records import KeptLine, LogStream, Marker
+from swimnomad.tools.diagnose.reading.scanning import Scanner
+from swimnomad.tools.diagnose.reading.window import Window
+from swimnomad.tools.diagnose.reading.wrapping import unwrapped, wrap_of
 
 EVENTS_MAX: Final = 300_000
-"""Limit on the gossip lines that are kept, which bounds memory."""
+"""Limit on the events that are kept, which bounds memory. Beyond it, the oldest are dropped."""
 _ROUTINE_MAX: Final = 50_000
+"""Number of events from which routine messages are only counted."""
+_FIRST_JOINS: Final = 20
+"""Joins after a start that are always kept, because they show the writer's name and clock."""
+_DEPARTURES: Final = frozenset({MessageKind.FAILED, MessageKind.GONE, MessageKind.LEFT})
 _ROUTINE: Final = frozenset(
     {MessageKind.STREAM, MessageKind.PUSH_PULL, MessageKind.UPDATED, MessageKind.OTHER}
 )
@@ -33,14 +37,11 @@ _PLAIN_MAX: Final = 400_000
 _STREAMS_MAX: Final = 20_000
 _VOTES_MAX: Final = 50
 _TEXT_MAX: Final = 600
-_JSON_CHUNKS: Final = 16
-"""Limit on the size of a JSON document, which is decoded as a whole."""
-_JSON_ARRAY: Final = re.compile(rb'(?:\xef\xbb\xbf)?\s*\[\s*\{\s*"')
+_METADATA_CHUNKS: Final = 16
 _METADATA_FILES: Final = ("agent.json", "members.json", "cluster.json")
 _OWN_OUTPUT: Final = re.compile(rb'<!doctype html>|\{"findings":|Read [\d,]+ lines? and understood')
 """The start of an earlier diagnosis, which quotes log lines and may lie next to the logs."""
 
-Marker = Literal["starting", "started", "stopping", "name", "writer"]
 _MARKER_FIELDS: Final[tuple[Marker, ...]] = ("name", "starting", "started", "stopping", "writer")
 _MARKERS: Final = [
     (marker, re.compile(pattern))
@@ -58,57 +59,6 @@ _SECTION: Final = re.compile(r"==> (.+) <==\s*$")
 """The heading that `head` and `tail` print before each file."""
 
 
-class KeptLine(msgspec.Struct, gc=False):
-    """A line with a timestamp, a gossip message or a marker."""
-
-    time: float
-    precision: Precision | None
-    """None if the line has no timestamp."""
-    line: int
-    run: int
-    digest: int
-    """A hash of the message, to recognise copies."""
-    event: LogEvent | None = None
-    marker: Marker | None = None
-    """The field of `LogFormat` that matched. For `name`, the event's subject is the name."""
-    writer: str = ""
-    """The writer's member name, if the line states it."""
-    is_known: bool = False
-    """Whether the line counts among the stream's `gossip_lines`."""
-
-
-class LogStream(msgspec.Struct):
-    """The lines of one file that share a prefix."""
-
-    file: str
-    source: str
-    program: str
-    modified: float
-    """When the file was last written, as a reference for timestamps without a year."""
-    records: list[KeptLine] = []
-    votes: Counter[str] = msgspec.field(default_factory=Counter)
-    """How many lines look like each product's."""
-    voted: int = 0
-    simulated: str = ""
-    """The product that the log says it simulates, which outvotes any other."""
-    gossip_lines: int = 0
-    unknown_lines: int = 0
-    """Number of warnings that are not in the catalog."""
-    floods: Floods = msgspec.field(default_factory=Floods)
-    debug: bool = False
-    names_pools: bool = False
-    utc_offset: float | None = None
-    is_whole_file: bool = False
-    """Whether no other stream of the file has gossip lines."""
-    part: int = 0
-    """The position, from 1, among logs that were concatenated without prefixes."""
-
-    @property
-    def has_messages(self) -> bool:
-        """Whether any line is a known message or a warning."""
-        return self.gossip_lines + self.unknown_lines > 0
-
-
 class _Member(msgspec.Struct, rename="pascal"):
     name: str
     addr: str
@@ -124,17 +74,9 @@ class _Metadata(msgspec.Struct, rename="pascal"):
     members: list[_Member] = []
 
 
-def _as_json_lines(data: bytes) -> list[bytes]:
-    """Return a JSON array of log entries, as Grafana exports it, with one entry on each line."""
-    try:
-        entries = msgspec.json.decode(data.removeprefix(BOM_UTF8), type=list[msgspec.Raw])
-    except (msgspec.DecodeError, UnicodeError, RecursionError):
-        if len(data.partition(b"\n")[0]) <= LINE_BYTES_MAX:
-            return [data]
-        raise UnreadableFile(
-            "the JSON array is damaged or too large; convert it with `jq -c '.[]'`"
-        ) from None
-    return [b"".join(bytes(entry).replace(b"\n", b"") + b"\n" for entry in entries)]
+def _writer_in(text: str) -> str:
+    found = (pattern.search(text) for marker, pattern in _MARKERS if marker == "writer")
+    return next((match["name"] for match in found if match), "")
 
 
 def _is_gossip(message: LogMessage, line: ParsedLine) -> bool:
@@ -144,7 +86,12 @@ def _is_gossip(message: LogMessage, line: ParsedLine) -> bool:
 class Collector:
     """Accumulates the streams of all files, and what debug archives say about the cluster."""
 
-    def __init__(self, total_bytes: int) -> None:
+    def __init__(self, total_bytes: int, window: Window) -> None:
+        self.window = window
+        self.wrapped: list[str] = []
+        """The files whose lines were wrapped."""
+        self.cut: list[str] = []
+        """The places of overlong lines whose gossip messages were not all read."""
         self.streams: list[LogStream] = []
         self.owners: dict[str, str] = {}
         """The agent whose logs are below a directory."""
@@ -155,6 +102,7 @@ class Collector:
         """The modification time of the file being read."""
         self._scanner = Scanner(total_bytes)
         self._topics = Topics()
+        self._joined: set[tuple[str, str]] = set()
         self._events = self._plain = 0
         self._file = self._section = ""
         self._latest: LogStream | None = None
@@ -165,16 +113,18 @@ class Collector:
         directory, _, base = name.replace("\\", "/").rpartition("/")
         is_metadata = base in _METADATA_FILES
         start = list(islice(chunks, 1))
-        is_array = bool(start and _JSON_ARRAY.match(start[0]) and b"memberlist" in start[0])
-        start += islice(chunks, _JSON_CHUNKS - 1 if is_metadata or is_array else 0)
+        start += islice(chunks, _METADATA_CHUNKS - 1 if is_metadata else 0)
         if is_metadata and self._read_metadata(directory, b"".join(start)):
             return
-        if start and _OWN_OUTPUT.match(start[0]):
+        if not start or _OWN_OUTPUT.match(start[0]):
             return
-        if is_array:
-            start = _as_json_lines(b"".join(start))
+        chunks = as_log_lines(chain(start, chunks))
+        if wrap := wrap_of(start[0]):
+            chunks = unwrapped(chunks, wrap)
+            self.wrapped.append(name)
         self._file, self._section, self._open, self._latest = name, "", {}, None
-        self.lines += self._scanner.scan(chain(start, chunks), self._visit)
+        self.lines += self._scanner.scan(chunks, self._visit)
+        self.cut += [f"{name}:{self._scanner.cut}"] if self._scanner.cut else []
         gossip = [stream for stream in self._open.values() if stream.gossip_lines]
         if len(gossip) == 1:
             gossip[0].is_whole_file = True
@@ -215,11 +165,14 @@ class Collector:
                 stream.votes[stream.simulated] += 100
             stream.debug = stream.debug or (line.debug and _is_gossip(message, line))
             record.is_known = True
+            if message.kind is MessageKind.OTHER and _ANY_MARKER.search(line.text):
+                record.writer = _writer_in(line.text)
             self._add_message(stream, record, line, message, raw)
         elif raw.startswith(_SIMULATED) and (product := BY_NAME.get(raw.removeprefix(_SIMULATED))):
             stream.simulated = product.name
         elif _ANY_MARKER.search(line.text):
             self._mark(record, line.text, raw)
+            stream.first_joins = 0 if record.marker else stream.first_joins
         elif line.is_warning:
             stream.unknown_lines += 1
             self._add_message(stream, record, line, unknown_message(line.text), raw)
@@ -235,13 +188,20 @@ class Collector:
                 record.run = -number  # It replaces its predecessor, so it starts no gap.
                 stream.records.pop()
         stream.records.append(record)
+        if self._events > EVENTS_MAX:
+            self._events = self.window.shrink(self.streams, EVENTS_MAX * 2 // 3)
+        if self._events > EVENTS_MAX:
+            raise UsageError(
+                f"{self._file}:{number}: more than {EVENTS_MAX:,} gossip lines have the same "
+                "timestamp or none; pass fewer lines"
+            )
 
     def _add_message(
         self, stream: LogStream, record: KeptLine, line: ParsedLine, message: LogMessage, raw: str
     ) -> None:
         known = message.entry or message.error
         is_warning = line.is_warning if line.level else known is None or not known.harmless
-        if not is_warning and message.kind in _ROUTINE and self._events >= _ROUTINE_MAX:
+        if self._is_routine(stream, message) and not is_warning and self._events >= _ROUTINE_MAX:
             return
         topic = self._topics.of(message, line.text)
         is_gossip = message.kind in GOSSIP_KINDS
@@ -259,6 +219,18 @@ class Collector:
         if not is_gossip:
             stream.floods.add(event)
 
+    def _is_routine(self, stream: LogStream, message: LogMessage) -> bool:
+        """Return whether a message adds little, such as a first join that other logs show too."""
+        if message.kind in _DEPARTURES:
+            stream.first_joins = None
+        if message.kind is not MessageKind.JOINED or stream.first_joins is None:
+            return message.kind in _ROUTINE
+        stream.first_joins += 1
+        is_known = (message.subject, message.address) in self._joined
+        if len(self._joined) < EVENTS_MAX:
+            self._joined.add((message.subject, message.address))
+        return is_known and stream.first_joins > _FIRST_JOINS
+
     def _stream(self, line: ParsedLine) -> LogStream | None:
         if line.time is None and not line.source and self._latest is not None:
             return self._latest  # A continuation line has no prefix.
@@ -273,10 +245,9 @@ class Collector:
         return stream
 
     def _mark(self, record: KeptLine, text: str, raw: str) -> None:
+        record.writer = _writer_in(text)
         for marker, pattern in _MARKERS:
-            if (found := pattern.search(text)) and marker == "writer":
-                record.writer = found["name"]
-            elif found:
+            if marker != "writer" and (found := pattern.search(text)):
                 kind = MessageKind.STOPPING if marker == "stopping" else MessageKind.STARTED
                 record.marker, record.event = marker, self._event(kind, raw, record.line)
                 record.event.subject = found["name"] if marker == "name" else ""
@@ -284,10 +255,5 @@ class Collector:
 
     def _event(self, kind: MessageKind, raw: str, number: int) -> LogEvent:
         self._events += 1
-        if self._events > EVENTS_MAX:
-            raise UsageError(
-                f"{self._file}:{number}: the logs exceed the limit of {EVENTS_MAX:,} gossip "
-                "lines; pass a shorter period or fewer nodes"
-            )
         text = raw[:_TEXT_MAX]
         return LogEvent(time=0.0, writer="", kind=kind, file=self._file, line=number, text=text)

@@ -16,7 +16,7 @@ from typing import Final
 
 from swimnomad.scenario.logs.messages import MessageKind
 from swimnomad.tools.diagnose.reading.lives import Life
-from swimnomad.tools.diagnose.reading.streams import LogStream
+from swimnomad.tools.diagnose.reading.records import LogStream
 
 _EXTENSIONS: Final = re.compile(
     r"(?i)(?:-\d{10,})?(?:\.(?:log|txt|out|err|jsonl?|gz|bz2|xz)(?:[.-]\d+)*)+$"

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import atexit
 import logging
+import math
 import os
 import random
 from collections.abc import Awaitable, Callable, Iterator
@@ -22,6 +23,7 @@ from swimnomad.live.embed.records import QueryResult, pool_event
 from swimnomad.live.embed.thread import GossipThread
 from swimnomad.live.gossip.bind import bind_pair
 from swimnomad.live.gossip.endpoint import GossipEndpoint
+from swimnomad.live.runtime.alarm import round_up
 from swimnomad.live.runtime.nurseries import plain_nursery
 from swimnomad.protocol.serf.events import (
     KeysFinished,
@@ -42,6 +44,8 @@ from swimnomad.protocol.wire.keyring import Keyring
 RETRY_SECONDS_MIN, RETRY_SECONDS_MAX = 0.25, 10.0
 """Bounds of the delay between attempts to join, which doubles after each."""
 NONCE_BYTES = 12
+GRID_MAX = 0.2
+"""Longest time in seconds by which periodic work is postponed to share a wake-up."""
 T = TypeVar("T")
 _log = logging.getLogger("swimnomad")
 
@@ -61,6 +65,9 @@ class MemberSession:
         self.backlog = Backlog(options.event_buffer)
         self.ready, self.ended = Future[None](), Future[None]()
         self._options = options
+        # A divisor of the probe interval shifts the phase of probes, but keeps their period.
+        interval = options.config.swim.probe_interval or GRID_MAX
+        self._grid = interval / max(math.ceil(interval / GRID_MAX), 5)
         self._pid = os.getpid()
         self._endpoint: GossipEndpoint | None = None
         self._nursery: trio.Nursery | None = None
@@ -216,7 +223,8 @@ class MemberSession:
         host, port = advertise or (host, 0)
         start = Start(Address(host, port or sockets.address.port))
         # Idle gossip ticks would be most of an idle member's CPU time.
-        return GossipEndpoint(self.node, sockets, first=(start, LetTicksRest(True)))
+        first = (start, LetTicksRest(True))
+        return GossipEndpoint(self.node, sockets, first=first, grid=self._grid)
 
     async def _find_local_host(self) -> str:
         delays = _retry_delays()
@@ -233,7 +241,7 @@ class MemberSession:
         delays = _retry_delays()
         await self._join_seeds()
         while self._options.seeds:
-            await trio.sleep(next(delays))
+            await trio.sleep_until(round_up(trio.current_time() + next(delays), self._grid))
             if self._has_peers():
                 self._set_ready()
             else:

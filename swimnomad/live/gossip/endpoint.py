@@ -1,13 +1,16 @@
 """Drives one protocol core on real sockets.
 
-A single task owns the core. It waits on a bounded inbox until the earliest deadline, feeds the core
-the inputs followed by the due timers, and executes the effects in order without blocking. All other
-tasks (readers, listeners, callers of `execute`) only append to the inbox. So the core needs no
-lock, and the journal records its inputs in exactly the order it handled them.
+The core handles one input at a time, and its effects are executed in order without blocking. So it
+needs no lock, and the journal records its inputs in exactly the order it handled them.
+
+Commands and stream events pass through a bounded inbox to the endpoint's task. UDP packets and
+timers, which are all that an idle member handles, are fed to the core by the task that notices
+them, because switching tasks costs as much as handling them. They never overtake the inbox.
 """
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Any
@@ -23,11 +26,12 @@ from swimnomad.live.gossip.shim import FaultShim, Handover
 from swimnomad.live.gossip.tcp import StreamTable
 from swimnomad.live.gossip.trouble import DatagramDropped
 from swimnomad.live.gossip.udp import DatagramPort
-from swimnomad.live.runtime.alarm import AlarmClock
+from swimnomad.live.runtime.alarm import TICK, Alarm, AlarmClock, round_up
 from swimnomad.live.runtime.hub import EventHub
 from swimnomad.live.runtime.inbox import Inbox
 from swimnomad.live.runtime.operations import Operations
 from swimnomad.live.runtime.timers import TimerHeap
+from swimnomad.protocol.serf.idle import ROUTINE_TIMERS
 from swimnomad.protocol.swim.core import Core
 from swimnomad.protocol.swim.effects import (
     CancelTimer,
@@ -83,6 +87,9 @@ class GossipEndpoint:
         limits: Queue and batch limits.
         shim: The fault shim; None unless fault injection is enabled.
         journal: Called with every `(now, input, effects)` before the effects are carried out.
+        grid: Periodic work, such as a probe, starts at a multiple of this many seconds. Endpoints
+            in one process then share wake-ups, which cost more than the work: the CPU caches are
+            cold after each sleep.
     """
 
     def __init__(
@@ -94,6 +101,7 @@ class GossipEndpoint:
         limits: EndpointLimits | None = None,
         shim: FaultShim | None = None,
         journal: Witness | None = None,
+        grid: float = TICK,
     ) -> None:
         self.core = core
         self.address = sockets.address
@@ -108,9 +116,11 @@ class GossipEndpoint:
         self._first = first or (Start(sockets.address),)
         self._shim = shim
         self._journal = journal
+        self._grid = grid
         self._inbox = Inbox(self._limits.inbox_items, self._limits.inbox_bytes)
         self._timers = TimerHeap()
-        self._deferred: dict[Timer, SetTimer] = {}
+        self._alarm = Alarm(partial(self._try, self._take_turn))
+        self._deferred: dict[Timer, Alarm] = {}
         """Deferrable timers waiting to be moved to `_timers`."""
         self._operations = Operations()
         self._udp = DatagramPort(
@@ -134,6 +144,8 @@ class GossipEndpoint:
         }
         self._nursery: trio.Nursery | None = None
         self._is_stopped = False
+        self._error: Exception | None = None
+        """An exception from a step in another task, for the endpoint's task to raise."""
 
     # For callers.
 
@@ -182,7 +194,7 @@ class GossipEndpoint:
                     await self._nursery.start(self._shim.run)
                 for incoming in self._first:
                     self._feed(incoming, trio.current_time())
-                self._nursery.start_soon(self._udp.read_forever, self._deliver)
+                self._nursery.start_soon(self._read_forever)
                 self._nursery.start_soon(
                     self._streams.accept_forever, self._sockets.listener, self._nursery
                 )
@@ -192,16 +204,38 @@ class GossipEndpoint:
             self._stop()
 
     async def _own_core(self) -> None:
+        try:
+            while self._error is None:
+                self._take_turn()
+                await self._inbox.wait()
+            raise self._error
+        finally:
+            self._nursery = None  # It is closing, so `_try` must run no more steps.
+
+    async def _read_forever(self) -> None:
         while True:
-            await self._inbox.wait(self._timers.next_deadline())
-            self.counters.turns += 1
+            await trio.lowlevel.wait_readable(self._sockets.udp)
+            self._udp.drain(self._deliver)
+
+    def _try(self, step: Callable[..., None], *arguments: object) -> None:
+        """Run a step in a task that must not fail, such as the alarm clock of all endpoints."""
+        if self._error is None and self._nursery is not None:
+            try:
+                step(*arguments)
+            except Exception as error:
+                self._error = error
+                self._inbox.wake()
+
+    def _take_turn(self) -> None:
+        self.counters.turns += 1
+        self._feed_inbox()
+        if self._timers.next_deadline() <= trio.current_time():
+            # Drain the socket first: after a pause (SIGSTOP, a busy machine), unread acks
+            # would look like timeouts.
+            self._udp.drain(self._deliver)
             self._feed_inbox()
-            if self._timers.next_deadline() <= trio.current_time():
-                # Drain the socket first: after a pause (SIGSTOP, a busy machine), unread acks
-                # would look like timeouts.
-                self._udp.drain(self._deliver)
-                self._feed_inbox()
-                self._feed_timers()
+            self._feed_timers()
+        self._alarm.set(self._timers.next_deadline())
 
     def _feed_inbox(self) -> None:
         inbox = self._inbox
@@ -254,7 +288,10 @@ class GossipEndpoint:
             carry_out[type(effect)](effect)
 
     def _take_datagram(self, data: bytes, source: Address) -> None:
-        if not self._inbox.offer(DatagramReceived(data, source), len(data)):
+        if not self._inbox:
+            self._try(self._feed, DatagramReceived(data, source), trio.current_time())
+            self._alarm.set(self._timers.next_deadline())
+        elif not self._inbox.offer(DatagramReceived(data, source), len(data)):
             self.counters.datagrams_dropped += 1
             self._remark(DatagramDropped(source))
 
@@ -269,6 +306,8 @@ class GossipEndpoint:
         self._nursery = None
         self._feed(Shutdown(), trio.current_time())
         self._timers.clear()
+        for alarm in (self._alarm, *self._deferred.values()):
+            alarm.set(math.inf)
         self._deferred.clear()
         self._operations.stop()
         self.hub.close()
@@ -278,21 +317,24 @@ class GossipEndpoint:
 
     def _set_timer(self, effect: SetTimer) -> None:
         if isinstance(effect.timer, DeferrableTimer):
-            self._timers.cancel(effect.timer)
-            self._deferred[effect.timer] = effect
-            AlarmClock.current().set_deferrable(effect.at, partial(self._take_turn, effect))
+            self._cancel_timer(effect)
+            ring = partial(self._try, self._fire_deferred, effect)
+            alarm = self._deferred[effect.timer] = Alarm(ring, deferrable=True)
+            alarm.set(effect.at)
+        elif type(effect.timer) in ROUTINE_TIMERS:
+            self._timers.set(effect.timer, round_up(effect.at, self._grid))
         else:
             self._timers.set(effect.timer, effect.at)
 
-    def _take_turn(self, effect: SetTimer) -> None:
-        if self._deferred.get(effect.timer) is effect:
-            del self._deferred[effect.timer]
-            self._timers.set(effect.timer, effect.at)
-            self._inbox.wake()
+    def _fire_deferred(self, effect: SetTimer) -> None:
+        del self._deferred[effect.timer]
+        self._timers.set(effect.timer, effect.at)
+        self._take_turn()
 
-    def _cancel_timer(self, effect: CancelTimer) -> None:
+    def _cancel_timer(self, effect: CancelTimer | SetTimer) -> None:
         self._timers.cancel(effect.timer)
-        self._deferred.pop(effect.timer, None)
+        if self._deferred and (alarm := self._deferred.pop(effect.timer, None)):
+            alarm.set(math.inf)
 
     def _emit(self, effect: Emit) -> None:
         event = effect.event

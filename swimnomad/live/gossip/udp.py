@@ -5,8 +5,6 @@ from __future__ import annotations
 import socket
 from collections.abc import Callable
 
-import trio
-
 from swimnomad.base.names import Address, address_of
 from swimnomad.errors import error_text
 from swimnomad.live.gossip.counters import EndpointCounters
@@ -33,12 +31,6 @@ class DatagramPort:
         self._batch = batch
         self._remark = remark
         self._is_v6 = sock.family == socket.AF_INET6
-
-    async def read_forever(self, deliver: Deliver) -> None:
-        """Deliver incoming datagrams until cancelled."""
-        while True:
-            await trio.lowlevel.wait_readable(self._sock)
-            self.drain(deliver)
 
     def drain(self, deliver: Deliver) -> None:
         """Deliver up to one batch of queued datagrams, ignoring empty ones."""

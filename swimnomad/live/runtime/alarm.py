@@ -19,9 +19,6 @@ from collections.abc import Callable
 
 import trio
 
-Ring = Callable[[float], None]
-"""An alarm callback, given the tick time that `AlarmClock.set` returned."""
-
 TICK = 0.005
 """Grid step in seconds, 1/40 of the shortest timeout in any profile."""
 DEFERRED_PER_ROUND = 8
@@ -29,15 +26,48 @@ DEFERRED_PER_ROUND = 8
 LONG_ROUND = 0.03
 
 
+def round_up(at: float, step: float) -> float:
+    """Return the first multiple of `step` that is not before `at`."""
+    rounded = math.ceil(at / step) * step
+    return rounded + step if rounded < at else rounded  # floating-point rounding
+
+
+class Alarm:
+    """A deadline that can be moved. `ring` must be quick and must not raise.
+
+    An alarm that is `deferrable` rings later if the process is busy; those that are due ring in
+    order.
+    """
+
+    __slots__ = ("_clock", "deferrable", "entry", "ring", "tick")
+
+    def __init__(self, ring: Callable[[], None], *, deferrable: bool = False) -> None:
+        self.ring = ring
+        self.deferrable = deferrable
+        self.tick = math.inf
+        """The deadline rounded up to the grid, or infinity if the alarm is not set."""
+        self.entry = 0
+        """The number of the alarm's valid entry in the clock's queues."""
+        self._clock: AlarmClock | None = None
+
+    def set(self, at: float) -> None:
+        """Ring once, soon after trio time `at`, replacing any setting. Infinity cancels."""
+        tick = at if math.isinf(at) else round_up(at, TICK)
+        if tick != self.tick:
+            self.tick = tick
+            clock = self._clock = self._clock or AlarmClock.current()
+            clock.move(self)
+
+
 class AlarmClock:
-    """Fires callbacks at the first tick after their deadline. Use `current` to get the instance."""
+    """Rings alarms at the first tick after their deadline. Use `current` to get the instance."""
 
     def __init__(self) -> None:
-        self._alarms: list[tuple[float, int, Ring]] = []
-        self._deferred: deque[Callable[[], None]] = deque()
-        self._sequence = 0
-        self._sleeping_until = -math.inf
-        self._earlier = trio.Event()
+        self._heap: list[tuple[float, int, Alarm]] = []
+        self._deferred: deque[tuple[int, Alarm]] = deque()
+        self._entries = 0
+        self._sleep: trio.CancelScope | None = None
+        self._sleeping_until = math.inf
 
     @classmethod
     def current(cls) -> AlarmClock:
@@ -50,48 +80,47 @@ class AlarmClock:
             trio.lowlevel.spawn_system_task(clock._run, name="alarm clock")
             return clock
 
-    def set(self, at: float, ring: Ring) -> float:
-        """Call `ring` once, soon after trio time `at`, and return the time of that tick.
+    def move(self, alarm: Alarm) -> None:
+        """Take note of an alarm's new tick."""
+        alarm.entry = self._entries = self._entries + 1
+        if alarm.tick != math.inf:
+            heapq.heappush(self._heap, (alarm.tick, alarm.entry, alarm))
+        # Moving the deadline costs far less than waking the task, now or for an obsolete tick.
+        if self._sleep is not None and (tick := self._next_tick()) != self._sleeping_until:
+            self._sleep.deadline = self._sleeping_until = tick
 
-        `ring` must be quick and must not raise.
-        """
-        tick = math.ceil(at / TICK) * TICK
-        if tick < at:  # floating-point rounding
-            tick += TICK
-        self._sequence += 1
-        heapq.heappush(self._alarms, (tick, self._sequence, ring))
-        if tick < self._sleeping_until:
-            self._sleeping_until = -math.inf  # one wake-up covers all alarms set until then
-            self._earlier.set()
-        return tick
-
-    def set_deferrable(self, at: float, ring: Callable[[], None]) -> None:
-        """Like `set`, but fire later if the process is busy; due alarms fire in order."""
-        self.set(at, lambda _: self._deferred.append(ring))
-
-    async def _sleep(self) -> None:
-        self._earlier = trio.Event()
-        self._sleeping_until = self._alarms[0][0] if self._alarms else math.inf
-        with trio.move_on_at(self._sleeping_until):
-            await self._earlier.wait()
-        self._sleeping_until = -math.inf
+    def _next_tick(self) -> float:
+        heap = self._heap
+        while heap and heap[0][1] != heap[0][2].entry:
+            heapq.heappop(heap)
+        return heap[0][0] if heap else math.inf
 
     async def _run(self) -> None:
+        now = trio.current_time()
         while True:
             ration = DEFERRED_PER_ROUND
             if self._deferred:
-                began = trio.current_time()
                 await trio.lowlevel.checkpoint()
-                if trio.current_time() - began > LONG_ROUND:
+                if trio.current_time() - now > LONG_ROUND:
                     ration = 1
             else:
-                await self._sleep()
+                self._sleeping_until = self._next_tick()
+                with trio.CancelScope(deadline=self._sleeping_until) as self._sleep:
+                    await trio.sleep_forever()
+                self._sleep = None
             now = trio.current_time()
-            while self._alarms and self._alarms[0][0] <= now:
-                tick, _, ring = heapq.heappop(self._alarms)
-                ring(tick)
-            for _ in range(min(ration, len(self._deferred))):
-                self._deferred.popleft()()
+            # Collected first, so that an alarm that sets itself again waits for the next round.
+            due: list[tuple[int, Alarm]] = []
+            while self._next_tick() <= now:
+                _, entry, alarm = heapq.heappop(self._heap)
+                (self._deferred if alarm.deferrable else due).append((entry, alarm))
+            while ration and self._deferred:
+                ration -= 1
+                due.append(self._deferred.popleft())
+            for entry, alarm in due:
+                if entry == alarm.entry:
+                    alarm.tick = math.inf
+                    alarm.ring()
 
 
 _current: trio.lowlevel.RunVar[AlarmClock] = trio.lowlevel.RunVar("swimnomad alarm clock")

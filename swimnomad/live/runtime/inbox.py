@@ -8,7 +8,7 @@ from typing import Any
 
 import trio
 
-from swimnomad.live.runtime.alarm import AlarmClock
+from swimnomad.live.runtime.alarm import Alarm
 
 
 class Inbox:
@@ -25,7 +25,7 @@ class Inbox:
         self._bytes_max = bytes_max
         self._bytes = 0
         self._taker: trio.lowlevel.Task | None = None
-        self._alarm_at = math.inf
+        self._alarm = Alarm(self.wake)
         self._waiting = trio.lowlevel.ParkingLot()
 
     def __len__(self) -> int:
@@ -70,29 +70,20 @@ class Inbox:
             self._waiting.unpark()
         return incoming
 
-    async def wait(self, deadline: float) -> None:
-        """Wait for an input or for `deadline`. This is always a checkpoint.
-
-        It can return early if an alarm for an obsolete deadline fires.
-        """
+    async def wait(self, deadline: float = math.inf) -> None:
+        """Wait for an input or for `deadline`. This is always a checkpoint."""
         if self._items or deadline <= trio.current_time():
             await trio.lowlevel.checkpoint()
             return
         assert self._taker is None, "only one task may wait on the inbox"
         self._taker = trio.lowlevel.current_task()
-        self.hasten(deadline)
+        self._alarm.set(deadline)
         await trio.lowlevel.wait_task_rescheduled(self._give_up_waiting)
 
     def hasten(self, deadline: float) -> None:
         """Make a pending `wait` return no later than `deadline`."""
-        if self._taker is not None and deadline < self._alarm_at:
-            self._alarm_at = AlarmClock.current().set(deadline, self._ring)
-
-    def _ring(self, moment: float) -> None:
-        if moment != self._alarm_at:
-            return  # Superseded by an earlier alarm.
-        self._alarm_at = math.inf
-        self.wake()
+        if self._taker is not None and deadline < self._alarm.tick:
+            self._alarm.set(deadline)
 
     def _give_up_waiting(self, _: Any) -> trio.lowlevel.Abort:  # noqa: ANN401 - trio's, unused
         # Trio now reschedules the task itself, and waking it twice would be an error.

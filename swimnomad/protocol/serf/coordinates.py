@@ -21,6 +21,7 @@ from __future__ import annotations
 import math
 import random
 from collections.abc import Mapping
+from operator import sub
 from types import MappingProxyType
 
 import msgspec
@@ -72,16 +73,15 @@ def distance(a: Coordinate, b: Coordinate) -> float:
 
 def push(coordinate: Coordinate, force: float, other: Coordinate, rng: random.Random) -> Coordinate:
     """Return the coordinate moved away from `other` by `force`, or towards it if negative."""
-    away = [mine - its for mine, its in zip(coordinate.vec, other.vec, strict=True)]
+    mine, height = coordinate.vec, coordinate.height
+    away = list(map(sub, mine, other.vec))
     length = math.hypot(*away)
-    height = coordinate.height
     if length > ZERO:
-        direction = [one / length for one in away]
         height = max(HEIGHT_MIN, (height + other.height) * force / length + height)
     else:
-        direction = _any_direction(len(away), rng)
-    vec = tuple(mine + force * one for mine, one in zip(coordinate.vec, direction, strict=True))
-    return msgspec.structs.replace(coordinate, vec=vec, height=height)
+        away, length = _any_direction(len(away), rng), 1.0
+    vec = tuple([at + force * (one / length) for at, one in zip(mine, away, strict=True)])
+    return Coordinate(vec, coordinate.error, coordinate.adjustment, height)
 
 
 def _any_direction(dimensions: int, rng: random.Random) -> list[float]:

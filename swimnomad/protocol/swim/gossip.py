@@ -81,6 +81,11 @@ class Gossiper:
         """Prevent a suspended tick from being rearmed."""
         self.is_resting = False
 
+    def keep_up(self) -> None:
+        """Move a suspended tick forward, so that `wake` is quick even after months of rest."""
+        if self.is_resting:
+            self._ticker.catch_up(self._context.now)
+
     def wake(self) -> None:
         """Rearm the gossip tick. Call only while ticks are suspended."""
         self.is_resting = False

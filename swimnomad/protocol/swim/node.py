@@ -189,7 +189,7 @@ class SwimNode:
             RelayTimeout: self._relays.on_timeout,
             SuspicionTimeout: self._membership.on_suspicion_timeout,
             StreamDeadline: self._streams.on_deadline,
-            PushPullTick: lambda _: self._exchanger.on_tick(),
+            PushPullTick: self._on_push_pull_tick,
             OperationDeadline: self._announcements.on_deadline,
         }
 
@@ -417,6 +417,10 @@ class SwimNode:
         context.table.fill(entries)
         context.queue.prune(0)
         self._exchanger.settle(roster)
+
+    def _on_push_pull_tick(self, _: PushPullTick) -> None:
+        self._gossiper.keep_up()
+        self._exchanger.on_tick()
 
     def _on_skipped(self, timer: Timer, due: float) -> None:
         if isinstance(timer, ProbeTick):

@@ -122,6 +122,7 @@ NUMBER_KEY: Final = pack("SeqNo")
 """The encoded map key of the sequence number."""
 ACK_START: Final = b"\x02" + ACK.encode(Ack(0))[:-1]
 """The encoding of an ack without a payload, up to its trailing sequence number."""
+_ACK_HEAD: Final = ACK_START.removesuffix(pack(None) + NUMBER_KEY)
 _DECODERS: Final[dict[int, Callable[[bytes], Any]]] = {
     int(number): schema.decode_untrusted for number, schema in _SCHEMAS.items()
 }
@@ -193,7 +194,9 @@ def ping_tail(ip: bytes, port: int, node: str) -> bytes:
 
 def encode_ack(sequence: int, payload: bytes = b"") -> bytes:
     """Encode an ack. An empty payload is sent as nil."""
-    return encode(Ack(sequence, payload)) if payload else ACK_START + pack(sequence)
+    if payload:
+        return b"".join((_ACK_HEAD, pack(payload), NUMBER_KEY, pack(sequence)))
+    return ACK_START + pack(sequence)
 
 
 def decode_untrusted(data: bytes) -> PacketMessage:

@@ -34,6 +34,12 @@ def _cipher(key: bytes) -> AESGCM:
     return AESGCM(key)
 
 
+def _invalid_tag() -> type[Exception]:
+    from cryptography.exceptions import InvalidTag
+
+    return InvalidTag
+
+
 def padding_bytes(length: int) -> int:
     """Return the number of padding bytes (1 to 16) that version 0 adds to `length` bytes."""
     return _BLOCK_BYTES - length % _BLOCK_BYTES
@@ -59,8 +65,6 @@ def open_untrusted(keys: Iterable[bytes], envelope: bytes, aad: bytes = b"") -> 
         MalformedMessage: If the envelope is too short, has an unknown version or matches no key.
             The messages are memberlist's, because they are sent to peers as TCP error replies.
     """
-    from cryptography.exceptions import InvalidTag
-
     if not envelope:
         raise MalformedMessage("Cannot decrypt empty payload")
     version = envelope[0]
@@ -72,7 +76,7 @@ def open_untrusted(keys: Iterable[bytes], envelope: bytes, aad: bytes = b"") -> 
     for key in keys:
         try:
             plaintext = _cipher(key).decrypt(nonce, sealed, aad)
-        except InvalidTag:
+        except _invalid_tag():
             continue
         return plaintext if version else _unpad_untrusted(plaintext)
     raise MalformedMessage("No installed keys could decrypt the message")

@@ -156,6 +156,8 @@ class PacketCodec:
             check_label_untrusted(label, self._label, self._settings.skip_inbound_label_check)
         if self._keyring.primary is not None:
             data = self._decrypt_untrusted(data)
+            if data and data[0] in _BARE:
+                return Packet((data,))
         if not self._has_usual_limits:
             return _open(data, self._settings)
         packet = _packets.get(data)

@@ -21,6 +21,7 @@ from swimnomad.protocol.swim.inputs import (
     TimerFired,
 )
 from swimnomad.protocol.swim.remarks import Remark
+from swimnomad.protocol.swim.timers import ProbeTick
 from tests.live.live_support import Alarm, Answered, Ask, Noted, Toy, fresh_address, open_endpoint
 
 pytestmark = pytest.mark.live
@@ -140,21 +141,61 @@ async def test_what_lies_in_the_socket_is_fed_before_timers_that_are_overdue() -
     assert kinds == [Start, DatagramReceived, TimerFired, Shutdown]
 
 
-async def test_a_full_inbox_drops_datagrams_counts_them_and_stays_within_bounds() -> None:
-    limits = EndpointLimits(inbox_items=8, datagrams_per_wake=64)
+async def test_datagrams_queue_behind_other_inputs_and_a_full_inbox_drops_them() -> None:
+    limits = EndpointLimits(inbox_items=9, datagrams_per_wake=64)
     core, remarks = Toy(), list[Remark]()
     with trio.fail_after(10):
         async with open_endpoint(core, fresh_address(), limits=limits) as endpoint:
             endpoint.note_remark = remarks.append
-            with socket.socket(type=socket.SOCK_DGRAM) as peer:
-                for _ in range(40):
-                    peer.sendto(b"flood", tuple(endpoint.address))
-                source = Address("127.0.0.1", peer.getsockname()[1])
+            source = fresh_address()
+            endpoint._inbox.post(Ask(1))
+            for _ in range(40):
+                endpoint._deliver(b"flood", source)
             await core.wait_for(DatagramReceived, 8)
-            assert endpoint.counters.datagrams_in == 40
+            assert core.inputs[1:] == [Ask(1), *[DatagramReceived(b"flood", source)] * 8]
             assert endpoint.counters.datagrams_dropped == 32
             assert remarks == [DatagramDropped(source)] * 32
             assert endpoint.inbox_length == 0
+
+
+async def test_a_datagram_and_its_timer_do_not_wake_the_endpoint_task() -> None:
+    core = Toy({DatagramReceived: lambda _, now: [SetTimer(Alarm("next"), now + 0.01)]})
+    with trio.fail_after(10), socket.socket(type=socket.SOCK_DGRAM) as peer:
+        async with open_endpoint(core, fresh_address()) as endpoint:
+            turns = endpoint.counters.turns
+            peer.sendto(b"ping", tuple(endpoint.address))
+            await core.wait_for(TimerFired)
+            assert endpoint.counters.turns == turns + 1  # The alarm's.
+
+
+@pytest.mark.parametrize("failing", [DatagramReceived, TimerFired])
+async def test_an_exception_in_a_core_stops_only_its_own_endpoint(failing) -> None:
+    def set_timer(_, now):
+        return [SetTimer(Alarm("next"), now + 0.01)]
+
+    broken = Toy({DatagramReceived: set_timer, failing: lambda _, now: 1 / 0})
+    healthy = Toy({DatagramReceived: set_timer})
+    with trio.fail_after(10), socket.socket(type=socket.SOCK_DGRAM) as peer:
+        async with open_endpoint(healthy, fresh_address()) as other:
+            with pytest.raises(ZeroDivisionError):  # noqa: PT012 - raised when the block ends
+                async with open_endpoint(broken, fresh_address()) as endpoint:
+                    peer.sendto(b"ping", tuple(endpoint.address))
+                    await trio.sleep_forever()
+            peer.sendto(b"ping", tuple(other.address))
+            await healthy.wait_for(TimerFired)
+    assert broken.inputs[-1] == Shutdown()
+
+
+async def test_the_grid_postpones_probes_but_not_timeouts(autojump_clock) -> None:
+    core = Toy(
+        {Start: lambda _, now: [SetTimer(ProbeTick(), 10.01), SetTimer(Alarm("ack"), 10.02)]}
+    )
+    async with trio.open_nursery() as nursery:
+        await nursery.start(GossipEndpoint(core, bind_pair(fresh_address()), grid=0.2).serve)
+        await core.wait_for(TimerFired, 2)
+        nursery.cancel_scope.cancel()
+    assert [one.timer for one in core.seen(TimerFired)] == [Alarm("ack"), ProbeTick()]
+    assert core.times[1:3] == pytest.approx([10.02, 10.2], abs=0.006)
 
 
 async def test_execute_returns_the_outcome_of_its_own_command() -> None:

@@ -1,31 +1,45 @@
 from __future__ import annotations
 
+import math
 from functools import partial
 
+import pytest
 import trio
 import trio.testing
 
-from swimnomad.live.runtime.alarm import DEFERRED_PER_ROUND, TICK, AlarmClock
+from swimnomad.live.runtime.alarm import DEFERRED_PER_ROUND, TICK, Alarm, AlarmClock
 from swimnomad.live.runtime.inbox import Inbox
 
 
 async def test_an_alarm_is_never_early_and_late_by_a_tick_at_most(
     autojump_clock: trio.testing.MockClock,
 ) -> None:
-    clock = AlarmClock.current()
     start = trio.current_time()
     rung: dict[float, float] = {}
     wanted = [start + offset for offset in (0.2501, 0.0001, 0.25, 3.0, 0.0099)]
     for at in wanted:
 
-        def ring(moment: float, at: float = at) -> None:
-            assert moment >= at
+        def ring(at: float = at) -> None:
             rung[at] = trio.current_time()
 
-        clock.set(at, ring)
+        Alarm(ring).set(at)
     await trio.sleep(4)
     assert sorted(rung) == sorted(wanted)
     assert all(0 <= moment - at <= TICK + 1e-9 for at, moment in rung.items())
+
+
+@pytest.mark.parametrize("deferrable", [False, True])
+@pytest.mark.parametrize(("moved_to", "expected"), [(1, [1]), (3, [3]), (math.inf, [])])
+async def test_a_moved_alarm_rings_only_at_its_last_deadline(
+    autojump_clock, deferrable, moved_to, expected
+) -> None:
+    start, rung = trio.current_time(), []
+    alarm = Alarm(lambda: rung.append(round(trio.current_time() - start)), deferrable=deferrable)
+    alarm.set(start + 2)
+    await trio.sleep(0.5)
+    alarm.set(start + moved_to)
+    await trio.sleep(10)
+    assert rung == expected
 
 
 async def test_all_who_wait_in_one_run_share_a_clock() -> None:
@@ -59,15 +73,15 @@ async def test_a_cancelled_wait_and_an_input_at_the_same_moment_wake_the_owner_o
 
 
 async def test_a_crowd_of_deferrable_alarms_does_not_hold_up_another(autojump_clock) -> None:
-    clock, start, rung = AlarmClock.current(), trio.current_time(), []
+    start, rung = trio.current_time(), []
 
     def work(name) -> None:
         rung.append(name)
         autojump_clock.jump(0.01)
 
     for number in range(300):
-        clock.set_deferrable(start + 1, partial(work, number))
-    clock.set(start + 1.05, lambda _: work("probe"))
+        Alarm(partial(work, number), deferrable=True).set(start + 1)
+    Alarm(partial(work, "probe")).set(start + 1.05)
     await trio.sleep(0.99)
     assert not rung
     await trio.sleep(10)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from swimnomad.protocol.swim.inputs import LetTicksRest, Shutdown
-from swimnomad.protocol.swim.timers import GossipTick
+from swimnomad.protocol.swim.timers import GossipTick, PushPullTick
 from tests.protocol.swim.swim_support import Hooks, Rig, alive, host, rig_with
 
 INTERVAL = 0.2
@@ -41,6 +41,18 @@ def test_a_claim_wakes_it_for_the_very_tick_it_would_have_had() -> None:
     assert waker.timers[GossipTick()] == restless.timers[GossipTick()]
     assert waker.fire(GossipTick)
     assert len(waker.sent()) > 0
+
+
+def test_push_pull_ticks_keep_the_suspended_tick_current_without_moving_its_phase() -> None:
+    kept, neglected = resting(), resting()
+    for _ in range(5):
+        kept.fire(PushPullTick)
+    assert kept.node.is_resting
+    assert 0 < kept.node._gossiper._ticker.due - kept.now <= INTERVAL
+    neglected.now = kept.now
+    for rig in (kept, neglected):
+        rig.hear(alive("d", host=host(4)))
+    assert kept.timers[GossipTick()] == neglected.timers[GossipTick()]
 
 
 def test_a_message_of_the_application_wakes_it_at_the_next_input() -> None:

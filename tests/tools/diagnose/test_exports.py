@@ -141,7 +141,7 @@ def test_a_damaged_or_oversized_export_is_rejected_with_the_cause(tmp_path, monk
     with pytest.raises(UsageError, match="the JSON object is damaged"):
         read_logs([path])
     monkeypatch.setattr(exports, "DOCUMENT_BYTES_MAX", 1 << 20)
-    path.write_text(EXPORTS["loki, indented"](ROWS * 100))
+    path.write_text(EXPORTS["loki, indented"](ROWS * 300))
     with pytest.raises(UsageError, match=r"too large \(limit 1 MiB"):
         read_logs([path])
 

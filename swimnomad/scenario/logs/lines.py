@@ -224,8 +224,21 @@ def _read_fields(fields: Mapping[str, object], parsed: ParsedLine) -> str | None
     return None
 
 
+def _as_text(value: object) -> str:
+    """Return a JSON value as Consul prints it in a text log."""
+    match value:
+        case {"IP": str(host), "Port": port}:
+            return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
+        case {"Name": name, "Addr": {"IP": _} as address}:
+            return f"{name} (Addr: tcp/{_as_text(address)})"
+        case list():
+            return f"[{', '.join(map(str, value))}]"
+        case _:
+            return str(value)
+
+
 def _quoted(value: object) -> str:
-    text = " ".join(str(value).split())
+    text = " ".join(_as_text(value).split())
     return '"{}"'.format(text.replace("\\", "\\\\").replace('"', '\\"')) if " " in text else text
 
 

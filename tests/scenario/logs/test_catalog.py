@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 import re2
 
+from bench.diagnose import NOISE
 from swimnomad.scenario.logs.catalog import catalog
 from swimnomad.scenario.logs.lines import WARNING_PATTERN, parse_line
 from swimnomad.scenario.logs.messages import keyword_pattern, parse_message, unknown_message
@@ -37,6 +38,12 @@ def test_every_wording_finds_its_own_entry():
             else:
                 assert parse_message(line, LOGGERS).entry is entry, line
                 assert entry.generic or keywords.search(json.dumps({"msg": line})), line
+
+
+def test_routine_lines_have_no_keyword():
+    """A keyword in a frequent line would make large files slow to read."""
+    pattern = re2.compile(f"{keyword_pattern()}|{WARNING_PATTERN}")
+    assert not [text for logger, text in NOISE if pattern.search(f"[DEBUG] {logger}: {text}")]
 
 
 def test_every_entry_is_complete():
@@ -99,6 +106,15 @@ def test_fields_are_read_in_every_format(line):
 def test_the_most_specific_error_explains_a_message(text, kind, error):
     message = parse_message(text)
     assert (message.kind, message.error.id) == (kind, error)
+
+
+@pytest.mark.parametrize(
+    "server",
+    [f"s1 (Addr: tcp/{PEER}) (DC: dc1)", {"Name": "s1", "Addr": {"IP": "10.0.0.2", "Port": 8300}}],
+)
+def test_a_server_is_read_as_text_or_as_an_object(server):
+    message = parse_line(json.dumps({"@message": "adding server", "server": server})).message()
+    assert (message.subject, message.address) == ("s1", PEER)
 
 
 def test_a_common_error_does_not_make_a_message_known():

@@ -322,4 +322,12 @@ def test_a_stray_line_in_local_time_stays_between_its_neighbours():
 def test_warnings_of_other_programs_are_counted_but_not_diagnosed():
     text = f"Mar  1 10:00:00 a consul[4]: {SUSPECT.format('b')}\nMar  1 10:00:05 a cron: [WARN] x"
     logs = read_texts({"syslog": text})
-    assert (len(logs.events), logs.notes[0]) == (1, "Ignored 1 warning of other programs (cron).")
+    assert len(logs.events) == 1
+    assert logs.notes[0] == "Ignored 1 message of other programs or documents (cron)."
+
+
+def test_notes_next_to_the_logs_are_not_read_as_a_log():
+    notes = {"notes.txt": "We saw No cluster leader.", "README.md": SUSPECT.format("c")}
+    logs = read_texts({"a.log": SUSPECT.format("b"), **notes})
+    assert [event.file for event in logs.events] == ["a.log"]
+    assert read_texts({"stdin": "No cluster leader"}).events

@@ -25,6 +25,7 @@ from swimnomad.tools.diagnose.reading.window import Window
 Progress = Callable[[int, int], None]
 """Receives the bytes read so far and the total, which is 0 if unknown."""
 _LISTED_MAX = 5
+_DOCUMENTS = (".md", ".yaml", ".yml", ".hcl", ".toml", ".html")
 
 
 def read_logs(
@@ -108,13 +109,7 @@ def _clusters(
     collector: Collector, product: str | None, inputs: str, problems: Sequence[str]
 ) -> list[Logs]:
     collector.window.trim(collector.streams)
-    gossip = [stream for stream in collector.streams if stream.gossip_lines]
-    # Other programs have warnings too. They count only if nothing else was found.
-    origins = {(stream.file, stream.program) for stream in gossip}
-    foreign: list[LogStream] = []
-    for stream in (s for s in collector.streams if s.unknown_lines and not s.gossip_lines):
-        is_ours = not origins or stream.votes or (stream.file, stream.program) in origins
-        (gossip if is_ours else foreign).append(stream)
+    gossip, foreign = _relevant(collector.streams)
     if not gossip:
         raise UsageError(_listed([_no_gossip(collector, inputs), *problems]))
     votes = sum((stream.votes for stream in gossip), Counter[str]())
@@ -143,6 +138,27 @@ def _clusters(
     return clusters
 
 
+def _relevant(streams: Sequence[LogStream]) -> tuple[list[LogStream], list[LogStream]]:
+    """Separate the streams to diagnose from those of other programs, and from documents."""
+    known = [stream for stream in streams if stream.gossip_lines]
+    origins = {(s.file, s.program) for s in known if not _is_document(s)}
+    relevant, foreign = [], []
+    for stream in (stream for stream in streams if stream.has_messages):
+        is_ours = (stream.file, stream.program) in origins or stream.votes
+        if not origins or (is_ours and not _is_document(stream)):
+            relevant.append(stream)
+        else:
+            foreign.append(stream)
+    return relevant, foreign
+
+
+def _is_document(stream: LogStream) -> bool:
+    """Return whether a stream only quotes messages, like notes that lie next to the logs."""
+    if stream.file.lower().endswith(_DOCUMENTS):
+        return True
+    return all(r.precision is None and not (r.event and r.event.entry) for r in stream.records)
+
+
 def _notes(
     collector: Collector, problems: Sequence[str], foreign: Sequence[LogStream]
 ) -> list[str]:
@@ -154,9 +170,9 @@ def _notes(
     if collector.wrapped:
         notes.append(f"Joined the wrapped lines of {files_text(collector.wrapped)}.")
     if foreign:
-        count = plural(sum(stream.unknown_lines for stream in foreign), "warning")
+        count = plural(sum(s.gossip_lines + s.unknown_lines for s in foreign), "message")
         names = abbreviated(sorted({stream.program or stream.file for stream in foreign}))
-        notes.append(f"Ignored {count} of other programs ({names}).")
+        notes.append(f"Ignored {count} of other programs or documents ({names}).")
     return notes
 
 

@@ -119,7 +119,9 @@ class Collector:
         if not start or _OWN_OUTPUT.match(start[0]):
             return
         chunks = as_log_lines(chain(start, chunks))
-        if wrap := wrap_of(start[0]):
+        first = next(chunks, b"\n")
+        chunks = chain([first], chunks)
+        if wrap := wrap_of(first):
             chunks = unwrapped(chunks, wrap)
             self.wrapped.append(name)
         self._file, self._section, self._open, self._latest = name, "", {}, None

@@ -71,6 +71,7 @@ nav:
       - reference/programs.md
       - reference/networks.md
       - reference/diagnose.md
+      - reference/log-messages.md
       - reference/results.md
       - reference/reports.md
       - reference/output-files.md

@@ -20,7 +20,7 @@ import msgspec
 from swimnomad.tools.batch.compare import YARDSTICK, Comparison, Unit, show_cell
 
 PAGE = Path(__file__).resolve().parent.parent / "docs" / "explanation" / "accuracy.md"
-BEGIN, END = "<!-- real consul -->", "<!-- end -->"
+END = "<!-- end -->"
 SCENARIOS = ("kill-one", "gc-pause", "rolling-restart", "partition-heal")
 HEAD = (
     "| Scenario | Measurement | Simulator | Consul | In range |",
@@ -63,6 +63,14 @@ def table_rows(comparison: Comparison) -> Iterator[str]:
             scenario = ""
 
 
+def write_table(name: str, rows: Sequence[str]) -> None:
+    """Print a table, and put it between the page's markers of that name."""
+    table, begin = "\n".join(rows), f"<!-- {name} -->"
+    print(table)
+    before, _, rest = PAGE.read_text(encoding="utf-8").partition(begin)
+    PAGE.write_text(f"{before}{begin}\n{table}\n{END}{rest.partition(END)[2]}", encoding="utf-8")
+
+
 def main(arguments: Sequence[str] | None = None) -> None:
     """Measure, print the table, and update the page."""
     parser = argparse.ArgumentParser(prog="python -m reproduce.real_consul", description=__doc__)
@@ -70,10 +78,7 @@ def main(arguments: Sequence[str] | None = None) -> None:
     runs = parser.parse_args(arguments).runs
     with ThreadPoolExecutor(len(SCENARIOS)) as pool:
         comparisons = list(pool.map(partial(measure, runs=runs), SCENARIOS))
-    table = "\n".join([*HEAD, *(row for one in comparisons for row in table_rows(one))])
-    print(table)
-    before, _, rest = PAGE.read_text(encoding="utf-8").partition(BEGIN)
-    PAGE.write_text(f"{before}{BEGIN}\n{table}\n{END}{rest.partition(END)[2]}", encoding="utf-8")
+    write_table("real consul", [*HEAD, *(row for one in comparisons for row in table_rows(one))])
 
 
 if __name__ == "__main__":

@@ -17,6 +17,7 @@ from swimnomad.scenario.spec.programs import OWN_AGENT, Program
 from swimnomad.scenario.spec.prose import listed
 from swimnomad.scenario.steps.boots import RestartStep
 from swimnomad.scenario.steps.loops import LoopStep, all_steps
+from swimnomad.scenario.steps.machines import DiskStep
 
 
 def programs_of(scenario: Scenario) -> list[Program]:
@@ -117,7 +118,7 @@ def program_notes(scenario: Scenario, on: str) -> list[str]:
     """Return sentences that say what ran, and how it differs from the scenario's product."""
     cluster, programs = scenario.cluster, programs_of(scenario)
     if programs == [OWN_AGENT]:
-        return list(_stand_in_notes(cluster, on))
+        return list(_stand_in_notes(scenario, on))
     titles = listed(list(dict.fromkeys(one.title for one in programs)))
     changes = [f"{name} = {value}" for name, value in launch_changes(scenario).items()]
     notes = [f"The nodes ran {titles}{f', started with {listed(changes)}' if changes else ''}."]
@@ -144,9 +145,9 @@ def program_notes(scenario: Scenario, on: str) -> list[str]:
     return notes
 
 
-def _stand_in_notes(cluster: ScenarioCluster, on: str) -> Iterator[str]:
+def _stand_in_notes(scenario: Scenario, on: str) -> Iterator[str]:
     """Yield what is assumed when swimnomad's own code stands in for a product's Raft."""
-    product = cluster.definition
+    cluster, product = scenario.cluster, scenario.cluster.definition
     if not cluster.raft or product is OWN_AGENT.definition:
         return
     if not capabilities(on).is_simulated:
@@ -155,6 +156,11 @@ def _stand_in_notes(cluster: ScenarioCluster, on: str) -> Iterator[str]:
         yield f"Raft had Nomad's timings, because none are defined for {product.title}."
     elif product.raft_note and "raft_prevote_disabled" not in cluster.overrides:
         yield product.raft_note
+    if any(isinstance(one.args, DiskStep) and one.args.slow for one in all_steps(scenario.steps)):
+        yield (
+            "A slow disk is simulated as the worst case, in which it also delays heartbeats; "
+            "real Consul kept its leader when only fsync was slow."
+        )
 
 
 def for_simulator(scenario: Scenario) -> Scenario:

@@ -13,8 +13,14 @@ import msgspec
 
 from swimnomad.base.platforms import require_linux, require_unix
 from swimnomad.errors import OperationError, error_text
+from swimnomad.scenario.deferred_hash import with_deferred_hash
 from swimnomad.scenario.files.loader import load_scenario
-from swimnomad.scenario.programs import as_configured, check_commands_allowed, program_notes
+from swimnomad.scenario.programs import (
+    as_configured,
+    check_commands_allowed,
+    launch_changes,
+    program_notes,
+)
 from swimnomad.scenario.runner import Runner
 from swimnomad.scenario.runtime.backend import run_to_end
 from swimnomad.scenario.runtime.facts import Facts
@@ -51,7 +57,8 @@ def run_file(
         path: The scenario file.
         on: `sim`, `model`, `live`, `hosts` or `compose`.
         seed: Random seed. On real agents it determines only the random choices of steps.
-        journal_path: File for the journal on `sim`; None writes no file.
+        journal_path: File for the journal on `sim`; None writes no file, and the first use of
+            `journal_sha256` then repeats the run.
         program: On `hosts`, the built-in product or the program file that the nodes run.
         allow_commands: Whether to run commands that the scenario or the program file names.
 
@@ -61,9 +68,10 @@ def run_file(
         OperationError: If the cluster could not be started.
     """
     scenario = load_scenario(path, on, program=program)
-    return run_scenario(
-        scenario, seed, on=on, journal_path=journal_path, allow_commands=allow_commands
-    )
+    run = partial(run_scenario, scenario, seed, on=on, allow_commands=allow_commands)
+    if on == "sim" and journal_path is None:
+        return with_deferred_hash(run(has_journal=False), run)
+    return run(journal_path=journal_path)
 
 
 def run_scenario(
@@ -127,11 +135,19 @@ def run_scenario(
             result,
             wall_seconds=round(perf_counter() - start, 3),
             summary=(*result.summary, *notes),
+            settings=_with_launch_changes(result.settings, scenario),
         )
         watched_by(RunEnded(scenario.settle + result.cluster_seconds, result))
     finally:
         watched_by(RunClosed())
     return result
+
+
+def _with_launch_changes(
+    settings: dict[str, str] | None, scenario: Scenario
+) -> dict[str, str] | None:
+    changes = launch_changes(scenario)
+    return {**(settings or {}), **changes} if changes else settings
 
 
 def _run_simulated(

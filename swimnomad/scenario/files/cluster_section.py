@@ -37,7 +37,7 @@ def read_cluster(reader: Reader, node: yaml.Node, folder: Path | None) -> Scenar
     others = ("config", "clients")
     cluster: ScenarioCluster = reader.struct(node, ScenarioCluster, "cluster", others=others)
     if "clients" in found:
-        if "nodes" not in found and isinstance(cluster.servers, int):
+        if not {"nodes", "zones"} & found.keys() and isinstance(cluster.servers, int):
             cluster = msgspec.structs.replace(cluster, nodes=cluster.servers)
         count = reader.read(found["clients"], int, "cluster.clients")
         if cluster.regions or not 1 <= count + sum(cluster.sizes.values()) <= NODES_MAX:

@@ -22,6 +22,7 @@ SCHEMA_NAME = "scenario.schema.json"
 TOPICS = (
     "crashes and restarts",
     "leaving and pruning",
+    "rollouts",
     "slow nodes and wrong clocks",
     "bad networks",
     "leaders and writes",

@@ -67,11 +67,7 @@ _LAUNCHER = Launcher(
 _LOGS = LogFormat(
     marks=r'component(?:=|": ?")cluster\b|Starting Alertmanager',
     starting="Starting Alertmanager",
-    stopping="Received SIGTERM, exiting gracefully",
-    events={
-        "joined": r"NotifyJoin node=(?P<subject>\S+) addr=(?P<address>\S+)",
-        "gone": r"NotifyLeave node=(?P<subject>\S+) addr=(?P<address>\S+)",
-    },
+    stopping="Received (?:SIGTERM|shutdown signal), exiting gracefully",
     random_names=True,
     hint="Alertmanager logs gossip only with --log.level=debug",
 )

@@ -14,10 +14,6 @@ _LOGS = LogFormat(
     stopping="Processing signal '(?:terminated|interrupt)'",
     name=r"(?:will use memberlist nodeID:|Gossip cluster hostname )(?P<name>\S+)",
     writer=r"\((?P<name>[0-9a-f]{12})\)(?:: Node join event| - netID:| - healthscore:)",
-    events={
-        "joined": r"Node (?P<subject>[\w.-]+)/(?P<address>\S+), joined gossip cluster",
-        "gone": r"Node (?P<subject>[\w.-]+)/(?P<address>\S+), left gossip cluster",
-    },
     random_names=True,
 )
 

@@ -22,6 +22,8 @@ from swimnomad.scenario.spec.units import show_short
 from swimnomad.scenario.steps.boots import BootStep, RestartStep
 
 ROUNDING = 1e-9
+JOIN_WAIT, JOIN_POLL = 10.0, 0.01
+"""Seconds that `replace` waits at most for a new node to join, and between two checks."""
 
 
 class JoinStep(StepKind, frozen=True, tag="join"):
@@ -169,6 +171,7 @@ class ReplaceStep(BootStep, frozen=True, tag="replace"):
     The old node stops (`how`: `leave` or `kill`). The new one has its zone, role and settings, but
     a new address and name: `node-3` becomes `node-3-r1`, then `node-3-r2`. With `overlap`, the new
     node starts that long before the old one stops. `overrides` and `encrypt` work as in `restart`.
+    The step waits up to 10 s for each new node to join.
     """
 
     LIVE: ClassVar[str] = ""
@@ -191,6 +194,9 @@ class ReplaceStep(BootStep, frozen=True, tag="replace"):
                 settings = replace(settings, key=run.key)
             run.lasting.inherit(name, new)
             await run.boot(new, self.applied(run, settings), run.facts.regions[name])
+            limit = run.backend.now + JOIN_WAIT
+            while not run.facts.views[new] and run.backend.now < limit:
+                await run.backend.wait_until(run.backend.now + JOIN_POLL)
         if self.overlap:
             stop = partial(self._stop, run, names, place)
             run.agenda.add(run.backend.now + self.overlap, f"{place} (replace)", stop)

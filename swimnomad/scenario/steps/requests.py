@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import random
 from collections.abc import Mapping
+from functools import partial
 from typing import ClassVar
 
 import msgspec
@@ -142,7 +143,6 @@ class WriteStep(StepKind, frozen=True, tag="write", rename=_write_key):
     RANGES: ClassVar[Mapping[str, tuple[int, int]]] = {"rate": (1, 1000), "clients": (1, 1000)}
     NEEDS_RAFT: ClassVar[bool] = True
     DISTURBS: ClassVar[bool] = False
-    TEXT: ClassVar[str] = "send {step.rate} client requests per second"
     rate: int = 10
     lasting: Duration = 30.0
     clients: int = 5
@@ -154,6 +154,10 @@ class WriteStep(StepKind, frozen=True, tag="write", rename=_write_key):
         if len(survey.cluster.sizes) > 1 or survey.cluster.labels:
             yield Problem(key, "not supported with several regions or labelled clusters")
 
+    def text(self, who: str) -> str:
+        source = f" from {', '.join(self.source)}" if self.source else ""
+        return f"send {self.rate} client requests per second{source}"
+
     async def do(self, run: StepContext, place: str) -> tuple[str, ...]:
         """Schedule all requests. Each one's kind and server are picked when it is due."""
         title, backend = f"{place} (write)", run.backend
@@ -164,8 +168,19 @@ class WriteStep(StepKind, frozen=True, tag="write", rename=_write_key):
             place, ", ".join(self.source) or None, clients.names, start, start + self.lasting
         )
         run.facts.history.workloads.append(workload)
-        for turn in range(int(self.lasting * self.rate + ROUNDING)):
-            run.agenda.add(start + turn / self.rate, title, clients.turn, disturbs=False)
+        turns = int(self.lasting * self.rate + ROUNDING)
+
+        async def send(turn: int) -> None:
+            await clients.turn()
+            if turn + 1 < turns:
+                backend.do_at(start + (turn + 1) / self.rate, partial(send, turn + 1))
+
+        if turns and (run.cluster.product or self.source):
+            backend.do_at(start, partial(send, 0))
+        else:
+            # The agenda waits for steps such as `leave`. Released scenarios keep that timing.
+            for turn in range(turns):
+                run.agenda.add(start + turn / self.rate, title, clients.turn, disturbs=False)
         # By then the last request has been answered, or has timed out.
         end = start + self.lasting + ANSWER_TIME
         run.agenda.add(end, title, _nothing, disturbs=False)

@@ -19,7 +19,8 @@ FILES = sorted(SCENARIOS.glob("*.yaml"))
 SEEDS = range(1, 4)
 LARGE = (
     *("churn", "detached-node", "detached-node-without-lifeguard", "flip-flop"),
-    *("leader-killed", "one-lossy-node", "power-cuts"),
+    *("leader-killed", "one-lossy-node", "power-cuts", "zone-with-servers"),
+    *("encryption-rollout", "encryption-step-skipped", "slow-leader-disk"),
 )
 """Scenarios of many nodes or long stories, which take a second or more: they get one seed here."""
 UPSTREAM_BUGS = ("mass-restart", "prune-the-living", "stale-alive")

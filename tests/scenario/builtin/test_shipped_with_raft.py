@@ -5,6 +5,7 @@ One seed each, and the largest with fewer servers. Scenarios that speak of peers
 
 from __future__ import annotations
 
+import re
 from pathlib import Path
 
 import msgspec
@@ -50,7 +51,8 @@ NEVER_WELL = {
 OTHERS = [
     path
     for path in FILES
-    if path.stem not in NO_AGREEMENT | NEVER_WELL and "\n  - peers:" not in path.read_text()
+    if path.stem not in NO_AGREEMENT | NEVER_WELL
+    and not re.search(r"\n  - peers:|  servers: ", path.read_text())
 ]
 
 

@@ -115,7 +115,7 @@ class StepMethods(Generic[T]):
         The old node stops (`how`: `leave` or `kill`). The new one has its zone, role and settings,
         but a new address and name: `node-3` becomes `node-3-r1`, then `node-3-r2`. With `overlap`,
         the new node starts that long before the old one stops. `overrides` and `encrypt` work as in
-        `restart`.
+        `restart`. The step waits up to 10 s for each new node to join.
         """
         return self._step(StepSpec("replace", {
             "target": target, "how": how, "overlap": timed(overlap), "overrides": overrides,

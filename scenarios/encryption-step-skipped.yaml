@@ -1,0 +1,20 @@
+# Encryption is turned on without the second of three rolling restarts. Is any node marked failed?
+#
+# Yes. A restarted node rejects the plain text that the others still send, so the cluster splits in
+# two, and the first nodes stay marked failed until nearly all have restarted.
+#
+# `encryption-rollout` has all three steps.
+#
+# Topic: rollouts. Backends: sim.
+description: Gossip encryption is turned on without the second of three rolling restarts.
+cluster: {product: consul, nodes: 10, start: converged}
+steps:
+  - rolling:
+      wait: 5s
+      steps: [{kill: each}, {restart: {target: each, overrides: {encrypt: true, encrypt_verify_incoming: false, encrypt_verify_outgoing: false}}}]
+  - rolling:
+      wait: 5s
+      steps: [{kill: each}, {restart: {target: each, overrides: {encrypt_verify_outgoing: true, encrypt_verify_incoming: true}}}]
+expect:
+  - {transitions: {of: node-1, as: [alive, failed, alive], seen-by: node-10}}
+  - converged

@@ -137,7 +137,7 @@ def program_notes(scenario: Scenario, on: str) -> list[str]:
         return notes
     values = product.values(real.overrides, real.profile)
     wanted = {**_profile_changes(cluster), **cluster.settings}
-    if missed := [name for name, value in wanted.items() if values[name] != value]:
+    if missed := [name for name, value in wanted.items() if values.get(name) != value]:
         notes.append(
             f"The {cluster.product or cluster.profile} timings were applied except for "
             f"{listed(missed)}, which {product.title} does not let you change."
@@ -146,8 +146,12 @@ def program_notes(scenario: Scenario, on: str) -> list[str]:
 
 
 def _stand_in_notes(scenario: Scenario, on: str) -> Iterator[str]:
-    """Yield what is assumed when swimnomad's own code stands in for a product's Raft."""
+    """Yield what is assumed when swimnomad's own code stands in for a product."""
     cluster, product = scenario.cluster, scenario.cluster.definition
+    if product.note:
+        yield product.note
+    if on == "model" and product.packets == "tcp":
+        yield f"The model does not simulate {product.title}'s limit on concurrent writers."
     if not cluster.raft or product is OWN_AGENT.definition:
         return
     if not capabilities(on).is_simulated:

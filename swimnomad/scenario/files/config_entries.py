@@ -22,7 +22,8 @@ from swimnomad.scenario.files.yaml_nodes import TEXT_BYTES_MAX, compose_all
 _COMMENT = re.compile(r"(?:^[ \t]*+(?:;|//)|(?<!\S)#).*", re.MULTILINE)
 _VARIABLE = re.compile(r"\$\{([^{}\n]*+)\}")
 _FLAG = re.compile(
-    r"""(?<![\w./-])(?P<dashes>[-\u2013\u2014]{0,2})(?P<name>[a-z]++\.[\w-]++)(?![./])
+    r"""(?<![\w./-])(?P<dashes>[-\u2013\u2014]{0,2})
+    (?P<name>(?<=-)[a-z]++(?:\.[\w-]++)++ | [a-z]++\.[\w-]++)(?![./])  # not a host name
     (?=(?:
         (?P<equals>=|["']:|:[ \t])
       | [\s\\"',]++(?:-[ \t]|value:)?  # the next argument, or the next item of a list

@@ -1,10 +1,10 @@
-"""Reads the gossip settings from a product's own configuration, ignoring all other keys."""
+"""Reads the gossip and Raft settings from a product's own configuration."""
 
 from __future__ import annotations
 
 import difflib
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Container, Iterator, Sequence
 from pathlib import Path
 
 from swimnomad.base.durations import parse_duration
@@ -17,6 +17,8 @@ from swimnomad.scenario.products.catalog import PRODUCTS
 from swimnomad.scenario.products.layout import ConfigLayout
 from swimnomad.scenario.products.product import Product, Profile
 from swimnomad.scenario.products.swimnomad_agent import SWIMNOMAD
+from swimnomad.scenario.products.syntax import bare
+from swimnomad.scenario.spec.prose import listed
 
 FILES_MAX = 1000
 """Maximum number of files in a configuration directory."""
@@ -29,18 +31,19 @@ _BLOCKS = sorted({block for _, layout in _READABLE for block in layout.blocks})
 _GOSSIP_NAMES = {
     name.replace("-", "_")
     for product in PRODUCTS
-    if product is not SWIMNOMAD  # Some of its names, such as `verify_incoming`, have other uses.
-    for name in (*product.settings, *product.synonyms)
-    if name != "compression"  # Too common a key.
-}
+    if product is not SWIMNOMAD  # Some of its names, such as `protocol_version`, have other uses.
+    for name in (*product.settings, *product.settings.values())
+} - {"compression", "verify_incoming", "verify_outgoing"}  # These are also keys of TLS and storage.
 _DISTINCTIVE = re.compile(
     r"(?:probe|gossip|push[_-]?pull|pull[_-]?push)[_-]?interval"
-    r"|probe[_-]?timeout|gossip[_-]?nodes|(?:suspicion|retransmit)[_-]?(?:mult|factor)",
+    r"|probe[_-]?timeout|gossip[_-]?nodes|(?:suspicion|retransmit)[_-]?(?:mult|factor)"
+    r"|raft[_-]?multiplier",
     re.IGNORECASE,
 )
 """Names that suggest a gossip setting wherever they appear, in any spelling."""
 _NUMBER_FOLLOWS = re.compile(r"""[ \t"'\\:=]++\d""")
 _BLOCK_COMMENT = re.compile(r"(?<!\S)/\*.*?(?:\*/|\Z)", re.DOTALL)
+_HELM_KEY = re.compile(r"^(?:loki|mimir|tempo)\.|^deploymentmode$|^\w+\.replicas$", re.MULTILINE)
 _VARIABLE = re.compile(r"\$[({]?(\w+)(?::-?([^)}]*))?[)}]?")
 
 
@@ -67,6 +70,11 @@ class _Found(Value, frozen=True):
     is_flag: bool = False
 
 
+def read_documents(path: Path) -> list[ConfigDocument]:
+    """Read a configuration file, or the HCL and JSON files of a directory."""
+    return [read_document(file, _BLOCKS) for file in _files(path)]
+
+
 def read_configuration(path: Path, product: Product | None = None) -> ProductConfig:
     """Read a configuration file, or a directory of HCL and JSON files in which later ones win.
 
@@ -77,7 +85,7 @@ def read_configuration(path: Path, product: Product | None = None) -> ProductCon
     Raises:
         UsageError: If the configuration is invalid or is for another product.
     """
-    documents = [read_document(file, _BLOCKS) for file in _files(path)]
+    documents = read_documents(path)
     notes: list[str] = []
     product = product or _detect(path, documents, notes)
     layout = product.layout
@@ -91,8 +99,10 @@ def read_configuration(path: Path, product: Product | None = None) -> ProductCon
     settings = {
         name: value for name, value in values.items() if value or name not in layout.zero_is_default
     }
+    settings = {**_chart_defaults(product, layout, documents[0], settings, notes), **settings}
     unread = _unread(documents)
     notes += unread
+    notes += [note for document in documents for note in _not_simulated(product, document)]
     if not settings and profile == (layout.profile or product.profile):
         notes.insert(0, _defaults_note(path, product, layout, is_certain=not unread))
     selected = next(one for one in product.profiles if one == profile)
@@ -106,6 +116,48 @@ def _defaults_note(path: Path, product: Product, layout: ConfigLayout, *, is_cer
     if layout.flags and not layout.blocks:
         note += f" Its settings are --{layout.flag_prefix}.* flags on the command line."
     return note
+
+
+def _chart_defaults(
+    product: Product,
+    layout: ConfigLayout,
+    document: ConfigDocument,
+    given: Container[str],
+    notes: list[str],
+) -> dict[str, object]:
+    """Return the settings that the product's chart adds, if the file holds Helm values."""
+    chart, keys = layout.chart, _dotted_keys([document])
+    is_values = "values" in document.path.name.lower() or _HELM_KEY.search(keys)
+    # Manifests have a `kind`, and are already rendered.
+    if not (chart and is_values) or re.search(f"^kind$|{chart.unless}", keys, re.MULTILINE):
+        return {}
+    added = {name: value for name, value in chart.defaults.items() if name not in given}
+    if added:
+        texts = [f"{name} to {bare(value)}" for name, value in product.own_names(added).items()]
+        notes.append(
+            f"Assumed that {document.path} holds values for the current {chart.name} Helm chart, "
+            f"which sets {listed(texts)}."
+        )
+    return added
+
+
+def _not_simulated(product: Product, document: ConfigDocument) -> Iterator[str]:
+    """Yield a note if the file has settings that could change the result, but are not simulated."""
+    names = [(entry.line, ".".join(entry.path)) for entry in document.entries]
+    names += [(flag.line, flag.name) for flag in document.flags]
+    lines: dict[str, int] = {}
+    for line, name in sorted(names):
+        for key in product.not_simulated:
+            if f".{key}." in f".{name}.".replace("-", "_"):
+                lines.setdefault(key, line)
+    if lines:
+        verb = "is" if len(lines) == 1 else "are"
+        yield f"{document.path}:{min(lines.values())}: {listed(list(lines))} {verb} not simulated."
+
+
+def _dotted_keys(documents: Sequence[ConfigDocument]) -> str:
+    """Return the path of every value, one to a line."""
+    return "\n".join({".".join(entry.path) for one in documents for entry in one.entries})
 
 
 def _unread(documents: Sequence[ConfigDocument]) -> list[str]:
@@ -145,7 +197,7 @@ def _detect(path: Path, documents: Sequence[ConfigDocument], notes: list[str]) -
     """Return the product with the most evidence; the catalog's order breaks ties."""
     in_name = set(re.findall("[a-z]+", path.name.lower()))
     in_text = {word for one in documents for word in re.findall("[a-z]+", one.text.lower())}
-    keys = "\n".join({".".join(entry.path) for one in documents for entry in one.entries})
+    keys = _dotted_keys(documents)
     scores = {}
     for product, layout in _READABLE:
         found = [one for document in documents for one in _find(product, layout, document)]
@@ -158,9 +210,9 @@ def _detect(path: Path, documents: Sequence[ConfigDocument], notes: list[str]) -
         names = ", ".join(product.name for product in scores)
         raise ConfigError(f"{path}: cannot detect the product; specify one of {names}")
     programs = {product: layout.programs for product, layout in _READABLE}
-    for other, score in scores.items():
-        if score == scores[best] and programs[other] != programs[best]:
-            notes.append(f"Assumed {best.title}; specify the product if it is {other.title}.")
+    tied = [one for one in scores if scores[one] == scores[best]]
+    if others := [one.title for one in tied if programs[one] != programs[best]]:
+        notes.append(f"Assumed {best.title}; specify the product if it is {' or '.join(others)}.")
     main = next(product for product in scores if programs[product] == programs[best])
     if best is not main:
         notes.append(f"Assumed {best.title}; specify the product {main.name} for its main pool.")
@@ -169,7 +221,7 @@ def _detect(path: Path, documents: Sequence[ConfigDocument], notes: list[str]) -
 
 def _find(product: Product, layout: ConfigLayout, document: ConfigDocument) -> Iterator[_Found]:
     """Yield the keys, then the flags, that are in the product's places for gossip settings."""
-    in_blocks = {own: name for own, name in product.synonyms.items() if own not in layout.keys}
+    in_blocks = {own: name for name, own in product.settings.items() if own not in layout.keys}
     if layout.profile:
         in_blocks["profile"] = "profile"
     for entry in document.entries:
@@ -177,8 +229,8 @@ def _find(product: Product, layout: ConfigLayout, document: ConfigDocument) -> I
         *above, key = entry.path or ("",)
         if above and above[-1] in layout.blocks:
             yield _Found(place, key, entry.value, in_blocks.get(key, ""))
-        elif key in layout.keys and (not above or key not in _GOSSIP_NAMES | {"profile"}):
-            yield _Found(place, key, entry.value, layout.keys[key])
+        elif name := layout.keys.get(".".join(entry.path)) or layout.keys.get(f"*.{key}"):
+            yield _Found(place, key, entry.value, name)
     defaults = product.values()
     for flag in document.flags:
         prefix, _, name = flag.name.partition(".")
@@ -196,14 +248,17 @@ def _settings(
     _check_misplaced(product, layout, document)
     values: dict[str, object] = {}
     places: dict[tuple[str, bool], str] = {}
-    for found in _find(product, layout, document):
+    present = list(_find(product, layout, document))
+    for found in (*present, *_absent(product, layout, present, notes)):
         if not found.setting:
-            _check_unknown(product, layout, found, notes)
+            _check_unknown(product, layout, found)
             continue
         try:
             value = _value(product, found, notes)
         except UsageError as error:
             raise ConfigError(printable(f"{found.place}: {found.key}: {error}")) from None
+        if found.key in layout.negated:
+            value = not value
         earlier = places.get((found.setting, found.is_flag))
         if earlier and values[found.setting] != value:
             problem = f"has a different value at {earlier}; keep only one"
@@ -217,24 +272,44 @@ def _settings(
     return values
 
 
+def _absent(
+    product: Product, layout: ConfigLayout, present: Sequence[_Found], notes: list[str]
+) -> list[_Found]:
+    """Return the keys that a file lacks, as zeros, if the product does not give them defaults.
+
+    Raises:
+        ConfigError: If one of them is a duration.
+    """
+    if not (layout.is_complete and present):
+        return []
+    place, defaults = present[0].place, product.values()
+    absent = {key: name for key, name in layout.keys.items() if all(key != f.key for f in present)}
+    if missing := [name for name in absent.values() if isinstance(defaults[name], float)]:
+        own = listed([product.settings[name] for name in missing])
+        raise ConfigError(f"{place}: {product.title} does not start without {own}")
+    if absent:
+        own = listed([product.settings[name] for name in absent.values()])
+        notes.append(f"{place}: {product.title} reads the missing {own} as 0 or false.")
+    return [_Found(place, key, "0", name) for key, name in absent.items()]
+
+
 def _check_misplaced(product: Product, layout: ConfigLayout, document: ConfigDocument) -> None:
     """Reject gossip settings at the top level, where this program does not have them."""
     known = {key for _, one in _READABLE if one.programs == layout.programs for key in one.keys}
     for entry in document.entries:
-        if len(entry.path) == 1 and (key := entry.path[0]) in _GOSSIP_NAMES - known:
-            problem = _lacks(product, key, list(product.synonyms))
-            if key in product.synonyms and layout.blocks:
+        if len(entry.path) == 1 and (key := entry.path[0]) in _GOSSIP_NAMES and key not in known:
+            problem = _lacks(product, key, list(product.settings.values()))
+            if key in product.settings.values() and layout.blocks:
                 problem = f"{key} must be inside {layout.blocks[0]}"
             raise ConfigError(f"{document.path}:{entry.line}: {problem}")
 
 
-def _check_unknown(product: Product, layout: ConfigLayout, found: _Found, notes: list[str]) -> None:
+def _check_unknown(product: Product, layout: ConfigLayout, found: _Found) -> None:
     """Reject another product's setting or a misspelled one, and allow anything else."""
     key = found.key.replace("-", "_")
-    if key in layout.not_simulated:
-        notes.append(f"{found.place}: {found.key} is not simulated.")
+    if any(key == other.rpartition(".")[2] for other in product.not_simulated):
         return
-    known = list(layout.flags) if found.is_flag else list(product.synonyms)
+    known = list(layout.flags if found.is_flag else product.settings.values())
     known = [name for name in known if name not in layout.keys]
     close = difflib.get_close_matches(found.key[:100], known, 1, TYPO_SIMILARITY)
     if close or key in _GOSSIP_NAMES or layout.is_closed:
@@ -262,7 +337,7 @@ def _other_products(
         if first := next((found for found in theirs if found not in seen), None):
             seen.update(theirs)
             whose = f"{first.place}: {first.key} is a setting of {other.title}"
-            if has_own or its.programs == layout.programs:
+            if has_own or its.programs == layout.programs or first.setting not in other.settings:
                 yield f"{whose} (product {other.name}), whose settings are ignored."
             elif product.settings:
                 raise ConfigError(f"{whose}, not of {product.title}")
@@ -280,6 +355,8 @@ def _known(
 def _value(product: Product, found: _Found, notes: list[str]) -> object:
     """Parse and validate the value of a setting."""
     text = found.value.strip()
+    if found.setting == "encrypt":
+        return bool(text)  # The key is a secret, and any key gives the same result.
     if variable := _VARIABLE.fullmatch(text):
         name, text = variable.groups()
         if not text:

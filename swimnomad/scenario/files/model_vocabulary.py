@@ -17,6 +17,7 @@ from swimnomad.scenario.steps.links import LatencyStep, LossStep
 from swimnomad.scenario.steps.loops import LoopStep, RollingStep
 from swimnomad.scenario.steps.nodes import KillStep
 from swimnomad.sim.model.limits import check_settings
+from swimnomad.sim.tcp_packets import TCP_TYPES
 
 STEP_WORDS = (
     *("kill", "pause", "resume", "partition", "block", "stall", "loss", "latency"),
@@ -34,8 +35,12 @@ SETTINGS = (
     *("gossip_interval", "gossip_nodes", "gossip_to_the_dead_time", "retransmit_mult"),
     *("packet_bytes_max", "compression", "push_pull_interval", "tcp_timeout", "reconnect_interval"),
 )
-WITHOUT_EFFECT = ("dead_node_reclaim_time", "reconnect_timeout")
-"""Settings of products that the model ignores, as it neither restarts nor reaps members."""
+WITHOUT_EFFECT = (
+    *("dead_node_reclaim_time", "reconnect_timeout"),
+    *("encrypt", "verify_incoming", "verify_outgoing"),
+)
+"""Settings of products that the model ignores: it neither restarts nor reaps members, and all of
+them have the same key."""
 CLUSTER_KEYS = ("nodes", "regions", "zones", "product", "profile", "scale", "overrides", "start")
 NETWORK_KEYS = ("latency", "loss", "links", "sites", "stalls", "observed")
 LINK_KEYS = ("between", "from", "to", "transport", "latency", "loss")
@@ -45,11 +50,10 @@ NOT_POSSIBLE = "not supported on model"
 def model_problems(scenario: Scenario) -> Problems:
     """Yield an error for everything in a scenario that the model does not support."""
     cluster = scenario.cluster
-    yield from _other_keys(
-        cluster, ScenarioCluster(product=cluster.product), "cluster", CLUSTER_KEYS
-    )
+    plain = ScenarioCluster(product=cluster.product, encrypt=bool(cluster.overrides.get("encrypt")))
+    yield from _other_keys(cluster, plain, "cluster", CLUSTER_KEYS)
     for name in cluster.overrides:
-        if not (cluster.product and name in (*WITHOUT_EFFECT, *RAFT_TYPES)):
+        if not (cluster.product and name in (*WITHOUT_EFFECT, *RAFT_TYPES, *TCP_TYPES)):
             yield from _word(name, "cluster.overrides", SETTINGS)
     try:
         if cluster.scale > 0:  # Other values are rejected for every backend.

@@ -219,7 +219,7 @@ class Reader:
         return settings
 
     def _setting_name(self, node: _Node, name: str, key: str) -> str:
-        if name in SET_ELSEWHERE:
+        if name in SET_ELSEWHERE and not (self.product and name in self.product.not_simulated):
             self.fail(node, key, f"cannot be set here; use {SET_ELSEWHERE[name]}")
         if self.product is not None:
             try:

@@ -16,6 +16,7 @@ from swimnomad.scenario.spec.problem import Problem, Problems, fields_of
 from swimnomad.scenario.spec.programs import BUILT_IN, OWN_AGENT, PLACEHOLDERS, Program
 from swimnomad.scenario.spec.targets import matching
 from swimnomad.scenario.spec.validate_cluster import no_clients
+from swimnomad.sim.tcp_packets import TCP_TYPES
 
 UNIVERSAL = frozenset(
     {
@@ -162,7 +163,8 @@ def setting_name_problems(programs: Sequence[Program], names: Iterable[str], key
     """Yield errors for settings that one of the programs does not have."""
     for program, name in itertools.product(programs, names):
         try:
-            if program.definition:
+            # The simulator adds the TCP transport to our own agent, if the product has it.
+            if program.definition and not (program is OWN_AGENT and name in TCP_TYPES):
                 program.definition.setting(name)
         except UsageError as error:
             yield Problem(f"{key}.{name}", str(error))

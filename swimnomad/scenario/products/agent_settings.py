@@ -23,6 +23,11 @@ RAFT_TYPES: Mapping[str, Any] = MappingProxyType(
 AGENT_TYPES: Mapping[str, Any] = MappingProxyType(
     {**RAFT_TYPES, "encrypt": Key, "advertise_addr": str}
 )
+AUTOPILOT_NOT_SIMULATED = (
+    *("autopilot.last_contact_threshold", "autopilot.max_trailing_logs"),
+    *("autopilot.server_stabilization_time", "autopilot.min_quorum"),
+)
+"""The settings of Consul's and Nomad's Autopilot that are not simulated."""
 
 
 class AgentDefaults(Value, frozen=True, kw_only=True):

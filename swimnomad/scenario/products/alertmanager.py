@@ -83,13 +83,14 @@ ALERTMANAGER = Product(
     },
     settings=_FLAGS,
     agent_settings={"advertise_addr": "advertise-address"},
+    not_simulated=("cluster.tls_config", "clustertls"),
     layout=ConfigLayout(
         programs=("alertmanager",),
         markers=r"^(?:route|receivers)\.",
         # Fields of the Prometheus Operator's Alertmanager resource.
         keys={
-            "clustergossipinterval": "gossip_interval",
-            "clusterpushpullinterval": "push_pull_interval",
+            "*.clustergossipinterval": "gossip_interval",
+            "*.clusterpushpullinterval": "push_pull_interval",
         },
         flag_prefix="cluster",
         flags={flag: name for name, flag in _FLAGS.items()},

@@ -9,7 +9,7 @@ from swimnomad.base.suggestions import choices
 from swimnomad.errors import UsageError
 from swimnomad.scenario.products.alertmanager import ALERTMANAGER
 from swimnomad.scenario.products.consul import CONSUL, CONSUL_WAN
-from swimnomad.scenario.products.dskit import DSKIT, TEMPO
+from swimnomad.scenario.products.dskit import DSKIT, MIMIR, TEMPO
 from swimnomad.scenario.products.go_libraries import MEMBERLIST, SERF_LIBRARY
 from swimnomad.scenario.products.log_format import LogFormat
 from swimnomad.scenario.products.metallb import METALLB
@@ -26,6 +26,7 @@ PRODUCTS: tuple[Product, ...] = (
     NOMAD,
     SERF_AGENT,
     DSKIT,
+    MIMIR,
     TEMPO,
     ALERTMANAGER,
     WEAVIATE,

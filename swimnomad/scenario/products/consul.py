@@ -10,7 +10,11 @@ from collections.abc import Mapping
 
 import msgspec
 
-from swimnomad.scenario.products.agent_settings import AGENT_TYPES, AgentDefaults
+from swimnomad.scenario.products.agent_settings import (
+    AGENT_TYPES,
+    AUTOPILOT_NOT_SIMULATED,
+    AgentDefaults,
+)
 from swimnomad.scenario.products.hints import ProductHints
 from swimnomad.scenario.products.joining import Joining
 from swimnomad.scenario.products.launch import (
@@ -96,13 +100,25 @@ _LAUNCHER = Launcher(
     key_values="http://{address}:8500/v1/kv",
 )
 
+_ENCRYPTION_KEYS = {"encrypt": "encrypt", **{own: name for name, own in _VERIFY.items()}}
+_NOT_SIMULATED = (
+    *("leave_on_terminate", "skip_leave_on_interrupt", "rejoin_after_leave"),
+    *("retry_interval", "retry_max", "advertise_reconnect_timeout", "serf_lan_allowed_cidrs"),
+    *("non_voting_server", "read_replica", "segments"),
+    *("raft_snapshot_threshold", "raft_snapshot_interval", "raft_trailing_logs"),
+    *("performance.rpc_hold_timeout", "performance.leave_drain_time", *AUTOPILOT_NOT_SIMULATED),
+)
 _LAYOUT = ConfigLayout(
     programs=("consul",),
     markers=r"^(?:server|datacenter|data_dir|node_name|retry_join|client_addr|global\.name)$",
     blocks=("gossip_lan",),
     is_closed=True,
-    keys={"reconnect_timeout": "reconnect_timeout"},
-    zero_is_default=("reconnect_timeout",),
+    keys={
+        **_ENCRYPTION_KEYS,
+        **{name: name for name in ("reconnect_timeout", "raft_protocol", "raft_prevote_disabled")},
+        **{f"{block}.{name}": name for name, block in _BLOCKS.items()},
+    },
+    zero_is_default=("reconnect_timeout", "raft_protocol"),
 )
 
 _JOINING = Joining(
@@ -139,6 +155,7 @@ CONSUL = Product(
     agent_settings={name: name for name in AGENT_TYPES},
     raft_note="Elections were simulated as in Consul before 1.20; for later versions, "
     "which elect a leader sooner, override raft_prevote_disabled with false.",
+    not_simulated=_NOT_SIMULATED,
     join_retry=_JOIN_RETRY,
     layout=_LAYOUT,
     joining=_JOINING,
@@ -171,6 +188,7 @@ CONSUL_WAN = Product(
     defaults={**_DEFAULTS, "gossip_nodes": 3},
     settings={**CONSUL.settings, "reconnect_timeout": "reconnect_timeout_wan"},
     agent_settings={"encrypt": "encrypt", "advertise_addr": "advertise_addr_wan"},
+    not_simulated=("retry_interval_wan", "retry_max_wan", "serf_wan_allowed_cidrs"),
     clients_gossip=False,
     join_retry=_JOIN_RETRY,
     joining=msgspec.structs.replace(
@@ -182,7 +200,9 @@ CONSUL_WAN = Product(
         keyring_file="serf/remote.keyring",
     ),
     layout=msgspec.structs.replace(
-        _LAYOUT, blocks=("gossip_wan",), keys={"reconnect_timeout_wan": "reconnect_timeout"}
+        _LAYOUT,
+        blocks=("gossip_wan",),
+        keys={**_ENCRYPTION_KEYS, "reconnect_timeout_wan": "reconnect_timeout"},
     ),
     serf=True,
     syntax=_syntax,

@@ -1,7 +1,10 @@
 """Loki, Mimir and Tempo, which use memberlist through Grafana's dskit.
 
 Source: grafana/dskit, kv/memberlist/memberlist_client.go, RegisterFlagsWithPrefix and
-buildMemberlistConfig; grafana/tempo, cmd/tempo/app/config.go, RegisterFlagsAndApplyDefaults.
+buildMemberlistConfig; grafana/tempo, cmd/tempo/app/config.go, RegisterFlagsAndApplyDefaults;
+grafana/mimir, the release notes of 2.17 and pkg/ingester/ingester_ring.go. For the Helm charts:
+grafana-community/helm-charts, charts/loki and charts/tempo-distributed, and grafana/mimir,
+operations/helm/charts/mimir-distributed with pull request 16332.
 """
 
 from __future__ import annotations
@@ -12,10 +15,12 @@ import msgspec
 
 from swimnomad.protocol.swim.config import DATAGRAM_BYTES_MAX
 from swimnomad.scenario.products.hints import ProductHints
-from swimnomad.scenario.products.layout import ConfigLayout
+from swimnomad.scenario.products.joining import Joining
+from swimnomad.scenario.products.layout import ConfigLayout, HelmChart
 from swimnomad.scenario.products.log_format import LogFormat
 from swimnomad.scenario.products.product import WITHOUT_RECONNECT, Product, Profile
 from swimnomad.scenario.products.syntax import bare
+from swimnomad.sim.tcp_packets import TCP_TYPES, TcpSettings
 
 
 def _syntax(product: Product, changed: Mapping[str, object], _profile: Profile) -> str:
@@ -24,8 +29,8 @@ def _syntax(product: Product, changed: Mapping[str, object], _profile: Profile) 
 
 
 _LAYOUT = ConfigLayout(
-    programs=("loki", "mimir"),
-    markers=r"^auth_enabled$|^(?:schema_config|blocks_storage|loki|mimir)\.",
+    programs=("loki",),
+    markers=r"^auth_enabled$|^(?:schema_config|loki)\.",
     blocks=("memberlist", "memberlistconfig", "extramemberlistconfig"),  # Two from Loki's chart.
     flag_prefix="memberlist",
     flags={
@@ -38,25 +43,31 @@ _LAYOUT = ConfigLayout(
         "dead-node-reclaim-time": "dead_node_reclaim_time",
         "compression-enabled": "compression",
         "rejoin-interval": "reconnect_interval",
+        **{name.replace("_", "-"): name for name in TCP_TYPES},
     },
-    not_simulated=("packet_dial_timeout", "max_concurrent_writes", "acquire_writer_timeout"),
+    chart=HelmChart(
+        name="loki",
+        defaults={"reconnect_interval": 90.0},
+        unless=r"\bloki\.(?:config$|memberlistconfig\.)",
+    ),
 )
 
 _LOGS = LogFormat(
     marks=r"memberlist_(?:logger|client)\.go|memberlist TCPTransport|caller=log\.go:\d+ level="
-    r"|Starting (?:Loki|Tempo)",
+    r"|Starting (?:Loki|Tempo)|caller=(?:basic_)?lifecycler(?:_delegates)?\.go"
+    r"|instances in the ring",
     stopping="received SIGINT/SIGTERM|leaving memberlist cluster",
     name=r"Using memberlist cluster (?:label and )?node name n(?:am|od)e=(?P<name>\S+)",
-    events={"send-failed": r"WriteTo failed addr=(?P<address>\S+) err=(?P<detail>.*)"},
     random_names=True,
 )
 
 DSKIT = Product(
     name="dskit",
-    title="Loki/Mimir",
-    aliases=("loki", "mimir"),
+    title="Loki",
+    aliases=("loki",),
     defaults={
         **WITHOUT_RECONNECT,
+        **msgspec.structs.asdict(TcpSettings()),
         "probe_interval": 5.0,
         "probe_timeout": 2.0,
         "stream_pings": False,
@@ -73,11 +84,24 @@ DSKIT = Product(
         "dead_node_reclaim_time": "dead_node_reclaim_time",
         "compression": "compression_enabled",
         "reconnect_interval": "rejoin_interval",
+        **{name: name for name in TCP_TYPES},
     },
+    agent_settings={"advertise_addr": "advertise_addr"},
+    not_simulated=(
+        *("tls_enabled", "zone_aware_routing.enabled", "compression_algorithm"),
+        *("randomize_node_name", "received_messages_queue_size", "rejoin_seed_nodes"),
+        *("min_join_backoff", "max_join_backoff", "max_join_retries", "leave_timeout"),
+        *("ring.heartbeat_period", "lifecycler.heartbeat_period"),
+    ),
     packets="tcp",
     syntax=_syntax,
     layout=_LAYOUT,
     logs=_LOGS,
+    joining=Joining(
+        addresses_at=("join_members", "-memberlist.join"),
+        port_at=("memberlist.bind_port", "-memberlist.bind-port"),
+        label_at=("cluster_label", "-memberlist.cluster-label"),
+    ),
     hints=ProductHints(
         port="port 7946",
         members="the `/memberlist` page",
@@ -90,6 +114,31 @@ DSKIT = Product(
         forget="Keep `memberlist.randomize_node_name` on, or set `dead_node_reclaim_time`",
         rejoin="Set `memberlist.rejoin_interval`, for example to 60s",
         other_ports={3100: "HTTP", 3200: "HTTP", 8080: "HTTP", 9095: "gRPC"},
+    ),
+)
+
+MIMIR = msgspec.structs.replace(
+    DSKIT,
+    name="mimir",
+    title="Mimir",
+    aliases=(),
+    defaults={
+        **DSKIT.defaults,
+        "packet_dial_timeout": 0.5,
+        "packet_write_timeout": 0.5,
+        "max_concurrent_writes": 5,
+        "acquire_writer_timeout": 1.0,
+        "heartbeat_period": 15.0,
+    },
+    layout=msgspec.structs.replace(
+        _LAYOUT,
+        programs=("mimir",),
+        markers=r"^multitenancy_enabled$|^(?:blocks_storage|mimir)\.",
+        chart=HelmChart(
+            name="mimir-distributed",
+            defaults={"reconnect_interval": 60.0, "compression": False},
+            unless=r"\bmimir\.config$",
+        ),
     ),
 )
 
@@ -108,6 +157,12 @@ TEMPO = msgspec.structs.replace(
     layout=msgspec.structs.replace(
         _LAYOUT,
         programs=("tempo",),
-        markers=r"^auth_enabled$|^(?:storage\.trace|distributor\.receivers|tempo)\.",
+        markers=r"^(?:auth|multitenancy)_enabled$"
+        r"|^(?:storage\.trace|distributor\.receivers|tempo|traces)\.",
+        chart=HelmChart(
+            name="tempo-distributed",
+            defaults={"tcp_timeout": 10.0, "packet_dial_timeout": 5.0},
+            unless=r"^(?:config|replicas)$|^tempo\.(?:retention|receivers|storage)\b",
+        ),
     ),
 )

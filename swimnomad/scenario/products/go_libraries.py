@@ -30,6 +30,8 @@ _MEMBERLIST_FIELDS = {
     "verify_incoming": "GossipVerifyIncoming",
     "verify_outgoing": "GossipVerifyOutgoing",
 }
+_MEMBERLIST_OTHERS = ("skip_inbound_label_check", "cidrs_allowed", "queue_check_interval")
+"""Further fields of its configuration for which swimnomad has a name."""
 _NODE_FIELDS = {"encrypt": "SecretKey", "advertise_addr": "AdvertiseAddr"}
 _SERF_FIELDS = {
     "reconnect_interval": "ReconnectInterval",
@@ -83,6 +85,7 @@ MEMBERLIST = Product(
     defaults=WITHOUT_RECONNECT,
     settings=_MEMBERLIST_FIELDS,
     agent_settings=_NODE_FIELDS,
+    not_simulated=_MEMBERLIST_OTHERS,
     syntax=_memberlist,
 )
 
@@ -92,6 +95,11 @@ SERF_LIBRARY = Product(
     profiles=MEMBERLIST.profiles,
     settings={**_MEMBERLIST_FIELDS, **_SERF_FIELDS},
     agent_settings=_NODE_FIELDS,
+    not_simulated=(
+        *("protocol_version", "query_bytes_max", "query_response_bytes_max", "coordinates"),
+        *("queue_depth_warning", "user_event_bytes_max", "validate_node_names"),
+        *("name_conflict_vote", *_MEMBERLIST_OTHERS),
+    ),
     serf=True,
     syntax=_serf,
 )

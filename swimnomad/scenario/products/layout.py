@@ -9,6 +9,15 @@ import msgspec
 from swimnomad.base.names import Value
 
 
+class HelmChart(Value, frozen=True, kw_only=True):
+    """The settings that a product's Helm chart adds, which a values file does not show."""
+
+    name: str
+    defaults: Mapping[str, object]
+    unless: str
+    """A regular expression for dotted keys that replace the defaults or are of another chart."""
+
+
 class ConfigLayout(Value, frozen=True, kw_only=True):
     """The gossip-related parts of a product's files and flags. Keys are in lower case."""
 
@@ -21,7 +30,12 @@ class ConfigLayout(Value, frozen=True, kw_only=True):
     is_closed: bool = False
     """Whether the blocks can hold nothing but settings."""
     keys: Mapping[str, str] = msgspec.field(default_factory=dict)
-    """Keys outside the blocks, each with swimnomad's name for its setting."""
+    """Keys outside the blocks, each with swimnomad's name for its setting. A key is a dotted path
+    from the top level, or `*.NAME` for any depth."""
+    is_complete: bool = False
+    """Whether a file must have all `keys`: a missing duration is an error, anything else is 0."""
+    negated: tuple[str, ...] = ()
+    """The keys that turn their setting off."""
     flag_prefix: str = ""
     """The common prefix of the gossip flags, without dashes."""
     flags: Mapping[str, str] = msgspec.field(default_factory=dict)
@@ -30,5 +44,4 @@ class ConfigLayout(Value, frozen=True, kw_only=True):
     """The default of the `profile` key, if the product has that key."""
     zero_is_default: tuple[str, ...] = ()
     """The settings for which 0 selects the default."""
-    not_simulated: tuple[str, ...] = ()
-    """Keys that affect gossip but that the simulator does not apply."""
+    chart: HelmChart | None = None

@@ -8,7 +8,7 @@ from __future__ import annotations
 import json
 from collections.abc import Mapping
 
-from swimnomad.scenario.products.agent_settings import AgentDefaults
+from swimnomad.scenario.products.agent_settings import AUTOPILOT_NOT_SIMULATED, AgentDefaults
 from swimnomad.scenario.products.hints import ProductHints
 from swimnomad.scenario.products.joining import Joining
 from swimnomad.scenario.products.launch import (
@@ -30,6 +30,10 @@ NOMAD_BLOCKS = {
     "advertise_addr": "advertise",
 }
 """The block of each setting."""
+NOMAD_KEYS = {
+    f"{block}.{name}": name for name, block in NOMAD_BLOCKS.items() if name != "advertise_addr"
+}
+"""The paths of the settings that apply to a whole cluster."""
 _CONSUL_OFF = ("auto_advertise", "server_auto_join", "client_auto_join")
 
 
@@ -117,12 +121,21 @@ NOMAD = Product(
     defaults={"reconnect_timeout": 72 * 3600.0},
     agent_defaults=AgentDefaults(raft_protocol=3, cleanup_dead_servers=True),
     agent_settings={name: name for name in NOMAD_BLOCKS},
+    not_simulated=(
+        *("leave_on_interrupt", "leave_on_terminate", "server.rejoin_after_leave"),
+        *("server.server_join.retry_interval", "server.server_join.retry_max"),
+        *("server.retry_interval", "server.retry_max", "server.non_voting_server"),
+        *("server.raft_snapshot_threshold", "server.raft_snapshot_interval"),
+        *("server.raft_trailing_logs", *AUTOPILOT_NOT_SIMULATED),
+    ),
     clients_gossip=False,
     join_retry=30.0,
     syntax=_syntax,
     layout=ConfigLayout(
         programs=("nomad",),
         markers=r"^(?:region|datacenter|data_dir|server\.enabled|client\.enabled)$",
+        keys=NOMAD_KEYS,
+        zero_is_default=("raft_multiplier", "raft_protocol"),
     ),
     joining=_JOINING,
     serf=True,

@@ -29,6 +29,8 @@ Profile = Literal["lan", "wan", "local", "nomad", "paper"]
 
 WITHOUT_RECONNECT: Mapping[str, object] = {"reconnect_interval": 0.0}
 """The defaults of a product that uses memberlist without Serf's reconnect loop."""
+_WITHOUT_SERF: Mapping[str, object] = {"intents_max": 0, "leave_propagate_delay": 0.0}
+"""The settings with which a simulated node leaves, and sees others leave, as memberlist does."""
 
 
 class Product(Value, frozen=True, kw_only=True, eq=False):
@@ -43,6 +45,8 @@ class Product(Value, frozen=True, kw_only=True, eq=False):
     """The timing profiles that users can select. The first is the default."""
     defaults: Mapping[str, object] = msgspec.field(default_factory=dict)
     """Values that differ from the profile. Those not in `settings` are fixed."""
+    profile_defaults: Mapping[Profile, Mapping[str, object]] = msgspec.field(default_factory=dict)
+    """Values that replace `defaults` with another profile."""
     settings: Mapping[str, str] = msgspec.field(default_factory=dict)
     """The gossip settings that users can change, each with the product's own name for it."""
     agent_defaults: AgentDefaults = AgentDefaults()
@@ -57,6 +61,8 @@ class Product(Value, frozen=True, kw_only=True, eq=False):
     """Seconds before an agent retries a failed initial join."""
     raft_note: str = ""
     """What a simulated result assumes about the version, unless pre-vote is set explicitly."""
+    note: str = ""
+    """What every result assumes about the product."""
     serf: bool = False
     """Whether the product runs Serf, with its events, queries and graceful leave."""
     packets: Literal["udp", "tcp"] = "udp"
@@ -93,11 +99,16 @@ class Product(Value, frozen=True, kw_only=True, eq=False):
         """
         return {own: ours for ours, own in self.changeable.items() if own.islower()}
 
+    def defaults_for(self, profile: Profile) -> dict[str, object]:
+        """Return the values that differ from those of a profile."""
+        own = self.profile_defaults.get("wan" if profile == "nomad" else profile, {})
+        return {**({} if self.serf else _WITHOUT_SERF), **self.defaults, **own}
+
     def values(
         self, changed: Mapping[str, object] | None = None, profile: Profile | None = None
     ) -> dict[str, object]:
         """Return the effective value of every setting, after applying `changed`."""
-        given = {**self.defaults, **(changed or {})}
+        given = {**self.defaults_for(profile or self.profile), **(changed or {})}
         base = SerfConfig(swim=gossip_settings(profile or self.profile))
         config = serf_settings(given, base)
         return {
@@ -118,6 +129,8 @@ class Product(Value, frozen=True, kw_only=True, eq=False):
             return name
         if name in synonyms:
             return synonyms[name]
+        if ours := next((ours for ours, own in settings.items() if own == name), None):
+            raise UsageError(f"{name} is called {ours} here")
         plain = name.replace("-", "_").lower()
         if any(plain in (key, key.rpartition(".")[2]) for key in self.not_simulated):
             raise UsageError(f"{name} is a setting of {self.title}, but it is not simulated")

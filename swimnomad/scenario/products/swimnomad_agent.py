@@ -15,7 +15,13 @@ from swimnomad.scenario.products.launch import (
     NodeSetup,
 )
 from swimnomad.scenario.products.layout import ConfigLayout
-from swimnomad.scenario.products.nomad import NOMAD, NOMAD_BLOCKS, NOMAD_LAUNCHER, nomad_syntax
+from swimnomad.scenario.products.nomad import (
+    NOMAD,
+    NOMAD_BLOCKS,
+    NOMAD_KEYS,
+    NOMAD_LAUNCHER,
+    nomad_syntax,
+)
 from swimnomad.scenario.products.product import Product, Profile
 from swimnomad.scenario.products.syntax import hcl_block
 
@@ -61,8 +67,10 @@ SWIMNOMAD = Product(
         markers=r"^gossip\.",
         blocks=("gossip",),
         profile=GossipConfig().profile,
-        not_simulated=("scale", "compat"),
+        keys=NOMAD_KEYS,
+        zero_is_default=("raft_multiplier", "raft_protocol"),
     ),
+    not_simulated=("gossip.scale", "gossip.compat", *NOMAD.not_simulated),
     joining=replace(NOMAD.joining, label_at=("gossip.label",)),
     serf=True,
     compat="safe",

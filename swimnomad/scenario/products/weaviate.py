@@ -1,7 +1,7 @@
 """Weaviate, which uses the WAN profile if it has an advertise address.
 
-Source: weaviate/weaviate, usecases/cluster/state.go, selectMemberlistConfig and
-configureMemberlistSettings.
+Source: weaviate/weaviate, usecases/cluster/state.go, selectMemberlistConfig,
+configureMemberlistSettings and periodicRejoin; usecases/config/environment.go.
 """
 
 from __future__ import annotations
@@ -10,7 +10,7 @@ from collections.abc import Mapping
 
 from swimnomad.scenario.products.hints import ProductHints
 from swimnomad.scenario.products.log_format import LogFormat
-from swimnomad.scenario.products.product import WITHOUT_RECONNECT, Product, Profile
+from swimnomad.scenario.products.product import Product, Profile
 
 
 def _syntax(_product: Product, _changed: Mapping[str, object], profile: Profile) -> str:
@@ -27,7 +27,16 @@ WEAVIATE = Product(
     name="weaviate",
     title="Weaviate",
     profiles=("lan", "wan"),
-    defaults={**WITHOUT_RECONNECT, "dead_node_reclaim_time": 60.0},
+    # It rejoins at the push/pull interval, and multiplies the profile's TCP timeout by 5.
+    defaults={"dead_node_reclaim_time": 60.0, "reconnect_interval": 30.0, "tcp_timeout": 50.0},
+    profile_defaults={"wan": {"reconnect_interval": 60.0, "tcp_timeout": 150.0}},
+    not_simulated=(
+        *("memberlist_fast_failure_detection", "raft_bootstrap_expect"),
+        *("raft_timeouts_multiplier", "raft_multiplier"),
+    ),
+    agent_settings={"advertise_addr": "CLUSTER_ADVERTISE_ADDR"},
+    note="Weaviate was assumed to have RAFT_BOOTSTRAP_EXPECT set to the number of nodes; "
+    "a node that sees that many members does not rejoin.",
     syntax=_syntax,
     logs=_LOGS,
     hints=ProductHints(

@@ -123,7 +123,7 @@ class ScenarioCluster(Value, frozen=True, rename={"raft_protocol": "raft-protoco
     def settings(self) -> dict[str, object]:
         """The gossip settings that replace the profile's: the product's, then `overrides`."""
         given = {name: value for name, value in self.overrides.items() if name not in AGENT_TYPES}
-        return {**self.definition.defaults, **given}
+        return {**self.definition.defaults_for(self.profile), **given}
 
     @property
     def agent_values(self) -> dict[str, Any]:

@@ -28,6 +28,7 @@ from swimnomad.scenario.products.syntax import plain
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.spec.problem import Problem, Problems
 from swimnomad.scenario.spec.quantities import Duration, Share
+from swimnomad.sim.tcp_packets import TCP_TYPES
 
 
 def _kind(name: str, kind: Any) -> Any:  # noqa: ANN401 - types
@@ -44,7 +45,10 @@ def _kind(name: str, kind: Any) -> Any:  # noqa: ANN401 - types
 
 
 SETTING_KINDS: Mapping[str, Any] = MappingProxyType(
-    {name: _kind(name, kind) for name, kind in {**SWIM_TYPES, **SERF_TYPES, **AGENT_TYPES}.items()}
+    {
+        name: _kind(name, kind)
+        for name, kind in {**SWIM_TYPES, **SERF_TYPES, **AGENT_TYPES, **TCP_TYPES}.items()
+    }
 )
 """The type of each setting."""
 

@@ -22,6 +22,7 @@ from swimnomad.scenario.spec.problem import Problem, Problems
 from swimnomad.scenario.spec.settings import override_problems
 from swimnomad.scenario.spec.targets import NAME_ALLOWED, is_late, is_name, is_random, matching
 from swimnomad.sim.model.limits import MEMBERS_MAX
+from swimnomad.sim.tcp_packets import TCP_TYPES
 
 SERVERS_MAX = RaftConfig(id="any", address="any").servers_max
 """Maximum number of servers in a region."""
@@ -138,6 +139,9 @@ def _product(cluster: ScenarioCluster, on: str) -> Problems:
     """Yield errors for settings that users of the cluster's product cannot change."""
     product = cluster.definition
     if product is SWIMNOMAD:
+        for name in cluster.overrides:
+            if name in TCP_TYPES:
+                yield Problem(f"cluster.overrides.{name}", "needs the product loki, mimir or tempo")
         return
     try:
         product.check_profile(cluster.profile)

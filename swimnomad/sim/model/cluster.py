@@ -23,10 +23,11 @@ from swimnomad.sim.model.claims import Claims
 from swimnomad.sim.model.gossip import Dissemination
 from swimnomad.sim.model.limits import MEMBERS_MAX, MEMBERS_MIN, check_settings
 from swimnomad.sim.model.members import MessageSizes, Population
-from swimnomad.sim.model.network import LOCAL_LINK, ModelLink, ModelNetwork, Topology, Transport
+from swimnomad.sim.model.network import LOCAL_LINK, ModelLink, ModelNetwork, Topology
 from swimnomad.sim.model.probes import Probes
 from swimnomad.sim.model.pushpull import PushPulls
 from swimnomad.sim.model.views import Views
+from swimnomad.sim.tcp_packets import TcpSettings
 
 ROUNDING = 1e-9
 TICKS_PER_INTERVAL = 4
@@ -44,7 +45,7 @@ class ModelCluster:
         paths: A single link or a regional topology; defaults to an idle LAN.
         sizes: Message sizes, or None for the defaults.
         reconnect_interval: Serf's reconnect interval in seconds; 0 disables reconnecting.
-        packets: The transport of probes and gossip.
+        tcp: The transport settings if probes and gossip use TCP; None for UDP.
 
     Raises:
         UsageError: If the size or a setting is out of range.
@@ -59,14 +60,14 @@ class ModelCluster:
         paths: Topology | ModelLink | None = None,
         sizes: MessageSizes | None = None,
         reconnect_interval: float = 0.0,
-        packets: Transport = "udp",
+        tcp: TcpSettings | None = None,
     ) -> None:
         if not MEMBERS_MIN <= count <= MEMBERS_MAX:
             raise UsageError(f"expected {MEMBERS_MIN} to {MEMBERS_MAX} members, got {count}")
         check_settings(config, count)
         self.now = 0.0
         rng = np.random.Generator(np.random.SFC64(seed))  # numpy's fastest generator
-        self.network = ModelNetwork(paths or LOCAL_LINK, rng, packets)
+        self.network = ModelNetwork(paths or LOCAL_LINK, rng, tcp)
         members = Population(count, config, sizes or MessageSizes(), self.network, rng)
         self.members = members
         self.views = views = Views(members)

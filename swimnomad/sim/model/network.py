@@ -16,7 +16,7 @@ import numpy as np
 from swimnomad.base.faults import LOSSES_IN_A_ROW_MAX, RETRANSMISSION_TIMEOUT
 from swimnomad.sim.model.arrays import Ints, Mask, Times, where
 from swimnomad.sim.streams import SYN_TIMEOUT
-from swimnomad.sim.tcp_packets import PACKET_DIAL_TIMEOUT
+from swimnomad.sim.tcp_packets import TcpSettings
 
 Delay = Callable[[np.random.Generator, int], Times]
 """A function that samples the given number of one-way delays."""
@@ -69,13 +69,14 @@ class ModelFault:
 class ModelNetwork:
     """Samples packet delay and loss, regardless of whether the receiver is running.
 
-    With `packets` set to `tcp`, each datagram needs a new connection, as in `sim/tcp_packets.py`.
+    With `tcp`, each datagram needs a new connection, as in `sim/tcp_packets.py`, but the number of
+    writers is unlimited.
     """
 
     def __init__(
-        self, paths: Topology | ModelLink, rng: np.random.Generator, packets: Transport = "udp"
+        self, paths: Topology | ModelLink, rng: np.random.Generator, tcp: TcpSettings | None = None
     ) -> None:
-        self._packets = packets
+        self._tcp = tcp
         self.faults: list[ModelFault] = []
         self._paths = paths
         self._rng = rng
@@ -84,16 +85,16 @@ class ModelNetwork:
 
     def is_reliable(self, timeout: float) -> bool:
         """Return whether every round trip is currently certain to finish within `timeout`."""
-        if self._packets == "tcp":  # The ping and the ack each follow a handshake.
-            timeout = min(timeout / 3, PACKET_DIAL_TIMEOUT)
+        if self._tcp is not None:  # The ping and the ack each follow a handshake.
+            timeout = min(timeout / 3, self._tcp.dial_timeout)
         return not self.faults and 2 * self._longest < timeout
 
     def datagrams(self, sent: Times, senders: Ints, receivers: Ints) -> Times:
         """Return the arrival time of each datagram, or infinity if it is lost."""
-        if self._packets == "tcp":
+        if self._tcp is not None:
             connected = self._connect(sent, senders, receivers)
             arrival = self._travel("tcp", connected, senders, receivers)
-            arrival[connected >= sent + PACKET_DIAL_TIMEOUT] = np.inf
+            arrival[connected >= sent + self._tcp.dial_timeout] = np.inf
             return arrival
         arrival = self._travel("udp", sent, senders, receivers)
         for fault, hit in self._hits("udp", sent, senders, receivers):

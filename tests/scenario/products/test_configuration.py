@@ -10,6 +10,7 @@ import pytest
 from swimnomad.errors import UsageError
 from swimnomad.scenario.files.configuration import read_configuration
 from swimnomad.scenario.products.catalog import PRODUCTS, product_named
+from swimnomad.scenario.run import run_file
 
 INPUTS = Path(__file__).parent / "inputs"
 PROBES = {"probe_interval": 2.0, "probe_timeout": 1.0}
@@ -44,7 +45,7 @@ memberlist:
   join_members: [${SEED}, "loki.default.svc.cluster.local:7946"]
   bind_addr:
     - ${POD_IP}
-  leave_timeout: 20s
+  left_ingesters_timeout: 20s
   notify_interval: 1s
   gossip_nodes:
   gossip_interval: 500ms
@@ -155,11 +156,11 @@ FILES = [
     ("values.yaml", CONSUL_HELM, "consul", PROBES),
     ("config.yaml", LOKI, "dskit", GOSSIP),
     ("config", LOKI, "dskit", GOSSIP),
-    ("manifests.yaml", CONFIG_MAP, "dskit", GOSSIP),
-    ("values.yaml", LOKI_HELM, "dskit", GOSSIP),
+    ("manifests.yaml", CONFIG_MAP, "mimir", GOSSIP),
+    ("values.yaml", LOKI_HELM, "dskit", {**GOSSIP, "reconnect_interval": 90.0}),
     ("config.yml", MERGED, "dskit", GOSSIP),
     ("config.yaml", MERGED + "storage: {trace: {backend: s3}}", "tempo", GOSSIP),
-    ("run.sh", "mimir -memberlist.compression-enabled -target=all", "dskit", {"compression": True}),
+    ("run.sh", "mimir -memberlist.compression-enabled -target=all", "mimir", {"compression": True}),
     ("am.service", UNIT, "alertmanager", PROBES),
     ("default", DEFAULTS, "alertmanager", PROBES),
     ("pod.yaml", POD, "alertmanager", PROBES),
@@ -181,7 +182,7 @@ def test_the_product_is_detected_and_unrelated_keys_are_ignored(
 
 
 def test_a_file_that_fits_two_products_says_which_one_was_assumed(read):
-    note = "Assumed Loki/Mimir; specify the product if it is Tempo."
+    note = "Assumed Loki; specify the product if it is Mimir or Tempo."
     assert read("config.yaml", MERGED).notes == (note,)
     assert read("loki.yaml", MERGED).notes == read("config.yaml", MERGED, "tempo").notes == ()
 
@@ -197,7 +198,7 @@ def test_rendered_settings_are_read_back(read, product):
         if isinstance(value := defaults[name], int | float) and name != "nack_fraction"
     }
     settings.pop("protocol_version", None)
-    profile = product.profiles[-1]
+    profile = product.profiles[-1 if product.layout.profile else 0]
     found = read("config", product.render(settings, profile), product.name)
     assert (found.settings, found.profile) == (settings, profile)
 
@@ -268,6 +269,79 @@ def test_each_consul_pool_reads_its_own_block(read):
     assert re.search(r"a\.hcl:2: .*\(product consul-wan\)", lan.notes[0])
 
 
+KEY = "cg8StVXbQJ0gPvMd9o7yrg=="
+CONSUL_SERVER = f"""\
+server = true
+encrypt = "{KEY}"
+encrypt_verify_incoming = false
+verify_outgoing = false
+advertise_addr = "192.0.2.1"
+performance {{ raft_multiplier = 10 }}
+autopilot {{ cleanup_dead_servers = false }}
+"""
+
+
+@pytest.mark.parametrize(
+    ("text", "product", "settings"),
+    [
+        (
+            CONSUL_SERVER,
+            "consul",
+            {
+                "encrypt": True,
+                "verify_incoming": False,
+                "raft_multiplier": 10,
+                "cleanup_dead_servers": False,
+            },
+        ),
+        ('{"performance": [{"raft_multiplier": 1}]}', "consul", {"raft_multiplier": 1}),
+        ('server = true\nencrypt = "${KEY}"', "consul", {"encrypt": True}),
+        (
+            f'server {{\nenabled = true\nraft_multiplier = 3\nencrypt = "{KEY}"\n}}',
+            "nomad",
+            {"raft_multiplier": 3, "encrypt": True},
+        ),
+    ],
+    ids=range(4),
+)
+def test_raft_and_encryption_settings_are_read(read, text, product, settings):
+    found = read("agent.hcl", text)
+    assert (found.product.name, found.settings, found.notes) == (product, settings, ())
+
+
+@pytest.mark.parametrize("on", ["sim", "model"])
+def test_a_servers_configuration_also_describes_a_cluster_without_raft(tmp_path, on):
+    (tmp_path / "a.hcl").write_text(CONSUL_SERVER)
+    (tmp_path / "a.yaml").write_text("cluster: {config: a.hcl, start: converged}\nexpect: [agree]")
+    result = run_file(tmp_path / "a.yaml", on)
+    assert result.passed
+    assert KEY.encode() not in result.to_json()
+
+
+@pytest.mark.parametrize(
+    ("product", "text", "note"),
+    [
+        (
+            "consul",
+            'leave_on_terminate = true\nautopilot { last_contact_threshold = "1s" }',
+            ":1: leave_on_terminate and autopilot.last_contact_threshold are not simulated.",
+        ),
+        ("nomad", "server { raft_trailing_logs = 1 }", "raft_trailing_logs is not simulated."),
+        ("serf", '{"enable_compression": false}', "enable_compression is not simulated."),
+        ("mimir", "mimir -memberlist.zone-aware-routing.enabled", "enabled is not simulated."),
+        ("mimir", "ingester: {ring: {heartbeat_period: 2m}}", "period is not simulated."),
+        ("alertmanager", "am --cluster.tls-config=a.yml", "tls_config is not simulated."),
+        ("swimnomad", "gossip { scale = 2 }", "gossip.scale is not simulated."),
+        ("consul", "raft_multiplier = 1", "ignored raft_multiplier, which is misplaced"),
+        ("nomad", "performance { raft_multiplier = 1 }", "is a setting of Consul"),
+    ],
+)
+def test_a_setting_that_could_change_the_result_is_never_dropped_silently(
+    read, product, text, note
+):
+    assert note in " ".join(read("config", text, product).notes)
+
+
 def test_later_files_of_a_directory_win(tmp_path):
     (tmp_path / "10-base.hcl").write_text(
         'gossip_lan { probe_interval = "5s", probe_timeout = "1s" }'
@@ -286,7 +360,7 @@ def test_later_files_of_a_directory_win(tmp_path):
             ":2: assumed that $N is unset",
         ),
         ("memberlist: {gossip_nodes: ${N:5}}", {"gossip_nodes": 5}, "gossip_nodes is 5"),
-        ("memberlist:\n  packet_dial_timeout: 1s", {}, ":2: packet_dial_timeout is not simulated"),
+        ("memberlist:\n  tls_enabled: true", {}, ":2: tls_enabled is not simulated"),
         ("config: |\n  {{- if .x }}\n  memberlist:\n    a: b\n", {}, ":1: skipped a template"),
     ],
 )
@@ -303,7 +377,7 @@ def test_assumptions_are_reported(read, text, settings, note):
             "a.yaml",
             "memberlist:\n  probe_interval: 1s",
             "loki",
-            ":2: Loki/Mimir has no setting 'probe_interval'",
+            ":2: Loki has no setting 'probe_interval'",
         ),
         (
             "a.yaml",
@@ -350,7 +424,7 @@ def test_assumptions_are_reported(read, text, settings, note):
             "a.yaml",
             "memberlist: {gossip_nodes: 1}",
             "consul",
-            "a setting of Loki/Mimir, not of Consul",
+            "a setting of Loki, not of Consul",
         ),
         (
             "a.hcl",

@@ -16,7 +16,7 @@ from swimnomad.scenario.run import run_scenario
 from swimnomad.sim.model.network import ModelLink, ModelNetwork
 from swimnomad.sim.network import Link, Network
 from swimnomad.sim.schedule import new_schedule
-from swimnomad.sim.tcp_packets import TcpPackets
+from swimnomad.sim.tcp_packets import TcpPackets, TcpSettings
 
 ONE_WAY = 0.001
 PACKETS = 4000
@@ -54,7 +54,7 @@ def simulated_arrivals(loss):
 def modelled_arrivals(loss):
     link = ModelLink(lambda _, count: np.full(count, ONE_WAY), loss)
     nodes = np.zeros(PACKETS, int)
-    network = ModelNetwork(link, np.random.default_rng(1), "tcp")
+    network = ModelNetwork(link, np.random.default_rng(1), TcpSettings())
     return [at for at in network.datagrams(np.zeros(PACKETS), nodes, nodes + 1) if at < np.inf]
 
 
@@ -90,6 +90,58 @@ def test_data_on_an_established_connection_outlasts_a_block():
     assert receiver.arrivals == pytest.approx([0.2 + 0.4 + 0.8 + 1.6 + 3.2 + 3 * ONE_WAY])
 
 
+def sent_with(settings, count):
+    """Return the arrival times of packets that are all sent at once."""
+    network, sender, receiver = pair()
+    packets = TcpPackets(network)
+    packets.start(sender.name, settings)
+    for _ in range(count):
+        packets.send(sender, receiver.address, b"ping")
+    network.schedule.run_until(100)
+    assert network.datagrams_lost == count - len(receiver.arrivals)
+    return [round(at / ONE_WAY) for at in receiver.arrivals]
+
+
+@pytest.mark.parametrize(
+    ("settings", "arrivals"),
+    [
+        (TcpSettings(), [3, 3, 3, 5, 5]),
+        (TcpSettings(max_concurrent_writes=5), [3] * 5),
+        (TcpSettings(max_concurrent_writes=0), [3, 5, 7, 9, 11]),
+        (TcpSettings(max_concurrent_writes=1, acquire_writer_timeout=0.005), [3, 5, 7]),
+        (TcpSettings(packet_dial_timeout=0.001), []),
+        (TcpSettings(packet_dial_timeout=0.0), [3, 3, 3, 5, 5]),
+    ],
+)
+def test_a_packet_waits_for_a_writer_and_then_for_its_dial(settings, arrivals):
+    assert sent_with(settings, 5) == arrivals
+
+
+@pytest.mark.parametrize(("writers", "is_refuting"), [(3, True), (100, False)])
+def test_dials_into_a_partition_starve_the_probes_within_a_side(writers, is_refuting):
+    text = f"""
+    cluster: {{nodes: 6, product: loki, overrides: {{max_concurrent_writes: {writers}}}}}
+    steps: [{{at: 10s, partition: {{side: [node-5, node-6]}}}}]
+    duration: 2m
+    expect: [flaps: 0]
+    """
+    assert bool(run_scenario(load_text(text)).close_calls) == is_refuting
+
+
+@pytest.mark.parametrize(("product", "seed"), [("loki", 7), ("loki", 20), ("alertmanager", 1)])
+def test_a_graceful_leave_needs_no_serf_intent(product, seed):
+    text = f"""
+    cluster: {{nodes: 6, product: {product}, start: converged}}
+    steps:
+      - repeat:
+          times: 3
+          every: 30s
+          steps: [rolling: {{wait: converged, steps: [leave: each, restart: each]}}]
+    expect: [flaps: 0]
+    """
+    assert run_scenario(load_text(text), seed).passed
+
+
 def scenario(product, step, on="sim"):
     cluster = f"{{nodes: 5, product: {product}, start: converged}}"
     check = "[{status: {of: node-3, as: alive}, always: true}]"
@@ -111,7 +163,7 @@ def test_the_loss_step_applies_to_tcp_by_default():
     assert lossy.steps[0].args.transport == "both"
     assert load_text(to_yaml(lossy)) == lossy
     assert scenario("consul", "{loss: 50%}").steps[0].args.transport == "udp"
-    with pytest.raises(ConfigError, match=r"loss\.transport: Loki/Mimir sends no UDP packets"):
+    with pytest.raises(ConfigError, match=r"loss\.transport: Loki sends no UDP packets"):
         scenario("loki", "{loss: {rate: 50%, transport: udp}}")
 
 

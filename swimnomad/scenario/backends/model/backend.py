@@ -15,6 +15,7 @@ from swimnomad.scenario.runtime.backend import Usage
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.kinds import Scenario
 from swimnomad.sim.model.cluster import ModelCluster
+from swimnomad.sim.tcp_packets import tcp_settings
 
 
 class ModelBackend:
@@ -34,7 +35,7 @@ class ModelBackend:
             paths=paths_of(network, places),
             sizes=message_sizes(len(places), is_compressed=swim.compression, compat=spec.compat),
             reconnect_interval=serf.reconnect_interval,
-            packets=spec.definition.packets,
+            tcp=tcp_settings(spec.settings) if spec.definition.packets == "tcp" else None,
         )
         self.facts = ModelFacts(self.cluster, NodeNumbers(places, facts.hits), facts, excuse_grace)
         self._stalls = [

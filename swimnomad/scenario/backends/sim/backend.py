@@ -72,7 +72,7 @@ from swimnomad.sim.converged import converge
 from swimnomad.sim.host import Host
 from swimnomad.sim.idle import IdleSkipper
 from swimnomad.sim.invariants import Invariants
-from swimnomad.sim.tcp_packets import TcpPackets
+from swimnomad.sim.tcp_packets import TcpPackets, tcp_settings
 from swimnomad.sim.world import World
 
 if TYPE_CHECKING:
@@ -132,6 +132,7 @@ class SimBackend(Backend):
         """The simulated cluster, set by `open`."""
         self._clients: OutsideClients
         self._spec = ScenarioCluster()
+        self._tcp_packets = TcpPackets(self.world.network)
         self._junk_sender: JunkSender | None = None
         self._checksums = Checksums()
         self._idle: IdleSkipper | None = None
@@ -171,7 +172,7 @@ class SimBackend(Backend):
             self.world.network.places.update(cluster.node_places)
         self._assign_sites(*cluster.node_regions)
         if cluster.definition.packets == "tcp":
-            self.world.network.send_over_tcp = TcpPackets(self.world.network).send
+            self.world.network.send_over_tcp = self._tcp_packets.send
         self.world.network.default_link = default_link(network)
         for way, link in links_of(network, cluster.node_places):
             self.world.set_link(way.source, way.target, link, way.transport)
@@ -528,6 +529,9 @@ class SimBackend(Backend):
             core = make_core(spec, rng)
             swim = core.serf.swim
             swim.tell_remarks(partial(self._on_remark, spec.name))
+            if self._spec.definition.packets == "tcp":
+                values = self._settings[spec.name.removesuffix(TWIN_MARK)].values
+                self._tcp_packets.start(spec.name, tcp_settings(values), swim)
             if self.watch is not None:
                 self.watch.follow(spec.name, swim)
             if self._logs is not None:

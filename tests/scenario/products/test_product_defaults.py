@@ -1,0 +1,137 @@
+"""The defaults of Mimir, Weaviate, MetalLB and the Helm charts, as their sources define them."""
+
+from __future__ import annotations
+
+import json
+import re
+from pathlib import Path
+
+import pytest
+
+from swimnomad.errors import UsageError
+from swimnomad.scenario.files.configuration import read_configuration
+from swimnomad.scenario.files.loader import load_text
+from swimnomad.scenario.products.catalog import product_named
+from swimnomad.scenario.run import run_file, run_scenario
+
+INPUTS = Path(__file__).parent / "inputs"
+METALLB = json.loads((INPUTS / "metallb-settings" / "config.json").read_text())
+
+
+def read(tmp_path, name, text):
+    (tmp_path / name).write_text(text)
+    return read_configuration(tmp_path / name)
+
+
+def run_edited(name, old, new, on="sim"):
+    return run_scenario(load_text((INPUTS / name).read_text().replace(old, new), on), on=on)
+
+
+@pytest.mark.parametrize("on", ["sim", "model"])
+@pytest.mark.parametrize(
+    ("product", "connects"),
+    [("mimir", False), ("loki", True), ("mimir, overrides: {packet_dial_timeout: 2s}", True)],
+)
+def test_a_round_trip_of_520_ms_exceeds_only_mimirs_dial_timeout(on, product, connects):
+    assert run_edited("mimir-timeouts/slow.yaml", "mimir", product, on).passed == connects
+
+
+def test_mimir_has_close_calls_under_10_percent_loss():
+    assert run_edited("mimir-timeouts/lossy.yaml", "10m", "3m").close_calls > 50
+
+
+def test_weaviate_rejoins_after_a_long_partition():
+    result = run_file(INPUTS / "weaviate-rejoin" / "scenario.yaml")
+    assert result.passed
+    assert "RAFT_BOOTSTRAP_EXPECT" in result.summary[-1]
+
+
+@pytest.mark.parametrize(("profile", "rejoin", "timeout"), [("lan", 30, 50), ("wan", 60, 150)])
+def test_weaviates_timings_follow_its_profile(profile, rejoin, timeout):
+    text = f"cluster: {{product: weaviate, profile: {profile}}}\nexpect: [converged]"
+    settings = load_text(text).cluster.settings
+    assert (settings["reconnect_interval"], settings["tcp_timeout"]) == (rejoin, timeout)
+
+
+def test_metallb_takes_overrides():
+    result = run_file(INPUTS / "metallb-settings" / "scenario.yaml")
+    assert result.passed
+    assert result.detection.p50_s > 8
+
+
+@pytest.mark.parametrize(
+    ("name", "text"),
+    [
+        ("config.json", json.dumps(METALLB)),
+        ("map.yaml", f"kind: ConfigMap\ndata:\n  config.json: |\n    {json.dumps(METALLB)}\n"),
+    ],
+    ids=["file", "ConfigMap"],
+)
+def test_metallbs_configuration_is_read_and_rendered_with_all_fields(tmp_path, name, text):
+    found = read(tmp_path, name, text)
+    defaults = found.product.values()
+    changed = {name: value for name, value in found.settings.items() if value != defaults[name]}
+    assert changed == {"suspicion_mult": 8, "probe_timeout": 1.0, "probe_interval": 2.0}
+    assert json.loads(found.product.render(changed)) == METALLB
+
+
+def test_metallb_has_no_defaults_for_missing_fields(tmp_path):
+    def without(field):
+        fields = {name: value for name, value in METALLB.items() if name != field}
+        return read(tmp_path, "config.json", json.dumps(fields))
+
+    assert without("IndirectChecks").settings["indirect_checks"] == 0
+    assert "missing IndirectChecks as 0" in without("IndirectChecks").notes[0]
+    assert without("DisableTcpPings").settings["stream_pings"] is True
+    with pytest.raises(UsageError, match="MetalLB does not start without ProbeTimeout"):
+        without("ProbeTimeout")
+
+
+def test_a_pool_from_lokis_helm_chart_rejoins():
+    assert run_file(INPUTS / "helm-defaults" / "scenario.yaml").passed
+
+
+@pytest.mark.parametrize(
+    ("text", "product", "settings"),
+    [
+        ("loki: {auth_enabled: false}", "loki", {"reconnect_interval": 90}),
+        ("loki: {extraMemberlistConfig: {rejoin_interval: 0s}}", "loki", {"reconnect_interval": 0}),
+        ("loki: {memberlistConfig: {join_members: [a]}}", "loki", {}),
+        ("kind: Deployment\nspec: {replicas: 3, image: grafana/loki}", "loki", {}),
+        (
+            "mimir: {structuredConfig: {limits: {ingestion_rate: 1}}}",
+            "mimir",
+            {"reconnect_interval": 60, "compression": False},
+        ),
+        ("mimir:\n  config: |\n    memberlist: {join_members: [a]}\n", "mimir", {}),
+        ("blocks_storage: {backend: s3}", "mimir", {}),
+        (
+            "traces: {otlp: {http: {enabled: true}}}\ningester: {replicas: 3}",
+            "tempo",
+            {"tcp_timeout": 10, "packet_dial_timeout": 5},
+        ),
+        ("tempo: {retention: 24h}", "tempo", {}),
+    ],
+)
+def test_a_charts_defaults_apply_unless_the_file_replaces_them(tmp_path, text, product, settings):
+    found = read(tmp_path, "production.yaml", text)
+    assert (found.product, found.settings) == (product_named(product), settings)
+    assert any("Helm chart" in note for note in found.notes) == any(settings.values())
+
+
+@pytest.mark.parametrize(
+    ("cluster", "message"),
+    [
+        ("product: loki, overrides: {leave_timeout: 5s}", "setting of Loki, but it is not simul"),
+        ("product: consul, overrides: {rpc_hold_timeout: 7s}", "but it is not simulated"),
+        ("product: nomad, overrides: {min_quorum: 3}", "but it is not simulated"),
+        ("product: serf-library, overrides: {coordinates: true}", "but it is not simulated"),
+        ("product: weaviate, overrides: {RAFT_TIMEOUTS_MULTIPLIER: 1}", "but it is not simulated"),
+        ("product: metallb, overrides: {HandoffQueueDepth: 1}", "but it is not simulated"),
+        ("product: metallb, overrides: {SuspicionMult: 8}", "is called suspicion_mult"),
+        ("overrides: {max_concurrent_writes: 5}", "needs the product loki, mimir or tempo"),
+    ],
+)
+def test_an_override_that_cannot_be_applied_is_rejected_with_the_reason(cluster, message):
+    with pytest.raises(UsageError, match=re.escape(message)):
+        load_text(f"cluster: {{{cluster}}}\nexpect: [converged]")

@@ -109,7 +109,8 @@ _JOINING = Joining(
 )
 
 _LOGS = LogFormat(
-    marks=r'\] +(?:\S+\.go:\d+: )?nomad[.:]|"@module": ?"nomad|Nomad agent|\.global\b|:4648\b',
+    marks=r'\] +(?:\S+\.go:\d+: )?nomad[.:]|"@module": ?"nomad|Nomad agent|\.global\b|:464[78]\b'
+    r"|\] +client(?:\.rpc)?: ",
     starting="Starting Nomad agent",
     stopping=SIGNALLED,
 )

@@ -96,6 +96,8 @@ def _phrases(
             yield phrase.replace(_WHO, "it" if len(nodes) == 1 else "them")
         else:
             who, count = _targets(group, describe_nodes(nodes, scenario, total))
+            if f"{_WHO} with " in phrase:  # Keep "in turn" next to the nodes.
+                who, count = who + count, ""
             yield phrase.replace(_WHO, who) + _duration(group, now) + count
         previous = nodes
 

@@ -282,7 +282,10 @@ class Summary:
         if count := self.result.failed_members:
             names = self.facts.failed_members()
             who = self._members(names) if names else plural(count, "member")
-            yield f"{who} {'is' if count == 1 else 'are'} still listed as failed"
+            if self.scenario.cluster.definition.serf:
+                yield f"{who} {'is' if count == 1 else 'are'} still listed as failed"
+            else:
+                yield f"peers have removed {who} as dead"
 
     def _final_statuses(self) -> Iterator[str]:
         """Yield the final status of stopped nodes, unless all peers list them as failed."""
@@ -294,6 +297,9 @@ class Summary:
         by_status: dict[tuple[str, ...], list[str]] = {}
         for name in stopped:
             views = set(facts.peer_views(name))
+            if not self.scenario.cluster.definition.serf and "failed" not in views:
+                # Only Serf keeps members that have left.
+                views = {"none" if view == "left" else view for view in views}
             if len(views) > 1 and not has_pruned:
                 views.discard("none")  # A peer that has restarted since has never heard of it.
             statuses: tuple[str, ...] = tuple(sorted(views))
@@ -301,7 +307,7 @@ class Summary:
                 by_status.setdefault(statuses, []).append(name)
         for statuses, names in by_status.items():
             if statuses == ("none",):
-                yield f"no peer lists {self._members(names)} any more"
+                yield f"all peers have removed {self._members(names)}"
             elif len(statuses) == 1:
                 yield f"all peers list {self._members(names)} as {statuses[0]}"
             else:

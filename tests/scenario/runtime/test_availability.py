@@ -182,3 +182,18 @@ steps: [{rolling: {steps: [{replace: {target: each, how: kill}}, {after: 10s, ev
 """)
     assert "replaced members are still listed as failed" in result.summary[-1]
     assert result.failed_members == 3
+
+
+@pytest.mark.parametrize(
+    ("how", "text"),
+    [
+        ("leave", "all peers have removed both replaced members"),
+        ("kill", "peers have removed both replaced members as dead"),
+    ],
+)
+def test_products_without_serf_list_no_stopped_members(how, text):
+    result = run(f"""
+cluster: {{nodes: 4, product: mimir, start: converged}}
+steps: [{{replace: {{target: [node-1, node-2], how: {how}}}}}]
+""")
+    assert result.summary[-1].endswith(f"{text}.")

@@ -22,6 +22,7 @@ from swimnomad.protocol.serf.node import SerfNode
 from swimnomad.sim.cores import serf_node
 from swimnomad.sim.host import Host
 from swimnomad.sim.schedule import Jump
+from swimnomad.sim.tcp_packets import TcpPackets
 from swimnomad.sim.world import World
 
 QUIET_PROBES = 50
@@ -57,12 +58,15 @@ class _Rates(NamedTuple):
 class IdleSkipper:
     """Watches a world whose links are set up, and skips its idle time from now on.
 
+    `tcp` carries the packets of the nodes that do not use UDP.
+
     Attributes:
         jumps: The number of jumps so far.
     """
 
-    def __init__(self, world: World) -> None:
+    def __init__(self, world: World, tcp: TcpPackets | None = None) -> None:
         self.jumps = 0
+        self._tcp = tcp
         self._world = world
         self._skipped = 0.0
         self._obstacles: Counter[str] = Counter()
@@ -150,6 +154,8 @@ class IdleSkipper:
         round_trip = self._delay * (2 if self._world.network.send_over_tcp is None else 6)
         configs = (node.swim.config for node in nodes.values())
         if any(round_trip >= min(one.probe_timeout, one.probe_interval) for one in configs):
+            return SLOW
+        if self._tcp is not None and not self._tcp.is_reliable(self._delay):
             return SLOW
         if any(host.has_fault for host in nodes):
             return FAULT

@@ -106,12 +106,14 @@ def brute_force(engine: Engine, targets: Targets, option: Option, probes: int) -
 
 
 def calibrate(engine: Engine, targets: Targets, probes: int = PROBES) -> Iterator[BruteForce]:
-    """Yield the comparison for the default settings, then for the recommended ones if different."""
+    """Yield the comparison for the default settings, then for any others in the answer."""
     # Fewer runs than usual make a bound wider, but it must hold all the same.
-    effort = Effort(candidates=2, crashes=20, first_trials=12, trials=48, survival_trials=1)
+    effort = Effort(candidates=12, crashes=20, first_trials=12, trials=48, survival_trials=1)
     search = SettingsSearch(targets, engine, effort=effort)
     search.run()
-    for option in reversed(advice_of(search).options):
+    options = advice_of(search).options
+    # If no settings meet the targets, the second option is the first trade-off.
+    for option in sorted(options, key=lambda one: one.timings != targets.current)[:2]:
         yield brute_force(engine, targets, option, probes)
 
 

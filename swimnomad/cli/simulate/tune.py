@@ -11,12 +11,13 @@ from typing import TYPE_CHECKING
 
 import click
 
-from swimnomad.cli.common.failures import OPERATION_FAILED, STDOUT, write_json
+from swimnomad.cli.common.failures import OPERATION_FAILED, STDOUT, write_json, writing
 from swimnomad.cli.common.options import option, positive_seconds
 from swimnomad.cli.simulate.engine_options import engine_options, opened_engine
 from swimnomad.cli.simulate.kept_runs import cache_option, open_store
 from swimnomad.cli.simulate.program_options import binary_option
 from swimnomad.cli.simulate.run import FILE, check_parent, simulator_option
+from swimnomad.cli.simulate.scenario_file import ScenarioFile, ScenarioType
 
 if TYPE_CHECKING:
     from swimnomad.tools.tune.advice import Advice
@@ -32,6 +33,7 @@ FORMATS = {
 """The product that each value of `--format` stands for."""
 SEED_MAX = 1_000_000_000
 TIME = "10m"
+PAGE_NAME = "report.html"
 
 
 def _input(name: str, metavar: str, text: str) -> Callable[..., Callable[..., object]]:
@@ -41,6 +43,13 @@ def _input(name: str, metavar: str, text: str) -> Callable[..., Callable[..., ob
 
 @click.command("tune")
 @click.argument("file", metavar="[FILE]", required=False, type=click.Path(path_type=Path))
+@option(
+    "--scenario",
+    type=ScenarioType(),
+    metavar="FILE",
+    help="Take the product, cluster, network and faults from this scenario, and find settings"
+    " under which no live node flaps and the leader stays.",
+)
 @_input(
     "product",
     "NAME",
@@ -93,6 +102,12 @@ def _input(name: str, metavar: str, text: str) -> Callable[..., Callable[..., ob
     help="Save the recommended and baseline settings to DIR as scenarios for `run`.",
 )
 @option(
+    "--report",
+    type=click.Path(path_type=Path, file_okay=False),
+    metavar="DIR",
+    help=f"Write {PAGE_NAME} to DIR, with the answer and a chart of the candidates.",
+)
+@option(
     "--check",
     type=click.Choice(["live", "hosts"]),
     metavar="live|hosts",
@@ -114,6 +129,8 @@ def _input(name: str, metavar: str, text: str) -> Callable[..., Callable[..., ob
 def command(
     *,
     file: Path | None,
+    scenario: ScenarioFile | None,
+    report: Path | None,
     form: str | None,
     limit: float,
     seed: int,
@@ -127,11 +144,11 @@ def command(
     json_path: Path | None,
     **options: str | None,
 ) -> int:
-    """Find gossip settings that meet your targets.
+    """Find the smallest change of settings that meets your targets.
 
     FILE is the product's current configuration, or a YAML file with the options below as keys. If
-    the current settings meet the targets on your network, the answer is to keep them. Otherwise it
-    compares them with better ones, and prints those in the product's syntax.
+    the current settings meet the targets, the answer is to keep them. Otherwise it prints the lines
+    to change and their price or, if no settings meet the targets, the trade-off.
 
     Ctrl-C stops the search and prints the best result so far.
 
@@ -147,22 +164,26 @@ def command(
         saved_path,
     )
     from swimnomad.tools.tune.limits import check_possible
+    from swimnomad.tools.tune.page import advice_page
     from swimnomad.tools.tune.targets import read_targets
     from swimnomad.tools.tune.tuning import find_settings
 
     given = {name.replace("_", "-"): text for name, text in options.items() if text is not None}
-    with files_read(file) as inputs:
-        targets = read_targets(file, given, FORMATS.get(form or "", "consul"))
+    path = None if scenario is None else scenario.path
+    with files_read(file, path) as inputs:
+        targets = read_targets(file, given, FORMATS.get(form or "", "consul"), path)
+    page = report and report / PAGE_NAME
     if form in FORMATS and not targets.product.startswith(FORMATS[form]):
         raise click.UsageError(f"--format {form} does not match the product {targets.product}")
     for name in ("recommended", targets.baseline):
-        check_outputs(inputs, {"--json": json_path, "--save": save and saved_path(save, name)})
+        kept = save and saved_path(save, name)
+        check_outputs(inputs, {"--json": json_path, "--save": kept, "--report": page})
     check_possible(targets)
     if binary and check != "hosts":
         raise click.UsageError("--binary requires --check hosts")
     programs = None if check is None else check_real(targets, check, binary)
-    if save is not None:
-        make_directory(save)
+    make_directory(save, "--save")
+    make_directory(report, "--report")
     store = open_store(cache_dir, "tune")
     with opened_engine(jobs, cluster) as engine, _progress(targets, limit) as show:
         advice = find_settings(
@@ -172,6 +193,10 @@ def command(
         _print(advice, has_all_formats=form == "all")
     if json_path is not None:
         write_json(advice.to_json(), json_path)
+    if page is not None:
+        with writing(page):
+            page.write_text(advice_page(advice), encoding="utf-8", newline="\n")
+        click.echo(f"\nwritten: {page}", err=True)
     differs = False
     if save is not None or check is not None:
         with saved(advice, save) as files:
@@ -181,25 +206,31 @@ def command(
 
 
 def _print(advice: Advice, *, has_all_formats: bool) -> None:
-    from swimnomad.cli.common.output import echo_table
+    from swimnomad.cli.common.output import echo_table, echo_wrapped
     from swimnomad.scenario.products.catalog import product_named
-    from swimnomad.tools.tune.showing import HEADINGS, change_rows, rows
+    from swimnomad.tools.tune.showing import table
 
     targets, product = advice.targets, advice.targets.definition
-    echo_table(HEADINGS, rows(advice))
-    if changes := list(change_rows(advice)):
+    for sentence in advice.conclusion:
+        echo_wrapped(sentence)
+    if advice.conclusion:
         click.echo()
-        echo_table(("setting", targets.baseline, "recommended"), changes)
+    headings, *rows = table(advice)
+    echo_table(headings, rows)
     click.echo()
-    for note in advice.notes:
-        click.echo(note)
-    if advice.configuration:
-        click.echo(f"\nFor {product.title}:\n\n{advice.configuration}", nl=False)
+    for note in advice.notes[len(advice.conclusion) :]:
+        echo_wrapped(note)
+    if not advice.configuration:
+        return
+    click.echo(f"\nFor {product.title}:\n\n{advice.configuration}", nl=False)
     if has_all_formats and targets.baseline.startswith("profile"):
         timings = advice.recommended.timings
         for other in map(product_named, list(FORMATS.values())[1:]):
-            text = other.render(timings.common_settings, timings.profile)
-            click.echo(f"\nFor {other.title}:\n\n{text}", nl=False)
+            defaults = other.values(profile=timings.profile)
+            changes = {k: v for k, v in timings.common_settings.items() if v != defaults[k]}
+            click.echo(
+                f"\nFor {other.title}:\n\n{other.render(changes, timings.profile)}", nl=False
+            )
 
 
 @contextmanager

@@ -65,14 +65,15 @@ def _real_product(targets: Targets, binary: str) -> str:
     return product.name
 
 
-def make_directory(directory: Path) -> None:
-    """Create the `--save` directory up front, so that a long search does not end in an error."""
+def make_directory(directory: Path | None, flag: str) -> None:
+    """Create an output directory up front, so that a long search does not end in an error."""
     from swimnomad.errors import error_text
 
     try:
-        directory.mkdir(parents=True, exist_ok=True)
+        if directory is not None:
+            directory.mkdir(parents=True, exist_ok=True)
     except OSError as error:
-        raise click.UsageError(f"--save: {directory}: {error_text(error)}") from None
+        raise click.UsageError(f"{flag}: {directory}: {error_text(error)}") from None
 
 
 def saved_path(directory: Path, name: str) -> Path:
@@ -87,6 +88,7 @@ def saved(advice: Advice, directory: Path | None) -> Iterator[Sequence[Path]]:
     If `directory` is None, the files are temporary and are deleted after the block.
     """
     from swimnomad.scenario.files.writing import to_yaml
+    from swimnomad.tools.tune.advice import row_name
     from swimnomad.tools.tune.saving import demonstration
 
     shown = [one for one in advice.options if one.name in ("recommended", advice.targets.baseline)]
@@ -96,7 +98,8 @@ def saved(advice: Advice, directory: Path | None) -> Iterator[Sequence[Path]]:
             scenario = demonstration(file.stem, advice.targets, one.timings)
             with writing(file):
                 file.write_text(
-                    to_yaml(scenario, f"Gossip settings: {one.name}."), encoding="utf-8"
+                    to_yaml(scenario, f"Settings: {row_name(one, advice.targets)}."),
+                    encoding="utf-8",
                 )
         if directory is not None:
             words = " ".join(map(str, files))

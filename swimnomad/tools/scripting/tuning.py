@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import re
 from collections.abc import Mapping
+from pathlib import Path
 from typing import Literal
 
 from swimnomad.errors import UsageError
@@ -26,6 +27,7 @@ from swimnomad.tools.tune.tuning import TIME_LIMIT, find_settings
 
 def tune(
     *,
+    scenario: str | os.PathLike[str] | None = None,
     product: str | None = None,
     current: str | os.PathLike[str] | None = None,
     members: int | None = None,
@@ -43,11 +45,13 @@ def tune(
     jobs: int | None = 1,
     cache_dir: str | os.PathLike[str] | None = None,
 ) -> Advice:
-    """Find gossip settings that a product accepts and that meet the targets.
+    """Find the smallest change to a product's settings that meets the targets.
 
-    If no settings meet them, `recommended.unmet` in the result names the targets that are missed.
+    If none does, the result keeps the current settings, and `recommended.unmet` names their misses.
 
     Args:
+        scenario: A scenario file, in which no live node may flap and the leader must stay. It
+            replaces the arguments that describe the product, the cluster and the network.
         product: The product to tune; the default is that of `current`, or Consul.
         current: The product's configuration file, with the settings to start from.
         members: Cluster size.
@@ -87,7 +91,7 @@ def tune(
     if current is not None:
         options["current"] = os.fspath(current)
     try:
-        targets = read_targets(None, options)
+        targets = read_targets(None, options, scenario=None if scenario is None else Path(scenario))
     except UsageError as error:
         text = re.sub(r"(?<!\S)--([a-z-]+)", lambda flag: python_name(flag[1]), str(error))
         raise UsageError(text) from None

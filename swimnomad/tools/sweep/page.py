@@ -8,17 +8,15 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from math import prod
-from pathlib import Path
 from xml.etree.ElementTree import Element
 
 from swimnomad.tools.report.markup import document, tag
-from swimnomad.tools.report.overview import overview_style
 from swimnomad.tools.sweep.charts import MAPS_MAX, Picture, draw
 from swimnomad.tools.sweep.conclusion import conclusion
 from swimnomad.tools.sweep.grid import Setting
 from swimnomad.tools.sweep.measures import MEASURES, display_order, show_interval, show_number
 from swimnomad.tools.sweep.outcomes import Combination, SweepTable
-from swimnomad.tools.sweep.tradeoff import tradeoff_chart
+from swimnomad.tools.sweep.tradeoff import sweep_style, tradeoff_chart
 
 ROWS_MAX = 2_000
 """Maximum number of table rows; browsers are slow to lay out more."""
@@ -74,7 +72,7 @@ def sweep_page(
     count = len(table.combinations)
     return document(
         f"{table.scenario}: {count} combinations",
-        overview_style() + Path(__file__).with_name("page.css").read_text(encoding="utf-8"),
+        sweep_style(),
         tag("h1", table.scenario),
         tag("p", description, class_="about") if description else None,
         tag("p", answer, class_="conclusion"),

@@ -1,14 +1,16 @@
-"""The trade-off chart of a sweep: a scatter plot of two competing measures."""
+"""The trade-off chart of `sweep` and `tune`: a scatter plot of two competing measures."""
 
 from __future__ import annotations
 
 import math
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from pathlib import Path
 from xml.etree.ElementTree import Element
 
 from swimnomad.tools.report.distributions import nice_step
 from swimnomad.tools.report.markup import tag
+from swimnomad.tools.report.overview import overview_style
 from swimnomad.tools.sweep.charts import LETTER, TICKS_MAX
 from swimnomad.tools.sweep.measures import (
     DETECTION,
@@ -17,6 +19,7 @@ from swimnomad.tools.sweep.measures import (
     LEADERLESS,
     MEASURES,
     TRAFFIC,
+    Quantity,
     show_number,
     show_round,
 )
@@ -42,25 +45,29 @@ POINTS_MAX = 2_000
 
 
 @dataclass(frozen=True)
-class _Point:
+class Point:
+    """A point with its label, tooltip and link. A `kind` is a CSS class that highlights it."""
+
     x: float
     y: float
     label: str
     title: str
-    page: str | None
+    page: str | None = None
+    kind: str = ""
 
 
 class _Axis:
     """A linear scale from 0 to a round number at or above `highest`."""
 
-    def __init__(self, name: str, highest: float, start: float, end: float) -> None:
-        measure = MEASURES[name]
-        self.title = measure.label
+    def __init__(
+        self, measure: tuple[str, Quantity], highest: float, start: float, end: float
+    ) -> None:
+        self.title, quantity = measure
         step = nice_step(highest or 1.0, TICKS_MAX)
         count = max(math.ceil(highest / step - 1e-9), 1)
         self._start, self._scale = start, (end - start) / (count * step)
         self.ticks = [
-            (self.pixel(tick * step), show_round(tick * step, measure.quantity))
+            (self.pixel(tick * step), show_round(tick * step, quantity))
             for tick in range(count + 1)
         ]
 
@@ -85,8 +92,27 @@ def tradeoff_chart(
     points = list(_points(table, names, varied, pages))
     if len(points) < 2:
         return None
-    across = _Axis(names[0], max(point.x for point in points), LEFT, RIGHT)
-    up = _Axis(names[1], max(point.y for point in points), FLOOR, TOP)
+    caption = (
+        f"Each point is one combination, labelled with {', '.join(varied.values())}. Lower left is"
+        " better. Filled points are Pareto-optimal."
+    )
+    if missing := len(table.combinations) - len(points):
+        caption += f" Not shown, because the crash was not detected: {missing:,}."
+    x, y = ((MEASURES[name].label, MEASURES[name].quantity) for name in names)
+    return scatter_chart(points, x, y, caption)
+
+
+def sweep_style() -> str:
+    """Return the CSS for a page with the charts of this package."""
+    return overview_style() + Path(__file__).with_name("page.css").read_text(encoding="utf-8")
+
+
+def scatter_chart(
+    points: Sequence[Point], x: tuple[str, Quantity], y: tuple[str, Quantity], caption: str
+) -> Element:
+    """Plot the points and their Pareto front; `x` and `y` are each axis's title and quantity."""
+    across = _Axis(x, max(point.x for point in points), LEFT, RIGHT)
+    up = _Axis(y, max(point.y for point in points), FLOOR, TOP)
     front = _pareto_front(points)
     others = [point for point in points if point not in front][:POINTS_MAX]
     line = " ".join(f"{across.pixel(one.x):.1f},{up.pixel(one.y):.1f}" for one in front)
@@ -94,25 +120,20 @@ def tradeoff_chart(
         "svg",
         *_grid(across, up),
         tag("path", class_="front", d=f"M{line}"),
-        *(_mark(point, across, up, "dominated") for point in others),
-        *(_mark(point, across, up, "optimal") for point in front),
-        *_labels([*front, *others][:LABELS_MAX], across, up),
+        *(_mark(point, across, up, "dominated") for point in others if not point.kind),
+        *(_mark(point, across, up, "optimal") for point in front if not point.kind),
+        *(_mark(point, across, up, point.kind) for point in points if point.kind),
+        *_labels([point for point in (*front, *others) if point.label][:LABELS_MAX], across, up),
         viewBox=f"0 0 {WIDTH} {HEIGHT}",
         role="group",
         aria_label=f"{up.title} against {across.title}",
     )
-    caption = (
-        f"Each point is one combination, labelled with {', '.join(varied.values())}. Lower left is"
-        " better. Filled points are Pareto-optimal."
-    )
-    if missing := len(table.combinations) - len(points):
-        caption += f" Not shown, because the crash was not detected: {missing:,}."
     return tag("figure", drawing, tag("figcaption", caption, class_="quiet"), class_="tradeoff")
 
 
 def _points(
     table: SweepTable, names: tuple[str, str], varied: Mapping[str, str], pages: Mapping[int, str]
-) -> Iterator[_Point]:
+) -> Iterator[Point]:
     for number, one in enumerate(table.combinations):
         x, y = map(one.value, names)
         if math.isfinite(x) and math.isfinite(y):
@@ -124,12 +145,12 @@ def _points(
                 f"{MEASURES[name].title} {show_number(one.value(name), MEASURES[name].quantity)}"
                 for name in names
             )
-            yield _Point(x, y, label, f"{settings}: {values}", pages.get(number))
+            yield Point(x, y, label, f"{settings}: {values}", pages.get(number))
 
 
-def _pareto_front(points: Sequence[_Point]) -> list[_Point]:
+def _pareto_front(points: Sequence[Point]) -> list[Point]:
     """Return the points that no other point dominates, from left to right."""
-    front: list[_Point] = []
+    front: list[Point] = []
     for point in sorted(points, key=lambda one: (one.x, one.y)):
         if not front or point.y < front[-1].y or (point.x, point.y) == (front[-1].x, front[-1].y):
             front.append(point)
@@ -148,12 +169,12 @@ def _grid(across: _Axis, up: _Axis) -> Iterator[Element]:
     yield tag("text", up.title, class_="title", transform=turned)
 
 
-def _mark(point: _Point, across: _Axis, up: _Axis, kind: str) -> Element:
+def _mark(point: Point, across: _Axis, up: _Axis, kind: str) -> Element:
     circle = tag("circle", class_=kind, cx=across.pixel(point.x), cy=up.pixel(point.y), r=5)
     return tag("a" if point.page else "g", tag("title", point.title), circle, href=point.page)
 
 
-def _labels(points: Sequence[_Point], across: _Axis, up: _Axis) -> Iterator[Element]:
+def _labels(points: Sequence[Point], across: _Axis, up: _Axis) -> Iterator[Element]:
     """Yield non-overlapping point labels, giving priority to earlier points."""
     centres = [(across.pixel(point.x), up.pixel(point.y)) for point in points]
     taken = [(x - 4, x + 4, y + 4) for x, y in centres]  # left, right, baseline

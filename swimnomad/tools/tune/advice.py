@@ -12,11 +12,13 @@ from swimnomad.base.names import Value
 from swimnomad.scenario.products.product import Profile
 from swimnomad.scenario.spec.prose import listed, plural
 from swimnomad.scenario.spec.units import show_seconds
+from swimnomad.tools.tune.conclusion import conclusion
 from swimnomad.tools.tune.limits import rounded
 from swimnomad.tools.tune.scorecard import Figures, Scorecard
 from swimnomad.tools.tune.search import SearchState, SettingsSearch
-from swimnomad.tools.tune.targets import MONTH, PERIODS, UNSEEN_FRACTION_MAX, Targets, display_name
+from swimnomad.tools.tune.targets import MONTH, PERIODS, UNSEEN_FRACTION_MAX, Targets
 from swimnomad.tools.tune.timings import Timings
+from swimnomad.tools.tune.trials import longest_outage
 
 TRIAL_NAMES = {"burst": "loss burst", "suspicion": "failed probe"}
 
@@ -25,7 +27,7 @@ class Option(Value, frozen=True):
     """A set of gossip settings and its measured results.
 
     Attributes:
-        name: `recommended`, `current`, `defaults` or a profile.
+        name: `recommended`, `current`, `defaults`, a profile, `option 1` or `candidate`.
         timings: The settings.
         figures: The results; infinite and unknown values are null in JSON.
         unmet: Names of the targets that these settings miss, or that could not be confirmed.
@@ -47,15 +49,17 @@ class Advice(Value, frozen=True):
     Attributes:
         profile: The recommended timing profile.
         targets: The user's product, network and targets.
-        options: The recommended settings first and, if they differ, the current ones last.
-        notes: The conclusion, then the assumptions and limits of the figures.
+        options: The recommended settings first and, if they differ, the current ones last. If no
+            settings meet the targets, the current ones are recommended, and the trade-offs follow.
+        notes: The `conclusion`, then the assumptions and limits of the figures.
         runs: Number of simulated runs.
         state: Whether the search finished, reached its time limit or was interrupted.
         backend: `model` if the large-cluster model was used, otherwise `sim`.
         keep: Whether the recommended settings are the current ones.
         changes: The settings to change, under swimnomad's names.
-        configuration: Text in the product's syntax: the changes if the user gave a configuration,
-            otherwise all recommended settings.
+        configuration: The changes in the product's syntax; empty if there are none.
+        conclusion: The answer, its price and its margin, in sentences.
+        candidates: All simulated settings. Most have only a few runs.
     """
 
     profile: Profile
@@ -68,6 +72,8 @@ class Advice(Value, frozen=True):
     keep: bool
     changes: dict[str, object]
     configuration: str
+    conclusion: tuple[str, ...] = ()
+    candidates: tuple[Option, ...] = ()
 
     @property
     def recommended(self) -> Option:
@@ -75,23 +81,25 @@ class Advice(Value, frozen=True):
         return self.options[0]
 
     def to_json(self) -> bytes:
-        """Encode the advice as JSON, with NaN and infinity as null."""
-        return msgspec.json.encode(self)
+        """Encode the advice as JSON, with NaN and infinity as null, and a scenario as its name."""
+        name = self.targets.scenario and self.targets.scenario.name
+        targets = msgspec.structs.replace(self.targets, scenario=name)
+        return msgspec.json.encode(msgspec.structs.replace(self, targets=targets))
 
 
 def advice_of(search: SettingsSearch) -> Advice:
     """Return the best result so far. The current settings must have been evaluated."""
     targets, shown = search.targets, search.shown
-    options = tuple(_option(one, search, is_best=one is shown[0]) for one in shown)
+    names = {search.current: targets.baseline, shown[0]: "recommended"}
+    for number, one in enumerate([one for one in shown if one not in names], 1):
+        names[one] = f"option {number}" if targets.tunable else f"profile {one.timings.profile}"
+    options = tuple(_option(one, search, names[one]) for one in shown)
     best = shown[0].timings
     changes = best.changes_from(targets.timings_of(best.profile))
     keep = shown[0] is search.current
-    printed = changes
-    if targets.baseline != "current":
-        common = best.common_settings
-        printed = {**{name: common[name] for name in targets.tunable if name in common}, **changes}
+    answer = tuple(conclusion(search, is_confirmed=not options[0].unmet))
     notes = (
-        *_conclusion(shown[0], options[0], search),
+        *answer,
         *targets.assumptions,
         *_about_product(targets),
         *_about_observation(targets, options[0].figures),
@@ -108,17 +116,18 @@ def advice_of(search: SettingsSearch) -> Advice:
         backend=search.backend,
         keep=keep,
         changes=changes,
-        configuration=(
-            targets.definition.render(printed, best.profile) if printed or not keep else ""
+        configuration="" if keep else targets.definition.render(changes, best.profile),
+        conclusion=answer,
+        candidates=tuple(
+            _option(one, search, names.get(one, "candidate"))
+            for one in search.tried.values()
+            if one.is_usable
         ),
     )
 
 
-def _option(scorecard: Scorecard, search: SettingsSearch, *, is_best: bool) -> Option:
+def _option(scorecard: Scorecard, search: SettingsSearch, name: str) -> Option:
     targets = search.targets
-    name = f"profile {scorecard.timings.profile}"
-    if is_best or scorecard is search.current:
-        name = "recommended" if is_best else targets.baseline
     unmet = scorecard.unmet
     is_unconfirmed = not targets.is_observed_enough or _is_scaled_down(scorecard, search)
     if targets.false_verdicts and is_unconfirmed and "false-verdicts" not in unmet:
@@ -139,37 +148,6 @@ def _is_scaled_down(scorecard: Scorecard, search: SettingsSearch) -> bool:
     return is_smaller and any(one.is_of_all and done for one, done in scorecard.results.items())
 
 
-def _conclusion(best: Scorecard, option: Option, search: SettingsSearch) -> Iterator[str]:
-    targets, is_current = search.targets, best is search.current
-    current = "current settings" if targets.baseline == "current" else "default settings"
-    if search.state == "interrupted":
-        yield "Interrupted; this is the best result so far."
-    elif search.state == "time is over":
-        yield "Time limit reached; this is the best result so far. Raise --time to continue."
-    if not targets.has_target:
-        flags = "--detect-within, --false-positives or --bandwidth"
-        if targets.tunable:
-            yield f"These are the figures of the {current}. To search for better ones, add {flags}."
-        return
-    met = "all targets" if not option.unmet else "the targets as far as they can be checked"
-    if not best.unmet and is_current:
-        yield f"The {current} meet {met}: keep them."
-    elif not best.unmet:
-        yield f"The recommended settings meet {met}."
-    else:
-        missed = listed([display_name(name) for name in best.unmet])
-        if is_current:
-            yield f"The {current} miss {missed}."
-            if targets.tunable and best.improvable and search.state == "complete":
-                yield "No other settings were found to do better."
-        else:
-            yield f"The recommended settings come closest, but still miss {missed}."
-        if "false-verdicts" in best.unmet and not option.figures.failed_trials:
-            yield "The false positive target may be met, but the trials cannot confirm it."
-        if len(best.ratios()) > 1 and not targets.probes_fixed and search.state == "complete":
-            yield "The targets compete: relax one, and the others become easier to meet."
-
-
 def _about_product(targets: Targets) -> Iterator[str]:
     product = targets.definition
     title = product.title[0].upper() + product.title[1:]
@@ -177,6 +155,8 @@ def _about_product(targets: Targets) -> Iterator[str]:
         yield "These are Consul's settings. Other products have fewer; name yours with --product."
     if not targets.tunable and len(product.profiles) > 1:
         yield f"{title} has no settings for failure detection, only a choice of profile."
+    elif not product.settings and targets.tunable:
+        yield f"{title} has no gossip settings; only its Raft timing can be changed."
     elif not targets.tunable:
         yield f"{title} has no gossip settings; the table shows what its fixed timings do."
     elif "probe_interval" not in targets.tunable:
@@ -222,7 +202,7 @@ def _about_size(best: Scorecard, search: SettingsSearch) -> Iterator[str]:
             "Crashes, traffic, pauses and single-member stalls were simulated with the"
             f" large-cluster model, using all {members:,} members."
         )
-    if smaller < members:
+    if smaller < members and search.targets.scenario is None:
         what = "Cluster-wide stalls and " + (
             "packet loss" if search.backend == "model" else "bursts"
         )
@@ -242,15 +222,23 @@ def _about_figures(
     crashes = f"{counts[0]} simulated crashes"
     if len(set(counts)) > 1:
         crashes = listed([f"{n} crashes ({name})" for n, name in zip(counts, names, strict=True)])
-    yield f"Detection is the slowest of {crashes}."
+    yield f"Detection is the median and the slowest of {crashes}."
+    if shown[0].failovers:
+        yield f"Failover is the same for {plural(len(shown[0].failovers), 'killed leader')}."
     for name, scorecard, option in zip(names, shown, options, strict=True):
         if text := _about_trials(scorecard, option.figures):
             yield f"{name.capitalize()}: {text}"
     if options[0].figures.longest_pause is not None:
-        yield (
-            "The longest pause (of one member) and stall (of the network) caused no failure event"
-            f" in {plural(options[0].figures.survival_trials, 'trial')} each."
-        )
+        stall, what = longest_outage(targets, "stall"), "The longest pause (of one member)"
+        if options[0].figures.longest_stall is not None:
+            is_of_all = stall is None or stall.target == ("*",)
+            what += f" and stall (of {'the network' if is_of_all else 'one member'})"
+        effect = "flap or election" if targets.has_servers else "failure event"
+        count = plural(options[0].figures.survival_trials, "trial")
+        yield f"{what} caused no {effect} in {count}."
+    if targets.scenario is not None:
+        yield "Only the scenario's faults were simulated, and rarer flaps remain possible."
+        return
     yield "CPU starvation is not modelled; starved nodes are marked failed more often."
 
 

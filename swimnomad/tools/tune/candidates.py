@@ -1,180 +1,201 @@
 """Picks the settings to simulate next, from those that the product accepts.
 
-The closed forms in `estimates.py` rule out settings that are too slow or send too much. Of the
-rest, the cheapest that seem safe enough come first, where each changed setting and any extra
-traffic has a cost. What the simulation finds then corrects the estimates for the next pick.
+The settings are arranged in ladders, along which one setting grows. A higher rung tolerates more
+and detects a crash later, so a flap rules out the rungs below it, and slow detection those above.
+Each ladder is bisected, but only where it could still beat the best settings so far.
 """
 
 from __future__ import annotations
 
 import itertools
 import math
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Mapping
+from functools import cache
 from typing import Any
 
-import msgspec
+from msgspec.structs import replace
 
-from swimnomad.base.names import Value
-from swimnomad.tools.tune.causes import stall_causes
-from swimnomad.tools.tune.distributions import quantile
 from swimnomad.tools.tune.estimates import PROMPT_FRACTION, ClosedForms
-from swimnomad.tools.tune.scorecard import Scorecard
-from swimnomad.tools.tune.targets import Targets
+from swimnomad.tools.tune.scorecard import INSTABILITY, LEADER_CHANGES, Scorecard
 from swimnomad.tools.tune.timings import Timings
 
-PROBE_INTERVALS = (0.2, 0.25, 0.3, 0.4, 0.5, 0.75, 1.0, 1.5, 2.0, 3.0, 4.0, 5.0, 7.5, 10.0, 15.0)
-SUSPICION_MULTS = (2, 3, 4, 5, 6, 7, 8, 10, 12, 15, 18, 20, 25, 30, 35, 40, 50)
+PROBE_INTERVALS = (
+    0.2,
+    0.25,
+    0.3,
+    0.4,
+    0.5,
+    0.75,
+    1.0,
+    1.5,
+    2.0,
+    2.5,
+    3.0,
+    4.0,
+    5.0,
+    7.5,
+    10.0,
+    15.0,
+)
+SUSPICION_MULTS = (*range(2, 13), 14, 16, 18, 20, 23, 26, 30, 35, 40, 50)
+RAFT_MULTIPLIER_MAX = 10
+"""The highest value that Consul and Nomad accept."""
 PROBE_TIMEOUT_MIN = 0.1
 """Shortest timeout in seconds, because real processes have delays that are not simulated."""
-OTHER_VALUES: dict[str, tuple[float, ...]] = {
-    "retransmit_mult": (4, 6, 8),
-    "gossip_interval": (0.2,),
-    "push_pull_interval": (5.0, 10.0, 30.0, 60.0, 120.0),
-}
-"""Values to try besides the current one, for the settings that only support failure detection."""
-HEADROOM = 0.95
-"""Fraction of a target that an estimate may use."""
-CHANGE_COST = 0.15
-"""Cost of changing a setting, in doublings of traffic or of an unconstrained detection time."""
-SAFER = 30.0
-"""Factor by which the estimated risk must fall after a candidate has missed the target."""
-RISK_FLOOR = 1e-30
+RETRANSMIT_MULT, GOSSIP_INTERVAL, PUSH_PULL_INTERVAL = 8, 0.2, 10.0
+"""Values that make it less likely that a member misses a refutation."""
+LEAN_PUSH_PULL_INTERVALS = (30.0, 60.0, 120.0)
+"""Values to try if the current settings send too much."""
+DETECTION_SLACK = 1.1
+"""Factor by which the estimate of the slowest detection may exceed the target."""
+CHANGE_COST = 1.2
+"""Factor by which detection must be faster to justify one more changed setting."""
 
-
-class _Estimated(Value, frozen=True):
-    timings: Timings
-    detection: float
-    traffic: float
-    risk: float
-    """False positives per second."""
+Ladder = list[Timings]
+Misses = Mapping[Timings, Collection[str]]
+"""The targets that each of the simulated settings is known to miss."""
 
 
 class Candidates:
-    """The settings that a product accepts, with their estimated figures."""
+    """The settings that may meet some targets.
 
-    def __init__(self, targets: Targets) -> None:
-        self._targets = targets
-        self._current = targets.current
+    Args:
+        start: The scorecard of the settings to vary, with their traffic measured.
+        wanted: The names of the targets. With `leader-changes`, only Raft's timing is varied.
+    """
+
+    def __init__(self, start: Scorecard, wanted: Collection[str]) -> None:
+        targets = self._targets = start.targets
+        self._start, self._wanted = start, wanted
+        self._current = replace(targets.current, raft_multiplier=start.timings.raft_multiplier)
         self._estimates = ClosedForms(targets)
-        self._stalls = [
-            (cause, quantile(cause.stall.lasting, sum(cause.quantiles) / 2))
-            for cause in stall_causes(targets)
-            if cause.stall is not None
-        ]
-        self._all = [self._estimate(one) for one in dict.fromkeys(self._accepted())]
+        self._traffic = cache(self._estimates.traffic)
+        self._detection = cache(self._estimates.typical_detection)
+        self.cost = cache(self._cost)
+        """Returns the rank of some settings; the lowest wins."""
+        ladders = self._raft_ladders() if LEADER_CHANGES in wanted else self._gossip_ladders()
+        self._ladders = [list(filter(self._may_fit, ladder)) for ladder in ladders]
 
-    def propose(self, tried: Sequence[Scorecard]) -> Timings | None:
-        """Return the next settings to simulate, or None if no others promise to be better.
+    def best(self, misses: Misses) -> Timings | None:
+        """Return the cheapest simulated settings that have missed no target so far."""
+        rungs = (one for ladder in self._ladders for one in ladder if one in misses)
+        return min((one for one in rungs if not misses[one]), key=self.cost, default=None)
 
-        Args:
-            tried: The scorecards so far, starting with that of the current settings.
+    def propose(self, misses: Misses) -> Timings | None:
+        """Return the next settings to simulate, or None if no others could be better."""
+        best = self.best(misses)
+        for ladder in self._ladders:
+            rungs = self._open_rungs(ladder, misses)
+            rungs = [one for one in rungs if best is None or self.cost(one) < self.cost(best)]
+            if rungs:
+                # Start at the top, where a single flap rules out the whole ladder.
+                is_started = any(
+                    one in misses and set(misses[one]).isdisjoint(INSTABILITY)
+                    for one in ladder[ladder.index(rungs[-1]) :]
+                )
+                return rungs[len(rungs) // 2 if is_started else -1]
+        return None
+
+    def _open_rungs(self, ladder: Ladder, misses: Misses) -> Ladder:
+        """Return the rungs that the results so far have not ruled out."""
+        rungs: Ladder = []
+        for one in ladder:
+            missed = misses.get(one, ())
+            # What flaps despite more retransmissions also flaps without them.
+            stronger = replace(one, retransmit_mult=max(one.retransmit_mult, RETRANSMIT_MULT))
+            if {*missed, *misses.get(stronger, ())} & INSTABILITY or "bandwidth" in missed:
+                rungs.clear()
+            elif one not in misses and LEADER_CHANGES in self._wanted:
+                rungs.append(one)
+            elif one not in misses:
+                if self._detection(one) <= self._detection(self._current):
+                    rungs.clear()  # The lower rungs are larger changes at the same cost.
+                rungs.append(one)
+            if "detect-within" in missed:
+                break
+        return rungs
+
+    def _cost(self, timings: Timings) -> tuple[float, ...]:
+        """Multiply the slowdown of detection, the growth of traffic and a factor for each change.
+
+        Being faster or leaner than the current settings earns nothing, because it is paid for with
+        tolerance that the user has today.
         """
-        known = [(one, self._estimate(one.timings)) for one in tried]
-        fitting = self._within_limits(known)
-        flapping = [found.risk for one, found in known if "false-verdicts" in one.unmet]
-        wanted = self._targets.simulated_rate / SAFER
-        if self._targets.false_verdicts is None:
-            wanted = max(wanted, known[0][1].risk)
-        elif flapping:
-            wanted = min(wanted, min(flapping) / SAFER)
-        done = {one.timings for one in tried}
-        fresh = [one for one in fitting if one.timings not in done]
-        members, first = self._targets.members, known[0][1]
-        if safe := [one for one in fresh if one.risk <= wanted]:
-            return min(
-                safe,
-                key=lambda one: (self._cost(one, first), -one.timings.suspicion_least(members)),
-            ).timings
-        # Nothing seems safe enough: try the safest, unless it is no better than what was tried.
-        least = min((one.risk for one in fresh), default=math.inf)
-        compared = [found.risk for one, found in known if one.improvable == ("false-verdicts",)]
-        if not fresh or 1.5 * least >= min(compared, default=math.inf):
-            return None
-        safest = [one for one in fresh if one.risk <= 1.5 * least]
-        return min(safest, key=lambda one: self._cost(one, first)).timings
+        current = self._current
+        cost = CHANGE_COST ** len(timings.changes_from(current))
+        cost *= max(self._detection(timings) / self._detection(current), 1.0)
+        cost *= max(self._traffic(timings) / self._traffic(current), 1.0)
+        return cost, -self._detection(timings), timings.raft_multiplier
 
-    def _within_limits(self, known: Sequence[tuple[Scorecard, _Estimated]]) -> list[_Estimated]:
-        """Return the candidates that fit the targets for detection and traffic, or come closest."""
-        targets = self._targets
-        detection, traffic = targets.detect_within or math.inf, targets.bandwidth or math.inf
-        measured, estimated = known[0]
-        traffic *= estimated.traffic / (measured.bandwidth or estimated.traffic)
-        if targets.probes_fixed:
-            detection = math.inf
-        for one, found in known:
-            if "detect-within" in one.improvable:
-                # The ratio is capped because a crash that timed out makes it infinite.
-                detection = min(detection, found.detection / min(one.ratios()["detect-within"], 2))
-            if "bandwidth" in one.unmet:
-                traffic = min(traffic, found.traffic / one.ratios()["bandwidth"])
+    def _may_fit(self, timings: Timings) -> bool:
+        """Return whether the estimated detection time and traffic are within the targets."""
+        targets, start = self._targets, self._start
+        within = targets.detect_within if "detect-within" in self._wanted else None
+        limit = targets.bandwidth if "bandwidth" in self._wanted else None
+        traffic = (start.bandwidth or 0.0) * self._traffic(timings) / self._traffic(start.timings)
+        is_fast = self._estimates.detection(timings) <= DETECTION_SLACK * (within or math.inf)
+        return is_fast and traffic <= (limit or math.inf)
 
-        def excess(one: _Estimated) -> float:
-            return max(one.detection / detection, one.traffic / traffic)
+    def _raft_ladders(self) -> Iterator[Ladder]:
+        if "raft_multiplier" in self._targets.tunable:
+            start = self._start.timings
+            values = range(start.raft_multiplier, RAFT_MULTIPLIER_MAX + 1)
+            yield [replace(start, raft_multiplier=value) for value in values]
 
-        limit = max(HEADROOM, min(map(excess, self._all)))
-        return [one for one in self._all if excess(one) <= limit]
-
-    def _cost(self, one: _Estimated, current: _Estimated) -> float:
-        cost = CHANGE_COST * len(one.timings.changes_from(current.timings))
-        cost += max(math.log2(one.traffic / current.traffic), 0.0)
-        if self._targets.detect_within is None:
-            cost += max(math.log2(one.detection / current.detection), 0.0)
-        return cost
-
-    def _estimate(self, timings: Timings) -> _Estimated:
-        estimates = self._estimates
-        interval = timings.probe_interval
-        risk = estimates.suspicion_rate(timings) * estimates.flap_risk(
-            timings, interval, is_of_all=False
-        )
-        for cause, seconds in self._stalls:
-            is_of_all = cause.is_of_all
-            risk += cause.per_second * estimates.flap_risk(timings, seconds, is_of_all=is_of_all)
-        for per_second, seconds in self._bursts(timings):
-            risk += per_second * estimates.flap_risk(timings, seconds, is_of_all=True)
-        traffic = estimates.traffic(timings)
-        return _Estimated(timings, estimates.detection(timings), traffic, max(risk, RISK_FLOOR))
-
-    def _bursts(self, timings: Timings) -> Iterator[tuple[float, float]]:
-        """Yield the rate and duration of the loss bursts that outlast a probe timeout."""
-        network, members = self._targets.network, self._targets.members
-        worst = max((network, *network.links), key=lambda fields: fields.burst)
-        packets = 2 * members / timings.probe_interval
-        for multiple in (1, 3, 6, 10) if worst.burst else ():
-            seconds = multiple * worst.burst / packets
-            if seconds > timings.probe_timeout:
-                yield packets * worst.loss / worst.burst * math.exp(-multiple), seconds
-
-    def _accepted(self) -> Iterator[Timings]:
-        """Yield the current timings, and all variations that the product accepts."""
+    def _gossip_ladders(self) -> Iterator[Ladder]:
+        """Yield the ladders of probe and suspicion timings, with each set of other changes."""
         targets, current = self._targets, self._current
-        yield current
-        values = {
-            "probe_interval": PROBE_INTERVALS,
-            "suspicion_mult": tuple(filter(self._is_confirmable, SUSPICION_MULTS)),
-            **OTHER_VALUES,
+        if "gossip_interval" not in targets.tunable:
+            yield from ([targets.timings_of(one)] for one in targets.definition.profiles)
+        others: dict[str, tuple[float, ...]] = {
+            "retransmit_mult": (max(current.retransmit_mult, RETRANSMIT_MULT),),
+            "gossip_interval": (min(current.gossip_interval, GOSSIP_INTERVAL),),
+            "push_pull_interval": (
+                min(current.push_pull_interval or math.inf, PUSH_PULL_INTERVAL),
+                *(LEAN_PUSH_PULL_INTERVALS if "bandwidth" in self._start.unmet else ()),
+            ),
         }
-        names = [name for name in values if name in targets.tunable]
-        options = [dict.fromkeys((getattr(current, name), *values[name])) for name in names]
-        for combination in itertools.product(*options):
-            changes: dict[str, Any] = dict(zip(names, combination, strict=True))
-            timings = msgspec.structs.replace(current, **changes)
-            if timings.retransmit_mult < current.retransmit_mult:
-                continue
-            if "probe_timeout" not in targets.tunable:
-                yield timings
-            elif timeout := self._probe_timeout(timings.probe_interval):
-                yield msgspec.structs.replace(timings, probe_timeout=timeout)
+        names = [name for name in others if name in targets.tunable]
+        options = [dict.fromkeys((*others[name], getattr(current, name))) for name in names]
+        for ladder in self._timing_ladders():
+            for values in itertools.product(*options):
+                changes: dict[str, Any] = dict(zip(names, values, strict=True))
+                yield [replace(one, **changes) for one in ladder]
+
+    def _timing_ladders(self) -> Iterator[Ladder]:
+        """Yield ladders of `suspicion_mult` at a few probe intervals, and one of the interval."""
+        current, members, tunable = self._current, self._targets.members, self._targets.tunable
+        intervals = [current]
+        if "probe_interval" in tunable:
+            values = sorted({*PROBE_INTERVALS, current.probe_interval})
+            intervals = list(filter(None, map(self._with_interval, values)))
+
+        def ladders_at(factor: float) -> Iterator[Ladder]:
+            wanted = factor * current.probe_interval
+            base = min(intervals, key=lambda one: abs(one.probe_interval - wanted))
+            mults = sorted({*filter(self._is_confirmable, SUSPICION_MULTS), current.suspicion_mult})
+            # Above the cluster size, memberlist expects no confirmations and always uses the
+            # shortest timeout, so the next value may tolerate less.
+            for _, part in itertools.groupby(mults, lambda mult: mult > members):
+                yield [replace(base, suspicion_mult=mult) for mult in part]
+
+        yield from ladders_at(1) if "suspicion_mult" in tunable else ()
+        yield intervals
+        for factor in (0.5, 0, 2) if "suspicion_mult" in tunable else ():
+            yield from ladders_at(factor)
 
     def _is_confirmable(self, mult: int) -> bool:
         """Return whether a crash gets its confirmations even if other members are down too."""
         members = self._targets.members
         return mult > members or mult - 2 <= max(PROMPT_FRACTION * (members - 2), 1)
 
-    def _probe_timeout(self, interval: float) -> float | None:
-        """Return a timeout that leaves time for indirect probes; None if the interval has none."""
+    def _with_interval(self, interval: float) -> Timings | None:
+        """Return the settings with a timeout that leaves time for indirect probes, if one does."""
+        current = self._current
+        if interval == current.probe_interval:
+            return current
         least = max(1.2 * self._estimates.round_trip(), PROBE_TIMEOUT_MIN)
-        for timeout in (self._current.probe_timeout, math.floor(10 * interval) / 20):
+        for timeout in (current.probe_timeout, math.floor(10 * interval) / 20):
             if least <= timeout <= 0.6 * interval:
-                return timeout
+                return replace(current, probe_interval=interval, probe_timeout=timeout)
         return None

@@ -1,6 +1,6 @@
 """Closed forms for detection time, traffic and the rate of suspicions.
 
-Detection, traffic and the risks are rough. They only decide which candidates are simulated, and
+Detection and traffic are rough. They only decide which candidates are simulated, and
 are never shown. `suspicion_rate` and `missed_refutation` are factors of the reported bound, so
 they err on the high side.
 """
@@ -19,6 +19,8 @@ from swimnomad.tools.tune.timings import Timings
 
 FIRST_PROBE_ROUNDS = 4.6
 """Probe intervals within which some member probes a crashed one, at p99: ln(100)."""
+TYPICAL_PROBE_ROUNDS = 1.7
+"""Probe intervals until the first probe of a crashed member has failed, at the median."""
 PROMPT_FRACTION = 0.8
 """Fraction of the peers that confirm a crash within the shortest suspicion timeout."""
 LAST_CONFIRMATION_PASSES = 1.7
@@ -29,10 +31,6 @@ STATE_BYTES = 400
 STATE_BYTES_PER_MEMBER = 70
 SEGMENTS = 6
 """Number of segments in a TCP fallback probe, which is assumed to fail if any is lost."""
-CONFIRMATION_ODDS = 0.2
-"""Ratio of the suspicions with c + 1 confirmations to those with c, after a simulated stall."""
-CONFIRMATIONS_MAX = 12
-"""Number of confirmations above which suspicions are too rare to matter."""
 
 
 class ClosedForms:
@@ -59,6 +57,11 @@ class ClosedForms:
         """Return the seconds that gossip needs to reach all members."""
         rounds = math.log(self._members, 1 + max(timings.gossip_nodes, 1)) + 1
         return rounds * (timings.gossip_interval / 2 + self._transits * self._hop)
+
+    def typical_detection(self, timings: Timings) -> float:
+        """Return the median time for all members to detect a crash, in seconds."""
+        probing = TYPICAL_PROBE_ROUNDS * timings.probe_interval
+        return probing + timings.suspicion_least(self._members) + self.spread(timings)
 
     def detection(self, timings: Timings) -> float:
         """Return the p99 time for all members to detect a crash, in seconds."""
@@ -105,28 +108,6 @@ class ClosedForms:
         fanout = min(max(timings.gossip_nodes, 1), peers)
         rounds = retransmit_limit(timings.retransmit_mult, self._members) / fanout
         return float((1 - (1 - self._udp_loss) * fanout / peers) ** (rounds * peers))
-
-    def flap_risk(self, timings: Timings, outage: float, *, is_of_all: bool) -> float:
-        """Return the approximate probability that an outage of this many seconds causes a flap.
-
-        An accuser's gossip is lost during the outage, so its suspect refutes only after the
-        accuser's next probe of it, or after a push/pull. That races with the suspicion timeout.
-        """
-        members, interval = self._members, timings.probe_interval
-        shortest, longest, needed = self._suspicion(timings)
-        spread = self.spread(timings)
-        if not is_of_all and outage + spread > interval + shortest:
-            return 1.0
-        period = timings.push_pull_period(members)
-        wait = 1 / (1 / ((members + 8) * interval) + 2 / period)
-        suspicions = (members if is_of_all else 1) * outage / (interval + outage / 3)
-        missed = members * self.missed_refutation(timings)
-        risk = 0.0
-        for count in range(min(needed, CONFIRMATIONS_MAX) + 1):
-            left = max(remaining_suspicion(count, needed, outage + spread, shortest, longest), 0)
-            unrefuted = math.exp(-((left / wait) ** 2))
-            risk += CONFIRMATION_ODDS**count * (unrefuted + missed * no_push_pull(left, period))
-        return min(suspicions * risk, 1.0)
 
     def refutation_time(self, timings: Timings) -> float:
         """Return the seconds in which a suspicion and then its refutation reach all members."""

@@ -1,14 +1,16 @@
 """Build scenarios that demonstrate a set of settings, in the simulator or on real agents.
 
-The search simulates each fault separately. These scenarios run them in sequence: a stall, if the
-network has stalls, followed by crashes.
+That is the user's scenario, if there is one. Otherwise it is a stall, if the network has stalls,
+followed by crashes.
 """
 
 from __future__ import annotations
 
+import math
+
 import msgspec
 
-from swimnomad.scenario.expect.failures import DetectedCheck, FalsePositivesCheck
+from swimnomad.scenario.expect.failures import DetectedCheck, FalsePositivesCheck, FlapsCheck
 from swimnomad.scenario.runtime.kinds import Expectation, Scenario, TimedStep
 from swimnomad.scenario.spec.cluster import StallSpec
 from swimnomad.scenario.steps.links import StallStep
@@ -29,6 +31,8 @@ def demonstration(name: str, targets: Targets, timings: Timings) -> Scenario:
 
     It uses only settings that the product has, so a scaled-down cluster has shorter suspicions.
     """
+    if targets.scenario is not None:
+        return _with_settings(targets.scenario, name, targets, timings)
     members = min(targets.members, MEMBERS_MAX)
     steps: list[TimedStep] = []
     pause = BEFORE
@@ -51,6 +55,22 @@ def demonstration(name: str, targets: Targets, timings: Timings) -> Scenario:
         network=msgspec.structs.replace(targets.network, stalls=()),
         steps=tuple(steps),
         expect=(*detected, Expectation(FalsePositivesCheck(0), always=True)),
+    )
+
+
+def _with_settings(given: Scenario, name: str, targets: Targets, timings: Timings) -> Scenario:
+    """Return the user's scenario with these settings, and a check that no node flaps."""
+    has_check = any(one.word == "flaps" for one in given.expect)
+    # A longer suspicion must not pass the check by outlasting the run.
+    longer = timings.suspicion_least(targets.members) - targets.current.suspicion_least(
+        targets.members
+    )
+    return msgspec.structs.replace(
+        given,
+        name=name,
+        cluster=targets.cluster(timings, targets.members),
+        duration=given.duration and given.duration + max(math.ceil(longer), 0),
+        expect=given.expect if has_check else (*given.expect, Expectation(FlapsCheck())),
     )
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+import statistics
 from dataclasses import dataclass, field
 
 import msgspec
@@ -19,6 +20,10 @@ from swimnomad.tools.tune.trials import OutageKind
 ERROR = 0.025
 """Error probability of a bound at a fixed number of trials. It is half of the advertised 5%,
 because the search looks at the bound repeatedly and stops when it is low enough."""
+FLAPS, LEADER_CHANGES, STEPS = "flaps", "leader-changes", "steps"
+"""The names of a scenario's targets. The last is missed if most runs end early at a failed step."""
+INSTABILITY = frozenset({"false-verdicts", FLAPS, LEADER_CHANGES})
+"""The targets that are missed because the settings tolerate too little."""
 
 
 class Figures(Value, frozen=True):
@@ -27,19 +32,28 @@ class Figures(Value, frozen=True):
     Attributes:
         detection: Seconds until all members had detected the slowest crash; infinity on timeout.
         false_positives: Estimated disturbances per second in which a live member is marked failed.
+            NaN for a scenario, which does not say how often its faults occur.
         false_positives_max: Upper bound on that rate at 95% confidence, including the stalls that
             a measurement of the network cannot exclude.
         is_counted: Whether the bound is exact rather than extrapolated.
         bandwidth: Idle traffic per member, in bytes per second.
         crashes: Number of simulated crashes.
-        trials: Number of simulated stalls, loss bursts and failed probes.
+        trials: Number of simulated stalls, loss bursts and failed probes, or runs of the scenario.
         failed_trials: Number of these in which a live member was marked failed.
         failure_events_max: `false_positives_max`, counting every observer's failure event; None
             if no trial failed.
         longest_pause: Longest pause of one member that caused no failure event, in seconds; None
-            if the search was stopped before measuring it.
-        longest_stall: The same for a stall of the whole network, up to `longest_pause`.
+            if it was not measured.
+        longest_stall: The same for a stall of the whole network, or of one member if the user's
+            stalls are. Without a scenario, it is at most `longest_pause`.
         survival_trials: Number of trials behind each of these two figures.
+        typical_detection: Median seconds until all members had detected a crash.
+        flaps: Mean number of flaps in a run of the scenario; None without one.
+        leader_changes: The same for elections, except after a kill, a leave or a partition; None
+            without servers.
+        failover: Longest time from killing the leader until the servers agreed on another, in
+            seconds; infinity on timeout, and None if it was not measured.
+        typical_failover: The median of these times.
     """
 
     detection: float
@@ -54,6 +68,11 @@ class Figures(Value, frozen=True):
     longest_pause: float | None
     longest_stall: float | None
     survival_trials: int
+    typical_detection: float = math.nan
+    flaps: float | None = None
+    leader_changes: float | None = None
+    failover: float | None = None
+    typical_failover: float | None = None
 
 
 @dataclass(eq=False)
@@ -64,10 +83,12 @@ class Scorecard:
         targets: The product, its network and the targets.
         timings: The settings.
         missed_refutation: Probability that gossip fails to bring a refutation to a given member.
-        expected_detection: Closed-form detection time in seconds, if gossip reaches every member.
         bandwidth: Idle traffic per member, in bytes per second; None until measured.
         crashes: Detection time of each crash in seconds; infinity on timeout.
         results: The trials of each cause. A cause without any counts as certain to cause a flap.
+        runs: The runs of the user's scenario.
+        failovers: Duration of each failover in seconds; infinity on timeout.
+        is_flapping: Whether the search has given up on confirming the false positive target.
         survives: The longest outage of each kind that caused no failure event, in seconds.
         survival_trials: Number of trials behind each entry of `survives`.
         is_complete: Whether the detection time and the bound have all their runs.
@@ -76,10 +97,12 @@ class Scorecard:
     targets: Targets
     timings: Timings
     missed_refutation: float
-    expected_detection: float
     bandwidth: float | None = None
     crashes: list[float] = field(default_factory=list)
     results: dict[FalsePositiveCause, list[TrialResult]] = field(default_factory=dict)
+    runs: list[TrialResult] = field(default_factory=list)
+    failovers: list[float] = field(default_factory=list)
+    is_flapping: bool = False
     survives: dict[OutageKind, float] = field(default_factory=dict)
     survival_trials: int = 0
     is_complete: bool = False
@@ -130,15 +153,30 @@ class Scorecard:
 
     @property
     def unmet(self) -> tuple[str, ...]:
-        """The names of the targets that the simulated figures miss."""
-        return tuple(name for name, ratio in self.ratios().items() if ratio > 1)
+        """The names of the targets that the simulated figures miss, or do not yet confirm."""
+        names = [name for name, ratio in self.ratios().items() if ratio > 1]
+        names += [FLAPS] * any(one.flaps for one in self.runs)
+        names += [LEADER_CHANGES] * any(one.elections for one in self.runs)
+        names += [STEPS] * (2 * sum(one.has_failed_step for one in self.runs) > len(self.runs))
+        return tuple(names)
 
     @property
-    def improvable(self) -> tuple[str, ...]:
-        """The missed targets, except a detection time that the product's fixed timings dictate."""
-        # Detection is much slower than expected if gossip is too sparse, which can be tuned.
-        is_fixed = self.targets.probes_fixed and self.detection < 1.25 * self.expected_detection
-        return tuple(name for name in self.unmet if name != "detect-within" or not is_fixed)
+    def missed(self) -> set[str]:
+        """The unmet targets that more trials would not confirm."""
+        return {name for name in self.unmet if name != "false-verdicts" or self.is_flapping}
+
+    @property
+    def instability(self) -> float:
+        """Flaps and elections per run, or the estimated false positives per second."""
+        if self.runs:
+            return statistics.fmean(len(one.flaps) + len(one.elections) for one in self.runs)
+        rates = (cause.per_second * self.probability(cause).best for cause in self.results)
+        return math.inf if self.targets.scenario else math.fsum(rates)
+
+    def is_beaten_somewhere_by(self, other: Scorecard) -> bool:
+        """Return whether other settings do better on at least one target that these miss."""
+        own, theirs = self.ratios(), other.ratios()
+        return any(theirs.get(name, name in other.unmet) < own.get(name, 1) for name in self.unmet)
 
     def figures(self) -> Figures:
         """Summarize the measurements."""
@@ -157,7 +195,7 @@ class Scorecard:
             for cause, results in self.results.items()
             if results
         )
-        return Figures(
+        figures = Figures(
             detection=self.detection,
             false_positives=best,
             false_positives_max=upper + self.targets.unseen_rate,
@@ -170,4 +208,20 @@ class Scorecard:
             longest_pause=self.survives.get("pause"),
             longest_stall=self.survives.get("stall"),
             survival_trials=self.survival_trials,
+            typical_detection=statistics.median(self.crashes or [math.nan]),
+            failover=max(self.failovers, default=None),
+            typical_failover=statistics.median(self.failovers) if self.failovers else None,
+        )
+        if self.targets.scenario is None:
+            return figures
+        runs = len(self.runs)
+        elections = sum(len(one.elections) for one in self.runs)
+        return msgspec.structs.replace(
+            figures,
+            false_positives=math.nan,
+            false_positives_max=math.nan,
+            trials=runs,
+            failed_trials=sum(bool(one.flaps) for one in self.runs),
+            flaps=sum(len(one.flaps) for one in self.runs) / runs if runs else None,
+            leader_changes=elections / runs if runs and self.targets.has_servers else None,
         )

@@ -1,6 +1,7 @@
-"""The search: evaluate the current settings, then one candidate at a time until one passes.
+"""The search: evaluate the current settings, then one candidate at a time.
 
-Each candidate gets its cheapest runs first, and is dropped as soon as it misses a target. Runs are
+A candidate is first screened with a few runs, and dropped as soon as it misses a target. Only the
+best one gets all its runs; if it fails them, the search continues with the others. Runs are
 requested in batches whose sizes depend only on earlier results, so the outcome depends on the seed
 and not on the number of workers, unless the time limit is reached.
 """
@@ -9,7 +10,7 @@ from __future__ import annotations
 
 import math
 from collections import Counter
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 from contextlib import closing, suppress
 from typing import Literal, Self
 
@@ -28,11 +29,11 @@ from swimnomad.tools.tune.causes import (
 )
 from swimnomad.tools.tune.distributions import quantile
 from swimnomad.tools.tune.estimates import ClosedForms
-from swimnomad.tools.tune.scorecard import Scorecard
+from swimnomad.tools.tune.scorecard import FLAPS, INSTABILITY, LEADER_CHANGES, STEPS, Scorecard
 from swimnomad.tools.tune.simulation import Trial, TrialResult, run_trial
 from swimnomad.tools.tune.targets import Targets
 from swimnomad.tools.tune.timings import Timings
-from swimnomad.tools.tune.trials import OutageKind, Trials, choose_simulator
+from swimnomad.tools.tune.trials import OutageKind, Trials, choose_simulator, longest_outage
 
 SearchState = Literal["complete", "time is over", "interrupted"]
 
@@ -40,17 +41,25 @@ SEEDS_APART = 10_000_000
 """Distance between the run seeds of two searches."""
 SERIES_APART = 10_000
 """Distance between the run seeds of two series of trials within a search."""
-SEARCH_FRACTION = 0.75
-"""Fraction of the time limit for candidates; the rest is for the figures of the best one."""
+SEARCH_FRACTION, FIGURES_FRACTION = 0.7, 0.9
+"""Fractions of the time limit that end the search for candidates, and the runs of the best one.
+The rest is for the longest pause and stall."""
 CLEAR_ROUNDS = 3
 """Margin in probe intervals above which half of the crashes confirm a detection target. With each
 interval, it is e times rarer that no member has probed the crashed one."""
-RATE_EXPONENT = 0.25
-"""Exponent that makes ratios of false positive rates comparable with the other ratios."""
-WORTH_A_CHANGE = 0.9
-"""Fraction of the current settings' worst miss that others must beat, if they also miss."""
+GOSSIP_TARGETS = frozenset({"detect-within", "bandwidth", "false-verdicts", FLAPS, STEPS})
+RAFT_TARGETS = frozenset({LEADER_CHANGES, STEPS})
+STAGES_MAX = 4
+FEW_CRASHES = 6
+"""Number of crashes for a candidate's typical detection time."""
+FEW_RUNS = 4
+"""Number of trials after which a candidate may first be dropped."""
+SCENARIO_NODE_SECONDS = 200_000
+"""Simulated node-seconds for the runs of a scenario that confirm a candidate."""
 SHORTER: dict[OutageKind, float] = {"pause": 0.88, "stall": 0.6}
 """Ratio of each outage that is tried to the previous, failed one."""
+SLIGHTLY_SHORTER: dict[OutageKind, float] = {"pause": 0.95, "stall": 0.85}
+"""The same above the length of the user's outages, where it determines the margin."""
 OUTAGE_MIN = 0.2
 """Shortest outage that is tried, in seconds."""
 
@@ -59,10 +68,10 @@ class Effort(Value, frozen=True):
     """The budget of a search.
 
     Attributes:
-        candidates: Maximum number of candidates to simulate.
+        candidates: Maximum number of candidates to simulate for one set of targets.
         crashes: Maximum number of crashes behind a detection time.
         first_trials: Initial number of trials for each cause of false positives.
-        trials: Maximum number of trials for each cause.
+        trials: Maximum number of trials for each cause, or of runs of a scenario.
         survival_trials: Number of outages that the settings must survive.
     """
 
@@ -73,14 +82,19 @@ class Effort(Value, frozen=True):
     survival_trials: int
 
     @classmethod
-    def for_size(cls, members: int) -> Self:
+    def of(cls, targets: Targets) -> Self:
         """Return the default budget, which has more runs for smaller clusters."""
+        members = targets.members
         cost = 0.004 * members + 0.0002 * members**2  # CPU-seconds for one stall
 
         def runs(seconds: float, least: int, most: int) -> int:
             return min(max(round(seconds / cost), least), most)
 
-        return cls(6, runs(10, 100, 300), runs(2, 6, 24), runs(35, 48, 400), runs(3, 6, 60))
+        if targets.scenario is not None:
+            affordable = SCENARIO_NODE_SECONDS / (members * max(targets.scenario.duration, 120))
+            trials = min(max(round(affordable), 20), 100)
+            return cls(40, 100, min(12, trials // 2), trials, runs(1.5, 6, 40))
+        return cls(40, runs(10, 100, 300), runs(2, 6, 24), runs(35, 48, 400), runs(3, 6, 60))
 
 
 class TuneProgress(Value, frozen=True):
@@ -120,25 +134,31 @@ class SettingsSearch:
         self._store = store
         self._first_seed = seed * SEEDS_APART
         self._on = on
-        self._effort = effort or Effort.for_size(targets.members)
+        self._effort = effort or Effort.of(targets)
         self._used = used
         self._deadline = SEARCH_FRACTION
         self._on_progress = on_progress
         self._estimates = ClosedForms(targets)
-        self.tried: list[Scorecard] = []
+        self.tried: dict[Timings, Scorecard] = {}
         """The scorecard of each set of timings, starting with the current ones."""
-        self.current = self._add(targets.current)
-        self._chosen: Scorecard | None = None
+        self.current = self._scorecard(targets.current)
+        self.alternatives: list[Scorecard] = []
+        """The product's other profiles, or the best settings that meet all targets but one."""
+        self._favourite: Scorecard | None = None
 
     def run(self) -> None:
         """Run the search. Its results stay consistent if it is interrupted."""
         try:
-            self._search()
+            with suppress(_OutOfTime):
+                self._search()
+            self._deadline = FIGURES_FRACTION
+            with suppress(_OutOfTime):
+                for scorecard in filter(None, (self._favourite, *self.alternatives)):
+                    self._evaluate(scorecard)
             self._deadline = 1.0
-            self._chosen = self.best
-            for scorecard in self.shown if self.state == "complete" else ():
-                self._evaluate(scorecard, is_shown=True)
-            for kind in SHORTER:
+            for scorecard in self.shown if self.targets.has_servers else ():
+                self._add_failovers(scorecard)
+            for kind in self.outage_kinds:
                 for scorecard in self.shown:
                     self._find_survival(scorecard, kind)
         except _OutOfTime:
@@ -148,78 +168,145 @@ class SettingsSearch:
 
     @property
     def best(self) -> Scorecard:
-        """The settings that miss the fewest targets by the least."""
-
-        def rank(scorecard: Scorecard) -> tuple[int, float]:
-            ratios, unmet = scorecard.ratios(), scorecard.improvable
-            if "false-verdicts" in unmet:
-                # The bound mostly reflects the number of trials, which differs between candidates.
-                rate = scorecard.figures().false_positives / self.targets.simulated_rate
-                ratios["false-verdicts"] = (1 + rate) ** RATE_EXPONENT
-            worst = max((ratios[name] for name in unmet), default=1.0)
-            return len(unmet), worst * (WORTH_A_CHANGE if scorecard is self.current else 1.0)
-
-        usable = (one for one in self.tried if one.is_usable)
-        return self._chosen or min(usable, key=rank, default=self.current)
+        """The settings that are confirmed to meet all targets, or else the current ones."""
+        one = self._favourite
+        return one if one and one.is_complete and not one.unmet else self.current
 
     @property
     def shown(self) -> list[Scorecard]:
-        """The best settings, any other profiles of a product without settings, and the current."""
-        profiles = [] if self.targets.tunable else self.tried[1:]
-        return [one for one in dict.fromkeys((self.best, *profiles, self.current)) if one.is_usable]
+        """The best settings, the alternatives, and the current settings."""
+        others = [one for one in self.alternatives if one.is_usable and one is not self.current]
+        if self.targets.tunable:
+            others = [one for one in others if self.current.is_beaten_somewhere_by(one)]
+        return list(dict.fromkeys((self.best, *others, self.current)))
+
+    @property
+    def outage_kinds(self) -> list[OutageKind]:
+        """The outages whose longest harmless duration is measured."""
+        has_stalls = self.targets.scenario is None or longest_outage(self.targets, "stall")
+        return ["pause", "stall"] if has_stalls else ["pause"]
 
     def trials_of(self, scorecard: Scorecard) -> Trials:
         """Return the factory for the trials of these settings."""
         return Trials(self.targets, scorecard.timings, self._on)
 
-    def _add(self, timings: Timings) -> Scorecard:
-        missed = self._estimates.missed_refutation(timings)
-        expected = self._estimates.detection(timings)
-        self.tried.append(Scorecard(self.targets, timings, missed, expected))
-        return self.tried[-1]
+    def _scorecard(self, timings: Timings) -> Scorecard:
+        if timings not in self.tried:
+            missed = self._estimates.missed_refutation(timings)
+            self.tried[timings] = Scorecard(self.targets, timings, missed)
+        return self.tried[timings]
 
     def _search(self) -> None:
-        with suppress(_OutOfTime):
-            self._evaluate(self.current, is_shown=True)
-            if self.targets.has_target and not self.current.unmet:
-                return
-            if not self.targets.tunable:
-                for profile in self.targets.definition.profiles:
-                    if profile != self.targets.profile:
-                        self._evaluate(self._add(self.targets.timings_of(profile)), is_shown=True)
-                return
-            candidates = Candidates(self.targets)
-            while self.tried[-1].improvable and len(self.tried) <= self._effort.candidates:
-                timings = candidates.propose(self.tried)
-                if timings is None:
-                    return
-                self._evaluate(self._add(timings), is_shown=False)
-
-    def _evaluate(self, scorecard: Scorecard, *, is_shown: bool) -> None:
-        """Measure traffic, detection and false positives. Stop at a miss, unless `is_shown`."""
-        if scorecard.is_complete:
+        targets = self.targets
+        self._evaluate(self.current)
+        if targets.has_target and not self.current.unmet:
             return
+        if not targets.tunable:
+            for profile in targets.definition.profiles:
+                self.alternatives.append(self._scorecard(targets.timings_of(profile)))
+                self._evaluate(self.alternatives[-1])
+        self._favourite = self._solve()
+        if self._favourite is None and targets.tunable:
+            self._find_alternatives()
 
-        def is_dropped(*targets: str) -> bool:
-            return not is_shown and any(name in scorecard.improvable for name in targets)
+    def _solve(self, *ignored: str) -> Scorecard | None:
+        """Return the cheapest settings that meet all targets except the ignored ones."""
+        found: Scorecard | None = self.current
+        gossip, raft = GOSSIP_TARGETS - {*ignored}, RAFT_TARGETS - {*ignored}
+        # Gossip and Raft have separate timings, but the runs for one can show a miss of the other.
+        for _ in range(STAGES_MAX):
+            if found is None:
+                break
+            self._evaluate(found, gossip | raft)
+            if found.missed <= {*ignored}:
+                return found
+            wanted = gossip if found.missed & gossip else raft
+            found = self._bisect(Candidates(found, wanted), wanted, is_final=not ignored)
+        return None
+
+    def _bisect(
+        self, candidates: Candidates, wanted: Collection[str], *, is_final: bool
+    ) -> Scorecard | None:
+        """Return the cheapest of the candidates that meets these targets in all its runs."""
+        limit, is_screening = len(self.tried) + self._effort.candidates, True
+        while True:
+            misses = {key: one.missed.intersection(wanted) for key, one in self.tried.items()}
+            best = candidates.best(misses)
+            if is_final:
+                self._favourite = None if best is None else self.tried[best]
+            if len(self.tried) < limit and (timings := candidates.propose(misses)):
+                self._evaluate(self._scorecard(timings), wanted, is_screening=is_screening)
+                continue
+            if best is None:
+                return None
+            self._evaluate(self.tried[best], wanted)
+            if self.tried[best].missed.isdisjoint(wanted):
+                return self.tried[best]
+            is_screening = False  # The failures are too rare for a few runs to show them.
+
+    def _find_alternatives(self) -> None:
+        """Find what the user gets by giving up each target in turn."""
+        limits = [name for name in self.current.ratios() if name not in INSTABILITY]
+        unstable = sorted(self.current.missed & INSTABILITY)
+        choices = [*([name] for name in limits), limits, *([name] for name in unstable)]
+        for ignored in dict.fromkeys(map(tuple, filter(None, choices))):
+            if not self.current.missed <= {*ignored} and (found := self._solve(*ignored)):
+                self.alternatives.append(found)
+        fitting = [one for one in self.tried.values() if one.missed <= INSTABILITY]
+        calmest = min(fitting, key=lambda one: one.instability, default=self.current)
+        if calmest.instability < self.current.instability / 2 and not self.targets.scenario:
+            self.alternatives.append(calmest)
+
+    def _evaluate(
+        self, scorecard: Scorecard, wanted: Collection[str] = (), *, is_screening: bool = False
+    ) -> None:
+        """Measure traffic, detection and stability, and stop when one of `wanted` is missed.
+
+        Without `wanted`, the settings get the runs that their row in the answer needs.
+        """
+        effort, targets = self._effort, self.targets
+
+        def is_dropped() -> bool:
+            return not scorecard.missed.isdisjoint(wanted)
 
         if scorecard.bandwidth is None:
             self._measure_idle(scorecard)
-        self._add_crashes(scorecard, self._effort.crashes // 5)
-        if is_dropped("bandwidth", "detect-within"):
+        is_timed = not wanted or (targets.detect_within and "detect-within" in wanted)
+        self._add_crashes(scorecard, FEW_CRASHES)
+        for count in (FEW_RUNS, effort.first_trials):
+            if not is_dropped():
+                self._add_runs(scorecard, count, wanted)
+                self._add_trials(scorecard, dict.fromkeys(scorecard.results, count))
+                scorecard.is_flapping |= self._is_hopeless(scorecard)
+        if is_timed and not is_dropped():
+            self._add_crashes(scorecard, effort.crashes // 5)
+        if is_screening or is_dropped():
             return
-        self._add_trials(scorecard, dict.fromkeys(scorecard.results, self._effort.first_trials))
-        if not is_shown and self._is_hopeless(scorecard):
-            return
-        self._add_crashes(scorecard, self._effort.crashes // 2)
-        margin = (self.targets.detect_within or math.inf) - scorecard.detection
-        if 0 <= margin < CLEAR_ROUNDS * scorecard.timings.probe_interval:
-            self._add_crashes(scorecard, self._effort.crashes)
-        if is_dropped("detect-within"):
-            return
-        while more := self._more_trials(scorecard, is_shown=is_shown):
+        if is_timed:
+            self._add_crashes(scorecard, effort.crashes // 2)
+            margin = (targets.detect_within or math.inf) - scorecard.detection
+            if 0 <= margin < CLEAR_ROUNDS * scorecard.timings.probe_interval:
+                self._add_crashes(scorecard, effort.crashes)
+            if is_dropped():
+                return
+        self._add_runs(scorecard, effort.trials, wanted or INSTABILITY)
+        while more := self._more_trials(scorecard, is_shown=not wanted):
             self._add_trials(scorecard, more)
-        scorecard.is_complete = is_shown or not scorecard.improvable
+        scorecard.is_flapping = "false-verdicts" in scorecard.unmet
+        scorecard.is_complete |= not wanted
+
+    def _add_runs(self, scorecard: Scorecard, total: int, wanted: Collection[str]) -> None:
+        """Run the user's scenario up to this total, or until one of these targets is missed."""
+        trials, runs = self.trials_of(scorecard), scorecard.runs
+        while self.targets.scenario and len(runs) < total and scorecard.missed.isdisjoint(wanted):
+            end = min(len(runs) + (2 * FEW_RUNS if runs else FEW_RUNS), total)
+            seeds = (self._seed(4, number) for number in range(len(runs), end))
+            runs += self._run(scorecard, [trials.scenario(seed) for seed in seeds])
+
+    def _add_failovers(self, scorecard: Scorecard) -> None:
+        trials, count = self.trials_of(scorecard), self._effort.crashes // 5
+        results = self._run(scorecard, [trials.failover(self._seed(5, n)) for n in range(count)])
+        scorecard.failovers = [one.detections[-1] or math.inf for one in results]
 
     def _measure_idle(self, scorecard: Scorecard) -> None:
         """Measure the traffic, and derive the causes of false positives."""
@@ -239,7 +326,8 @@ class SettingsSearch:
             *burst_causes(self.targets, scale * results[-1].burst_rate),
             *([FalsePositiveCause("suspicion", rate)] if rate else ()),
         ]
-        scorecard.results = {cause: [] for cause in _merged(causes)}
+        if self.targets.scenario is None:
+            scorecard.results = {cause: [] for cause in _merged(causes)}
         scorecard.bandwidth = results[0].bandwidth
 
     def _add_crashes(self, scorecard: Scorecard, total: int) -> None:
@@ -289,8 +377,9 @@ class SettingsSearch:
         total = 0.0
         for cause, results in scorecard.results.items():
             found = scorecard.probability(cause)
-            if any(one.failure_events for one in results):
-                total += cause.per_second * found.best
+            if failed := sum(one.failure_events > 0 for one in results):
+                # One failure may be bad luck, and must not rule out the rungs below.
+                total += cause.per_second * (failed - 1) / len(results)
             else:
                 counted = upper_bound(0, self._effort.trials, scorecard.confidence)
                 total += cause.per_second * (min(counted, found.best) if results else 1.0)
@@ -306,19 +395,27 @@ class SettingsSearch:
         else:
             failed = SHORTER[kind] * min(self._failed_stalls(scorecard), default=math.inf)
             seconds = min(scorecard.survives["pause"], failed)
+        outage = longest_outage(self.targets, kind)
+        yours = outage.length if outage else math.inf
+        if outage and kind == "stall" and self.targets.scenario:
+            seconds = max(seconds, 2 * yours)  # Unconfirmed suspicions outlast the longest pause.
         series = 2 if kind == "pause" else 3
-        while (seconds := _two_digits(seconds)) >= OUTAGE_MIN:
+        while (seconds := _in_tenths(seconds)) >= OUTAGE_MIN:
             done = 0
             while done < count:
                 numbers = range(done, min(2 * done + 1, count))
                 batch = [trials.survival(kind, seconds, self._seed(series, n)) for n in numbers]
-                if any(one.failure_events for one in self._run(scorecard, batch)):
+                results = self._run(scorecard, batch)
+                if any(one.failure_events or one.flaps or one.elections for one in results):
                     break
                 done = numbers.stop
             else:
                 scorecard.survives[kind] = seconds
                 return
-            seconds *= SHORTER[kind]
+            if seconds > yours:
+                seconds = max(SLIGHTLY_SHORTER[kind] * seconds, yours)
+            else:
+                seconds *= SHORTER[kind]
         scorecard.survives[kind] = 0.0
 
     def _failed_stalls(self, scorecard: Scorecard) -> Iterable[float]:
@@ -368,6 +465,6 @@ def _merged(causes: Iterable[FalsePositiveCause]) -> list[FalsePositiveCause]:
     return [replace(one, per_second=count * one.per_second) for one, count in counts.items()]
 
 
-def _two_digits(seconds: float) -> float:
-    """Round a duration down to a tenth of a second, or from 10 s to a whole second."""
-    return float(math.floor(seconds)) if seconds >= 10 else math.floor(10 * seconds + 1e-9) / 10
+def _in_tenths(seconds: float) -> float:
+    """Round a duration down to a tenth of a second."""
+    return math.floor(10 * seconds + 1e-9) / 10

@@ -3,79 +3,87 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Iterator
 
 from swimnomad.base.durations import duration_text
 from swimnomad.tools.tune.advice import Advice, Option, row_name
+from swimnomad.tools.tune.conclusion import outage_text, time_text
 from swimnomad.tools.tune.limits import rounded
 from swimnomad.tools.tune.scorecard import Figures
-from swimnomad.tools.tune.search import OUTAGE_MIN, TuneProgress
+from swimnomad.tools.tune.search import TuneProgress
 from swimnomad.tools.tune.targets import MONTH, Targets
 from swimnomad.tools.tune.timings import Timings
+from swimnomad.tools.tune.trials import longest_outage
 
-HEADINGS = (
-    *("", "detection", "false positives/month", "traffic/member"),
-    *("longest pause", "longest stall"),
-)
 RATE_SHOWN_MIN = 0.01
 
 
-def rows(advice: Advice) -> Iterator[tuple[str, ...]]:
-    """Yield the table rows: the targets, then each option with its results."""
+def table(advice: Advice) -> list[tuple[str, ...]]:
+    """Return the headings and rows: the settings that differ, then the figures of each option."""
     targets = advice.targets
+    current = next(one for one in advice.options if one.timings == targets.current)
+    options = [current, *(one for one in advice.options if one is not current)]
+    changed = {name for one in options for name in one.timings.changes_from(targets.current)}
+    columns = [
+        {"": row_name(one, targets), **_settings(one, targets, changed), **_figures(one, targets)}
+        for one in options
+    ]
     if targets.has_target:
-        yield "target", *_wanted(targets), "", ""
-    for one in advice.options:
-        yield row_name(one, targets), *_figures(one, targets)
+        columns.append({"": "target", **_wanted(targets)})
+    return [(name, *(column.get(name, "") for column in columns)) for name in columns[0]]
 
 
-def change_rows(advice: Advice) -> Iterator[tuple[str, str, str]]:
-    """Yield the product's name, the current value and the new value of each setting to change."""
-    targets = advice.targets
-    if advice.profile != targets.profile:
-        yield "profile", targets.profile, advice.profile
-    before = targets.current.settings
-    for name, value in advice.changes.items():
-        yield targets.definition.settings[name], _value(before[name]), _value(value)
+def _settings(one: Option, targets: Targets, changed: set[str]) -> dict[str, str]:
+    if not targets.tunable:
+        return {"profile": one.timings.profile} if changed else {}
+    values = {name: value for name, value in one.timings.settings.items() if name in changed}
+    return {name: _value(value) for name, value in targets.definition.own_names(values).items()}
 
 
-def _wanted(targets: Targets) -> tuple[str, str, str]:
+def _wanted(targets: Targets) -> dict[str, str]:
     within, rate, bandwidth = targets.detect_within, targets.false_verdicts, targets.bandwidth
-    return (
-        "any" if within is None else f"{within:g} s",
-        "any" if rate is None else f"{rounded(rate * MONTH)}",
-        "any" if bandwidth is None else f"{bandwidth:,.0f} B/s",
-    )
+    return {
+        "slowest detection": "any" if within is None else f"{within:g} s",
+        "false positives/month": "any" if rate is None else f"{rounded(rate * MONTH)}",
+        "flaps/run": "0",
+        "elections/run": "0",
+        "traffic/member": "any" if bandwidth is None else f"{bandwidth:,.0f} B/s",
+    }
 
 
-def _figures(one: Option, targets: Targets) -> tuple[str, ...]:
+def _figures(one: Option, targets: Targets) -> dict[str, str]:
     figures, network = one.figures, targets.network
-    detection = "timed out" if math.isinf(figures.detection) else f"{figures.detection:.1f} s"
-    rate, stall = false_positives_text(figures), _outage(figures.longest_stall)
-    if figures.longest_stall and figures.longest_stall == figures.longest_pause:
-        stall = f"at least {stall}"
-    if one.storm_members < targets.members:
-        size = f" ({one.storm_members} members)"
+    cells = {
+        "typical detection": time_text(figures.typical_detection),
+        "slowest detection": _marked(time_text(figures.detection), "detect-within" in one.unmet),
+    }
+    size = f" ({one.storm_members} members)" if one.storm_members < targets.members else ""
+    if targets.scenario is None:
+        rate = false_positives_text(figures)
         has_bursts = any(fields.burst for fields in (network, *network.links))
-        stall += size if figures.longest_stall is not None else ""
         rate += size if has_bursts or any(spec.of == "all" for spec in network.stalls) else ""
-    return (
-        _marked(detection, "detect-within" in one.unmet),
-        _marked(rate, "false-verdicts" in one.unmet),
-        _marked(f"{figures.bandwidth:,.0f} B/s", "bandwidth" in one.unmet),
-        _outage(figures.longest_pause),
-        stall,
-    )
+        cells["false positives/month"] = _marked(rate, "false-verdicts" in one.unmet)
+    else:
+        cells["flaps/run"] = _mean(figures.flaps)
+    if targets.has_servers:
+        cells["elections/run"] = _mean(figures.leader_changes)
+        cells["typical failover"] = time_text(figures.typical_failover)
+        cells["slowest failover"] = time_text(figures.failover)
+    cells["traffic/member"] = _marked(f"{figures.bandwidth:,.0f} B/s", "bandwidth" in one.unmet)
+    cells["longest pause"] = outage_text(figures.longest_pause)
+    if targets.scenario is None or longest_outage(targets, "stall"):
+        stall = outage_text(figures.longest_stall)
+        if figures.longest_stall and figures.longest_stall == figures.longest_pause:
+            stall = f"at least {stall}"
+        cells["longest stall"] = stall + (size if figures.longest_stall is not None else "")
+    return cells
+
+
+def _mean(count: float | None) -> str:
+    return "not measured" if count is None else _marked(rounded(count), count > 0)
 
 
 def _marked(text: str, is_unmet: bool) -> str:
     return f"{text} (!)" if is_unmet else text
-
-
-def _outage(seconds: float | None) -> str:
-    if seconds is None:
-        return "not measured"
-    return f"{seconds:g} s" if seconds else f"under {OUTAGE_MIN:g} s"
 
 
 def false_positives_text(figures: Figures) -> str:

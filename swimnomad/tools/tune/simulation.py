@@ -5,7 +5,7 @@ from __future__ import annotations
 import hashlib
 import math
 import random
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from functools import cache
 from pathlib import Path
 from typing import Literal
@@ -26,7 +26,12 @@ from swimnomad.scenario.run import excuse_grace, run_scenario
 from swimnomad.scenario.runner import Runner
 from swimnomad.scenario.runtime.backend import run_to_end
 from swimnomad.scenario.runtime.facts import Facts
+from swimnomad.scenario.runtime.fault_log import ENDS_PROCESS
+from swimnomad.scenario.runtime.flap_text import FAULT_NOUNS
+from swimnomad.scenario.runtime.flaps import Flap
 from swimnomad.scenario.runtime.kinds import Scenario
+from swimnomad.scenario.runtime.leadership import Leadership
+from swimnomad.scenario.runtime.result import Result
 from swimnomad.sim.collector import collected_rarely
 from swimnomad.sim.cores import gossip_node
 from swimnomad.tools.sweep.store import run_digest
@@ -39,13 +44,14 @@ class Trial(Value, frozen=True):
     Attributes:
         kind: `crashes` and `quiet` run the scenario to its end. The others start a disturbance
             after `scenario.settle` seconds: an `outage` is the scenario's steps, a `burst` is
-            a run of lost packets, and a `suspicion` is a single failed probe.
+            a run of lost packets, and a `suspicion` is a single failed probe. A `scenario` runs to
+            its end, and then until its suspicions and elections are decided.
         on: `sim` or `model`.
         burst_quantile: The quantile of a burst's length.
         stops_at_flap: Whether to stop at the first failure event, instead of counting them all.
     """
 
-    kind: Literal["crashes", "quiet", "outage", "burst", "suspicion"]
+    kind: Literal["crashes", "quiet", "outage", "burst", "suspicion", "scenario"]
     scenario: Scenario
     seed: int
     on: str = "sim"
@@ -80,6 +86,9 @@ class TrialResult(Value, frozen=True):
             more confirmation.
         exposure: Sum over the refuted suspicions of the probability that no push/pull would have
             ended the suspicion in time, had gossip failed to deliver the refutation.
+        flaps: The fault behind each flap in a scenario, such as `the pause on n4`.
+        elections: The fault behind each election that a longer timeout might have prevented.
+        failed_checks: The names of the scenario's failed steps and checks.
     """
 
     detections: tuple[float | None, ...] = ()
@@ -90,12 +99,22 @@ class TrialResult(Value, frozen=True):
     is_suspected: bool = True
     reserve: float | None = None
     exposure: float = 0.0
+    flaps: tuple[str, ...] = ()
+    elections: tuple[str, ...] = ()
+    failed_checks: tuple[str, ...] = ()
+
+    @property
+    def has_failed_step(self) -> bool:
+        """Whether the scenario ended before all its faults were injected."""
+        return any(name.startswith("step ") for name in self.failed_checks)
 
 
 def run_trial(trial: Trial) -> TrialResult:
     """Run a trial in this process."""
     if trial.on == "model" or trial.kind == "crashes":
         result = run_scenario(trial.scenario, trial.seed, on=trial.on, has_journal=False)
+        if trial.kind == "scenario":
+            return _scenario_result(result, result.flap_episodes, ())
         return TrialResult(
             detections=tuple(check.after_s for check in result.checks),
             bandwidth=result.load.bytes if result.load else 0.0,
@@ -104,7 +123,59 @@ def run_trial(trial: Trial) -> TrialResult:
         )
     with collected_rarely():
         cluster = _WatchedCluster(trial)
+        if trial.kind == "scenario":
+            return cluster.play()
+        cluster.open()
         return cluster.idle() if trial.kind == "quiet" else cluster.disturb()
+
+
+def _scenario_result(
+    result: Result, flaps: Iterable[Flap], elections: Iterable[str]
+) -> TrialResult:
+    return TrialResult(
+        flaps=tuple(
+            _fault_text(one.fault, one.fault_node) for one in flaps if not one.across_partition
+        ),
+        elections=tuple(elections),
+        failed_checks=tuple(check.name for check in result.checks if not check.passed),
+    )
+
+
+def _fault_text(word: str | None, node: str | None) -> str:
+    """Describe a fault, such as `the pause on n4`; return an empty string for none."""
+    if word is None:
+        return ""
+    noun = FAULT_NOUNS.get(word, f"{word} fault").removeprefix("a ")
+    return f"the {noun}" + (f" on {node}" if node else "")
+
+
+class _Elections(Leadership):
+    """Leadership that lists the faults behind the elections that were not necessary."""
+
+    def __init__(self, facts: Facts) -> None:
+        super().__init__()
+        self.faults: list[str] = []
+        self._log = facts.faults
+        self._terms: dict[str, tuple[str, float]] = {}
+        """The latest leader of each region, and when it was elected."""
+
+    def elected(self, now: float, node: str, region: str) -> None:
+        super().elected(now, node, region)
+        previous, since = self._terms.get(region, (None, now))
+        self._terms[region] = node, now
+        faults = [fault for fault in self._log.all if fault.end >= since]
+        # A leader that is elected again after other servers stopped had lost its quorum.
+        stops = [one for one in faults if one.word in ENDS_PROCESS]
+        if (
+            previous is None
+            or any(one.other_side is not None for one in faults)
+            or any(one.is_on(previous) or node == previous for one in stops)
+        ):
+            return
+        others = [one for one in faults if one not in stops]
+        fault = max(others, key=lambda one: (one.is_on(previous), one.start), default=None)
+        where = "the leader" if fault and fault.is_on(previous) else None
+        self.faults.append(_fault_text(fault.word if fault else None, where))
 
 
 class _ReportingFacts(Facts):
@@ -125,7 +196,9 @@ class _WatchedCluster:
         self._grace = excuse_grace(trial.scenario)
         self._facts = _ReportingFacts(self._grace)
         self._facts.on_ended = self._on_ended
-        self._backend = SimBackend(self._facts, trial.seed, has_journal=False)
+        self._facts.leadership = self._elections = _Elections(self._facts)
+        is_driven = any(step.background for step in trial.scenario.steps)
+        self._backend = SimBackend(self._facts, trial.seed, has_journal=False, is_driven=is_driven)
         self._world = self._backend.world
         self._runner = Runner(trial.scenario, self._backend, self._facts, trial.seed)
         self._open = 0
@@ -135,6 +208,27 @@ class _WatchedCluster:
         self._exposure = 0.0
         self._period = math.inf
         self._world.observers.append(self._on_event)
+
+    def play(self) -> TrialResult:
+        """Run the whole scenario, and continue until its outcome is certain.
+
+        Otherwise, any fault could be hidden by a suspicion timeout that outlasts the run.
+        """
+        world, tasks, cluster = self._world, self._backend.tasks, self._trial.scenario.cluster
+        run = self._runner.run()
+        result = run_to_end(run) if tasks is None else tasks.run(run)
+        probing, end = cluster.bound(result.nodes).probing, world.now + self._grace
+        # Probes that started during the last fault can still fail.
+        world.run_for(probing / 2)
+        regions = self._elections.regions.values()
+        while world.now < end and not self._facts.flaps.count:
+            if self._open <= 0 and all(one.leaderless_since is None for one in regions):
+                break
+            world.run_for(probing / 4)
+        return _scenario_result(result, self._facts.flaps.episodes, self._elections.faults)
+
+    def open(self) -> None:
+        """Start the cluster, for `idle` or `disturb`."""
         run_to_end(self._runner.open())
         self._nodes = [gossip_node(host.core) for host in self._world.hosts.values()]
         self._config = self._nodes[0].config

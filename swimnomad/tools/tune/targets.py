@@ -19,14 +19,18 @@ from swimnomad.base.names import Value
 from swimnomad.base.suggestions import choices, did_you_mean
 from swimnomad.base.texts import printable
 from swimnomad.errors import ConfigError, UsageError
+from swimnomad.protocol.swim.config import profile_settings
 from swimnomad.scenario.files.configuration import ProductConfig, read_configuration
+from swimnomad.scenario.files.loader import check_scenario, load_tree, read_tree
 from swimnomad.scenario.files.network_file import read_network
 from swimnomad.scenario.files.reading import Reader, is_empty
 from swimnomad.scenario.files.yaml_nodes import TEXT_BYTES_MAX, compose
 from swimnomad.scenario.products.catalog import product_named
 from swimnomad.scenario.products.product import Product, Profile
+from swimnomad.scenario.programs import for_simulator
+from swimnomad.scenario.runtime.kinds import Scenario
 from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster, StallSpec
-from swimnomad.scenario.spec.quantities import Share
+from swimnomad.scenario.spec.quantities import LARGE, Share
 from swimnomad.scenario.spec.units import parse_bytes, parse_duration
 from swimnomad.scenario.spec.wiring import network_problems
 from swimnomad.tools.tune.distributions import quantile
@@ -71,6 +75,7 @@ class Targets(Value, frozen=True):
         baseline: The name of the current settings in the answer: `current` if they come from a
             configuration, otherwise `defaults` or, if no product was named, the profile.
         assumptions: Sentences about what was assumed or ignored in the input.
+        scenario: The scenario in which no live node may flap and the leader must stay, if any.
     """
 
     members: int
@@ -83,6 +88,7 @@ class Targets(Value, frozen=True):
     settings: dict[str, object] = msgspec.field(default_factory=dict)
     baseline: str = "defaults"
     assumptions: tuple[str, ...] = ()
+    scenario: Scenario | None = None
 
     @property
     def definition(self) -> Product:
@@ -100,19 +106,21 @@ class Targets(Value, frozen=True):
         return self.timings_of(self.profile)
 
     @property
-    def tunable(self) -> tuple[str, ...]:
-        """The names of the timings that the product lets users change."""
-        return tuple(name for name in TUNED if name in self.definition.settings)
+    def has_servers(self) -> bool:
+        """Whether the cluster elects a leader."""
+        return self.scenario is not None and self.scenario.cluster.raft
 
     @property
-    def probes_fixed(self) -> bool:
-        """Whether neither a setting nor a profile can change the product's detection time."""
-        return "probe_interval" not in self.tunable and len(self.definition.profiles) == 1
+    def tunable(self) -> tuple[str, ...]:
+        """The names of the timings that the product lets users change."""
+        product = self.definition
+        known = product.changeable if self.has_servers else product.settings
+        return tuple(name for name in TUNED if name in known)
 
     @property
     def has_target(self) -> bool:
         """Whether there is anything to search for."""
-        return bool(self.detect_within or self.false_verdicts or self.bandwidth)
+        return bool(self.detect_within or self.false_verdicts or self.bandwidth or self.scenario)
 
     @property
     def unseen_rate(self) -> float:
@@ -142,13 +150,11 @@ class Targets(Value, frozen=True):
 
     def cluster(self, timings: Timings, members: int) -> ScenarioCluster:
         """Return a converged cluster of the product with these timings."""
-        return ScenarioCluster(
-            nodes=members,
-            product=self.product,
-            profile=timings.profile,
-            overrides={**self.settings, **timings.changes_from(self.timings_of(timings.profile))},
-            start="converged",
-        )
+        cluster = ScenarioCluster(nodes=members, product=self.product, start="converged")
+        if self.scenario is not None and members == self.members:
+            cluster = self.scenario.cluster
+        overrides = {**self.settings, **timings.changes_from(self.timings_of(timings.profile))}
+        return msgspec.structs.replace(cluster, profile=timings.profile, overrides=overrides)
 
 
 def parse_rate(text: str) -> float:
@@ -256,7 +262,10 @@ def display_name(key: str) -> str:
 
 
 def read_targets(
-    path: Path | None, options: Mapping[str, str], default_product: str = "consul"
+    path: Path | None,
+    options: Mapping[str, str],
+    default_product: str = "consul",
+    scenario: Path | None = None,
 ) -> Targets:
     """Read and validate the product, the network description and the targets.
 
@@ -264,6 +273,7 @@ def read_targets(
         path: A YAML file with the keys in `KEYS`, a product's configuration, or None.
         options: Command-line values by option name, without the dashes. They override the file.
         default_product: The product if neither `product` nor `current` is given.
+        scenario: A scenario file with the product, the cluster, the network and the faults.
 
     Raises:
         UsageError: If a value is missing or invalid.
@@ -281,6 +291,8 @@ def read_targets(
         found.pop("network", None)
     for key, text in options.items():
         found[key] = Path(text) if key == "current" else _from_option(key, text)
+    if scenario is not None:
+        return _for_scenario(scenario, found)
     if both := [key for key in OF_NETWORK if key in found and "network" in found]:
         raise UsageError(f"{both[0]} and network cannot be combined; set {both[0]} under network")
     network = found.pop("network", None) or NetworkSpec()
@@ -319,9 +331,60 @@ def read_targets(
         assumptions=tuple(notes),
         **{key.replace("-", "_"): one for key, one in found.items()},
     )
+    return _with_probes(targets, file)
+
+
+def _with_probes(targets: Targets, source: Path | None) -> Targets:
     if not targets.current.probe_interval:
-        raise UsageError(f"{file}: the probe interval is 0, which disables failure detection")
+        raise UsageError(f"{source}: the probe interval is 0, which disables failure detection")
     return targets
+
+
+def _for_scenario(path: Path, found: dict[str, Any]) -> Targets:
+    """Return the targets for a scenario; `found` has the values of the other options."""
+    for key in sorted(found.keys() - {*TARGETS, "current"}):
+        raise UsageError(f"--{key} cannot be combined with --scenario; set it in {path}")
+    scenario = _load_scenario(path)
+    cluster, notes = scenario.cluster, []
+    members, profile = sum(cluster.sizes.values()), cluster.profile
+    if not MEMBERS_MIN <= members <= MEMBERS_MAX:
+        raise UsageError(f"{path}: expected {MEMBERS_MIN} to {MEMBERS_MAX} nodes, got {members}")
+    plain, scaled = profile_settings(profile), profile_settings(profile, cluster.scale)
+    settings = {name: one for name, one in scaled.items() if one != plain[name]} | cluster.overrides
+    if "current" in found:
+        current = _configured(found["current"], cluster.definition, None)
+        settings, profile, notes = settings | current.settings, current.profile, [*current.notes]
+    if "false-verdicts" in found:
+        notes.append(
+            "The false positive rate was not used, because a scenario does not say how often its"
+            " faults occur. The target is no flap in any run."
+        )
+    targets = Targets(
+        members=members,
+        network=scenario.network,
+        detect_within=found.get("detect-within"),
+        bandwidth=found.get("bandwidth"),
+        profile=profile,
+        product=cluster.definition.name,
+        settings=settings,
+        baseline="current" if settings or "current" in found else "defaults",
+        assumptions=tuple(notes),
+        scenario=msgspec.structs.replace(
+            scenario, cluster=msgspec.structs.replace(cluster, scale=1.0)
+        ),
+    )
+    return _with_probes(targets, found.get("current", path))
+
+
+def _load_scenario(path: Path) -> Scenario:
+    """Load a scenario for the simulator, with the settings of any real program that it names."""
+    tree = read_tree(path)
+    given = load_tree(tree, path, None)
+    on = "model" if sum(given.cluster.sizes.values()) > LARGE else "sim"
+    if (scenario := for_simulator(given)) == given:
+        return load_tree(tree, path, on)  # Its errors have line numbers.
+    check_scenario(scenario, on)
+    return scenario
 
 
 def _defaults(product: Product, profile: Profile | None) -> ProductConfig:
@@ -372,6 +435,8 @@ def _is_configuration(path: Path) -> bool:
         keys = set(re.findall(r"^([\w-]+):", data.decode(errors="replace"), re.MULTILINE))
     if keys == {"profile"}:
         return path.suffix == ".json"  # the Serf agent's configuration
+    if "cluster" in keys and keys & {"steps", "expect", "duration"}:
+        raise UsageError(f"{path} is a scenario; pass it with --scenario")
     if "observed" in keys:
         raise UsageError(f"{path} is a measured network; pass it with --network")
     return not {key.replace("_", "-") for key in keys - {"profile"}} & _OWN_KEYS

@@ -13,7 +13,7 @@ from swimnomad.scenario.products.product import Profile
 
 
 class Timings(Value, frozen=True):
-    """A profile and the settings that matter for failure detection, in seconds or counts."""
+    """A profile and the settings that matter for flaps and elections, in seconds or counts."""
 
     gossip_interval: float
     gossip_nodes: int
@@ -23,6 +23,7 @@ class Timings(Value, frozen=True):
     suspicion_mult: int
     push_pull_interval: float
     profile: Profile
+    raft_multiplier: int = 1
 
     @classmethod
     def of(cls, values: Mapping[str, Any], profile: Profile) -> Self:
@@ -36,8 +37,9 @@ class Timings(Value, frozen=True):
 
     @property
     def common_settings(self) -> dict[str, object]:
-        """The six settings that Consul has, which an answer lists even if they are unchanged."""
-        return {name: one for name, one in self.settings.items() if name != "push_pull_interval"}
+        """The six gossip settings that Consul and the Go libraries have in common."""
+        others = ("push_pull_interval", "raft_multiplier")
+        return {name: one for name, one in self.settings.items() if name not in others}
 
     def changes_from(self, other: Timings) -> dict[str, object]:
         """Return the settings whose values differ from those in `other`."""

@@ -15,12 +15,17 @@ import msgspec
 from swimnomad.errors import UsageError
 from swimnomad.protocol.swim.pushpull import push_pull_interval
 from swimnomad.scenario.expect.failures import DetectedCheck
+from swimnomad.scenario.expect.servers import LeaderCheck
+from swimnomad.scenario.files.loader import check_scenario
 from swimnomad.scenario.files.model_vocabulary import model_network_problems
-from swimnomad.scenario.runtime.kinds import Expectation, Scenario, StepKind, TimedStep
+from swimnomad.scenario.files.validate import problems
+from swimnomad.scenario.products.agent_settings import RAFT_TYPES
+from swimnomad.scenario.runtime.kinds import Condition, Expectation, Scenario, StepKind, TimedStep
 from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster, StallSpec
 from swimnomad.scenario.spec.quantities import LARGE
 from swimnomad.scenario.spec.wiring import nodes_at, places_of
-from swimnomad.scenario.steps.links import StallStep
+from swimnomad.scenario.steps.links import HealStep, StallStep
+from swimnomad.scenario.steps.loops import all_steps
 from swimnomad.scenario.steps.nodes import KillStep, PauseStep
 from swimnomad.tools.tune.causes import FalsePositiveCause
 from swimnomad.tools.tune.distributions import quantile
@@ -29,7 +34,7 @@ from swimnomad.tools.tune.targets import Targets
 from swimnomad.tools.tune.timings import Timings
 
 OutageKind = Literal["pause", "stall"]
-"""A pause of one member's process, or a stall of the whole network."""
+"""A pause of one member's process, or a stall of the network."""
 
 STORM_MEMBERS_MAX = 200
 QUIET_MEMBER_SECONDS = 1500.0
@@ -40,6 +45,12 @@ MEMBERS_PER_CRASH = 10
 """Members per crash in one run. Killing a larger fraction would slow down detection."""
 WARM_UP_ROUNDS = 12
 """Maximum probe intervals before a crash or burst, which thus starts anywhere in a short pass."""
+FIRST_ELECTION = 6.0
+"""Seconds for three election rounds at a `raft_multiplier` of 1."""
+FAILOVER_LIMIT = 300.0
+"""Seconds after which a failover has timed out; an election round takes 20 s at most."""
+_WAIT_FOR_LEADER = TimedStep(HealStep(), after=Condition(LeaderCheck()))
+"""A step that only waits, so that the next can start at a random time after the election."""
 
 
 def choose_simulator(targets: Targets, on: str) -> str:
@@ -54,7 +65,21 @@ def choose_simulator(targets: Targets, on: str) -> str:
         return "sim"
     for problem in model_network_problems(_for_model(targets.network), ("global",)):
         raise UsageError(f"{problem.key}: {problem.text}; sim supports up to {LARGE} members")
+    if targets.scenario is not None:
+        check_scenario(targets.scenario, "model")
     return "model"
+
+
+def longest_outage(targets: Targets, kind: OutageKind) -> PauseStep | StallStep | None:
+    """Return the user's longest timed pause or stall; for a distribution, its 99th percentile."""
+    steps = [one.args for one in all_steps(targets.scenario.steps)] if targets.scenario else []
+    for spec in targets.network.stalls:
+        target = ("*" if spec.of == "all" else "random",)
+        length = round(quantile(spec.lasting, 0.99), 1)
+        steps.append(StallStep(lasting=length, target=target, packets=spec.packets))
+    timed = [one for one in steps if isinstance(one, PauseStep | StallStep) and one.length]
+    wanted = (one for one in timed if isinstance(one, PauseStep) == (kind == "pause"))
+    return max(wanted, key=lambda one: one.length, default=None)
 
 
 def _for_model(network: NetworkSpec) -> NetworkSpec:
@@ -89,11 +114,38 @@ class Trials:
             TimedStep(KillStep(("random",)), after=gap if number else first, id=name)
             for number, name in enumerate(names)
         )
-        limit = self._bound.probing + self._bound.detection
+        # A member that a stall keeps from the news learns of it only from a push/pull.
+        limit = self._bound.total + 2 * (self._targets.detect_within or 0.0)
         expect = tuple(Expectation(DetectedCheck(), within=limit, of=name) for name in names)
         scenario = self._scenario(self._targets.members, self._on)
         scenario = msgspec.structs.replace(scenario, steps=steps, expect=expect)
         return Trial("crashes", scenario, seed, self._on)
+
+    def failover(self, seed: int) -> Trial:
+        """Return a run that kills the leader and measures the time until there is another."""
+        scenario = self._scenario(self._targets.members, "sim", has_raft=True)
+        steps = (_WAIT_FOR_LEADER, TimedStep(KillStep(("leader",)), after=self._warm_up(seed, 1)))
+        expect = (Expectation(LeaderCheck(), within=FAILOVER_LIMIT),)
+        return Trial("crashes", msgspec.structs.replace(scenario, steps=steps, expect=expect), seed)
+
+    def scenario(self, seed: int) -> Trial:
+        """Return a run of the user's scenario."""
+        targets, given = self._targets, self._targets.scenario
+        assert given is not None
+        scenario = msgspec.structs.replace(
+            given,
+            cluster=targets.cluster(self._timings, targets.members),
+            expect=tuple(one for one in given.expect if one.word != "invariants"),
+            skip_idle=self._on == "sim",
+        )
+        if targets.has_servers:
+            # A higher multiplier delays the first election, which must not hide the faults.
+            settle = FIRST_ELECTION * self._timings.raft_multiplier
+            scenario = msgspec.structs.replace(scenario, settle=settle)
+        if self._on == "model":  # It cannot continue a run until the suspicions have ended.
+            duration = given.duration and given.duration + self._bound.detection
+            scenario = msgspec.structs.replace(scenario, duration=duration)
+        return Trial("scenario", scenario, seed, self._on)
 
     def quiet(self, seed: int, *, is_for_bursts: bool = False) -> Trial:
         """Return a run without disturbances. The model cannot measure the rate of bursts."""
@@ -124,14 +176,32 @@ class Trials:
 
     def survival(self, kind: OutageKind, seconds: float, seed: int) -> Trial:
         """Return a run with one outage of this length, which ends at the first failure event."""
-        members, on = self._size(is_storm=kind == "stall")
-        step: StepKind = StallStep(lasting=seconds)
-        if kind == "pause":
-            step = PauseStep(("random",), lasting=seconds)
+        yours = longest_outage(self._targets, kind)
+        step: StepKind = PauseStep(("random",), lasting=seconds)
+        if kind == "stall":
+            is_of_one = yours is not None and yours.target != ("*",)
+            step = StallStep(lasting=seconds, target=("random" if is_of_one else "*",))
+        if self._targets.scenario is not None and self._on == "sim":
+            if yours is not None:
+                own = msgspec.structs.replace(yours, lasting=seconds, every=None, times=None)
+                # It may refer to another step, or to a node that one starts.
+                step = step if any(problems(self._alone(own, seed), "sim")) else own
+            return Trial("scenario", self._alone(step, seed), seed)
+        members, on = self._size(is_storm=isinstance(step, StallStep) and step.target == ("*",))
         trial = self._outage(
             self._scenario(members, on, has_stalls=False), [TimedStep(step)], seed, on
         )
         return msgspec.structs.replace(trial, stops_at_flap=True)
+
+    def _alone(self, step: StepKind, seed: int) -> Scenario:
+        """Return the user's cluster with only this fault."""
+        has_raft = self._targets.has_servers
+        scenario = self._scenario(self._targets.members, "sim", has_stalls=False, has_raft=has_raft)
+        steps = (
+            *([_WAIT_FOR_LEADER] if has_raft else []),
+            TimedStep(step, after=self._warm_up(seed, 1)),
+        )
+        return msgspec.structs.replace(scenario, steps=steps, duration=step.length)
 
     def _outage(self, scenario: Scenario, steps: list[TimedStep], seed: int, on: str) -> Trial:
         # The start of the first pass is the worst time for an outage: the members that are
@@ -153,7 +223,13 @@ class Trials:
         return (self.storm_members, "sim") if is_storm else (self._targets.members, self._on)
 
     def _scenario(
-        self, members: int, on: str, *, has_stalls: bool = True, counts_bytes: bool = False
+        self,
+        members: int,
+        on: str,
+        *,
+        has_stalls: bool = True,
+        has_raft: bool = False,
+        counts_bytes: bool = False,
     ) -> Scenario:
         network = self._targets.network
         if on == "model":
@@ -161,6 +237,9 @@ class Trials:
         elif not has_stalls:
             network = msgspec.structs.replace(network, stalls=())
         cluster = self._targets.cluster(self._timings, members)
+        cluster = msgspec.structs.replace(cluster, start="converged", labels={})
+        if not has_raft:
+            cluster = _without_raft(cluster)
         if members < self._targets.members:
             cluster = self._with_full_size_timeouts(cluster, members)
         links = (network, *network.links)
@@ -181,6 +260,12 @@ class Trials:
             "push_pull_interval": period / push_pull_interval(1.0, members),
         }
         return msgspec.structs.replace(cluster, overrides=overrides)
+
+
+def _without_raft(cluster: ScenarioCluster) -> ScenarioCluster:
+    """Return the cluster without servers, whose traffic and cleanup would distort the figures."""
+    overrides = {name: one for name, one in cluster.overrides.items() if name not in RAFT_TYPES}
+    return msgspec.structs.replace(cluster, raft=False, servers=(), overrides=overrides)
 
 
 def _second_stall(gap_max: float, scenario: Scenario, seed: int) -> TimedStep:

@@ -36,8 +36,10 @@ def outcome(trial: Trial) -> TrialResult:
     settings: Any = cluster.definition.values(cluster.overrides, cluster.profile)
     interval = settings["probe_interval"]
     shortest = settings["suspicion_min_fixed"] or suspicion_timeout_min(
-        cluster.nodes, interval, settings["suspicion_mult"]
+        len(cluster.node_regions), interval, settings["suspicion_mult"]
     )
+    if trial.kind == "crashes" and cluster.raft:
+        return TrialResult(detections=(settings["raft_multiplier"] * (2 + rng.random()),))
     if trial.kind == "crashes":
         times = (shortest + interval * (1 + 2 * rng.random()) for _ in scenario.expect)
         return TrialResult(detections=tuple(times))
@@ -45,4 +47,7 @@ def outcome(trial: Trial) -> TrialResult:
         return TrialResult(bandwidth=130 + 96 / interval)
     outage = max((step.args.length for step in scenario.steps), default=0)
     reserve = shortest - outage - rng.expovariate(1 / REFUTED_AFTER)
+    if trial.kind == "scenario":
+        is_deposed = cluster.raft and outage > settings["raft_multiplier"] / 2
+        return TrialResult(flaps=("the fault",) * (reserve < 0), elections=("it",) * is_deposed)
     return TrialResult(failure_events=3 * (reserve < 0), reserve=reserve)

@@ -13,12 +13,14 @@ from swimnomad.scenario.run import run_scenario
 from swimnomad.tools.engines.local import SerialEngine
 from swimnomad.tools.tune.advice import Advice, advice_of
 from swimnomad.tools.tune.search import Effort, SettingsSearch
+from swimnomad.tools.tune.simulation import run_trial
 from swimnomad.tools.tune.targets import MONTH, PERIODS, read_targets
+from swimnomad.tools.tune.trials import Trials
 
 INPUTS = Path(__file__).parent / "inputs"
 CONFIGURATIONS = Path(__file__).parents[2] / "scenario" / "products" / "inputs"
 MONTHLY = {"detect-within": "15s", "false-verdicts": "1/month"}
-SMALL = Effort(candidates=1, crashes=10, first_trials=6, trials=24, survival_trials=4)
+SMALL = Effort(candidates=40, crashes=10, first_trials=6, trials=24, survival_trials=4)
 
 
 def advised(file: Path | None, options: dict[str, str], effort: Effort = SMALL) -> Advice:
@@ -35,6 +37,26 @@ def test_the_bound_for_loss_bursts_covers_what_the_simulator_counts() -> None:
     # 24 simulated hours with the LAN defaults have 42 failure events, from about 17 bursts.
     assert figures.failure_events_max * PERIODS["day"] >= 42
     assert 5 < figures.false_positives_max * PERIODS["day"] < 20
+
+
+def test_a_crash_trial_outlasts_the_detection_target() -> None:
+    targets = read_targets(INPUTS / "every-2m.yaml", {})
+    trials = Trials(targets, targets.current)
+    assert all(one.within > targets.detect_within for one in trials.crashes(1).scenario.expect)
+    # A stalled member can miss the news, and then needs longer than any suspicion lasts.
+    times = [run_trial(trials.crashes(seed)).detections[0] for seed in (70, 80)]
+    assert all(33 < time < 50 for time in times)
+
+
+@pytest.mark.needs("time")
+@pytest.mark.parametrize(("name", "current"), [("every-2m", None), ("every-10m", "hand.hcl")])
+def test_stalls_of_one_member_get_more_tolerant_settings(name, current) -> None:
+    options = {"current": str(INPUTS / current)} if current else {}
+    effort = Effort(candidates=12, crashes=10, first_trials=8, trials=160, survival_trials=1)
+    advice = advised(INPUTS / f"{name}.yaml", options, effort)
+    best, before = advice.options
+    assert (best.unmet, before.unmet) == ((), ("false-verdicts",))
+    assert best.timings.suspicion_least(7) > 10
 
 
 def test_one_clean_hour_cannot_support_a_monthly_figure() -> None:
@@ -63,7 +85,7 @@ def test_alertmanager_gets_flags_that_work_without_a_suspicion_multiplier() -> N
     part = load_scenario(INPUTS / "alertmanager-part.yaml", "sim")
     options = {"members": "12", "latency": "1ms", "loss": "0.1%", "stalls": "5s/10m"}
     options |= {"detect-within": "30s", "false-verdicts": "1/month", "product": "alertmanager"}
-    advice = advised(None, options, msgspec.structs.replace(SMALL, candidates=2))
+    advice = advised(None, options)
     assert all(line.startswith("--cluster.") for line in advice.configuration.splitlines())
     assert "suspicion" not in advice.configuration
 
@@ -85,6 +107,6 @@ def test_the_bounds_hold_on_a_network_of_the_calibration() -> None:
 @pytest.mark.needs("time")
 def test_detection_that_sparse_gossip_delays_is_tuned_despite_fixed_probes() -> None:
     options = {"members": "5", "detect-within": "60s"}
-    effort = msgspec.structs.replace(SMALL, candidates=6, crashes=300)
+    effort = msgspec.structs.replace(SMALL, crashes=300)
     best, current = advised(CONFIGURATIONS / "tempo.yaml", options, effort).options
     assert (best.unmet, current.unmet) == ((), ("detect-within",))

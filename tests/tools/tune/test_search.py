@@ -11,7 +11,7 @@ from swimnomad.tools.sweep.store import RunStore
 from swimnomad.tools.tune.advice import Advice, advice_of
 from swimnomad.tools.tune.saving import demonstration
 from swimnomad.tools.tune.search import SettingsSearch
-from swimnomad.tools.tune.showing import rows
+from swimnomad.tools.tune.showing import table
 from swimnomad.tools.tune.targets import MONTH, Targets, read_targets
 from swimnomad.tools.tune.tuning import find_settings
 from tests.tools.tune.formula_engine import FormulaEngine
@@ -27,6 +27,11 @@ def advised(engine: FormulaEngine | None = None, **options: str) -> Advice:
     return find_settings(targets_with(**options), engine or FormulaEngine())
 
 
+def column(advice: Advice, name: str) -> dict[str, str]:
+    headings, *rows = table(advice)
+    return {row[0]: row[headings.index(name)] for row in rows}
+
+
 def test_settings_that_outlast_stalls_are_found() -> None:
     advice = advised(detect_within="20s", bandwidth="1kB")
     best, usual = advice.options
@@ -36,13 +41,23 @@ def test_settings_that_outlast_stalls_are_found() -> None:
     assert (usual.name, usual.unmet) == ("profile lan", ("false-verdicts",))
     assert usual.figures.longest_stall < 7
     assert advice.notes[0] == "The recommended settings meet all targets."
-    assert next(iter(rows(advice)))[:4] == ("target", "20 s", "1", "1,000 B/s")
+    assert [cell for cell in column(advice, "target").values() if cell] == [
+        "20 s",
+        "1",
+        "1,000 B/s",
+    ]
+    assert advice.notes[1].startswith(
+        f"Detecting a crash typically takes {best.figures.typical_detection:.1f} s"
+        f" instead of {usual.figures.typical_detection:.1f} s"
+    )
+    margin = f"They survive stalls of up to {best.figures.longest_stall:g} s; yours were 7 s."
+    assert margin in advice.conclusion
 
 
 def test_every_row_rests_on_the_stated_number_of_crashes() -> None:
     advice = advised(detect_within="20s")
     assert [one.figures.crashes for one in advice.options] == [50, 50]
-    assert "Detection is the slowest of 50 simulated crashes." in advice.notes
+    assert "Detection is the median and the slowest of 50 simulated crashes." in advice.notes
 
 
 def test_a_detection_time_close_to_its_target_gets_more_crashes() -> None:
@@ -63,12 +78,27 @@ def test_a_second_search_is_answered_from_the_cache(tmp_path) -> None:
     assert second.trials == []
 
 
-def test_a_finished_search_does_not_ask_for_more_time() -> None:
-    advice = advised(detect_within="6s", bandwidth="1kB")
-    assert advice.recommended.unmet == ("false-verdicts",)
+def test_competing_targets_get_a_trade_off_and_nothing_to_paste() -> None:
+    advice = advised(detect_within="9s", bandwidth="1kB")
+    assert (advice.keep, advice.changes, advice.configuration) == (True, {}, "")
+    assert advice.notes[0].startswith("No settings among the")
     assert advice.state == "complete"
     assert "--time" not in " ".join(advice.notes)
-    assert any("relax one" in note for note in advice.notes)
+    assert ("detect-within",) in [one.unmet for one in advice.options[1:]]
+    assert "With option 1, detection is too slow." in advice.conclusion
+
+
+def test_slow_detection_gets_the_smallest_change_that_is_fast_enough(tmp_path) -> None:
+    path = tmp_path / "consul.hcl"
+    path.write_text("gossip_lan { suspicion_mult = 20 }")
+    targets = read_targets(path, {"members": "7", "detect-within": "18s"})
+    assert find_settings(targets, FormulaEngine()).changes == {"suspicion_mult": 12}
+
+
+def test_excess_traffic_gets_fewer_probes() -> None:
+    targets = read_targets(None, {"members": "7", "bandwidth": "200B"})
+    advice = find_settings(targets, FormulaEngine())
+    assert (advice.changes, advice.recommended.unmet) == ({"probe_interval": 1.5}, ())
 
 
 @pytest.mark.parametrize("product", PRODUCTS, ids=lambda product: product.name)
@@ -83,7 +113,7 @@ def test_only_the_settings_of_the_product_are_simulated_and_printed(product) -> 
     check_scenario(demonstration("saved", advice.targets, advice.recommended.timings), "sim")
 
 
-def test_a_fixed_detection_time_does_not_prevent_meeting_other_targets() -> None:
+def test_a_fixed_detection_time_is_reported_without_a_search() -> None:
     options = {"product": "loki", "stalls": "1s/1h", "detect_within": "10s"}
     engine = FormulaEngine()
     advice = advised(engine, **options)
@@ -105,7 +135,7 @@ def test_figures_of_a_smaller_cluster_are_labelled(on: str, size: int) -> None:
     sizes = {(trial.kind, trial.scenario.cluster.nodes) for trial in engine.trials}
     assert sizes == {("quiet", 600), ("crashes", 600), ("outage", 600), ("outage", size)}
     is_smaller = size < 600
-    assert ("(200 members)" in list(rows(advice))[1][2]) == is_smaller
+    assert ("(200 members)" in table(advice)[-4][1]) == is_smaller
     assert ("simulated with 200 members" in " ".join(advice.notes)) == is_smaller
     assert bool(advice.recommended.unmet) == is_smaller
 
@@ -141,7 +171,7 @@ def test_an_interrupted_search_reports_what_it_knows() -> None:
         advice = interrupted_after(runs)
         assert advice.state == "interrupted"
         assert advice.recommended.figures.longest_stall is None
-        assert list(rows(advice))[1][-1] == "not measured"
+        assert column(advice, "profile lan")["longest stall"] == "not measured"
     # Without trials, every stall counts as a false positive.
     assert interrupted_after(6).recommended.figures.false_positives_max >= 1 / 600
 
@@ -159,9 +189,9 @@ def test_time_is_reserved_for_the_longest_pause_and_stall() -> None:
 def test_the_time_limit_ends_the_search() -> None:
     engine = FormulaEngine()
     targets = targets_with(detect_within="20s")
-    search = SettingsSearch(targets, engine, used=lambda: len(engine.trials) / 50)
+    search = SettingsSearch(targets, engine, used=lambda: len(engine.trials) / 40)
     search.run()
     advice = advice_of(search)
     assert advice.state == "time is over"
-    assert len(engine.trials) == 50
+    assert len(engine.trials) == 40
     assert "Raise --time" in advice.notes[0]

@@ -16,6 +16,7 @@ from tests.cli.cli_support import CommandLine
 from tests.tools.tune.formula_engine import FormulaEngine
 
 CONSUL = Path(__file__).parents[2] / "scenario" / "products" / "inputs" / "consul.hcl"
+CRASH = Path(__file__).parent / "inputs" / "crash.yaml"
 ASKED = ("--members", "50", "--stalls", "7s/10m", "--false-verdicts", "1/month")
 
 
@@ -38,9 +39,10 @@ def test_the_answer_is_ready_to_paste_and_to_run(tune: CommandLine, tmp_path: Pa
         "tune", *ASKED, "--detect-within", "25s", "--format", "all", "--save", f"{folder}"
     )
     assert outcome.status == 0, outcome
-    assert "\nrecommended " in outcome.out
+    assert outcome.out.startswith("The recommended settings meet all targets.")
+    assert "gossip_nodes" not in outcome.out
     assert "gossip_lan {" in outcome.out
-    assert "config.MemberlistConfig.ProbeInterval = " in outcome.out
+    assert "config.MemberlistConfig.SuspicionMult = " in outcome.out
     files = sorted(folder.iterdir())
     assert [file.name for file in files] == ["profile-lan.yaml", "recommended.yaml"]
     for file in files:
@@ -74,7 +76,7 @@ def test_only_changes_to_the_current_settings_are_printed(tune: CommandLine, tmp
     words = ("tune", str(CONSUL), "--members", "50", "--detect-within", "22s")
     outcome = tune(*words, "--save", str(tmp_path))
     assert outcome.status == 0, outcome
-    assert re.search(r"^current +2\d\.\d s \(!\)", outcome.out, re.MULTILINE)
+    assert re.search(r"^slowest detection +2\d\.\d s \(!\)", outcome.out, re.MULTILINE)
     assert re.search(r"^suspicion_mult +6 +\d *$", outcome.out, re.MULTILINE)
     assert re.search(r"\ngossip_lan {\n  suspicion_mult = \d\n}\n$", outcome.out)
     saved = load_scenario(tmp_path / "recommended.yaml", "sim").cluster
@@ -88,7 +90,7 @@ def test_nomad_has_nothing_to_change(tune: CommandLine) -> None:
     outcome = tune("tune", "--product", "nomad", "--members", "5", "--detect-within", "500ms")
     assert outcome.status == 1
     assert "Nomad has no gossip settings; the table shows what its fixed timings do" in outcome.out
-    assert re.search(r"^defaults +4\d\.\d s \(!\)", outcome.out, re.MULTILINE)
+    assert re.search(r"^slowest detection +4\d\.\d s \(!\)", outcome.out, re.MULTILINE)
     assert "{" not in outcome.out
 
 
@@ -97,7 +99,7 @@ def test_a_configuration_without_gossip_settings_means_the_defaults(tune, tmp_pa
     path.write_text("auth_enabled: false\n")
     outcome = tune("tune", str(path))
     assert outcome.status == 0, outcome
-    assert "has no gossip settings, so the defaults of" in outcome.out
+    assert "has no gossip settings, so the defaults of" in " ".join(outcome.out.split())
     assert "Assumed 10 members" in outcome.out
 
 
@@ -118,6 +120,49 @@ def test_the_configuration_is_never_overwritten(tune: CommandLine, tmp_path) -> 
     path.write_text('{"gossip_lan": {"suspicion_mult": 6}}')
     outcome = tune("tune", "--current", str(path), "--json", str(path))
     outcome.assert_usage_error("would overwrite the input file")
+
+
+def test_a_scenario_needs_no_other_options(tune: CommandLine, tmp_path) -> None:
+    outcome = tune("tune", "--scenario", str(CRASH), "--save", str(tmp_path))
+    assert outcome.status == 0, outcome
+    assert re.search(r"They survive pauses of up to 1\d(\.\d)? s; yours were 9.4 s", outcome.out)
+    assert re.search(r"\ngossip_lan {\n  suspicion_mult = 1\d\n}\n$", outcome.out)
+    given, saved = load_scenario(CRASH), load_scenario(tmp_path / "recommended.yaml", "hosts")
+    assert (saved.steps, saved.expect) == (given.steps, given.expect)
+    assert saved.duration == given.duration + saved.cluster.overrides["suspicion_mult"] - 4
+    answer = tune("tune", "--scenario", str(CRASH), "--json", "-").json()
+    assert (answer["wishes"]["scenario"], answer["wishes"]["members"]) == ("incident", 7)
+    assert [one["figures"]["flaps"] for one in answer["options"]] == [0, 1]
+
+
+def test_a_configuration_replaces_the_settings_of_a_scenario(tune: CommandLine) -> None:
+    outcome = tune("tune", "--scenario", str(CRASH), "--current", str(CRASH.with_name("hand.hcl")))
+    assert outcome.out.startswith("The current settings meet all targets, with no flap in 100 runs")
+
+
+def test_a_scenario_is_not_mixed_with_another_description(tune: CommandLine, tmp_path) -> None:
+    words = ("tune", "--scenario", str(CRASH))
+    tune(*words, "--members", "9").assert_usage_error("--members cannot be combined")
+    tune("tune", str(CRASH)).assert_usage_error("is a scenario; pass it with --scenario")
+    tune("tune", "--scenario", "none.yaml").assert_usage_error("none.yaml: No such file")
+    path = tmp_path / "recommended.yaml"
+    path.write_text("cluster: {nodes: 3}\nsteps: [{kill: node-9}]\n")
+    tune("tune", "--scenario", str(path)).assert_usage_error("recommended.yaml:2")
+    path.write_text("cluster: {nodes: 3}\nduration: 5s\n")
+    outcome = tune("tune", "--scenario", str(path), "--save", str(tmp_path))
+    outcome.assert_usage_error("would overwrite the input file")
+    assert "rate was not used" in tune(*words, "--false-positives", "1/month").out
+
+
+@pytest.mark.parametrize("words", [ASKED, ("--scenario", str(CRASH))], ids=["network", "scenario"])
+def test_the_report_marks_the_current_and_recommended_settings(tune, tmp_path, words) -> None:
+    assert tune("tune", *words, "--report", str(tmp_path / "out")).status == 0
+    page = (tmp_path / "out" / "report.html").read_text(encoding="utf-8")
+    assert "The recommended settings meet all targets" in page
+    assert "<pre>gossip_lan {" in page
+    assert page.count("<svg") == 1
+    assert page.count('<circle class="current"') == page.count('<circle class="recommended"') == 1
+    assert page.count("<circle") > 3
 
 
 def test_a_small_cluster_is_saved_at_full_size() -> None:

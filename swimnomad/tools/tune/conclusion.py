@@ -1,0 +1,143 @@
+"""The first sentences of an answer: what to do, its price, and the margin that is left."""
+
+from __future__ import annotations
+
+import math
+from collections import Counter
+from collections.abc import Iterator
+
+from swimnomad.scenario.spec.prose import abbreviated, listed, plural
+from swimnomad.tools.tune.limits import rounded
+from swimnomad.tools.tune.scorecard import FLAPS, LEADER_CHANGES, STEPS, Scorecard
+from swimnomad.tools.tune.search import OUTAGE_MIN, SettingsSearch
+from swimnomad.tools.tune.targets import MONTH
+from swimnomad.tools.tune.trials import longest_outage
+
+MISSES = {
+    "detect-within": "detection is too slow",
+    "false-verdicts": "false positives may exceed the target",
+    "bandwidth": "traffic is too high",
+    FLAPS: "live nodes flap",
+    LEADER_CHANGES: "the leader changes",
+    STEPS: "a step of the scenario fails",
+}
+CAUSES = {"burst": "the loss bursts", "suspicion": "the packet loss or delay"}
+FAULTS_MAX = 3
+"""Number of faults that a sentence names."""
+
+
+def time_text(seconds: float | None) -> str:
+    """Format a detection or failover time."""
+    if seconds is None:
+        return "not measured"
+    return "timed out" if math.isinf(seconds) else f"{seconds:.1f} s"
+
+
+def outage_text(seconds: float | None) -> str:
+    """Format the longest pause or stall that some settings survive."""
+    if seconds is None:
+        return "not measured"
+    return f"{seconds:g} s" if seconds else f"under {OUTAGE_MIN:g} s"
+
+
+def conclusion(search: SettingsSearch, *, is_confirmed: bool) -> Iterator[str]:
+    """Yield the sentences; `is_confirmed` is false if the simulation cannot cover a target."""
+    targets, best, current = search.targets, search.best, search.current
+    name = "current settings" if targets.baseline == "current" else "default settings"
+    if search.state == "interrupted":
+        yield "Interrupted; this is the best result so far."
+    elif search.state == "time is over":
+        yield "Time limit reached; this is the best result so far. Raise --time to continue."
+    if not targets.has_target:
+        flags = "--detect-within, --false-positives or --bandwidth"
+        if targets.tunable:
+            yield f"These are the figures of the {name}. To search for better ones, add {flags}."
+        return
+    if best.unmet:
+        yield from _no_solution(search, name)
+        return
+    met = "all targets" if is_confirmed else "the targets as far as they can be checked"
+    if targets.scenario is not None:
+        effects = "no flap or election" if targets.has_servers else "no flap"
+        met += f", with {effects} in {plural(len(best.runs), 'run')} of the scenario"
+    if best is not current:
+        yield f"The recommended settings meet {met}."
+        yield from _price(current, best)
+    elif best.is_complete:
+        yield f"The {name} meet {met}: keep them."
+    yield from _margin(best)
+    failed = Counter(check for run in best.runs for check in set(run.failed_checks))
+    for check, count in sorted(failed.items()):
+        runs = f"{count} of {len(best.runs)} runs"
+        yield f"With these settings, `{check}` in the scenario fails in {runs}."
+
+
+def _no_solution(search: SettingsSearch, name: str) -> Iterator[str]:
+    targets, current = search.targets, search.current
+    count = f" among the {len(search.tried)} tried" if len(search.tried) > 1 else ""
+    yield f"No settings{count} meet all targets, so there is nothing to deploy."
+    yield f"With the {name}, {listed([MISSES[one] for one in current.unmet])}."
+    if "false-verdicts" in current.unmet and not current.figures().failed_trials:
+        yield "The false positive target may be met, but the trials cannot confirm it."
+    if search.state != "complete":
+        return
+    tried = [one for one in search.tried.values() if one.runs or any(one.results.values())]
+    for target, effect in (
+        (FLAPS, "the flaps"),
+        (LEADER_CHANGES, "the elections"),
+        ("false-verdicts", "enough false positives"),
+    ):
+        is_unavoidable = tried and all(target in one.unmet for one in tried)
+        if is_unavoidable and (faults := _faults(tried, target)):
+            yield f"No setting prevents {effect}: remove {faults}."
+    for number, one in enumerate(search.shown[1:] if targets.tunable else (), 1):
+        if one.unmet:
+            yield f"With option {number}, {listed([MISSES[target] for target in one.unmet])}."
+
+
+def _faults(tried: list[Scorecard], target: str) -> str:
+    """Name the faults behind the misses of the settings that come closest to a target."""
+    calmest = min(tried, key=lambda one: one.instability)
+    names: list[str] = []
+    for run in calmest.runs:
+        names += run.flaps if target == FLAPS else run.elections
+    for cause, results in calmest.results.items():
+        names += [CAUSES.get(cause.kind, "the stalls") for one in results if one.failure_events]
+    ranked = [name for name, _ in Counter(filter(None, names)).most_common()]
+    return abbreviated(ranked, FAULTS_MAX) if ranked else ""
+
+
+def _price(current: Scorecard, best: Scorecard) -> Iterator[str]:
+    """Compare detection and, where they change, failover and false positives."""
+    old, new = current.figures(), best.figures()
+
+    def change(what: str, *times: float | None) -> str:
+        was, typical, slowest_was, slowest = map(time_text, times)
+        return (
+            f"{what} typically takes {typical} instead of {was}, and at the slowest {slowest}"
+            f" instead of {slowest_was}."
+        )
+
+    if best.timings.profile != current.timings.profile or set(
+        best.timings.changes_from(current.timings)
+    ) - {"raft_multiplier"}:
+        typical = old.typical_detection, new.typical_detection
+        yield change("Detecting a crash", *typical, old.detection, new.detection)
+    if best.timings.raft_multiplier != current.timings.raft_multiplier and old.failover:
+        typical_failover = old.typical_failover, new.typical_failover
+        yield change("Replacing a dead leader", *typical_failover, old.failover, new.failover)
+    is_unlimited = best.targets.false_verdicts is None and best.targets.scenario is None
+    if is_unlimited and new.failed_trials and new.false_positives > old.false_positives:
+        yield (
+            f"False positives rise to about {rounded(new.false_positives * MONTH)} a month;"
+            " limit them with --false-positives."
+        )
+
+
+def _margin(best: Scorecard) -> Iterator[str]:
+    targets = best.targets
+    for kind, seconds in best.survives.items():
+        if yours := longest_outage(targets, kind):
+            survive = f"up to {seconds:g} s" if seconds else outage_text(seconds)
+            risk = "" if seconds >= yours.length else ", so some may still cause a flap"
+            yield f"They survive {kind}s of {survive}; yours were {yours.length:g} s{risk}."

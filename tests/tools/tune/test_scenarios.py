@@ -1,0 +1,128 @@
+"""`tune --scenario` on the real simulator."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+from msgspec.structs import replace
+
+from swimnomad.scenario.run import run_scenario
+from swimnomad.tools.engines.local import SerialEngine
+from swimnomad.tools.tune.advice import advice_of
+from swimnomad.tools.tune.saving import demonstration
+from swimnomad.tools.tune.search import Effort, SettingsSearch
+from swimnomad.tools.tune.simulation import run_trial
+from swimnomad.tools.tune.targets import read_targets
+from swimnomad.tools.tune.trials import Trials
+from tests.tools.tune.formula_engine import FormulaEngine
+
+SMALL = Effort(candidates=40, crashes=5, first_trials=4, trials=4, survival_trials=1)
+CONSUL = "nodes: 3, product: consul, start: converged"
+SERVERS = f"{CONSUL}, raft: true, overrides: {{raft_multiplier: 1}}"
+FAST = "raft_multiplier: 1, suspicion_mult: 2"
+
+
+@pytest.fixture
+def targets_of(tmp_path):
+    def read(cluster, step, duration="10s", **options):
+        path = tmp_path / "incident.yaml"
+        path.write_text(f"cluster: {{{cluster}}}\nduration: {duration}\nsteps: [{{{step}}}]\n")
+        return read_targets(None, options, scenario=path)
+
+    return read
+
+
+def advised(targets, effort=SMALL, engine=None):
+    search = SettingsSearch(targets, engine or SerialEngine(), effort=effort)
+    search.run()
+    return advice_of(search)
+
+
+def first_run(targets, **changes):
+    return run_trial(Trials(targets, replace(targets.current, **changes)).scenario(1))
+
+
+@pytest.mark.needs("time")
+def test_a_paused_consul_agent_gets_a_small_fix():
+    targets = read_targets(None, {}, scenario=Path(__file__).parent / "inputs" / "crash.yaml")
+    advice = advised(targets, replace(Effort.of(targets), crashes=20, survival_trials=4))
+    best, defaults = advice.options
+    assert advice.changes.keys() == {"suspicion_mult", "retransmit_mult"}
+    assert 9 <= best.timings.suspicion_mult <= 12
+    assert defaults.figures.typical_detection == pytest.approx(5.7, abs=0.7)
+    assert best.figures.typical_detection < 14.5
+    assert best.figures.longest_pause >= 9.4
+    assert run_scenario(demonstration("fix", targets, best.timings), has_journal=False).passed
+
+
+def test_a_suspicion_that_outlasts_the_run_does_not_hide_a_fault(targets_of):
+    targets = targets_of(CONSUL, "at: 2s, block: {target: node-2, direction: in}")
+    assert first_run(targets, suspicion_mult=50).flaps == ("the traffic block on node-2",)
+
+
+def test_a_fault_that_no_setting_tolerates_is_named(targets_of):
+    advice = advised(
+        targets_of(CONSUL, "at: 1s, pause: node-2", "3s"), replace(SMALL, candidates=3)
+    )
+    assert (advice.keep, advice.configuration, advice.recommended.unmet) == (True, "", ("flaps",))
+    assert advice.conclusion[0].startswith("No settings among the 4 tried meet all targets")
+    assert "No setting prevents the flaps: remove the pause on node-2." in advice.conclusion
+
+
+@pytest.mark.parametrize(
+    ("step", "elections"),
+    [
+        ("pause: {target: leader, for: 3s}", ("the pause on the leader",)),
+        ("kill: leader", ()),
+        ("kill: {target: leader, for: 1s}", ()),
+        ("partition: {side: leader, for: 4s}", ()),
+    ],
+)
+def test_only_avoidable_elections_count(targets_of, step, elections):
+    assert first_run(targets_of(SERVERS, f"after: leader, {step}")).elections == elections
+
+
+def test_a_slow_first_election_does_not_hide_a_fault(targets_of):
+    targets = targets_of(SERVERS, "at: 4s, pause: {target: leader, for: 30s}", "35s")
+    result = first_run(targets, raft_multiplier=10)
+    assert result.elections
+    assert not result.has_failed_step
+
+
+def test_a_paused_leader_gets_a_raft_multiplier_and_its_price(targets_of):
+    advice = advised(targets_of(SERVERS, "after: leader, pause: {target: leader, for: 1s}", "4s"))
+    best, current = advice.options
+    assert list(advice.changes) == ["raft_multiplier"]
+    assert 2 <= best.timings.raft_multiplier <= 4
+    assert advice.configuration.startswith("performance {\n  raft_multiplier = ")
+    assert best.figures.typical_failover > 1.5 * current.figures.typical_failover
+    assert advice.conclusion[1].startswith("Replacing a dead leader typically takes")
+
+
+def test_gossip_and_raft_are_tuned_together(targets_of):
+    cluster = f"nodes: 5, servers: 3, product: consul, overrides: {{{FAST}}}"
+    targets = targets_of(cluster, "after: leader, pause: {target: leader, for: 3s}")
+    advice = advised(targets, None, FormulaEngine())
+    assert advice.changes.keys() == {"suspicion_mult", "raft_multiplier"}
+    assert advice.changes["raft_multiplier"] == 6
+
+
+def test_nomad_gets_only_a_raft_multiplier(targets_of):
+    targets = targets_of("nodes: 3, product: nomad, raft: true", "pause: {target: node-1, for: 2s}")
+    advice = advised(targets, None, FormulaEngine())
+    assert advice.configuration == "server {\n  raft_multiplier = 4\n}\n"
+
+
+def test_a_scaled_profile_keeps_its_timings(targets_of):
+    targets = targets_of("nodes: 4, profile: lan, scale: 0.5", "pause: {target: node-1, for: 1s}")
+    assert targets.current.probe_interval == 0.5
+    assert targets.cluster(targets.current, 4).bound(4) == (
+        replace(targets.scenario.cluster, scale=0.5).bound(4)
+    )
+
+
+def test_a_failing_step_is_not_mistaken_for_stability(targets_of):
+    step = "after: {status: {of: node-1, as: failed}}, timeout: 1s, pause: node-2"
+    advice = advised(targets_of(CONSUL, step, "2s"), replace(SMALL, candidates=0))
+    assert advice.recommended.unmet == ("steps",)

@@ -6,6 +6,7 @@ import runpy
 import sys
 
 BENCHMARKS = (
+    "speed",
     "wire",
     "agents",
     "http",

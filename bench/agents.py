@@ -159,7 +159,7 @@ def running(kind: Kind, count: int, block: int) -> Iterator[list[Running]]:
             for index in range(1, count + 1):
                 host, log = f"127.{block}.0.{index}", Path(folder) / f"{index}.log"
                 command = kind.command(host, f"n{index}")
-                if kind is SWIMNOMAD:
+                if kind is not SERF:
                     command += ["--data-dir", f"{folder}/data-{index}"]
                 with log.open("wb") as out:
                     process = subprocess.Popen(command, stdout=out, stderr=out)
@@ -179,25 +179,25 @@ def measure_join(kind: Kind, agents: list[Running]) -> float:
     with ThreadPoolExecutor(AGENTS) as pool:
         begin = time.perf_counter()
         joins = [pool.submit(kind.join, agent.host, agents[0].host) for agent in agents[1:]]
-        wait_until("all see all", lambda: all(a.members_seen() >= AGENTS for a in agents))
+        wait_until("all see all", lambda: all(a.members_seen() >= len(agents) for a in agents))
         seconds = time.perf_counter() - begin
         for join in joins:
             join.result()
     return seconds
 
 
-def measure_idle(agents: list[Running]) -> tuple[float, float]:
-    """CPU of the median agent in percent of a core, and its resident memory in MB."""
+def measure_idle(agents: list[Running], seconds: float = IDLE_SECONDS) -> tuple[float, float]:
+    """Return an agent's mean CPU in percent of a core, and its median resident memory in MB."""
     time.sleep(10)  # let the join's broadcasts run out
     processes = [psutil.Process(agent.process.pid) for agent in agents]
     before = [sum(process.cpu_times()[:2]) for process in processes]
-    time.sleep(IDLE_SECONDS)
+    time.sleep(seconds)
     used = [
         sum(process.cpu_times()[:2]) - start
         for process, start in zip(processes, before, strict=True)
     ]
     memory = statistics.median(process.memory_info().rss for process in processes) / 1e6
-    return 100 * statistics.median(used) / IDLE_SECONDS, memory
+    return 100 * statistics.fmean(used) / seconds, memory
 
 
 def measure_kinds(kinds: list[Kind], block: int) -> dict[str, tuple[float, float, float]]:

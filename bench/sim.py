@@ -2,8 +2,6 @@
 
     python -m bench sim          all in less than a minute
     python -m bench sim --full   longer runs, and a cluster of 5,000
-    python -m bench sim --against DIR    this checkout, plain and compiled, against another one;
-                                         then `bench large`, its join only with --full
 
 Clusters begin converged and send real encoded bytes. CPU time of one core is counted, building
 apart. Memory is what this process holds after building, so each cluster gets a process of its own.
@@ -13,17 +11,10 @@ from __future__ import annotations
 
 import argparse
 import gc
-import json
 import multiprocessing
-import os
 import random
-import statistics
-import subprocess
-import sys
-import tempfile
 import time
 from collections.abc import Callable
-from pathlib import Path
 from typing import NamedTuple
 
 import psutil
@@ -41,11 +32,8 @@ from swimnomad.sim.world import World
 
 META = encode_tags({"role": "nomad", "region": "global", "dc": "dc1", "build": "1.0.4"})
 STARVED_SHARE = 0.1
-STORM_MEMBERS = 150
-COMPARED_TIMES = 3
 ANOMALY_MEMBERS = 128
 ANOMALY_SECONDS = 300.0
-ROOT = Path(__file__).resolve().parent.parent
 
 
 class Run(NamedTuple):
@@ -80,10 +68,6 @@ def plain_nodes(world: World, size: int) -> None:
     swim_nodes(world, size)
 
 
-def nobody(world: World, size: int) -> None:
-    """An empty world, for `join_storm`."""
-
-
 Build = Callable[[World, int], None]
 Scene = Callable[[World, float], None]
 
@@ -91,12 +75,6 @@ Scene = Callable[[World, float], None]
 def quiet(world: World, seconds: float) -> None:
     """Nothing happens."""
     world.run_for(seconds)
-
-
-def join_storm(world: World, seconds: float) -> None:
-    """150 Nomad servers boot a moment apart, and all join the first one."""
-    SimCluster(world).build({"global": STORM_MEMBERS}, "lan")
-    world.run_until(seconds)
 
 
 def measure(build: Build, size: int, scene: Scene, seconds: float) -> Run:
@@ -179,84 +157,11 @@ def memory_rows(table: Table, label: str, run: Run, size: int) -> None:
     table.add_row(label, f"{run.build:.1f}", f"{run.memory_bytes / 1e9:.2f}", f"{each:.0f}")
 
 
-COMPARED: tuple[tuple[str, Build, int, Scene, float], ...] = (
-    ("1,000 gossip nodes, quiet", gossip_nodes, 1000, quiet, 20.0),
-    ("300 gossip nodes, quiet", gossip_nodes, 300, quiet, 60.0),
-    ("100 gossip nodes, quiet", gossip_nodes, 100, quiet, 120.0),
-    ("300 Nomad servers, quiet", nomad_servers, 300, quiet, 20.0),
-    (f"{STORM_MEMBERS} Nomad servers join", nobody, STORM_MEMBERS, join_storm, 5.0),
-)
-"""What two checkouts are compared by."""
-WANTED = ("2.5", "3", "4", "", "5")
-"""For each of them, times faster than version 0.1.0."""
-
-
-def compare(other: Path) -> None:
-    """Measure another checkout, this one and a compiled copy of it in turn, on one core."""
-    if not (other / "swimnomad" / "sim").is_dir():
-        sys.exit(f"{other} is no checkout of swimnomad")
-    with tempfile.TemporaryDirectory() as folder:
-        ours = {"this checkout": ROOT, "compiled core": Path(folder) / "compiled"}
-        print("compiling the core, which takes about two minutes")
-        command = [sys.executable, str(ROOT / "scripts" / "compile_core.py")]
-        if subprocess.run([*command, ours["compiled core"]], check=False).returncode:
-            del ours["compiled core"]
-        title = f"times faster than {other}: median (least to most)"
-        table = Table("", "CPU s there", *ours, "wanted", title=title, title_justify="left")
-        for number, (label, *_) in enumerate(COMPARED):
-            table.add_row(label, *compared_cells(number, other, *ours.values()), WANTED[number])
-    Console().print(table)
-
-
-def compared_cells(number: int, *checkouts: Path) -> list[str]:
-    """CPU seconds of the first checkout, and how many times faster each other one is."""
-    rounds = [[run_in(one, number) for one in checkouts] for _ in range(COMPARED_TIMES)]
-    cells = [f"{statistics.median(times[0] for times in rounds):.2f}"]
-    for place in range(1, len(checkouts)):
-        ratios = sorted(times[0] / times[place] for times in rounds)
-        cells.append(f"{statistics.median(ratios):.2f} ({ratios[0]:.1f} to {ratios[-1]:.1f})")
-    return cells
-
-
-def run_in(checkout: Path, number: int) -> float:
-    """CPU seconds of one of `COMPARED` with the program of a checkout and this measurement."""
-    # Prefer the checkout's own copy of this script, whose imports match its layout.
-    script = checkout / "bench" / "sim.py"
-    script = script if script.exists() else Path(__file__)
-    # Started by its path: then `swimnomad` is that of the checkout, whatever is installed.
-    done = subprocess.run(
-        [sys.executable, str(script), "--one", str(number)],
-        env={**os.environ, "PYTHONPATH": str(checkout.resolve())},
-        check=True,
-        capture_output=True,
-    )
-    seconds: float = json.loads(done.stdout)
-    return seconds
-
-
-def measure_one(number: int) -> None:
-    """Print the CPU seconds of one of `COMPARED`."""
-    os.sched_setaffinity(0, {min(os.sched_getaffinity(0))})
-    _, build, size, scene, seconds = COMPARED[number]
-    print(json.dumps(_measure_here(build, size, scene, seconds).run))
-
-
 def main() -> None:
     """Print the tables."""
     parser = argparse.ArgumentParser(prog="python -m bench sim")
     parser.add_argument("--full", action="store_true", help="longer runs, and 5,000 members")
-    parser.add_argument("--against", type=Path, metavar="DIR", help="compare with a checkout")
-    parser.add_argument("--one", type=int, help=argparse.SUPPRESS)
     given = parser.parse_args()
-    if given.one is not None:
-        measure_one(given.one)
-        return
-    if given.against is not None:
-        compare(given.against)
-        for case in ("model", "crash --journal", *(("join",) if given.full else ())):
-            command = [sys.executable, "-m", "bench", "large", *case.split()]
-            subprocess.run(command, cwd=ROOT, check=False)
-        return
     full = given.full
     seconds = 120.0 if full else 20.0
     speed = Table(title="speed of the simulator, LAN profile", title_justify="left")

@@ -1,6 +1,7 @@
 """Scenarios on real Consul, Nomad, Alertmanager, the examples, and programs that misbehave."""
 
 import json
+import re
 import shutil
 import subprocess
 import sys
@@ -77,7 +78,8 @@ def test_an_ordinary_user_runs_a_built_in_scenario_on_consul():
         logs = [path.read_text() for path in (user.home / "out" / "agents").glob("*.log")]
         assert (user.home / "out" / "report.html").exists()
     assert result["detection"]["count"] >= 4
-    assert "The nodes ran Consul." in result["summary"]
+    assert result["settings"]["suspicion_mult"] == "3"
+    assert result["settings"]["disable_update_check"] == "true"
     assert len(logs) == 5
     assert sum("EventMemberFailed" in log for log in logs) >= 4
 
@@ -90,6 +92,7 @@ def test_consul_servers_are_upgraded_and_elect_a_new_leader(tmp_path):
         cluster:
           nodes: 3
           raft: true
+          cleanup: false
           encrypt: true
           product: consul
           overrides: {probe_interval: 500ms, probe_timeout: 200ms, suspicion_mult: 20}
@@ -110,6 +113,28 @@ def test_consul_servers_are_upgraded_and_elect_a_new_leader(tmp_path):
     logs = [path.read_text() for path in tmp_path.glob("*.log")]
     assert sorted("[DEBUG]" in log for log in logs) == [False, False, True]
     assert all("Gossip: true" in log for log in logs)
+
+
+@pytest.mark.needs("consul")
+def test_consul_clients_write_from_their_zone_and_take_new_settings(tmp_path):
+    result = run(
+        """
+        cluster: {program: consul, zones: {a: [server], b: [web]}, servers: server}
+        steps:
+          - {after: leader, write: {from: b, for: 20s, rate: 5, clients: 100}}
+          - {after: 3s, partition: {side: b, for: 2s}}
+          - {after: 20s, leave: clients}
+          - restart:
+              target: web
+              overrides: {encrypt: true, verify_incoming: false, verify_outgoing: false}
+        expect: [linearizable, no-lost-writes, peers, {converged: , within: 1m}]
+        """,
+        keep_in=tmp_path,
+    )
+    assert result.write_outage_s > 1
+    log = (tmp_path / "web.log").read_text()
+    assert re.findall(r"Gossip: (\w+)", log) == ["false", "true"]
+    assert "Server: true" not in log
 
 
 @pytest.mark.needs("nomad", "serf")

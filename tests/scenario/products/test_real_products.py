@@ -46,22 +46,31 @@ def query(directory, program, client):
 def changed(product, step):
     """Return a value other than the default for each setting of a product."""
     defaults = product.values()
-    return {name: defaults[name] + step for name in product.settings}
+    return {name: defaults[name] + step for name in numeric(product)}
 
 
-def consul_settings(directory, config):
-    """Return the settings of both pools as a Consul server reports them."""
+def numeric(product):
+    return [name for name in product.settings if not isinstance(product.values()[name], bool)]
+
+
+def consul_config(directory, config):
+    """Return the configuration that a Consul server reports."""
     (directory / "gossip.hcl").write_text(f"disable_update_check = true\n{config}")
     program = "consul agent -server -bind=127.0.0.1 -node=a -data-dir=data -config-file=gossip.hcl"
     answer, _ = query(directory, program, f"{GET}8500/v1/agent/self")
-    shown = json.loads(answer)["DebugConfig"]
+    return json.loads(answer)["DebugConfig"]
+
+
+def consul_settings(directory, config):
+    """Return the numeric settings of both pools as a Consul server reports them."""
+    shown = consul_config(directory, config)
 
     def value(pool, name):
         field = name.title().replace("_", "")
         found = shown[f"{field}{pool}" if name == "reconnect_timeout" else f"Gossip{pool}{field}"]
         return parse_duration(found) if isinstance(found, str) else found
 
-    return [{name: value(pool, name) for name in CONSUL.settings} for pool in ("LAN", "WAN")]
+    return [{name: value(pool, name) for name in numeric(CONSUL)} for pool in ("LAN", "WAN")]
 
 
 @pytest.mark.needs("consul", "curl")
@@ -75,6 +84,18 @@ def test_consul_has_our_defaults(tmp_path):
     # Consul shows an unset reconnect timeout as 0.
     expected = [{**changed(pool, 0), "reconnect_timeout": 0} for pool in (CONSUL, WAN)]
     assert consul_settings(tmp_path, "") == expected
+
+
+@pytest.mark.needs("consul", "curl")
+@pytest.mark.parametrize(
+    "settings",
+    [{}, {"raft_multiplier": 2, "cleanup_dead_servers": False, "verify_incoming": False}],
+)
+def test_consul_has_our_raft_and_encryption_settings(tmp_path, settings):
+    shown, values = consul_config(tmp_path, CONSUL.render(settings)), CONSUL.values(settings)
+    assert parse_duration(shown["ConsulRaftHeartbeatTimeout"]) == values["raft_multiplier"]
+    assert shown["AutopilotCleanupDeadServers"] == values["cleanup_dead_servers"]
+    assert shown["EncryptVerifyIncoming"] == values["verify_incoming"]
 
 
 @pytest.mark.needs("prometheus-alertmanager", "curl")

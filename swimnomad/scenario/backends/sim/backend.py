@@ -241,7 +241,7 @@ class SimBackend(Backend):
             await self._run_until(time)
 
     def skip_idle(self) -> IdleSkipper:
-        self._idle = IdleSkipper(self.world)
+        self._idle = IdleSkipper(self.world, self._tcp_packets)
         return self._idle
 
     async def wait_while(self, condition: Callable[[], bool], time: float) -> None:

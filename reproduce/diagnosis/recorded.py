@@ -10,12 +10,14 @@ from pathlib import Path
 from reproduce.diagnosis.scoring import Incident
 
 DIRECTORY = Path(__file__).resolve().parents[2] / "tests" / "tools" / "diagnose" / "incidents"
+MIXED = DIRECTORY / "mixed"
+"""Incidents that are not one clean gossip fault."""
 
 
-def recorded_incidents() -> Iterator[Incident]:
+def recorded_incidents(directory: Path = DIRECTORY) -> Iterator[Incident]:
     """Yield the incidents that are stored with the tests."""
-    for name, truth in json.loads((DIRECTORY / "truth.json").read_bytes()).items():
-        with tarfile.open(DIRECTORY / f"{name}.tar.gz") as archive:
+    for name, truth in json.loads((directory / "truth.json").read_bytes()).items():
+        with tarfile.open(directory / f"{name}.tar.gz") as archive:
             files = [(member.name, archive.extractfile(member)) for member in archive]
             texts = {path: file.read().decode() for path, file in files if file}
         yield Incident(name, truth["cause"], tuple(truth["nodes"]), texts)

@@ -11,6 +11,8 @@ from pathlib import Path
 
 import pytest
 
+from reproduce.diagnosis.recorded import MIXED
+from swimnomad.tools.diagnose.reading.reader import read_texts
 from tests.cli.cli_support import CommandLine
 from tests.tools.diagnose.rewritten import INCIDENTS
 
@@ -35,7 +37,7 @@ def test_the_answer_says_what_was_read_then_cause_evidence_and_advice(swimnomad)
     outcome = swimnomad("diagnose", "logs")
     text = " ".join(outcome.out.split())
     assert outcome.status == 0
-    assert re.match(r"Read \d+ lines and understood \d+ as gossip messages\. ", text)
+    assert re.search(r"Read \d+ lines and understood \d+ as gossip messages\. ", text)
     assert "Logs of Consul from 6 nodes (n1, n2, n3, n4, n5 and n6)" in text
     assert "No log from n7." in text
     assert re.search(r"Cause: inbound-blocked \(n3\), high .* Evidence: .* What to do: ", text)
@@ -132,3 +134,55 @@ def test_invalid_usage(swimnomad, words, message):
     outcome = swimnomad("diagnose", *words)
     assert (outcome.status, outcome.out) == (2, "")
     assert message in outcome.err
+
+
+def paste(swimnomad, monkeypatch, text, *words):
+    monkeypatch.setattr("sys.stdin", io.TextIOWrapper(io.BytesIO(text.encode())))
+    return swimnomad("diagnose", "-", *words)
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        "[INFO] memberlist: Suspect db has failed, no acks received",
+        "[WARN] memberlist: Refuting a suspect message (from: db)",
+        "[WARN] raft: rejecting vote request since we have a leader: from=10.0.0.1:8300",
+        '[ERROR] agent: Coordinate update error: error="No cluster leader"',
+        "[WARN] memberlist: handler queue full, dropping message (8) from=10.0.0.2:8301",
+        "[ERR] memberlist: Conflicting address for db. Mine: 10.0.0.1:1 Theirs: 10.0.0.2:1",
+        "[INFO] serf: EventMemberJoin: db 10.0.0.1",
+    ],
+)
+def test_a_single_pasted_line_is_explained(swimnomad, monkeypatch, line):
+    outcome = paste(swimnomad, monkeypatch, line)
+    (event,) = read_texts({"a": line}).events
+    assert outcome.status == 0
+    assert event.meaning
+    assert event.meaning in " ".join(outcome.out.split())
+
+
+def test_an_unknown_error_prevents_the_all_clear(swimnomad, monkeypatch):
+    save("consul-healthy-debug", lambda text: f"{text}[ERROR] agent: {HOSTILE} is on fire\n")
+    outcome = swimnomad("diagnose", "logs", "--report", "r")
+    assert "No cause was identified, but the logs have 7 warnings or errors." in outcome.out
+    assert "\x1b" not in outcome.out
+    assert "&lt;script&gt;" in Path("r/report.html").read_text(encoding="utf-8")
+    group = json.loads(Path("r/diagnosis.json").read_bytes())["unexplained"][0]
+    assert (group["count"], group["meaning"], group["harmless"]) == (7, None, False)
+    assert len(group["writers"]) == 7
+
+
+def test_an_outage_comes_first(swimnomad):
+    path = str(MIXED / "consul-quorum-lost.tar.gz")
+    outcome = swimnomad("diagnose", path, "--json", "a.json")
+    assert outcome.out.startswith("Outage: The cluster had no leader")
+    impact = json.loads(Path("a.json").read_bytes())["findings"][0]["impact"]
+    assert (impact["outage"], impact["ongoing"]) == (True, True)
+
+
+def test_since_and_until_select_a_period(swimnomad):
+    path = str(MIXED / "consul-leader-kills.tar.gz")
+    period = ("--since", "2026-12-26 11:57:55", "--until", "2026-12-26T12:58:20+01:00")
+    findings = json.loads(swimnomad("diagnose", path, *period, "--json", "-").out)["findings"]
+    assert [finding["nodes"] for finding in findings] == [["server-3"]]
+    assert swimnomad("diagnose", path, "--since", "yesterday").status == 2

@@ -30,6 +30,12 @@ _PATH = click.Path(path_type=Path, readable=False)
     help="Product that wrote the logs, such as consul or loki. [default: detected]",
 )
 @option(
+    "--since",
+    metavar="TIME",
+    help='Ignore lines before this time, such as "2024-03-01 10:00" (UTC unless it has a zone).',
+)
+@option("--until", metavar="TIME", help="Ignore lines after this time.")
+@option(
     "--json",
     "json_path",
     type=_PATH,
@@ -58,6 +64,8 @@ def command(
     *,
     paths: tuple[Path, ...],
     product: str | None,
+    since: str | None,
+    until: str | None,
     json_path: Path | None,
     report: Path | None,
     scenario: Path | None,
@@ -66,15 +74,16 @@ def command(
     """Find the cause of gossip trouble in logs.
 
     Reads the logs of Consul, Nomad, Serf, Loki, Mimir, Tempo, Alertmanager, Weaviate, Docker Swarm,
-    MetalLB or swimnomad, and says which node is at fault, why, and what to do. The more nodes'
-    logs it gets, the more certain the answer. Nothing is sent anywhere.
+    MetalLB or swimnomad, and says which node is at fault, why, what it cost and what to do. Other
+    warnings and errors are listed with their meaning. The more nodes' logs it gets, the more
+    certain the answer. Nothing is sent anywhere.
 
     PATH is a log file, a directory, a compressed file, an archive such as those of `consul debug`
     and `nomad operator debug`, or - for standard input. An archive or compressed file may hold up
     to 4 GiB.
 
     Exit status: 0 if the logs were analysed, with or without findings, 1 if an output file could
-    not be written, 2 for invalid usage or if no file has a gossip message.
+    not be written, 2 for invalid usage or if no line is a known message or a warning.
     """
     from swimnomad.base.inputs import check_outputs, files_read
     from swimnomad.cli.simulate.diagnose_output import echo_diagnosis, echo_reproduction
@@ -86,7 +95,9 @@ def command(
         raise click.UsageError("--members requires --scenario")
     check_targets(json_path, scenario, report)
     with files_read() as inputs, _progress(paths) as progress:
-        diagnosis = diagnose(paths or "-", product=product, progress=progress)
+        diagnosis = diagnose(
+            paths or "-", product=product, progress=progress, since=since, until=until
+        )
     outputs = {"--json": json_path, "--scenario": scenario}
     if report is not None:
         outputs |= {"--report": report / PAGE_NAME, f"--report ({JSON_NAME})": report / JSON_NAME}
@@ -98,7 +109,7 @@ def command(
     if json_path is not None:
         with unwritten.deferred(json_path):
             write_json(_json(diagnosis), json_path)
-    reproduction = None if scenario is None else _reproduce(diagnosis, members)
+    reproduction = None if scenario is None else _reproduce(diagnosis, members, scenario)
     if scenario is not None and reproduction is not None:
         with unwritten.deferred(scenario):
             scenario.write_text(reproduction.yaml, encoding="utf-8")
@@ -136,7 +147,7 @@ def _json(diagnosis: Diagnosis) -> bytes:
     return escape_json(diagnosis.to_json().decode()).encode()
 
 
-def _reproduce(diagnosis: Diagnosis, members: int | None) -> Reproduction | None:
+def _reproduce(diagnosis: Diagnosis, members: int | None, path: Path) -> Reproduction | None:
     from swimnomad.cli.common.output import echo_line
     from swimnomad.cli.common.progress import run_progress
     from swimnomad.errors import UsageError
@@ -147,7 +158,7 @@ def _reproduce(diagnosis: Diagnosis, members: int | None) -> Reproduction | None
         try:
             with run_progress(1) as progress:
                 progress.set_status("simulating the incident")
-                return reproduce(cluster.logs, cluster.findings, members)
+                return reproduce(cluster.logs, cluster.findings, members, path)
         except UsageError as error:
             problem = str(error)
     echo_line(f"swimnomad: no scenario was written: {problem}", err=True)

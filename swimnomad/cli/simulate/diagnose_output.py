@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+from collections import Counter
 from collections.abc import Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -13,28 +14,76 @@ from swimnomad.cli.common.output import echo_line, echo_table, echo_wrapped
 from swimnomad.scenario.spec.prose import plural
 from swimnomad.tools.diagnose import descriptions
 from swimnomad.tools.diagnose.diagnosis import Diagnosis
-from swimnomad.tools.diagnose.findings import Finding
+from swimnomad.tools.diagnose.findings import Finding, Unexplained
+from swimnomad.tools.diagnose.incident import is_reproducible
+from swimnomad.tools.diagnose.model import LogEvent
 
 if TYPE_CHECKING:
     from swimnomad.tools.diagnose.reproduction import Reproduction
 
 FINDINGS_MAX = 10
+GROUPS_MAX = 10
 _MESSAGE_MAX = 200
 
 
 def echo_diagnosis(diagnosis: Diagnosis, *, suggests_scenario: bool) -> None:
-    """Print what was read, then each finding."""
+    """Print any outage, what was read, each finding, and the remaining warnings."""
+    if outages := descriptions.outages(diagnosis.findings):
+        for sentence in outages[:FINDINGS_MAX]:
+            echo_wrapped(sentence)
+        click.echo()
     for sentence in descriptions.coverage(diagnosis):
         echo_wrapped(sentence)
     for note in diagnosis.notes:
         echo_wrapped(f"Note: {note}")
     click.echo()
+    echo_findings(diagnosis.findings)
     if not diagnosis.findings:
         echo_wrapped(descriptions.without_findings(diagnosis))
-        return
-    echo_findings(diagnosis.findings)
-    if suggests_scenario:
+    groups = diagnosis.unexplained
+    # Whoever pastes a few lines wants to know about each, harmless or not.
+    shown = [one for one in groups if not one.is_harmless or diagnosis.lines <= GROUPS_MAX]
+    if shown and diagnosis.findings:
+        click.echo("Other warnings and errors:")
+    if groups and (shown or not diagnosis.findings):
+        click.echo()
+    for group in shown[:GROUPS_MAX]:
+        _echo_group(group)
+    if (more := len(shown) - GROUPS_MAX) > 0:
+        echo_wrapped(f"{plural(more, 'more kind')} of warning not shown; --json lists all.")
+    _echo_harmless(groups[len(shown) :])
+    if suggests_scenario and any(map(is_reproducible, diagnosis.clusters[0].findings)):
         echo_wrapped("To reproduce the incident in the simulator, add --scenario incident.yaml.")
+
+
+def _echo_group(group: Unexplained) -> None:
+    example = group.example
+    echo_line(f"  {_message(example)}")
+    rating = "; harmless" if group.is_harmless else ""
+    where = f"{descriptions.origin(group)}, first at {example.file}:{example.line}{rating}."
+    for text in (where, group.meaning or "This message is not in the catalog.", group.check):
+        if text:
+            echo_wrapped(text, indent="    ")
+    click.echo()
+
+
+def _echo_harmless(groups: Sequence[Unexplained]) -> None:
+    if not groups:
+        return
+    click.echo("Harmless, or limited to a start or a planned stop:")
+    counts: Counter[str] = Counter()
+    for group in groups:
+        counts[group.message] += group.count
+    for message, count in counts.most_common(GROUPS_MAX):
+        echo_line(f"  {count:>5,}  {message[:_MESSAGE_MAX]}")
+    if (more := len(counts) - GROUPS_MAX) > 0:
+        echo_line(f"  and {plural(more, 'more kind')}; --json lists all")
+    click.echo()
+
+
+def _message(event: LogEvent) -> str:
+    message = descriptions.message_of(event)
+    return message if len(message) <= _MESSAGE_MAX else f"{message[:_MESSAGE_MAX]}..."
 
 
 def echo_findings(findings: Sequence[Finding]) -> None:
@@ -51,6 +100,8 @@ def _echo_finding(finding: Finding, number: str) -> None:
     click.echo()
     cause = descriptions.blame(finding.cause, finding.nodes)
     echo_wrapped(f"Cause: {', '.join([cause, *descriptions.facts(finding)])}", indent="  ")
+    if finding.impact:
+        echo_wrapped(f"Impact: {finding.impact.summary}.", indent="  ")
     if finding.alternatives:
         others = (descriptions.blame(other.cause, other.nodes) for other in finding.alternatives)
         echo_wrapped(f"Also possible: {', '.join(others)}", indent="  ")
@@ -60,13 +111,13 @@ def _echo_finding(finding: Finding, number: str) -> None:
     echo_line(f"  Evidence{f' in {directory}' if directory else ''}:")
     places = [f"{event.file.removeprefix(directory)}:{event.line}" for event in finding.evidence]
     for place, event in zip(places, finding.evidence, strict=True):
-        message = descriptions.message_of(event)
-        cut = message if len(message) <= _MESSAGE_MAX else f"{message[:_MESSAGE_MAX]}..."
         writer = "" if event.writer in place else f"[{event.writer}] "
-        echo_line(f"    {place.ljust(max(map(len, places)))}  {writer}{cut}")
+        echo_line(f"    {place.ljust(max(map(len, places)))}  {writer}{_message(event)}")
     width = max((len(one.writer) for one in finding.observations), default=0)
     for one in finding.observations:
         echo_line(f"    {one.writer.ljust(width)}  {one.text}")
+    if meaning := descriptions.meaning_of(finding):
+        echo_wrapped(f"Meaning: {meaning}", indent="  ")
     click.echo("  What to do:")
     for advice in finding.advice:
         echo_wrapped(f"- {advice}", indent="    ")

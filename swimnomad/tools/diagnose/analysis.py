@@ -2,97 +2,141 @@
 
 from __future__ import annotations
 
+from bisect import bisect_left, bisect_right
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from itertools import chain, islice, zip_longest
+from operator import attrgetter
 
 from swimnomad.scenario.logs.messages import MessageKind
-from swimnomad.tools.diagnose.findings import Confidence, Finding
+from swimnomad.tools.diagnose.findings import Confidence, Finding, Impact, Unexplained
 from swimnomad.tools.diagnose.model import LogEvent, Logs
 from swimnomad.tools.diagnose.reasoning.attribution import explain_faint, explain_nodes
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
-from swimnomad.tools.diagnose.reasoning.hints import hints_for
-from swimnomad.tools.diagnose.reasoning.planned import explain_planned_stops
+from swimnomad.tools.diagnose.reasoning.consequences import take_consequences
+from swimnomad.tools.diagnose.reasoning.impact import Costs
+from swimnomad.tools.diagnose.reasoning.planned import excuse_starts_and_stops
 from swimnomad.tools.diagnose.reasoning.rule import Explanation, Fit, SearchStage
-from swimnomad.tools.diagnose.reasoning.wording import nodes_text, sentence
+from swimnomad.tools.diagnose.reasoning.symptoms import SEVERAL
+from swimnomad.tools.diagnose.reasoning.wording import filled, probe_command, sentence
+from swimnomad.tools.diagnose.remainder import unexplained_in
 from swimnomad.tools.diagnose.rules import RULES
 
 EVIDENCE_MAX = 8
 _CONFIDENCE: dict[Fit, Confidence] = {Fit.CERTAIN: "high", Fit.LIKELY: "medium"}
+_TIME = attrgetter("time")
 _ROUTINE = (MessageKind.PING_TIMEOUT, MessageKind.RECONNECT, MessageKind.JOIN_FAILED)
 """Lines that say little, and that may continue long after an incident."""
 
 
 def analyse(logs: Logs) -> list[Finding]:
     """Return the incidents in the logs, most important first."""
-    ranked: list[tuple[bool, bool, int, Finding]] = []
-    lan: list[Finding] = []
-    for pool in sorted({event.pool for event in logs.events}):
-        case = PoolCase(logs, pool)
-        for explanation in _explanations(case):
-            finding = _finding(case, explanation)
-            if pool == "lan":
-                lan.append(finding)
-            elif any(_is_same_incident(finding, other) for other in lan):
-                continue
-            level = finding.confidence
-            ranked.append((level == "low", level != "high", -len(explanation.events), finding))
-    return [entry[-1] for entry in sorted(ranked, key=lambda entry: entry[:-1])]
+    return examine(logs)[0]
 
 
-def _explanations(case: PoolCase) -> list[Explanation]:
-    rules = list(RULES.values())
-    found: list[Explanation] = []
-    explain_planned_stops(case)
+def examine(logs: Logs) -> tuple[list[Finding], list[Unexplained]]:
+    """Return the incidents, most important first, and the warnings that support none of them."""
+    cases = [PoolCase(logs, pool) for pool in sorted({event.pool for event in logs.events})]
+    ranked: list[tuple[Finding, int]] = []
+    for case in cases:
+        costs = _search(case, cases[0])
+        for explanation in case.found:
+            finding = _finding(case, explanation, costs.impact_of(explanation))
+            ranked.append((finding, len(explanation.events)))
+    ranked.sort(key=lambda entry: (importance(entry[0]), -entry[1]))
+    return [finding for finding, _ in ranked], unexplained_in(cases)
+
+
+def importance(finding: Finding) -> tuple[bool, ...]:
+    """Return a sort key that puts outages first and harmless findings last."""
+    impact, level = finding.impact or Impact(""), finding.confidence
+    return (
+        finding.is_harmless,
+        not impact.ongoing,
+        not impact.outage,
+        level == "low",
+        level != "high",
+    )
+
+
+def _search(case: PoolCase, lan: PoolCase) -> Costs:
+    """Run the rules, collect their explanations in `case.found`, and return what they cost."""
+    excuse_starts_and_stops(case)
+    if case is not lan:
+        _take_repeats(case, lan)
+    rules, costs, settled = list(RULES.values()), Costs(case), 0
     for stage in SearchStage:
+        searches = [search for rule in rules for when, search in rule.searches if when is stage]
         if stage is SearchStage.NODES:
-            found += explain_nodes(case, rules)
-        for rule in rules:
-            for when, search in rule.searches:
-                found += search(case) if when is stage else ()
-    return found or list(explain_faint(case, rules))
+            searches.append(lambda case: explain_nodes(case, rules))
+        if stage is SearchStage.OUTAGES:
+            searches.append(lambda case: explain_faint(case, rules))
+        for search in searches:
+            if stage >= SearchStage.SERVERS:
+                take_consequences(case, case.found[settled:])
+                settled = len(case.found)
+            if stage is SearchStage.OUTAGES:
+                costs.assign()
+            for explanation in search(case):
+                case.take(explanation.events)
+                case.found.append(explanation)
+    take_consequences(case, case.found[settled:])
+    costs.assign()
+    return costs
 
 
-def _is_same_incident(wan: Finding, lan: Finding) -> bool:
-    """Return whether a finding in Consul's WAN pool only repeats one in the LAN pool.
+def _take_repeats(wan: PoolCase, lan: PoolCase) -> None:
+    """Set aside the lines of Consul's WAN pool that belong to an incident of the LAN pool.
 
-    The WAN pool has fewer members and slower timers, so it notices later and shows less.
+    The WAN pool has slower timers, so it notices later. Trouble with a server of another
+    datacenter is never part of such an incident, unless a node at fault is the other end.
     """
-    if wan.start and lan.start and lan.end and not lan.start - 60 <= wan.start <= lan.end + 180:
-        return False
-    is_shared = lan.cause in ("cluster-wide", "partition") or not lan.nodes
-    return is_shared or wan.confidence != "high" or bool(set(wan.nodes) & set(lan.nodes))
+    local = {"", *lan.members, *lan.writers, *lan.nodes}
+    for incident in lan.found:
+        if not RULES[incident.cause].is_harmless:
+            (start, end), nodes = incident.span, set(incident.nodes)
+            first = bisect_left(wan.events, start - lan.gap, key=_TIME)
+            for event in wan.events[first : bisect_right(wan.events, end + wan.reach, key=_TIME)]:
+                ends = {event.writer, event.other, wan.peer_of(event)}
+                is_shared = (not nodes or bool(incident.fault.sides)) and ends <= local
+                wan.take([event] if is_shared or ends & nodes else [])
 
 
-def _finding(case: PoolCase, explanation: Explanation) -> Finding:
+def _finding(case: PoolCase, explanation: Explanation, impact: Impact | None) -> Finding:
     rule = RULES[explanation.cause]
     events = sorted(explanation.events, key=lambda event: event.time)
     telling = [event for event in events if event.kind not in _ROUTINE] or events
     fit = explanation.fit
     if explanation.alternatives or case.logs.clocks_disagree:
         fit = min(fit, Fit.LIKELY)
-
-    def filled(text: str, nodes: Sequence[str]) -> str:
-        node = nodes_text(case, nodes) if nodes else "each node"
-        return text.format(node=node, **hints_for(case)._asdict())
-
+    if rule.needs_two_views and case.has_one_view:
+        fit = min(fit, Fit.PLAUSIBLE)
     candidates = [(rule.cause, explanation.nodes)]
     candidates += [(other.cause, other.nodes) for other in explanation.alternatives]
-    checks = [f"For {cause}, {filled(RULES[cause].check, nodes)}." for cause, nodes in candidates]
+    checks = [
+        f"For {cause}, {check}."
+        for cause, nodes in candidates
+        if (check := filled(case, RULES[cause].check, nodes))
+    ]
+    if any(RULES[cause].is_probed for cause, _ in candidates):
+        checks.append(f"While the fault lasts, `{probe_command(case)}` tests every link.")
+    advice = explanation.advice or [filled(case, text, explanation.nodes) for text in rule.advice]
     return Finding(
         cause=rule.cause,
         nodes=tuple(explanation.nodes),
         confidence=_CONFIDENCE.get(fit, "low"),
         start=telling[0].time if case.logs.timed else None,
-        end=telling[-1].time if case.logs.timed else None,
+        end=max(one.time + one.duration for one in telling) if case.logs.timed else None,
         summary=sentence(explanation.summary),
         evidence=tuple(sorted(_representative(events), key=lambda event: event.time)),
         alternatives=tuple(explanation.alternatives),
         decide="" if fit is Fit.CERTAIN else " ".join(checks),
-        advice=tuple(filled(text, explanation.nodes) for text in rule.advice),
+        advice=tuple(filter(None, advice)),
         fault=explanation.fault,
         pool=case.pool,
         is_tunable=rule.is_tunable,
+        impact=impact,
+        is_harmless=rule.is_harmless,
     )
 
 
@@ -102,7 +146,7 @@ def _representative(events: Sequence[LogEvent]) -> Iterator[LogEvent]:
     for event in events:
         by_kind[event.kind].setdefault(event.log, event)
     kinds = sorted(by_kind, key=lambda kind: kind in _ROUTINE)
-    rounds = zip_longest(*(islice(by_kind[kind].values(), 3) for kind in kinds))
+    rounds = zip_longest(*(islice(by_kind[kind].values(), SEVERAL) for kind in kinds))
     chosen = {id(event): event for event in chain(*rounds) if event is not None}
     if len(chosen) < EVIDENCE_MAX // 2:
         chosen.update((id(event), event) for event in events[: EVIDENCE_MAX // 2])

@@ -3,21 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Final
 
 from swimnomad.scenario.logs.lines import parse_line
-from swimnomad.scenario.logs.messages import MessageKind
 from swimnomad.scenario.logs.timestamps import rfc3339
 from swimnomad.scenario.products.catalog import product_named
 from swimnomad.scenario.spec.prose import abbreviated, listed, plural
 from swimnomad.tools.diagnose.diagnosis import Diagnosis
-from swimnomad.tools.diagnose.findings import Finding
+from swimnomad.tools.diagnose.findings import Finding, Unexplained
 from swimnomad.tools.diagnose.model import LogEvent
-
-_WARNINGS: Final = (
-    *(MessageKind.SUSPECT, MessageKind.FAILED, MessageKind.MARKED_FAILED),
-    *(MessageKind.REFUTED, MessageKind.TCP_ONLY),
-)
 
 
 def period(start: float, end: float) -> str:
@@ -57,16 +50,40 @@ def natural_order(name: str) -> tuple[int, str]:
 
 def without_findings(diagnosis: Diagnosis) -> str:
     """Say what the absence of findings means."""
-    events = (event for each in diagnosis.clusters for event in each.logs.events)
-    if count := sum(event.kind in _WARNINGS and not event.startup for event in events):
-        return (
-            f"No evidence of a fault. The logs have {plural(count, 'gossip warning')}, but none "
-            "that planned restarts or an occasional lost packet would not explain."
-        )
+    if count := sum(group.count for group in diagnosis.unexplained if not group.is_harmless):
+        lines = plural(count, "warning or error", "warnings or errors")
+        return f"No cause was identified, but the logs have {lines}."
+    if diagnosis.unexplained:
+        return "No evidence of a fault. The only warnings in the logs are harmless."
     return (
-        "No evidence of a fault: no node was suspected or marked failed. If there was an "
-        "incident, add the logs of other nodes or of a longer period."
+        "No evidence of a fault: the logs have no warning or error. If there was an incident, add "
+        "the logs of other nodes or of a longer period."
     )
+
+
+def outages(findings: Sequence[Finding]) -> list[str]:
+    """Return a sentence for each outage, with the incidents that led to it."""
+    causes: dict[str, list[str]] = {}
+    for finding in findings:
+        if finding.impact is not None and finding.impact.outage:
+            causes.setdefault(finding.impact.summary, []).append(
+                blame(finding.cause, finding.nodes)
+            )
+    return [f"Outage: {text}. Cause: {abbreviated(own)}." for text, own in causes.items()]
+
+
+def meaning_of(finding: Finding) -> str:
+    """Return what the evidence means, if it is one message that the summary does not explain."""
+    meanings = {event.meaning for event in finding.evidence}
+    meaning = meanings.pop() if len(meanings) == 1 else ""
+    return "" if meaning.removesuffix(".") in finding.summary else meaning
+
+
+def origin(group: Unexplained) -> str:
+    """Say how often and by whom a group of lines was logged."""
+    writers = abbreviated(sorted(group.writers, key=natural_order), 4)
+    when = " around a start or a planned stop" if group.is_transient else ""
+    return f"{plural(group.count, 'line')} from {writers}{when}"
 
 
 def facts(finding: Finding) -> list[str]:

@@ -10,14 +10,12 @@ import msgspec
 
 from swimnomad.base.names import Value
 from swimnomad.errors import UsageError
-from swimnomad.scenario.logs.timestamps import rfc3339
+from swimnomad.scenario.logs.timestamps import parse_moment, rfc3339
 from swimnomad.scenario.products.catalog import product_named
-from swimnomad.tools.diagnose.analysis import analyse
-from swimnomad.tools.diagnose.findings import Finding, Observation
+from swimnomad.tools.diagnose.analysis import examine, importance
+from swimnomad.tools.diagnose.findings import Finding, Observation, Unexplained
 from swimnomad.tools.diagnose.model import LogEvent, Logs, NodeLog
 from swimnomad.tools.diagnose.reading.reader import Progress, read_logs, read_texts
-
-_RANKS = {"high": 0, "medium": 1, "low": 2}
 
 
 class DiagnosedLogs(Value, frozen=True):
@@ -25,6 +23,7 @@ class DiagnosedLogs(Value, frozen=True):
 
     logs: Logs
     findings: tuple[Finding, ...]
+    unexplained: tuple[Unexplained, ...] = ()
 
 
 class Diagnosis(Value, frozen=True):
@@ -36,13 +35,19 @@ class Diagnosis(Value, frozen=True):
     """One entry for each product in the logs, starting with that of the first finding."""
 
     @property
+    def unexplained(self) -> tuple[Unexplained, ...]:
+        """The warnings and errors that support no finding, in groups; harmless ones last."""
+        groups = (group for each in self.clusters for group in each.unexplained)
+        return tuple(sorted(groups, key=lambda group: group.is_harmless))
+
+    @property
     def lines(self) -> int:
         """Number of lines read."""
         return self.clusters[0].logs.lines
 
     @property
     def gossip_lines(self) -> int:
-        """Number of lines that were understood as gossip messages."""
+        """Number of lines that were understood."""
         return sum(log.gossip_lines for each in self.clusters for log in each.logs.logs)
 
     @property
@@ -62,6 +67,7 @@ class Diagnosis(Value, frozen=True):
                 for one in self.findings
                 for logs in [self.logs_of(one)]
             ],
+            "unexplained": list(map(_unexplained_json, self.unexplained)),
             "lines": self.lines,
             "gossip_lines": self.gossip_lines,
             "logs": [_log_json(log, each.logs) for each in self.clusters for log in each.logs.logs],
@@ -75,17 +81,22 @@ def diagnose(
     *,
     product: str | None = None,
     progress: Progress | None = None,
+    since: str | None = None,
+    until: str | None = None,
 ) -> Diagnosis:
-    """Find the causes of gossip trouble in logs.
+    """Find the causes of gossip, Raft and ring trouble in logs.
 
     Args:
         paths: Log files, directories, compressed files or archives; `-` is standard input.
             A mapping gives the text of each log by name, as `Simulation.logs` returns it.
         product: The product that wrote the logs. By default it is recognised from the lines.
         progress: Called with the bytes read so far and the total, which is 0 if unknown.
+        since: Ignore lines before this time, such as `2024-03-01 10:00`; UTC unless it has a zone.
+        until: Ignore lines after this time. Both apply only to files.
 
     Raises:
-        UsageError: If the product is unknown, a path does not exist, or no file has a gossip line.
+        UsageError: If the product or a time is invalid, a path does not exist, or no line is a
+            known message or a warning.
     """
     listed = [Path(paths)] if isinstance(paths, str | os.PathLike) else list(map(Path, paths))
     if not listed:
@@ -93,14 +104,23 @@ def diagnose(
     name = None if product is None else product_named(product).name
     # Both of Consul's pools are in one log.
     name = "consul" if name == "consul-wan" else name
+    try:
+        start, end = (None if text is None else parse_moment(text) for text in (since, until))
+    except ValueError as error:
+        raise UsageError(str(error)) from None
     if isinstance(paths, Mapping):
+        if since or until:
+            raise UsageError("since and until apply only to files")
         found = [read_texts(paths, product=name)]
     else:
-        found = read_logs(listed, product=name, progress=progress)
-    clusters = [DiagnosedLogs(logs, tuple(analyse(logs))) for logs in found]
-    clusters.sort(key=lambda each: _RANKS[each.findings[0].confidence] if each.findings else 3)
-    findings = [finding for each in clusters for finding in each.findings]
-    findings.sort(key=lambda finding: _RANKS[finding.confidence])
+        found = read_logs(listed, product=name, progress=progress, since=start, until=end)
+    clusters = [
+        DiagnosedLogs(logs, tuple(findings), tuple(unexplained))
+        for logs in found
+        for findings, unexplained in [examine(logs)]
+    ]
+    clusters.sort(key=lambda each: (not each.findings, *map(importance, each.findings[:1])))
+    findings = sorted((finding for each in clusters for finding in each.findings), key=importance)
     return Diagnosis(tuple(findings), tuple(clusters))
 
 
@@ -125,11 +145,27 @@ def finding_json(finding: Finding, product: str, timed: bool = True) -> dict[str
         "to": _time(finding.end, timed),
         "alternatives": finding.alternatives,
         "evidence": [_evidence_json(one, timed) for one in evidence],
+        "impact": finding.impact,
+        "harmless": finding.is_harmless,
         "summary": finding.summary,
         "decide": finding.decide,
         "advice": finding.advice,
         "product": product,
         "pool": finding.pool,
+    }
+
+
+def _unexplained_json(group: Unexplained) -> dict[str, object]:
+    return {
+        "message": group.message,
+        "count": group.count,
+        "writers": group.writers,
+        "from": _time(group.start, True),
+        "to": _time(group.end, True),
+        "meaning": group.meaning or None,
+        "check": group.check or None,
+        "harmless": group.is_harmless,
+        "example": _evidence_json(group.example, group.start is not None),
     }
 
 

@@ -44,6 +44,23 @@ class InferredFault(Value, frozen=True):
     """The addresses involved: old and new, both claimants, or the advertised one."""
 
 
+class Impact(Value, frozen=True):
+    """What an incident cost the cluster's users, as far as the logs show."""
+
+    summary: str
+    """The cost in a sentence, without a full stop."""
+    elections: int = 0
+    """Number of times that a Raft leader had to be replaced."""
+    leaderless_s: float | None = 0.0
+    """Seconds without a leader, or None if the lines have no timestamps."""
+    ring_errors: int = 0
+    """Number of logged ring reads and writes that failed."""
+    outage: bool = False
+    """Whether the cluster had no leader, or ring requests failed."""
+    ongoing: bool = False
+    """Whether the outage lasts until the logs end."""
+
+
 class Finding(Value, frozen=True):
     """One incident and its most likely cause. All strings may contain untrusted names."""
 
@@ -71,3 +88,26 @@ class Finding(Value, frozen=True):
     """Whether gossip settings can reduce the symptoms."""
     observations: tuple[Observation, ...] = ()
     """Test results, which are shown as evidence."""
+    impact: Impact | None = None
+    """None if the logs show no cost."""
+    is_harmless: bool = False
+    """Whether the cause only fills the logs."""
+
+
+class Unexplained(Value, frozen=True):
+    """Similar warnings or errors that support no finding."""
+
+    message: str
+    """Their common wording."""
+    count: int
+    writers: tuple[str, ...]
+    start: float | None
+    end: float | None
+    """Times of the first and last line, or None if the lines have no timestamps."""
+    example: LogEvent
+    meaning: str
+    check: str
+    """What the lines mean and what to check; empty if the catalog does not know them."""
+    is_harmless: bool
+    is_transient: bool
+    """Whether they are harmless only because they were limited to a start or a planned stop."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import base64
 import json
 import math
 import re
@@ -28,12 +29,15 @@ _PROBES_MAX: Final = 600
 """Length of the longest scenario in probe intervals; large clusters get less."""
 _NODE_PROBES_MAX: Final = 30_000
 _DEFAULT_LOSS: Final = 0.3
-_OTHER_CLUSTER: Final = "The node restarts with another cluster label"
-_APPROXIMATIONS: Final = {
-    "wrong-key": f"{_OTHER_CLUSTER}, which makes it reject packets as a wrong key does.",
-    "foreign-cluster": f"{_OTHER_CLUSTER}, as if the other cluster had reused its address.",
-    "bad-advertise-address": "Traffic to the node is blocked, as if sent to a wrong address.",
-}
+_LEAVE_SECONDS: Final = 4.0
+"""How long before it comes back misconfigured a node leaves; Consul takes 3 s to do so."""
+_ELECTION_SECONDS: Final = 15.0
+"""Time for the first election, which takes Consul 5 to 10 s."""
+_OTHER_KEY: Final = base64.b64encode(b"another key 16 B").decode()
+_UNREACHABLE: Final = "192.0.2.1"
+"""Stands in for an advertised address that is unknown or not IPv4."""
+_IPV4: Final = re.compile(r"\d{1,3}(?:\.\d{1,3}){3}")
+_FOREIGN: Final = "The node restarts with another cluster label, as if its address had been reused."
 
 Span = tuple[float, float]
 Step = dict[str, object]
@@ -58,7 +62,7 @@ class Incident(Value, frozen=True):
 
 
 def incident_of(logs: Logs, findings: Sequence[Finding], members: int | None = None) -> Incident:
-    """Return a scenario for the first finding, and for later ones that are independent of it.
+    """Return a scenario for the first reproducible finding, and for later independent ones.
 
     Args:
         logs: The logs in which the findings were made.
@@ -68,7 +72,7 @@ def incident_of(logs: Logs, findings: Sequence[Finding], members: int | None = N
     Raises:
         UsageError: If no scenario step can inject the cause.
     """
-    chosen = _independent(findings)
+    chosen = _independent(list(filter(is_reproducible, findings)) or findings)
     product = product_named("consul-wan" if chosen[0].pool == "wan" else logs.product)
     names = scenario_names(_members(logs, chosen, members))
     cluster = ScenarioCluster(product=product.name)
@@ -76,17 +80,30 @@ def incident_of(logs: Logs, findings: Sequence[Finding], members: int | None = N
     longest = interval * max(120, min(_PROBES_MAX, _NODE_PROBES_MAX // len(names)))
     spans, is_cut = _spans(logs, chosen, cluster.bound(len(names)).suspicion_max, longest)
     duration = max(math.ceil(sum(end - start for start, end in spans)), 2 * _LEAD)
+    servers = _servers(logs, chosen, product, names)
+    lead = _ELECTION_SECONDS if servers else 0.0
     timed = [step for finding in chosen for step in _steps(finding, names, spans, duration)]
     chosen = [one for one in chosen if _elapsed(_intervals(one)[0][0], spans) < duration]
     document = {
         "name": "incident",
         "description": "Inferred from logs: "
         + ", ".join(blame(one.cause, [names[node] for node in one.nodes]) for one in chosen),
-        "cluster": {"nodes": list(names.values()), "product": product.name, "start": "converged"},
-        "duration": f"{duration:g}s",
-        "steps": [{"at": f"{at:.1f}s", **step} for at, step in sorted(timed, key=lambda s: s[0])],
+        "cluster": {
+            "nodes": list(names.values()),
+            "product": product.name,
+            "start": "converged",
+            **({"servers": servers} if servers else {}),
+            **({"encrypt": True} if any(one.cause == "wrong-key" for one in chosen) else {}),
+        },
+        "duration": f"{duration + lead:g}s",
+        "steps": [
+            {"at": f"{max(at + lead, 0):.1f}s", **step}
+            for at, step in sorted(timed, key=lambda one: one[0])
+        ],
     }
-    notes = [_APPROXIMATIONS[one.cause] for one in chosen if one.cause in _APPROXIMATIONS]
+    notes = [_FOREIGN for one in chosen if one.cause == "foreign-cluster"]
+    if servers:
+        notes.append("Which server leads depends on the seed.")
     if is_cut:
         notes.append("The scenario covers only the start of the incident.")
     if len(chosen) < len(findings):
@@ -97,12 +114,37 @@ def incident_of(logs: Logs, findings: Sequence[Finding], members: int | None = N
     return Incident(scenario, tuple(chosen), names, tuple(spans), tuple(dict.fromkeys(notes)))
 
 
+def is_reproducible(finding: Finding) -> bool:
+    """Return whether scenario steps can inject the cause of a finding."""
+    names = {node: node for side in (finding.nodes, *finding.fault.sides) for node in side}
+    try:
+        return bool(_fault(finding, names, None, _LEAD))
+    except UsageError:
+        return False
+
+
+def _servers(
+    logs: Logs, findings: Sequence[Finding], product: Product, names: Mapping[str, str]
+) -> list[str]:
+    """Return the Raft servers, if the incident cost the cluster its leader."""
+    is_outage = any(one.impact and one.impact.outage for one in findings)
+    if not is_outage or "raft_multiplier" not in product.agent_settings:
+        return []
+    added = {event.subject for event in logs.events if event.kind is MessageKind.SERVER_ADDED}
+    is_everyone = not product.clients_gossip
+    return [name for member, name in names.items() if is_everyone or member in added]
+
+
 def _independent(findings: Sequence[Finding]) -> list[Finding]:
     """Return the first finding, and the confident ones in its pool that affect other nodes."""
     chosen = [findings[0]]
     for finding in findings[1:]:
         taken = {node for other in chosen for node in other.nodes}
-        if finding.pool == chosen[0].pool and finding.confidence != "low":
+        if (
+            finding.pool == chosen[0].pool
+            and finding.confidence != "low"
+            and is_reproducible(finding)
+        ):
             chosen += [finding] if taken.isdisjoint(finding.nodes) else []
     return chosen
 
@@ -214,7 +256,7 @@ def _fault(
         case "udp-blocked":
             paths = {"target": sides[0], "peers": sides[1]} if len(sides) > 1 else target
             step = {"block": {**paths, "transport": "udp", **lasting}}
-        case "inbound-blocked" | "bad-advertise-address" if nodes:
+        case "inbound-blocked" if nodes:
             step = {"block": {**target, "direction": "in", **lasting}}
         case "partition" if nodes or sides:
             step = {"partition": {"side": sides[0] if sides else nodes, **lasting}}
@@ -223,13 +265,21 @@ def _fault(
         case "packet-loss" | "cluster-wide":
             rate = f"{min(max(round(100 * (fault.loss or _DEFAULT_LOSS)), 1), 99)}%"
             transport = "udp" if fault.is_udp_only else "both"
-            step = {"loss": {"rate": rate, "transport": transport, **target, **lasting}}
+            paths = {"target": sides[0], "peers": sides[1]} if len(sides) > 1 else target
+            step = {"loss": {"rate": rate, "transport": transport, **paths, **lasting}}
         case "name-conflict" if nodes:
             step = {"conflict": {"target": nodes[0], **lasting}}
         case "address-change" if nodes:
             restart: Step = {"restart": {**target, "address": "new"}}
             return [(0.0, {"kill": target}), (min(seconds or 1.0, left - 1), restart)]
-        case "wrong-key" | "foreign-cluster" if nodes:
+        case "wrong-key" | "bad-advertise-address" if nodes:
+            host = next(filter(_IPV4.fullmatch, fault.addresses), _UNREACHABLE)
+            is_key = finding.cause == "wrong-key"
+            overrides = {"encrypt": _OTHER_KEY} if is_key else {"advertise_addr": host}
+            restart = {"restart": {**target, "data": "empty", "overrides": overrides}}
+            has_failed = is_key and any(one.kind is MessageKind.FAILED for one in finding.evidence)
+            return [(-_LEAVE_SECONDS, {"kill" if has_failed else "leave": target}), (0.0, restart)]
+        case "foreign-cluster" if nodes:
             restart = {"restart": {**target, "label": "other", "join": False}}
             return [(0.0, {"kill": target}), (0.5, restart)]
         case _:

@@ -11,7 +11,7 @@ from swimnomad.scenario.products.catalog import product_named
 from swimnomad.scenario.spec.prose import abbreviated, plural
 from swimnomad.tools.diagnose import charts, descriptions
 from swimnomad.tools.diagnose.diagnosis import DiagnosedLogs, Diagnosis
-from swimnomad.tools.diagnose.findings import Finding
+from swimnomad.tools.diagnose.findings import Finding, Unexplained
 from swimnomad.tools.diagnose.reproduction import Reproduction
 from swimnomad.tools.report.markup import document, tag
 from swimnomad.tools.report.overview import overview_style, table
@@ -24,9 +24,14 @@ def diagnosis_page(diagnosis: Diagnosis, reproduction: Reproduction | None = Non
     """Return the report. All text from the logs is escaped."""
     return findings_page(
         "Diagnosis",
-        [" ".join(descriptions.coverage(diagnosis)), *diagnosis.notes],
+        [
+            *descriptions.outages(diagnosis.findings),
+            " ".join(descriptions.coverage(diagnosis)),
+            *diagnosis.notes,
+        ],
         diagnosis.findings,
         descriptions.without_findings(diagnosis),
+        *_unexplained(diagnosis.unexplained),
         *(part for each in diagnosis.clusters for part in _charts(each, len(diagnosis.clusters))),
         *(_reproduction(reproduction) if reproduction else ()),
         tag("h2", "Logs"),
@@ -62,6 +67,7 @@ def _finding(finding: Finding) -> Element:
         "section",
         tag("h3", finding.summary),
         tag("p", " · ".join([*facts, *descriptions.facts(finding)]), class_="quiet"),
+        tag("p", tag("b", "Impact: "), f"{finding.impact.summary}.") if finding.impact else None,
         tag("p", tag("b", "Also possible: "), ", ".join(others)) if others else None,
         tag("p", tag("b", "To decide: "), *_with_code(finding.decide)) if finding.decide else None,
         *_evidence(finding),
@@ -88,6 +94,25 @@ def _evidence(finding: Finding) -> Iterator[Element]:
             for event in finding.evidence
         ]
         yield table(("Time (UTC)", "Writer", "Line", "Message"), lines)
+
+
+def _unexplained(groups: Sequence[Unexplained]) -> Iterator[Element]:
+    rows = [
+        (
+            descriptions.origin(group),
+            "harmless" if group.is_harmless else "",
+            tag(
+                "span",
+                tag("code", descriptions.message_of(group.example), title=group.example.text),
+                tag("br"),
+                *_with_code(f"{group.meaning} {group.check}".strip() or "Not in the catalog."),
+            ),
+        )
+        for group in groups[:_FINDINGS_MAX]
+    ]
+    if rows:
+        yield tag("h2", "Other warnings and errors")
+        yield table(("Logged", "Rating", "Message"), rows)
 
 
 def _with_code(text: str) -> list[Element | str]:

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-import math
 import shlex
 from collections import Counter
 from collections.abc import Iterable, Sequence
+from pathlib import Path
 from typing import Final
 
 from swimnomad.base.names import Value
@@ -35,7 +35,6 @@ _SYMPTOMS: Final = {
     _K.WRONG_LABEL: "messages rejected by {}",
 }
 _SAME: Final = {_K.GONE: _K.FAILED, _K.WRONG_KEY: _K.WRONG_LABEL, _K.MERGE_REFUSED: _K.WRONG_LABEL}
-_MINUTES: Final = {"month": 43_200, "week": 10_080, "day": 1440}
 _ABOUT_WRITER: Final = (_K.REFUTED, _K.WRONG_LABEL)
 
 Sighting = tuple[MessageKind, str, str]
@@ -70,8 +69,16 @@ class Reproduction(Value, frozen=True):
     """The command that searches for such settings, or empty if they cannot help."""
 
 
-def reproduce(logs: Logs, findings: Sequence[Finding], members: int | None = None) -> Reproduction:
-    """Write the findings as a scenario and simulate it; see `incident_of` for the arguments."""
+def reproduce(
+    logs: Logs,
+    findings: Sequence[Finding],
+    members: int | None = None,
+    path: Path = Path("incident.yaml"),
+) -> Reproduction:
+    """Write the findings as a scenario, which will be saved at `path`, and simulate it.
+
+    See `incident_of` for the other arguments.
+    """
     incident = incident_of(logs, findings, members)
     scenario = incident.scenario
     cost = len(incident.names) * scenario.duration
@@ -101,7 +108,7 @@ def reproduce(logs: Logs, findings: Sequence[Finding], members: int | None = Non
     comment = [f"Written by `swimnomad diagnose` from the logs{when}."]
     comment += ["The faults and their times are estimates. The gossip settings are the defaults."]
     yaml = to_yaml(scenario, "\n".join([*comment, *incident.notes]))
-    return Reproduction(incident, yaml, runs, tuple(symptoms), *_remedy(incident))
+    return Reproduction(incident, yaml, runs, tuple(symptoms), *_remedy(incident, path))
 
 
 def _faulty(incident: Incident) -> list[str]:
@@ -153,7 +160,7 @@ def _count(sightings: Iterable[Sighting], incident: Incident) -> Counter[tuple[M
     return counts
 
 
-def _remedy(incident: Incident) -> tuple[str, str]:
+def _remedy(incident: Incident, path: Path) -> tuple[str, str]:
     """Return a sentence on whether settings can help, and the `tune` command if they can."""
     product = incident.product
     tunable = [finding for finding in incident.findings if finding.is_tunable]
@@ -161,36 +168,13 @@ def _remedy(incident: Incident) -> tuple[str, str]:
     cannot = f"No gossip setting can fix this ({listed(fixed)}). " if fixed else ""
     if not tunable:
         return cannot.strip(), ""
-    if not product.settings.keys() & {"probe_interval", "suspicion_mult"}:
+    has_raft = incident.scenario.cluster.raft and "raft_multiplier" in product.agent_settings
+    if not has_raft and not product.settings.keys() & {"probe_interval", "suspicion_mult"}:
         title = product.title[0].upper() + product.title[1:]
         slower = "wan" in product.profiles[1:]
         choice = ": fix the cause, or use its wan profile." if slower else ", so fix the cause."
         return f"{cannot}{title} has no settings for failure detection{choice}", ""
-    cluster, size = incident.scenario.cluster, len(incident.names)
-    words = ["swimnomad", "tune", "--product", product.name, "--members", str(size)]
-    detection = 2 * cluster.bound(size).suspicion_max
-    if losses := [one.fault.loss for one in tunable if one.fault.loss not in (None, 1.0)]:
-        words += ["--loss", f"{max(1, round(100 * max(filter(None, losses), default=0)))}%"]
-    last = incident.spans[-1][1]
-    stalls = sorted(
-        (start, (end or last) - start)
-        for finding in tunable
-        if finding.fault.loss in (None, 1.0)
-        for start, end in finding.fault.intervals
-    )
-    unit = "month"
-    if stalls:
-        longest = max(1, math.ceil(max(length for _, length in stalls)))
-        every = (stalls[-1][0] - stalls[0][0]) / (len(stalls) - 1) if stalls[1:] else 3600
-        minutes = max(math.ceil(every / 60), longest // 6 + 1)
-        words += ["--stalls", f"{longest}s/{minutes}m"]
-        # `tune` can confirm a rate of about one false positive in 200 stalls, but not much less.
-        unit = next((name for name, size in _MINUTES.items() if size <= 200 * minutes), "hour")
-        detection = max(detection, 4 * longest)
-    words += ["--detect-within", f"{math.ceil(detection / 10) * 10}s"]
-    words += ["--false-positives", f"1/{unit}"]
     return (
-        f"{cannot}Other gossip settings can tolerate this, but detect real crashes later. "
-        "To find them, adjust the two targets and run:",
-        shlex.join(words),
+        f"{cannot}Other settings may tolerate this, but detect real crashes later. To find them:",
+        shlex.join(["swimnomad", "tune", "--scenario", str(path)]),
     )

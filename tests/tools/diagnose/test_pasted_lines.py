@@ -132,8 +132,12 @@ def test_the_likeliest_cause_comes_first_with_a_way_to_decide(lines, cause, node
     assert finding.confidence == "high" or cause in finding.decide
 
 
-def test_one_failed_probe_may_be_the_fault_of_either_side():
-    (finding,) = findings_of([(0, suspect("db"))])
+def test_one_failed_probe_blames_neither_side():
+    assert findings_of([(0, suspect("db"))]) == []
+
+
+def test_an_unconfirmed_failure_may_be_the_fault_of_either_side():
+    (finding,) = findings_of([(0, suspect("db")), (9, marked("db", 0))])
     assert finding.confidence == "low"
     assert {finding.nodes, *(other.nodes for other in finding.alternatives)} == {("db",), (WRITER,)}
 

@@ -17,7 +17,8 @@ each_incident = pytest.mark.parametrize("incident", INCIDENTS.values(), ids=INCI
 @each_incident
 def test_the_only_finding_has_the_injected_cause_and_node(incident):
     found = [(one.cause, one.nodes, one.confidence) for one in diagnose(incident).findings]
-    assert found == ([] if incident.cause == HEALTHY else [(*incident[1:3], "high")])
+    confidence = "low" if incident.cause == "leader-loss" else "high"
+    assert found == ([] if incident.cause == HEALTHY else [(*incident[1:3], confidence)])
 
 
 @each_incident
@@ -25,7 +26,7 @@ def test_a_single_log_never_gives_a_confident_wrong_answer(incident):
     for result in map(diagnose, single_logs(incident)):
         assert all(map(result.is_right, result.confident)), str(result)
         # Only when every node is cut off can a log make its healthy writer look guilty.
-        if result.findings and incident.cause != "cluster-wide":
+        if result.findings and incident.nodes:
             assert set() < set(result.findings[0].nodes) <= set(incident.nodes), str(result)
         for finding in result.findings:
             assert bool(finding.decide) == (finding.confidence != "high")

@@ -2,25 +2,29 @@
 
 from __future__ import annotations
 
-import shlex
-
 import msgspec
 import pytest
 
-from swimnomad.cli.simulate import tune
+from reproduce.diagnosis.incidents import FAULTS
+from reproduce.diagnosis.recorded import MIXED, recorded_incidents
+from reproduce.diagnosis.scoring import HEALTHY
+from swimnomad.errors import UsageError
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.tools.diagnose.analysis import analyse
 from swimnomad.tools.diagnose.findings import Finding, InferredFault
 from swimnomad.tools.diagnose.incident import incident_of
 from swimnomad.tools.diagnose.reading.reader import read_texts
 from swimnomad.tools.diagnose.reproduction import reproduce
-from swimnomad.tools.diagnose.rules import RULES
 from tests.tools.diagnose.rewritten import INCIDENTS
 
+CAUSES = [cause for cause in FAULTS if cause != HEALTHY]
 START = 1709287200
-APPROXIMATED = {"consul-key", "consul-datacenter", "consul-advertise", "consul-starve"}
-"""Incidents whose scenario injects a similar fault in place of the real one."""
-EXACT = [name for name, one in INCIDENTS.items() if one.cause in RULES and name not in APPROXIMATED]
+APPROXIMATED = {"consul-key", "consul-datacenter", "consul-starve"}
+"""Incidents whose scenario injects a similar fault in place of the real one, or whose counts
+depend on how often the agent retried its join."""
+EXACT = [
+    name for name, one in INCIDENTS.items() if one.cause in CAUSES and name not in APPROXIMATED
+]
 
 
 def logs_of(*members, hours=0, product="consul"):
@@ -53,9 +57,32 @@ def test_pauses_get_a_scenario_and_a_valid_tune_command():
     assert [(step.word, step.args.target) for step in scenario.steps] == [("pause", ("n4",))] * 3
     counts = {symptom.name: symptom for symptom in reproduction.symptoms}
     assert (counts["refutations by n4"].logged, counts["refutations by n4"].simulated[0]) == (3, 3)
-    options = tune.command.make_context("tune", shlex.split(reproduction.tune_command)[2:]).params
-    assert (options["product"], options["members"]) == ("consul", "7")
-    assert options["stalls"].startswith("10s/")
+    assert reproduction.tune_command == "swimnomad tune --scenario incident.yaml"
+
+
+@pytest.mark.parametrize(
+    ("name", "setting"), [("consul-key", "encrypt"), ("consul-advertise", "advertise_addr")]
+)
+def test_a_misconfigured_node_restarts_with_the_wrong_setting(name, setting):
+    logs = read_texts(INCIDENTS[name].texts)
+    *_, restart = incident_of(logs, analyse(logs)).scenario.steps
+    assert list(restart.args.overrides) == [setting]
+
+
+def test_an_incident_that_cost_an_election_gets_its_servers():
+    incident = next(one for one in recorded_incidents(MIXED) if one.title == "consul-leader-paused")
+    logs = read_texts(incident.texts)
+    cluster = incident_of(logs, analyse(logs)).scenario.cluster
+    assert list(cluster.server_names) == ["server-1", "server-2", "server-3"]
+
+
+def test_a_cause_without_a_scenario_step_is_skipped():
+    logs, tls = logs_of("a", "b", "c"), finding("tls-mismatch", "b")
+    assert [
+        step.word for step in incident_of(logs, [tls, finding("crash", "c")]).scenario.steps
+    ] == ["kill"]
+    with pytest.raises(UsageError, match=r"no scenario step can inject tls-mismatch \(b\)"):
+        incident_of(logs, [tls])
 
 
 def test_settings_cannot_fix_a_firewall_or_nomad():
@@ -70,7 +97,7 @@ def test_settings_cannot_fix_a_firewall_or_nomad():
 
 
 @pytest.mark.parametrize("intervals", [((10, 20),), ((10, None),), ((10, 15), (12, 30)), ()])
-@pytest.mark.parametrize("cause", RULES)
+@pytest.mark.parametrize("cause", CAUSES)
 def test_every_cause_has_a_valid_scenario(cause, intervals):
     nodes = () if cause == "cluster-wide" else ("b",)
     incident = incident_of(logs_of("a", "b", "c"), [finding(cause, *nodes, intervals=intervals)])

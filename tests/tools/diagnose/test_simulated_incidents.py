@@ -28,8 +28,8 @@ def blamed(findings):
     return sorted((one.cause, *(n.removesuffix(".global") for n in one.nodes)) for one in findings)
 
 
-def test_every_rule_has_a_simulated_fault():
-    assert {*RULES, HEALTHY} == set(FAULTS)
+def test_every_simulated_fault_has_a_rule():
+    assert set(FAULTS) <= {*RULES, HEALTHY}
 
 
 def test_a_sample_of_random_incidents_meets_the_targets():

@@ -11,12 +11,16 @@ import math
 from bisect import bisect_left
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 
 from swimnomad.tools.diagnose.findings import Alternative, Cause
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
 from swimnomad.tools.diagnose.reasoning.rule import Assessment, Explanation, Fit, Rule
 from swimnomad.tools.diagnose.reasoning.symptoms import (
+    PLENTY,
     PROBE_FAILURES,
+    SEVERAL,
+    STRAY,
     WARNINGS,
     Sign,
     Symptom,
@@ -33,15 +37,48 @@ STRAY_MAX = 8
 """Number of symptoms that may be unrelated to a clear incident of the same node."""
 NEARBY_GAPS = 8
 """Bursts within this many gaps of each other may be one intermittent fault."""
+RECENT = 20
+"""Number of a burst's last symptoms that show what kind of trouble it is now."""
+TIMEOUT_WEIGHT, TIMEOUT_SCORE_MAX = 0.001, 0.099
+"""The score per peer, and in all, of a burst without warnings. Any warning outweighs it."""
+TARGET_BONUS, REBUTTAL_BONUS = 0.5, 0.4
+"""Tie-breakers below one peer: between two nodes, the accused is at fault more often."""
+TIMEOUTS_MIN, TIMEOUTS_FRACTION = 5, 0.8
+"""The lost direct pings that one node must account for; a healthy cluster loses a few."""
 
 
 def explain_nodes(case: PoolCase, rules: Sequence[Rule]) -> Iterator[Explanation]:
     """Yield an explanation for each node and cause, leaving only scattered symptoms unexplained."""
+    congested = _set_congestion_aside(case)
     for node, found in _attribute(case).items():
         parts = [part for burst in found for part in _split_off_end(Trouble(case, node, burst))]
         for trouble in _merged(case, node, sorted(parts, key=lambda one: one[0].time), rules):
             if explanation := explain_trouble(trouble, rules):
                 yield explanation
+            else:
+                for symptom in trouble.symptoms:
+                    symptom.is_explained = False
+    for symptom in congested if not case.found else ():
+        symptom.is_explained = False
+
+
+def _set_congestion_aside(case: PoolCase) -> list[Symptom]:
+    """Explain and return the false suspicions that an unreachable node causes in dskit.
+
+    Packets for it occupy the few writers until they time out, which delays all other probes.
+    """
+    if case.product.packets != "tcp":
+        return []
+    failures = having(case.unexplained(), Sign.FAILED)
+    failed = set(targets(failures))
+    found = []
+    for burst in bursts(failures, case.gap):
+        nearby = case.unexplained(burst[0].time - case.gap, burst[-1].time + case.gap)
+        if len(having(nearby, Sign.UNREACHABLE)) >= PLENTY:
+            claims = having(nearby, Sign.SUSPECT, Sign.REFUTED)
+            found += [one for one in claims if failed.isdisjoint((one.accuser, one.target))]
+    case.explain(found)
+    return found
 
 
 def explain_trouble(trouble: Trouble, rules: Sequence[Rule]) -> Explanation | None:
@@ -51,6 +88,8 @@ def explain_trouble(trouble: Trouble, rules: Sequence[Rule]) -> Explanation | No
         return None
     (rule, best), *others = opinions
     fit, node = best.fit, trouble.node
+    if fit is Fit.POSSIBLE:  # Nothing speaks for any cause, so the lines are only listed.
+        return None
     rival = _rival(trouble)
     if len({one.event.log for one in trouble.symptoms}) == 1 and not _has_witnesses(trouble):
         fit = min(fit, Fit.LIKELY)
@@ -63,6 +102,10 @@ def explain_trouble(trouble: Trouble, rules: Sequence[Rule]) -> Explanation | No
     ]
     if rival:
         alternatives.append(Alternative("inbound-blocked", (rival,)))
+    # A node whose peers all fail in its own log may just as well be the only healthy one.
+    is_self_accused = {one.event.writer for one in trouble.symptoms} == {node}
+    if not best.is_shown or (is_self_accused and rule.cause != "udp-blocked"):
+        fit = min(fit, Fit.PLAUSIBLE)
     events = [*(one.event for one in trouble.symptoms), *best.events]
     return Explanation(rule.cause, (node,), fit, best.summary, events, best.fault, alternatives)
 
@@ -117,7 +160,7 @@ def _node_bursts(case: PoolCase, node: str, symptoms: list[Symptom]) -> list[lis
     for burst in bursts(symptoms, case.gap):
         # With few logs, the warnings about a lasting fault are far apart.
         is_near = bool(found) and burst[0].time - found[-1][-1].time <= NEARBY_GAPS * case.gap
-        is_soft = is_near and not having((*found[-1][-20:], *burst), Sign.SUSPECT, Sign.FAILED)
+        is_soft = is_near and not having((*found[-1][-RECENT:], *burst), Sign.SUSPECT, Sign.FAILED)
         if burst[0].time <= back + case.gap or is_soft:
             found[-1] += burst
         else:
@@ -132,7 +175,7 @@ def _score(case: PoolCase, node: str, burst: Sequence[Symptom]) -> float:
     """Return how strongly a burst points at `node`: roughly the number of peers involved."""
     warnings = having(burst, *WARNINGS)
     if not warnings:
-        return min(len(accusers(burst)) + len(targets(burst)), 99) / 1000
+        return min(TIMEOUT_WEIGHT * (len(accusers(burst)) + len(targets(burst))), TIMEOUT_SCORE_MAX)
     inbound = [one for one in warnings if one.target == node]
     outbound = [one for one in warnings if one.target != node]
     weights: Counter[tuple[str, str]] = Counter()
@@ -140,8 +183,9 @@ def _score(case: PoolCase, node: str, burst: Sequence[Symptom]) -> float:
         if one.accuser:
             weights[one.accuser, one.target] += 1 if one.sign is Sign.TCP_ONLY else 2
     # Peers are probed in turn, so a fault shows about equally often with each of them.
-    full = max(max(weights.values(), default=0) / 3, 2)
-    score = sum(min(weight / full, 1) for weight in weights.values()) + (0.5 if inbound else 0.0)
+    full = max(max(weights.values(), default=0) / SEVERAL, 2)
+    score = sum(min(weight / full, 1) for weight in weights.values())
+    score += TARGET_BONUS if inbound else 0.0
     # Merged logs do not say who wrote a line, but each line has a writer.
     score += sum(not one.accuser for one in having(inbound, *PROBE_FAILURES)) / 2
     if failures := having(inbound, Sign.FAILED):
@@ -151,7 +195,7 @@ def _score(case: PoolCase, node: str, burst: Sequence[Symptom]) -> float:
         score += is_mute or any(one.target == node for one in having(burst, Sign.REFUSED))
     # A peer that refutes can receive, and only a lasting fault renews a suspicion so often.
     if rebuttals := having(outbound, Sign.REFUTED):
-        score += 1.0 if len(rebuttals) > 2 else 0.4
+        score += 1.0 if len(rebuttals) >= SEVERAL else REBUTTAL_BONUS
     return score
 
 
@@ -169,7 +213,7 @@ def _stands_out(case: PoolCase, node: str, burst: Sequence[Symptom]) -> bool:
     spread = min(len(accusers(others)) or len(pairs), len(targets(others)))
     background = 2 * spread / max(len(case.members), 2)
     is_confirmed = any(one.is_confirmed for one in having(burst, Sign.SUSPECT))
-    return is_confirmed or count >= 3 + 3 * background
+    return is_confirmed or count >= SEVERAL * (1 + background)
 
 
 def _explain_side_effects(case: PoolCase, burst: Sequence[Symptom]) -> None:
@@ -187,7 +231,7 @@ def _explain_side_effects(case: PoolCase, burst: Sequence[Symptom]) -> None:
     rare = [one for one in unknown if counts[one.target] <= max(failures / 2, 1)]
     case.explain([one for one in rare if not (one.sign is Sign.FAILED and one.is_confirmed)])
     # A small cluster has lost one of its few helpers for indirect pings.
-    if len(tcp_only := having(nearby, Sign.TCP_ONLY)) <= failures / 4:
+    if len(tcp_only := having(nearby, Sign.TCP_ONLY)) <= STRAY * failures:
         case.explain(tcp_only)
 
 
@@ -236,6 +280,8 @@ def _merged(
 
 def explain_faint(case: PoolCase, rules: Sequence[Rule]) -> Iterator[Explanation]:
     """Yield a tentative explanation of the strongest leftover, for logs that show nothing else."""
+    if case.found or case.open_periods():
+        return
     candidates = [(node, own) for node in case.nodes if (own := case.own_symptoms(node))]
     # A healthy cluster loses a ping or a connection now and then.
     timeouts = len(having(case.unexplained(), Sign.PING_TIMEOUT))
@@ -243,11 +289,11 @@ def explain_faint(case: PoolCase, rules: Sequence[Rule]) -> Iterator[Explanation
         (node, own)
         for node, own in candidates
         if having(own, *WARNINGS)
-        or len(having(own, Sign.REFUSED, Sign.UNREACHABLE)) > 2
-        or len(having(own, Sign.PING_TIMEOUT)) >= max(5, 0.8 * timeouts)
+        or len(having(own, Sign.REFUSED, Sign.UNREACHABLE)) >= SEVERAL
+        or len(having(own, Sign.PING_TIMEOUT)) >= max(TIMEOUTS_MIN, TIMEOUTS_FRACTION * timeouts)
     ]
     candidates.sort(key=lambda pair: (-_score(case, *pair), pair[0] in case.writers))
     for node, own in candidates:
         if explanation := explain_trouble(Trouble(case, node, own), rules):
-            yield explanation._replace(fit=min(explanation.fit, Fit.PLAUSIBLE))
+            yield replace(explanation, fit=min(explanation.fit, Fit.PLAUSIBLE))
             return

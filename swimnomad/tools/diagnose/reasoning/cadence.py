@@ -9,6 +9,7 @@ from statistics import fmean, median, variance
 
 from swimnomad.scenario.logs.messages import MessageKind
 from swimnomad.tools.diagnose.model import LogEvent, NodeLog
+from swimnomad.tools.diagnose.reasoning.symptoms import PLENTY
 
 INTERVALS = (10.0, 5.0, 3.0, 2.0, 1.0)
 """The probe intervals that are tried, in seconds."""
@@ -16,6 +17,20 @@ JITTER = 0.3
 """Seconds by which a line may miss its tick."""
 REGULAR_GAPS_MIN = 5
 """Number of gaps between warnings from which their regularity means something."""
+DRIFT_FREE = 300.0
+"""Seconds over which a probe timer keeps its phase; a longer gap may include a restart."""
+ALIGNED_MIN, ON_BEAT_MIN = 0.9, 0.85
+"""Fractions of the gaps that must fit an interval or a beat. Timers slip now and then."""
+MISFIT_MAX = 1 / 3
+"""The fraction of the gaps that may miss the default interval before it counts as changed."""
+ODDS_MIN = 20
+"""How unlikely it must be that the gaps fit an interval by chance: the usual 5%."""
+BEAT_TOLERANCE = 0.25
+"""The fraction of a beat by which a failure may be early or late."""
+ALL_FAILED_VARIANCE = 1 / 6
+"""Relative variance of the time between two random positions in consecutive passes."""
+RATE_MIN = 0.01
+"""The lowest estimate, because some probes did fail."""
 _ROUND_ENDS = (MessageKind.SUSPECT, MessageKind.TCP_ONLY)
 
 
@@ -30,7 +45,7 @@ def probe_interval(events: Sequence[LogEvent], logs: Sequence[NodeLog], default:
         if event.kind in _ROUND_ENDS and not logs[event.log].mixed:
             gap = event.time - previous.get(event.log, -math.inf)
             previous[event.log] = event.time
-            if gap < 300:
+            if gap < DRIFT_FREE:
                 gaps.append((gap, logs[event.log].resolution))
 
     def ticks(interval: float, *, is_strict: bool) -> list[int]:
@@ -41,13 +56,13 @@ def probe_interval(events: Sequence[LogEvent], logs: Sequence[NodeLog], default:
             and gap > interval / 2
         ]
 
-    is_refuted = len(gaps) - len(ticks(default, is_strict=False)) > len(gaps) / 3
+    is_refuted = len(gaps) - len(ticks(default, is_strict=False)) > MISFIT_MAX * len(gaps)
     for interval in INTERVALS:
         aligned = ticks(interval, is_strict=True)
         # Equal gaps are no coincidence: a node in trouble probes on every eighth tick.
-        coincidences = len(set(aligned)) + (len(aligned) > 10 and interval > 2)
+        coincidences = len(set(aligned)) + (len(aligned) > PLENTY and interval > 2)
         odds = (interval / (1.0 if is_refuted else default)) ** coincidences
-        if len(aligned) >= 0.9 * len(gaps) and odds > 20:
+        if len(aligned) >= ALIGNED_MIN * len(gaps) and odds > ODDS_MIN:
             return interval
     return min(default, INTERVALS[-1]) if is_refuted else default
 
@@ -58,8 +73,8 @@ def is_regular(times: Sequence[float], resolution: float) -> bool:
     if len(gaps) < REGULAR_GAPS_MIN:
         return False
     beat = median(gaps)
-    tolerance = beat / 4 + (resolution if beat > 2 * resolution else 0.0)
-    return sum(abs(gap - beat) <= tolerance for gap in gaps) >= 0.85 * len(gaps)
+    tolerance = BEAT_TOLERANCE * beat + (resolution if beat > 2 * resolution else 0.0)
+    return sum(abs(gap - beat) <= tolerance for gap in gaps) >= ON_BEAT_MIN * len(gaps)
 
 
 def failure_rate_from_gaps(failures: Sequence[tuple[str, float]]) -> float | None:
@@ -76,4 +91,5 @@ def failure_rate_from_gaps(failures: Sequence[tuple[str, float]]) -> float | Non
         previous[prober] = time
     if len(gaps) < 2 * REGULAR_GAPS_MIN or not any(gaps):
         return None
-    return min(max((1 - variance(gaps) / fmean(gaps) ** 2) * 6 / 5, 0.01), 1.0)
+    rate = (1 - variance(gaps) / fmean(gaps) ** 2) / (1 - ALL_FAILED_VARIANCE)
+    return min(max(rate, RATE_MIN), 1.0)

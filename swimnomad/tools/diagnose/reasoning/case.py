@@ -3,9 +3,12 @@
 from __future__ import annotations
 
 import math
+import re
 from bisect import bisect_left, bisect_right
 from collections import defaultdict
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
+from functools import cached_property
+from itertools import pairwise
 from operator import attrgetter
 from typing import cast
 
@@ -14,9 +17,12 @@ from swimnomad.scenario.products.catalog import BY_NAME
 from swimnomad.tools.diagnose.model import LogEvent, Logs, NodeLog, Pool
 from swimnomad.tools.diagnose.reasoning.cadence import probe_interval
 from swimnomad.tools.diagnose.reasoning.directory import AddressDirectory
+from swimnomad.tools.diagnose.reasoning.leadership import Leaderless, leaderless_periods
+from swimnomad.tools.diagnose.reasoning.rule import Explanation
 from swimnomad.tools.diagnose.reasoning.symptoms import (
     HEARSAY,
     PROBE_FAILURES,
+    WARNINGS,
     Sign,
     Symptom,
     symptoms_of,
@@ -24,9 +30,12 @@ from swimnomad.tools.diagnose.reasoning.symptoms import (
 
 QUIET_PROBES = 15
 """Probe intervals without a symptom that end a burst. A node in trouble probes every eighth."""
+DETECTION_GAPS = 4
+"""Gaps within which even a suspicion without confirmations has expired and spread."""
 LATE_PROBES = 2
 """Probe intervals by which a line may lag its cause, including some clock skew."""
 _TIME = attrgetter("time")
+_DIALLED = re.compile(r"(?:dial|read|write) tcp[46]? (?:\S*->)?(\S+:\d+): ")
 _MEMBERSHIP = frozenset(
     {
         MessageKind.JOINED,
@@ -40,6 +49,11 @@ _MEMBERSHIP = frozenset(
         MessageKind.RECONNECT,
     }
 )
+_OF_SERVERS = (
+    *(MessageKind.ELECTION, MessageKind.NO_PEERS, MessageKind.RAFT_FAILED),
+    *(MessageKind.LEADER_WON, MessageKind.STEPPED_DOWN),
+)
+"""Messages that only Raft servers write."""
 
 
 class PoolCase:
@@ -56,7 +70,10 @@ class PoolCase:
         self.interval = probe_interval(self.events, logs.logs, default) if logs.timed else default
         """The probe interval in seconds."""
         self.has_tcp_pings = bool(settings["stream_pings"])
+        self.is_renamed = self.product.logs is not None and self.product.logs.random_names
+        """Whether a node gets a new member name at each start."""
         self.gap = QUIET_PROBES * self.interval
+        self.reach = DETECTION_GAPS * self.gap
         self.slack = LATE_PROBES * self.interval
         in_pool = {event.log for event in self.events}
         self.writers: dict[str, list[NodeLog]] = defaultdict(list)
@@ -82,6 +99,139 @@ class PoolCase:
         self.members = {event.subject for event in self.events if event.kind in _MEMBERSHIP}
         """The members that the logs name. There may be more."""
         self.members |= {name for name, own in self.writers.items() if own[0].named}
+        self.found: list[Explanation] = []
+        """The incidents that earlier searches found."""
+        self._symptom_of = {id(symptom.event): symptom for symptom in self.symptoms}
+        self._taken: set[int] = set()
+        self._excused: set[int] = set()
+
+    @cached_property
+    def leaderless(self) -> list[Leaderless]:
+        """The periods without a Raft leader."""
+        return leaderless_periods(self)
+
+    def open_periods(self) -> list[Leaderless]:
+        """Return the periods without a leader that have no explanation yet."""
+        return [period for period in self.leaderless if any(map(self.is_open, period.events))]
+
+    @cached_property
+    def knows_members(self) -> bool:
+        """Whether some log includes a start, after which it lists every member."""
+        return any(log.starts and len(self.joins_in(n)) > 1 for n, log in enumerate(self.logs.logs))
+
+    @cached_property
+    def servers(self) -> set[str]:
+        """The Raft servers that the logs name. There may be more."""
+        named = self.of_kind(MessageKind.SERVER_ADDED, MessageKind.RAFT_FAILED)
+        return {*map(self.peer_of, named), *(one.writer for one in self.of_kind(*_OF_SERVERS))}
+
+    @cached_property
+    def deaths(self) -> dict[str, list[tuple[float, float]]]:
+        """For each node that restarted without a shutdown: its last line, and the new start."""
+        lives: dict[str, list[tuple[float, NodeLog]]] = defaultdict(list)
+        for log in self.logs.logs:
+            if not log.mixed:
+                lives[self._slot(log)] += [(time, log) for time in {log.first, *log.starts}]
+        found: dict[str, list[tuple[float, float]]] = defaultdict(list)
+        for own in lives.values():
+            for (born, log), (start, successor) in pairwise(sorted(own, key=lambda one: one[0])):
+                has_stopped = any(born <= stop <= start for stop in log.stops)
+                is_replaced = successor is log or log.last <= start
+                before = bisect_left(log.times, start)
+                if start in successor.starts and is_replaced and not has_stopped and before:
+                    found[log.name].append((log.times[before - 1], start))
+        return dict(found)
+
+    @cached_property
+    def has_one_view(self) -> bool:
+        """Whether all lines come from one node, which may have restarted under new names."""
+        logs = self.logs.logs
+        return not any(log.mixed for log in logs) and len(set(map(self._slot, logs))) == 1
+
+    def _slot(self, log: NodeLog) -> str:
+        """Return what the logs of a node have in common across its restarts."""
+        is_random = self.is_renamed and log.named
+        return (is_random and (log.name.rpartition("-")[0] or log.address)) or log.name
+
+    @cached_property
+    def refusals(self) -> dict[str, list[float]]:
+        """The times at which each server's host refused a Raft or RPC connection."""
+        found: dict[str, list[float]] = defaultdict(list)
+        for event in self.of_kind(MessageKind.RAFT_FAILED, MessageKind.RPC_FAILED):
+            if event.error and event.error.id == "refused":
+                found[self.peer_of(event)].append(event.time)
+        return dict(found)
+
+    def was_dead(self, node: str, time: float) -> bool:
+        """Return whether a node's log shows that its process had died at about this time."""
+        return any(last <= time <= start + self.slack for last, start in self.deaths.get(node, ()))
+
+    def peer_of(self, event: LogEvent) -> str:
+        """Return the other end of a failed request: its name, else its address, else ""."""
+        if event.subject:
+            return event.subject
+        address = event.address
+        if event.kind is MessageKind.RPC_FAILED:
+            # The line may also name an HTTP client, or a server that passed the request on.
+            is_indirect = "making call" in event.detail or f"from={address}" in event.text
+            dialled = _DIALLED.search(event.detail)
+            address = dialled[1] if dialled else "" if is_indirect else address
+        return self.directory.name_at(address, event.time)
+
+    def uptime(self, event: LogEvent) -> float:
+        """Return the seconds since the writer started; infinity if its log does not show that."""
+        starts = self.log_of(event).starts
+        index = bisect_right(starts, event.time)
+        return event.time - starts[index - 1] if index else math.inf
+
+    def is_open(self, event: LogEvent) -> bool:
+        """Return whether neither a finding nor a start or planned stop accounts for a line."""
+        symptom = self._symptom_of.get(id(event))
+        return id(event) not in self._taken and not (symptom and symptom.is_explained)
+
+    def open(self, *kinds: MessageKind) -> list[LogEvent]:
+        """Like `of_kind`, but only the lines that are still open."""
+        return list(filter(self.is_open, self.of_kind(*kinds)))
+
+    def stating(self, cause: str) -> list[LogEvent]:
+        """Return the open lines that state a cause, according to the catalog."""
+        return list(filter(self.is_open, self._by_cause.get(cause, ())))
+
+    @cached_property
+    def _by_cause(self) -> dict[str, list[LogEvent]]:
+        found: dict[str, list[LogEvent]] = defaultdict(list)
+        for event in self.events:
+            found[event.cause].append(event)
+        return found
+
+    def take(self, events: Iterable[LogEvent]) -> None:
+        """Record that lines support a finding, so that later rules ignore them."""
+        for key in map(id, events):
+            self._taken.add(key)
+            self._excused.discard(key)
+            if symptom := self._symptom_of.get(key):
+                symptom.is_explained = True
+
+    def excuse(self, events: Collection[LogEvent]) -> None:
+        """Record that lines are normal for a start or a planned stop."""
+        self.take(events)
+        self._excused.update(map(id, events))
+
+    def is_excused(self, event: LogEvent) -> bool:
+        """Return whether a line is normal for a start or a planned stop."""
+        return id(event) in self._excused
+
+    def remaining(self) -> Iterator[tuple[LogEvent, bool]]:
+        """Yield the warnings that support no finding, each with whether it is excused."""
+        for event in self.events:
+            symptom = self._symptom_of.get(id(event))
+            # memberlist logs failed probes at level INFO. A line on its own is always explained.
+            is_pasted = self.logs.lines == 1
+            if event.is_warning or is_pasted or (symptom and symptom.sign in WARNINGS):
+                if self.is_excused(event):
+                    yield event, True
+                elif self.is_open(event):
+                    yield event, False
 
     @property
     def nodes(self) -> list[str]:
@@ -157,6 +307,17 @@ class PoolCase:
         own = self.own_symptoms(node, start, end)
         self.explain_with_aftermath(own, node)
         return own
+
+    def explain_writer(self, node: str, start: float, end: float) -> list[Symptom]:
+        """Like `explain_node`, with the failures that only the node itself declared."""
+        own = self.explain_node(node, start, end)
+        declared = [
+            one
+            for one in self.unexplained(start, end)
+            if one.sign is Sign.FAILED and one.event.writer == node and not one.is_confirmed
+        ]
+        self.explain(declared)
+        return own + declared
 
     def explain_with_aftermath(self, symptoms: Sequence[Symptom], node: str = "") -> None:
         """Explain sorted symptoms, and the false claims about other nodes that they led to.

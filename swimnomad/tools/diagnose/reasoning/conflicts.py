@@ -11,13 +11,15 @@ from swimnomad.tools.diagnose.model import LogEvent
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
 from swimnomad.tools.diagnose.reasoning.symptoms import Sign
 
+_CONFLICTS = (MessageKind.ADDRESS_CONFLICT, MessageKind.NAME_CONFLICT)
+
 
 def conflicts_by_name(case: PoolCase) -> dict[str, list[LogEvent]]:
     """Return the conflict lines about each name."""
     found: dict[str, list[LogEvent]] = defaultdict(list)
     last_subject: dict[int, str] = {}
     for event in case.events:
-        if event.kind in (MessageKind.ADDRESS_CONFLICT, MessageKind.NAME_CONFLICT):
+        if event.kind in _CONFLICTS and case.is_open(event):
             # Serf omits the writer's own name, but memberlist has just logged it.
             name = event.subject or last_subject.get(event.log, event.writer)
             last_subject[event.log] = name
@@ -62,7 +64,7 @@ def is_old_address_dead(case: PoolCase, node: str, events: Sequence[LogEvent]) -
     first = events[0]
     if first.detail in ("suspect", "dead", "left") or vacated_host(case, node, events):
         return True
-    nearby = case.symptoms_between(first.time - 4 * case.gap, first.time + 2 * case.gap, node)
+    nearby = case.symptoms_between(first.time - case.reach, first.time + 2 * case.gap, node)
     # A peer may learn the second address first, and suspect it once it has lost the vote.
     known, _ = claimed_addresses(case, node, events)
     failures = [one for one in nearby if one.target == node and one.sign is Sign.FAILED]

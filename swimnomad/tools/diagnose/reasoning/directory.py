@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from bisect import bisect_right
 from collections import defaultdict
-from collections.abc import Iterable
+from collections.abc import Sequence
 
 from swimnomad.scenario.logs.messages import MessageKind, host_of
 from swimnomad.tools.diagnose.model import LogEvent, NodeLog
@@ -19,6 +19,7 @@ _NAMING = frozenset(
         MessageKind.REJOIN,
         MessageKind.PUSH_PULL,
         MessageKind.PUSH_PULL_FAILED,
+        MessageKind.SERVER_ADDED,
     }
 )
 """The messages in which `address` belongs to `subject`."""
@@ -26,10 +27,15 @@ SHARED_HOST_NAMES = 3
 """With this many names, an IP address runs several agents, and only the port identifies one."""
 
 
+def network_of(host: str) -> tuple[str, ...]:
+    """Return the first two groups of an address: its /16 in IPv4."""
+    return tuple(host.replace(":", ".").split(".")[:2])
+
+
 class AddressDirectory:
     """The names that the logs give to each address."""
 
-    def __init__(self, events: Iterable[LogEvent], logs: Iterable[NodeLog]) -> None:
+    def __init__(self, events: Sequence[LogEvent], logs: Sequence[NodeLog]) -> None:
         self._owners: dict[str, list[tuple[float, str]]] = defaultdict(list)
         for log in logs:
             if log.address and not log.mixed:
@@ -38,6 +44,9 @@ class AddressDirectory:
             if event.kind in _NAMING and event.subject and event.address:
                 for key in dict.fromkeys((event.address, host_of(event.address))):
                     self._owners[key].append((event.time, event.subject))
+        for host, log in _by_elimination(events, logs).items():
+            self._owners.setdefault(host, [(log.first, log.name)])
+        self._located = {name for owners in self._owners.values() for _, name in owners}
         for owners in self._owners.values():
             owners.sort()
         self._shared = {
@@ -45,6 +54,10 @@ class AddressDirectory:
             for key, owners in self._owners.items()
             if key == host_of(key) and len({name for _, name in owners}) >= SHARED_HOST_NAMES
         }
+
+    def has_address(self, node: str) -> bool:
+        """Return whether any address is known to belong to a node."""
+        return node in self._located
 
     def name_at(self, address: str, time: float) -> str:
         """Return the member last seen at an address, or else the address itself."""
@@ -55,3 +68,21 @@ class AddressDirectory:
             return key
         index = bisect_right(owners, time, key=lambda owner: owner[0])
         return owners[max(index - 1, 0)][1]
+
+
+def _by_elimination(events: Sequence[LogEvent], logs: Sequence[NodeLog]) -> dict[str, NodeLog]:
+    """Return the writer at each host, for those whose log names every host but one.
+
+    dskit logs names for failed probes and addresses for failed packets, but rarely both.
+    """
+    named: dict[int, set[str]] = defaultdict(set)
+    for event in events:
+        if event.kind in (MessageKind.SEND_FAILED, MessageKind.JOINING):
+            addresses = event.address or event.detail.replace(",", " ")
+            named[event.log].update(map(host_of, addresses.split()))
+    hosts = set().union(*named.values())
+    if len(hosts) != len(logs) or any(log.mixed for log in logs):
+        return {}
+    absent = [(hosts - own, logs[index]) for index, own in named.items()]
+    claims = [(host, log) for own, log in absent if len(own) == 1 for host in own]
+    return dict(claims) if len(dict(claims)) == len(claims) else {}

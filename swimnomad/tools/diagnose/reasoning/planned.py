@@ -1,29 +1,98 @@
-"""Explains the symptoms of planned stops, which are not faults."""
+"""Excuses the warnings of starts and planned stops, which are not faults."""
 
 from __future__ import annotations
 
 import math
+from bisect import bisect_left
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
 
 from swimnomad.scenario.logs.messages import MessageKind
 from swimnomad.tools.diagnose.model import LogEvent
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
+from swimnomad.tools.diagnose.reasoning.consequences import Disruption, consequences
+from swimnomad.tools.diagnose.reasoning.leadership import ELECTED, Leaderless
+from swimnomad.tools.diagnose.reasoning.symptoms import Sign, having
 
 REORDERED_WITHIN = 0.5
 """Seconds between the two messages of a graceful leave."""
-_ACCUSATIONS = (MessageKind.SUSPECT, MessageKind.MARKED_FAILED)
+SETTLED_WITHIN = 60.0
+"""Seconds in which a starting node should join and find a leader: two of Consul's retries."""
+QUIET_ENOUGH = 15.0
+"""Seconds without a further complaint which show that a leader was found, if no line does."""
+_K = MessageKind
+_ACCUSATIONS = (_K.SUSPECT, _K.MARKED_FAILED)
+_PROGRESS = (_K.JOIN_OK, _K.JOINED, _K.SERVER_ADDED, *ELECTED)
 
 
-def explain_planned_stops(case: PoolCase) -> None:
-    """Explain the symptoms of nodes that left, or that were stopped and came back.
+def excuse_starts_and_stops(case: PoolCase) -> None:
+    """Excuse the warnings about nodes that were starting, left, or were stopped and came back.
 
     Consul and Nomad servers do not leave when they are stopped, so their peers mark them failed.
     """
+    case.excuse(list(_start_up_noise(case)))
+    stops = []
+    for stop in _planned_stops(case):
+        (node,), start, end = stop
+        before = case.unexplained(start, end + case.reach)
+        case.explain_node(node, start - case.slack, end + case.slack)
+        case.excuse([one.event for one in before if one.is_explained])
+        stops.append(stop if end < math.inf else stop._replace(end=start))
+    case.excuse(list(consequences(case, stops)))
+    for period in case.leaderless:
+        if _is_first_election(case, period) or _is_handover(case, period, stops):
+            case.excuse(period.events)
+
+
+def contacts(case: PoolCase) -> dict[str, list[float]]:
+    """Return the times at which each writer is known to have been in contact with a peer."""
+    found: dict[str, list[float]] = defaultdict(list)
+    for event in case.of_kind(*_PROGRESS):
+        if event.subject != event.writer and event.kind is not _K.LEADER_WON:
+            found[event.writer].append(event.time)
+    return found
+
+
+def _start_up_noise(case: PoolCase) -> Iterator[LogEvent]:
+    """Yield the complaints of starting nodes that found their peers soon after."""
+    times = contacts(case)
+    for event in case.events:
+        is_waiting = event.kind in (_K.JOIN_FAILED, _K.NO_SERVERS) or (
+            event.entry is not None and event.entry.id == "rejoin-failed"
+        )
+        if is_waiting and (uptime := case.uptime(event)) <= SETTLED_WITHIN and not event.cause:
+            own, start = times[event.writer], event.time - uptime
+            index = bisect_left(own, start)
+            if index < len(own) and event.time - case.slack <= own[index] <= start + SETTLED_WITHIN:
+                yield event
+                continue
+        if event.startup and event.kind is not _K.JOIN_FAILED:
+            yield event
+
+
+def _is_first_election(case: PoolCase, period: Leaderless) -> bool:
+    is_starting = all(case.uptime(event) <= SETTLED_WITHIN for event in period.events)
+    is_quiet = max(log.last for log in case.logs.logs) - period.end >= QUIET_ENOUGH
+    is_over = period.elected is not None or (is_quiet and period.end - period.start < QUIET_ENOUGH)
+    return is_starting and not period.former and is_over and not period.is_local
+
+
+def _is_handover(case: PoolCase, period: Leaderless, stops: Sequence[Disruption]) -> bool:
+    """Return whether a planned stop led to a period, and a leader was found again in due time."""
+    concerned = period.writers if period.is_local else [period.former]
+    is_brief = period.end - period.start <= (QUIET_ENOUGH if period.is_ongoing else SETTLED_WITHIN)
+    return is_brief and any(
+        start - case.slack <= period.start <= end + QUIET_ENOUGH and concerned in (nodes, [""])
+        for nodes, start, end in stops
+    )
+
+
+def _planned_stops(case: PoolCase) -> Iterator[Disruption]:
     for node, time in _leaves(case):
         join = case.next_join(node, time + case.slack)
-        case.explain_node(node, time - case.slack, join.time + case.slack if join else math.inf)
-    is_renamed = case.product.logs is not None and case.product.logs.random_names
+        yield Disruption([node], time, join.time if join else math.inf)
     for node, logs in case.writers.items():
-        successors = case.logs.logs if is_renamed else logs
+        successors = case.logs.logs if case.is_renamed else logs
         starts = sorted(start for log in successors for start in log.starts)
         for stop in (stop for log in logs for stop in log.stops):
             start = next((start for start in starts if start >= stop), math.inf)
@@ -31,8 +100,11 @@ def explain_planned_stops(case: PoolCase) -> None:
             back = min(join.time if join else math.inf, start + case.gap)
             # If probes were failing before, the restart was an attempt to fix that.
             earlier = case.unexplained(stop - case.gap, stop - case.slack, node)
-            if back < math.inf and not any(one.target == node for one in earlier):
-                case.explain_node(node, stop - case.slack, back + case.slack)
+            # Without Serf, no line tells a leave from a failure, except that no peer declares it.
+            later = having(case.unexplained(stop, node=node), Sign.FAILED)
+            has_left = not case.product.serf and not later
+            if (back < math.inf or has_left) and not any(one.target == node for one in earlier):
+                yield Disruption([node], stop, back)
 
 
 def _leaves(case: PoolCase) -> list[tuple[str, float]]:

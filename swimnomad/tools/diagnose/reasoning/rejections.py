@@ -49,15 +49,15 @@ def outsiders(
             edges.get(peer, {}).pop(node, None)
         lines = sorted((one for some in own.values() for one in some), key=lambda one: one.time)
         peers = [peer for peer in own if peer]
-        case.explain_node(node, lines[0].time - 4 * case.gap, lines[-1].time + 4 * case.gap)
+        case.explain_node(node, lines[0].time - case.reach, lines[-1].time + case.reach)
         is_corroborated = len(peers) > 1 and len(case.writers) > 1
         yield Outsider(node, peers, lines, is_corroborated)
 
 
 def _peer(case: PoolCase, event: LogEvent) -> str:
-    if event.subject and event.kind is not MessageKind.UNEXPECTED_PING:
-        return event.subject
-    return case.directory.name_at(event.address, event.time)
+    if event.kind is MessageKind.UNEXPECTED_PING:
+        return case.directory.name_at(event.address, event.time)
+    return case.peer_of(event)
 
 
 def _in_working_pool(case: PoolCase) -> set[str]:

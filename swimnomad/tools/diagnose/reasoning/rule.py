@@ -3,13 +3,18 @@
 from __future__ import annotations
 
 import enum
+import math
 from collections.abc import Callable, Iterable, Sequence
-from typing import NamedTuple
+from dataclasses import dataclass, field
+from functools import cached_property
+from typing import TYPE_CHECKING, NamedTuple
 
 from swimnomad.tools.diagnose.findings import Alternative, Cause, InferredFault
 from swimnomad.tools.diagnose.model import LogEvent
-from swimnomad.tools.diagnose.reasoning.case import PoolCase
-from swimnomad.tools.diagnose.reasoning.trouble import Trouble
+
+if TYPE_CHECKING:
+    from swimnomad.tools.diagnose.reasoning.case import PoolCase
+    from swimnomad.tools.diagnose.reasoning.trouble import Trouble
 
 
 class Fit(enum.IntEnum):
@@ -34,9 +39,12 @@ class Assessment(NamedTuple):
     fault: InferredFault = InferredFault()
     events: Sequence[LogEvent] = ()
     """Evidence besides the node's symptoms."""
+    is_shown: bool = True
+    """False if no line shows the cause, and it merely fits. The confidence is then low."""
 
 
-class Explanation(NamedTuple):
+@dataclass(frozen=True, eq=False)
+class Explanation:
     """An incident that a rule has found. `analysis` turns it into a `Finding`."""
 
     cause: Cause
@@ -45,8 +53,22 @@ class Explanation(NamedTuple):
     summary: str
     events: Sequence[LogEvent]
     """Every line that it explains."""
-    fault: InferredFault = InferredFault()
+    fault: InferredFault = field(default_factory=InferredFault)
     alternatives: Sequence[Alternative] = ()
+    advice: Sequence[str] = ()
+    """Finished sentences that replace the rule's advice."""
+
+    @cached_property
+    def span(self) -> tuple[float, float]:
+        """Its start and end. The end is infinite if the fault outlasts the logs."""
+        times = [event.time + lag for event in self.events for lag in (0, event.duration)]
+        times += [math.inf if t is None else t for pair in self.fault.intervals for t in pair]
+        return min(times), max(times)
+
+    @property
+    def breaks_connections(self) -> bool:
+        """Whether it can account for failed TCP connections, and so for an outage."""
+        return self.cause not in ("udp-blocked", "stray-client") and not self.fault.is_udp_only
 
 
 class SearchStage(enum.IntEnum):
@@ -59,13 +81,19 @@ class SearchStage(enum.IntEnum):
     NODES = 3
     """The trouble of single nodes is judged."""
     LEFTOVERS = 4
+    """Scattered gossip symptoms."""
+    SERVERS = 5
+    """Raft and RPC errors that no gossip fault accounts for."""
+    OUTAGES = 6
+    """Lost leaders and failed ring requests that still have no cause."""
 
 
 class Rule(NamedTuple):
     """How to recognise one cause, and what to do about it.
 
     In `advice` and `check`, `{node}` stands for the nodes at fault, and the other placeholders
-    are the fields of `hints.ProductHints`.
+    are the fields of `ProductHints`, and those that `wording.filled` adds. A text is omitted
+    if one of its placeholders is empty for the product.
     """
 
     cause: Cause
@@ -80,3 +108,8 @@ class Rule(NamedTuple):
     """Functions that find incidents in the whole pool, and mark their symptoms as explained."""
     is_tunable: bool = False
     """Whether gossip settings can reduce the symptoms."""
+    is_harmless: bool = False
+    needs_two_views: bool = False
+    """Whether one node's log cannot tell this cause from others, so its confidence is low."""
+    is_probed: bool = False
+    """Whether `swimnomad probe` can confirm or rule out this cause while it lasts."""

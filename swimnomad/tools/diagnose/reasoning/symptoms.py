@@ -75,6 +75,14 @@ _CONNECTION_ERRORS = (
     MessageKind.SEND_FAILED,
     MessageKind.JOIN_FAILED,
 )
+SEVERAL = 3
+"""Number of lines or peers from which a pattern is more than a coincidence of two."""
+MOST = 0.5
+"""The fraction from which one kind of symptom characterises an incident."""
+STRAY = 0.2
+"""The fraction of symptoms of another kind that background loss may add to an incident."""
+PLENTY = 10
+"""Number of failed probes from which their rate can be trusted."""
 SAME_PROBE = 1.0
 """Seconds within which two lines belong to one probe, given timestamps without fractions."""
 
@@ -140,7 +148,7 @@ def _symptom(event: LogEvent, writer: str, directory: AddressDirectory) -> Sympt
         # A suspicion learnt in a push/pull is logged as coming from the node itself.
         accuser = "" if event.other == writer else event.other
         return Symptom(event.time, Sign.REFUTED, accuser, writer, event)
-    if kind in _CONNECTION_ERRORS:
+    if kind in _CONNECTION_ERRORS and (event.subject or event.address):
         target = event.subject or directory.name_at(event.address, event.time)
         if target != writer:
             return Symptom(event.time, _connection_sign(event), writer, target, event)
@@ -201,7 +209,7 @@ def _confirm_burst(burst: Sequence[Symptom]) -> None:
         accuser = symptom.accuser
         if symptom.sign is Sign.TCP_ONLY:
             # Any node may log one now and then, so it takes two others that log as many.
-            symptom.is_confirmed = len(lossy) > 2 and total >= 2 * lossy[accuser] + 1
+            symptom.is_confirmed = len(lossy) >= SEVERAL and total >= 2 * lossy[accuser] + 1
         else:
             others = len(witnesses) - (accuser in witnesses or not accuser)
             symptom.is_confirmed = has_confirmations or others > 0

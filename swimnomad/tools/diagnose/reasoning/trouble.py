@@ -16,7 +16,9 @@ from swimnomad.tools.diagnose.reasoning.cadence import failure_rate_from_gaps, i
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
 from swimnomad.tools.diagnose.reasoning.symptoms import (
     HEARSAY,
+    MOST,
     PROBE_FAILURES,
+    SEVERAL,
     WARNINGS,
     Sign,
     Symptom,
@@ -27,6 +29,14 @@ from swimnomad.tools.diagnose.reasoning.wording import node_text
 
 _SUPPRESSED = re.compile(r"\((\d{1,9}) more since the last such line\)")
 """The suffix with which swimnomad's agent counts repeated warnings."""
+BLOCKED_RATE = 0.7
+"""The rate of failed probes above which UDP counts as blocked; it takes 70% loss to reach it."""
+RECONNECT_WITHIN = 0.5
+"""Seconds from a successful reconnect to the join that it leads to."""
+PASSES_MAX = 3
+"""Passes over the member list within which some observer has probed a given node."""
+CHANCE_MARGIN, NEARLY_ALL = 0.2, 0.95
+"""By how much a node's fraction of the failures must exceed chance, and the most that is asked."""
 
 
 class Downtime(NamedTuple):
@@ -85,17 +95,19 @@ class Trouble:
     @cached_property
     def restarts(self) -> list[float]:
         """The times at which the node's process started during an outage."""
-        slack = self.case.slack
-        starts = sorted(
+        case, slack = self.case, self.case.slack
+        own = (
             start
-            for log in self.case.writers.get(self.node, ())
+            for log in case.writers.get(self.node, ())
             for start in log.starts
             # The first start of a node precedes the suspicions about it.
             if start > self.start or log.first < start - slack
         )
+        starts = sorted({*own, *(start for _, start in case.deaths.get(self.node, ()))})
         found: list[float] = []
         for start, end in self.outages:
-            first = bisect_left(starts, start - slack / 2)
+            # A successor with another name does not refute, so it may have started earlier.
+            first = bisect_left(starts, start - (case.gap if case.is_renamed else slack / 2))
             found += starts[first : bisect_right(starts, (end or math.inf) + slack)]
         return sorted(set(found))
 
@@ -148,7 +160,9 @@ class Trouble:
     def first_probe_wait(self) -> float:
         """The seconds within which some log should show the failed probe of an unreachable node."""
         case = self.case
-        return 2 * case.slack + 3 * case.interval * len(case.members) / max(len(case.writers), 1)
+        return 2 * case.slack + PASSES_MAX * case.interval * len(case.members) / max(
+            len(case.writers), 1
+        )
 
     @property
     def is_newcomer(self) -> bool:
@@ -166,6 +180,20 @@ class Trouble:
         """The fraction of peers' failed probes in which TCP connected but got no answer."""
         unanswered = len(self.inbound(Sign.UNANSWERED))
         return unanswered / max(len(self.inbound(*PROBE_FAILURES)), unanswered, 1)
+
+    @property
+    def is_hung(self) -> bool:
+        """Whether the node's host accepted most TCP pings, and its process did not answer."""
+        return self.unanswered_rate >= MOST
+
+    @cached_property
+    def is_refused(self) -> bool:
+        """Whether the node's host refused a connection, for gossip, Raft or RPC."""
+        case = self.case
+        return bool(self.inbound(Sign.REFUSED)) or any(
+            self.start - case.slack <= time <= self.end + case.gap
+            for time in case.refusals.get(self.node, ())
+        )
 
     @cached_property
     def is_reached_at_times(self) -> bool:
@@ -221,9 +249,13 @@ class Trouble:
         attempts = self.case.about(self.node, MessageKind.RECONNECT)
         if not self._returns:
             return False
-        first = bisect_left(attempts, self._returns[0] - 0.5, key=lambda one: one.time)
-        last = bisect_right(attempts, self._returns[-1] + 0.5, key=lambda one: one.time)
-        return any(_is_near(self._returns, one.time, 0.5) for one in attempts[first:last])
+        first = bisect_left(attempts, self._returns[0] - RECONNECT_WITHIN, key=lambda one: one.time)
+        last = bisect_right(
+            attempts, self._returns[-1] + RECONNECT_WITHIN, key=lambda one: one.time
+        )
+        return any(
+            _is_near(self._returns, one.time, RECONNECT_WITHIN) for one in attempts[first:last]
+        )
 
     @cached_property
     def _returns(self) -> list[float]:
@@ -253,16 +285,16 @@ class Trouble:
         # Each node sends one probe per interval, and is the target of one on average.
         peers = len(case.observers(self.start)) - (self.log is not None)
         share = min(peers / max(len(case.members) - 1, 1), 1.0)
-        if self._knows_members() and case.writers:
+        if case.knows_members and case.writers:
             return self._rate(self.both(*PROBE_FAILURES), share + (self.log is not None))
-        if self.log is not None and len(own) > 2:
+        if self.log is not None and len(own) >= SEVERAL:
             return self._rate(own, 1.0)
         # There may be more members than the logs name, so counting gives only a lower bound.
         inbound = self.inbound(*PROBE_FAILURES)
         known = [(one.accuser, one.time) for one in inbound if one.accuser]
-        counted = self._rate(inbound, share if peers > 2 else 1.0)
+        counted = self._rate(inbound, share if peers >= SEVERAL else 1.0)
         # With one or two logs, or merged ones, only a high count means something.
-        if peers <= 2 and counted is not None and counted < 0.7:
+        if peers < SEVERAL and counted is not None and counted < BLOCKED_RATE:
             counted = None
         rates = (failure_rate_from_gaps(known), counted)
         return max((rate for rate in rates if rate is not None), default=None)
@@ -272,8 +304,10 @@ class Trouble:
         """Whether the node is part of clearly more failed probes than any node is by chance."""
         everywhere = having(self.case.symptoms_between(self.start, self.end), *PROBE_FAILURES)
         observers = max(len(self.case.observers(self.start)), 1)
-        by_chance = (self.log is not None) / observers + 1 / max(len(self.case.members), 3)
-        return len(self.both(*PROBE_FAILURES)) >= min(by_chance + 0.2, 0.95) * len(everywhere)
+        by_chance = (self.log is not None) / observers + 1 / max(len(self.case.members), SEVERAL)
+        return len(self.both(*PROBE_FAILURES)) >= min(by_chance + CHANCE_MARGIN, NEARLY_ALL) * len(
+            everywhere
+        )
 
     def _rate(self, failures: Sequence[Symptom], probes_per_interval: float) -> float | None:
         if not probes_per_interval:
@@ -298,17 +332,12 @@ class Trouble:
         probes = probes_per_interval * seconds / self.case.interval
         return min(count / probes, 1.0) if count and probes else None
 
-    def _knows_members(self) -> bool:
-        """Return whether some log includes a start, after which it lists every member."""
-        logs = self.case.logs.logs
-        return any(log.starts and len(self.case.joins_in(n)) > 1 for n, log in enumerate(logs))
-
     @cached_property
     def periods(self) -> tuple[tuple[float, float | None], ...]:
         """Start and end of each burst of failed probes, for faults that cause no outage."""
         case = self.case
         signs = (*PROBE_FAILURES, Sign.PING_TIMEOUT, Sign.UNANSWERED)
-        found = bursts(self.both(*signs) or self.both(*HEARSAY) or self.symptoms, 4 * case.gap)
+        found = bursts(self.both(*signs) or self.both(*HEARSAY) or self.symptoms, case.reach)
         return tuple((burst[0].time - case.interval, burst[-1].time) for burst in found)
 
 

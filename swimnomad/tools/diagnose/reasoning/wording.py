@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from string import Formatter
 
 from swimnomad.scenario.spec.prose import listed
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
@@ -22,6 +23,29 @@ def nodes_text(case: PoolCase, nodes: Sequence[str]) -> str:
     if len(nodes) > NAMES_SHOWN:
         names[-1] = f"{len(nodes) - NAMES_SHOWN + 1:,} others"
     return listed(names) if names else "its peers"
+
+
+def probe_command(case: PoolCase) -> str:
+    """Return the command that tests the links of this pool."""
+    return f"swimnomad probe ADDRESS --product {case.product.name}"
+
+
+def filled(case: PoolCase, template: str, nodes: Sequence[str] = ()) -> str:
+    """Fill in the placeholders of a rule's text. Return "" if the product lacks one of them."""
+    product = case.product
+    is_udp = product.packets == "udp"
+    multiplier = product.settings.get("suspicion_mult")
+    values = {
+        **product.hints._asdict(),
+        "node": nodes_text(case, nodes) if nodes else "each node",
+        "transports": "UDP and TCP" if is_udp else "TCP",
+        "udp": "UDP" if is_udp else "",
+        "patience": f"a longer suspicion timeout (`{multiplier}`)" if multiplier else "",
+        "raft_timing": product.agent_settings.get("raft_multiplier", ""),
+        "probe": probe_command(case),
+    }
+    used = (name for _, name, _, _ in Formatter().parse(template) if name)
+    return template.format(**values) if all(values[name] for name in used) else ""
 
 
 def lasting(case: PoolCase, seconds: float) -> str:

@@ -39,8 +39,10 @@ def search(case: PoolCase) -> Iterator[Explanation]:
         else:
             old, new = moves[0][0].address, moves[0][1].address
         start = min([events[0].time, *(failure.time for failure, _ in moves)])
-        symptoms = case.explain_node(node, start - 4 * case.gap, events[-1].time + 2 * case.gap)
-        summary = f"{node} came back at {host_of(new)} without having left at {host_of(old)}"
+        symptoms = case.explain_node(node, start - case.reach, events[-1].time + 2 * case.gap)
+        summary = (
+            f"{node} came back at {host_of(new)} while its peers still listed it at {host_of(old)}"
+        )
         fit = Fit.CERTAIN
         if rejections and (vacated := vacated_host(case, node, rejections)):
             # The restart was no fault, but the errors need an explanation.
@@ -51,9 +53,9 @@ def search(case: PoolCase) -> Iterator[Explanation]:
                 " least one peer missed the leave and still lists the old address"
             )
         elif rejections:
-            summary += ", so its peers rejected the new address as a name conflict"
+            summary += ", so they rejected the new address as a name conflict"
         else:
-            summary += ", so its peers marked it failed in between"
+            summary += ", and they marked it failed in between"
         down = symptoms[0].time - case.interval if symptoms else start
         fault = InferredFault(((min(down, start), events[0].time),), addresses=(old, new))
         events += [one.event for one in symptoms]
@@ -77,7 +79,8 @@ RULE = Rule(
     order=4,
     searches=((SearchStage.MESSAGES, search),),
     advice=(
-        "Let {node} leave gracefully before it gets a new address, or give it a stable address.",
+        "Give {node} a stable address, or let it leave gracefully before it gets a new one, if it"
+        " did not.",
         "{forget}.",
     ),
     check="see whether a process still runs at the old address of {node}",

@@ -14,8 +14,9 @@ from swimnomad.scenario.logs.messages import MessageKind, host_of
 from swimnomad.tools.diagnose.findings import InferredFault
 from swimnomad.tools.diagnose.model import LogEvent
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
+from swimnomad.tools.diagnose.reasoning.directory import network_of
 from swimnomad.tools.diagnose.reasoning.rule import Assessment, Explanation, Fit, Rule, SearchStage
-from swimnomad.tools.diagnose.reasoning.symptoms import Sign
+from swimnomad.tools.diagnose.reasoning.symptoms import SAME_PROBE, Sign
 from swimnomad.tools.diagnose.reasoning.trouble import Trouble
 
 _UNROUTED = {
@@ -31,7 +32,7 @@ _OWN_HOST = ("unspecified", "loopback")
 def search(case: PoolCase) -> Iterator[Explanation]:
     """Yield each node whose pings come back to their senders, because it advertises their host."""
     echoes: dict[str, list[LogEvent]] = defaultdict(list)
-    for event in case.of_kind(MessageKind.UNEXPECTED_PING):
+    for event in case.open(MessageKind.UNEXPECTED_PING):
         if _kind(host_of(event.address)) == "loopback":
             echoes[event.subject].append(event)
     for node, events in echoes.items():
@@ -53,7 +54,13 @@ def judge(trouble: Trouble) -> Assessment | None:
     """Rate whether peers probe the node at a wrong address."""
     case, node = trouble.case, trouble.node
     hosts = case.logs.members.get(node, ())
-    if not hosts or trouble.unanswered_rate >= 0.5 or len(trouble.inbound(Sign.TCP_ONLY)) > 1:
+    if not hosts and _hears_only_by_asking(trouble):
+        summary = (
+            f"{trouble.name} and its peers suspect each other although push/pull over TCP works,"
+            " so UDP is blocked or a node advertises the wrong address"
+        )
+        return Assessment(Fit.LIKELY, summary, InferredFault(trouble.periods), is_shown=False)
+    if not hosts or trouble.is_hung or len(trouble.inbound(Sign.TCP_ONLY)) > 1:
         return None
     host, others = hosts[-1], _hosts_of_others(case, node)
     kind = _kind(host)
@@ -73,12 +80,23 @@ def judge(trouble: Trouble) -> Assessment | None:
     if not is_immediate or not trouble.inbound(Sign.SUSPECT, Sign.FAILED, Sign.REFUTED):
         return None
     summary = f"{trouble.name} advertises {host}, and has failed its probes since it joined"
-    networks = set(map(_network, others))
-    is_odd = (kind and not others) or (len(networks) == 1 and _network(host) not in networks)
+    networks = set(map(network_of, others))
+    is_odd = (kind and not others) or (len(networks) == 1 and network_of(host) not in networks)
     if is_odd:
         return Assessment(Fit.LIKELY, summary, fault, joins[:1])
     may_run = trouble.log is None or trouble.outbound(Sign.TCP_ONLY)
     return Assessment(Fit.POSSIBLE, summary, fault, joins[:1]) if may_run else None
+
+
+def _hears_only_by_asking(trouble: Trouble) -> bool:
+    """Return whether the node's probes fail, and it learns of suspicions only in push/pulls."""
+    syncs = [
+        one for one in trouble.case.of_kind(MessageKind.PUSH_PULL) if one.writer == trouble.node
+    ]
+    refutations = trouble.inbound(Sign.REFUTED)
+    return bool(refutations and trouble.outbound(Sign.SUSPECT)) and all(
+        any(0 <= one.time - sync.time <= SAME_PROBE for sync in syncs) for one in refutations
+    )
 
 
 def _hosts_of_others(case: PoolCase, node: str) -> list[str]:
@@ -96,11 +114,6 @@ def _kind(host: str) -> str:
     return ""
 
 
-def _network(host: str) -> tuple[str, ...]:
-    """Return the first two groups of an address: its /16 in IPv4."""
-    return tuple(host.replace(":", ".").split(".")[:2])
-
-
 RULE = Rule(
     cause="bad-advertise-address",
     order=10,
@@ -108,7 +121,8 @@ RULE = Rule(
     judge=judge,
     advice=(
         "On {node}, set {advertise} to an address that every peer can reach. In a container, that"
-        " is usually the host's address, with {port} published for UDP and TCP.",
+        " is usually the host's address, with {port} published for {transports}.",
     ),
+    is_probed=True,
     check="compare the address of {node} in {members} with the addresses of its host",
 )

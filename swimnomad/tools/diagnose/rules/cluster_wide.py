@@ -5,9 +5,9 @@ Most nodes accuse each other, and no node or pair of sides accounts for it.
 
 from __future__ import annotations
 
-import math
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from statistics import median
 
 from swimnomad.scenario.logs.messages import MessageKind
@@ -17,7 +17,11 @@ from swimnomad.tools.diagnose.reasoning.cadence import is_regular
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
 from swimnomad.tools.diagnose.reasoning.rule import Assessment, Explanation, Fit, Rule, SearchStage
 from swimnomad.tools.diagnose.reasoning.symptoms import (
+    MOST,
+    PLENTY,
     PROBE_FAILURES,
+    SEVERAL,
+    STRAY,
     Sign,
     Symptom,
     accusers,
@@ -28,14 +32,25 @@ from swimnomad.tools.diagnose.reasoning.symptoms import (
 from swimnomad.tools.diagnose.reasoning.trouble import Trouble
 from swimnomad.tools.diagnose.reasoning.wording import lasting
 
-SCATTERED_MIN = 3
-"""The number of unrelated pairs of nodes from which occasional failures are reported."""
+SCATTERED_GAPS = 8
+"""Occasional failures within this many gaps of each other count as one period of loss."""
+NODES_PER_HUB, HUBS_MAX = 6, 4
+"""How many nodes with faults of their own are allowed for; more are unlikely at one time."""
+BACKGROUND_MAX = 0.3
+"""Failures elsewhere, as a fraction of the worst node's, that are only background loss."""
+BLOCKED_RATE, SUSPICIONS_MAX = 0.85, 0.1
+"""With UDP blocked everywhere, nearly every probe fails, and nearly every TCP ping succeeds."""
+OUTAGE_RATE = 0.1
+"""A node whose probes all fail slows down to one in eight intervals."""
+INDIRECT_PINGS, INDIRECT_PACKETS = 3, 4
+"""memberlist's `IndirectChecks`, and the packets that each takes. The direct ping takes two."""
 
 
 def search(case: PoolCase) -> Iterator[Explanation]:
     """Yield the bursts in which most nodes both accuse and are accused."""
     found: list[list[Symptom]] = []
-    for burst in bursts(having(case.unexplained(), *PROBE_FAILURES), case.gap):
+    failures = [one for one in _of_live_nodes(case) if one.sign in PROBE_FAILURES]
+    for burst in bursts(failures, case.gap):
         for part in bursts(_without_hubs(case, burst), case.gap):
             start, end = part[0].time, part[-1].time
             nearby = having(case.unexplained(start - case.gap, end + case.gap), *PROBE_FAILURES)
@@ -54,12 +69,22 @@ def search(case: PoolCase) -> Iterator[Explanation]:
 
 def search_leftovers(case: PoolCase) -> Iterator[Explanation]:
     """Yield one explanation for occasional failures between unrelated nodes."""
-    leftovers = having(case.unexplained(), *PROBE_FAILURES, Sign.REFUTED)
-    if min(len(accusers(leftovers)) or math.inf, len(targets(leftovers))) >= SCATTERED_MIN:
-        case.explain(leftovers)
-        explanation = _explanation(case, bursts(leftovers, 8 * case.gap))
-        is_many = len(leftovers) >= max(10, len(case.members) / 2)
-        yield explanation._replace(fit=Fit.LIKELY if is_many else Fit.PLAUSIBLE)
+    leftovers = having(_of_live_nodes(case), *PROBE_FAILURES, Sign.REFUTED)
+    if case.product.packets == "tcp":
+        lost = having(_of_live_nodes(case), Sign.UNREACHABLE)
+        is_spread = min(len(accusers(lost)), len(targets(lost))) >= SEVERAL and not case.found
+        leftovers = sorted([*leftovers, *(lost if is_spread else ())], key=lambda one: one.time)
+    pairs = {(one.accuser, one.target) for one in leftovers}
+    has_hub = any(all(node in pair for pair in pairs) for node in _involvement(leftovers))
+    if len(targets(leftovers)) >= SEVERAL and len(accusers(leftovers)) != 1 and not has_hub:
+        explanation = _explanation(case, bursts(leftovers, SCATTERED_GAPS * case.gap))
+        is_many = len(leftovers) >= max(PLENTY, MOST * len(case.members))
+        yield replace(explanation, fit=Fit.LIKELY if is_many else Fit.PLAUSIBLE)
+
+
+def _of_live_nodes(case: PoolCase) -> list[Symptom]:
+    """Return the unexplained symptoms, except those about a process that is known to have died."""
+    return [one for one in case.unexplained() if not case.was_dead(one.target, one.time)]
 
 
 def _involvement(symptoms: Sequence[Symptom]) -> Counter[str]:
@@ -67,7 +92,7 @@ def _involvement(symptoms: Sequence[Symptom]) -> Counter[str]:
 
 
 def _hubs_max(case: PoolCase) -> int:
-    return min(1 + len(case.writers) // 6, 4)
+    return min(1 + len(case.writers) // NODES_PER_HUB, HUBS_MAX)
 
 
 def _without_hubs(case: PoolCase, burst: list[Symptom]) -> list[Symptom]:
@@ -84,16 +109,18 @@ def _is_widespread(case: PoolCase, part: list[Symptom], nearby: list[Symptom]) -
     start, end = part[0].time, part[-1].time
     if not accusers(part):  # The logs are merged, so only the targets are known.
         counts = Counter(one.target for one in nearby)
-        is_even = max(counts.values()) <= 3 * median(counts.values())
-        return is_even and len(counts) > 2 and len(nearby) >= 2 * len(counts)
-    if len(having(nearby, Sign.SUSPECT)) > len(nearby) / 2:
+        is_even = max(counts.values()) <= SEVERAL * median(counts.values())
+        return is_even and len(counts) >= SEVERAL and len(nearby) >= 2 * len(counts)
+    if len(having(nearby, Sign.SUSPECT)) > MOST * len(nearby):
         part, nearby = having(part, Sign.SUSPECT), having(nearby, Sign.SUSPECT)
     # Next to a faulty node, occasional failures elsewhere are background loss.
-    if len(part) < 0.3 * max(_involvement(nearby).values()):
+    if len(part) < BACKGROUND_MAX * max(_involvement(nearby).values()):
         return False
     refutations = having(case.unexplained(start, end + case.gap), Sign.REFUTED)
     running = {*accusers(nearby), *accusers(refutations), *targets(refutations)}
-    if sum(not log.named for log in case.logs.logs) > 2:  # Any target may be one of the writers.
+    if (
+        sum(not log.named for log in case.logs.logs) >= SEVERAL
+    ):  # Any target may be one of the writers.
         running.update(targets(nearby))
     # Nodes that only others accuse may simply be down, also if they went down one after another.
     running -= _stopped(case, nearby)
@@ -133,32 +160,39 @@ def _explanation(case: PoolCase, windows: Sequence[list[Symptom]]) -> Explanatio
     rate = min(len(failures) * case.interval / (seconds * max(observers, 1)), 1.0)
     suspicions = having(failures, Sign.SUSPECT)
     nodes = plural(len({*accusers(failures), *targets(failures)}), "node")
-    happened = f"{plural(len(failures), 'probe')} among {nodes} failed{lasting(case, seconds)}"
+    what = "probe" if having(failures, *PROBE_FAILURES) else "message"
+    happened = f"{plural(len(failures), what)} among {nodes} failed"
+    happened += lasting(case, failures[-1].time - failures[0].time + case.interval)
     events = [one.event for one in symptoms]
-    fit = Fit.CERTAIN if len(accusers(failures)) > 2 and len(failures) > 5 else Fit.LIKELY
+    fit = (
+        Fit.CERTAIN
+        if len(accusers(failures)) >= SEVERAL and len(failures) > PLENTY / 2
+        else Fit.LIKELY
+    )
     beat = [one.time for one in failures if one.accuser == failures[0].accuser]
-    is_total = rate > 0.85 and is_regular(beat, case.log_of(failures[0].event).resolution)
-    if is_total and len(suspicions) < len(failures) / 10:
+    is_total = rate > BLOCKED_RATE and is_regular(beat, case.log_of(failures[0].event).resolution)
+    if is_total and len(suspicions) < SUSPICIONS_MAX * len(failures):
         summary = f"{happened} over UDP but succeeded over TCP, so UDP is blocked everywhere"
         return Explanation("udp-blocked", (), fit, summary, events, InferredFault(intervals))
-    # A node whose probes all fail slows down to one in eight intervals.
-    is_outage = len(suspicions) >= len(failures) / 2 and rate > 0.1
-    fault = InferredFault(
-        intervals, loss=1.0 if is_outage else _loss_for(rate), is_udp_only=not suspicions
-    )
+    is_outage = len(suspicions) >= MOST * len(failures) and rate > OUTAGE_RATE
+    # Nothing is refuted while the network is down.
+    during = [
+        one for one in having(symptoms, Sign.REFUTED) if one.time < failures[-1].time - case.gap
+    ]
+    is_outage &= len(windows) > 1 or len(during) < STRAY * len(suspicions)
+    is_udp_only = not suspicions and case.product.packets == "udp"
+    fault = InferredFault(intervals, 1.0 if is_outage else _loss_for(rate), is_udp_only)
     trouble = "failed" if is_outage else "loses packets"
     summary = f"{happened}, and no node stands out, so the network {trouble} everywhere"
     return Explanation("cluster-wide", (), fit, summary, events, fault)
 
 
 def _loss_for(failure_rate: float) -> float:
-    """Return the loss at which this fraction of probes gets no UDP ack.
-
-    The direct ping takes two packets, and each of three indirect pings takes four.
-    """
+    """Return the loss at which this fraction of probes gets no UDP ack."""
 
     def error(loss: float) -> float:
-        return abs((1 - (1 - loss) ** 2) * (1 - (1 - loss) ** 4) ** 3 - failure_rate)
+        indirect = (1 - (1 - loss) ** INDIRECT_PACKETS) ** INDIRECT_PINGS
+        return abs((1 - (1 - loss) ** 2) * indirect - failure_rate)
 
     return min((percent / 100 for percent in range(1, 100)), key=error)
 
@@ -179,9 +213,10 @@ RULE = Rule(
     advice=(
         "Look at what all nodes share: the network, an overlay or CNI plugin, the hypervisor, or a"
         " job that loads every host at once. Replacing single nodes will not help.",
-        "A longer suspicion timeout rides out short stalls, but delays the detection of real"
-        " failures.",
+        "To ride out short stalls, use {patience}. It delays the detection of real failures.",
     ),
     check="see whether other nodes' logs also accuse many peers at that time",
+    needs_two_views=True,
+    is_probed=True,
     is_tunable=True,
 )

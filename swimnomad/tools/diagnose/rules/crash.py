@@ -1,42 +1,71 @@
 """A process or its host died.
 
 Peers suspect the node, and the node neither accuses nor refutes. A TCP ping to it cannot connect,
-which memberlist does not log.
+which memberlist does not log. That alone fits a stop or a broken network too. A crash shows as a
+start without a shutdown, a log that ends, or a host that refuses connections.
 """
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+
+from swimnomad.scenario.logs.messages import MessageKind
 from swimnomad.scenario.spec.prose import times
 from swimnomad.tools.diagnose.findings import InferredFault
-from swimnomad.tools.diagnose.reasoning.rule import Assessment, Fit, Rule
-from swimnomad.tools.diagnose.reasoning.symptoms import Sign
+from swimnomad.tools.diagnose.reasoning.case import PoolCase
+from swimnomad.tools.diagnose.reasoning.rule import Assessment, Explanation, Fit, Rule, SearchStage
+from swimnomad.tools.diagnose.reasoning.symptoms import SEVERAL, WARNINGS, Sign, having
 from swimnomad.tools.diagnose.reasoning.trouble import Trouble
 from swimnomad.tools.diagnose.reasoning.wording import lasting
+
+_K = MessageKind
+
+
+def search(case: PoolCase) -> Iterator[Explanation]:
+    """Yield the nodes that restarted before gossip noticed, but not before their peers did."""
+    errors = case.open(_K.RAFT_FAILED, _K.RPC_FAILED, _K.SEND_FAILED, _K.ELECTION)
+    known = {node for one in case.found if one.cause == "crash" for node in one.nodes}
+    for node in sorted(case.deaths.keys() - known):
+        deaths = case.deaths[node]
+        own = [one for one in errors if case.peer_of(one) == node and case.was_dead(node, one.time)]
+        intervals = [
+            (min(during), start)
+            for last, start in deaths
+            if (during := [one.time for one in own if last <= one.time <= start])
+        ]
+        if intervals:
+            summary = _restarted(node, len(intervals))
+            fault = InferredFault(tuple(intervals))
+            yield Explanation("crash", (node,), Fit.CERTAIN, summary, own, fault)
+
+
+def _restarted(name: str, count: int) -> str:
+    return (
+        f"{name} stopped responding, and its log shows that it restarted {times(count)} without a"
+        " shutdown, so the process crashed"
+    )
 
 
 def judge(trouble: Trouble) -> Assessment | None:
     """Rate whether the node's process died."""
     case, name, log = trouble.case, trouble.name, trouble.log
     fault = InferredFault(intervals=tuple(trouble.outages))
-    is_hung = trouble.unanswered_rate >= 0.5
     accusations = trouble.outbound(Sign.SUSPECT)
     if trouble.restarts and trouble.outages:
         # A node that hung or was cut off may have been restarted to fix that.
-        fit = Fit.PLAUSIBLE if is_hung or len(accusations) > 1 else Fit.CERTAIN
-        count = times(len(trouble.restarts))
-        summary = f"{name} stopped responding, and its log shows that it restarted {count}"
-        return Assessment(fit, f"{summary} without a shutdown, so the process crashed", fault)
-    if len(accusations) > 1 or trouble.heard_accusations or len(trouble.both(Sign.TCP_ONLY)) > 3:
+        fit = Fit.PLAUSIBLE if trouble.is_hung or len(accusations) > 1 else Fit.CERTAIN
+        return Assessment(fit, _restarted(name, len(trouble.restarts)), fault)
+    is_reached = len(trouble.both(Sign.TCP_ONLY)) > SEVERAL
+    if len(accusations) > 1 or trouble.heard_accusations or is_reached:
         return None
     if trouble.inbound(Sign.REFUTED) and not trouble.is_gone:
         return None
     if not trouble.outages:
-        if not trouble.inbound(Sign.REFUSED, Sign.UNREACHABLE):
+        if not trouble.inbound(Sign.REFUSED):
             return None
-        fit = Fit.PLAUSIBLE if trouble.inbound(Sign.REFUSED) else Fit.POSSIBLE
         fault = InferredFault(intervals=((trouble.start, None),))
-        return Assessment(fit, f"Connections to {name} fail, so it may be down", fault)
-    if is_hung:
+        return Assessment(Fit.PLAUSIBLE, f"{name} refuses connections, so it may be down", fault)
+    if trouble.is_hung or _is_accuser_in_trouble(trouble):
         return Assessment(Fit.POSSIBLE, f"{name} stopped responding", fault)
     start, end = trouble.outages[0]
     happened = f"{name} stopped responding" + (
@@ -45,34 +74,51 @@ def judge(trouble: Trouble) -> Assessment | None:
     if log and any(abs(stop - trouble.start) <= case.gap for stop in log.stops):
         summary = f"{name} was shut down without leaving the cluster, so its peers marked it failed"
         return Assessment(Fit.PLAUSIBLE, summary, fault)
-    if trouble.inbound(Sign.REFUSED) and not trouble.outbound(Sign.REFUTED):
-        summary = f"{happened}; its host refuses connections, so the process died"
-        # If it never passed a probe, the refusals may come from a wrongly advertised address.
-        fit = Fit.LIKELY if trouble.is_newcomer and not log else Fit.CERTAIN
-        return Assessment(fit, summary, fault)
+    kills = [one for one in case.of_kind(_K.OOM_KILL) if one.writer == trouble.node]
+    if kills := [one for one in kills if abs(one.time - trouble.start) <= case.gap]:
+        return Assessment(Fit.CERTAIN, f"{happened}; its host ran out of memory", fault, kills)
     if log and log.last <= trouble.outages[-1].start + case.slack and trouble.is_gone:
         # A healthy node's log may be quiet too, so one peer's word is not enough.
         witnesses = {one.event.log for one in trouble.inbound(Sign.SUSPECT, Sign.FAILED)}
-        fit = Fit.CERTAIN if len(witnesses) > 1 else Fit.LIKELY
+        fit = Fit.CERTAIN if len(witnesses) > 1 or trouble.is_refused else Fit.LIKELY
         return Assessment(fit, f"{happened}; its own log ends then, so it crashed", fault)
-    summary = f"{happened}, as if it had crashed"
+    if trouble.is_refused and not trouble.outbound(Sign.REFUTED):
+        summary = f"{happened}; its host refused connections, so the process was stopped or crashed"
+        # If it never passed a probe, the refusals may come from a wrongly advertised address.
+        fit = Fit.LIKELY if trouble.is_newcomer and not log else Fit.CERTAIN
+        # Only its own log tells a crash from a planned restart.
+        return Assessment(fit, summary, fault, is_shown=trouble.is_gone or log is not None)
+    summary = f"{happened}; it was stopped or crashed, or it was cut off: no line shows which"
     has_run = trouble.backlash or trouble.outbound(Sign.REFUTED, Sign.SUSPECT)
-    if has_run or (log and not trouble.is_gone):
+    if has_run or (log and not trouble.is_gone) or not trouble.inbound(Sign.FAILED):
         return Assessment(Fit.POSSIBLE, summary, fault)
     # A paused process would have left TCP pings unanswered.
     is_closed = case.has_tcp_pings and trouble.inbound(Sign.SUSPECT)
-    is_likely = trouble.is_gone or (is_closed and trouble.inbound(Sign.FAILED))
-    return Assessment(Fit.LIKELY if is_likely else Fit.PLAUSIBLE, summary, fault)
+    fit = Fit.LIKELY if trouble.is_gone or is_closed else Fit.PLAUSIBLE
+    return Assessment(fit, summary, fault, is_shown=False)
+
+
+def _is_accuser_in_trouble(trouble: Trouble) -> bool:
+    """Return whether one writer declared the failure alone, while it failed to reach others too."""
+    case, writers = trouble.case, {one.event.writer for one in trouble.symptoms}
+    if len(writers) > 1 or trouble.is_refused or any(one.is_confirmed for one in trouble.symptoms):
+        return False
+    nearby = case.symptoms_between(trouble.start - case.gap, trouble.end + case.gap, *writers)
+    return any(
+        one.target not in (trouble.node, *writers) and not one.is_confirmed
+        for one in having(nearby, *WARNINGS)
+    )
 
 
 RULE = Rule(
     cause="crash",
     order=30,
+    searches=((SearchStage.SERVERS, search),),
     judge=judge,
     advice=(
         "Find out why {node} stopped: the end of its log, `journalctl -k` for the OOM killer, or"
         " `kubectl describe pod`.",
-        "Gossip worked as intended. For a planned stop, make the node leave first.",
+        "If the stop was planned, make the node leave first.",
     ),
     check="see whether the log of {node} ends or starts again at that time",
 )

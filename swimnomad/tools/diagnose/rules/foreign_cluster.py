@@ -6,6 +6,7 @@ They use another label or datacenter, or ping a member that this cluster never h
 from __future__ import annotations
 
 from collections.abc import Iterator
+from dataclasses import replace
 
 from swimnomad.scenario.logs.messages import MessageKind, host_of
 from swimnomad.tools.diagnose.findings import Alternative, InferredFault
@@ -13,7 +14,13 @@ from swimnomad.tools.diagnose.model import LogEvent
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
 from swimnomad.tools.diagnose.reasoning.rejections import outsiders
 from swimnomad.tools.diagnose.reasoning.rule import Explanation, Fit, Rule, SearchStage
+from swimnomad.tools.diagnose.reasoning.stated import from_catalog
 from swimnomad.tools.diagnose.reasoning.wording import node_text, nodes_text
+
+SUFFIX_LENGTH = 8
+"""Number of random hex digits that dskit appends to a node name."""
+JOIN_SECONDS = 2.0
+"""Seconds in which a joining node logs all the members in the list that it receives."""
 
 
 def search(case: PoolCase) -> Iterator[Explanation]:
@@ -22,7 +29,7 @@ def search(case: PoolCase) -> Iterator[Explanation]:
     # The first line decides for its repeats, which continue after two clusters have merged.
     decided: dict[tuple[object, ...], bool] = {}
     events = []
-    for event in case.of_kind(*kinds):
+    for event in case.open(*kinds):
         key = event.kind, event.log, event.subject, host_of(event.address)
         if key not in decided:
             decided[key] = _is_foreign(case, event)
@@ -34,7 +41,7 @@ def search(case: PoolCase) -> Iterator[Explanation]:
         if label := first.get(MessageKind.WRONG_LABEL):
             reason = f'messages with the label "{label.detail}" were discarded'
         elif MessageKind.MERGE_REFUSED in first:
-            reason = "a merge was refused because the datacenter or pool differs"
+            reason = "a merge was refused because the datacenter, segment or pool differs"
         else:
             reason = f"pings arrived for {lines[0].subject}, which is not a member here"
             if not any(case.log_of(event).starts for event in lines):
@@ -46,11 +53,18 @@ def search(case: PoolCase) -> Iterator[Explanation]:
         fit = Fit.CERTAIN if is_corroborated else Fit.LIKELY
         fault = InferredFault(((lines[0].time, lines[-1].time),))
         yield Explanation("foreign-cluster", (node,), fit, summary, lines, fault, alternatives)
+    rejections = case.stating("foreign-cluster")
+    for node in dict.fromkeys(map(case.peer_of, rejections)):
+        own = [event for event in rejections if case.peer_of(event) == node]
+        explanation = from_catalog(
+            "foreign-cluster", [node], f"{node} is not accepted as a member", own
+        )
+        yield replace(explanation, fit=Fit.LIKELY)
 
 
 def _is_foreign(case: PoolCase, event: LogEvent) -> bool:
     if event.kind is MessageKind.MERGE_REFUSED:
-        return "wrong datacenter" in event.detail or "is not a server" in event.detail
+        return event.error is not None and event.error.id in ("wrong-datacenter", "wrong-segment")
     if event.kind is MessageKind.WRONG_LABEL:
         return True
     if event.address.startswith(("127.", "[::1]")):
@@ -58,7 +72,11 @@ def _is_foreign(case: PoolCase, event: LogEvent) -> bool:
     # Within one cluster, such pings are for the previous process at this address. Loki and its
     # relatives restart under the same name with a new random suffix.
     stem, _, suffix = event.subject.rpartition("-")
-    if len(suffix) == 8 and stem and stem in (event.writer, event.writer.rpartition("-")[0]):
+    if (
+        len(suffix) == SUFFIX_LENGTH
+        and stem
+        and stem in (event.writer, event.writer.rpartition("-")[0])
+    ):
         return False
     sender = case.directory.name_at(event.address, event.time)
     starts = [start for start in case.log_of(event).starts if start <= event.time]
@@ -67,7 +85,10 @@ def _is_foreign(case: PoolCase, event: LogEvent) -> bool:
     # The log lists every member since its start. A sender that joins later came with a merge.
     own = [join for join in case.joins_in(event.log) if join.time >= starts[-1]]
     joined = next((join.time for join in own if join.subject != event.writer), starts[-1])
-    if any(join.subject == sender and join.time <= max(event.time, joined + 2) for join in own):
+    if any(
+        join.subject == sender and join.time <= max(event.time, joined + JOIN_SECONDS)
+        for join in own
+    ):
         return False
     # Without Serf, most products do not log joins.
     return bool(own) or not {event.subject, sender} & case.members

@@ -9,7 +9,7 @@ from __future__ import annotations
 from swimnomad.scenario.logs.messages import MessageKind
 from swimnomad.tools.diagnose.findings import InferredFault
 from swimnomad.tools.diagnose.reasoning.rule import Assessment, Fit, Rule
-from swimnomad.tools.diagnose.reasoning.symptoms import Sign, targets
+from swimnomad.tools.diagnose.reasoning.symptoms import MOST, SEVERAL, STRAY, Sign, targets
 from swimnomad.tools.diagnose.reasoning.trouble import Trouble
 from swimnomad.tools.diagnose.reasoning.wording import nodes_text
 
@@ -19,14 +19,11 @@ def judge(trouble: Trouble) -> Assessment | None:
     case, name = trouble.case, trouble.name
     accused = targets(trouble.outbound(Sign.SUSPECT))
     suspicions, heard = trouble.inbound(Sign.SUSPECT), trouble.heard_accusations
-    if (
-        trouble.unanswered_rate >= 0.5
-        or len(trouble.inbound(Sign.TCP_ONLY)) > 1 + len(suspicions) / 5
-    ):
+    if trouble.is_hung or len(trouble.inbound(Sign.TCP_ONLY)) > 1 + STRAY * len(suspicions):
         return None
     fault = InferredFault(intervals=trouble.periods)
     reached = trouble.outbound(Sign.TCP_ONLY)
-    if len(reached) > 2 + len(accused):
+    if len(reached) >= SEVERAL + len(accused):
         if not trouble.inbound(Sign.SUSPECT, Sign.REFUTED):
             return None
         summary = f"{name} reaches its peers over TCP, but they cannot reach it at all"
@@ -50,13 +47,15 @@ def judge(trouble: Trouble) -> Assessment | None:
         is_clear &= trouble.log is not None or bool(trouble.inbound(Sign.FAILED))
         return Assessment(Fit.CERTAIN if is_clear else Fit.LIKELY, summary, fault)
     if len(accused) > 1:
-        if trouble.unheard_accusations and suspicions:
+        # A connection that was accepted shows that the node receives.
+        receives = len(trouble.outbound(Sign.UNANSWERED)) >= MOST * len(accused)
+        if receives or (trouble.unheard_accusations and suspicions):
             return None
         summary = f"{name} got no acks from {nodes_text(case, accused)}, and no peer confirmed that"
         return Assessment(Fit.LIKELY, f"{summary}, so it probably receives nothing", fault)
     syncs = trouble.inbound(Sign.UNREACHABLE)
     syncs = [one for one in syncs if one.event.kind is MessageKind.PUSH_PULL_FAILED]
-    if len(syncs) > 2 and not trouble.outages and case.product.packets == "udp":
+    if len(syncs) >= SEVERAL and not trouble.outages and case.product.packets == "udp":
         summary = f"TCP connections to {name} fail, but no probe does, so TCP may be blocked"
         return Assessment(Fit.PLAUSIBLE, summary, fault)
     if trouble.log is None and trouble.outages:
@@ -69,9 +68,11 @@ RULE = Rule(
     order=60,
     judge=judge,
     advice=(
-        "Allow inbound UDP and TCP on {port} to {node}: host firewall, security groups, network"
+        "Allow inbound {transports} on {port} to {node}: host firewall, security groups, network"
         " policies and published container ports.",
         "The nodes that it accuses are healthy; do not restart them.",
     ),
+    needs_two_views=True,
+    is_probed=True,
     check="connect to {port} of {node} from a peer, and search other logs for refutations from it",
 )

@@ -5,6 +5,7 @@ Peers reject the second address, while the first keeps answering probes.
 
 from __future__ import annotations
 
+import re
 from collections import defaultdict
 from collections.abc import Iterator
 
@@ -18,6 +19,11 @@ from swimnomad.tools.diagnose.reasoning.conflicts import (
     is_old_address_dead,
 )
 from swimnomad.tools.diagnose.reasoning.rule import Explanation, Fit, Rule, SearchStage
+from swimnomad.tools.diagnose.reasoning.symptoms import SEVERAL
+from swimnomad.tools.diagnose.reasoning.wording import filled, node_text
+
+_NODE_ID = re.compile(r"conflicting node ID '([^']*)'")
+_OWNER = re.compile(r"with member '([^']*)'")
 
 
 def search(case: PoolCase) -> Iterator[Explanation]:
@@ -28,11 +34,12 @@ def search(case: PoolCase) -> Iterator[Explanation]:
         first, second = claimed_addresses(case, node, events)
         start, end = events[0].time, events[-1].time
         symptoms = case.explain_node(node, start - case.slack, end + 2 * case.gap)
-        summary = f"Two nodes claim the name {node}, at {first or 'this address'} and {second}"
+        summary = f"Two nodes claim the name {node}"
+        summary += f", at {first or 'this address'} and {second}" if second else ""
         # After a restart at a new address, it takes a few probes until the old one is suspected.
         watchers = case.writers.keys() - {node}
         is_watched = any(log.last > start + case.gap for log in case.logs.logs)
-        is_clear = (len(watchers) > 1 and is_watched) or len(watchers) > 2
+        is_clear = (len(watchers) > 1 and is_watched) or len(watchers) >= SEVERAL
         if is_clear:
             summary += "; the first still answers probes, so both are running"
         yield Explanation(
@@ -48,14 +55,22 @@ def search(case: PoolCase) -> Iterator[Explanation]:
 
 
 def _duplicate_ids(case: PoolCase) -> Iterator[Explanation]:
-    by_node: dict[str, list[LogEvent]] = defaultdict(list)
-    for event in case.of_kind(MessageKind.MERGE_REFUSED):
-        if "conflicting node ID" in event.detail and event.subject:
-            by_node[event.subject].append(event)
-    for node, events in by_node.items():
-        summary = f"{node} has the same node ID as another member, so it is refused"
+    """Yield one explanation per node ID. Each of its two owners names the other."""
+    by_id: dict[str, list[LogEvent]] = defaultdict(list)
+    for event in case.open(MessageKind.MERGE_REFUSED):
+        if event.error and event.error.id == "duplicate-node-id" and event.subject:
+            found = _NODE_ID.search(event.detail)
+            by_id[found[1] if found else event.subject].append(event)
+    for events in by_id.values():
+        # A member names the newcomer that it refuses, and the newcomer names that member.
+        refusals = [event for event in events if "this agent" not in event.detail]
+        node = refusals[0].subject if refusals else events[0].writer
+        owner = _OWNER.search(refusals[0].detail) if refusals else None
+        other = owner[1] if owner else "another member" if refusals else events[0].subject
+        summary = f"{node_text(case, node)} has the same node ID as {other}, so it is refused"
         fault = InferredFault(((events[0].time, events[-1].time),))
-        yield Explanation("name-conflict", (node,), Fit.LIKELY, summary, events, fault)
+        advice = [filled(case, "{new_id}.") or events[0].check]
+        yield Explanation("name-conflict", (node,), Fit.LIKELY, summary, events, fault, (), advice)
 
 
 RULE = Rule(
@@ -64,7 +79,7 @@ RULE = Rule(
     searches=((SearchStage.MESSAGES, search),),
     advice=(
         "Stop one of the two, or give it a unique value of {name}. A cloned VM, image or data"
-        " directory is the usual source, and may also have copied the node ID.",
+        " directory is the usual source.",
     ),
     check="see whether processes run at both addresses of {node}",
 )

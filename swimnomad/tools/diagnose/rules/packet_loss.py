@@ -1,18 +1,104 @@
-"""The link of one node loses packets.
+"""The link of one node, or the path between two groups, loses packets.
 
 Only some probes fail, in both directions and in different ways, and suspicions are soon refuted.
+A probe needs both directions, so loss in one direction looks the same.
 """
 
 from __future__ import annotations
 
 import math
+from collections import Counter
+from collections.abc import Iterator
 
+from swimnomad.scenario.logs.messages import MessageKind
 from swimnomad.scenario.spec.prose import plural
 from swimnomad.tools.diagnose.findings import InferredFault
-from swimnomad.tools.diagnose.reasoning.rule import Assessment, Fit, Rule
-from swimnomad.tools.diagnose.reasoning.symptoms import Sign
-from swimnomad.tools.diagnose.reasoning.trouble import Trouble
-from swimnomad.tools.diagnose.reasoning.wording import lasting
+from swimnomad.tools.diagnose.reasoning.case import PoolCase
+from swimnomad.tools.diagnose.reasoning.rule import Assessment, Explanation, Fit, Rule, SearchStage
+from swimnomad.tools.diagnose.reasoning.sides import CROSSING_MIN, split_of
+from swimnomad.tools.diagnose.reasoning.symptoms import (
+    MOST,
+    PLENTY,
+    PROBE_FAILURES,
+    SEVERAL,
+    STRAY,
+    Sign,
+    accusers,
+    bursts,
+    having,
+    targets,
+)
+from swimnomad.tools.diagnose.reasoning.trouble import BLOCKED_RATE, Trouble
+from swimnomad.tools.diagnose.reasoning.wording import lasting, node_text, nodes_text
+
+TIMEOUTS_PER_FAILURE = 1.5
+"""Lost direct pings per failed probe above which indirect pings clearly get through."""
+TCP_ONLY_MIN, SUSPICIONS_MIN = 0.25, 0.1
+"""Each kind of failed probe as a fraction of the other, from which both kinds count as present."""
+RATE_ASSUMED, RATE_MAX = 0.1, 0.9
+"""The rate of failed probes if it cannot be estimated, and the highest that is still loss."""
+PATHS = 4
+"""The direct ping and three indirect ones."""
+
+
+def search_groups(case: PoolCase) -> Iterator[Explanation]:
+    """Yield the lossy paths between two groups, across which suspicions are still refuted."""
+    for burst in bursts(having(case.unexplained(), *PROBE_FAILURES), case.gap):
+        split = split_of([(one.accuser, one.target) for one in burst if one.accuser])
+        if not split or not split.is_proven:
+            continue
+        start, end, small = burst[0].time, burst[-1].time, set(split.small)
+        during = having(case.unexplained(start, end - case.gap), Sign.REFUTED)
+        heard = [
+            one for one in during if one.accuser and (one.accuser in small) != (one.target in small)
+        ]
+        is_two_way = {one.target in small for one in heard} == {True, False}
+        if not is_two_way or len(heard) < MOST * len(having(burst, Sign.SUSPECT)):
+            continue
+        window = case.unexplained(start - case.slack, end + case.gap)
+        own = [
+            one
+            for one in window
+            if one.sign is not Sign.FAILED or case.next_join(one.target, one.time)
+        ]
+        case.explain_with_aftermath(own)
+        summary = (
+            f"{plural(len(burst), 'probe')} between {nodes_text(case, split.small)} and the other"
+            f" nodes failed{lasting(case, end - start)}, while other messages got through; the path"
+            " between these groups loses packets in one direction or both"
+        )
+        sides = tuple(split.small), tuple(split.large)
+        fault = InferredFault(((start - case.interval, end),), sides=sides)
+        fit = Fit.CERTAIN if split.is_certain else Fit.LIKELY
+        yield Explanation("packet-loss", sides[0], fit, summary, [one.event for one in own], fault)
+
+
+def search_sends(case: PoolCase) -> Iterator[Explanation]:
+    """Yield the nodes to and from which packets over TCP time out, while most probes succeed."""
+    lost = having(case.unexplained(), Sign.UNREACHABLE) if case.product.packets == "tcp" else []
+    for burst in bursts(
+        (one for one in lost if one.event.kind is MessageKind.SEND_FAILED), case.gap
+    ):
+        ends = Counter(node for one in burst for node in (one.accuser, one.target) if node)
+        ((node, count),) = ends.most_common(1)
+        start, end = burst[0].time, burst[-1].time
+        own = case.own_symptoms(node, start - case.slack, end + case.gap)
+        is_hub = count >= max(PLENTY, CROSSING_MIN * len(burst))
+        # A node that is cut off for this long is marked failed.
+        is_alive = end - start >= case.gap and not having(own, Sign.FAILED)
+        if not is_hub or not is_alive or len(having(own, Sign.SUSPECT)) > STRAY * count:
+            continue
+        case.explain_with_aftermath(own, node)
+        summary = (
+            f"{plural(count, 'packet')} to or from {node_text(case, node)} timed out"
+            f"{lasting(case, end - start)} while most probes succeeded, so its link loses packets"
+        )
+        is_mutual = min(len(accusers(burst)), len(targets(burst))) >= SEVERAL
+        fit = (
+            Fit.CERTAIN if is_mutual else Fit.LIKELY if len(accusers(burst)) > 1 else Fit.PLAUSIBLE
+        )
+        fault = InferredFault(((start, end),))
+        yield Explanation("packet-loss", (node,), fit, summary, [one.event for one in own], fault)
 
 
 def judge(trouble: Trouble) -> Assessment | None:
@@ -24,28 +110,30 @@ def judge(trouble: Trouble) -> Assessment | None:
     is_dead = trouble.is_gone and not tcp_only and not trouble.outbound(Sign.SUSPECT)
     if is_dead or not (failures or timeouts or refutations):
         return None
-    loss = _loss_for(rate if rate is not None else 0.1)
+    loss = _loss_for(rate if rate is not None else RATE_ASSUMED)
     fault = InferredFault(intervals=trouble.periods, loss=loss, is_udp_only=not suspicions)
     count = plural(failures or len(timeouts) or len(refutations), "probe")
     summary = (
         f"{count} to or from {trouble.name} failed{lasting(case, trouble.end - trouble.start)}"
         " while others succeeded, so its link loses packets"
     )
-    is_partial = rate is not None and rate < 0.7
+    is_partial = rate is not None and rate < BLOCKED_RATE
     # At debug level, the direct pings that indirect ones made up for are logged too.
-    is_recovered = len(timeouts) > 1.5 * failures + 2
+    is_recovered = len(timeouts) > TIMEOUTS_PER_FAILURE * failures + 2
     is_two_way = trouble.inbound(Sign.TCP_ONLY) or not trouble.inbound(Sign.SUSPECT)
-    is_mixed = len(suspicions) > 1 and len(suspicions) >= len(tcp_only) / 10
+    is_mixed = len(suspicions) > 1 and len(suspicions) >= SUSPICIONS_MIN * len(tcp_only)
     # Without TCP pings, loss shows as suspicions in both directions that are refuted at once.
     is_refuted = len(trouble.inbound(Sign.REFUTED)) > 1 and len(trouble.outbound(Sign.REFUTED)) > 1
     # If TCP is lossy too, only some TCP pings connect. A starved node's kernel accepts them all.
-    is_patchy = trouble.is_reached_at_times and trouble.unanswered_rate < 0.5
+    is_patchy = trouble.is_reached_at_times and not trouble.is_hung
     fit = Fit.POSSIBLE
-    if len(tcp_only) > 1 and len(tcp_only) >= len(suspicions) / 4 and is_two_way:
-        is_clear = is_recovered or (rate is not None and rate < (0.7 if is_mixed else 0.5))
-        if is_clear and failures >= 10 and trouble.stands_out:
+    if len(tcp_only) > 1 and len(tcp_only) >= TCP_ONLY_MIN * len(suspicions) and is_two_way:
+        is_clear = is_recovered or (
+            rate is not None and rate < (BLOCKED_RATE if is_mixed else MOST)
+        )
+        if is_clear and failures >= PLENTY and trouble.stands_out:
             fit = Fit.CERTAIN
-        elif is_recovered or ((is_partial or is_mixed) and failures >= 5):
+        elif is_recovered or ((is_partial or is_mixed) and failures >= PLENTY / 2):
             fit = Fit.LIKELY
         elif is_partial or rate is None:
             fit = Fit.PLAUSIBLE
@@ -55,7 +143,7 @@ def judge(trouble: Trouble) -> Assessment | None:
         or (is_patchy and trouble.heard_accusations)
     ):
         fit = Fit.LIKELY
-    elif tcp_only and failures < 3:
+    elif tcp_only and 1 < failures < SEVERAL:
         fit = Fit.PLAUSIBLE
     return Assessment(fit, summary, fault)
 
@@ -65,18 +153,21 @@ def _loss_for(failure_rate: float) -> float:
 
     The direct ping and each of three indirect pings cross the link twice.
     """
-    return round(1 - math.sqrt(1 - min(failure_rate, 0.9) ** 0.25), 2)
+    return round(1 - math.sqrt(1 - min(failure_rate, RATE_MAX) ** (1 / PATHS)), 2)
 
 
 RULE = Rule(
     cause="packet-loss",
     order=50,
+    searches=((SearchStage.GROUPS, search_groups), (SearchStage.GROUPS, search_sends)),
     judge=judge,
     advice=(
-        "Look for drops on {node} and its uplink: `ip -s link`, receive buffer errors in"
-        " `netstat -su`, a full conntrack table, and an MTU below 1,500 bytes.",
-        "Until the link is fixed, a longer suspicion timeout prevents most flaps.",
+        "Look for drops on {node} and its uplink: `ip -s link`, errors and retransmissions in"
+        " `netstat -s`, a full conntrack table, and an MTU below 1,500 bytes.",
+        "Until the link is fixed, {patience} prevents most flaps.",
     ),
-    check="run `mtr --udp` between {node} and a peer",
+    check="run `mtr` between {node} and a peer",
+    needs_two_views=True,
+    is_probed=True,
     is_tunable=True,
 )

@@ -2,6 +2,9 @@
 
 Failed probes cross between two sides and never stay within one, and nothing is refuted until the
 split ends. A side may be a single node.
+
+Where packets travel over TCP, those for the other side occupy dskit's few writers until they time
+out, so some probes within a side fail too. The failed connections still show the two sides.
 """
 
 from __future__ import annotations
@@ -14,8 +17,10 @@ from swimnomad.scenario.spec.prose import plural
 from swimnomad.tools.diagnose.findings import Alternative, InferredFault
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
 from swimnomad.tools.diagnose.reasoning.rule import Assessment, Explanation, Fit, Rule, SearchStage
-from swimnomad.tools.diagnose.reasoning.sides import split_of
+from swimnomad.tools.diagnose.reasoning.sides import Split, split_of
 from swimnomad.tools.diagnose.reasoning.symptoms import (
+    MOST,
+    STRAY,
     Sign,
     Symptom,
     accusers,
@@ -23,7 +28,7 @@ from swimnomad.tools.diagnose.reasoning.symptoms import (
     having,
     targets,
 )
-from swimnomad.tools.diagnose.reasoning.trouble import Trouble
+from swimnomad.tools.diagnose.reasoning.trouble import PASSES_MAX, Trouble
 from swimnomad.tools.diagnose.reasoning.wording import lasting, nodes_text
 
 
@@ -46,7 +51,9 @@ def _explain(case: PoolCase, probes: list[Symptom]) -> Explanation | None:
         for one in having(window, Sign.FAILED)
         if one.target in suspected and one.time < (healed or math.inf) - case.slack
     ]
-    split = split_of([(one.accuser, one.target) for one in probes], failures)
+    split = _split_by_connections(case, window, probes)
+    is_congested = split is not None
+    split = split or split_of([(one.accuser, one.target) for one in probes], failures)
     if split is None or _is_hung(window, probes):
         return None
     complaining = set(accusers(probes))
@@ -55,7 +62,7 @@ def _explain(case: PoolCase, probes: list[Symptom]) -> Explanation | None:
             return None
         small, large = split.small, split.large
         fit, alternatives = Fit.CERTAIN, []
-        reason = "each side suspected the other, but not itself"
+        reason = "each side lost contact with the other"
         if not split.is_certain and not _has_confirmations(case, start, healed or end + case.gap):
             fit, alternatives = Fit.LIKELY, [Alternative("cluster-wide", ())]
     else:
@@ -70,18 +77,62 @@ def _explain(case: PoolCase, probes: list[Symptom]) -> Explanation | None:
         )
     large = sorted({*large, *case.members} - set(small))
     side = set(small)
-    own = [one for one in window if _crosses(one, side)]
+    own = [one for one in window if is_congested or _crosses(one, side)]
+    if is_congested:
+        healed = _last_failed_connection(case, own)
     # Each side continues to mark the other's nodes failed, one by one.
     later = case.unexplained(window[-1].time, (healed or math.inf) + case.gap)
     own += [one for one in later[1:] if (one.event.writer in side) != (one.target in side)]
     case.explain_with_aftermath(own)
     summary = (
-        f"The network split{lasting(case, (healed or start) - start)} between"
-        f" {nodes_text(case, small)} and the other {plural(len(large), 'node')}; {reason}"
+        f"The network split{lasting(case, (healed or start) - start)}, separating"
+        f" {nodes_text(case, small)} from the other {plural(len(large), 'node')}; {reason}"
     )
+    if healed is None:
+        summary += ". It had not healed when the logs end"
+    elif _has_merged(case, side, healed):
+        summary += ". It has healed"
+    else:
+        summary += (
+            ". The network has recovered, but the logs do not show that the sides merged again"
+        )
     fault = InferredFault(((start - case.interval, healed),), sides=(tuple(small), tuple(large)))
     events = [one.event for one in own]
     return Explanation("partition", small, fit, summary, events, fault, alternatives)
+
+
+def _split_by_connections(
+    case: PoolCase, window: Sequence[Symptom], probes: Sequence[Symptom]
+) -> Split | None:
+    """Return the sides that failed packets and expired suspicions show, if packets use TCP."""
+    if case.product.packets != "tcp":
+        return None
+    pairs = [
+        (one.event.writer, one.target)
+        for one in having(window, Sign.UNREACHABLE, Sign.FAILED)
+        if one.target in case.members and not case.log_of(one.event).mixed
+    ]
+    split = split_of(pairs)
+    if split is None or not split.is_proven:
+        return None
+    crossing = sum((one.accuser in split.small) != (one.target in split.small) for one in probes)
+    return split if crossing >= (1 - 2 * STRAY) * len(probes) else None
+
+
+def _last_failed_connection(case: PoolCase, symptoms: Sequence[Symptom]) -> float | None:
+    """Return when packets stopped failing, unless the logs end then too."""
+    last = max(one.time for one in having(symptoms, Sign.UNREACHABLE) or symptoms)
+    return last if max(log.last for log in case.logs.logs) > last + case.slack else None
+
+
+def _has_merged(case: PoolCase, side: set[str], healed: float) -> bool:
+    """Return whether the sides list each other again. Only Serf retries failed members."""
+    since = healed - case.slack
+    rejoins = case.of_kind(MessageKind.JOIN_OK)
+    if case.product.serf or any(event.time >= since for event in rejoins):
+        return True
+    refuting = targets(having(case.symptoms_between(since, healed + case.gap), Sign.REFUTED))
+    return len(set(refuting) - side) > MOST * len(case.members - side)
 
 
 def _crosses(symptom: Symptom, side: set[str]) -> bool:
@@ -105,7 +156,7 @@ def _has_confirmations(case: PoolCase, start: float, end: float) -> bool:
 
 def _is_hung(window: Sequence[Symptom], probes: Sequence[Symptom]) -> bool:
     """Return whether the targets' hosts were reachable, which rules out a partition."""
-    return len(having(window, Sign.UNANSWERED, Sign.REFUSED)) >= len(probes) / 2
+    return len(having(window, Sign.UNANSWERED, Sign.REFUSED)) >= MOST * len(probes)
 
 
 def _failed_together(case: PoolCase, probes: Sequence[Symptom], window: Sequence[Symptom]) -> bool:
@@ -121,16 +172,16 @@ def _failed_together(case: PoolCase, probes: Sequence[Symptom], window: Sequence
     first = sorted({one.target: one.time for one in reversed(probes) if one.is_confirmed}.values())
     # The fewer logs there are, the longer it takes until one of them probes a given node.
     wait = case.interval * len(case.members) / len(accusers(probes))
-    return first[1] - first[0] <= case.slack + 3 * wait
+    return first[1] - first[0] <= case.slack + PASSES_MAX * wait
 
 
 def judge(trouble: Trouble) -> Assessment | None:
     """Rate whether the node alone was cut off."""
     case, name = trouble.case, trouble.name
     accused, suspicions = targets(trouble.outbound(Sign.SUSPECT)), trouble.inbound(Sign.SUSPECT)
-    if trouble.unanswered_rate >= 0.5 or trouble.inbound(Sign.REFUSED):
+    if trouble.is_hung or trouble.is_refused:
         return None
-    if len(trouble.both(Sign.TCP_ONLY)) > 2 + len(trouble.both(Sign.SUSPECT)) / 5:
+    if len(trouble.both(Sign.TCP_ONLY)) > 2 + STRAY * len(trouble.both(Sign.SUSPECT)):
         return None
     sides = (trouble.node,), tuple(sorted(case.members - {trouble.node}))
     fault = InferredFault(tuple(trouble.outages) or trouble.periods, sides=sides)
@@ -143,7 +194,8 @@ def judge(trouble: Trouble) -> Assessment | None:
         is_clear = len(suspicions) > 1 and len(trouble.unheard_accusations) > 1
         summary += "; it and its peers suspected each other, and neither heard the other"
         return Assessment(Fit.CERTAIN if is_clear else Fit.LIKELY, summary, fault)
-    if len(accused) > 1:
+    # Peers that accept its connections can be reached.
+    if len(accused) > 1 and len(trouble.outbound(Sign.UNANSWERED)) < MOST * len(accused):
         return Assessment(Fit.PLAUSIBLE, summary, fault)
     if trouble.log is None and trouble.backlash:
         summary += "; when it came back, it had suspected its peers too"
@@ -164,6 +216,9 @@ RULE = Rule(
         "Find what separated {node} from the rest: a switch, zone, VPN, route or firewall change.",
         "Compare {members} on both sides. Without Serf's reconnects, the sides of a long partition"
         " stay apart until a node joins again.",
+        "{rejoin}, so that the sides merge by themselves.",
     ),
+    needs_two_views=True,
+    is_probed=True,
     check="see whether the log of {node} continues and suspects the other nodes",
 )

@@ -2,19 +2,50 @@
 
 Its kernel still accepts connections, so TCP pings connect and then time out. The node's own log is
 silent until it resumes and refutes the suspicion. A starved node also misses acks from peers.
+
+Silence alone shows nothing, because a healthy node logs little at the default level.
 """
 
 from __future__ import annotations
 
 import math
+from collections.abc import Iterator
 from statistics import median
 
+from swimnomad.scenario.logs.messages import MessageKind
 from swimnomad.scenario.spec.prose import plural, times
 from swimnomad.tools.diagnose.findings import InferredFault
-from swimnomad.tools.diagnose.reasoning.rule import Assessment, Fit, Rule
-from swimnomad.tools.diagnose.reasoning.symptoms import PROBE_FAILURES, Sign, accusers
+from swimnomad.tools.diagnose.reasoning.case import PoolCase
+from swimnomad.tools.diagnose.reasoning.rule import Assessment, Explanation, Fit, Rule, SearchStage
+from swimnomad.tools.diagnose.reasoning.symptoms import (
+    PROBE_FAILURES,
+    SEVERAL,
+    Sign,
+    accusers,
+    bursts,
+)
 from swimnomad.tools.diagnose.reasoning.trouble import Trouble
-from swimnomad.tools.diagnose.reasoning.wording import lasting
+from swimnomad.tools.diagnose.reasoning.wording import lasting, node_text
+
+UNANSWERED_LIKELY, UNANSWERED_CLEAR = 0.6, 0.8
+"""Fractions of failed probes whose TCP ping connected. Under packet loss, about half do."""
+
+
+def search(case: PoolCase) -> Iterator[Explanation]:
+    """Yield the nodes whose kernel reported a stall while they had gossip trouble."""
+    stalls = case.open(MessageKind.HOST_STALL)
+    for node in dict.fromkeys(event.writer for event in stalls):
+        for burst in bursts((event for event in stalls if event.writer == node), case.reach):
+            # The kernel reports a stall only after it has lasted for 20 s or more.
+            start, end = burst[0].time - 2 * case.gap, burst[-1].time + case.gap
+            if own := case.explain_writer(node, start, end):
+                summary = (
+                    f"{node_text(case, node)} lost contact with its peers while its kernel reported"
+                    " a stall, so the fault is on its own host"
+                )
+                events = [*burst, *(one.event for one in own)]
+                fault = InferredFault(((min(one.time for one in events), burst[-1].time),))
+                yield Explanation("pause", (node,), Fit.LIKELY, summary, events, fault)
 
 
 def judge(trouble: Trouble) -> Assessment | None:
@@ -23,7 +54,7 @@ def judge(trouble: Trouble) -> Assessment | None:
     refutations = trouble.inbound(Sign.REFUTED)
     if not outages and not refutations:
         return None
-    guessed = tuple((one.time - 3 * case.interval, one.time) for one in refutations)
+    guessed = tuple((one.time - case.slack - case.interval, one.time) for one in refutations)
     fault = InferredFault(intervals=tuple(outages) or guessed)
     count = len(fault.intervals)
     lengths = [end - start for start, end in outages if end is not None]
@@ -33,38 +64,48 @@ def judge(trouble: Trouble) -> Assessment | None:
     # A probe that was under way when the pause began fails when it ends.
     is_quiet = len(trouble.outbound(*PROBE_FAILURES)) <= count
     tcp_only = trouble.both(Sign.TCP_ONLY)
-    if trouble.unanswered_rate >= 0.6 and len(tcp_only) <= len(unanswered):
-        is_clear = len(unanswered) > 1 + 3 * len(tcp_only) and trouble.unanswered_rate >= 0.8
-        is_clear &= len(unanswered) > 2 or bool(trouble.inbound(Sign.FAILED))
-        fit = Fit.CERTAIN if is_clear and (is_quiet or len(unanswered) > 4) else Fit.LIKELY
-        is_brief = count > 3 and not trouble.inbound(Sign.FAILED)
+    if trouble.unanswered_rate >= UNANSWERED_LIKELY and len(tcp_only) <= len(unanswered):
+        is_clear = len(unanswered) > 1 + SEVERAL * len(tcp_only)
+        is_clear &= trouble.unanswered_rate >= UNANSWERED_CLEAR
+        is_clear &= len(unanswered) >= SEVERAL or bool(trouble.inbound(Sign.FAILED))
+        fit = (
+            Fit.CERTAIN if is_clear and (is_quiet or len(unanswered) > SEVERAL + 1) else Fit.LIKELY
+        )
+        is_brief = count > SEVERAL and not trouble.inbound(Sign.FAILED)
         if is_brief or not is_quiet:
             reason = "it accepts connections but answers late, so the process is starved of CPU"
         elif refutations and _is_silent(trouble):
-            reason = "its own log is silent then, so the process was paused"
+            reason = "its host accepted connections and its own log is silent, so it was paused"
         else:
             reason = "its host still accepted connections, so the process was paused or starved"
         return Assessment(fit, f"{happened}; {reason}", fault)
-    if trouble.restarts or len(tcp_only) > 2 * count:
+    # Where packets travel over TCP, those to a paused process are accepted, and none fails.
+    is_lossy = case.product.packets == "tcp" and len(trouble.both(Sign.UNREACHABLE)) > count
+    if trouble.restarts or is_lossy or len(tcp_only) > 2 * count:
         return None
     is_unaware = bool(refutations) and not trouble.is_gone
     is_unaware &= not trouble.outbound(*PROBE_FAILURES)
     if is_unaware and len(accusers(trouble.inbound(Sign.SUSPECT))) > 1 and _is_silent(trouble):
-        # If a whole VM is paused, its kernel accepts no connections either.
-        fit = Fit.CERTAIN if trouble.inbound(Sign.FAILED) else Fit.LIKELY
-        return Assessment(fit, f"{happened}; its own log is silent then, so it was paused", fault)
+        # If a whole VM is paused, its kernel accepts no connections either. A running node would
+        # have logged failed probes of its own in the time that it takes to be marked failed.
+        is_long = bool(trouble.inbound(Sign.FAILED))
+        summary = f"{happened}, but neither restarted nor noticed it, so it was paused"
+        return Assessment(Fit.CERTAIN if is_long else Fit.LIKELY, summary, fault, is_shown=is_long)
     if case.has_tcp_pings and len(trouble.inbound(Sign.SUSPECT)) > 1 and not unanswered:
         may_be_vm = is_quiet and not trouble.is_gone and (refutations or trouble.log is None)
         return Assessment(Fit.POSSIBLE, f"{happened}, as if paused", fault) if may_be_vm else None
+    undecided = "these lines do not show whether it stalled or lost packets"
     if not refutations:
         is_flapping = count > 1 and is_quiet and not trouble.is_gone
         fit = Fit.LIKELY if is_flapping and trouble.inbound(Sign.FAILED) else Fit.POSSIBLE
-        return Assessment(fit, f"{happened}, as if it had been paused", fault)
+        return Assessment(fit, f"{happened}; {undecided}", fault, is_shown=False)
     summary = f"{name} had to refute {plural(len(refutations), 'suspicion')}"
-    if not is_quiet:
-        return Assessment(Fit.PLAUSIBLE, f"{summary} and missed acks, as if short of CPU", fault)
-    fit = Fit.LIKELY if len(accusers(trouble.symptoms)) > 1 else Fit.PLAUSIBLE
-    return Assessment(fit, f"{summary} but saw no trouble itself, as if it had been paused", fault)
+    summary += " and missed acks itself" if trouble.outbound(*PROBE_FAILURES) else ""
+    if is_quiet and len(accusers(trouble.symptoms)) > 1:
+        fit = Fit.LIKELY
+    else:
+        fit = Fit.PLAUSIBLE if len(trouble.symptoms) > 1 else Fit.POSSIBLE
+    return Assessment(fit, f"{summary}; {undecided}", fault, is_shown=False)
 
 
 def _is_silent(trouble: Trouble) -> bool:
@@ -78,11 +119,12 @@ def _is_silent(trouble: Trouble) -> bool:
 RULE = Rule(
     cause="pause",
     order=20,
+    searches=((SearchStage.MESSAGES, search),),
     judge=judge,
     advice=(
         "Look for what stalls {node}: CPU limits (`nr_throttled` in `cpu.stat`), steal time,"
         " swapping, garbage collection, or VM snapshots and migrations.",
-        "If the pauses cannot be avoided, a longer suspicion timeout tolerates them, but delays the"
+        "If the pauses cannot be avoided, {patience} tolerates them, but delays the"
         " detection of real failures.",
     ),
     check="look for a gap in the log of {node}, and at its CPU and memory metrics",

@@ -14,6 +14,8 @@ from swimnomad.tools.diagnose.reasoning.case import PoolCase
 from swimnomad.tools.diagnose.reasoning.rule import Assessment, Explanation, Fit, Rule, SearchStage
 from swimnomad.tools.diagnose.reasoning.sides import Split, split_of
 from swimnomad.tools.diagnose.reasoning.symptoms import (
+    MOST,
+    PLENTY,
     Sign,
     Symptom,
     accusers,
@@ -21,11 +23,13 @@ from swimnomad.tools.diagnose.reasoning.symptoms import (
     having,
     targets,
 )
-from swimnomad.tools.diagnose.reasoning.trouble import Trouble
+from swimnomad.tools.diagnose.reasoning.trouble import BLOCKED_RATE, Trouble
 from swimnomad.tools.diagnose.reasoning.wording import lasting, nodes_text
 
-BLOCKED_RATE = 0.7
-"""The estimated rate of failed probes above which UDP counts as blocked rather than lossy."""
+CLEAR_RATE = 0.85
+"""The estimated rate of failed probes that leaves no doubt; the estimate is rarely exactly 1."""
+TIMEOUTS_PER_FAILURE = 1.3
+"""Lost direct pings per failed probe above which indirect pings must be getting through."""
 
 
 def search(case: PoolCase) -> Iterator[Explanation]:
@@ -39,6 +43,9 @@ def search(case: PoolCase) -> Iterator[Explanation]:
         if sum(one.accuser in small and one.target in small for one in burst) > len(small):
             continue
         start, end = burst[0].time, burst[-1].time
+        # If TCP pings fail too, the path loses packets of every kind.
+        if len(having(case.unexplained(start, end), Sign.SUSPECT)) > MOST * len(burst):
+            continue
         case.explain(having(case.unexplained(start - case.slack, end), Sign.PING_TIMEOUT))
         case.explain_with_aftermath(burst)
         summary = (
@@ -87,13 +94,13 @@ def judge(trouble: Trouble) -> Assessment | None:
     fault = InferredFault(intervals=trouble.periods)
     # At debug level, lost pings that indirect probes made up for show that some UDP passes.
     in_debug = [one for one in tcp_only if trouble.case.log_of(one.event).debug]
-    if len(trouble.both(Sign.PING_TIMEOUT)) > 1.3 * len(in_debug) + 2:
+    if len(trouble.both(Sign.PING_TIMEOUT)) > TIMEOUTS_PER_FAILURE * len(in_debug) + 2:
         return None
     if rate is None:
-        return Assessment(Fit.LIKELY if len(tcp_only) > 1 else Fit.PLAUSIBLE, summary, fault)
+        return Assessment(Fit.LIKELY if len(tcp_only) > 1 else Fit.POSSIBLE, summary, fault)
     if rate < BLOCKED_RATE:
-        return Assessment(Fit.POSSIBLE, summary, fault) if len(tcp_only) < 20 else None
-    is_clear = len(tcp_only) >= 10 and rate >= 0.85 and trouble.inbound(Sign.TCP_ONLY)
+        return Assessment(Fit.POSSIBLE, summary, fault) if len(tcp_only) < 2 * PLENTY else None
+    is_clear = len(tcp_only) >= PLENTY and rate >= CLEAR_RATE and trouble.inbound(Sign.TCP_ONLY)
     return Assessment(Fit.CERTAIN if is_clear else Fit.LIKELY, summary, fault)
 
 
@@ -108,5 +115,6 @@ RULE = Rule(
         "If a container was restarted behind NAT, remove its stale entries with"
         " `conntrack -D -p udp`.",
     ),
+    is_probed=True,
     check="run `tcpdump -n udp` on {node} and see whether gossip both arrives and leaves",
 )

@@ -18,7 +18,7 @@ from swimnomad.tools.diagnose.reasoning.wording import node_text, nodes_text
 
 def search(case: PoolCase) -> Iterator[Explanation]:
     """Yield each node whose key differs."""
-    errors = case.of_kind(MessageKind.WRONG_KEY)
+    errors = case.open(MessageKind.WRONG_KEY)
     for node, peers, events, is_corroborated in outsiders(case, errors, spares_seeds=True):
         is_plain = any("remote state is" in event.detail.lower() for event in events)
         reason = "only one side encrypts gossip" if is_plain else "their gossip keys differ"
@@ -31,6 +31,7 @@ def search(case: PoolCase) -> Iterator[Explanation]:
             alternatives.append(Alternative("wrong-key", (peers[0],)))
         if node not in case.members and node not in case.writers:
             alternatives.append(Alternative("foreign-cluster", (node,)))
+            alternatives += [Alternative("stray-client", (node,))] if is_plain else []
         fit = Fit.CERTAIN if is_corroborated else Fit.LIKELY
         fault = InferredFault(((events[0].time, events[-1].time),))
         yield Explanation("wrong-key", (node,), fit, summary, events, fault, alternatives)
@@ -44,5 +45,6 @@ RULE = Rule(
         "On {node} and on a healthy peer, compare {keys}.",
         "A node that was down during a key rotation still has the old key.",
     ),
+    is_probed=True,
     check="compare the gossip key of {node} with that of a third node",
 )

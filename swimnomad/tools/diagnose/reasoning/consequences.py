@@ -1,0 +1,78 @@
+"""Attributes connection errors to the fault or the planned stop that they follow from."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Sequence
+from typing import NamedTuple
+
+from swimnomad.scenario.logs.messages import MessageKind
+from swimnomad.tools.diagnose.model import LogEvent
+from swimnomad.tools.diagnose.reasoning.case import PoolCase
+from swimnomad.tools.diagnose.reasoning.rule import Explanation
+from swimnomad.tools.diagnose.reasoning.symptoms import Sign
+
+TIMEOUT_MAX = 45.0
+"""Seconds by which an error may lag its cause: yamux's keepalive takes up to 40 s to fail."""
+_K = MessageKind
+_CONNECTION_ERRORS = (
+    *(_K.RAFT_FAILED, _K.RAFT_SLOW, _K.RPC_FAILED, _K.RPC_REJECTED, _K.NO_SERVERS),
+    *(_K.SEND_FAILED, _K.RECEIVE_FAILED, _K.PUSH_PULL_FAILED, _K.FALLBACK_FAILED, _K.JOIN_FAILED),
+)
+_NETWORK_ERRORS = frozenset({"timeout", "refused", "no-route", "closed"})
+"""The catalog's errors that say no more than that a connection failed."""
+_SIDE_EFFECTS = frozenset(
+    {"leader-changed", "raft-newer-term", "rejoin-failed", "server-health", "yamux-closed"}
+)
+
+
+class Disruption(NamedTuple):
+    """A period in which some nodes were out of reach; without `nodes`, any were."""
+
+    nodes: Sequence[str]
+    start: float
+    end: float
+
+
+def is_network_error(event: LogEvent) -> bool:
+    """Return whether a line says that a connection timed out, was refused or broke."""
+    return event.error is not None and event.error.id in _NETWORK_ERRORS
+
+
+def _is_broken(event: LogEvent) -> bool:
+    """Return whether a request failed for lack of a peer, and not because it was invalid."""
+    ids = {each.id for each in (event.entry, event.error) if each}
+    return is_network_error(event) or not ids.isdisjoint(_SIDE_EFFECTS)
+
+
+def take_consequences(case: PoolCase, found: Sequence[Explanation]) -> None:
+    """Record that the connection errors during these incidents support them."""
+    disruptions = [Disruption(one.nodes, *one.span) for one in found if one.breaks_connections]
+    case.take(list(consequences(case, disruptions)))
+    for one in found:
+        if one.cause == "cluster-wide":  # Its first and last failures are too few to stand out.
+            strays = case.unexplained(one.span[0] - case.gap, one.span[1] + case.gap)
+            case.explain([symptom for symptom in strays if symptom.sign is not Sign.FAILED])
+
+
+def consequences(case: PoolCase, disruptions: Iterable[Disruption]) -> Iterator[LogEvent]:
+    """Yield the open connection errors that involve a disrupted node, or may do so."""
+    periods: dict[str | None, list[tuple[float, float]]] = defaultdict(list)
+    for nodes, start, end in disruptions:
+        # The key "" is for lines that name no peer, and None for every line.
+        is_server = not case.servers or not case.servers.isdisjoint(nodes)
+        for key in (*nodes, *([""] if is_server else [])) if nodes else (None,):
+            periods[key].append((start - case.slack, end + TIMEOUT_MAX))
+    if not periods:
+        return
+    has_unknown_address = not all(map(case.directory.has_address, filter(None, periods)))
+    for event in case.open(*_CONNECTION_ERRORS, _K.OTHER):
+        if event.cause or (event.kind in (_K.OTHER, _K.RPC_FAILED) and not _is_broken(event)):
+            continue
+        peer = case.peer_of(event)
+        if has_unknown_address and peer not in case.members and peer not in periods:
+            peer = ""
+        keys = periods if event.kind is _K.OTHER and not peer else (None, event.writer, peer)
+        spans = (span for key in keys for span in periods.get(key, ()))
+        if any(start <= event.time <= end for start, end in spans):
+            yield event

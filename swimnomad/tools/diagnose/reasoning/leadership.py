@@ -1,0 +1,133 @@
+"""Finds the periods without a Raft leader."""
+
+from __future__ import annotations
+
+import math
+from bisect import bisect_right
+from collections import defaultdict
+from collections.abc import Sequence
+from typing import TYPE_CHECKING, NamedTuple
+
+from swimnomad.scenario.logs.messages import MessageKind
+from swimnomad.tools.diagnose.model import LogEvent
+from swimnomad.tools.diagnose.reasoning.symptoms import bursts
+
+if TYPE_CHECKING:
+    from swimnomad.tools.diagnose.reasoning.case import PoolCase
+
+RETRY_WITHIN = 60.0
+"""Seconds within which an agent without a leader complains again; Consul waits up to 30 s."""
+IN_FLIGHT = 2.0
+"""Seconds around a change of leader in which lines may still describe the previous state."""
+_K = MessageKind
+ELECTED = (_K.LEADER_WON, _K.LEADER_SEEN)
+_RESIGNED = (_K.STEPPED_DOWN, _K.LEADER_LOST)
+_WAITING = (_K.ELECTION_FAILED, _K.NO_LEADER, _K.NO_PEERS)
+"""Lines that show that a first election did not restore the leader."""
+
+
+class Leaderless(NamedTuple):
+    """A period in which the writers of `events` had no leader."""
+
+    events: Sequence[LogEvent]
+    elected: LogEvent | None
+    """The line that ends it. Nomad's followers log none."""
+    former: str
+    """The leader before it, if known."""
+    is_local: bool
+    """Whether the rest of the cluster had a leader."""
+    is_ongoing: bool
+    """Whether it lasts until the logs end."""
+
+    @property
+    def start(self) -> float:
+        """The time of its first line."""
+        return self.events[0].time
+
+    @property
+    def end(self) -> float:
+        """The time of the election, or else of its last line."""
+        return (self.elected or self.events[-1]).time
+
+    @property
+    def writers(self) -> list[str]:
+        """The nodes that logged it."""
+        return list(dict.fromkeys(event.writer for event in self.events))
+
+    def having(self, *kinds: MessageKind) -> list[LogEvent]:
+        """Return its lines of these kinds."""
+        return [event for event in self.events if event.kind in kinds]
+
+
+def leaderless_periods(case: PoolCase) -> list[Leaderless]:
+    """Return the periods without a leader, sorted by their start."""
+    last = max(log.last for log in case.logs.logs)
+    resignations: dict[str, list[float]] = defaultdict(list)
+    for event in case.of_kind(*_RESIGNED, _K.STOPPING, _K.STARTED):
+        resignations[event.writer].append(event.time)
+    found: list[Leaderless] = []
+    local: dict[str, list[LogEvent]] = defaultdict(list)
+    pending: list[LogEvent] = []
+    latest: list[LogEvent] | None = None
+    leader, since = "", -math.inf
+
+    def close(
+        events: list[LogEvent], elected: LogEvent | None, *, is_local: bool, is_over: bool = False
+    ) -> list[LogEvent]:
+        burst: list[LogEvent] = []
+        for burst in bursts(events, RETRY_WITHIN):
+            ending = elected if elected and elected.time - burst[-1].time <= RETRY_WITHIN else None
+            is_waiting = not (elected or is_over) and any(event.kind in _WAITING for event in burst)
+            # A brief complaint that stops well before the logs do was probably answered.
+            patience = min(max(burst[-1].time - burst[0].time, IN_FLIGHT), RETRY_WITHIN)
+            is_ongoing = is_waiting and last - burst[-1].time <= patience
+            former = "" if is_local else _former(case, burst) or leader
+            found.append(Leaderless(burst, ending, former, is_local, is_ongoing))
+        return burst
+
+    for event in case.of_kind(*ELECTED, *_RESIGNED, *_WAITING, _K.ELECTION, _K.OTHER):
+        # Nomad's followers do not log a new leader, but later lines show that they had one.
+        is_following = event.entry is not None and event.entry.id == "raft-vote-has-leader"
+        is_following |= event.kind is _K.ELECTION and bool(event.address)
+        if is_following and pending and all(one.writer == event.writer for one in pending):
+            close(pending, None, is_local=False, is_over=True)
+            pending = []
+        if event.kind is _K.OTHER:
+            continue
+        if event.kind not in ELECTED:
+            if event.time - since <= IN_FLIGHT and event.writer != leader and latest is not None:
+                latest.append(event)
+            elif _is_in_office(case, leader, since, resignations[leader], event):
+                local[event.writer].append(event)
+            else:
+                pending.append(event)
+        # A starting agent replays the announcements of earlier leaders.
+        elif event.kind is _K.LEADER_WON or case.uptime(event) > IN_FLIGHT:
+            if pending:
+                latest, pending = close(pending, event, is_local=False), []
+            name = event.writer if event.kind is _K.LEADER_WON else event.subject
+            if name != leader or event.kind is _K.LEADER_WON:
+                leader, since = name, event.time
+    close(pending, None, is_local=False)
+    for events in local.values():
+        close(events, None, is_local=True)
+    return sorted(found, key=lambda period: period.start)
+
+
+def _former(case: PoolCase, events: Sequence[LogEvent]) -> str:
+    for event in events:
+        if event.kind in _RESIGNED:
+            return event.writer
+        if event.kind is _K.ELECTION and event.address:
+            return case.peer_of(event)
+    return ""
+
+
+def _is_in_office(
+    case: PoolCase, leader: str, since: float, resignations: Sequence[float], event: LogEvent
+) -> bool:
+    """Return whether the leader's own log shows that it still led after a peer's complaint."""
+    index = bisect_right(resignations, since)
+    until = resignations[index] - IN_FLIGHT if index < len(resignations) else math.inf
+    logs = case.writers.get(leader, ()) if leader != event.writer else ()
+    return any(log.wrote_between(event.time, until) for log in logs)

@@ -1,0 +1,43 @@
+"""Findings for causes that a message states outright, according to the catalog."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator, Sequence
+
+from swimnomad.scenario.logs.catalog import CatalogEntry
+from swimnomad.tools.diagnose.findings import Cause, InferredFault
+from swimnomad.tools.diagnose.model import LogEvent
+from swimnomad.tools.diagnose.reasoning.case import PoolCase
+from swimnomad.tools.diagnose.reasoning.rule import Explanation, Fit
+from swimnomad.tools.diagnose.reasoning.symptoms import SEVERAL
+from swimnomad.tools.diagnose.reasoning.wording import filled
+
+
+def stated(case: PoolCase, cause: Cause, headline: str) -> Iterator[Explanation]:
+    """Yield one explanation for the open lines that state `cause`, about their writers.
+
+    In `headline`, `{node}` stands for those.
+    """
+    if events := case.stating(cause):
+        nodes = list(dict.fromkeys(event.writer for event in events))
+        yield from_catalog(cause, nodes, filled(case, headline, nodes), events)
+
+
+def from_catalog(
+    cause: Cause, nodes: Sequence[str], headline: str, events: Sequence[LogEvent]
+) -> Explanation:
+    """Return an explanation with the meaning and the advice of its most frequent messages."""
+    entries = [entry for entry, _ in stating_entries(events).most_common(SEVERAL)]
+    summary = f"{headline}. {entries[0].meaning.removesuffix('.')}"
+    fit = Fit.CERTAIN if sum(event.count for event in events) >= SEVERAL else Fit.LIKELY
+    fault = InferredFault(((events[0].time, events[-1].time + events[-1].duration),))
+    advice = [entry.check for entry in entries]
+    return Explanation(cause, nodes, fit, summary, events, fault, advice=advice)
+
+
+def stating_entries(events: Sequence[LogEvent]) -> Counter[CatalogEntry]:
+    """Count the catalog's entries that give these lines their cause."""
+    return Counter(
+        entry for one in events for entry in (one.error, one.entry) if entry and entry.cause
+    )

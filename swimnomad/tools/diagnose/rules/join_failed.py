@@ -1,0 +1,128 @@
+"""A node cannot join: the name does not resolve, nothing answers, or the port is the wrong one.
+
+A node that is in contact with its cluster also retries seeds that are down. That is no failed join.
+"""
+
+from __future__ import annotations
+
+import re
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+
+from swimnomad.scenario.logs.messages import MessageKind
+from swimnomad.scenario.spec.prose import abbreviated
+from swimnomad.tools.diagnose.findings import InferredFault
+from swimnomad.tools.diagnose.model import LogEvent
+from swimnomad.tools.diagnose.reasoning.case import PoolCase
+from swimnomad.tools.diagnose.reasoning.planned import QUIET_ENOUGH, contacts
+from swimnomad.tools.diagnose.reasoning.rule import Explanation, Fit, Rule, SearchStage
+from swimnomad.tools.diagnose.reasoning.symptoms import SEVERAL
+from swimnomad.tools.diagnose.reasoning.wording import filled, lasting, nodes_text
+
+_K = MessageKind
+_OF_MEMBERS = (_K.SUSPECT, _K.TCP_ONLY, _K.REFUTED, _K.FAILED, _K.LEFT, _K.GONE, _K.RECONNECT)
+"""Messages that only a node with peers writes."""
+_REASONS = {
+    "dns": (
+        "the name {seeds} does not resolve",
+        "Check the name in {join}. On Kubernetes, it needs a headless Service with"
+        " `publishNotReadyAddresses: true`, or no pod is listed until one is ready.",
+    ),
+    "port": ("the port in {seeds} is for {purpose}, not for gossip", "In {join}, use {port}."),
+    "refused": (
+        "{seeds} refused the connection, so nothing listens there",
+        "Check {join}, and that an agent runs there and listens on that address and {port}.",
+    ),
+    "timeout": (
+        "{seeds} did not answer, so the port is filtered or the host is down",
+        "Check {join}, and allow {transports} on {port} in firewalls and network policies.",
+    ),
+    "no-route": (
+        "there is no route to {seeds}, or a firewall rejects the connection",
+        "Check {join} for addresses that no longer exist, and allow {transports} on {port}.",
+    ),
+    "closed": (
+        "{seeds} closed the connection without a reply",
+        "The log of that node says why. Compare gossip keys, labels and TLS settings, and check"
+        " that no proxy is in between.",
+    ),
+    "": ("these lines do not say why", "Check {join}, and read the lines around these."),
+}
+"""The summary and advice for each error of the catalog, the most specific first."""
+
+
+def search(case: PoolCase) -> Iterator[Explanation]:
+    """Yield the nodes that failed to join, grouped by the reason."""
+    by_writer: dict[str, list[LogEvent]] = defaultdict(list)
+    attempts = {id(one): one for one in (*case.open(_K.JOIN_FAILED), *case.stating("join-failed"))}
+    for event in attempts.values():
+        by_writer[event.writer].append(event)
+    blamed = {node for one in case.found if one.breaks_connections for node in one.nodes}
+    times = contacts(case)
+    gossiping: dict[str, list[float]] = defaultdict(list)
+    for event in case.of_kind(*_OF_MEMBERS):
+        gossiping[event.writer].append(event.time)
+    groups: dict[tuple[str, bool], list[LogEvent]] = defaultdict(list)
+    for writer, own in by_writer.items():
+        start = own[0].time - case.uptime(own[0])
+        contact = next((time for time in times[writer] if time >= start), None)
+        failures = [one for one in own if contact is None or one.time < contact]
+        reasons = {_reason(case, event) for event in failures}
+        is_member = any(start <= time <= own[-1].time for time in gossiping[writer])
+        if failures and writer not in blamed and not (is_member and "dns" not in reasons):
+            groups[next(key for key in _REASONS if key in reasons), contact is None] += failures
+    for (reason, is_lasting), events in groups.items():
+        yield _explanation(case, reason, sorted(events, key=lambda one: one.time), is_lasting)
+
+
+def _purpose(case: PoolCase, event: LogEvent) -> str:
+    """Return what the port of a seed serves, if that is not gossip."""
+    if event.error is not None and event.error.id == "http-reply":
+        return "HTTP"
+    ports = case.product.hints.other_ports.items()
+    return next((purpose for port, purpose in ports if _seed(event).endswith(f":{port}")), "")
+
+
+def _seed(event: LogEvent) -> str:
+    """Return the address that was tried. Old releases give its port only in the error."""
+    with_port = re.search(rf"{re.escape(event.address)}:\d+", event.text) if event.address else None
+    return with_port[0] if with_port else event.address
+
+
+def _reason(case: PoolCase, event: LogEvent) -> str:
+    if event.entry is not None and event.entry.id == "resolve-failed":
+        return "dns"
+    error = event.error.id if event.error else ""
+    return (
+        "port" if _purpose(case, event) and error != "dns" else error if error in _REASONS else ""
+    )
+
+
+def _explanation(
+    case: PoolCase, reason: str, events: Sequence[LogEvent], is_lasting: bool
+) -> Explanation:
+    telling = [event for event in events if _reason(case, event) == reason]
+    seeds = abbreviated(sorted({_seed(event) for event in telling} - {""}), SEVERAL)
+    writers = list(dict.fromkeys(event.writer for event in events))
+    text, advice = _REASONS[reason]
+    seconds = events[-1].time + events[-1].duration - events[0].time
+    summary = f"{nodes_text(case, writers)} could not join{lasting(case, seconds)}"
+    summary += ": " if is_lasting else ", but did so later: "
+    summary += text.format(seeds=seeds or "the seed", purpose=_purpose(case, telling[0]))
+    # One refusal is normal while a cluster starts, but a wrong port never starts to work.
+    is_repeated = seconds >= QUIET_ENOUGH or reason == "port"
+    fit = Fit.PLAUSIBLE if not reason else Fit.CERTAIN if is_repeated and is_lasting else Fit.LIKELY
+    fault = InferredFault(((events[0].time, None if is_lasting else events[-1].time),))
+    nodes = [] if len(writers) >= len(case.writers) else writers
+    advice = filled(case, advice)
+    return Explanation("join-failed", nodes, fit, summary, events, fault, advice=[advice])
+
+
+RULE = Rule(
+    cause="join-failed",
+    order=9,
+    searches=((SearchStage.MESSAGES, search),),
+    advice=("Check {join}.",),
+    check="see whether {members} lists other nodes by now",
+    is_probed=True,
+)

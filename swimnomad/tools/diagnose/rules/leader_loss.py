@@ -1,0 +1,62 @@
+"""The cluster loses its leader and elects another, and no other rule has found why."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from swimnomad.scenario.logs.messages import MessageKind
+from swimnomad.scenario.spec.prose import times
+from swimnomad.tools.diagnose.findings import InferredFault
+from swimnomad.tools.diagnose.reasoning.case import PoolCase
+from swimnomad.tools.diagnose.reasoning.planned import QUIET_ENOUGH
+from swimnomad.tools.diagnose.reasoning.rule import Explanation, Fit, Rule, SearchStage
+from swimnomad.tools.diagnose.reasoning.symptoms import SEVERAL
+from swimnomad.tools.diagnose.reasoning.wording import node_text
+
+_K = MessageKind
+
+
+def search(case: PoolCase) -> Iterator[Explanation]:
+    """Yield one explanation for all remaining elections."""
+    periods = [
+        period
+        for period in case.open_periods()
+        if not period.is_local and period.having(_K.ELECTION, _K.STEPPED_DOWN, _K.LEADER_LOST)
+    ]
+    # A single line says no more than its meaning, with which it is listed.
+    events = [event for period in periods for event in period.events]
+    # An election without a former leader may be a cluster's first.
+    if len(events) < 2 or not (len(periods) > 1 or periods[0].former):
+        return
+    events += [
+        event
+        for event in case.open(_K.RAFT_SLOW)
+        if any(one.start - QUIET_ENOUGH <= event.time <= one.end for one in periods)
+    ]
+    resigned = {one.writer for period in periods for one in period.having(_K.STEPPED_DOWN)}
+    nodes = list(resigned) if len({period.former for period in periods}) == 1 else []
+    count = times(len(periods))
+    if len(nodes) == 1:
+        summary = (
+            f"{node_text(case, nodes[0])} stepped down {count}, because a majority of its followers"
+            " fell silent at once; that points to the leader itself or to its network"
+        )
+    else:
+        nodes = []
+        summary = f"The leader was lost {count}, and these logs show no fault that explains it"
+    fit = Fit.LIKELY if len(periods) >= SEVERAL and not nodes else Fit.PLAUSIBLE
+    fault = InferredFault(tuple((period.start, period.end) for period in periods))
+    yield Explanation("leader-loss", nodes, fit, summary, events, fault)
+
+
+RULE = Rule(
+    cause="leader-loss",
+    order=92,
+    searches=((SearchStage.OUTAGES, search),),
+    advice=(
+        "Look for short stalls on the servers: disk latency, CPU throttling, garbage collection"
+        " and packet loss. Raft notices them long before gossip does.",
+        "If they cannot be avoided, raise `{raft_timing}`, at the price of slower failover.",
+    ),
+    check="read the log of the former leader at that time, and its disk and CPU metrics",
+)

@@ -1,0 +1,48 @@
+"""The writer's own host refuses to send, or has no address or socket for the process.
+
+The peers that it then fails to reach are healthy.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterator
+from dataclasses import replace
+
+from swimnomad.tools.diagnose.model import LogEvent
+from swimnomad.tools.diagnose.reasoning.case import PoolCase
+from swimnomad.tools.diagnose.reasoning.rule import Explanation, Fit, Rule, SearchStage
+from swimnomad.tools.diagnose.reasoning.stated import stated
+from swimnomad.tools.diagnose.reasoning.symptoms import bursts
+
+
+def search(case: PoolCase) -> Iterator[Explanation]:
+    """Yield the nodes whose hosts report an error, with the symptoms that this led to."""
+    for explanation in stated(case, "local-network-error", "There is a network error on {node}"):
+        by_writer: dict[str, list[LogEvent]] = defaultdict(list)
+        for event in explanation.events:
+            by_writer[event.writer].append(event)
+        # Sending fails for one address only if that address is wrong, or a rule singles it out.
+        peers = {case.peer_of(event) for event in explanation.events}
+        if len(peers) == 1 and all(peers):
+            summary = f"{explanation.summary}. It concerns only {peers.pop()}"
+            yield replace(explanation, fit=Fit.PLAUSIBLE, summary=summary)
+            continue
+        symptoms = [
+            one.event
+            for writer, own in by_writer.items()
+            for burst in bursts(own, case.gap)
+            for one in case.explain_writer(
+                writer, burst[0].time - case.slack, burst[-1].time + burst[-1].duration + case.gap
+            )
+        ]
+        yield replace(explanation, events=[*explanation.events, *symptoms])
+
+
+RULE = Rule(
+    cause="local-network-error",
+    order=5,
+    searches=((SearchStage.MESSAGES, search),),
+    advice=("Look at the firewall, routes and kernel log of {node}, and at {advertise}.",),
+    check="run `dmesg` and `ip route get PEER` on {node}",
+)

@@ -1,0 +1,105 @@
+"""No leader can be elected: too few servers run, or Raft holds their old addresses."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterator
+
+from swimnomad.scenario.logs.messages import MessageKind, host_of
+from swimnomad.scenario.spec.prose import abbreviated, listed, plural
+from swimnomad.tools.diagnose.findings import InferredFault
+from swimnomad.tools.diagnose.reasoning.case import PoolCase
+from swimnomad.tools.diagnose.reasoning.consequences import is_network_error
+from swimnomad.tools.diagnose.reasoning.leadership import ELECTED, RETRY_WITHIN, Leaderless
+from swimnomad.tools.diagnose.reasoning.planned import QUIET_ENOUGH
+from swimnomad.tools.diagnose.reasoning.rule import Explanation, Fit, Rule, SearchStage
+from swimnomad.tools.diagnose.reasoning.wording import filled
+
+_K = MessageKind
+_RECOVER = (
+    "If a majority of the voters cannot come back at their stored addresses, stop the servers and"
+    " recover the peer set with `peers.json`. Back up the data directories first."
+)
+
+
+def search_old_addresses(case: PoolCase) -> Iterator[Explanation]:
+    """Yield an explanation if candidates ask for votes at addresses that no member has."""
+    settled = max((event.time for event in case.of_kind(*ELECTED)), default=-math.inf)
+    current = {hosts[-1] for hosts in case.logs.members.values() if hosts}
+    votes = [
+        event
+        for event in case.of_kind(_K.RAFT_FAILED)
+        if event.time > settled and event.entry and event.entry.id == "raft-vote-failed"
+        if case.is_open(event) or case.is_excused(event)
+        if is_network_error(event) and host_of(event.address) not in current
+    ]
+    hosts = sorted({host_of(event.address) for event in votes} - {""})
+    moved = [host for host in hosts if case.logs.names_at(host)]
+    # The logs of a planned restart may show a few such requests too.
+    is_over = case.leaderless and not any(period.is_ongoing for period in case.open_periods())
+    if len(hosts) < 2 or is_over or any(period.is_local for period in case.open_periods()):
+        return
+    where = abbreviated(hosts)
+    if moved:
+        summary = f"No leader is elected: Raft holds the old addresses {where}, but gossip shows"
+        summary += " that the servers have moved"
+    else:
+        summary = f"No leader is elected: the voters that Raft has stored at {where} do not answer"
+    advice = [filled(case, "Compare the addresses in {peers} with those of the servers."), _RECOVER]
+    fault = InferredFault(((votes[0].time, None),), addresses=tuple(hosts))
+    fit = Fit.CERTAIN if moved else Fit.LIKELY
+    yield Explanation("no-quorum", (), fit, summary, votes, fault, advice=advice)
+
+
+def search(case: PoolCase) -> Iterator[Explanation]:
+    """Yield an explanation for the periods in which no election could succeed."""
+    periods = [one for one in case.open_periods() if not one.is_local and _is_stuck(one)]
+    events = [event for period in periods for event in period.events]
+    if len(events) < 2:
+        return
+    start, last = periods[0].start, periods[-1]
+    fault = InferredFault(((start, None if last.is_ongoing else last.end),))
+    is_lasting = any(period.end - period.start >= QUIET_ENOUGH for period in periods)
+    fit = Fit.LIKELY if is_lasting and case.servers & set(last.writers) else Fit.PLAUSIBLE
+    expected = {one.detail for one in case.of_kind(_K.EXPECTING) if one.detail.isdecimal()}
+    count = len({event.subject for event in case.of_kind(_K.SERVER_ADDED)})
+    advice: list[str] = []
+    if any(period.having(_K.NO_PEERS) for period in periods):
+        summary = "Raft has no peers, so the cluster was not bootstrapped"
+        if len(expected) > 1:
+            summary += f": the servers wait for different numbers, {listed(sorted(expected))}"
+        elif expected and 0 < count < int(wanted := expected.pop()):
+            summary += f": {plural(count, 'server')} joined, but `bootstrap_expect` is {wanted}"
+            fit = Fit.CERTAIN if is_lasting else fit
+        advice = [
+            "Give every server the same `bootstrap_expect`, and start that many.",
+            filled(case, "Check that {members} lists all servers. If not, correct {join}."),
+        ]
+    elif any(period.having(_K.ELECTION_FAILED) for period in periods):
+        summary = "Elections fail again and again, so too few voters are running or reachable"
+    else:
+        summary = "Requests fail because no leader is known; these lines do not show why"
+    yield Explanation("no-quorum", (), fit, summary, events, fault, advice=advice)
+
+
+def _is_stuck(period: Leaderless) -> bool:
+    """Return whether a period is more than an ordinary election."""
+    is_waiting = period.having(_K.NO_LEADER, _K.NO_PEERS, _K.ELECTION_FAILED)
+    if period.is_ongoing and period.having(_K.STEPPED_DOWN, _K.LEADER_LOST):
+        return period.end - period.start >= QUIET_ENOUGH
+    is_unseen = not period.elected and not period.having(_K.ELECTION, _K.STEPPED_DOWN)
+    is_long = period.end - period.start > RETRY_WITHIN
+    return bool(is_waiting) and (period.is_ongoing or is_unseen or is_long)
+
+
+RULE = Rule(
+    cause="no-quorum",
+    order=90,
+    searches=((SearchStage.SERVERS, search_old_addresses), (SearchStage.OUTAGES, search)),
+    advice=(
+        "Compare {peers} with the servers that are running. A leader needs a majority of the"
+        " voters, reachable on {rpc}.",
+        _RECOVER,
+    ),
+    check="read the logs of all servers, and {peers}",
+)

@@ -1,0 +1,123 @@
+"""Gossip reaches a server, but Raft or RPC does not.
+
+The server at fault is the one that the failed requests have in common.
+"""
+
+from __future__ import annotations
+
+import re
+from collections import Counter, defaultdict
+from collections.abc import Iterator, Sequence
+
+from swimnomad.scenario.logs.messages import MessageKind, host_of
+from swimnomad.scenario.spec.prose import listed, plural
+from swimnomad.tools.diagnose.findings import Alternative, InferredFault
+from swimnomad.tools.diagnose.model import LogEvent
+from swimnomad.tools.diagnose.reasoning.case import PoolCase
+from swimnomad.tools.diagnose.reasoning.consequences import is_network_error
+from swimnomad.tools.diagnose.reasoning.directory import network_of
+from swimnomad.tools.diagnose.reasoning.leadership import RETRY_WITHIN
+from swimnomad.tools.diagnose.reasoning.planned import QUIET_ENOUGH, SETTLED_WITHIN
+from swimnomad.tools.diagnose.reasoning.rejections import OUTSIDERS_MAX
+from swimnomad.tools.diagnose.reasoning.rule import Explanation, Fit, Rule, SearchStage
+from swimnomad.tools.diagnose.reasoning.symptoms import MOST, PLENTY, SEVERAL, bursts
+from swimnomad.tools.diagnose.reasoning.wording import lasting, node_text, nodes_text
+
+EXCERPT_LINES = 50
+"""Number of lines up to which the input was probably selected because it shows the problem."""
+_K = MessageKind
+
+
+def search(case: PoolCase) -> Iterator[Explanation]:
+    """Yield each node whose Raft or RPC connections fail."""
+    errors = filter(is_network_error, case.open(_K.RAFT_FAILED, _K.RPC_FAILED))
+    links = [(event, server) for event in errors if (server := case.peer_of(event))]
+    links = [(event, server) for event, server in links if server != event.writer]
+    for _ in range(OUTSIDERS_MAX):
+        peers: dict[str, set[str]] = defaultdict(set)
+        for event, server in links:
+            peers[event.writer].add(server)
+            peers[server].add(event.writer)
+        if not peers:
+            return
+        accused = Counter(server for _, server in links)
+        node = max(peers, key=lambda name: (len(peers[name]), accused[name]))
+        own = [event for event, server in links if node in (event.writer, server)]
+        links = [(event, server) for event, server in links if node not in (event.writer, server)]
+        if explanation := _explain(case, node, sorted(peers[node]), own):
+            yield explanation
+
+
+def _explain(
+    case: PoolCase, node: str, peers: Sequence[str], events: Sequence[LogEvent]
+) -> Explanation | None:
+    start, end = events[0].time, events[-1].time + events[-1].duration
+    fault = InferredFault(((start, end),))
+    name, inbound = node_text(case, node), [event for event in events if event.writer != node]
+    if inbound and not case.found and (seeds := _joined_elsewhere(case, inbound[0])):
+        summary = (
+            f"{nodes_text(case, peers)} joined through {seeds}, but cannot reach"
+            f" {host_of(inbound[0].address)}, the address that {name} advertises"
+        )
+        others = [Alternative("rpc-failure", (node,))]
+        return Explanation(
+            "bad-advertise-address", [node], Fit.PLAUSIBLE, summary, events, fault, others
+        )
+    count = sum(event.count for event in events)
+    is_lasting = any(_is_lasting(case, burst) for burst in bursts(events, RETRY_WITHIN))
+    # A long log has the odd broken connection. It is listed with the other warnings.
+    if not is_lasting and (case.found or case.logs.lines > EXCERPT_LINES):
+        return None
+    refusals = sum(event.error is not None and event.error.id == "refused" for event in events)
+    is_refused = refusals >= MOST * len(events)
+    is_watched = bool(inbound) and case.knows_members and not case.about(node, _K.FAILED)
+    summary = (
+        f"{plural(count, 'Raft or RPC request')} to or from {name} failed"
+        f"{lasting(case, end - start)}"
+    )
+    summary += ", although gossip did not mark it failed" if is_watched else ""
+    # A leader that stays in office reaches a majority, so the fault is not on its side.
+    leaders = {event.writer for event in case.of_kind(_K.LEADER_WON) if event.time <= start}
+    leaders -= {event.writer for event in case.of_kind(_K.LEADER_LOST) if event.time >= start}
+    witnesses = {event.writer for event in inbound}
+    alternatives = []
+    if len(witnesses) > 1 or witnesses & leaders:
+        fit = Fit.CERTAIN if len(case.writers) > 1 and is_lasting else Fit.LIKELY
+    else:
+        fit = Fit.PLAUSIBLE
+        alternatives.append(Alternative("rpc-failure" if inbound else "crash", tuple(peers)))
+    if inbound and (is_refused or not is_watched) and node not in case.writers:
+        fit = Fit.PLAUSIBLE
+        alternatives.append(Alternative("crash", (node,)))
+    return Explanation("rpc-failure", [node], fit, summary, events, fault, alternatives)
+
+
+def _is_lasting(case: PoolCase, burst: Sequence[LogEvent]) -> bool:
+    """Return whether errors are more than one or two connections that broke and were reopened."""
+    is_many = sum(event.count for event in burst) >= PLENTY
+    is_repeated = is_many or len(bursts(burst, case.slack)) >= SEVERAL
+    return is_repeated and burst[-1].time + burst[-1].duration - burst[0].time >= QUIET_ENOUGH
+
+
+def _joined_elsewhere(case: PoolCase, failure: LogEvent) -> str:
+    """Return the seeds of a writer that just joined through another network than the server's."""
+    for event in case.of_kind(_K.JOINING):
+        if event.writer == failure.writer and 0 <= failure.time - event.time <= SETTLED_WITHIN:
+            hosts = re.findall(r"\d+(?:\.\d+){3}", event.detail)
+            is_elsewhere = network_of(host_of(failure.address)) not in map(network_of, hosts)
+            return listed(hosts) if hosts and failure.address and is_elsewhere else ""
+    return ""
+
+
+RULE = Rule(
+    cause="rpc-failure",
+    order=91,
+    searches=((SearchStage.SERVERS, search),),
+    advice=(
+        "Allow {rpc} to and from {node}: host firewall, security groups and network policies.",
+        "If connections open and then time out, check the MTU with `ping -M do -s 1472`: large"
+        " packets may be dropped while heartbeats and gossip pass.",
+        "If the network is fine, look for a slow disk or a busy CPU on {node}.",
+    ),
+    check="connect to {rpc} of {node} from another server, and the other way round",
+)

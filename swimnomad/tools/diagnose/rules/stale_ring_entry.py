@@ -1,0 +1,51 @@
+"""An instance that no longer sends heartbeats stays in a dskit ring.
+
+Ring entries outlive memberlist's members: only a graceful shutdown or a forget removes one.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+
+from swimnomad.scenario.logs.messages import MessageKind
+from swimnomad.scenario.spec.prose import abbreviated
+from swimnomad.tools.diagnose.reasoning.case import PoolCase
+from swimnomad.tools.diagnose.reasoning.rule import Explanation, Fit, Rule, SearchStage
+
+_K = MessageKind
+_INSTANCES = re.compile(r"instance (\S+) past heartbeat|unhealthy instances: ([\w.:,\[\]-]+)")
+
+
+def search(case: PoolCase) -> Iterator[Explanation]:
+    """Yield one explanation for the unhealthy instances that no other fault accounts for."""
+    events = [
+        event
+        for event in case.open(_K.RING_STALE, _K.RING_FAILED)
+        if not event.harmless and not (event.error and event.error.id == "ring-empty")
+    ]
+    named = (found[1] or found[2] for one in events for found in _INSTANCES.finditer(one.text))
+    nodes = sorted({node for names in named for node in names.split(",") if node})
+    # Too few replicas, with none of them unhealthy, means that instances are missing.
+    if not nodes and not any("unhealthy" in event.text for event in events):
+        return
+    summary = f"{abbreviated(nodes) or 'Some instances'} stopped sending heartbeats, and the ring"
+    summary += " still lists " + ("it" if len(nodes) == 1 else "them")
+    # A writer that was paused finds every entry expired for a moment.
+    is_lasting = events[-1].time + events[-1].duration - events[0].time > case.slack
+    is_stated = any(event.kind is _K.RING_STALE for event in events)
+    fit = Fit.LIKELY if nodes and (is_stated or is_lasting) else Fit.PLAUSIBLE
+    yield Explanation("stale-ring-entry", nodes, fit, summary, events)
+
+
+RULE = Rule(
+    cause="stale-ring-entry",
+    order=93,
+    searches=((SearchStage.OUTAGES, search),),
+    advice=(
+        "If the instance is gone for good, select Forget on the `/ring` page. Stop instances"
+        " gracefully, so that they remove their own entries.",
+        "If it is running, its heartbeats do not arrive: see whether {members} lists it.",
+    ),
+    check="look for unhealthy instances on the `/ring` page, and see whether they are running",
+)

@@ -1,0 +1,99 @@
+"""Short logs, as people paste them: each gets its cause, or an explanation of its lines."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from swimnomad.tools.diagnose.descriptions import without_findings
+from swimnomad.tools.diagnose.diagnosis import diagnose
+
+DIRECTORY = Path(__file__).with_name("excerpts")
+WRITER = "writer"
+FINDINGS = {
+    "intent-queue.log": ("overload", ["n1"], "joins and leaves"),
+    "invented-clock-skew.log": ("cluster-wide", [], "for about 4 h"),
+    "join-http-port.log": ("join-failed", [], "10.0.0.2:8080 is for HTTP"),
+    "left-but-told-to-leave.log": ("address-change", ["n2"], "its peers still listed it"),
+    "loki-join-dns.log": ("join-failed", [], "publishNotReadyAddresses"),
+    "no-private-ip.log": ("local-network-error", [WRITER], "no address to announce"),
+    "own-kernel-stall.log": ("pause", ["n1"], "its kernel reported a stall"),
+    "raft-leader-loss.log": ("leader-loss", ["s1"], "followers fell silent at once"),
+    "raft-old-addresses.log": ("no-quorum", [], "peers.json"),
+    "receives-nothing-but-refutes.log": ("pause", [WRITER], "these lines do not show whether"),
+    "refute-read-as-pause.log": ("bad-advertise-address", [WRITER], "UDP is blocked or"),
+    "ring-entry-blocks-start.log": ("stale-ring-entry", ["ingester-old"], "/ring"),
+    "scraper-read-as-wrong-key.log": ("stray-client", ["10.0.0.50"], "harmless"),
+    "server-advertises-pod-ip.log": ("bad-advertise-address", ["server-0"], "through 192.0.2.5"),
+    "alertmanager-peer-name": ("name-conflict", ["am"], "--cluster.peer-name"),
+    "dskit-dns": ("join-failed", [], "loki-memberlist does not resolve"),
+    "dskit-overload": ("overload", ["ingester-0"], "faster than"),
+    "dskit-tls": ("tls-mismatch", ["10.0.0.3"], "One side uses TLS"),
+    "duplicate-node-id": ("name-conflict", ["web-2"], "`node-id`"),
+    "cidr": ("foreign-cluster", ["n9"], "CIDRsAllowed"),
+    "queue-full": ("overload", ["n1"], "drops messages"),
+    "sendto-invalid-argument": ("local-network-error", ["n1"], "own kernel refused"),
+    "sendto-not-permitted": ("local-network-error", ["n1"], "own kernel refused"),
+    "state-too-large": ("overload", ["n1"], "The connection works"),
+    "wrong-segment": ("foreign-cluster", ["n9"], "segment"),
+    "nomad-advice": ("address-change", ["s3.global"], "force-leave -prune"),
+    "nomad-heartbeats": ("leader-loss", [], "lost 4 times"),
+}
+
+
+@pytest.mark.parametrize("name", FINDINGS)
+def test_the_only_finding(name):
+    cause, nodes, phrase = FINDINGS[name]
+    (finding,) = diagnose(DIRECTORY / name).findings
+    assert finding.cause == cause
+    assert list(finding.nodes) == [node.replace(WRITER, Path(name).stem) for node in nodes]
+    assert phrase in " ".join([finding.summary, *finding.advice])
+
+
+@pytest.mark.parametrize("name", ["receives-nothing-but-refutes.log", "refute-read-as-pause.log"])
+def test_undecided_lines_have_low_confidence(name):
+    (finding,) = diagnose(DIRECTORY / name).findings
+    assert finding.confidence == "low"
+    assert finding.alternatives
+
+
+@pytest.mark.parametrize("name", ["restart-0.33", "scale-down-0.33"])
+def test_a_graceful_stop_of_alertmanager_is_no_fault(name):
+    diagnosis = diagnose(DIRECTORY / f"alertmanager-{name}")
+    assert not diagnosis.findings
+    assert without_findings(diagnosis).startswith("No evidence of a fault")
+
+
+@pytest.mark.parametrize(
+    ("name", "count", "meaning"),
+    [
+        ("grafana-unknown-state-key.log", 1, "key"),
+        ("dskit-loki-caller", 4, "time"),
+        ("dskit-mimir-caller", 4, "time"),
+        ("nomad-heartbeats", 4, "heartbeat"),
+    ],
+)
+def test_other_warnings_are_counted_and_explained(name, count, meaning):
+    diagnosis = diagnose(DIRECTORY / name)
+    (group,) = diagnosis.unexplained
+    assert (group.count, group.is_harmless) == (count, False)
+    assert meaning in group.meaning
+    assert "No evidence" not in without_findings(diagnosis)
+
+
+def test_a_wan_failure_in_another_datacenter_is_its_own_finding():
+    findings = diagnose(DIRECTORY / "wan-finding-dropped").findings
+    assert [(one.nodes, one.pool) for one in findings] == [(("web7",), "lan"), (("far1",), "wan")]
+
+
+def test_a_failure_without_evidence_of_a_crash_has_low_confidence():
+    (finding, _) = diagnose(DIRECTORY / "wan-finding-dropped").findings
+    assert finding.confidence == "low"
+    assert "no line shows which" in finding.summary
+
+
+def test_a_node_that_fails_its_peers_alone_does_not_blame_them():
+    *lines, _kernel = (DIRECTORY / "own-kernel-stall.log").read_text().splitlines()
+    findings = diagnose({"input": "\n".join(lines)}).findings
+    assert not any(one.cause == "crash" for one in findings)

@@ -1,0 +1,106 @@
+"""Real incidents that are not one clean gossip fault."""
+
+from __future__ import annotations
+
+import json
+import re
+from functools import cache
+
+import pytest
+
+from reproduce.diagnosis.recorded import MIXED, recorded_incidents, single_logs
+from reproduce.diagnosis.scoring import HEALTHY
+from swimnomad.tools.diagnose.descriptions import outages, without_findings
+from swimnomad.tools.diagnose.diagnosis import diagnose
+
+INCIDENTS = {incident.title: incident for incident in recorded_incidents(MIXED)}
+TRUTH = json.loads((MIXED / "truth.json").read_bytes())
+
+
+@cache
+def diagnosed(name):
+    return diagnose(INCIDENTS[name].texts)
+
+
+@pytest.mark.parametrize("name", INCIDENTS)
+def test_the_findings_have_the_injected_causes_and_nodes(name):
+    incident, diagnosis = INCIDENTS[name], diagnosed(name)
+    if incident.cause == HEALTHY:
+        assert not diagnosis.findings
+        assert without_findings(diagnosis).startswith("No evidence of a fault")
+        return
+    count = len(incident.nodes) if incident.cause == "crash" else 1
+    also = [TRUTH[name]["also"]] if "also" in TRUTH[name] else []
+    assert [one.cause for one in diagnosis.findings] == [incident.cause] * count + also
+    assert {node for one in diagnosis.findings for node in one.nodes} == set(incident.nodes)
+
+
+@pytest.mark.parametrize("name", INCIDENTS)
+def test_a_single_log_blames_no_healthy_node(name):
+    incident = INCIDENTS[name]
+    for single in single_logs(incident):
+        for finding in diagnose(single.texts).findings:
+            if finding.confidence != "low":
+                assert incident.cause != HEALTHY, single.title
+                assert set(finding.nodes) <= set(incident.nodes), single.title
+
+
+def test_one_log_cannot_tell_a_planned_restart_from_a_crash():
+    text = INCIDENTS["consul-rolling-sigterm"].texts["client-1.log"]
+    findings = diagnose({"client-1.log": text}).findings
+    assert findings
+    assert all("stopped or crashed" in finding.summary for finding in findings)
+
+
+def test_time_without_a_leader_is_close_to_the_measured_time():
+    impacts = [finding.impact for finding in diagnosed("consul-leader-kills").findings]
+    assert [impact.elections for impact in impacts] == [2, 2, 2]
+    # The sum of the six outages that polling the HTTP API measured.
+    assert sum(impact.leaderless_s for impact in impacts) == pytest.approx(84.2, rel=0.1)
+
+
+@pytest.mark.parametrize(
+    ("name", "pattern", "is_ongoing"),
+    [
+        ("consul-quorum-lost", r"no leader for about 5\d s, and still has none", True),
+        ("consul-leader-paused", r"no leader .* \(1 election\)", False),
+        ("consul-expect-too-high", "no leader", True),
+        ("loki-kill-two", "Ring reads or writes failed", True),
+    ],
+)
+def test_an_outage_is_reported_once(name, pattern, is_ongoing):
+    findings = diagnosed(name).findings
+    (sentence,) = outages(findings)
+    assert re.search(pattern, sentence)
+    assert findings[0].impact.ongoing == is_ongoing
+
+
+@pytest.mark.parametrize("name", ["consul-mtu-blackhole", "consul-tls-mismatch", "loki-kill"])
+def test_trouble_with_a_minority_is_no_outage(name):
+    assert outages(diagnosed(name).findings) == []
+
+
+@pytest.mark.parametrize(
+    ("name", "phrase"),
+    [
+        ("consul-expect-too-high", "3 servers joined, but `bootstrap_expect` is 5"),
+        ("consul-mtu-blackhole", "MTU"),
+        ("nomad-all-servers-new-ips", "Raft holds the old addresses"),
+        ("nomad-join-wrong-port", "is for RPC, not for gossip"),
+        ("loki-partition", "do not show that the sides merged again"),
+        ("loki-partition-2", "It has healed"),
+        ("loki-partition-3", "rejoin_interval"),
+        ("loki-partition-rejoin", "It has healed"),
+    ],
+)
+def test_the_finding_says_what_to_fix(name, phrase):
+    finding = diagnosed(name).findings[0]
+    assert phrase in " ".join([finding.summary, *finding.advice])
+
+
+@pytest.mark.parametrize("name", [name for name in INCIDENTS if name.startswith("loki")])
+def test_advice_for_dskit_has_no_udp_or_suspicion_timeout(name):
+    for finding in diagnosed(name).findings:
+        assert not re.search(
+            "(?i)udp|suspicion timeout", " ".join([finding.decide, *finding.advice])
+        )

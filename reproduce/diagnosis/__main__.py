@@ -10,6 +10,7 @@ from functools import partial
 from pathlib import Path
 
 from reproduce.diagnosis.consul import CONSUL_FAULTS, record, symptom_lines
+from reproduce.diagnosis.fresh import TRIALS, grade
 from reproduce.diagnosis.incidents import FAULTS, simulate
 from reproduce.diagnosis.recorded import recorded_incidents, single_logs
 from reproduce.diagnosis.scoring import Diagnosed, diagnose, summary
@@ -52,6 +53,10 @@ def main() -> None:
     consul.add_argument("--fault", action="append", choices=CONSUL_FAULTS, help="default: all")
     consul.add_argument("--keep", type=Path, metavar="DIR", help="store and reuse the logs here")
     consul.add_argument("--jobs", type=int, default=3, help="number of clusters at a time")
+    fresh = commands.add_parser("fresh", help="ten harder incidents on five real programs")
+    fresh.add_argument("--trial", action="append", choices=TRIALS, help="default: all")
+    fresh.add_argument("--keep", type=Path, metavar="DIR", help="store and reuse the logs here")
+    fresh.add_argument("--jobs", type=int, default=2, help="number of clusters at a time")
     given = parser.parse_args()
     if given.command == "simulated":
         # One seed in each round of causes has no fault.
@@ -61,6 +66,12 @@ def main() -> None:
     elif given.command == "consul":
         with tempfile.TemporaryDirectory() as scratch:
             _on_consul(given.fault or list(CONSUL_FAULTS), given.keep or Path(scratch), given.jobs)
+    elif given.command == "fresh":
+        with tempfile.TemporaryDirectory() as scratch, ThreadPoolExecutor(given.jobs) as threads:
+            directory = given.keep or Path(scratch)
+            directory.mkdir(parents=True, exist_ok=True)
+            for line in threads.map(partial(grade, directory=directory), given.trial or TRIALS):
+                print(line, flush=True)
     elif given.command == "recorded":
         _print([diagnose(incident) for incident in recorded_incidents()])
     else:

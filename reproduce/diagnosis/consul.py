@@ -91,23 +91,28 @@ duration: 70s
 
 
 def record(name: str, directory: Path) -> Incident:
-    """Inject a fault and return the logs. Logs that are already in `directory` are reused.
+    """Inject a fault and return the logs. Logs that are already in `directory` are reused."""
+    fault = CONSUL_FAULTS[name]
+    return Incident(name, fault.cause, fault.nodes, run_on_hosts(name, _scenario(fault), directory))
+
+
+def run_on_hosts(name: str, text: str, directory: Path) -> dict[str, str]:
+    """Run a scenario, unless its report is in `directory`, and return the logs by file name.
 
     Raises:
         OperationError: If the scenario could not be run.
     """
-    fault, report = CONSUL_FAULTS[name], directory / name
+    report = directory / name
     if not (report / "result.json").exists():
         scenario = directory / f"{name}.yaml"
-        scenario.write_text(_scenario(fault), encoding="utf-8")
+        scenario.write_text(text, encoding="utf-8")
         command = [sys.executable, "-m", "swimnomad", "run", str(scenario), "--on", "hosts"]
         command += ["--allow-commands", "--report", str(report)]
         run = subprocess.run(command, capture_output=True, text=True, check=False)
         if run.returncode:
             raise OperationError(f"{name}: {run.stdout}{run.stderr}", may_have_happened=False)
     paths = sorted((report / "agents").glob("*.log"))
-    texts = {path.name: path.read_text(encoding="utf-8") for path in paths}
-    return Incident(name, fault.cause, fault.nodes, texts)
+    return {path.name: path.read_text(encoding="utf-8") for path in paths}
 
 
 def symptom_lines(incident: Incident, result: Diagnosed) -> Iterator[str]:

@@ -230,7 +230,8 @@ class PoolCase:
             if event.is_warning or is_pasted or (symptom and symptom.sign in WARNINGS):
                 if self.is_excused(event):
                     yield event, True
-                elif self.is_open(event):
+                # A rule may have set symptoms aside for an incident that came to nothing.
+                elif self.is_open(event) or not (self.found or id(event) in self._taken):
                     yield event, False
 
     @property

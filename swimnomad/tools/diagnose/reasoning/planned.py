@@ -34,9 +34,9 @@ def excuse_starts_and_stops(case: PoolCase) -> None:
     stops = []
     for stop in _planned_stops(case):
         (node,), start, end = stop
-        before = case.unexplained(start, end + case.reach)
-        case.explain_node(node, start - case.slack, end + case.slack)
-        case.excuse([one.event for one in before if one.is_explained])
+        nearby = case.unexplained(start - case.slack, min(end, start + case.reach) + case.reach)
+        own = case.explain_node(node, start - case.slack, end + case.slack)
+        case.excuse([one.event for one in (*own, *nearby) if one.is_explained])
         stops.append(stop if end < math.inf else stop._replace(end=start))
     case.excuse(list(consequences(case, stops)))
     for period in case.leaderless:

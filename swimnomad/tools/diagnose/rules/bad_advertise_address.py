@@ -90,13 +90,12 @@ def judge(trouble: Trouble) -> Assessment | None:
 
 def _hears_only_by_asking(trouble: Trouble) -> bool:
     """Return whether the node's probes fail, and it learns of suspicions only in push/pulls."""
-    syncs = [
-        one for one in trouble.case.of_kind(MessageKind.PUSH_PULL) if one.writer == trouble.node
-    ]
     refutations = trouble.inbound(Sign.REFUTED)
-    return bool(refutations and trouble.outbound(Sign.SUSPECT)) and all(
-        any(0 <= one.time - sync.time <= SAME_PROBE for sync in syncs) for one in refutations
-    )
+    if not refutations or not trouble.outbound(Sign.SUSPECT):
+        return False
+    syncs = trouble.case.of_kind(MessageKind.PUSH_PULL)
+    times = [one.time for one in syncs if one.writer == trouble.node]
+    return all(any(0 <= one.time - time <= SAME_PROBE for time in times) for one in refutations)
 
 
 def _hosts_of_others(case: PoolCase, node: str) -> list[str]:

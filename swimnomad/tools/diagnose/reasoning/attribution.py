@@ -17,6 +17,7 @@ from swimnomad.tools.diagnose.findings import Alternative, Cause
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
 from swimnomad.tools.diagnose.reasoning.rule import Assessment, Explanation, Fit, Rule
 from swimnomad.tools.diagnose.reasoning.symptoms import (
+    MOST,
     PLENTY,
     PROBE_FAILURES,
     SEVERAL,
@@ -39,6 +40,12 @@ NEARBY_GAPS = 8
 """Bursts within this many gaps of each other may be one intermittent fault."""
 RECENT = 20
 """Number of a burst's last symptoms that show what kind of trouble it is now."""
+ALTERNATIVE_LEVELS = 2
+"""Levels of fit by which an alternative may trail an uncertain cause and still be worth a check."""
+FULL_FAILURE = 2
+"""Weight of a probe that failed altogether; light loss often fails only the UDP part."""
+CONFIRMATIONS = 2
+"""The peers that a confirmed failure stands for: memberlist waits for two by default."""
 TIMEOUT_WEIGHT, TIMEOUT_SCORE_MAX = 0.001, 0.099
 """The score per peer, and in all, of a burst without warnings. Any warning outweighs it."""
 TARGET_BONUS, REBUTTAL_BONUS = 0.5, 0.4
@@ -98,7 +105,7 @@ def explain_trouble(trouble: Trouble, rules: Sequence[Rule]) -> Explanation | No
     alternatives = [
         Alternative(other.cause, () if other.cause == "cluster-wide" else (node,))
         for other, assessment in others
-        if assessment.fit >= (fit if fit is Fit.CERTAIN else fit - 2)
+        if assessment.fit >= (fit if fit is Fit.CERTAIN else fit - ALTERNATIVE_LEVELS)
     ]
     if rival:
         alternatives.append(Alternative("inbound-blocked", (rival,)))
@@ -181,15 +188,15 @@ def _score(case: PoolCase, node: str, burst: Sequence[Symptom]) -> float:
     weights: Counter[tuple[str, str]] = Counter()
     for one in warnings:
         if one.accuser:
-            weights[one.accuser, one.target] += 1 if one.sign is Sign.TCP_ONLY else 2
+            weights[one.accuser, one.target] += 1 if one.sign is Sign.TCP_ONLY else FULL_FAILURE
     # Peers are probed in turn, so a fault shows about equally often with each of them.
-    full = max(max(weights.values(), default=0) / SEVERAL, 2)
+    full = max(max(weights.values(), default=0) / SEVERAL, FULL_FAILURE)
     score = sum(min(weight / full, 1) for weight in weights.values())
     score += TARGET_BONUS if inbound else 0.0
     # Merged logs do not say who wrote a line, but each line has a writer.
-    score += sum(not one.accuser for one in having(inbound, *PROBE_FAILURES)) / 2
+    score += sum(not one.accuser for one in having(inbound, *PROBE_FAILURES)) / FULL_FAILURE
     if failures := having(inbound, Sign.FAILED):
-        score += 2 * any(one.is_confirmed for one in failures)
+        score += CONFIRMATIONS * any(one.is_confirmed for one in failures)
         # A healthy node would have refuted, or at least not refused connections.
         is_mute = node in case.writers and not outbound and not having(inbound, Sign.REFUTED)
         score += is_mute or any(one.target == node for one in having(burst, Sign.REFUSED))
@@ -211,7 +218,7 @@ def _stands_out(case: PoolCase, node: str, burst: Sequence[Symptom]) -> bool:
     # Counting nodes instead of lines keeps a second faulty node from hiding this one.
     pairs = {(one.accuser, one.target) for one in others}
     spread = min(len(accusers(others)) or len(pairs), len(targets(others)))
-    background = 2 * spread / max(len(case.members), 2)
+    background = 2 * spread / max(len(case.members), 2)  # A failure has two ends.
     is_confirmed = any(one.is_confirmed for one in having(burst, Sign.SUSPECT))
     return is_confirmed or count >= SEVERAL * (1 + background)
 
@@ -228,7 +235,7 @@ def _explain_side_effects(case: PoolCase, burst: Sequence[Symptom]) -> None:
         if case.log_of(one.event).mixed or (is_anonymous and one.sign is Sign.TCP_ONLY)
     ]
     counts = Counter(one.target for one in having(unknown, *PROBE_FAILURES))
-    rare = [one for one in unknown if counts[one.target] <= max(failures / 2, 1)]
+    rare = [one for one in unknown if counts[one.target] <= max(MOST * failures, 1)]
     case.explain([one for one in rare if not (one.sign is Sign.FAILED and one.is_confirmed)])
     # A small cluster has lost one of its few helpers for indirect pings.
     if len(tcp_only := having(nearby, Sign.TCP_ONLY)) <= STRAY * failures:
@@ -238,7 +245,7 @@ def _explain_side_effects(case: PoolCase, burst: Sequence[Symptom]) -> None:
 def _split_off_end(trouble: Trouble) -> list[list[Symptom]]:
     """Separate a last outage without return from earlier ones, which may have another cause."""
     has_worked = trouble.inbound(Sign.UNANSWERED, Sign.REFUTED)
-    if len(trouble.outages) < 2 or not trouble.is_gone or not has_worked:
+    if len(trouble.outages) <= 1 or not trouble.is_gone or not has_worked:
         return [list(trouble.symptoms)]
     start = trouble.outages[-1].start
     last = [one for one in trouble.symptoms if one.time >= start]

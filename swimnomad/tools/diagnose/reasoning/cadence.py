@@ -17,6 +17,8 @@ JITTER = 0.3
 """Seconds by which a line may miss its tick."""
 REGULAR_GAPS_MIN = 5
 """Number of gaps between warnings from which their regularity means something."""
+SHORT_INTERVAL = 2.0
+"""Up to this many seconds, a gap is a multiple of the interval by chance too often to count."""
 DRIFT_FREE = 300.0
 """Seconds over which a probe timer keeps its phase; a longer gap may include a restart."""
 ALIGNED_MIN, ON_BEAT_MIN = 0.9, 0.85
@@ -60,7 +62,7 @@ def probe_interval(events: Sequence[LogEvent], logs: Sequence[NodeLog], default:
     for interval in INTERVALS:
         aligned = ticks(interval, is_strict=True)
         # Equal gaps are no coincidence: a node in trouble probes on every eighth tick.
-        coincidences = len(set(aligned)) + (len(aligned) > PLENTY and interval > 2)
+        coincidences = len(set(aligned)) + (len(aligned) > PLENTY and interval > SHORT_INTERVAL)
         odds = (interval / (1.0 if is_refuted else default)) ** coincidences
         if len(aligned) >= ALIGNED_MIN * len(gaps) and odds > ODDS_MIN:
             return interval
@@ -89,7 +91,7 @@ def failure_rate_from_gaps(failures: Sequence[tuple[str, float]]) -> float | Non
         if prober in previous:
             gaps.append(time - previous[prober])
         previous[prober] = time
-    if len(gaps) < 2 * REGULAR_GAPS_MIN or not any(gaps):
+    if len(gaps) < PLENTY or not any(gaps):
         return None
     rate = (1 - variance(gaps) / fmean(gaps) ** 2) / (1 - ALL_FAILED_VARIANCE)
     return min(max(rate, RATE_MIN), 1.0)

@@ -30,6 +30,8 @@ from swimnomad.tools.diagnose.reasoning.symptoms import (
 
 QUIET_PROBES = 15
 """Probe intervals without a symptom that end a burst. A node in trouble probes every eighth."""
+LINGER_GAPS = 2
+"""Gaps for which a claim outlives its cause: until it expires, or the next push/pull spreads it."""
 DETECTION_GAPS = 4
 """Gaps within which even a suspicion without confirmations has expired and spread."""
 LATE_PROBES = 2
@@ -73,6 +75,7 @@ class PoolCase:
         self.is_renamed = self.product.logs is not None and self.product.logs.random_names
         """Whether a node gets a new member name at each start."""
         self.gap = QUIET_PROBES * self.interval
+        self.linger = LINGER_GAPS * self.gap
         self.reach = DETECTION_GAPS * self.gap
         self.slack = LATE_PROBES * self.interval
         in_pool = {event.log for event in self.events}
@@ -339,7 +342,7 @@ class PoolCase:
         for (_, target), time in last_failures.items():
             if join := self.next_join(target, time):
                 end = max(end, join.time)
-        for one in self.unexplained(start, end + 2 * self.gap):
+        for one in self.unexplained(start, end + self.linger):
             is_own_view = one.target in accused and (not node or one.event.writer == node)
             is_recent = one.time <= symptoms[-1].time + self.gap or one.time >= end - self.gap
             is_stale = is_own_view and not one.is_confirmed and one.sign not in PROBE_FAILURES
@@ -347,7 +350,7 @@ class PoolCase:
                 one.is_explained = True
 
     def _is_rumour(self, claim: Symptom) -> bool:
-        nearby = self.unexplained(claim.time - 2 * self.gap, claim.time, claim.target)
+        nearby = self.unexplained(claim.time - self.linger, claim.time, claim.target)
         if any(one.sign is Sign.SUSPECT and one.target == claim.target for one in nearby):
             return False
         if claim.sign is Sign.REFUTED:

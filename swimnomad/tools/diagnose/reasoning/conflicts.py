@@ -64,7 +64,7 @@ def is_old_address_dead(case: PoolCase, node: str, events: Sequence[LogEvent]) -
     first = events[0]
     if first.detail in ("suspect", "dead", "left") or vacated_host(case, node, events):
         return True
-    nearby = case.symptoms_between(first.time - case.reach, first.time + 2 * case.gap, node)
+    nearby = case.symptoms_between(first.time - case.reach, first.time + case.linger, node)
     # A peer may learn the second address first, and suspect it once it has lost the vote.
     known, _ = claimed_addresses(case, node, events)
     failures = [one for one in nearby if one.target == node and one.sign is Sign.FAILED]

@@ -129,7 +129,7 @@ def _is_graceful(case: PoolCase, leave: LogEvent, failed_at: float | None) -> bo
     if failed_at is None:
         return leave.detail != "forced"
     # A leave is two messages. If they arrive out of order, it is logged as a forced one.
-    earlier = case.symptoms_between(failed_at - 2 * case.gap, leave.time, leave.subject)
+    earlier = case.symptoms_between(failed_at - case.linger, leave.time, leave.subject)
     is_accused = any(
         one.event.kind in _ACCUSATIONS and one.target == leave.subject for one in earlier
     )

@@ -81,8 +81,12 @@ MOST = 0.5
 """The fraction from which one kind of symptom characterises an incident."""
 STRAY = 0.2
 """The fraction of symptoms of another kind that background loss may add to an incident."""
-PLENTY = 10
-"""Number of failed probes from which their rate can be trusted."""
+COINCIDENCES = 2
+"""Number of contrary lines that any incident may have, because a lost packet logs one or two."""
+DOMINANT = 2
+"""The factor by which one kind of symptom must outnumber another to set the pattern."""
+SOME, PLENTY = 5, 10
+"""Numbers of failed probes from which their rate is a hint, and from which it can be trusted."""
 SAME_PROBE = 1.0
 """Seconds within which two lines belong to one probe, given timestamps without fractions."""
 
@@ -209,7 +213,7 @@ def _confirm_burst(burst: Sequence[Symptom]) -> None:
         accuser = symptom.accuser
         if symptom.sign is Sign.TCP_ONLY:
             # Any node may log one now and then, so it takes two others that log as many.
-            symptom.is_confirmed = len(lossy) >= SEVERAL and total >= 2 * lossy[accuser] + 1
+            symptom.is_confirmed = len(lossy) >= SEVERAL and total > DOMINANT * lossy[accuser]
         else:
             others = len(witnesses) - (accuser in witnesses or not accuser)
             symptom.is_confirmed = has_confirmations or others > 0

@@ -325,7 +325,7 @@ class Trouble:
             period
             for index, group in groupby(failures, lambda one: bisect_right(limits, one.time))
             if index % 2 == 0
-            for period in bursts(group, 2 * self.case.gap / min(probes_per_interval, 1.0))
+            for period in bursts(group, self.case.linger / min(probes_per_interval, 1.0))
         ]
         seconds = sum(period[-1].time - period[0].time for period in periods)
         count = sum(_repeats(one) for period in periods for one in period) - len(periods)

@@ -39,7 +39,7 @@ def search(case: PoolCase) -> Iterator[Explanation]:
         else:
             old, new = moves[0][0].address, moves[0][1].address
         start = min([events[0].time, *(failure.time for failure, _ in moves)])
-        symptoms = case.explain_node(node, start - case.reach, events[-1].time + 2 * case.gap)
+        symptoms = case.explain_node(node, start - case.reach, events[-1].time + case.linger)
         summary = (
             f"{node} came back at {host_of(new)} while its peers still listed it at {host_of(old)}"
         )

@@ -16,7 +16,7 @@ from swimnomad.tools.diagnose.model import LogEvent
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
 from swimnomad.tools.diagnose.reasoning.directory import network_of
 from swimnomad.tools.diagnose.reasoning.rule import Assessment, Explanation, Fit, Rule, SearchStage
-from swimnomad.tools.diagnose.reasoning.symptoms import SAME_PROBE, Sign
+from swimnomad.tools.diagnose.reasoning.symptoms import MOST, SAME_PROBE, Sign
 from swimnomad.tools.diagnose.reasoning.trouble import Trouble
 
 _UNROUTED = {
@@ -70,7 +70,9 @@ def judge(trouble: Trouble) -> Assessment | None:
         return None
     is_immediate = bool(joins) and joins[0].time <= trouble.start + case.slack
     fault = InferredFault(((trouble.start, None),), addresses=(host,))
-    if kind == "unspecified" or (kind and 2 * list(map(_kind, others)).count(kind) < len(others)):
+    if kind == "unspecified" or (
+        kind and list(map(_kind, others)).count(kind) < MOST * len(others)
+    ):
         article = "an" if kind == "unspecified" else "a"
         summary = (
             f"{trouble.name} advertises {host}, {article} {kind} address that peers cannot reach"

@@ -17,10 +17,13 @@ from swimnomad.tools.diagnose.reasoning.cadence import is_regular
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
 from swimnomad.tools.diagnose.reasoning.rule import Assessment, Explanation, Fit, Rule, SearchStage
 from swimnomad.tools.diagnose.reasoning.symptoms import (
+    COINCIDENCES,
+    DOMINANT,
     MOST,
     PLENTY,
     PROBE_FAILURES,
     SEVERAL,
+    SOME,
     STRAY,
     Sign,
     Symptom,
@@ -110,7 +113,7 @@ def _is_widespread(case: PoolCase, part: list[Symptom], nearby: list[Symptom]) -
     if not accusers(part):  # The logs are merged, so only the targets are known.
         counts = Counter(one.target for one in nearby)
         is_even = max(counts.values()) <= SEVERAL * median(counts.values())
-        return is_even and len(counts) >= SEVERAL and len(nearby) >= 2 * len(counts)
+        return is_even and len(counts) >= SEVERAL and len(nearby) >= DOMINANT * len(counts)
     if len(having(nearby, Sign.SUSPECT)) > MOST * len(nearby):
         part, nearby = having(part, Sign.SUSPECT), having(nearby, Sign.SUSPECT)
     # Next to a faulty node, occasional failures elsewhere are background loss.
@@ -126,15 +129,15 @@ def _is_widespread(case: PoolCase, part: list[Symptom], nearby: list[Symptom]) -
     running -= _stopped(case, nearby)
     mutual = [one for one in part if one.target in running or one.sign is Sign.TCP_ONLY]
     observers = len(case.observers(start))
-    needed = max(2, (observers - _hubs_max(case)) / 2)
+    needed = max(2, MOST * (observers - _hubs_max(case)))
     # With few logs, little is left without the hub, but every log accuses several peers.
     accused = Counter(accuser for accuser, _ in {(one.accuser, one.target) for one in nearby})
     if observers == 2:
         is_mutual = set(accused) <= set(targets(nearby))
-        return len(accused) == 2 and min(accused.values()) > (1 if is_mutual else 2)
-    if mutual and len(accused) == observers > 2 and min(accused.values()) > 1:
+        return len(accused) == 2 and min(accused.values()) > (1 if is_mutual else COINCIDENCES)
+    if mutual and len(accused) == observers >= SEVERAL and min(accused.values()) > 1:
         return True
-    return len(accusers(mutual)) >= needed and len(targets(mutual)) >= max(2, needed / 2)
+    return len(accusers(mutual)) >= needed and len(targets(mutual)) >= max(2, MOST * needed)
 
 
 def _stopped(case: PoolCase, failures: Sequence[Symptom]) -> set[str]:
@@ -164,11 +167,7 @@ def _explanation(case: PoolCase, windows: Sequence[list[Symptom]]) -> Explanatio
     happened = f"{plural(len(failures), what)} among {nodes} failed"
     happened += lasting(case, failures[-1].time - failures[0].time + case.interval)
     events = [one.event for one in symptoms]
-    fit = (
-        Fit.CERTAIN
-        if len(accusers(failures)) >= SEVERAL and len(failures) > PLENTY / 2
-        else Fit.LIKELY
-    )
+    fit = Fit.CERTAIN if len(accusers(failures)) >= SEVERAL and len(failures) > SOME else Fit.LIKELY
     beat = [one.time for one in failures if one.accuser == failures[0].accuser]
     is_total = rate > BLOCKED_RATE and is_regular(beat, case.log_of(failures[0].event).resolution)
     if is_total and len(suspicions) < SUSPICIONS_MAX * len(failures):

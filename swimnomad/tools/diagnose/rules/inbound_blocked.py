@@ -36,7 +36,7 @@ def judge(trouble: Trouble) -> Assessment | None:
             " nothing, so inbound traffic is blocked"
         )
         # A node that keeps refuting does receive.
-        is_refuting = len(trouble.inbound(Sign.REFUTED)) > max(len(heard) / 2, 1)
+        is_refuting = len(trouble.inbound(Sign.REFUTED)) > max(MOST * len(heard), 1)
         if is_refuting or trouble.is_reached_at_times:
             return Assessment(Fit.PLAUSIBLE, summary, fault)
         # The suspicions of a node that was cut off are refuted too, but only once it is back.

@@ -33,7 +33,7 @@ def search(case: PoolCase) -> Iterator[Explanation]:
             continue
         first, second = claimed_addresses(case, node, events)
         start, end = events[0].time, events[-1].time
-        symptoms = case.explain_node(node, start - case.slack, end + 2 * case.gap)
+        symptoms = case.explain_node(node, start - case.slack, end + case.linger)
         summary = f"Two nodes claim the name {node}"
         summary += f", at {first or 'this address'} and {second}" if second else ""
         # After a restart at a new address, it takes a few probes until the old one is suspected.

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Iterator
+from dataclasses import replace
 
 from swimnomad.scenario.logs.messages import MessageKind, host_of
 from swimnomad.scenario.spec.prose import abbreviated, listed, plural
@@ -13,6 +14,7 @@ from swimnomad.tools.diagnose.reasoning.consequences import is_network_error
 from swimnomad.tools.diagnose.reasoning.leadership import ELECTED, RETRY_WITHIN, Leaderless
 from swimnomad.tools.diagnose.reasoning.planned import QUIET_ENOUGH
 from swimnomad.tools.diagnose.reasoning.rule import Explanation, Fit, Rule, SearchStage
+from swimnomad.tools.diagnose.reasoning.stated import stated
 from swimnomad.tools.diagnose.reasoning.wording import filled
 
 _K = MessageKind
@@ -53,6 +55,9 @@ def search_old_addresses(case: PoolCase) -> Iterator[Explanation]:
 
 def search(case: PoolCase) -> Iterator[Explanation]:
     """Yield an explanation for the periods in which no election could succeed."""
+    for explanation in stated(case, "no-quorum", "{node} cannot bootstrap Raft"):
+        yield replace(explanation, nodes=(), fault=InferredFault(((explanation.span[0], None),)))
+        return
     periods = [one for one in case.open_periods() if not one.is_local and _is_stuck(one)]
     events = [event for period in periods for event in period.events]
     if len(events) < 2:

@@ -17,10 +17,12 @@ from swimnomad.tools.diagnose.reasoning.case import PoolCase
 from swimnomad.tools.diagnose.reasoning.rule import Assessment, Explanation, Fit, Rule, SearchStage
 from swimnomad.tools.diagnose.reasoning.sides import CROSSING_MIN, split_of
 from swimnomad.tools.diagnose.reasoning.symptoms import (
+    COINCIDENCES,
     MOST,
     PLENTY,
     PROBE_FAILURES,
     SEVERAL,
+    SOME,
     STRAY,
     Sign,
     accusers,
@@ -119,7 +121,7 @@ def judge(trouble: Trouble) -> Assessment | None:
     )
     is_partial = rate is not None and rate < BLOCKED_RATE
     # At debug level, the direct pings that indirect ones made up for are logged too.
-    is_recovered = len(timeouts) > TIMEOUTS_PER_FAILURE * failures + 2
+    is_recovered = len(timeouts) > TIMEOUTS_PER_FAILURE * failures + COINCIDENCES
     is_two_way = trouble.inbound(Sign.TCP_ONLY) or not trouble.inbound(Sign.SUSPECT)
     is_mixed = len(suspicions) > 1 and len(suspicions) >= SUSPICIONS_MIN * len(tcp_only)
     # Without TCP pings, loss shows as suspicions in both directions that are refuted at once.
@@ -133,7 +135,7 @@ def judge(trouble: Trouble) -> Assessment | None:
         )
         if is_clear and failures >= PLENTY and trouble.stands_out:
             fit = Fit.CERTAIN
-        elif is_recovered or ((is_partial or is_mixed) and failures >= PLENTY / 2):
+        elif is_recovered or ((is_partial or is_mixed) and failures >= SOME):
             fit = Fit.LIKELY
         elif is_partial or rate is None:
             fit = Fit.PLAUSIBLE

@@ -19,6 +19,7 @@ from swimnomad.tools.diagnose.reasoning.case import PoolCase
 from swimnomad.tools.diagnose.reasoning.rule import Assessment, Explanation, Fit, Rule, SearchStage
 from swimnomad.tools.diagnose.reasoning.sides import Split, split_of
 from swimnomad.tools.diagnose.reasoning.symptoms import (
+    COINCIDENCES,
     MOST,
     STRAY,
     Sign,
@@ -31,6 +32,9 @@ from swimnomad.tools.diagnose.reasoning.symptoms import (
 from swimnomad.tools.diagnose.reasoning.trouble import PASSES_MAX, Trouble
 from swimnomad.tools.diagnose.reasoning.wording import lasting, nodes_text
 
+CROSSING_CONGESTED = 0.6
+"""The fraction of failed probes that must cross the split, if the others may be due to it too."""
+
 
 def search(case: PoolCase) -> Iterator[Explanation]:
     """Yield the partitions with at least two nodes on each side."""
@@ -42,7 +46,7 @@ def search(case: PoolCase) -> Iterator[Explanation]:
 
 def _explain(case: PoolCase, probes: list[Symptom]) -> Explanation | None:
     start, end = probes[0].time, probes[-1].time
-    window = case.unexplained(start - case.slack, end + 2 * case.gap)
+    window = case.unexplained(start - case.slack, end + case.linger)
     # Where probes are too sparse to connect a side, the members that it marked failed do.
     suspected = set(targets(probes))
     healed = _healed(case, window, suspected)
@@ -116,7 +120,7 @@ def _split_by_connections(
     if split is None or not split.is_proven:
         return None
     crossing = sum((one.accuser in split.small) != (one.target in split.small) for one in probes)
-    return split if crossing >= (1 - 2 * STRAY) * len(probes) else None
+    return split if crossing >= CROSSING_CONGESTED * len(probes) else None
 
 
 def _last_failed_connection(case: PoolCase, symptoms: Sequence[Symptom]) -> float | None:
@@ -167,7 +171,7 @@ def _failed_together(case: PoolCase, probes: Sequence[Symptom], window: Sequence
         return False
     # Logs that do not name their writers may be those of the lost nodes.
     unnamed = {one.accuser for one in probes if not case.log_of(one.event).named}
-    if having(window, Sign.REFUSED) or len(unnamed) > max(len(lost) / 2, 1):
+    if having(window, Sign.REFUSED) or len(unnamed) > max(MOST * len(lost), 1):
         return False
     first = sorted({one.target: one.time for one in reversed(probes) if one.is_confirmed}.values())
     # The fewer logs there are, the longer it takes until one of them probes a given node.
@@ -181,7 +185,7 @@ def judge(trouble: Trouble) -> Assessment | None:
     accused, suspicions = targets(trouble.outbound(Sign.SUSPECT)), trouble.inbound(Sign.SUSPECT)
     if trouble.is_hung or trouble.is_refused:
         return None
-    if len(trouble.both(Sign.TCP_ONLY)) > 2 + STRAY * len(trouble.both(Sign.SUSPECT)):
+    if len(trouble.both(Sign.TCP_ONLY)) > COINCIDENCES + STRAY * len(trouble.both(Sign.SUSPECT)):
         return None
     sides = (trouble.node,), tuple(sorted(case.members - {trouble.node}))
     fault = InferredFault(tuple(trouble.outages) or trouble.periods, sides=sides)

@@ -18,6 +18,7 @@ from swimnomad.tools.diagnose.findings import InferredFault
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
 from swimnomad.tools.diagnose.reasoning.rule import Assessment, Explanation, Fit, Rule, SearchStage
 from swimnomad.tools.diagnose.reasoning.symptoms import (
+    DOMINANT,
     PROBE_FAILURES,
     SEVERAL,
     Sign,
@@ -37,7 +38,7 @@ def search(case: PoolCase) -> Iterator[Explanation]:
     for node in dict.fromkeys(event.writer for event in stalls):
         for burst in bursts((event for event in stalls if event.writer == node), case.reach):
             # The kernel reports a stall only after it has lasted for 20 s or more.
-            start, end = burst[0].time - 2 * case.gap, burst[-1].time + case.gap
+            start, end = burst[0].time - case.linger, burst[-1].time + case.gap
             if own := case.explain_writer(node, start, end):
                 summary = (
                     f"{node_text(case, node)} lost contact with its peers while its kernel reported"
@@ -81,7 +82,7 @@ def judge(trouble: Trouble) -> Assessment | None:
         return Assessment(fit, f"{happened}; {reason}", fault)
     # Where packets travel over TCP, those to a paused process are accepted, and none fails.
     is_lossy = case.product.packets == "tcp" and len(trouble.both(Sign.UNREACHABLE)) > count
-    if trouble.restarts or is_lossy or len(tcp_only) > 2 * count:
+    if trouble.restarts or is_lossy or len(tcp_only) > DOMINANT * count:
         return None
     is_unaware = bool(refutations) and not trouble.is_gone
     is_unaware &= not trouble.outbound(*PROBE_FAILURES)

@@ -14,6 +14,8 @@ from swimnomad.tools.diagnose.reasoning.case import PoolCase
 from swimnomad.tools.diagnose.reasoning.rule import Assessment, Explanation, Fit, Rule, SearchStage
 from swimnomad.tools.diagnose.reasoning.sides import Split, split_of
 from swimnomad.tools.diagnose.reasoning.symptoms import (
+    COINCIDENCES,
+    DOMINANT,
     MOST,
     PLENTY,
     Sign,
@@ -26,6 +28,8 @@ from swimnomad.tools.diagnose.reasoning.symptoms import (
 from swimnomad.tools.diagnose.reasoning.trouble import BLOCKED_RATE, Trouble
 from swimnomad.tools.diagnose.reasoning.wording import lasting, nodes_text
 
+LOSS_PROVEN = 20
+"""Number of failed probes from which a low rate rules a block out."""
 CLEAR_RATE = 0.85
 """The estimated rate of failed probes that leaves no doubt; the estimate is rarely exactly 1."""
 TIMEOUTS_PER_FAILURE = 1.3
@@ -74,7 +78,7 @@ def _is_partial(case: PoolCase, split: Split, burst: Sequence[Symptom]) -> bool:
 def judge(trouble: Trouble) -> Assessment | None:
     """Rate whether UDP to or from the node is blocked."""
     tcp_only = trouble.both(Sign.TCP_ONLY)
-    if len(tcp_only) <= 2 * len(trouble.both(Sign.SUSPECT)):
+    if len(tcp_only) <= DOMINANT * len(trouble.both(Sign.SUSPECT)):
         return None
     # Peers would reach the node over TCP too.
     if len(trouble.inbound(Sign.SUSPECT)) > 1 + len(trouble.inbound(Sign.TCP_ONLY)):
@@ -94,12 +98,12 @@ def judge(trouble: Trouble) -> Assessment | None:
     fault = InferredFault(intervals=trouble.periods)
     # At debug level, lost pings that indirect probes made up for show that some UDP passes.
     in_debug = [one for one in tcp_only if trouble.case.log_of(one.event).debug]
-    if len(trouble.both(Sign.PING_TIMEOUT)) > TIMEOUTS_PER_FAILURE * len(in_debug) + 2:
+    if len(trouble.both(Sign.PING_TIMEOUT)) > TIMEOUTS_PER_FAILURE * len(in_debug) + COINCIDENCES:
         return None
     if rate is None:
         return Assessment(Fit.LIKELY if len(tcp_only) > 1 else Fit.POSSIBLE, summary, fault)
     if rate < BLOCKED_RATE:
-        return Assessment(Fit.POSSIBLE, summary, fault) if len(tcp_only) < 2 * PLENTY else None
+        return Assessment(Fit.POSSIBLE, summary, fault) if len(tcp_only) < LOSS_PROVEN else None
     is_clear = len(tcp_only) >= PLENTY and rate >= CLEAR_RATE and trouble.inbound(Sign.TCP_ONLY)
     return Assessment(Fit.CERTAIN if is_clear else Fit.LIKELY, summary, fault)
 

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
+from functools import lru_cache
 from typing import Final
 
 import msgspec
@@ -51,8 +52,7 @@ class ParsedLine(msgspec.Struct, gc=False):
     @property
     def is_wan(self) -> bool | None:
         """Whether the line is from Consul's WAN pool, or None if it names no pool."""
-        found = _POOL.search(self.module or self.text)
-        return found[1] == "wan" if found else None
+        return _is_wan(self.module or self.text)
 
 
 _ESCAPES: Final = ("\x1b", "#033", "\\u001b", "^[")
@@ -107,6 +107,8 @@ _LEVEL_KEYS: Final = ("level", "@level", "lvl", "severity")
 _NAMING_KEYS: Final = ("received", "node event", "name", "node", "err", "error")
 """Fields that follow the message in this order, before those that catalog entries name."""
 _LAYERS_MAX: Final = 8
+_CACHED: Final = 4096
+"""Messages whose properties are remembered, because a troubled cluster repeats a few."""
 
 
 def without_colours(line: str) -> str:
@@ -131,14 +133,21 @@ def parse_line(line: str) -> ParsedLine:
         # An unknown format, such as a CSV export, usually has its timestamp somewhere.
         stamps = (match_timestamp(line, date.start()) for date in _DATE.finditer(line))
         parsed.time = next((stamped[0] for stamped in stamps if stamped), None)
-    _read_level(parsed)
+    parsed.level = _level_in(parsed.text) or parsed.level
     return parsed
 
 
-def _read_level(parsed: ParsedLine) -> None:
-    """Prefer a level in the text: products pass on their libraries' lines at one fixed level."""
-    if found := _LEVEL_IN_TEXT.search(parsed.text):
-        parsed.level = (found[1] or found[2]).lower()
+@lru_cache(maxsize=_CACHED)
+def _is_wan(text: str) -> bool | None:
+    found = _POOL.search(text)
+    return found[1] == "wan" if found else None
+
+
+@lru_cache(maxsize=_CACHED)
+def _level_in(text: str) -> str:
+    """Return the level in a message. It outranks a field, which is fixed for a library's lines."""
+    found = _LEVEL_IN_TEXT.search(text)
+    return (found[1] or found[2]).lower() if found else ""
 
 
 def _without_prefixes(line: str, parsed: ParsedLine) -> str:
@@ -152,6 +161,8 @@ def _without_prefixes(line: str, parsed: ParsedLine) -> str:
             if line[position + 1].isdigit():
                 parsed.level = _KLOG_LEVELS.get(line[position], parsed.level)
             start, position, is_first, has_time = position, stamped[1], not has_time, True
+            if line.startswith(_BODIES, position + 1):
+                return line[position + 1 :]
             # Syslog never has Go's date format, after which two words are part of the message.
             is_syslog = is_first and "/" not in line[start:position]
             found = _AFTER_TIME.match(line, position) if is_syslog else None
@@ -220,7 +231,7 @@ def _read_fields(fields: Mapping[str, object], parsed: ParsedLine) -> str | None
         keys = dict.fromkeys((*_NAMING_KEYS, *catalog().field_keys))
         text += "".join(f" {key}={_quoted(fields[key])}" for key in keys if key in fields)
     parsed.text = text.strip()
-    _read_level(parsed)
+    parsed.level = _level_in(parsed.text) or parsed.level
     return None
 
 

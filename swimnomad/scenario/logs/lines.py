@@ -55,8 +55,7 @@ class ParsedLine(msgspec.Struct, gc=False):
         return _is_wan(self.module or self.text)
 
 
-_ESCAPES: Final = ("\x1b", "#033", "\\u001b", "^[")
-_COLOURS: Final = re.compile(rf"(?:{'|'.join(map(re.escape, _ESCAPES))})\[[0-9;]*[mK]")
+_COLOURS: Final = re.compile(r"(?:\x1b|#033|\\u001b|\^\[)\[[0-9;]*[mK]")
 _POOL: Final = re.compile(r"\b(?:memberlist|serf)\.(lan|wan)\b")
 _LEVEL: Final = r"(?i:trace|debug?|info|warn(?:ing)?|err(?:or)?|fatal)\b"
 _WARNING_LEVELS: Final = ("warn", "err", "crit", "fata", "pani", "emerg", "alert")
@@ -113,7 +112,8 @@ _CACHED: Final = 4096
 
 def without_colours(line: str) -> str:
     """Remove terminal colour codes, also in the forms in which syslog and JSON escape them."""
-    return _COLOURS.sub("", line) if any(map(line.__contains__, _ESCAPES)) else line
+    has_escape = "\x1b" in line or "#033" in line or "\\u001b" in line or "^[" in line
+    return _COLOURS.sub("", line) if has_escape else line
 
 
 def parse_line(line: str) -> ParsedLine:

@@ -84,6 +84,8 @@ def _minute(text: str, zone: str) -> float | None:
         return None
     if not 1971 <= year <= 2999:  # Go prints unset times as the year 1.
         return None
+    if zone in ("", "Z"):
+        return moment.timestamp()
     digits = "".join(filter(str.isdigit, zone)).ljust(4, "0")
     offset = int(digits[:2]) * 3600 + int(digits[2:]) * 60
     return moment.timestamp() + (offset if "-" in zone else -offset)

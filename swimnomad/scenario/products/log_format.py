@@ -1,11 +1,8 @@
-"""What a product logs around memberlist's own messages."""
+"""How to recognise a product's log, and its starts and stops. Messages are in `logs/entries/`."""
 
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
-
-import msgspec
 
 from swimnomad.base.names import Value
 
@@ -29,8 +26,6 @@ class LogFormat(Value, frozen=True, kw_only=True):
     """A message at the start whose group `name` is the writer's member name."""
     writer: str = ""
     """Like `name`, but logged at any time."""
-    events: Mapping[str, str] = msgspec.field(default_factory=dict)
-    """The product's own gossip messages by `MessageKind`, with the groups of `LogMessage`."""
     random_names: bool = False
     """Whether a member gets a new name at each start."""
     hint: str = ""

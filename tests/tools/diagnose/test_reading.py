@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 from datetime import UTC, datetime
 from pathlib import Path
 
@@ -331,3 +332,19 @@ def test_notes_next_to_the_logs_are_not_read_as_a_log():
     logs = read_texts({"a.log": SUSPECT.format("b"), **notes})
     assert [event.file for event in logs.events] == ["a.log"]
     assert read_texts({"stdin": "No cluster leader"}).events
+
+
+@pytest.mark.parametrize("name", ["my node", "web(4)"])
+def test_an_unusual_name_is_one_member(name):
+    logs = read_texts({file: re.sub(r"\bn4\b", name, text) for file, text in FREEZE.items()})
+    assert (causes(logs), len(logs.members)) == ([("pause", name)], 7)
+
+
+def test_members_that_return_late_with_new_addresses_show_no_skew():
+    failed, joined = "EventMemberFailed: c 10.0.0.3", "EventMemberJoin: c 10.0.0.13"
+    line = "2024-03-01T10:{}Z [INFO] serf: {}\n"
+    texts = {
+        "a.log": line.format("01:55", failed) + line.format("07:30", joined),
+        "b.log": line.format("03:08", failed) + line.format("15:16", joined),
+    }
+    assert [log.skew for log in read_texts(texts).logs] == [0, 0]

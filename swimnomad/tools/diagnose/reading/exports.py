@@ -89,10 +89,11 @@ def _from_json_lines(chunk: bytes) -> bytes:
 
 
 def _from_document(chunks: Iterator[bytes]) -> Iterator[bytes]:
-    data = b""
-    while len(data) <= DOCUMENT_BYTES_MAX and (chunk := next(chunks, b"")):
-        data += chunk
-    yield _converted(data)
+    pieces, size = [], 0
+    while size <= DOCUMENT_BYTES_MAX and (chunk := next(chunks, b"")):
+        pieces.append(chunk)
+        size += len(chunk)
+    yield _converted(b"".join(pieces))
     yield from chunks
 
 
@@ -122,7 +123,9 @@ def _values(text: str) -> list[object]:
 
 def _entries(value: object, depth: int) -> Iterator[Fields]:
     """Yield the log entries at any depth of a JSON value."""
-    match value if depth <= _DEPTH_MAX else None:
+    if depth > _DEPTH_MAX:
+        return
+    match value:
         case {"stream": dict(labels), "values": list(pairs)}:  # Loki
             for pair in (pair for pair in pairs if isinstance(pair, list) and len(pair) > 1):
                 yield _flattened({"labels": labels, "timestamp": pair[0], "line": pair[1]})

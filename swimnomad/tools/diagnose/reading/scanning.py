@@ -23,7 +23,6 @@ COMPLETE_BYTES: Final = 16 << 20
 LINE_BYTES_MAX: Final = 8192
 """Longer lines are truncated."""
 GOSSIP: Final = re.compile(rb"memberlist(?:: |_logger)|serf: ")
-_SAMPLE_BYTES: Final = 128 << 10
 _HEAD_BYTES: Final = 8 << 10
 _CONTEXT_BYTES: Final = 2 << 10
 _CONTEXT_BUDGET: Final = 1 << 20
@@ -81,7 +80,7 @@ class Scanner:
     def _select(self, chunk: bytes, lines_before: int) -> Iterator[tuple[int, int]]:
         """Yield ascending ranges of whole lines, the last of which ends the chunk."""
         last = len(chunk) - 1
-        wanted = [(at, at) for at in (*range(_SAMPLE_BYTES // 2, last, _SAMPLE_BYTES), last)]
+        wanted = [(last // 2, last // 2), (last, last)]  # The sample.
         if lines_before == 0:
             wanted.append((0, min(_HEAD_BYTES, last)))
         for found in _keywords()(chunk):

@@ -27,7 +27,8 @@ STDIN: Final = Path("-")
 UNPACKED_BYTES_MAX: Final = 4 << 30
 """Limit on the unpacked size of one archive or compressed file."""
 ARCHIVE_FILES_MAX: Final = 100_000
-CHUNK_BYTES: Final = 1 << 20
+CHUNK_BYTES: Final = 256 << 10
+"""Small enough to stay in the CPU's cache during the several passes over it."""
 DOCUMENT_BYTES_MAX: Final = 32 << 20
 """Limit on a JSON document, which is decoded as a whole and may be a single line."""
 _DEPTH_MAX: Final = 4
@@ -67,7 +68,7 @@ class _Stream(io.RawIOBase):
         self.head = self._ahead = file.read(_HEAD_BYTES)
 
     def read(self, size: int = -1) -> bytes:
-        if size > 16 * CHUNK_BYTES:  # tarfile reads an extended header in one piece.
+        if size > DOCUMENT_BYTES_MAX:  # tarfile reads an extended header in one piece.
             raise UnreadableFile("the archive is damaged (oversized header)")
         size = CHUNK_BYTES if size < 0 else size
         data, self._ahead = self._ahead[:size], self._ahead[size:]
@@ -253,7 +254,7 @@ def _chunks(stream: _Stream, encoding: str | None) -> Iterator[bytes]:
     """Yield the text in pieces that end with a line feed. Overlong lines are truncated."""
     decoder = codecs.getincrementaldecoder(encoding)("replace") if encoding else None
     ends_with_cr = b"\r" in stream.head and b"\n" not in stream.head
-    rest = b""
+    rest = bytearray()
     while data := stream.read():
         if decoder is not None:
             data = decoder.decode(data).encode()
@@ -264,8 +265,8 @@ def _chunks(stream: _Stream, encoding: str | None) -> Iterator[bytes]:
         end = data.rfind(b"\n") + 1
         if end:
             yield b"".join((rest, memoryview(data)[:end]))
-            rest = data[end:]
+            rest[:] = data[end:]
         elif len(rest) < DOCUMENT_BYTES_MAX:
             rest += data
     if rest:
-        yield rest + b"\n"
+        yield bytes(rest) + b"\n"

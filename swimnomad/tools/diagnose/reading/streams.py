@@ -19,6 +19,7 @@ from swimnomad.tools.diagnose.reading.exports import as_log_lines
 from swimnomad.tools.diagnose.reading.floods import Topics
 from swimnomad.tools.diagnose.reading.records import KeptLine, LogStream, Marker
 from swimnomad.tools.diagnose.reading.scanning import Scanner
+from swimnomad.tools.diagnose.reading.sources import CHUNK_BYTES, DOCUMENT_BYTES_MAX
 from swimnomad.tools.diagnose.reading.window import Window
 from swimnomad.tools.diagnose.reading.wrapping import unwrapped, wrap_of
 
@@ -37,7 +38,6 @@ _PLAIN_MAX: Final = 400_000
 _STREAMS_MAX: Final = 20_000
 _VOTES_MAX: Final = 50
 _TEXT_MAX: Final = 600
-_METADATA_CHUNKS: Final = 16
 _METADATA_FILES: Final = ("agent.json", "members.json", "cluster.json")
 _OWN_OUTPUT: Final = re.compile(rb'<!doctype html>|\{"findings":|Read [\d,]+ lines? and understood')
 """The start of an earlier diagnosis, which quotes log lines and may lie next to the logs."""
@@ -113,7 +113,7 @@ class Collector:
         directory, _, base = name.replace("\\", "/").rpartition("/")
         is_metadata = base in _METADATA_FILES
         start = list(islice(chunks, 1))
-        start += islice(chunks, _METADATA_CHUNKS - 1 if is_metadata else 0)
+        start += islice(chunks, DOCUMENT_BYTES_MAX // CHUNK_BYTES if is_metadata else 0)
         if is_metadata and self._read_metadata(directory, b"".join(start)):
             return
         if not start or _OWN_OUTPUT.match(start[0]):
@@ -167,7 +167,7 @@ class Collector:
                 stream.votes[stream.simulated] += 100
             stream.debug = stream.debug or (line.debug and _is_gossip(message, line))
             record.is_known = True
-            if message.kind is MessageKind.OTHER and _ANY_MARKER.search(line.text):
+            if message.kind is MessageKind.OTHER:
                 record.writer = _writer_in(line.text)
             self._add_message(stream, record, line, message, raw)
         elif raw.startswith(_SIMULATED) and (product := BY_NAME.get(raw.removeprefix(_SIMULATED))):

@@ -44,8 +44,8 @@ class _PendingHash(Enum):
 class _DeferredResult(Result, frozen=True):
     """A result that holds a `_PendingHash`, and otherwise behaves like any other."""
 
-    @property
-    def journal_sha256(self) -> str | None:  # type: ignore[override]  # read-only, like the field
+    @property  # type: ignore[misc]  # read-only, like the field
+    def journal_sha256(self) -> str | None:
         stored: _PendingHash | str | None = asdict(self)["journal_sha256"]
         return stored.compute() if isinstance(stored, _PendingHash) else stored
 

@@ -145,7 +145,7 @@ class SerfMembership:
 
         As in Serf, the gossip layer's own distinction between dead and left is ignored, because
         members older than memberlist 0.2.1 do not make it. The exception is a node that buffers no
-        intents, which stands in for plain memberlist.
+        intents, which models plain memberlist.
         """
         known = self.table.get(node.name)
         self.ghosts.pop(node.name, None)

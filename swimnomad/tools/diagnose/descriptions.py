@@ -74,9 +74,8 @@ def outages(findings: Sequence[Finding]) -> list[str]:
 
 def meaning_of(finding: Finding) -> str:
     """Return what the evidence means, if it is one message that the summary does not explain."""
-    meanings = {event.meaning for event in finding.evidence}
-    meaning = meanings.pop() if len(meanings) == 1 else ""
-    return "" if meaning.removesuffix(".") in finding.summary else meaning
+    meanings = {"" if event.cause else event.meaning for event in finding.evidence}
+    return meanings.pop() if len(meanings) == 1 else ""
 
 
 def origin(group: Unexplained) -> str:

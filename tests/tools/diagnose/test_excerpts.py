@@ -58,7 +58,7 @@ def test_undecided_lines_have_low_confidence(name):
     assert finding.alternatives
 
 
-@pytest.mark.parametrize("name", ["restart-0.33", "scale-down-0.33"])
+@pytest.mark.parametrize("name", ["restart-0.33", "restart-0.34", "scale-down-0.33"])
 def test_a_graceful_stop_of_alertmanager_is_no_fault(name):
     diagnosis = diagnose(DIRECTORY / f"alertmanager-{name}")
     assert not diagnosis.findings
@@ -97,3 +97,8 @@ def test_a_node_that_fails_its_peers_alone_does_not_blame_them():
     *lines, _kernel = (DIRECTORY / "own-kernel-stall.log").read_text().splitlines()
     findings = diagnose({"input": "\n".join(lines)}).findings
     assert not any(one.cause == "crash" for one in findings)
+
+
+def test_the_product_of_old_consul_lines_is_recognised():
+    diagnosis = diagnose(DIRECTORY / "scraper-read-as-wrong-key.log")
+    assert diagnosis.clusters[0].logs.product == "consul"

@@ -132,14 +132,21 @@ def test_the_likeliest_cause_comes_first_with_a_way_to_decide(lines, cause, node
     assert finding.confidence == "high" or cause in finding.decide
 
 
-def test_one_failed_probe_blames_neither_side():
-    assert findings_of([(0, suspect("db"))]) == []
+@pytest.mark.parametrize("more", [[], [(9, marked("db", 0)), (9, member("Failed", "db"))]])
+def test_an_unconfirmed_failure_blames_neither_side(more):
+    assert findings_of([(0, suspect("db")), *more]) == []
 
 
-def test_an_unconfirmed_failure_may_be_the_fault_of_either_side():
-    (finding,) = findings_of([(0, suspect("db")), (9, marked("db", 0))])
+def test_two_nodes_that_accuse_each_other_are_no_evidence_of_a_pause():
+    unanswered = "memberlist: Failed fallback ping: read tcp 10.1.0.1:4->10.1.0.9:7946: i/o timeout"
+    lines = [(second, text) for second in (3, 6, 9) for text in (unanswered, suspect("db"))]
+    (finding,) = findings_of([*lines, (12, refuted("db"))])
     assert finding.confidence == "low"
-    assert {finding.nodes, *(other.nodes for other in finding.alternatives)} == {("db",), (WRITER,)}
+    assert "do not show whether" in finding.summary
+
+
+def test_one_broken_raft_connection_is_no_finding():
+    assert findings_of([(0, "raft: Failed to AppendEntries to 10.1.0.9:4647: EOF")]) == []
 
 
 @pytest.mark.parametrize(
@@ -156,13 +163,17 @@ def test_routine_lines_give_no_finding(lines):
 
 
 def test_a_forced_leave_does_not_hide_the_failure():
-    (finding,) = findings_of([(0, member("Failed", "db")), (5, member("Leave", "db"))])
+    (finding,) = findings_of(
+        [(0, marked("db", 2)), (0, member("Failed", "db")), (5, member("Leave", "db"))]
+    )
     assert (finding.cause, finding.nodes) == ("crash", ("db",))
 
 
 def test_a_local_test_cluster_may_use_loopback_addresses():
     joins = [(0, member("Join", node, "127.0.0.1")) for node in "abc"]
-    (finding,) = findings_of([*joins, (9, suspect("c")), (13, member("Failed", "c", "127.0.0.1"))])
+    (finding,) = findings_of(
+        [*joins, (9, suspect("c")), (13, marked("c", 1)), (13, member("Failed", "c", "127.0.0.1"))]
+    )
     assert finding.cause == "crash"
 
 

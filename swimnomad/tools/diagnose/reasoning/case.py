@@ -204,7 +204,8 @@ class PoolCase:
     def _by_cause(self) -> dict[str, list[LogEvent]]:
         found: dict[str, list[LogEvent]] = defaultdict(list)
         for event in self.events:
-            found[event.cause].append(event)
+            if event.error or (event.entry and event.entry.cause):
+                found[event.cause].append(event)
         return found
 
     def take(self, events: Iterable[LogEvent]) -> None:

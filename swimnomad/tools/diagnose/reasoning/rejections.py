@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
+from itertools import chain
 from typing import NamedTuple
 
 from swimnomad.scenario.logs.messages import MessageKind
@@ -47,7 +48,8 @@ def outsiders(
         own = edges.pop(node)
         for peer in own:
             edges.get(peer, {}).pop(node, None)
-        lines = sorted((one for some in own.values() for one in some), key=lambda one: one.time)
+        unnamed = (one for peer, one in pairs if not peer and one.writer == node and "" not in own)
+        lines = sorted(chain(*own.values(), unnamed), key=lambda one: one.time)
         peers = [peer for peer in own if peer]
         case.explain_node(node, lines[0].time - case.reach, lines[-1].time + case.reach)
         is_corroborated = len(peers) > 1 and len(case.writers) > 1

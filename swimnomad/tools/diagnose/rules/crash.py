@@ -14,7 +14,7 @@ from swimnomad.scenario.spec.prose import times
 from swimnomad.tools.diagnose.findings import InferredFault
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
 from swimnomad.tools.diagnose.reasoning.rule import Assessment, Explanation, Fit, Rule, SearchStage
-from swimnomad.tools.diagnose.reasoning.symptoms import SEVERAL, WARNINGS, Sign, having
+from swimnomad.tools.diagnose.reasoning.symptoms import SEVERAL, Sign
 from swimnomad.tools.diagnose.reasoning.trouble import Trouble
 from swimnomad.tools.diagnose.reasoning.wording import lasting
 
@@ -65,11 +65,13 @@ def judge(trouble: Trouble) -> Assessment | None:
             return None
         fault = InferredFault(intervals=((trouble.start, None),))
         return Assessment(Fit.PLAUSIBLE, f"{name} refuses connections, so it may be down", fault)
-    if trouble.is_hung or _is_accuser_in_trouble(trouble):
+    if trouble.is_hung:
         return Assessment(Fit.POSSIBLE, f"{name} stopped responding", fault)
     start, end = trouble.outages[0]
     happened = f"{name} stopped responding" + (
-        " and did not come back" if trouble.is_gone else lasting(case, (end or start) - start)
+        " and was not back when the logs end"
+        if trouble.is_gone
+        else lasting(case, (end or start) - start)
     )
     if log and any(abs(stop - trouble.start) <= case.gap for stop in log.stops):
         summary = f"{name} was shut down without leaving the cluster, so its peers marked it failed"
@@ -90,24 +92,14 @@ def judge(trouble: Trouble) -> Assessment | None:
         return Assessment(fit, summary, fault, is_shown=trouble.is_gone or log is not None)
     summary = f"{happened}; it was stopped or crashed, or it was cut off: no line shows which"
     has_run = trouble.backlash or trouble.outbound(Sign.REFUTED, Sign.SUSPECT)
-    if has_run or (log and not trouble.is_gone) or not trouble.inbound(Sign.FAILED):
+    # One node's word says as much about that node, or the path, as about this one.
+    is_confirmed = any(one.is_confirmed for one in trouble.inbound(Sign.FAILED))
+    if has_run or (log and not trouble.is_gone) or not is_confirmed:
         return Assessment(Fit.POSSIBLE, summary, fault)
     # A paused process would have left TCP pings unanswered.
     is_closed = case.has_tcp_pings and trouble.inbound(Sign.SUSPECT)
     fit = Fit.LIKELY if trouble.is_gone or is_closed else Fit.PLAUSIBLE
     return Assessment(fit, summary, fault, is_shown=False)
-
-
-def _is_accuser_in_trouble(trouble: Trouble) -> bool:
-    """Return whether one writer declared the failure alone, while it failed to reach others too."""
-    case, writers = trouble.case, {one.event.writer for one in trouble.symptoms}
-    if len(writers) > 1 or trouble.is_refused or any(one.is_confirmed for one in trouble.symptoms):
-        return False
-    nearby = case.symptoms_between(trouble.start - case.gap, trouble.end + case.gap, *writers)
-    return any(
-        one.target not in (trouble.node, *writers) and not one.is_confirmed
-        for one in having(nearby, *WARNINGS)
-    )
 
 
 RULE = Rule(
@@ -116,8 +108,8 @@ RULE = Rule(
     searches=((SearchStage.SERVERS, search),),
     judge=judge,
     advice=(
-        "Find out why {node} stopped: the end of its log, `journalctl -k` for the OOM killer, or"
-        " `kubectl describe pod`.",
+        "See whether and why {node} stopped: the end of its log, `journalctl -k` for the OOM"
+        " killer, or `kubectl describe pod`.",
         "If the stop was planned, make the node leave first.",
     ),
     check="see whether the log of {node} ends or starts again at that time",

@@ -70,7 +70,7 @@ RULE = Rule(
     advice=(
         "Allow inbound {transports} on {port} to {node}: host firewall, security groups, network"
         " policies and published container ports.",
-        "The nodes that it accuses are healthy; do not restart them.",
+        "If it accuses other nodes, those are healthy; do not restart them.",
     ),
     needs_two_views=True,
     is_probed=True,

@@ -102,13 +102,13 @@ def _explanation(
     case: PoolCase, reason: str, events: Sequence[LogEvent], is_lasting: bool
 ) -> Explanation:
     telling = [event for event in events if _reason(case, event) == reason]
-    seeds = abbreviated(sorted({_seed(event) for event in telling} - {""}), SEVERAL)
+    seeds = abbreviated(sorted({_seed(event) for event in telling} - {""}) or ["the seed"], SEVERAL)
     writers = list(dict.fromkeys(event.writer for event in events))
     text, advice = _REASONS[reason]
     seconds = events[-1].time + events[-1].duration - events[0].time
     summary = f"{nodes_text(case, writers)} could not join{lasting(case, seconds)}"
     summary += ": " if is_lasting else ", but did so later: "
-    summary += text.format(seeds=seeds or "the seed", purpose=_purpose(case, telling[0]))
+    summary += text.format(seeds=seeds, purpose=_purpose(case, telling[0]))
     # One refusal is normal while a cluster starts, but a wrong port never starts to work.
     is_repeated = seconds >= QUIET_ENOUGH or reason == "port"
     fit = Fit.PLAUSIBLE if not reason else Fit.CERTAIN if is_repeated and is_lasting else Fit.LIKELY

@@ -18,6 +18,10 @@ from swimnomad.tools.diagnose.reasoning.stated import stated
 from swimnomad.tools.diagnose.reasoning.wording import filled
 
 _K = MessageKind
+_COMPARE = (
+    "Compare {peers} with the servers that are running. A leader needs a majority of the voters,"
+    " reachable on {rpc}."
+)
 _RECOVER = (
     "If a majority of the voters cannot come back at their stored addresses, stop the servers and"
     " recover the peer set with `peers.json`. Back up the data directories first."
@@ -84,6 +88,7 @@ def search(case: PoolCase) -> Iterator[Explanation]:
         summary = "Elections fail again and again, so too few voters are running or reachable"
     else:
         summary = "Requests fail because no leader is known; these lines do not show why"
+        advice = [filled(case, _COMPARE)]
     yield Explanation("no-quorum", (), fit, summary, events, fault, advice=advice)
 
 
@@ -102,8 +107,7 @@ RULE = Rule(
     order=90,
     searches=((SearchStage.SERVERS, search_old_addresses), (SearchStage.OUTAGES, search)),
     advice=(
-        "Compare {peers} with the servers that are running. A leader needs a majority of the"
-        " voters, reachable on {rpc}.",
+        _COMPARE,
         _RECOVER,
     ),
     check="read the logs of all servers, and {peers}",

@@ -30,6 +30,7 @@ from swimnomad.tools.diagnose.reasoning.wording import lasting, node_text
 
 UNANSWERED_LIKELY, UNANSWERED_CLEAR = 0.6, 0.8
 """Fractions of failed probes whose TCP ping connected. Under packet loss, about half do."""
+_UNDECIDED = "these lines do not show whether it stalled or packets were lost"
 
 
 def search(case: PoolCase) -> Iterator[Explanation]:
@@ -72,6 +73,14 @@ def judge(trouble: Trouble) -> Assessment | None:
         fit = (
             Fit.CERTAIN if is_clear and (is_quiet or len(unanswered) > SEVERAL + 1) else Fit.LIKELY
         )
+        # One peer's timeouts may be lost packets, and a node that accuses it was running.
+        is_mutual = trouble.outbound(Sign.REFUTED) and len(accusers(unanswered)) == 1
+        is_witnessed = any(one.is_confirmed for one in trouble.symptoms) or trouble.log is not None
+        if is_mutual or not (is_witnessed or case.log_of(unanswered[0].event).mixed):
+            summary = f"{happened}, although its host accepted connections; {_UNDECIDED}"
+            return Assessment(
+                fit if len(unanswered) > 1 else Fit.POSSIBLE, summary, fault, is_shown=False
+            )
         is_brief = count > SEVERAL and not trouble.inbound(Sign.FAILED)
         if is_brief or not is_quiet:
             reason = "it accepts connections but answers late, so the process is starved of CPU"
@@ -95,18 +104,17 @@ def judge(trouble: Trouble) -> Assessment | None:
     if case.has_tcp_pings and len(trouble.inbound(Sign.SUSPECT)) > 1 and not unanswered:
         may_be_vm = is_quiet and not trouble.is_gone and (refutations or trouble.log is None)
         return Assessment(Fit.POSSIBLE, f"{happened}, as if paused", fault) if may_be_vm else None
-    undecided = "these lines do not show whether it stalled or lost packets"
     if not refutations:
         is_flapping = count > 1 and is_quiet and not trouble.is_gone
         fit = Fit.LIKELY if is_flapping and trouble.inbound(Sign.FAILED) else Fit.POSSIBLE
-        return Assessment(fit, f"{happened}; {undecided}", fault, is_shown=False)
+        return Assessment(fit, f"{happened}; {_UNDECIDED}", fault, is_shown=False)
     summary = f"{name} had to refute {plural(len(refutations), 'suspicion')}"
     summary += " and missed acks itself" if trouble.outbound(*PROBE_FAILURES) else ""
     if is_quiet and len(accusers(trouble.symptoms)) > 1:
         fit = Fit.LIKELY
     else:
         fit = Fit.PLAUSIBLE if len(trouble.symptoms) > 1 else Fit.POSSIBLE
-    return Assessment(fit, f"{summary}; {undecided}", fault, is_shown=False)
+    return Assessment(fit, f"{summary}; {_UNDECIDED}", fault, is_shown=False)
 
 
 def _is_silent(trouble: Trouble) -> bool:

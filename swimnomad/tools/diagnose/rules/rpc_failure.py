@@ -66,7 +66,7 @@ def _explain(
     count = sum(event.count for event in events)
     is_lasting = any(_is_lasting(case, burst) for burst in bursts(events, RETRY_WITHIN))
     # A long log has the odd broken connection. It is listed with the other warnings.
-    if not is_lasting and (case.found or case.logs.lines > EXCERPT_LINES):
+    if not is_lasting and (case.found or case.logs.lines > EXCERPT_LINES or count < SEVERAL):
         return None
     refusals = sum(event.error is not None and event.error.id == "refused" for event in events)
     is_refused = refusals >= MOST * len(events)
@@ -76,6 +76,7 @@ def _explain(
         f"{lasting(case, end - start)}"
     )
     summary += ", although gossip did not mark it failed" if is_watched else ""
+    summary += "; connections were refused, so nothing listens on that port" if is_refused else ""
     # A leader that stays in office reaches a majority, so the fault is not on its side.
     leaders = {event.writer for event in case.of_kind(_K.LEADER_WON) if event.time <= start}
     leaders -= {event.writer for event in case.of_kind(_K.LEADER_LOST) if event.time >= start}
@@ -114,7 +115,8 @@ RULE = Rule(
     order=91,
     searches=((SearchStage.SERVERS, search),),
     advice=(
-        "Allow {rpc} to and from {node}: host firewall, security groups and network policies.",
+        "Check that {node} listens on {rpc}, and allow that port to and from it: host firewall,"
+        " security groups and network policies.",
         "If connections open and then time out, check the MTU with `ping -M do -s 1472`: large"
         " packets may be dropped while heartbeats and gossip pass.",
         "If the network is fine, look for a slow disk or a busy CPU on {node}.",

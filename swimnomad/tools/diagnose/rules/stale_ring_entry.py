@@ -29,7 +29,7 @@ def search(case: PoolCase) -> Iterator[Explanation]:
     # Too few replicas, with none of them unhealthy, means that instances are missing.
     if not nodes and not any("unhealthy" in event.text for event in events):
         return
-    summary = f"{abbreviated(nodes) or 'Some instances'} stopped sending heartbeats, and the ring"
+    summary = f"{abbreviated(nodes or ['Some instances'])} stopped sending heartbeats, and the ring"
     summary += " still lists " + ("it" if len(nodes) == 1 else "them")
     # A writer that was paused finds every entry expired for a moment.
     is_lasting = events[-1].time + events[-1].duration - events[0].time > case.slack

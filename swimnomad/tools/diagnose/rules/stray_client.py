@@ -41,7 +41,7 @@ def search(case: PoolCase) -> Iterator[Explanation]:
     writers = nodes_text(case, list(dict.fromkeys(event.writer for event in events)))
     sent = "sent HTTP requests" if requests else "opened connections and sent nothing"
     summary = (
-        f"{abbreviated(hosts) or 'A client'} {sent} to the gossip or RPC port of {writers}, as a"
+        f"{abbreviated(hosts or ['A client'])} {sent} to the gossip or RPC port of {writers}, as a"
         " scraper or health check does; this is harmless"
     )
     yield Explanation(

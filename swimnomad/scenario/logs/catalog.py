@@ -41,7 +41,10 @@ class CatalogEntry(msgspec.Struct, kw_only=True, forbid_unknown_fields=True, eq=
     fields: dict[Part, tuple[str, ...]] = {}
     """The keys of the `key=value` fields, in any order, from which a part is taken."""
     generic: bool = False
-    """Whether other software logs the same words, so that they count only from the `logger`."""
+    """Whether other software logs the same words, so that they count only from the `logger`.
+
+    For an error: whether it says so little that its message's `check` is the better one.
+    """
     error: bool = False
     """Whether this is an error that messages quote. Of several, the first in the file wins."""
 
@@ -163,9 +166,17 @@ class Catalog:
 
     def find_message(self, text: str, logger: str) -> Found | None:
         """Return the message that starts first in the text; of several, the longest wording."""
-        matches = self._messages.search(text, logger)
-        best = min(matches, key=lambda each: (each[1].start(), -len(each[0].text)), default=None)
-        return None if best is None else (best[0].entry, best[1].groupdict())
+        matches = sorted(
+            self._messages.search(text, logger),
+            key=lambda each: (each[1].start(), -len(each[0].text)),
+        )
+        if not matches:
+            return None
+        wording, found = matches[0]
+        if wording.entry.kind is MessageKind.OTHER:
+            # A message such as "failed to start" may only pass on the one that names the cause.
+            wording, found = next((each for each in matches if each[0].entry.cause), matches[0])
+        return wording.entry, found.groupdict()
 
     def find_errors(self, text: str) -> list[Found]:
         """Return the errors that the text quotes, the most specific first."""

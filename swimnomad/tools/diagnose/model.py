@@ -82,7 +82,7 @@ class LogEvent(msgspec.Struct, kw_only=True, gc=False):
     def check(self) -> str:
         """What to check. A specific error says that better than the message that quotes it."""
         known = self._known
-        if self.error is not None and (self.cause or self.error.kind is not MessageKind.OTHER):
+        if self.error is not None and not self.error.generic:
             known.reverse()
         return next((each.check for each in known if each.check), "")
 

@@ -117,6 +117,11 @@ def test_a_server_is_read_as_text_or_as_an_object(server):
     assert (message.subject, message.address) == ("s1", PEER)
 
 
+def test_a_quoted_message_with_a_cause_outranks_a_general_one():
+    message = parse_message('memberlist not created error="Failed to start TCP listener on :1"')
+    assert message.entry.id == "listen-failed"
+
+
 def test_a_common_error_does_not_make_a_message_known():
     text = "vault: cannot renew token: connection refused"
     assert parse_message(text) is None

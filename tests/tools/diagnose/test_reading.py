@@ -334,6 +334,12 @@ def test_notes_next_to_the_logs_are_not_read_as_a_log():
     assert read_texts({"stdin": "No cluster leader"}).events
 
 
+@pytest.mark.parametrize(("error", "check"), [("ACL not found", "token"), ("EOF", "RPC port")])
+def test_a_specific_error_decides_what_to_check(error, check):
+    line = f'[ERROR] agent: RPC failed to server: error="rpc error making call: {error}"'
+    assert check in read_texts({"a.log": line}).events[0].check
+
+
 @pytest.mark.parametrize("name", ["my node", "web(4)"])
 def test_an_unusual_name_is_one_member(name):
     logs = read_texts({file: re.sub(r"\bn4\b", name, text) for file, text in FREEZE.items()})

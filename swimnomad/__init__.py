@@ -30,6 +30,7 @@ _EXPORTS = {
         "tools.tune.scorecard": "Figures",
         "tools.diagnose.diagnosis": "diagnose Diagnosis",
         "tools.diagnose.findings": "Finding",
+        "tools.probe.result": "probe ProbeResult ProbedNode ProbedLink",
         "live.embed.api": "join PendingMember LocalMember AsyncMember BlockingMember",
         "live.embed.records": "PoolMember MemberStatus PoolEvent MembershipEvent BroadcastEvent "
         "QueryEvent QueryResult",
@@ -67,6 +68,10 @@ __all__ = [  # noqa: RUF022 - in the order of the reference
     "diagnose",
     "Diagnosis",
     "Finding",
+    "probe",
+    "ProbeResult",
+    "ProbedNode",
+    "ProbedLink",
     "join",
     "PendingMember",
     "LocalMember",
@@ -104,6 +109,7 @@ if TYPE_CHECKING:
     from swimnomad.scenario.runtime.result import CheckResult, Result
     from swimnomad.tools.diagnose.diagnosis import Diagnosis, diagnose
     from swimnomad.tools.diagnose.findings import Finding
+    from swimnomad.tools.probe.result import ProbedLink, ProbedNode, ProbeResult, probe
     from swimnomad.tools.scripting.arguments import (
         CheckSpec,
         Delay,

@@ -23,6 +23,7 @@ SECTIONS: Mapping[str, Mapping[str, str]] = {
         "compare": "Run a scenario on several backends and compare the results.",
         "explore": "Search random fault schedules for invariant violations.",
         "diagnose": "Find the cause of gossip trouble in logs.",
+        "probe": "Test every link of a live cluster from this machine.",
         "measure": "Measure the latency and packet loss of a real network.",
         "record": "Record the events of a running cluster.",
         "report": "Generate an HTML report from a recorded run.",

@@ -1,0 +1,188 @@
+"""`swimnomad probe`: test every link of a live cluster from one machine."""
+
+from __future__ import annotations
+
+import sys
+import time
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+import click
+
+from swimnomad.cli.common.failures import STDOUT, Unwritten, write_json
+from swimnomad.cli.common.options import option, positive_seconds
+from swimnomad.cli.common.output import echo_line, echo_table, echo_wrapped, escape_json
+from swimnomad.cli.simulate.diagnose import PAGE_NAME, check_targets
+
+if TYPE_CHECKING:
+    from swimnomad.tools.probe.result import ProbeResult
+    from swimnomad.tools.probe.survey import Survey
+
+JSON_NAME = "probe.json"
+_PATH = click.Path(path_type=Path, readable=False)
+
+
+@click.command("probe")
+@click.argument("addresses", metavar="[ADDRESS]...", nargs=-1)
+@option(
+    "--product",
+    metavar="NAME",
+    help="Product, such as consul or loki, for its port and transport. [default: detected]",
+)
+@option(
+    "--config",
+    type=_PATH,
+    metavar="FILE",
+    help="The product's configuration, for the port, key, label and join addresses.",
+)
+@option(
+    "--key-file",
+    type=_PATH,
+    metavar="FILE",
+    help="File with the gossip key, or a keyring. "
+    "[default: the key in SWIMNOMAD_GOSSIP_KEY, or that of --config]",
+)
+@option("--label", metavar="LABEL", help="Cluster label. [default: that of --config]")
+@option(
+    "--only",
+    multiple=True,
+    metavar="CIDR",
+    help="Contact only the members in this network, besides the given addresses. Can be repeated.",
+)
+@option("--no-peers", is_flag=True, help="Contact only the given addresses.")
+@option(
+    "--for",
+    "duration",
+    metavar="TIME",
+    callback=positive_seconds,
+    help="Repeat the tests for up to 1h, to measure loss, latency and stalls.",
+)
+@option(
+    "--reply-port",
+    type=click.IntRange(0, 65_535),
+    default=0,
+    metavar="PORT",
+    help="Local port for replies. Loki, Mimir and Tempo connect to it. [default: any]",
+)
+@option(
+    "--json",
+    "json_path",
+    type=_PATH,
+    metavar="FILE",
+    help="Write the findings, members and links to FILE as JSON; use - for standard output.",
+)
+@option("--report", type=_PATH, metavar="DIR", help=f"Write {PAGE_NAME} and {JSON_NAME} to DIR.")
+@option(
+    "--scenario",
+    type=_PATH,
+    metavar="FILE",
+    help="Write the cluster and its measured links to FILE, for `run` and `tune --scenario`.",
+)
+def command(
+    *,
+    no_peers: bool,
+    duration: float | None,
+    json_path: Path | None,
+    report: Path | None,
+    scenario: Path | None,
+    **arguments: Any,  # noqa: ANN401 - checked by read_request
+) -> None:
+    """Test every link of a live cluster from this machine.
+
+    First checks whether this machine could join: DNS, TCP, the key and label, UDP and the packet
+    size. Then compares the members' lists, and asks the members to ping each other.
+
+    It never joins and makes no claim about any member. It contacts only the given addresses and
+    the members that they list, with at most 200 requests per second.
+
+    ADDRESS is the HOST or HOST:PORT of a member. The default is the join addresses of --config.
+
+    Exit status: 0 if the cluster is healthy, 1 if there are findings or an output file could not
+    be written, 2 for invalid usage.
+    """
+    import trio
+
+    from swimnomad.base.inputs import check_outputs, files_read
+    from swimnomad.tools.probe.presentation import probe_page
+    from swimnomad.tools.probe.prober import survey_cluster
+    from swimnomad.tools.probe.request import read_request
+    from swimnomad.tools.probe.result import ProbeResult
+
+    check_targets(json_path, scenario, report)
+    with files_read() as inputs:
+        request = read_request(peers=not no_peers, duration=duration or 0.0, **arguments)
+    outputs = {"--json": json_path, "--scenario": scenario}
+    if report is not None:
+        outputs |= {"--report": report / PAGE_NAME, f"--report ({JSON_NAME})": report / JSON_NAME}
+    check_outputs(inputs, outputs)
+    with _progress(duration) as progress:
+        survey = trio.run(survey_cluster, request, progress)
+    result = ProbeResult(survey, request)
+
+    unwritten, written = Unwritten(), []
+    document = escape_json(result.to_json().decode()).encode()
+    if json_path != STDOUT:
+        _echo_result(result, survey)
+    if json_path is not None:
+        with unwritten.deferred(json_path):
+            write_json(document, json_path)
+    if scenario is not None and not any(link.acks for link in result.links):
+        unwritten.add("no scenario was written: no link between two members could be measured")
+    elif scenario is not None:
+        with unwritten.deferred(scenario):
+            scenario.write_text(result.to_scenario(), encoding="utf-8")
+            written.append(scenario)
+    if report is not None:
+        with unwritten.deferred(report):
+            report.mkdir(parents=True, exist_ok=True)
+            page = probe_page(result, survey)
+            (report / PAGE_NAME).write_text(page, encoding="utf-8", newline="\n")
+            write_json(document, report / JSON_NAME)
+            written.append(report / PAGE_NAME)
+    for path in written if json_path != STDOUT else ():
+        echo_line(f"written: {path}")
+    unwritten.raise_any()
+    if result.findings:
+        raise click.exceptions.Exit(1)
+
+
+def _echo_result(result: ProbeResult, survey: Survey) -> None:
+    from swimnomad.cli.simulate.diagnose_output import echo_findings
+    from swimnomad.tools.probe import presentation
+
+    if sentences := presentation.coverage(result, survey):
+        for sentence in sentences:
+            echo_wrapped(sentence)
+        click.echo()
+    if members := presentation.shown_members(result):
+        echo_table(presentation.HEADINGS, map(presentation.member_row, members))
+        click.echo()
+    if rows := presentation.matrix(result):
+        width = max(map(len, rows))
+        echo_line(" " * (width + 3) + "".join(f"{at:3}" for at in range(1, len(rows) + 1)))
+        for at, (name, links) in enumerate(rows.items(), 1):
+            marks = (presentation.MARKS[link.status] if link else " " for link in links)
+            echo_line(f"{at:2} {name.ljust(width)}  {'  '.join(marks)}".rstrip())
+        echo_wrapped(presentation.MATRIX_HINT)
+        click.echo()
+    echo_findings(result.findings)
+    if not result.findings:
+        echo_wrapped(presentation.all_clear(result))
+
+
+@contextmanager
+def _progress(duration: float | None) -> Iterator[Callable[[str], None]]:
+    """Yield a callback that shows the current phase, with a bar if the duration is known."""
+    if not sys.stderr.isatty():
+        yield lambda _: None
+        return
+    from rich.progress import BarColumn, TextColumn, TimeElapsedColumn
+
+    from swimnomad.cli.common.progress import progress_bar
+
+    start = time.monotonic()
+    with progress_bar(BarColumn(), TimeElapsedColumn(), TextColumn("{task.description}")) as bar:
+        task = bar.add_task("", total=duration)
+        yield lambda phase: bar.update(task, description=phase, completed=time.monotonic() - start)

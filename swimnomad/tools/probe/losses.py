@@ -1,0 +1,134 @@
+"""Tell stalls and packet loss from chance."""
+
+from __future__ import annotations
+
+import math
+from collections import Counter, defaultdict
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from itertools import chain, groupby, pairwise
+from typing import Final, NamedTuple
+
+from swimnomad.tools.probe.survey import Attempt, Pair, Survey, count
+
+STALL_MIN: Final = 2.0
+"""The shortest stall that is reported, in seconds."""
+_LATE: Final = 0.5
+"""Seconds beyond a member's fastest ack after which a ping counts as missed."""
+_CHANCE: Final = 0.01
+"""The accepted probability that a run reports a stall, or blames a node, by chance."""
+_NACKS_MIN: Final = 4
+_LOSS_MIN: Final = 0.01
+"""Fewer nacks, or a lower rate of them, are no finding."""
+
+Span = tuple[float, float]
+
+
+class Loss(NamedTuple):
+    """Failed round trips on the links of a member, on one link, or (no nodes) on all others."""
+
+    nodes: tuple[str, ...]
+    nacks: int
+    answered: int
+
+
+def find_stalls(survey: Survey) -> tuple[dict[str, list[Span]], set[str]]:
+    """Return the stalls of each member, and the members that only this machine lost for a while."""
+    watched = [node for node in survey.members.values() if count(node.pings, "ack")]
+    total = sum(len(node.pings) for node in watched)
+    stalls, ours = defaultdict(list), set()
+    for node in filter(survey.answers, watched if survey.is_watched else ()):
+        for start, end in _gaps(node.pings, total, survey.end):
+            direct = (one for other in watched if other is not node for one in other.pings)
+            times = sorted([start, end, *_acked(direct, start, end)])
+            # If the other members were silent for most of that time too, this machine was away.
+            is_shared = max(b - a for a, b in pairwise(times)) > (end - start) / 2
+            links = (its for pair, its in survey.links.items() if pair[1] == node.name)
+            if (is_shared and watched[1:]) or _acked(chain(*links), start, end - STALL_MIN):
+                ours.add(node.name)
+            else:
+                stalls[node.name].append((start, end))
+    return dict(stalls), ours
+
+
+def _acked(attempts: Iterable[Attempt], start: float, end: float) -> list[float]:
+    """Return the times of the attempts that were sent and acknowledged within a period."""
+    acks = (one for one in attempts if one.outcome == "ack")
+    return [one.time for one in acks if start < one.time < end - one.rtt]
+
+
+def _gaps(pings: Sequence[Attempt], total: int, last: float) -> Iterator[Span]:
+    """Yield the periods with more missed pings in a row than loss explains among `total` pings."""
+    late = _LATE + min(one.rtt for one in pings if one.outcome == "ack")
+    missed = [one.outcome != "ack" or one.rtt > late for one in pings]
+    at, misses = 0, sum(missed)
+    for is_missed, run in groupby(missed):
+        first, length = at, len(list(run))
+        at += length
+        loss = (misses - length + 1) / (len(pings) - length + 1)
+        if is_missed and length > 1 and total * loss**length < _CHANCE:
+            acks = (one.time + one.rtt for one in pings[first : at + 1] if one.outcome == "ack")
+            start, end = pings[first].time, min(acks, default=last)
+            if end - start >= STALL_MIN:
+                yield start, end
+
+
+def relevant_links(survey: Survey, stalls: Mapping[str, list[Span]]) -> dict[Pair, list[Attempt]]:
+    """Return the indirect pings that say something about a link as it is now.
+
+    A stall is one fault, and must not also count as loss. Nor does it matter that a link worked
+    before one of its members stopped answering.
+    """
+    ignored = {}
+    for name, node in survey.members.items():
+        # A stall starts before it is noticed.
+        ignored[name] = [(start - STALL_MIN, end) for start, end in stalls.get(name, ())]
+        acks = [one.time for one in node.pings if one.outcome == "ack"]
+        if acks and not survey.answers(node):
+            ignored[name].append((0.0, acks[-1] + STALL_MIN * survey.is_watched))
+    return {
+        (one, other): [
+            attempt
+            for attempt in attempts
+            if not any(start <= attempt.time <= end for start, end in ignored[one] + ignored[other])
+        ]
+        for (one, other), attempts in survey.links.items()
+        if one in ignored and other in ignored
+    }
+
+
+def find_losses(links: Mapping[Pair, Sequence[Attempt]]) -> list[Loss]:
+    """Return the members and links that lose more than the others, then the rest of the loss."""
+    counts = {pair: Counter(one.outcome for one in attempts) for pair, attempts in links.items()}
+    found: list[Loss] = []
+    while True:
+        sums: dict[tuple[str, ...], Counter[str]] = defaultdict(Counter)
+        for pair, outcomes in counts.items():
+            for nodes in ((), tuple(sorted(pair)), pair[:1], pair[1:]):
+                sums[nodes].update(outcomes)
+        whole, *parts = (
+            Loss(nodes, its["nack"], its["nack"] + its["ack"])
+            for nodes, its in {(): sums[()], **sums}.items()
+        )
+        worst = max(parts, key=lambda part: _evidence(part, whole), default=whole)
+        if not parts or _evidence(worst, whole) < math.log(len(parts) / _CHANCE):
+            return [*found, whole]
+        found.append(worst)
+        counts = {pair: one for pair, one in counts.items() if not set(worst.nodes) <= set(pair)}
+
+
+def is_significant(loss: Loss) -> bool:
+    """Return whether a loss is a finding."""
+    return loss.nacks >= max(_NACKS_MIN, _LOSS_MIN * loss.answered)
+
+
+def _evidence(part: Loss, whole: Loss) -> float:
+    """Return the log-likelihood ratio of a higher loss rate in `part` against one rate for all."""
+    if not is_significant(part) or part.nacks * whole.answered <= whole.nacks * part.answered:
+        return 0.0
+    rest = Loss((), whole.nacks - part.nacks, whole.answered - part.answered)
+    return _likelihood(part) + _likelihood(rest) - _likelihood(whole)
+
+
+def _likelihood(loss: Loss) -> float:
+    counts = (loss.nacks, loss.answered - loss.nacks)
+    return sum(one * math.log(one / loss.answered) for one in counts if one)

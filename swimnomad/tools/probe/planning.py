@@ -1,0 +1,143 @@
+"""Decide which addresses may be contacted, and which links are tested. There is no I/O here."""
+
+from __future__ import annotations
+
+import ipaddress
+import random
+from collections.abc import Sequence
+from itertools import combinations
+from typing import Final
+
+from swimnomad.base.names import Address
+from swimnomad.protocol.wire.messages import NodeState
+from swimnomad.tools.probe.request import Request
+from swimnomad.tools.probe.survey import Entry, Node, Pair, Survey, components, link_of
+
+ALL_PAIRS_MAX: Final = 20
+"""The largest cluster in which every link is tested."""
+_PEERS: Final = 4
+"""Further peers that test a member whose link failed, or that does not answer us."""
+
+
+def why_forbidden(address: Address, *, allows_loopback: bool) -> str:
+    """Return the kind of address if it must never be contacted, or else an empty string."""
+    try:
+        ip = ipaddress.ip_address(address.host)
+    except ValueError:
+        return "invalid"
+    ip = getattr(ip, "ipv4_mapped", None) or ip
+    kinds = {
+        "unspecified": ip.is_unspecified or (ip.version == 4 and ip.packed[0] == 0),
+        "link-local": ip.is_link_local,
+        "multicast": ip.is_multicast,
+        "broadcast": str(ip) == "255.255.255.255",
+        "loopback": ip.is_loopback and not allows_loopback,
+        "invalid": not address.port,
+    }
+    return next((kind for kind, applies in kinds.items() if applies), "")
+
+
+def update_members(survey: Survey, request: Request) -> None:
+    """Take the members from the lists of the given addresses, and from no other list."""
+    listed: dict[str, Node] = {}
+    for seed in survey.seeds:
+        for name, entry in seed.view.items():
+            node = listed.get(name) or survey.members.get(name)
+            if node is None or (node.address != entry.address and name not in listed):
+                node = _seed_of(survey, name, entry) or Node(entry.address)
+            if node.address == entry.address:
+                known = node.entry if name in listed else None
+                if not known or (entry.incarnation, entry.state) > (known.incarnation, known.state):
+                    node.entry = entry
+                node.name, listed[name] = name, node
+                node.listed_by.add(seed.address)
+    if not listed:  # No given address answers at the moment.
+        return
+    for node in survey.members.values():
+        if node.name not in listed and not node.given:
+            node.excluded = node.excluded or "no longer listed"
+    survey.members |= listed
+    taken = {node.address for node in listed.values() if node.entry and node.entry.is_live}
+    given = {seed.address for seed in survey.seeds}
+    for name, node in listed.items():
+        assert node.entry is not None
+        is_succeeded = not node.entry.is_live and node.address in taken
+        if node.entry.state == NodeState.LEFT or is_succeeded:
+            del survey.members[name]
+        elif node.address not in given:
+            _restrict(node, request)
+
+
+def _seed_of(survey: Survey, name: str, entry: Entry) -> Node | None:
+    """Return the given address of a member, unless its list shows that another node has it."""
+    for seed in survey.seeds:
+        own = seed.view.get(name) if seed.view else entry
+        if seed.address == entry.address and not seed.name and own and own.is_live:
+            return seed
+    return None
+
+
+def _restrict(node: Node, request: Request) -> None:
+    is_local = any(ipaddress.ip_address(one.host).is_loopback for one in node.listed_by)
+    kind = why_forbidden(node.address, allows_loopback=is_local)
+    node.is_forbidden, node.excluded = bool(kind), kind
+    if kind:
+        return
+    ip = ipaddress.ip_address(node.address.host)
+    if not request.peers:
+        node.excluded = "--no-peers"
+    elif request.only and not any(ip in network for network in request.only):
+        node.excluded = "outside --only"
+
+
+def first_pairs(survey: Survey, rng: random.Random) -> list[Pair]:
+    """Return all pairs of a small cluster, or else a connected sample that covers every member."""
+    nodes = _testable(survey)
+    if len(nodes) <= ALL_PAIRS_MAX:
+        return _allowed(survey, list(combinations(nodes, 2)))
+    pairs: list[tuple[Node, Node]] = []
+    for seed in {min(node.listed_by) for node in nodes}:
+        group = [node for node in nodes if min(node.listed_by) == seed]
+        ring = [node for node in group if survey.answers(node)]
+        rng.shuffle(ring)
+        pairs += [
+            (ring[at - step % len(ring)], ring[at]) for at in range(len(ring)) for step in (1, 2)
+        ]
+        for node in group:
+            if not survey.answers(node):
+                pairs += [(peer, node) for peer in rng.sample(ring, min(_PEERS, len(ring)))]
+    return _allowed(survey, pairs)
+
+
+def follow_up_pairs(survey: Survey, rng: random.Random) -> list[Pair]:
+    """Return untested pairs that tell a broken link from a broken node or a partition."""
+    states = survey.link_states()
+    broken = sorted({name for pair, works in states.items() if not works for name in pair})
+    nodes = {node.name: node for node in _testable(survey) if survey.answers(node)}
+    groups = components(nodes, [pair for pair, works in states.items() if works])
+    pairs = [(group[0], large[0]) for group in groups for large in groups[:_PEERS]]
+    if len(broken) <= ALL_PAIRS_MAX:
+        others = rng.sample(list(nodes), min(_PEERS, len(nodes)))
+        pairs += [*combinations(broken, 2), *((one, other) for one in broken for other in others)]
+    known = [(nodes[one], nodes[other]) for one, other in pairs if {one, other} <= nodes.keys()]
+    tested = set(map(link_of, survey.links))
+    return [pair for pair in _allowed(survey, known) if pair not in tested]
+
+
+def _testable(survey: Survey) -> list[Node]:
+    return [node for node in survey.members.values() if not (node.excluded or node.is_replaced)]
+
+
+def _allowed(survey: Survey, pairs: Sequence[tuple[Node, Node]]) -> list[Pair]:
+    """Return the distinct sorted pairs of members that are in one list, if one of them answers.
+
+    A ping carries gossip, so a ping between two clusters could merge them.
+    """
+    return sorted(
+        {
+            link_of((one.name, other.name))
+            for one, other in pairs
+            if one is not other and one.listed_by & other.listed_by
+            if survey.answers(one) or survey.answers(other)
+        }
+    )

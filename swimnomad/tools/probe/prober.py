@@ -1,0 +1,337 @@
+"""Run the tests against a live cluster, and record what is observed."""
+
+from __future__ import annotations
+
+import random
+import socket
+from collections.abc import Awaitable, Callable, Iterable, Sequence
+from typing import Final, TypeVar
+
+import trio
+
+from swimnomad.base.names import Address, address_at, ip_of_host
+from swimnomad.live.runtime.nurseries import plain_nursery
+from swimnomad.protocol.wire.keyring import Keyring
+from swimnomad.protocol.wire.messages import Ping, PushPull
+from swimnomad.scenario.products.catalog import PRODUCTS, product_named
+from swimnomad.scenario.products.product import Product
+from swimnomad.tools.probe import planning, streams
+from swimnomad.tools.probe.pinger import RATE, Path, Pinger
+from swimnomad.tools.probe.request import ADDRESSES_MAX, Request
+from swimnomad.tools.probe.survey import (
+    KEY_ERRORS,
+    NO_ANSWER,
+    OTHER_PROTOCOLS,
+    PACKET_BYTES,
+    Attempt,
+    Node,
+    Pair,
+    Reply,
+    Survey,
+    count,
+    live_members,
+)
+
+_PACKET_BYTES_MIN: Final = 500
+"""A payload that fits the smallest MTU in use, 576 bytes."""
+_DNS_TIME: Final = 5.0
+_CONNECTIONS: Final = 16
+_ENTRIES_MAX: Final = 250_000
+"""Entries of all lists read in a round: every list of up to 500 members, and a sample beyond."""
+_SETTLE: Final = 2.0
+"""Seconds for gossip to spread before lists that differ are read again."""
+_NACK_WAIT_MIN: Final = 3.0
+"""The probe timeout of the WAN profile, the longest default."""
+_FOLLOW_UPS: Final = 3
+_LOSS_PINGS: Final = 300
+"""Further indirect pings in a round with a lost packet, to find where the loss is."""
+_ROUND_MIN, _ROUND_MAX = 5.0, 30.0
+"""Seconds between rounds. Members exchange their lists every 30 s themselves."""
+_BEAT: Final = 0.5
+"""Seconds between the pings that watch a member for stalls."""
+
+T = TypeVar("T")
+Progress = Callable[[str], None]
+
+
+async def survey_cluster(request: Request, progress: Progress) -> Survey:
+    """Test the given addresses, their members and the links between those."""
+    async with plain_nursery():  # Ctrl-C must not arrive inside an exception group.
+        return await _Prober(request, progress).run()
+
+
+async def _each(test: Callable[[T], Awaitable[object]], items: Iterable[T]) -> None:
+    async with trio.open_nursery() as nursery:
+        for item in items:
+            nursery.start_soon(test, item)
+
+
+def guess_product(port: int, role: str = "") -> Product:
+    """Return the product with this Serf role, or else with this port, or else plain memberlist."""
+    fitting = [one for one in PRODUCTS if role in one.joining.roles]
+    library = product_named("memberlist")
+    if fitting:
+        return next((one for one in fitting if one.joining.port == port), fitting[0])
+    owners = (one for one in PRODUCTS if port == one.joining.port or port in one.hints.other_ports)
+    return library if port == library.joining.port else next(owners, library)
+
+
+class _Prober:
+    def __init__(self, request: Request, progress: Progress) -> None:
+        self._request, self._progress = request, progress
+        self._survey = Survey(request.product or guess_product(request.addresses[0].port))
+        self._keyring = Keyring(request.keys, next(iter(request.keys), None))
+        self._pinger = Pinger(self._survey, self._keyring, request.label)
+        self._connections = trio.CapacityLimiter(_CONNECTIONS)
+        self._rng = random.Random()
+
+    async def run(self) -> Survey:
+        survey, request, pinger = self._survey, self._request, self._pinger
+        survey.start = pinger.now()
+        self._progress("contacting the given addresses")
+        await self._resolve_all()
+        seeds = [seed for seed in survey.seeds if not seed.excluded]
+        await _each(self._greet, seeds)
+        seeds.sort(key=lambda seed: not seed.view)
+        if seeds:
+            if request.product is None and seeds[0].reply and survey.product.packets == "udp":
+                survey.product = guess_product(seeds[0].address.port, seeds[0].reply.role)
+            values = survey.product.values(request.settings, request.profile)
+            pinger.nack_wait = max(float(str(values["probe_timeout"])), _NACK_WAIT_MIN) + 1
+            async with pinger.listening(seeds[0].address, request.reply_port):
+                await self._round()
+                if request.duration and any(map(survey.answers, survey.nodes)):
+                    await self._repeat(survey.start + request.duration)
+        survey.end = pinger.now()
+        return survey
+
+    async def _resolve_all(self) -> None:
+        found: dict[Address, list[Node]] = {given: [] for given in self._request.addresses}
+
+        async def resolve(given: Address) -> None:
+            problem = f"no reply within {_DNS_TIME:g} s"
+            try:
+                with trio.move_on_after(_DNS_TIME):
+                    rows = await trio.socket.getaddrinfo(*given, type=socket.SOCK_STREAM)
+                    hosts = [str(row[4][0]).partition("%")[0] for row in rows]
+                    found[given] = [Node(address_at(ip_of_host(one), given.port)) for one in hosts]
+            except OSError as error:
+                problem = error.strerror or str(error)
+            for node in found[given]:
+                if kind := planning.why_forbidden(node.address, allows_loopback=True):
+                    node.excluded, node.reply = kind, Reply("forbidden", kind)
+            if not found[given]:
+                found[given] = [Node(given, excluded=problem, reply=Reply("unresolved", problem))]
+
+        await _each(resolve, found)
+        seeds: dict[Address, Node] = {}
+        for given, nodes in found.items():
+            for node in nodes[:ADDRESSES_MAX]:
+                node.given = given.host
+                seeds.setdefault(node.address, node)
+        self._survey.seeds = list(seeds.values())
+
+    async def _ask(
+        self,
+        address: Address,
+        message: PushPull | Ping,
+        label: str | None = None,
+        *,
+        tries_dskit: bool = False,
+    ) -> Reply:
+        label = self._request.label if label is None else label
+        is_dskit = tries_dskit or self._survey.product.packets == "tcp"
+        async with self._connections:
+            await self._pinger.wait_turn(address)
+            return await streams.ask(address, message, self._keyring, label, is_dskit=is_dskit)
+
+    async def _read(self, node: Node, *, wants_list: bool = True) -> None:
+        """Test a node over TCP, and find out why if it rejects us."""
+        reply = await self._ask(node.address, streams.EMPTY_STATE if wants_list else Ping(1, ""))
+        if self._request.label and reply.kind in ("closed", "wrong-key"):
+            plain = await self._ask(node.address, Ping(1, ""), label="")
+            if plain.kind == "ok" or (reply.kind == "closed" and plain.kind in KEY_ERRORS):
+                reply = Reply("unlabelled")
+        node.earlier, node.reply = node.view, reply
+
+    async def _greet(self, seed: Node) -> None:
+        """Read the list at a given address, or else find out what answers there."""
+        await self._read(seed)
+        if seed.tcp == "timeout":
+            await self._read(seed)
+        if seed.tcp == "closed" and self._request.product is None:
+            reply = await self._ask(seed.address, streams.EMPTY_STATE, tries_dskit=True)
+            if reply.view:
+                self._survey.product, seed.reply = product_named("dskit"), reply
+        if seed.tcp in ("closed", "silent", "unknown"):
+            if kind := await streams.identify(seed.address, self._survey.product.joining.rpc_byte):
+                seed.reply = Reply(kind)
+            elif seed.tcp == "silent":
+                await self._read(seed)
+
+    def _contacted(self) -> list[Node]:
+        """Return the nodes to test. A port that belongs to another protocol is left alone."""
+        others = self._survey.product.hints.other_ports
+        return [
+            node
+            for node in self._survey.nodes
+            if not node.excluded and node.tcp not in OTHER_PROTOCOLS
+            if node.name or node.view or node.address.port not in others
+        ]
+
+    async def _round(self) -> None:
+        survey = self._survey
+        if survey.rounds:
+            await _each(self._read, [node for node in self._contacted() if node.given])
+        survey.rounds += 1
+        planning.update_members(survey, self._request)
+        self._progress("reading member lists")
+        peers = [node for node in self._contacted() if not node.given]
+        listing = set(self._rng.sample(peers, min(len(peers), _ENTRIES_MAX // (len(peers) + 1))))
+        await _each(lambda node: self._read(node, wants_list=node in listing), peers)
+        self._progress("pinging members")
+        await _each(self._ping, self._contacted())
+        self._progress("testing links")
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(self._test_links)
+            if survey.rounds == 1 and survey.product.packets == "udp":
+                await _each(self._find_largest, filter(survey.answers, self._contacted()))
+        self._progress("confirming")
+        await self._look_again(listing)
+        await self._find_misplaced()
+
+    async def _ping(self, node: Node) -> None:
+        # A member logs an error for each packet that it rejects.
+        is_futile = node.is_replaced or node.tcp in (*KEY_ERRORS, "unlabelled")
+        if self._survey.product.packets == "tcp":
+            is_futile |= node.tcp not in ("ok", "silent")
+        if not is_futile:
+            pace = self._survey.pace
+            await self._pinger.test([Path(node, node.pings)], pace.first, pace.tries)
+
+    async def _find_largest(self, node: Node) -> None:
+        """Find the largest packet that reaches a node, up to the size of a full gossip packet."""
+
+        async def passes(size: int, tries: int) -> bool:
+            attempts: list[Attempt] = []
+            await self._pinger.test([Path(node, attempts, size=size)], 1, tries)
+            return count(attempts, "ack") > 0
+
+        tries = self._survey.pace.tries
+        if await passes(PACKET_BYTES, tries):
+            node.largest = PACKET_BYTES
+            return
+        # A lost packet costs a timeout, so try many sizes at once instead of bisecting.
+        low, high = _PACKET_BYTES_MIN, PACKET_BYTES
+        for step in (100, 10, 1):
+            paths = [Path(node, [], size=size) for size in range(low, high + 1, step)]
+            await self._pinger.test(paths, 2)
+            passed = [one.size for one in paths if count(one.attempts, "ack")]
+            if not passed:
+                return
+            low, high = max(passed), min(max(passed) + step, PACKET_BYTES)
+        node.largest = low
+
+    async def _test_links(self) -> None:
+        survey, pace = self._survey, self._survey.pace
+        start, pairs = self._pinger.now(), planning.first_pairs(survey, self._rng)
+        first = pace.first if len(survey.members) <= planning.ALL_PAIRS_MAX else min(pace.first, 2)
+        await self._test_pairs(pairs, first, pace.tries)
+        for _ in range(_FOLLOW_UPS):
+            await self._test_pairs(planning.follow_up_pairs(survey, self._rng), 1, pace.tries)
+        states = survey.link_states()
+        working = [pair for pair in pairs if states.get(pair)]
+        attempts = (
+            one
+            for a, b in working
+            for pair in ((a, b), (b, a))
+            for one in survey.links.get(pair, ())
+        )
+        if any(one.outcome == "nack" and one.time >= start for one in attempts):
+            more = min(_LOSS_PINGS // (2 * len(working)), pace.tries - 1)
+            await self._test_pairs(working, more, 0)
+
+    async def _test_pairs(self, pairs: Sequence[Pair], first: int, tries: int) -> None:
+        members, links = self._survey.members, self._survey.links
+
+        async def test(pair: Pair) -> None:
+            paths = [
+                Path(members[one], links.setdefault((one, other), []), members[other])
+                for one, other in (pair, pair[::-1])
+                if self._survey.answers(members[one])
+            ]
+            await self._pinger.test(paths, first, tries)
+
+        await _each(test, pairs)
+
+    async def _look_again(self, listing: set[Node]) -> None:
+        """Repeat what failed, and read lists that differ again, to rule out passing effects."""
+        survey, nodes = self._survey, self._contacted()
+        cut = {name for pair, works in survey.link_states().items() if not works for name in pair}
+        lists = {frozenset(live_members(node.view)) for node in nodes if node.view}
+
+        async def read(node: Node) -> None:
+            is_failed = node.tcp in NO_ANSWER
+            if node.view and len(lists) > 1:
+                await trio.sleep(_SETTLE)
+            if is_failed or (node.view and (len(lists) > 1 or node.name in cut)):
+                before = node.reply
+                await self._read(node, wants_list=bool(node.given) or node in listing)
+                if not (is_failed or node.view) and survey.answers(node):
+                    node.earlier, node.reply = {}, before  # One lost connection proves nothing.
+
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(_each, read, nodes)
+            await _each(
+                self._ping,
+                [one for one in nodes if one.name in cut or (one.name and not survey.answers(one))],
+            )
+
+    async def _find_misplaced(self) -> None:
+        """Check whether a given address belongs to a member that advertises another one."""
+        survey = self._survey
+        for seed in (one for one in survey.seeds if one.is_alias):
+            lost = [
+                node
+                for node in survey.members.values()
+                if node.name in seed.view and not (survey.answers(node) or node.found_at)
+                if node.is_forbidden or not node.excluded
+            ]
+            # A member logs a warning for each ping with another's name.
+            for node in lost[:_FOLLOW_UPS]:
+                name = seed.view[node.name].wire_name
+                if (await self._ask(seed.address, Ping(1, name))).kind == "ok":
+                    node.found_at = seed.address
+                    break
+
+    async def _repeat(self, end: float) -> None:
+        """Repeat the round until `end`, and meanwhile watch every member for stalls."""
+        survey, pinger = self._survey, self._pinger
+        survey.is_watched = True
+        interval = min(max(self._request.duration / 10, _ROUND_MIN), _ROUND_MAX)
+
+        async def watch(nursery: trio.Nursery) -> None:
+            is_tcp, busy = survey.product.packets == "tcp", set[Node]()
+
+            async def beat(node: Node) -> None:
+                busy.add(node)
+                await pinger.test([Path(node, node.pings)], 1)
+                busy.discard(node)
+
+            while is_testing:
+                nodes = [one for one in self._contacted() if one.pings and not one.is_replaced]
+                for node in nodes:
+                    was_up = count(node.pings, "ack")
+                    if was_up and not (is_tcp and node in busy):
+                        nursery.start_soon(beat, node)
+                self._progress(f"round {survey.rounds}, watching for stalls")
+                # Leave half of the rate to the rounds.
+                await trio.sleep(max(_BEAT * (1 + is_tcp), 2 * len(nodes) / RATE))
+
+        is_testing = True
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(watch, nursery)
+            while (left := end - pinger.now()) > 0:
+                await trio.sleep(min(interval, left))
+                await self._round()
+            is_testing = False

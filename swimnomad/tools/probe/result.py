@@ -1,0 +1,219 @@
+"""The function behind `swimnomad probe`, and its result."""
+
+from __future__ import annotations
+
+import os
+from collections import Counter
+from collections.abc import Sequence
+from pathlib import Path
+from statistics import median
+from typing import Literal
+
+import msgspec
+import trio
+
+from swimnomad.base.names import Value
+from swimnomad.live.embed.options import checked_strings
+from swimnomad.protocol.wire.messages import NodeState
+from swimnomad.scenario.logs.timestamps import rfc3339
+from swimnomad.tools.diagnose.descriptions import natural_order
+from swimnomad.tools.diagnose.diagnosis import finding_json
+from swimnomad.tools.diagnose.findings import Finding
+from swimnomad.tools.measure.measurement import rounded
+from swimnomad.tools.probe.analysis import Analysis
+from swimnomad.tools.probe.prober import survey_cluster
+from swimnomad.tools.probe.request import Request, read_request
+from swimnomad.tools.probe.scenario import round_trips, scenario_yaml
+from swimnomad.tools.probe.survey import Node, Survey, link_of
+from swimnomad.tools.scripting.arguments import Duration, seconds_of
+
+_STATES = {
+    NodeState.ALIVE.value: "alive",
+    NodeState.SUSPECT.value: "suspect",
+    NodeState.DEAD.value: "failed",
+}
+
+
+class ProbedNode(Value, frozen=True):
+    """A member or a given address, as this machine sees it."""
+
+    name: str | None
+    """The member name; None for a given address that no member advertises."""
+    address: str
+    given: str | None
+    """The host name or address as given, if it was."""
+    status: str | None
+    """`alive`, `suspect` or `failed`, in the lists of the given addresses."""
+    incarnation: int | None
+    excluded: str | None
+    """Why it was not contacted."""
+    tcp: str | None
+    """`ok`, or what happened instead, such as `refused`, `wrong-key` or `HTTP`."""
+    listed: int | None
+    """The number of live members in its own list; None if that was not read."""
+    pings: int
+    acks: int
+    rtt_ms: float | None
+    """The median round-trip time."""
+    largest_packet: int | None
+    """The largest UDP payload that it acknowledged, in bytes. At most 1,400 are tried."""
+    stalls_s: tuple[float, ...]
+    """The length of each stall."""
+
+
+class ProbedLink(Value, frozen=True, rename={"source": "from", "target": "to"}):
+    """The pings that one member sent to another. JSON has `from` and `to` for the two names."""
+
+    source: str
+    target: str
+    status: Literal["ok", "lossy", "broken", "unknown"]
+    """The state of the link in both directions together."""
+    acks: int
+    nacks: int
+    rtt_ms: float | None
+    """The median round-trip time between the two members."""
+
+
+class ProbeResult:
+    """What a live cluster showed.
+
+    Attributes:
+        findings: The faults, as in `Diagnosis`; empty if the cluster is healthy.
+        product: The product's name, as given or recognised.
+        addresses: The given addresses, after DNS resolution.
+        members: The members that those list.
+        links: The links that were tested.
+        notes: What was assumed or not tested, and what only this machine cannot reach.
+    """
+
+    def __init__(self, survey: Survey, request: Request) -> None:
+        self._request = request
+        self._analysis = analysis = Analysis(survey, request)
+        self.findings: tuple[Finding, ...] = tuple(analysis.findings)
+        self.product = survey.product.name
+        self.addresses = tuple(map(self._node, survey.seeds))
+        names = sorted(survey.members, key=natural_order)
+        self.members = tuple(self._node(survey.members[name]) for name in names)
+        self.links = tuple(self._links())
+        self.notes = tuple(analysis.notes)
+
+    def __repr__(self) -> str:
+        causes = [finding.cause for finding in self.findings]
+        return f"<ProbeResult of {len(self.members)} members, findings: {causes}>"
+
+    def _node(self, node: Node) -> ProbedNode:
+        trips = [one.rtt for one in node.pings if one.outcome == "ack"]
+        return ProbedNode(
+            node.name or None,
+            str(node.address),
+            node.given or None,
+            _STATES.get(node.entry.state, "unknown") if node.entry else None,
+            node.entry.incarnation if node.entry else None,
+            node.excluded or None,
+            node.tcp,
+            sum(one.is_live for one in node.view.values()) if node.view else None,
+            len(node.pings),
+            len(trips),
+            _milliseconds(trips),
+            node.largest,
+            tuple(rounded(end - start) for start, end in self._analysis.stalls.get(node.name, ())),
+        )
+
+    def _links(self) -> list[ProbedLink]:
+        analysis, found = self._analysis, []
+        trips = round_trips(analysis.survey)
+        lossy = [set(one.nodes) for one in self.findings if one.cause == "packet-loss"]
+        for pair in sorted(analysis.survey.links, key=lambda pair: [*map(natural_order, pair)]):
+            count = Counter(one.outcome for one in analysis.survey.links[pair])
+            works = analysis.states.get(link_of(pair))
+            is_lossy = count["nack"] and any(nodes <= set(pair) for nodes in lossy)
+            found.append(
+                ProbedLink(
+                    *pair,
+                    "unknown"
+                    if works is None
+                    else "broken"
+                    if not works
+                    else "lossy"
+                    if is_lossy
+                    else "ok",
+                    count["ack"],
+                    count["nack"],
+                    _milliseconds(trips.get(pair, ())),
+                )
+            )
+        return found
+
+    def to_json(self) -> bytes:
+        """Return the result as `probe --json` writes it."""
+        survey = self._analysis.survey
+        document = {
+            "findings": [finding_json(one, self.product) for one in self.findings],
+            "product": self.product,
+            "from": rfc3339(survey.start),
+            "to": rfc3339(survey.end),
+            "rounds": survey.rounds,
+            "requests": survey.requests,
+            "addresses": self.addresses,
+            "members": self.members,
+            "links": self.links,
+            "notes": self.notes,
+        }
+        return msgspec.json.encode(document)
+
+    def to_scenario(self) -> str:
+        """Return the YAML that `probe --scenario` writes.
+
+        Raises:
+            UsageError: If no link between two members was measured.
+        """
+        return scenario_yaml(self._analysis, self._request)
+
+
+def _milliseconds(trips: Sequence[float]) -> float | None:
+    return rounded(1000 * median(trips)) if trips else None
+
+
+def probe(
+    addresses: Sequence[str] | str = (),
+    *,
+    product: str | None = None,
+    config: str | os.PathLike[str] | None = None,
+    key_file: str | os.PathLike[str] | None = None,
+    label: str | None = None,
+    only: Sequence[str] | str = (),
+    peers: bool = True,
+    duration: Duration = 0,
+    reply_port: int = 0,
+) -> ProbeResult:
+    """Test whether this machine can join a live cluster, and test the links between its members.
+
+    It never joins. The call blocks; from a Trio task, run it in a thread.
+
+    Args:
+        addresses: Members, as `HOST` or `HOST:PORT`. The default is the join addresses of `config`.
+        product: The product, for its port and transport. By default it is recognised.
+        config: The product's configuration, for the port, key, label and join addresses.
+        key_file: A file with the gossip key, or a keyring. The default is the key in the
+            environment variable `SWIMNOMAD_GOSSIP_KEY`, or else that of `config`.
+        label: The cluster label.
+        only: Networks such as `10.0.0.0/16`. Members outside them are not contacted.
+        peers: Whether to contact the members that the given addresses list.
+        duration: How long to repeat the tests, to measure loss and stalls; at most an hour.
+        reply_port: The local port for replies. By default, any free port.
+
+    Raises:
+        UsageError: If an argument or the configuration is invalid.
+    """
+    request = read_request(
+        checked_strings("addresses", addresses),
+        product=product,
+        config=None if config is None else Path(config),
+        key_file=None if key_file is None else Path(key_file),
+        label=label,
+        only=checked_strings("only", only),
+        peers=peers,
+        duration=seconds_of("duration", duration),
+        reply_port=reply_port,
+    )
+    return ProbeResult(trio.run(survey_cluster, request, lambda _: None), request)

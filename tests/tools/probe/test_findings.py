@@ -1,0 +1,190 @@
+"""From faults to findings, on a cluster without sockets."""
+
+import pytest
+import trio
+
+from swimnomad.protocol.wire.messages import NodeState
+from swimnomad.scenario.files.loader import load_text
+from swimnomad.scenario.run import run_scenario
+from tests.tools.probe.fake_cluster import US, causes
+
+
+@pytest.mark.parametrize("product", ["serf", "dskit"])
+def test_ten_healthy_members_take_under_ten_seconds(cluster, product):
+    result = cluster.grow(10).probe(product=product)
+    assert (result.findings, result.notes) == ((), ())
+    assert [link.status for link in result.links] == ["ok"] * 90
+    assert cluster.observed.end - cluster.observed.start < 8
+
+
+@pytest.mark.parametrize("product", ["serf", "dskit"])
+def test_broken_link_names_both_nodes(cluster, product):
+    cluster.cut(["n2"], ["n4"])
+    assert causes(cluster.probe(product=product)) == ["broken-link n2 n4"]
+
+
+def test_node_that_only_this_machine_cannot_reach_is_a_note(cluster):
+    cluster.cut([US], ["n3"])
+    result = cluster.probe()
+    assert causes(result) == []
+    assert result.notes[0].startswith("From this machine only, n3")
+
+
+def test_one_lost_packet_is_no_finding(cluster):
+    losses = iter([1])
+    cluster.loss = lambda *pair: pair == ("n2", "n3") and next(losses, 0)
+    result = cluster.probe()
+    assert sum(link.nacks for link in result.links) == 1
+    assert causes(result) == []
+
+
+@pytest.mark.parametrize("seed", range(4))
+def test_uniform_loss_blames_no_node_or_link(cluster, seed):
+    cluster.random.seed(seed)
+    cluster.loss = lambda *_: 0.02 * (1 + seed % 2 * 4)
+    assert set(causes(cluster.probe())) <= {"packet-loss"}
+
+
+@pytest.mark.parametrize("ends", [{"n3"}, {"n2", "n4"}])
+def test_loss_is_attributed_to_its_node_or_link(cluster, ends):
+    cluster.loss = lambda *pair: 0.25 * (ends <= set(pair))
+    assert causes(cluster.probe()) == [" ".join(["packet-loss", *sorted(ends)])]
+
+
+def test_isolated_node_is_udp_blocked_until_it_is_suspected(cluster):
+    cluster.cut(["n5"], cluster.hosts)
+    assert causes(cluster.probe()) == ["udp-blocked n5"]
+    cluster.states["n5"] = NodeState.SUSPECT
+    assert causes(cluster.probe()) == ["partition n5"]
+
+
+def test_partition_is_found_from_addresses_on_both_sides(cluster):
+    cluster.cut(["n4", "n5"], ["n1", "n2", "n3"])
+    cluster.states = dict.fromkeys(["n4", "n5"], NodeState.DEAD)
+    assert causes(cluster.probe("n1", "n5")) == ["partition n4 n5"]
+
+
+def test_sample_of_a_large_cluster_covers_every_member_and_finds_the_sides(cluster):
+    names = list(cluster.grow(40).hosts)
+    cluster.cut(names[:6], names[6:])
+    result = cluster.probe()
+    assert causes(result) == ["partition n1 n2 n3 n4 n5 n6"]
+    assert {link.source for link in result.links} == set(names)
+    assert len(result.links) < 40 * 39 / 3
+
+
+@pytest.mark.parametrize("reply", ["timeout", "refused", "silent"])
+def test_node_that_nothing_reaches_is_unresponsive(cluster, reply):
+    cluster.loss = lambda *pair: 0.9999999 * ("n3" in pair)
+    cluster.tcp["n3"] = reply
+    assert causes(cluster.probe()) == ["unresponsive n3"]
+
+
+def test_member_that_left_is_ignored(cluster):
+    cluster.states["n3"] = NodeState.LEFT
+    assert causes(cluster.probe()) == []
+    assert cluster.hosts["n3"] not in cluster.touched()
+
+
+def test_tcp_blocked_to_all_peers_suggests_this_machine(cluster):
+    cluster.tcp["n3"] = "timeout"
+    assert causes(cluster.probe()) == ["tcp-blocked n3"]
+    cluster.tcp = dict.fromkeys(["n2", "n3", "n4", "n5"], "timeout")
+    result = cluster.probe()
+    assert causes(result) == []
+    assert "its own firewall" in result.notes[0]
+
+
+def test_mtu_is_measured_to_the_byte(cluster):
+    cluster.mtu["n4"] = 1283
+    result = cluster.probe()
+    assert causes(result) == ["mtu n4"]
+    assert "above 1,255 bytes (an MTU of 1,283)" in result.findings[0].summary
+    cluster.mtu = dict.fromkeys(cluster.hosts, 1283)
+    assert causes(cluster.probe()) == ["mtu"]
+
+
+def test_lists_must_differ_twice_for_a_split_view(cluster):
+    cluster.lists["n2"] = ["n1", "n2", "n3", "n4"]
+    assert causes(cluster.probe()) == ["split-view n2"]
+
+    def catch_up(source, target):
+        if source == "n2":
+            cluster.lists.clear()
+        return 0
+
+    cluster.loss = catch_up
+    assert causes(cluster.probe()) == []
+
+
+def test_wrong_advertise_address_is_confirmed_at_the_given_address(cluster):
+    cluster.advertised["n2"] = "198.19.0.2"
+    assert causes(cluster.probe("n2")) == ["bad-advertise-address n2"]
+    [finding] = cluster.probe("n1").findings
+    assert (finding.cause, finding.alternatives[0].cause) == (
+        "unresponsive",
+        "bad-advertise-address",
+    )
+
+
+def test_two_members_that_advertise_one_address(cluster):
+    cluster.advertised["n2"] = cluster.hosts["n3"]
+    assert causes(cluster.probe()) == ["bad-advertise-address n2"]
+
+
+def test_wrong_key_with_a_label_names_both_causes(cluster):
+    cluster.tcp["n1"] = "wrong-key"
+    [finding] = cluster.probe(label="blue").findings
+    assert (finding.cause, finding.alternatives[0].cause) == ("wrong-key", "foreign-cluster")
+    assert "looks the same" in finding.decide
+
+
+def stall(cluster, name):
+    cluster.loss = lambda *pair: name in pair and 20 < trio.current_time() < 28
+
+
+def test_stall_is_one_finding_and_reaches_the_scenario(cluster):
+    stall(cluster.grow(4), "n3")
+    result = cluster.probe(duration=45)
+    assert causes(result) == ["unresponsive n3"]
+    assert result.members[2].stalls_s == pytest.approx([8], abs=1)
+    [written] = load_text(result.to_scenario()).network.stalls
+    assert written.lasting.a == result.members[2].stalls_s[0]
+
+
+def test_stall_of_this_machine_is_a_note(cluster):
+    stall(cluster.grow(3), US)
+    result = cluster.probe(duration=45)
+    assert causes(result) == []
+    assert "its own network or CPU" in result.notes[0]
+
+
+def test_scenario_has_the_measured_links_and_runs(cluster):
+    far = {"n4", "n5"}
+    cluster.delay = lambda a, b: 0.04 if (a in far) != (b in far) else 0.001
+    cluster.cut(["n1"], ["n2"])
+    cluster.mtu = {"n2": 1300, "n3": 1200}
+    scenario = load_text(cluster.probe().to_scenario())
+    assert scenario.cluster.zones == {"zone-1": ("n1", "n2", "n3"), "zone-2": ("n4", "n5")}
+    assert scenario.network.latency.a == pytest.approx(0.001)
+    rules = {rule.between: rule for rule in scenario.network.links}
+    assert rules["zone-1", "zone-2"].latency.a == pytest.approx(0.04)
+    assert (rules["n1", "n2"].loss, rules["n1", "n2"].mtu) == (1.0, 1300)
+    assert run_scenario(scenario, 1, has_journal=False).passed
+
+
+def test_partition_seen_from_one_side_is_one_finding(cluster):
+    cluster.cut(["n4", "n5"], [US, "n1", "n2", "n3"])
+    assert causes(cluster.probe()) == ["partition n4 n5"]
+
+
+@pytest.mark.parametrize("crash", [7, 14])
+def test_member_that_crashes_during_the_run_is_unresponsive(cluster, crash):
+    cluster.grow(3).loss = lambda *pair: "n3" in pair and trio.current_time() > crash
+    assert causes(cluster.probe(duration=20)) == ["unresponsive n3"]
+
+
+def test_local_member_that_advertises_loopback_to_remote_peers(cluster):
+    cluster.hosts["n1"] = "127.0.0.1"
+    cluster.cut(["n1"], cluster.hosts)
+    assert causes(cluster.probe()) == ["bad-advertise-address n1"]

@@ -84,6 +84,7 @@ _BEFORE_TIME: Final = re.compile(
 _AFTER_TIME: Final = re.compile(
     rf"(?: [A-Z]{{3,4}}(?= \S+ \S+\[\d+\]:))? {_HOST} {_TAG}(?:\[\d+\])?:(?= |$)"  # syslog
     r"| (?:stdout|stderr) [FP] "  # CRI
+    r"|\s+\|(?=\s)"  # a table, as copied from Grafana
     rf"| (?!{_LEVEL})(?P<label>\w[\w./-]*) +(?={_LINE_START})"  # aws logs tail
 )
 _RFC5424: Final = re.compile(rf" {_HOST} {_TAG} \S+ \S+ (?:-|(?:\[[^\]]*\])+) ")

@@ -120,6 +120,9 @@ EXPORTS = {
     "cloudwatch query results": lambda rows: json.dumps(
         {"results": [[{"field": k, "value": v} for k, v in row.items()] for row in insights(rows)]}
     ),
+    "grafana table": lambda rows: "\n".join(
+        f'{t:%F %T} | {{host="{h}"}} {line}' for t, h, line in rows
+    ),
     "aws logs tail": lambda rows: "\n".join(f"{t.isoformat()} {h} {line}" for t, h, line in rows),
 }
 

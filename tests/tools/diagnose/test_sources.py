@@ -155,7 +155,7 @@ def test_an_oversized_member_is_rejected_before_it_is_read(save):
 
 def test_too_many_gossip_lines_with_one_timestamp_are_rejected(save, monkeypatch):
     monkeypatch.setattr(streams, "EVENTS_MAX", 5)
-    with pytest.raises(UsageError, match="input:12: more than 5 gossip lines have the same"):
+    with pytest.raises(UsageError, match="input:12: the logs exceed the limit of 5 gossip lines"):
         read_logs([save(DATA * 10)])
 
 

@@ -191,11 +191,15 @@ class Collector:
                 stream.records.pop()
         stream.records.append(record)
         if self._events > EVENTS_MAX:
-            self._events = self.window.shrink(self.streams, EVENTS_MAX * 2 // 3)
-        if self._events > EVENTS_MAX:
+            self._drop_oldest(number)
+
+    def _drop_oldest(self, number: int) -> None:
+        """Drop the oldest third of the events, or fail if their timestamps show no order."""
+        self._events = self.window.shrink(self.streams, EVENTS_MAX * 2 // 3)
+        if self._events > EVENTS_MAX * 5 // 6:
             raise UsageError(
-                f"{self._file}:{number}: more than {EVENTS_MAX:,} gossip lines have the same "
-                "timestamp or none; pass fewer lines"
+                f"{self._file}:{number}: the logs exceed the limit of {EVENTS_MAX:,} gossip lines, "
+                "and too many have the same timestamp or none; pass fewer lines"
             )
 
     def _add_message(

@@ -84,6 +84,9 @@ EXPORTS = {
     "splunk csv": lambda rows: table(
         ("_time", "host", "_raw"), [(iso(t), h, line) for t, h, line in rows]
     ),
+    "csv with a title": lambda rows: (
+        "Log export\n\n" + table((" Host ", " Message "), [(h, line) for _, h, line in rows])
+    ),
     "datadog csv": lambda rows: table(
         ("Date", "Host", "Service", "Content"),
         [(iso(t), h, "agent", line) for t, h, line in rows[::-1]],

@@ -83,7 +83,8 @@ def test_consul_debug_archive():
     diagnosis = diagnose(Path(__file__).with_name("archives") / "consul-debug.tar.gz")
     [log] = diagnosis.clusters[0].logs.logs
     assert (log.name, log.address, len(log.files)) == ("db-1", "127.0.0.11", 2)
-    assert [(one.cause, one.nodes) for one in diagnosis.findings] == [("crash", ("db-3",))]
+    events = diagnosis.clusters[0].logs.events
+    assert [event.subject for event in events if event.kind == "failed"] == ["db-3"]
 
 
 def test_nomad_debug_archive(save):

@@ -10,7 +10,7 @@ from itertools import chain, islice
 from typing import Final
 
 from swimnomad.scenario.logs.timestamps import match_timestamp
-from swimnomad.tools.diagnose.reading.scanning import GOSSIP, LINE_BYTES_MAX, decoded
+from swimnomad.tools.diagnose.reading.scanning import GOSSIP, decoded
 from swimnomad.tools.diagnose.reading.sources import DOCUMENT_BYTES_MAX, UnreadableFile
 
 Fields = dict[str, str]
@@ -37,7 +37,10 @@ _EXPORTED: Final = re.compile(
 )
 """Keys that only a log service writes. `lines.parse_line` reads other JSON lines directly."""
 _JSON_LINE: Final = re.compile(rb'\n\{".*\},?\r?\n')
-_HEADER: Final = re.compile(r'"?[\w@. -]+"?([,;\t])(?:"?[\w@.:/ -]*"?\1)*"?[\w@.:/ -]*"?')
+_HEADER: Final = re.compile(r'[\w@.:/" -]*([,;\t])(?:[\w@.:/" -]|\1)*')
+_HEADER_BYTES_MAX: Final = 64 << 10
+_TITLE_LINES_MAX: Final = 10
+"""Lines that are searched for the header of a CSV file, which may follow a title."""
 _SPACE: Final = re.compile(r"[\s\ufeff]*")
 _DECODER: Final = json.JSONDecoder(strict=False)
 
@@ -55,11 +58,12 @@ def as_log_lines(chunks: Iterator[bytes]) -> Iterator[bytes]:
         if not is_one_per_line:
             return _from_document(chunks)
         return map(_from_json_lines, chunks) if _EXPORTED.search(first) else chunks
-    header = decoded(first[:LINE_BYTES_MAX]).removeprefix("\ufeff")
-    if found := _HEADER.fullmatch(header):
-        columns = [name.lower() for name in next(csv.reader([header], delimiter=found[1]))]
-        if set(columns) & {*_TEXT, "msg"}:
-            return _in_chunks(_from_csv(chunks, columns, found[1]))
+    for number, line in enumerate(start.split(b"\n", _TITLE_LINES_MAX)[:-1], 1):
+        header = decoded(line[:_HEADER_BYTES_MAX]).strip("\ufeff\r")
+        if found := _HEADER.fullmatch(header):
+            columns = [name.strip(' "').lower() for name in header.split(found[1])]
+            if set(columns) & {*_TEXT, "msg"}:
+                return _in_chunks(_from_csv(chunks, number, columns, found[1]))
     return chunks
 
 
@@ -68,12 +72,13 @@ def _in_chunks(lines: Iterator[str]) -> Iterator[bytes]:
         yield "\n".join([*batch, ""]).encode(errors="replace")
 
 
-def _from_csv(chunks: Iterator[bytes], columns: list[str], delimiter: str) -> Iterator[str]:
+def _from_csv(
+    chunks: Iterator[bytes], header_line: int, columns: list[str], delimiter: str
+) -> Iterator[str]:
     lines = (decoded(line) for chunk in chunks for line in chunk.splitlines(keepends=True))
-    rows, number = csv.reader(lines, delimiter=delimiter), 1
+    yield from ("" for _ in islice(lines, header_line))
+    rows, number = csv.reader(lines, delimiter=delimiter, skipinitialspace=True), 0
     try:
-        next(rows)
-        yield ""
         for row in rows:
             entry: dict[str, object] = dict(zip(columns, row, strict=False))
             entry["labels"] = _values(str(entry.get("labels", "")))  # Grafana's are JSON.
@@ -81,7 +86,9 @@ def _from_csv(chunks: Iterator[bytes], columns: list[str], delimiter: str) -> It
             yield from [""] * (rows.line_num - number - 1)
             number = rows.line_num
     except csv.Error as error:
-        raise UnreadableFile(f"the CSV is damaged after line {number} ({error})") from None
+        raise UnreadableFile(
+            f"the CSV is damaged after line {header_line + number} ({error})"
+        ) from None
 
 
 def _from_json_lines(chunk: bytes) -> bytes:

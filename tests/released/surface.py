@@ -69,6 +69,8 @@ def python_name(dotted: str) -> dict[str, list[str]] | None:
     if value is None:
         return None
     members = []
+    if name in ("steps", "checks"):  # These are instances of builder classes.
+        value = type(value)
     if inspect.isclass(value):
         for member, found in inspect.getmembers(value):
             if inspect.isfunction(found):

@@ -6,6 +6,8 @@ import json
 import tarfile
 from collections.abc import AsyncIterator, Callable, Iterable
 from contextlib import AsyncExitStack, asynccontextmanager
+from datetime import UTC, datetime
+from operator import itemgetter
 from pathlib import Path
 from typing import Any
 
@@ -18,7 +20,7 @@ from swimnomad.live.storage.identity import client_ids
 from swimnomad.nomad.config.load import load_config
 from swimnomad.testing import local_cluster
 from tests.live.live_support import until
-from tests.released import FIRST, SECOND
+from tests.released import FIRST, SECOND, THIRD
 
 LIMIT = 60.0
 
@@ -115,10 +117,50 @@ async def test_servers_of_the_second_release_open_whole(tmp_path: Path) -> None:
                     assert versions == list(range(version, -1, -1))
 
 
+async def assert_holds_third_release(
+    http: AsyncClient, agent: LiveAgent, expected: dict[str, Any]
+) -> None:
+    for what in ("nodes", "jobs", "allocations"):
+        await assert_holds(http, agent, what, [{"ID": one} for one in expected[what]])
+    expiry = {one["AccessorID"]: one["ExpirationTime"] for one in expected["tokens"]}
+    now = datetime.now(UTC).isoformat()
+    valid = {accessor for accessor, end in expiry.items() if end is None or end > now}
+    tokens = await listed(http, agent, "acl/tokens", len(valid))
+    found = {one["AccessorID"]: one.get("ExpirationTime") for one in tokens}
+    assert valid <= found.keys()
+    assert found.items() <= expiry.items()
+
+
+@pytest.mark.live
+async def test_servers_of_the_third_release_open_whole(tmp_path: Path) -> None:
+    expected = unpack(THIRD, tmp_path)
+    settings = {"server.fake_jobs": True, "server.raft_protocol": 3}
+    with trio.fail_after(LIMIT):
+        async with (
+            client_with(expected["management_token"]) as http,
+            servers(tmp_path, "127.0.98", settings) as agents,
+        ):
+            for agent in agents:
+                await assert_holds_third_release(http, agent, expected)
+
+
+@pytest.mark.live
+async def test_backup_of_the_third_release_restores(tmp_path: Path) -> None:
+    expected, backup = unpack(THIRD, tmp_path), (THIRD / "backup.snap").read_bytes()
+    with trio.fail_after(LIMIT):
+        async with local_cluster(1, fake_jobs=True, acl={}) as cluster:
+            agent = cluster["s1"]
+            async with client_with(cluster.token()) as http:
+                answer = await http.put(f"{agent.http_url}/v1/operator/snapshot", content=backup)
+                assert answer.status_code == 200, answer.text
+            async with client_with(expected["management_token"]) as http:
+                await assert_holds_third_release(http, agent, expected)
+
+
 @pytest.mark.parametrize(
     ("release", "node_id"),
-    [(FIRST, lambda nodes: nodes[0]["ID"]), (SECOND, lambda nodes: nodes[0])],
-    ids=["1", "2"],
+    [(FIRST, lambda nodes: nodes[0]["ID"]), (SECOND, itemgetter(0)), (THIRD, itemgetter(0))],
+    ids=["1", "2", "3"],
 )
 def test_a_client_keeps_its_identity(
     release: Path, node_id: Callable[[list[Any]], str], tmp_path: Path

@@ -14,7 +14,7 @@ import pytest
 from swimnomad.journal.replay import replay
 from swimnomad.tools.report.reader import read_record
 from tests.cli.cli_support import CommandLine
-from tests.released import FIRST, SECOND
+from tests.released import FIRST, SECOND, THIRD
 from tests.tools.tune.formula_engine import FormulaEngine
 
 
@@ -33,8 +33,9 @@ def swimnomad(
         (FIRST / "journal.jsonl.gz", [42, 84, 0, 0]),
         (FIRST / "raft-journal.jsonl.gz", [45, 117, 148, 177]),
         (SECOND / "raft-journal.jsonl.gz", [45, 117, 161, 192]),
+        (THIRD / "raft-journal.jsonl.gz", [45, 117, 161, 192]),
     ],
-    ids=["1-gossip", "1-raft", "2-raft"],
+    ids=["1-gossip", "1-raft", "2-raft", "3-raft"],
 )
 def test_a_journal_replays_as_in_the_version_that_wrote_it(
     swimnomad: CommandLine, journal: Path, counts: list[int]
@@ -70,15 +71,18 @@ def test_a_difference_names_the_line_and_the_release(
     assert f"written by swimnomad 0.1.0 at commit {commit}" in outcome.out
 
 
-def test_a_record_opens_whole_and_renders(swimnomad: CommandLine) -> None:
-    data = gzip.decompress((SECOND / "record.jsonl.gz").read_bytes())
+@pytest.mark.parametrize(("release", "scenario"), [(SECOND, "leader-frozen"), (THIRD, "raft")])
+def test_a_record_opens_whole_and_renders(
+    swimnomad: CommandLine, release: Path, scenario: str
+) -> None:
+    data = gzip.decompress((release / "record.jsonl.gz").read_bytes())
     Path("record.jsonl").write_bytes(data)
     record = read_record(Path("record.jsonl"))
-    assert record.header.scenario == "leader-frozen"
+    assert record.header.scenario == scenario
     assert record.ending is not None
     assert len(record.lines) == len(data.splitlines()) - 2  # all but the header and the ending
     assert swimnomad("report", "record.jsonl", "-o", "page.html").status == 0
-    assert "leader-frozen" in Path("page.html").read_text()
+    assert scenario in Path("page.html").read_text()
 
 
 def field_paths(value: object, path: str = "") -> Iterator[str]:
@@ -99,19 +103,40 @@ def lost_fields(released: Path, today: object) -> set[str]:
 def test_run_keeps_its_fields(swimnomad: CommandLine) -> None:
     outcome = swimnomad("run", str(SECOND / "raft.yaml"), "--seed", "7", "--json", "-")
     assert outcome.status == 0, outcome
-    for release in (FIRST, SECOND):
+    for release in (FIRST, SECOND, THIRD):
         assert lost_fields(release / "result.json", outcome.json()) == set()
+
+
+def test_seed_gives_the_result_of_the_third_release(swimnomad: CommandLine) -> None:
+    released = json.loads((THIRD / "result.json").read_text())
+    today = swimnomad("run", str(SECOND / "raft.yaml"), "--seed", "7", "--json", "-").json()
+    for field in ("cluster_seconds", "detection", "messages", "bytes"):
+        assert today[field] == released[field]
+
+
+def test_files_written_by_diagnose_and_measure_still_run(swimnomad: CommandLine) -> None:
+    assert swimnomad("run", str(THIRD / "incident.yaml"), "--json", "-").json()["flaps"] > 0
+    Path("network.yaml").write_bytes((THIRD / "network.yaml").read_bytes())
+    Path("stalls.yaml").write_text("network: network.yaml\nduration: 20s")
+    assert swimnomad("run", "stalls.yaml").status == 0
+
+
+def test_diagnose_keeps_its_fields(swimnomad: CommandLine) -> None:
+    logs = THIRD.parents[1] / "tools" / "diagnose" / "incidents" / "consul-freeze-debug.tar.gz"
+    today = swimnomad("diagnose", str(logs), "--scenario", "incident.yaml", "--json", "-").json()
+    assert lost_fields(THIRD / "diagnose.json", today) == set()
 
 
 def test_sweep_keeps_its_fields_and_columns(swimnomad: CommandLine) -> None:
     grid = ("--set", "cluster.overrides.probe_interval=500ms,1s", "--seeds", "1..3", "--jobs", "1")
     outcome = swimnomad("sweep", "kill-one", *grid, "--json", "-", "--csv", "sweep.csv")
-    assert lost_fields(SECOND / "sweep.json", outcome.json()) == set()
-    released, today = (
-        set(file.read_text().splitlines()[0].split(","))
-        for file in (SECOND / "sweep.csv", Path("sweep.csv"))
-    )
-    assert released <= today
+    for release in (SECOND, THIRD):
+        assert lost_fields(release / "sweep.json", outcome.json()) == set()
+        released, today = (
+            set(file.read_text().splitlines()[0].split(","))
+            for file in (release / "sweep.csv", Path("sweep.csv"))
+        )
+        assert released <= today
 
 
 def test_tune_keeps_its_fields(swimnomad: CommandLine, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -122,4 +147,5 @@ def test_tune_keeps_its_fields(swimnomad: CommandLine, monkeypatch: pytest.Monke
     network = ("--latency", "1ms", "--loss", "0.3%")
     targets = ("--detect-within", "15s", "--false-verdicts", "1/month")
     outcome = swimnomad("tune", "--members", "3", *network, *targets, "--json", "-")
-    assert lost_fields(SECOND / "tune.json", outcome.json()) == set()
+    for release in (SECOND, THIRD):
+        assert lost_fields(release / "tune.json", outcome.json()) == set()

@@ -7,11 +7,11 @@ from pathlib import Path
 
 import pytest
 
-from tests.released import FIRST, SECOND, surface
+from tests.released import FIRST, SECOND, THIRD, surface
 
 
-@pytest.mark.parametrize("release", [FIRST, SECOND], ids=["1", "2"])
-def test_everything_that_could_be_called_can_be_called(release: Path) -> None:
+@pytest.mark.parametrize("release", [FIRST, SECOND, THIRD], ids=["1", "2", "3"])
+def test_released_names_still_exist(release: Path) -> None:
     old = json.loads((release / "surface.json").read_text())
     gone = [
         *missing("command", old["commands"], surface.commands()),
@@ -24,13 +24,20 @@ def test_everything_that_could_be_called_can_be_called(release: Path) -> None:
     assert not gone
 
 
+def is_compatible(released: str, today: str) -> bool:
+    """Return whether two names are equal, or a method has only gained parameters at the end."""
+    start = released.removesuffix(")").removesuffix(", options")
+    return today == released or ("(" in released and today.startswith(f"{start}, "))
+
+
 def missing(kind: str, old: dict[str, list[str]], now: dict[str, list[str]]) -> list[str]:
-    """What is gone of named lists."""
+    """Return the lists, and the entries of lists, that no longer exist."""
     return [
         *(f"{kind} {name}" for name in old.keys() - now.keys()),
         *(
             f"{kind} {name}: {word}"
             for name in old.keys() & now.keys()
-            for word in set(old[name]) - set(now[name])
+            for word in old[name]
+            if not any(is_compatible(word, one) for one in now[name])
         ),
     ]

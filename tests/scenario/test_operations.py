@@ -202,7 +202,7 @@ def test_slow_leader_disk_needs_a_multiplier_of_five(multiplier, changes):
 
 @pytest.mark.parametrize(
     "name",
-    ["zone-with-servers", "slow-leader-disk", "encryption-rollout", "encryption-step-skipped"],
+    ["zone-with-servers", "slow-leader-disk", "encryption-rollout", "mimir-rollout"],
 )
 def test_operator_scenarios_have_at_most_15_lines(name):
     lines = (SCENARIOS / f"{name}.yaml").read_text().splitlines()

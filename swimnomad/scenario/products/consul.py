@@ -135,7 +135,7 @@ _JOINING = Joining(
 
 _LOGS = LogFormat(
     marks=r"agent\.(?:server|client)|Consul agent|[ /]consul(?:\[\d+\]:|\])"
-    r"|\] consul(?:\.\w+)?: |:830[01]\b",
+    r"|\] consul(?:\.\w+)?: |:830[01]\b|agent: \([LW]AN\) ",
     starting="Starting Consul agent",
     started="started state syncer",
     stopping=f"{SIGNALLED}|Graceful shutdown disabled",

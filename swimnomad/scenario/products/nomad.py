@@ -110,7 +110,7 @@ _JOINING = Joining(
 
 _LOGS = LogFormat(
     marks=r'\] +(?:\S+\.go:\d+: )?nomad[.:]|"@module": ?"nomad|Nomad agent|\.global\b|:464[78]\b'
-    r"|\] +client(?:\.rpc)?: ",
+    r"|[ /]nomad(?:\[\d+\]:|\])|\] +client(?:\.rpc)?: ",
     starting="Starting Nomad agent",
     stopping=SIGNALLED,
 )

@@ -20,7 +20,7 @@ SEEDS = range(1, 4)
 LARGE = (
     *("churn", "detached-node", "detached-node-without-lifeguard", "flip-flop"),
     *("leader-killed", "one-lossy-node", "power-cuts", "zone-with-servers"),
-    *("encryption-rollout", "encryption-step-skipped", "slow-leader-disk"),
+    *("encryption-rollout", "encryption-step-skipped", "slow-leader-disk", "mimir-rollout"),
 )
 """Scenarios of many nodes or long stories, which take a second or more: they get one seed here."""
 UPSTREAM_BUGS = ("mass-restart", "prune-the-living", "stale-alive")

@@ -32,6 +32,7 @@ nav:
   - Tutorial: tutorial.md
   - How-to guides:
       - how-to/diagnose.md
+      - how-to/probe.md
       - how-to/rolling-restart.md
       - how-to/sweeps.md
       - how-to/tuning.md
@@ -72,6 +73,7 @@ nav:
       - reference/networks.md
       - reference/diagnose.md
       - reference/log-messages.md
+      - reference/probe.md
       - reference/results.md
       - reference/reports.md
       - reference/output-files.md

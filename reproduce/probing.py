@@ -1,7 +1,8 @@
 """Measure whether `probe` disturbs a cluster, and how long it takes. Needs network namespaces.
 
-python -m reproduce.probing quiet --minutes 10   all five products at once: healthy, then 2% loss
-python -m reproduce.probing speed                10 members of each product, and 300 of our own
+python -m reproduce.probing quiet   ten minutes on each product, beside a cluster that is not probed
+python -m reproduce.probing loss    ten minutes and ten single rounds on each, with 2% loss
+python -m reproduce.probing speed   10 members of each product, and 300 of our own
 """
 
 from __future__ import annotations
@@ -11,11 +12,13 @@ import re
 import subprocess
 import sys
 import time  # noqa: TID251 - real programs
+from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 
 import swimnomad
 from reproduce.testbed import PROGRAMS, Testbed, run_isolated
+from swimnomad.tools.diagnose.descriptions import blame
 
 _SIZE = 5
 _SETTLE = 30.0
@@ -23,7 +26,7 @@ _SETTLE = 30.0
 _WARNING = re.compile(r"\[(?:WARN|ERR)|level=(?:warn|error)")
 
 
-def quiet(product: str, seconds: float, loss: int) -> str:
+def observe(product: str, seconds: float, loss: int, is_probed: bool) -> str:
     """Probe a cluster that loses this percentage of all packets, and describe what changed."""
     bed = Testbed(product, _SIZE)
     bed.form(_SIZE)
@@ -31,23 +34,21 @@ def quiet(product: str, seconds: float, loss: int) -> str:
     views = [bed.view(host) for host in range(_SIZE)]
     sizes = [bed.log(host).stat().st_size for host in range(_SIZE)]
     bed.drop(*[f"numgen random mod 100 < {loss}"] * bool(loss))
-    result = swimnomad.probe(bed.hosts[0], product=product, duration=seconds)
-    singles = [swimnomad.probe(bed.hosts[0], product=product) for _ in range(10 * bool(loss))]
+    durations = [seconds, *[0] * (10 if loss else 0)] if is_probed else []
+    results = [swimnomad.probe(bed.hosts[0], product=product, duration=one) for one in durations]
+    time.sleep(0 if is_probed else seconds)
     bed.drop()
     changed = sum(bed.view(host) != view for host, view in enumerate(views))
     logs = (bed.log(host).read_bytes()[size:].decode() for host, size in enumerate(sizes))
     warnings = [line for log in logs for line in log.splitlines() if _WARNING.search(line)]
-    broken = sum(link.status == "broken" for one in (result, *singles) for link in one.links)
-    return "\n  ".join(
-        [
-            f"{product}, {loss}% loss: {changed} of {_SIZE} lists changed (with incarnations), "
-            f"{len(warnings)} warnings logged, {broken} links called broken",
-            *(f"{one.cause}: {one.summary}" for one in result.findings),
-            *(f"one round: {one.cause} {one.nodes}" for each in singles for one in each.findings),
-            *result.notes,
-            *warnings[:5],
-        ]
+    broken = sum(link.status == "broken" for one in results for link in one.links)
+    found = Counter(blame(one.cause, one.nodes) for each in results for one in each.findings)
+    summary = (
+        f"{product}, {'probed' if is_probed else 'not probed'}: {changed} of {_SIZE} lists changed "
+        f"(with incarnations), {len(warnings)} warnings logged, {broken} links called broken, "
+        f"findings: {dict(found)}"
     )
+    return "\n  ".join([summary, *warnings[:5]])
 
 
 def speed(product: str, size: int) -> str:
@@ -78,7 +79,7 @@ def speed(product: str, size: int) -> str:
 def main() -> None:
     """Run the experiment that the command line names."""
     parser = argparse.ArgumentParser(prog="python -m reproduce.probing")
-    parser.add_argument("experiment", choices=("quiet", "speed"))
+    parser.add_argument("experiment", choices=("quiet", "loss", "speed"))
     parser.add_argument("products", nargs="*", metavar="PRODUCT")
     parser.add_argument("--minutes", type=float, default=10)
     given = parser.parse_args()
@@ -86,14 +87,13 @@ def main() -> None:
         for product in given.products or (*PROGRAMS, "swimnomad"):
             print(run_isolated(speed, product, 300 if product == "swimnomad" else 10), flush=True)
         return
-    products = given.products or PROGRAMS
-    with ThreadPoolExecutor(len(products)) as pool:
-        for loss in (0, 2):
-            runs = [
-                pool.submit(run_isolated, quiet, one, 60 * given.minutes, loss) for one in products
-            ]
-            for run in runs:
-                print(run.result(), flush=True)
+    # On a busy machine, programs also log warnings when they are left alone.
+    variants = [(2, True)] if given.experiment == "loss" else [(0, True), (0, False)]
+    runs = [
+        (one, 60 * given.minutes, *how) for one in given.products or PROGRAMS for how in variants
+    ]
+    with ThreadPoolExecutor(len(runs)) as pool:
+        print(*pool.map(lambda run: run_isolated(observe, *run), runs), sep="\n")
 
 
 if __name__ == "__main__":

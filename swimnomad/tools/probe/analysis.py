@@ -30,6 +30,9 @@ from swimnomad.tools.probe.survey import (
 )
 
 _US: Final = "this machine"
+_UNASKED: Final = "No peer could say whether it reaches it"
+_TCP_LOSS: Final = 0.1
+"""The rate of failed round trips above which two failed connections may be chance."""
 
 
 class Analysis:
@@ -59,7 +62,8 @@ class Analysis:
         self.cut = {name for pair in self.states for name in pair} - self._reached
         self._blamed: set[str] = set()
         self._gone: list[tuple[Node, str]] = []
-        self._only_for_us: dict[str, list[str]] = defaultdict(list)
+        self._noted: dict[tuple[str, str], list[str]] = defaultdict(list)
+        """The nodes that we cannot reach, by problem and by what is known from their peers."""
         self._has_replies = any(map(survey.answers, survey.nodes))
         self._has_lists = any(node.view for node in survey.nodes)
 
@@ -116,10 +120,12 @@ class Analysis:
         members = survey.members.values()
         if node.name in self._reached and reply:
             problem = "answers no ping" if reply.kind == "ok" else reply_text(reply)
-            self._only_for_us[problem].append(node.title)
+            self._noted[problem, "Its peers reach it"].append(node.title)
         elif problem := self._advertise_problem(node):
             seen += [(str(one), f"lists {node.title}") for one in sorted(node.listed_by)]
-            self._add("advertise", names, seen, address=node.address, problem=problem)
+            is_sure = node.name in self.cut or not node.found_at or node.is_forbidden
+            case = "advertise" if is_sure else "advertise-from-here"
+            self._add(case, names, seen, address=node.address, problem=problem)
         elif reply is None or (node.name and node.excluded and node.name not in self.cut):
             return
         elif node.is_replaced:
@@ -135,7 +141,7 @@ class Analysis:
         elif node.name in self.cut:
             self._add("no-udp" if survey.product.packets == "udp" else "no-acks", names, seen)
         elif self._has_replies and not node.is_alias:
-            self.notes.append(f"{node.title} answers over TCP, but no ping from this machine.")
+            self._noted["answers no ping", _UNASKED].append(node.title)
 
     def _is_lone_loopback(self, node: Node) -> bool:
         """Return whether a member on this machine advertises loopback to peers elsewhere."""
@@ -169,7 +175,7 @@ class Analysis:
             if node.entry and node.entry.state != NodeState.ALIVE:
                 problem += "; it is suspected or marked failed"
             elif node.name not in self.cut and not node.given:
-                self.notes.append(f"{problem}. No peer could be asked whether it is up.")
+                self._noted[reply_text(reply), _UNASKED].append(node.title)
                 return
             if kind in ("timeout", "unreachable"):
                 self._gone.append((node, problem))
@@ -199,7 +205,9 @@ class Analysis:
         """Report that no ping at all was answered, which leaves the links untested."""
         survey = self.survey
         seen = [one for node in survey.nodes[:EVIDENCE_MAX] for one in self._seen_of(node)]
-        if self._has_lists and not self._has_replies:
+        if survey.is_out_of_reach and self._has_lists:
+            self._add("out-of-reach", (), seen)
+        elif self._has_lists and not self._has_replies:
             case = f"no-replies-{survey.product.packets}"
             self._add(case, (), seen, address=survey.reply_address)
 
@@ -258,6 +266,8 @@ class Analysis:
         nodes = [node for node in self.survey.nodes if self.survey.answers(node)]
         # Loss, stalls and a low MTU break TCP too.
         explained = {*self.stalls, *(name for loss in self.losses for name in loss.nodes)}
+        if self.losses[-1].nacks > _TCP_LOSS * self.losses[-1].answered > 1:
+            explained |= {node.name for node in nodes if node.tcp in ("timeout", "silent")}
         failed = {
             node: node.reply
             for node in nodes
@@ -278,6 +288,7 @@ class Analysis:
         # A low MTU or blocked TCP may be why a list is stale, but the user must know that it is.
         faults = (one for one in self.findings if one.cause not in ("mtu", "tcp-blocked"))
         known = {name for finding in faults for name in finding.nodes}
+        known |= {str(node.found_at) for node in self.survey.nodes if node.found_at}
         lists = {
             node: (live_members(node.view), live_members(node.earlier))
             for node in self.survey.nodes
@@ -324,14 +335,14 @@ class Analysis:
 
     def _note_coverage(self) -> None:
         members = self.survey.members
-        for problem, titles in self._only_for_us.items():
+        for (problem, peers), titles in self._noted.items():
             subject = f"each of {abbreviated(titles, 4)}" if titles[1:] else titles[0]
-            self.notes.append(f"From this machine only, {subject} {problem}. Its peers reach it.")
+            self.notes.append(f"From this machine, {subject} {problem}. {peers}.")
         if self._own_stalls:
             self.notes.append(
-                f"This machine lost contact with {abbreviated(ordered(self._own_stalls))} for a "
-                "while, but with all at once or while peers reached them. That suggests its own "
-                "network or CPU."
+                f"Pings to {abbreviated(ordered(self._own_stalls))} went unanswered for a while, "
+                "but so did those to the other members, or peers still got answers. That suggests "
+                "this machine's own network or CPU."
             )
         skipped = defaultdict(set)
         for node in members.values():

@@ -190,7 +190,12 @@ class _Prober:
         listing = set(self._rng.sample(peers, min(len(peers), _ENTRIES_MAX // (len(peers) + 1))))
         await _each(lambda node: self._read(node, wants_list=node in listing), peers)
         self._progress("pinging members")
-        await _each(self._ping, self._contacted())
+        # If no reply can get back, each ping blocks a dskit writer. So try a few members first.
+        nodes = sorted(self._contacted(), key=lambda node: node.tcp != "ok")
+        few = nodes[:_FOLLOW_UPS] if survey.product.packets == "tcp" else nodes
+        await _each(self._ping, few)
+        if any(map(survey.answers, few)):
+            await _each(self._ping, nodes[len(few) :])
         self._progress("testing links")
         async with trio.open_nursery() as nursery:
             nursery.start_soon(self._test_links)
@@ -198,7 +203,8 @@ class _Prober:
                 await _each(self._find_largest, filter(survey.answers, self._contacted()))
         self._progress("confirming")
         await self._look_again(listing)
-        await self._find_misplaced()
+        if survey.rounds == 1:
+            await self._find_misplaced()
 
     async def _ping(self, node: Node) -> None:
         # A member logs an error for each packet that it rejects.
@@ -271,7 +277,9 @@ class _Prober:
         lists = {frozenset(live_members(node.view)) for node in nodes if node.view}
 
         async def read(node: Node) -> None:
-            is_failed = node.tcp in NO_ANSWER
+            is_failed = node.tcp in NO_ANSWER or bool(
+                node.name and node.tcp in ("closed", "unknown")
+            )
             if node.view and len(lists) > 1:
                 await trio.sleep(_SETTLE)
             if is_failed or (node.view and (len(lists) > 1 or node.name in cut)):
@@ -282,20 +290,21 @@ class _Prober:
 
         async with trio.open_nursery() as nursery:
             nursery.start_soon(_each, read, nodes)
-            await _each(
-                self._ping,
-                [one for one in nodes if one.name in cut or (one.name and not survey.answers(one))],
-            )
+            if survey.links:
+                doubted = (one for one in nodes if one.name in cut or not survey.answers(one))
+                await _each(self._ping, [one for one in doubted if one.name])
 
     async def _find_misplaced(self) -> None:
         """Check whether a given address belongs to a member that advertises another one."""
         survey = self._survey
-        for seed in (one for one in survey.seeds if one.is_alias):
+        working = {name for pair, works in survey.link_states().items() if works for name in pair}
+        for seed in (one for one in survey.seeds if one.is_alias and not survey.is_out_of_reach):
             lost = [
                 node
                 for node in survey.members.values()
-                if node.name in seed.view and not (survey.answers(node) or node.found_at)
-                if node.is_forbidden or not node.excluded
+                if node.name in seed.view and node.name not in working
+                if node.is_forbidden or node.tcp in NO_ANSWER
+                if not survey.answers(node)
             ]
             # A member logs a warning for each ping with another's name.
             for node in lost[:_FOLLOW_UPS]:

@@ -99,6 +99,8 @@ def read_request(
         raise UsageError(f"expected at most {ADDRESSES_MAX} addresses, got {len(given)}")
     if not 0 <= duration <= DURATION_MAX:
         raise UsageError(f"the duration must be at most 1h, got {duration:g}s")
+    if known is None and any(":" not in text for text in given):
+        notes.append(f"Assumed port {port}; for another, give it or the product.")
     label = _last(documents, joining.label_at) if label is None else label
     label_bytes(label)
     return Request(

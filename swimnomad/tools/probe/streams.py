@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import os
 import ssl
 from contextlib import suppress
@@ -31,7 +32,7 @@ EMPTY_STATE: Final = PushPull(is_join=False, nodes=())
 TIMEOUT: Final = 2.0
 """Seconds to connect, and to wait for the next bytes. It covers one retransmitted SYN."""
 REPLY_TIME: Final = 20.0
-"""Seconds for a whole reply, including its decoding."""
+"""Seconds to receive a whole reply."""
 MEMBERS_MAX: Final = 10_000
 TEXT_MAX: Final = 200
 """Characters kept of a name or error message."""
@@ -80,7 +81,7 @@ async def ask(
         return Reply("unreachable", os.strerror(error.errno or 0))
     reader, first = codec.reader(dialer=True), b""
     try:
-        with stream.socket, trio.fail_after(REPLY_TIME):
+        with stream.socket, trio.fail_after(REPLY_TIME) as limit:
             await stream.send_all(_DSKIT_STREAM * is_dskit + codec.pack(message, dialer=True))
             while True:
                 with trio.fail_after(TIMEOUT):
@@ -89,7 +90,10 @@ async def ask(
                     break
                 first = first or chunk[:1]
                 # Decompressing a large state takes seconds, in which pings would time out.
+                # That time is ours, and the size limits bound it.
+                left, limit.deadline = limit.deadline - trio.current_time(), math.inf
                 found = await trio.to_thread.run_sync(reader.feed, chunk, abandon_on_cancel=True)
+                limit.deadline = trio.current_time() + left
                 if found is not None:
                     return reply_of(found)
     except trio.TooSlowError:

@@ -201,6 +201,14 @@ class Survey(msgspec.Struct):
         """The given addresses and the members, each once."""
         return list(dict.fromkeys([*self.seeds, *self.members.values()]))
 
+    @property
+    def is_out_of_reach(self) -> bool:
+        """Whether there are several members, and none answers us at its advertised address."""
+        tried = [node for node in self.members.values() if not node.excluded]
+        return len(tried) > 1 and all(
+            one.tcp in NO_ANSWER and not self.answers(one) for one in tried
+        )
+
     def answers(self, node: Node) -> bool:
         """Return whether a node acknowledged one of our latest pings."""
         return count(node.pings[-self.pace.tries :], "ack") > 0

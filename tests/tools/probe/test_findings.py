@@ -27,7 +27,8 @@ def test_node_that_only_this_machine_cannot_reach_is_a_note(cluster):
     cluster.cut([US], ["n3"])
     result = cluster.probe()
     assert causes(result) == []
-    assert result.notes[0].startswith("From this machine only, n3")
+    assert result.notes[0].startswith("From this machine, n3")
+    assert result.notes[0].endswith("Its peers reach it.")
 
 
 def test_one_lost_packet_is_no_finding(cluster):
@@ -120,6 +121,8 @@ def test_lists_must_differ_twice_for_a_split_view(cluster):
 def test_wrong_advertise_address_is_confirmed_at_the_given_address(cluster):
     cluster.advertised["n2"] = "198.19.0.2"
     assert causes(cluster.probe("n2")) == ["bad-advertise-address n2"]
+    cluster.lists["n2"] = ["n1", "n2"]
+    assert causes(cluster.probe("n1", "n2")) == ["bad-advertise-address n2"]
     [finding] = cluster.probe("n1").findings
     assert (finding.cause, finding.alternatives[0].cause) == (
         "unresponsive",
@@ -188,3 +191,17 @@ def test_local_member_that_advertises_loopback_to_remote_peers(cluster):
     cluster.hosts["n1"] = "127.0.0.1"
     cluster.cut(["n1"], cluster.hosts)
     assert causes(cluster.probe()) == ["bad-advertise-address n1"]
+
+
+def test_port_forward_blames_no_member(cluster):
+    cluster.advertised = {
+        name: host.replace("198.18", "198.19") for name, host in cluster.hosts.items()
+    }
+    assert causes(cluster.probe()) == ["join-failed"]
+
+
+def test_dskit_stops_pinging_if_no_reply_gets_back(cluster):
+    cluster.loss = lambda source, target: target == US
+    result = cluster.probe(product="dskit")
+    assert causes(result) == ["tcp-blocked"]
+    assert [one.pings for one in result.members] == [3, 3, 3, 0, 0]

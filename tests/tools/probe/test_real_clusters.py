@@ -6,6 +6,7 @@ The functions without `test_` run inside the sandbox, on the router between the 
 import json
 import signal
 import subprocess
+from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
@@ -13,15 +14,12 @@ import pytest
 import swimnomad
 from reproduce.testbed import PROGRAMS, Testbed, run_isolated
 from swimnomad.live.hosts.network import ROUTER
+from tests.tools.probe.fake_cluster import causes
 
 pytestmark = [pytest.mark.live, pytest.mark.long, pytest.mark.needs("namespaces", "ip", "nft")]
 
 KEY = "cg8StVXbQJ0gPvMd9o7yrg=="
 OTHER_KEY = "HvY8ubRZMgafUOWvrOadwQ=="
-
-
-def causes(result):
-    return [" ".join([finding.cause, *finding.nodes]) for finding in result.findings]
 
 
 def probe(bed, *addresses, key=None, **options):
@@ -95,6 +93,7 @@ def node_faults():
     found.append(causes(probe(bed)))
     bed.processes[2].kill()
     bed.processes[2].wait()
+    bed.drop("ip saddr {{ {0}, {1} }} ip daddr {2}")  # Otherwise Serf's reconnect would merge them.
     bed.start(2, seed=2, name="stranger")
     return [*found, causes(probe(bed))]
 
@@ -143,15 +142,16 @@ def test_explains_why_this_machine_cannot_join():
 def key_and_label():
     # No real program here has both a key and a label, so these members are our own.
     bed = Testbed("serf", 1, KEY, "blue")
-    options = {"keys": [KEY], "label": "blue"}
-    with (
-        swimnomad.join(name="a", bind="127.0.0.1:7946", **options),
-        swimnomad.join(["127.0.0.1"], name="b", bind="127.0.0.2:7946", **options),
-        swimnomad.join(["127.0.0.1", "127.0.0.2"], name="c", bind="127.0.0.3:7946", **options),
-    ):
-        results = [probe(bed, "127.0.0.3", **one) for one in ({"label": "red"}, {"key": OTHER_KEY})]
-        bed.drop("ip saddr 127.0.0.1 ip daddr 127.0.0.2 udp sport 7946 udp dport 7946")
-        return [causes(one) for one in (*results, probe(bed, "127.0.0.3"))]
+    members, seeds = ExitStack(), []  # They end with the sandbox; a graceful leave is slow.
+    for number, name in enumerate("abc", 1):
+        address = f"127.0.0.{number}:7946"
+        members.enter_context(
+            swimnomad.join(seeds, name=name, bind=address, keys=[KEY], label="blue")
+        )
+        seeds.append(address)
+    results = [probe(bed, "127.0.0.3", **one) for one in ({"label": "red"}, {"key": OTHER_KEY})]
+    bed.drop("ip saddr 127.0.0.1 ip daddr 127.0.0.2 udp sport 7946 udp dport 7946")
+    return [causes(one) for one in (*results, probe(bed, "127.0.0.3"))]
 
 
 def test_probes_a_cluster_with_both_a_key_and_a_label():

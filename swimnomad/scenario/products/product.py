@@ -29,8 +29,8 @@ Profile = Literal["lan", "wan", "local", "nomad", "paper"]
 
 WITHOUT_RECONNECT: Mapping[str, object] = {"reconnect_interval": 0.0}
 """The defaults of a product that uses memberlist without Serf's reconnect loop."""
-_WITHOUT_SERF: Mapping[str, object] = {"intents_max": 0, "leave_propagate_delay": 0.0}
-"""The settings with which a simulated node leaves, and sees others leave, as memberlist does."""
+_WITHOUT_SERF: Mapping[str, object] = {"intents_max": 0}
+"""The setting with which a simulated node recognises a graceful leave as memberlist does."""
 
 
 class Product(Value, frozen=True, kw_only=True, eq=False):

@@ -34,6 +34,10 @@ RETRANSMISSIONS_MAX = 8
 """How often Linux retransmits the data of a closed socket (`tcp_orphan_retries`)."""
 KERNEL_DIAL_TIMEOUT = SYN_TIMEOUT * (2**DIAL_ATTEMPTS_MAX - 1)
 """Seconds after which Linux gives up a dial."""
+SLOW_DIAL = 0.1
+"""Fraction of the acquire timeout from which dials can make a packet wait noticeably."""
+SLOW_DIAL_MEMORY = 30.0
+"""Seconds after any node's last slow dial for which heartbeats are simulated."""
 
 
 class TcpSettings(Value, frozen=True, kw_only=True):
@@ -111,6 +115,7 @@ class TcpPackets:
         self._network = network
         self._schedule = network.schedule
         self._processes: dict[str, _Process] = {}
+        self._last_slow_dial = -math.inf
 
     def start(self, name: str, settings: TcpSettings, swim: SwimNode | None = None) -> None:
         """Give a booting node its writers. Ring heartbeats go to the members of `swim`."""
@@ -131,10 +136,13 @@ class TcpPackets:
         number = 0 if log is None else log.note(now, sender.address, to, data, None, "datagram")
         # A sender outside the cluster, as in a flood, always has an idle writer.
         process = self._processes.get(sender.name) or _Process(TcpSettings(), None, now)
-        if process.swim is not None and process.swim.config.gossip_interval:
+        timeout, handshake = process.settings.dial_timeout, self._handshake(sender, to)
+        if handshake > SLOW_DIAL * process.settings.acquire_writer_timeout:
+            self._last_slow_dial = now
+        is_slow = now < self._last_slow_dial + SLOW_DIAL_MEMORY
+        if is_slow and process.swim is not None and process.swim.config.gossip_interval:
             self._send_heartbeats(sender, process, process.swim)
             process.transmits_left = max(process.transmits_left - 1, 0)  # They also piggyback.
-        timeout, handshake = process.settings.dial_timeout, self._handshake(sender, to)
         start = process.acquire(now, min(handshake, timeout))
         if start is None:
             self._network.lose(sender.name, "writer", to)

@@ -45,8 +45,6 @@ class Experiment:
     measures: Mapping[str, Measure]
     settings: Mapping[str, object] = field(default_factory=dict)
     """Settings that differ from dskit's defaults."""
-    is_staggered: bool = True
-    """Whether the real nodes start at random times, or all within a second."""
 
 
 def _pause(seconds: int) -> Experiment:
@@ -54,7 +52,7 @@ def _pause(seconds: int) -> Experiment:
         f"pause of {seconds} s",
         f"steps: [{{at: 10s, pause: node-3}}, {{at: {10 + seconds}s, resume: node-3}}]\n"
         f"duration: {20 + seconds}s",
-        {"marked failed": lambda result, _: result.flaps > 0},
+        _FLAPS,
     )
 
 
@@ -64,12 +62,15 @@ def _within_sides(_: Result, probes: FailedProbes) -> int:
 
 _KILL = "steps: [{at: 10s, kill: node-3, id: crash}]\nexpect: [{detected: , within: 3m, of: crash}]"
 _LOSS = "steps: [{at: 10s, loss: {rate: 20%, transport: both}}]\nduration: 130s"
+_LATENCY = "steps: [{at: 10s, latency: {delay: 260ms}}]\nduration: 130s"
 _PARTITION = f"""
 steps:
   - {{at: 10s, partition: {{side: [{", ".join(MINORITY)}]}}, id: cut}}
   - {{at: 130s, heal: cut, id: healed}}
 expect: [{{converged: , within: 100s, of: healed}}]
 """
+_ROLLOUT = "steps: [{at: 10s, rolling: {wait: converged, steps: [leave: each, restart: each]}}]"
+_FLAPS: dict[str, Measure] = {"marked failed": lambda result, _: result.flaps > 0}
 _DETECTION: dict[str, Measure] = {
     "until all peers know (s)": lambda result, _: round(result.detection.max_s or 0.0, 1)
 }
@@ -92,12 +93,12 @@ EXPERIMENTS = {
     "long-pause": _pause(60),
     "loss": Experiment("20% loss for 120 s", _LOSS, _PROBES),
     "loss-writers": Experiment("… with 100 writers", _LOSS, _PROBES, _MANY_WRITERS),
-    "loss-mimir": Experiment("… with Mimir's timeouts and writers", _LOSS, _PROBES, _MIMIR),
+    "loss-mimir": Experiment("… with Mimir's settings", _LOSS, _PROBES, _MIMIR),
+    "latency": Experiment("520 ms round trips for 120 s", _LATENCY, _PROBES | _FLAPS),
+    "latency-mimir": Experiment("… with Mimir's settings", _LATENCY, _PROBES | _FLAPS, _MIMIR),
     "partition": Experiment("partition of 4 and 2 for 120 s", _PARTITION, _SPLIT),
     "partition-writers": Experiment("… with 100 writers", _PARTITION, _SPLIT, _MANY_WRITERS),
-    "partition-together": Experiment(
-        "… with 3 writers, all started within 1 s", _PARTITION, _SPLIT, is_staggered=False
-    ),
+    "rollout": Experiment("graceful rolling restart", _ROLLOUT, _FLAPS),
 }
 
 
@@ -105,10 +106,9 @@ def _real_program(experiment: Experiment) -> dict[str, object]:
     """Return the example program with the experiment's settings."""
     command = yaml.safe_load(PROGRAM.read_text(encoding="utf-8"))["command"]
     flags = [f"-memberlist.{k.replace('_', '-')}={v}" for k, v in experiment.settings.items()]
-    delay = RANDOM_DELAY if experiment.is_staggered else []
     # Following the log takes a fraction of the CPU time that polling does.
     members = {"log": {"alive": r"member_up=(\S+)", "failed": r"member_down=(\S+)"}}
-    return {"command": [*delay, *command, *flags, "-log-members"], "members": members}
+    return {"command": [*RANDOM_DELAY, *command, *flags, "-log-members"], "members": members}
 
 
 def measure(experiment: Experiment, on: str, seed: int = 1) -> Figures:
@@ -164,7 +164,7 @@ def main(arguments: Sequence[str] | None = None) -> None:
     parser = argparse.ArgumentParser(prog="python -m reproduce.real_dskit", description=__doc__)
     parser.add_argument("names", nargs="*", help=f"experiments: {', '.join(EXPERIMENTS)}")
     parser.add_argument("--runs", type=int, default=5, help="real runs; 0 uses the stored ones")
-    parser.add_argument("--seeds", type=int, default=40, help="simulated runs")
+    parser.add_argument("--seeds", type=int, default=20, help="simulated runs")
     options = parser.parse_args(arguments)
     names = options.names or list(EXPERIMENTS)
     if unknown := set(names) - set(EXPERIMENTS):

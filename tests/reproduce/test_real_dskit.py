@@ -1,0 +1,51 @@
+"""The simulator against Grafana's dskit: recorded runs, and a short one of the real library."""
+
+import json
+import statistics
+from dataclasses import replace
+
+import pytest
+
+from reproduce.real_dskit import EXPERIMENTS, PROGRAM, STORED, measure
+from swimnomad.scenario.run import run_file
+
+RECORDED = json.loads(STORED.read_text())
+
+
+def simulated(experiment, figure, seeds):
+    return statistics.median(measure(experiment, "sim", seed)[figure] for seed in range(seeds))
+
+
+def test_every_experiment_has_recorded_runs():
+    assert {name: runs[0].keys() for name, runs in RECORDED.items()} == {
+        name: experiment.measures.keys() for name, experiment in EXPERIMENTS.items()
+    }
+
+
+@pytest.mark.parametrize("name", ["kill", "loss", "loss-mimir"])
+def test_the_median_is_within_25_percent_of_the_recorded_runs(name):
+    (figure,) = EXPERIMENTS[name].measures
+    real = statistics.median(run[figure] for run in RECORDED[name])
+    assert simulated(EXPERIMENTS[name], figure, 5) == pytest.approx(real, rel=0.25)
+
+
+@pytest.mark.live
+@pytest.mark.needs("dskit-node", "namespaces", "ip", "nft")
+def test_dskit_fails_about_as_many_probes_under_loss():
+    loss = EXPERIMENTS["loss"]
+    short = replace(loss, scenario=loss.scenario.replace("duration: 130s", "duration: 90s"))
+    expected = simulated(short, "failed probes", 9)
+    # One run varies by a factor of two. Without the limit on writers, we are off by ten.
+    assert expected / 4 <= measure(short, "hosts")["failed probes"] <= expected * 2
+
+
+@pytest.mark.live
+@pytest.mark.needs("dskit-node", "namespaces", "ip", "nft")
+def test_the_example_program_leaves_gracefully(tmp_path):
+    (tmp_path / "leave.yaml").write_text("""
+        cluster: {nodes: 3, product: dskit}
+        steps: [{after: converged, leave: node-2, id: left}]
+        expect: [{status: {of: node-2, as: left}, within: 20s, of: left}]
+    """)
+    result = run_file(tmp_path / "leave.yaml", "hosts", program=str(PROGRAM), allow_commands=True)
+    assert result.passed, result.checks

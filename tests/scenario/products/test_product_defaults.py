@@ -11,6 +11,7 @@ import pytest
 from swimnomad.errors import UsageError
 from swimnomad.scenario.files.configuration import read_configuration
 from swimnomad.scenario.files.loader import load_text
+from swimnomad.scenario.files.shipped import find_scenario
 from swimnomad.scenario.products.catalog import product_named
 from swimnomad.scenario.run import run_file, run_scenario
 
@@ -30,14 +31,25 @@ def run_edited(name, old, new, on="sim"):
 @pytest.mark.parametrize("on", ["sim", "model"])
 @pytest.mark.parametrize(
     ("product", "connects"),
-    [("mimir", False), ("loki", True), ("mimir, overrides: {packet_dial_timeout: 2s}", True)],
+    [
+        ("mimir", False),
+        ("loki, overrides: {max_concurrent_writes: 100}", True),
+        ("mimir, overrides: {packet_dial_timeout: 2s}", True),
+    ],
 )
-def test_a_round_trip_of_520_ms_exceeds_only_mimirs_dial_timeout(on, product, connects):
+def test_a_round_trip_of_520_ms_exceeds_mimirs_dial_timeout(on, product, connects):
     assert run_edited("mimir-timeouts/slow.yaml", "mimir", product, on).passed == connects
 
 
 def test_mimir_has_close_calls_under_10_percent_loss():
     assert run_edited("mimir-timeouts/lossy.yaml", "10m", "3m").close_calls > 50
+
+
+def test_a_mimir_rollout_is_answered_in_the_first_sentences():
+    first, second, third = run_file(find_scenario("mimir-rollout")).summary[:3]
+    assert "60 nodes running Mimir (default settings)" in first
+    assert second == "No node was marked failed."
+    assert "all peers have removed all 60 replaced members" in third
 
 
 def test_weaviate_rejoins_after_a_long_partition():

@@ -55,7 +55,7 @@ _LAYOUT = ConfigLayout(
 _LOGS = LogFormat(
     marks=r"memberlist_(?:logger|client)\.go|memberlist TCPTransport|caller=log\.go:\d+ level="
     r"|Starting (?:Loki|Tempo)|caller=(?:basic_)?lifecycler(?:_delegates)?\.go"
-    r"|instances in the ring",
+    r"|instances in the ring|caller=(?:loki|mimir)\.go",
     stopping="received SIGINT/SIGTERM|leaving memberlist cluster",
     name=r"Using memberlist cluster (?:label and )?node name n(?:am|od)e=(?P<name>\S+)",
     random_names=True,

@@ -112,7 +112,7 @@ def run_on_hosts(name: str, text: str, directory: Path) -> dict[str, str]:
         if run.returncode:
             raise OperationError(f"{name}: {run.stdout}{run.stderr}", may_have_happened=False)
     paths = sorted((report / "agents").glob("*.log"))
-    return {path.name: path.read_text(encoding="utf-8") for path in paths}
+    return {path.name: path.read_text("utf-8", errors="replace") for path in paths}
 
 
 def symptom_lines(incident: Incident, result: Diagnosed) -> Iterator[str]:

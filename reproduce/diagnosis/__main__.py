@@ -53,7 +53,7 @@ def main() -> None:
     consul.add_argument("--fault", action="append", choices=CONSUL_FAULTS, help="default: all")
     consul.add_argument("--keep", type=Path, metavar="DIR", help="store and reuse the logs here")
     consul.add_argument("--jobs", type=int, default=3, help="number of clusters at a time")
-    fresh = commands.add_parser("fresh", help="ten harder incidents on five real programs")
+    fresh = commands.add_parser("fresh", help="twenty harder incidents on five real programs")
     fresh.add_argument("--trial", action="append", choices=TRIALS, help="default: all")
     fresh.add_argument("--keep", type=Path, metavar="DIR", help="store and reuse the logs here")
     fresh.add_argument("--jobs", type=int, default=2, help="number of clusters at a time")

@@ -34,7 +34,7 @@ class Trial(NamedTuple):
     """For each node at fault, the causes that describe its fault; none if no cause does."""
 
 
-TRIALS = {
+_FIRST = {
     "consul-crash-and-udp": Trial(
         _CONSUL,
         "{block: {target: node-5, transport: udp}}, {after: 15s, kill: node-2}",
@@ -87,6 +87,68 @@ TRIALS = {
         {"node-3": ("pause",)},
     ),
 }
+_SECOND = {
+    "consul-crash-and-deaf": Trial(
+        _CONSUL,
+        "{kill: node-4}, {after: 3s, block: {target: node-6, direction: in, for: 30s}}",
+        70,
+        {"node-4": ("crash",), "node-6": ("inbound-blocked",)},
+    ),
+    "consul-two-servers-paused": Trial(
+        _CONSUL,
+        "{pause: {target: [node-1, node-2], for: 25s}}",
+        70,
+        {"node-1": ("pause",), "node-2": ("pause",)},
+    ),
+    "consul-slow-server": Trial(
+        _CONSUL,
+        "{latency: {target: node-3, delay: 700ms, for: 35s}}",
+        65,
+        {"node-3": ("packet-loss",)},
+    ),
+    "consul-new-key": Trial(
+        _CONSUL,
+        "{kill: node-5}, {after: 2s, restart: {target: node-5, overrides: {encrypt: "
+        "YW5vdGhlciBrZXkgMTYgQg==}}}",
+        55,
+        {"node-5": ("wrong-key", "crash")},
+    ),
+    "serf-pause-and-udp": Trial(
+        _SERF,
+        "{block: {target: node-2, transport: udp}},"
+        " {after: 10s, pause: {target: node-5, for: 15s}}",
+        60,
+        {"node-2": ("udp-blocked",), "node-5": ("pause",)},
+    ),
+    "serf-partition-and-crash": Trial(
+        _SERF,
+        "{partition: {side: [node-1, node-2], for: 30s}}, {after: 5s, kill: node-6}",
+        70,
+        {"node-1": ("partition",), "node-2": ("partition",), "node-6": ("crash",)},
+    ),
+    "nomad-isolated-server": Trial(
+        _NOMAD, "{partition: {side: node-1, for: 45s}}", 85, {"node-1": ("partition",)}
+    ),
+    "nomad-quick-restarts": Trial(
+        _NOMAD,
+        "{kill: {target: node-2, for: 3s}}, {after: 15s, kill: {target: node-3, for: 3s}}",
+        55,
+        {"node-2": ("crash",), "node-3": ("crash",)},
+    ),
+    "dskit-pause-and-crash": Trial(
+        _DSKIT,
+        "{pause: {target: node-2, for: 45s}}, {after: 10s, kill: node-6}",
+        90,
+        {"node-2": ("pause",), "node-6": ("crash",)},
+    ),
+    "alertmanager-lossy-peer": Trial(
+        _ALERTMANAGER,
+        "{loss: {target: node-4, rate: 40%, transport: both, for: 40s}}",
+        65,
+        {"node-4": ("packet-loss",)},
+    ),
+}
+TRIALS = _FIRST | _SECOND
 
 
 def grade(name: str, directory: Path) -> str:

@@ -27,7 +27,7 @@ FINDINGS = {
     "scraper-read-as-wrong-key.log": ("stray-client", ["10.0.0.50"], "harmless"),
     "server-advertises-pod-ip.log": ("bad-advertise-address", ["server-0"], "through 192.0.2.5"),
     "alertmanager-peer-name": ("name-conflict", ["am"], "--cluster.peer-name"),
-    "dskit-dns": ("join-failed", [], "loki-memberlist does not resolve"),
+    "dskit-dns": ("join-failed", [], "loki-memberlist could not be resolved"),
     "dskit-overload": ("overload", ["ingester-0"], "faster than"),
     "dskit-tls": ("tls-mismatch", ["10.0.0.3"], "One side uses TLS"),
     "duplicate-node-id": ("name-conflict", ["web-2"], "`node-id`"),
@@ -102,3 +102,21 @@ def test_a_node_that_fails_its_peers_alone_does_not_blame_them():
 def test_the_product_of_old_consul_lines_is_recognised():
     diagnosis = diagnose(DIRECTORY / "scraper-read-as-wrong-key.log")
     assert diagnosis.clusters[0].logs.product == "consul"
+
+
+@pytest.mark.parametrize(
+    ("name", "command"),
+    [
+        ("wan-finding-dropped", "swimnomad probe ADDRESS --product consul"),
+        ("refute-read-as-pause.log", "swimnomad probe ADDRESS --product alertmanager"),
+        ("dskit-dns", "swimnomad probe --config FILE"),
+    ],
+)
+def test_probe_is_suggested_where_it_would_decide(name, command):
+    finding = diagnose(DIRECTORY / name).findings[0]
+    assert f"`{command}`" in " ".join([finding.decide, *finding.advice])
+
+
+def test_probe_is_not_suggested_for_raft():
+    (finding,) = diagnose(DIRECTORY / "raft-old-addresses.log").findings
+    assert "probe" not in " ".join([finding.decide, *finding.advice])

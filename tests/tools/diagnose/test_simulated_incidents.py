@@ -76,6 +76,19 @@ def test_a_sample_of_random_incidents_meets_the_targets():
             [("udp-blocked", "node-1", "node-2", "node-3")],
         ),
         ("{at: 10s, block: {target: node-2, transport: tcp}}", [("inbound-blocked", "node-2")]),
+        (
+            "{at: 10s, pause: {target: node-1, for: 20s}},"
+            " {at: 15s, partition: {side: node-6, for: 30s}}",
+            [("partition", "node-6"), ("pause", "node-1")],
+        ),
+        (
+            "{at: 10s, kill: node-1}, {at: 12s, partition: {side: node-6, for: 30s}}",
+            [("crash", "node-1"), ("partition", "node-6")],
+        ),
+        (
+            "{at: 10s, latency: {target: node-2, delay: 1500ms, for: 40s}}",
+            [("packet-loss", "node-2")],
+        ),
         ("{at: 10s, block: {transport: udp}}", [("udp-blocked",)]),
         (
             "{at: 10s, partition: {side: node-3, one-way: true, for: 40s}}",

@@ -127,7 +127,7 @@ def _rival(trouble: Trouble) -> str:
     names = accusers(trouble.symptoms)
     if len(names) != 1 or names[0] == trouble.node or trouble.restarts:
         return ""
-    if trouble.inbound(Sign.REFUSED, Sign.UNANSWERED, Sign.TCP_ONLY):
+    if trouble.is_refused or trouble.inbound(Sign.UNANSWERED, Sign.TCP_ONLY):
         return ""
     return "" if any(one.is_confirmed for one in trouble.symptoms) else names[0]
 

@@ -231,7 +231,13 @@ class PoolCase:
             symptom = self._symptom_of.get(id(event))
             # memberlist logs failed probes at level INFO. A line on its own is always explained.
             is_pasted = self.logs.lines == 1
-            if event.is_warning or is_pasted or (symptom and symptom.sign in WARNINGS):
+            is_notable = event.kind is MessageKind.OTHER and event.entry and not event.harmless
+            if (
+                event.is_warning
+                or is_pasted
+                or is_notable
+                or (symptom and symptom.sign in WARNINGS)
+            ):
                 if self.is_excused(event):
                     yield event, True
                 # A rule may have set symptoms aside for an incident that came to nothing.

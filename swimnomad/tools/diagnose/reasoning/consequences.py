@@ -22,8 +22,16 @@ _CONNECTION_ERRORS = (
 _NETWORK_ERRORS = frozenset({"timeout", "refused", "no-route", "closed"})
 """The catalog's errors that say no more than that a connection failed."""
 _SIDE_EFFECTS = frozenset(
-    {"leader-changed", "raft-newer-term", "rejoin-failed", "server-health", "yamux-closed"}
+    {
+        "consul-member-failed",
+        "leader-changed",
+        "raft-newer-term",
+        "rejoin-failed",
+        "server-health",
+        "yamux-closed",
+    }
 )
+"""Entries for what else goes wrong while a node is out of reach."""
 
 
 class Disruption(NamedTuple):

@@ -12,7 +12,7 @@ from swimnomad.tools.diagnose.model import LogEvent
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
 from swimnomad.tools.diagnose.reasoning.consequences import TIMEOUT_MAX
 from swimnomad.tools.diagnose.reasoning.leadership import Leaderless
-from swimnomad.tools.diagnose.reasoning.rule import Explanation
+from swimnomad.tools.diagnose.reasoning.rule import Explanation, Fit
 from swimnomad.tools.diagnose.reasoning.symptoms import bursts
 from swimnomad.tools.diagnose.reasoning.wording import lasting, nodes_text, sentence
 
@@ -79,11 +79,12 @@ def _causes_of_period(case: PoolCase, period: Leaderless) -> list[Explanation]:
 def _causes_of_ring_errors(case: PoolCase, errors: Sequence[LogEvent]) -> list[Explanation]:
     """Return the incidents found so far that explain a burst of failed ring requests."""
     start = errors[0].time
-    return [
+    current = [
         one
         for one in case.found
         if one.breaks_connections and one.span[0] - case.slack <= start <= one.span[1] + RING_LAG
     ]
+    return [one for one in current if one.fit >= Fit.LIKELY] or current
 
 
 def _impact(

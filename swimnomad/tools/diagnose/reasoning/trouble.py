@@ -17,6 +17,7 @@ from swimnomad.tools.diagnose.reasoning.case import PoolCase
 from swimnomad.tools.diagnose.reasoning.symptoms import (
     HEARSAY,
     MOST,
+    PLENTY,
     PROBE_FAILURES,
     SEVERAL,
     WARNINGS,
@@ -205,6 +206,22 @@ class Trouble:
         connected = self.inbound(Sign.UNANSWERED, Sign.TCP_ONLY)
         return sum(start < one.time < end for one in connected) > 1
 
+    @property
+    def cannot_send(self) -> bool:
+        """Whether the node's own packets time out, which shows where they travel over TCP."""
+        return self.case.product.packets == "tcp" and len(self.outbound(Sign.UNREACHABLE)) >= PLENTY
+
+    @cached_property
+    def refutes_throughout(self) -> bool:
+        """Whether the node keeps hearing of suspicions while its probes still fail."""
+        slack = self.case.slack
+        times = [one.time for one in self.inbound(Sign.SUSPECT)]
+        # After an outage, the probes that were under way fail within `slack`.
+        renewed = (
+            _is_near(times, one.time + 2 * slack, slack) for one in self.inbound(Sign.REFUTED)
+        )
+        return sum(renewed) >= SEVERAL
+
     @cached_property
     def heard_accusations(self) -> list[Symptom]:
         """Peers' refutations that show that the node could send while it could not receive.
@@ -286,7 +303,11 @@ class Trouble:
         peers = len(case.observers(self.start)) - (self.log is not None)
         share = min(peers / max(len(case.members) - 1, 1), 1.0)
         if case.knows_members and case.writers:
-            return self._rate(self.both(*PROBE_FAILURES), share + (self.log is not None))
+            rate = self._rate(self.both(*PROBE_FAILURES), share + (self.log is not None))
+            # A node whose own probes fail for another reason slows down, but its peers do not.
+            inbound = self.inbound(*PROBE_FAILURES)
+            is_slowed = self.log is not None and len(inbound) >= max(PLENTY, (1 + MOST) * len(own))
+            return self._rate(inbound, share) if is_slowed else rate
         if self.log is not None and len(own) >= SEVERAL:
             return self._rate(own, 1.0)
         # There may be more members than the logs name, so counting gives only a lower bound.

@@ -7,6 +7,7 @@ start without a shutdown, a log that ends, or a host that refuses connections.
 
 from __future__ import annotations
 
+import math
 from collections.abc import Iterator
 
 from swimnomad.scenario.logs.messages import MessageKind
@@ -59,6 +60,12 @@ def judge(trouble: Trouble) -> Assessment | None:
     if len(accusations) > 1 or trouble.heard_accusations or is_reached:
         return None
     if trouble.inbound(Sign.REFUTED) and not trouble.is_gone:
+        return None
+    # Another incident may have taken the refutation that shows that the node is running.
+    last = case.symptoms_between(trouble.end - case.interval, math.inf, trouble.node)
+    if trouble.is_gone and any(
+        one.sign is Sign.REFUTED and one.target == trouble.node for one in last
+    ):
         return None
     if not trouble.outages:
         if not trouble.inbound(Sign.REFUSED):

@@ -21,6 +21,8 @@ def judge(trouble: Trouble) -> Assessment | None:
     suspicions, heard = trouble.inbound(Sign.SUSPECT), trouble.heard_accusations
     if trouble.is_hung or len(trouble.inbound(Sign.TCP_ONLY)) > 1 + STRAY * len(suspicions):
         return None
+    if trouble.cannot_send:
+        return None
     fault = InferredFault(intervals=trouble.periods)
     reached = trouble.outbound(Sign.TCP_ONLY)
     if len(reached) >= SEVERAL + len(accused):

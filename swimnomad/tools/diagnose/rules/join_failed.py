@@ -22,9 +22,10 @@ from swimnomad.tools.diagnose.reasoning.wording import filled, lasting, nodes_te
 _K = MessageKind
 _OF_MEMBERS = (_K.SUSPECT, _K.TCP_ONLY, _K.REFUTED, _K.FAILED, _K.LEFT, _K.GONE, _K.RECONNECT)
 """Messages that only a node with peers writes."""
+_PROBE = "On that node, `swimnomad probe --config FILE` tests each step of the join."
 _REASONS = {
     "dns": (
-        "the name {seeds} does not resolve",
+        "{seeds} could not be resolved",
         "Check the name in {join}. On Kubernetes, it needs a headless Service with"
         " `publishNotReadyAddresses: true`, or no pod is listed until one is ready.",
     ),
@@ -114,8 +115,8 @@ def _explanation(
     fit = Fit.PLAUSIBLE if not reason else Fit.CERTAIN if is_repeated and is_lasting else Fit.LIKELY
     fault = InferredFault(((events[0].time, None if is_lasting else events[-1].time),))
     nodes = [] if len(writers) >= len(case.writers) else writers
-    advice = filled(case, advice)
-    return Explanation("join-failed", nodes, fit, summary, events, fault, advice=[advice])
+    steps = [filled(case, advice), _PROBE]
+    return Explanation("join-failed", nodes, fit, summary, events, fault, advice=steps)
 
 
 RULE = Rule(
@@ -124,5 +125,4 @@ RULE = Rule(
     searches=((SearchStage.MESSAGES, search),),
     advice=("Check {join}.",),
     check="see whether {members} lists other nodes by now",
-    is_probed=True,
 )

@@ -117,7 +117,7 @@ def judge(trouble: Trouble) -> Assessment | None:
     count = plural(failures or len(timeouts) or len(refutations), "probe")
     summary = (
         f"{count} to or from {trouble.name} failed{lasting(case, trouble.end - trouble.start)}"
-        " while others succeeded, so its link loses packets"
+        " while other messages got through, so its link loses or delays packets"
     )
     is_partial = rate is not None and rate < BLOCKED_RATE
     # At debug level, the direct pings that indirect ones made up for are logged too.
@@ -141,7 +141,7 @@ def judge(trouble: Trouble) -> Assessment | None:
             fit = Fit.PLAUSIBLE
     elif (
         (is_recovered and not trouble.inbound(Sign.FAILED))
-        or (is_partial and is_refuted)
+        or (is_refuted and (is_partial or trouble.refutes_throughout))
         or (is_patchy and trouble.heard_accusations)
     ):
         fit = Fit.LIKELY

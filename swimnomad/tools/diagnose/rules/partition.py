@@ -61,6 +61,10 @@ def _explain(case: PoolCase, probes: list[Symptom]) -> Explanation | None:
     if split is None or _is_hung(window, probes):
         return None
     complaining = set(accusers(probes))
+    # A node that is cut off accuses the other side. One that is silent has a fault of its own.
+    silent = (set(split.small) & case.writers.keys() & suspected) - complaining
+    if silent and complaining & set(split.small):
+        return _explain(case, [one for one in probes if one.target not in silent])
     if complaining & set(split.small) and complaining & set(split.large):
         if not split.is_proven:
             return None
@@ -183,7 +187,7 @@ def judge(trouble: Trouble) -> Assessment | None:
     """Rate whether the node alone was cut off."""
     case, name = trouble.case, trouble.name
     accused, suspicions = targets(trouble.outbound(Sign.SUSPECT)), trouble.inbound(Sign.SUSPECT)
-    if trouble.is_hung or trouble.is_refused:
+    if trouble.is_hung or trouble.is_refused or trouble.refutes_throughout:
         return None
     if len(trouble.both(Sign.TCP_ONLY)) > COINCIDENCES + STRAY * len(trouble.both(Sign.SUSPECT)):
         return None
@@ -191,7 +195,7 @@ def judge(trouble: Trouble) -> Assessment | None:
     fault = InferredFault(tuple(trouble.outages) or trouble.periods, sides=sides)
     duration = lasting(case, trouble.end - trouble.start)
     summary = f"{name} was cut off from the network{duration}"
-    if trouble.heard_accusations:
+    if trouble.heard_accusations and not trouble.cannot_send:
         is_few = len(trouble.heard_accusations) == 1
         return Assessment(Fit.PLAUSIBLE, summary, fault) if is_few else None
     if accused and suspicions:

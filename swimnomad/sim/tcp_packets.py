@@ -32,7 +32,7 @@ from swimnomad.sim.streams import DIAL_ATTEMPTS_MAX, SYN_TIMEOUT
 
 RETRANSMISSIONS_MAX = 8
 """How often Linux retransmits the data of a closed socket (`tcp_orphan_retries`)."""
-KERNEL_DIAL_TIMEOUT = SYN_TIMEOUT * (2**DIAL_ATTEMPTS_MAX - 1)
+KERNEL_DIAL_TIMEOUT = SYN_TIMEOUT * (2.0**DIAL_ATTEMPTS_MAX - 1)
 """Seconds after which Linux gives up a dial."""
 SLOW_DIAL = 0.1
 """Fraction of the acquire timeout from which dials can make a packet wait noticeably."""

@@ -128,7 +128,7 @@ def test_dials_into_a_partition_starve_the_probes_within_a_side(writers, is_refu
     assert bool(run_scenario(load_text(text)).close_calls) == is_refuting
 
 
-@pytest.mark.parametrize(("product", "seed"), [("loki", 7), ("loki", 20), ("alertmanager", 1)])
+@pytest.mark.parametrize(("product", "seed"), [("loki", 5), ("loki", 6), ("alertmanager", 1)])
 def test_a_graceful_leave_needs_no_serf_intent(product, seed):
     text = f"""
     cluster: {{nodes: 6, product: {product}, start: converged}}

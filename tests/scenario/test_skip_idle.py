@@ -113,6 +113,11 @@ def test_fault_ends_a_jump_and_prevents_the_next(fault):
     assert HOUR - 60 < result.skipped.seconds < HOUR
 
 
+def test_dskit_skips_nothing_if_its_writers_can_run_out():
+    result = run("cluster: {nodes: 3, product: loki}\nnetwork: {latency: 100ms}\nduration: 5m")
+    assert result.skipped.reason == idle.SLOW
+
+
 def test_raft_cluster_skips_nothing():
     result = run("cluster: {nodes: 3, raft: true}\nduration: 10s")
     assert result.skipped.reason == idle.RAFT

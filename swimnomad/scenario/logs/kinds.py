@@ -113,8 +113,6 @@ class MessageKind(enum.StrEnum):
     """An RPC to the server `subject` or at `address` failed with the error `detail`."""
     RPC_REJECTED = "rpc-rejected"
     """A connection from `address` to the RPC port was unreadable; `detail` is the message."""
-    HEARTBEAT_MISSED = "heartbeat-missed"
-    """The Nomad client with the ID `detail` missed its heartbeat."""
     RING_FAILED = "ring-failed"
     """A read or write found too few healthy instances in a ring; `detail` is the error."""
     RING_STALE = "ring-stale"

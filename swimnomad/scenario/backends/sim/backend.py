@@ -15,9 +15,6 @@ from swimnomad.base.names import Address, Operation, Value
 from swimnomad.errors import OperationError, UsageError
 from swimnomad.journal.writer import Journal
 from swimnomad.live.hosts.cpu_groups import quota_of
-from swimnomad.nomad.config.agent import AgentConfig
-from swimnomad.nomad.config.blocks import GossipConfig
-from swimnomad.nomad.gossip.core import NomadCore
 from swimnomad.nomad.gossip.gossip_view import Checksums
 from swimnomad.protocol.serf.events import (
     Outcome,
@@ -39,10 +36,10 @@ from swimnomad.protocol.swim.remarks import (
     StreamOnlyContact,
     SuspicionEnded,
 )
-from swimnomad.protocol.wire.keyring import Keyring
 from swimnomad.scenario.backends.sim.clients import OutsideClients
 from swimnomad.scenario.backends.sim.events import SimEvents
 from swimnomad.scenario.backends.sim.junk_sender import JunkSender
+from swimnomad.scenario.backends.sim.node_cores import TWIN_MARK, NodeCores
 from swimnomad.scenario.backends.sim.server_cluster import ServerCluster, raft_settings
 from swimnomad.scenario.backends.sim.virtual_tasks import TimePasses, VirtualTasks
 from swimnomad.scenario.files.capacity import guard_memory
@@ -57,7 +54,6 @@ from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.observer import StartedConverged, ignore
 from swimnomad.scenario.runtime.tokens import Then, TokenRequest
 from swimnomad.scenario.spec.cluster import DiskCrash, NetworkSpec, NodeSettings, ScenarioCluster
-from swimnomad.scenario.spec.settings import TunedAgent
 from swimnomad.scenario.spec.wiring import default_link, links_of, sites_in_turn
 from swimnomad.sim.cluster import (
     BOOT_SPACING,
@@ -65,8 +61,6 @@ from swimnomad.sim.cluster import (
     GossipCore,
     NodeSpec,
     SimCluster,
-    node_id_of,
-    server_settings,
 )
 from swimnomad.sim.converged import converge
 from swimnomad.sim.host import Host
@@ -79,8 +73,6 @@ if TYPE_CHECKING:
     from swimnomad.scenario.backends.sim.node_logs import NodeLogs
     from swimnomad.scenario.backends.sim.watch import SimWatch
 
-TWIN_MARK = "+twin"
-"""Suffix of the host that runs a duplicate of a node. It is not valid in a node name."""
 RECONNECT_ROUNDS = 8
 """Number of Serf reconnect rounds after which an invariant treats a disagreement as permanent.
 
@@ -139,10 +131,7 @@ class SimBackend(Backend):
         self._names: dict[str, str] = {}
         self.watch: SimWatch | None = None
         """Publishes events to the run's observer; None if there is no observer."""
-        self._settings: dict[str, NodeSettings] = {}
-        """The settings of each node's latest start."""
-        self._keys: dict[str, Sequence[bytes]] = {}
-        """Persisted gossip keys by node, if they differ from the configured keys."""
+        self._cores = NodeCores(self._spec)
 
     @property
     def now(self) -> float:
@@ -151,7 +140,7 @@ class SimBackend(Backend):
 
     async def open(self, cluster: ScenarioCluster, network: NetworkSpec) -> None:
         """Set up the links and boot every node; time counts from the first boot."""
-        self._spec = cluster
+        self._spec, self._cores = cluster, NodeCores(cluster)
         guard_memory(self.world, sum(cluster.sizes.values()))
         self.cluster = self._make_cluster(cluster)
         self.cluster.join_retry = cluster.definition.join_retry
@@ -181,7 +170,7 @@ class SimBackend(Backend):
         )
         if cluster.start == "converged":
             for name, region in cluster.node_regions.items():
-                self.cluster.start(self._initial_spec(name, region))
+                self.cluster.start(self._cores.initial_spec(name, region))
             clusters: dict[str, list[Host]] = {}
             for name, host in self.world.hosts.items():
                 clusters.setdefault(cluster.label_of(name), []).append(host)
@@ -192,7 +181,7 @@ class SimBackend(Backend):
             return
         firsts: dict[str, str] = {}
         for name, region in cluster.node_regions.items():
-            spec = self._initial_spec(name, region)
+            spec = self._cores.initial_spec(name, region)
             first = firsts.setdefault(cluster.label_of(name), name)
             self.cluster.start(spec, join=(first,) if name != first else ())
             await self._run_until(self.world.now + BOOT_SPACING)
@@ -205,24 +194,6 @@ class SimBackend(Backend):
         if self.invariants is not None and made.servers is not None:
             made.servers.report = self.invariants.report
         return made
-
-    def _initial_spec(self, name: str, region: str) -> NodeSpec:
-        settings = self._spec.node_settings(name)
-        expect = self._spec.expected_servers(name) if settings.is_server else 0
-        return self._node_spec(name, settings, region, expect)
-
-    def _node_spec(
-        self, name: str, settings: NodeSettings, region: str, expect: int = 0
-    ) -> NodeSpec:
-        """Keep the settings for a node's next boot, and return its spec."""
-        cluster = self._spec
-        self._settings[name] = settings
-        return NodeSpec(
-            *(name, region, cluster.profile, cluster.scale, expect),
-            raft=raft_settings(cluster, settings.values) if settings.is_server else None,
-            is_client=cluster.raft and not settings.is_server,
-            advertise=settings.values["advertise_addr"],
-        )
 
     async def close(self) -> None:
         """Cancel pending tasks, publish the last events and close the journal."""
@@ -260,7 +231,7 @@ class SimBackend(Backend):
         self, name: str, settings: NodeSettings, region: str, join: Sequence[str], copy_of: str = ""
     ) -> None:
         """Boot a new node."""
-        spec = self._node_spec(name, settings, region)
+        spec = self._cores.configure(name, settings, region, 0)
         self._names[spec.member_name] = name
         places = self.world.network.places
         if (origin := self._facts.origins.get(name, "")) in places:
@@ -295,10 +266,11 @@ class SimBackend(Backend):
     ) -> None:
         """Restart a dead node. Its link faults ended with its previous process."""
         self.world.clear_faults(name)
-        if not same_data or settings.key != self._settings[name].key:
-            self._keys.pop(name, None)
+        if not same_data:
+            self._cores.forget_keys(name)
         before = self.cluster.specs[name]
-        self.cluster.specs[name] = self._node_spec(name, settings, before.region, before.expect)
+        spec = self._cores.configure(name, settings, before.region, before.expect)
+        self.cluster.specs[name] = spec
         self.cluster.restart(name, same_data=same_data, new_address=new_address, join=join)
 
     async def join(self, names: Sequence[str], to: Sequence[str]) -> None:
@@ -495,32 +467,7 @@ class SimBackend(Backend):
         return terms.total + (RECONNECT_ROUNDS - 1) * terms.reconnect
 
     def _make_core(self, spec: NodeSpec, rng: random.Random) -> GossipCore:
-        """Create the gossip stack of a node with its current settings."""
-        cluster, name = self._spec, spec.name.removesuffix(TWIN_MARK)
-        settings = self._settings[name]
-        config = TunedAgent(
-            name=name,
-            region=spec.region,
-            bind_addr=spec.address or AgentConfig().bind_addr,
-            server=server_settings(spec),
-            gossip=GossipConfig(
-                profile=spec.profile,
-                scale=spec.scale,
-                compat=cluster.compat,
-                label=settings.label,
-                allow_any_serf=cluster.has_clients,
-            ),
-            overrides=settings.gossip,
-            is_client=spec.is_client,
-        )
-        keys = self._keys.get(name, (settings.key,))
-        return NomadCore(
-            config,
-            rng,
-            node_id=node_id_of(spec, rng),
-            keyring=Keyring(keys, primary=keys[0]) if settings.key else None,
-            keep_keys=partial(self._keep_keys, name),
-        )
+        return self._cores.make(spec, rng)
 
     def _followed(self, make_core: CoreFactory) -> CoreFactory:
         """Wrap a core factory so that its cores report diagnostics to this backend."""
@@ -530,7 +477,7 @@ class SimBackend(Backend):
             swim = core.serf.swim
             swim.tell_remarks(partial(self._on_remark, spec.name))
             if self._spec.definition.packets == "tcp":
-                values = self._settings[spec.name.removesuffix(TWIN_MARK)].values
+                values = self._cores.settings_of(spec.name).values
                 self._tcp_packets.start(spec.name, tcp_settings(values), swim)
             if self.watch is not None:
                 self.watch.follow(spec.name, swim)
@@ -552,10 +499,6 @@ class SimBackend(Backend):
             self._facts.warnings.add("tcp-only-probe", node, self._names.get(remark.node, ""))
         elif isinstance(remark, BroadcastsDropped):
             self._facts.warnings.add("queue", node)
-
-    def _keep_keys(self, name: str, keys: Sequence[bytes]) -> str:
-        self._keys[name] = keys
-        return ""
 
     def _core(self, name: str) -> GossipCore:
         core = self.cluster.core(name)

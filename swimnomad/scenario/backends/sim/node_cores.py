@@ -1,0 +1,87 @@
+"""Builds the specs and gossip cores of simulated nodes from their settings."""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Sequence
+from functools import partial
+
+from swimnomad.nomad.config.agent import AgentConfig
+from swimnomad.nomad.config.blocks import GossipConfig
+from swimnomad.nomad.gossip.core import NomadCore
+from swimnomad.protocol.wire.keyring import Keyring
+from swimnomad.scenario.backends.sim.server_cluster import raft_settings
+from swimnomad.scenario.spec.cluster import NodeSettings, ScenarioCluster
+from swimnomad.scenario.spec.settings import TunedAgent
+from swimnomad.sim.cluster import GossipCore, NodeSpec, node_id_of, server_settings
+
+TWIN_MARK = "+twin"
+"""Suffix of the host that runs a duplicate of a node. It is not valid in a node name."""
+
+
+class NodeCores:
+    """The settings and stored keyring of each node of a cluster."""
+
+    def __init__(self, cluster: ScenarioCluster) -> None:
+        self._cluster = cluster
+        self._settings: dict[str, NodeSettings] = {}
+        self._keys: dict[str, Sequence[bytes]] = {}
+        """Stored gossip keys by node, if they differ from the configured key."""
+
+    def settings_of(self, host: str) -> NodeSettings:
+        """Return the settings of the node on a host, which may be a duplicate."""
+        return self._settings[host.removesuffix(TWIN_MARK)]
+
+    def initial_spec(self, name: str, region: str) -> NodeSpec:
+        """Configure one of the cluster's initial nodes, and return its spec."""
+        settings = self._cluster.node_settings(name)
+        expect = self._cluster.expected_servers(name) if settings.is_server else 0
+        return self.configure(name, settings, region, expect)
+
+    def configure(self, name: str, settings: NodeSettings, region: str, expect: int) -> NodeSpec:
+        """Keep the settings for a node's next boot, and return its spec."""
+        cluster = self._cluster
+        if settings.key != self._settings.get(name, settings).key:
+            self.forget_keys(name)
+        self._settings[name] = settings
+        return NodeSpec(
+            *(name, region, cluster.profile, cluster.scale, expect),
+            raft=raft_settings(cluster, settings.values) if settings.is_server else None,
+            is_client=cluster.raft and not settings.is_server,
+            advertise=settings.values["advertise_addr"],
+        )
+
+    def forget_keys(self, name: str) -> None:
+        """Delete a node's stored keyring."""
+        self._keys.pop(name, None)
+
+    def make(self, spec: NodeSpec, rng: random.Random) -> GossipCore:
+        """Create the gossip stack of a node with its current settings."""
+        name, settings = spec.name.removesuffix(TWIN_MARK), self.settings_of(spec.name)
+        config = TunedAgent(
+            name=name,
+            region=spec.region,
+            bind_addr=spec.address or AgentConfig().bind_addr,
+            server=server_settings(spec),
+            gossip=GossipConfig(
+                profile=spec.profile,
+                scale=spec.scale,
+                compat=self._cluster.compat,
+                label=settings.label,
+                allow_any_serf=self._cluster.has_clients,
+            ),
+            overrides=settings.gossip,
+            is_client=spec.is_client,
+        )
+        keys = self._keys.get(name, (settings.key,))
+        return NomadCore(
+            config,
+            rng,
+            node_id=node_id_of(spec, rng),
+            keyring=Keyring(keys, primary=keys[0]) if settings.key else None,
+            keep_keys=partial(self._keep_keys, name),
+        )
+
+    def _keep_keys(self, name: str, keys: Sequence[bytes]) -> str:
+        self._keys[name] = keys
+        return ""

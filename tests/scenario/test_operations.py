@@ -152,14 +152,14 @@ expect: [{{status: {{of: node-*-r2, as: alive}}, within: 1m}}, {{converged: , wi
 
 def test_replacement_inherits_the_zone_its_partition_and_the_role():
     result = run("""
-cluster: {zones: {a: 2, b: 3}, servers: 3, profile: lan, cleanup: true}
+cluster: {zones: {b: 3, a: 2}, servers: 3, profile: lan, cleanup: true}
 steps:
   - {after: leader, replace: b-1}
   - {after: 30s, partition: a, id: cut}
   - {after: 1s, replace: {target: b-3, overlap: 5s}}
 expect:
   - {status: {of: a, as: [failed, left, none], seen-by: b-3-r1}, at: 100s}
-  - {leader: {seen-by: b-1-r1}, at: 100s}
+  - {leader: {seen-by: [b-1-r1, b-2]}, at: 100s}
   - {status: {of: b-3, as: left, seen-by: b-2}, at: 100s}
 """)
     assert result.passed, result.checks

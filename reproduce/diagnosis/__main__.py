@@ -12,13 +12,17 @@ from pathlib import Path
 from reproduce.diagnosis.consul import CONSUL_FAULTS, record, symptom_lines
 from reproduce.diagnosis.fresh import TRIALS, grade
 from reproduce.diagnosis.incidents import FAULTS, simulate
-from reproduce.diagnosis.recorded import recorded_incidents, single_logs
-from reproduce.diagnosis.scoring import Diagnosed, diagnose, summary
+from reproduce.diagnosis.recorded import MIXED, recorded_incidents, single_logs
+from reproduce.diagnosis.scoring import Diagnosed, Incident, diagnose, summary
 from reproduce.effort import Effort, jobs_default
 
 
 def _diagnose_seed(seed: int) -> Diagnosed:
     return diagnose(simulate(seed))
+
+
+def _stored() -> list[Incident]:
+    return [*recorded_incidents(), *recorded_incidents(MIXED)]
 
 
 def _print(results: Sequence[Diagnosed]) -> None:
@@ -73,9 +77,9 @@ def main() -> None:
             for line in threads.map(partial(grade, directory=directory), given.trial or TRIALS):
                 print(line, flush=True)
     elif given.command == "recorded":
-        _print([diagnose(incident) for incident in recorded_incidents()])
+        _print([diagnose(incident) for incident in _stored()])
     else:
-        _print([diagnose(one) for whole in recorded_incidents() for one in single_logs(whole)])
+        _print([diagnose(one) for whole in _stored() for one in single_logs(whole)])
 
 
 if __name__ == "__main__":

@@ -41,8 +41,9 @@ class Diagnosed(NamedTuple):
         """Return whether a finding has the right cause and nodes.
 
         Without some logs, not every node of a side can be known, so a subset of it counts.
+        Several crashes are one finding each.
         """
-        if self.cause == finding.cause == "partition":
+        if self.cause == finding.cause and self.cause in ("partition", "crash"):
             return set() < set(finding.nodes) <= set(self.nodes)
         return finding.cause == self.cause and set(finding.nodes) == set(self.nodes)
 

@@ -41,7 +41,7 @@ def echo_diagnosis(diagnosis: Diagnosis, *, suggests_scenario: bool) -> None:
     if not diagnosis.findings:
         echo_wrapped(descriptions.without_findings(diagnosis))
     groups = diagnosis.unexplained
-    # Whoever pastes a few lines wants to know about each, harmless or not.
+    # In a short excerpt, explain the harmless lines too.
     shown = [one for one in groups if not one.is_harmless or diagnosis.lines <= GROUPS_MAX]
     if shown and diagnosis.findings:
         click.echo("Other warnings and errors:")

@@ -14,11 +14,12 @@ from swimnomad.tools.diagnose.model import LogEvent, Logs
 from swimnomad.tools.diagnose.reasoning.attribution import explain_faint, explain_nodes
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
 from swimnomad.tools.diagnose.reasoning.consequences import take_consequences
+from swimnomad.tools.diagnose.reasoning.events import last_time
 from swimnomad.tools.diagnose.reasoning.impact import Costs
-from swimnomad.tools.diagnose.reasoning.planned import excuse_starts_and_stops
+from swimnomad.tools.diagnose.reasoning.planned import mark_starts_and_stops
 from swimnomad.tools.diagnose.reasoning.rule import Explanation, Fit, SearchStage
 from swimnomad.tools.diagnose.reasoning.symptoms import SEVERAL
-from swimnomad.tools.diagnose.reasoning.wording import filled, probe_command, sentence
+from swimnomad.tools.diagnose.reasoning.wording import filled, sentence
 from swimnomad.tools.diagnose.remainder import unexplained_in
 from swimnomad.tools.diagnose.rules import RULES
 
@@ -61,7 +62,7 @@ def importance(finding: Finding) -> tuple[bool, ...]:
 
 def _search(case: PoolCase, lan: PoolCase) -> Costs:
     """Run the rules, collect their explanations in `case.found`, and return what they cost."""
-    excuse_starts_and_stops(case)
+    mark_starts_and_stops(case)
     if case is not lan:
         _take_repeats(case, lan)
     rules, costs, settled = list(RULES.values()), Costs(case), 0
@@ -119,14 +120,15 @@ def _finding(case: PoolCase, explanation: Explanation, impact: Impact | None) ->
         if (check := filled(case, RULES[cause].check, nodes))
     ]
     if any(RULES[cause].is_probed for cause, _ in candidates):
-        checks.append(f"While the fault lasts, `{probe_command(case)}` tests every link.")
+        command = f"swimnomad probe ADDRESS --product {case.product.name}"
+        checks.append(f"While the fault lasts, `{command}` tests every link.")
     advice = explanation.advice or [filled(case, text, explanation.nodes) for text in rule.advice]
     return Finding(
         cause=rule.cause,
         nodes=tuple(explanation.nodes),
         confidence=_CONFIDENCE.get(fit, "low"),
         start=telling[0].time if case.logs.timed else None,
-        end=max(one.time + one.duration for one in telling) if case.logs.timed else None,
+        end=last_time(telling) if case.logs.timed else None,
         summary=sentence(explanation.summary),
         evidence=tuple(sorted(_representative(events), key=lambda event: event.time)),
         alternatives=tuple(explanation.alternatives),

@@ -35,7 +35,7 @@ _ELECTION_SECONDS: Final = 15.0
 """Time for the first election, which takes Consul 5 to 10 s."""
 _OTHER_KEY: Final = base64.b64encode(b"another key 16 B").decode()
 _UNREACHABLE: Final = "192.0.2.1"
-"""Stands in for an advertised address that is unknown or not IPv4."""
+"""A substitute for an advertised address that is unknown or not IPv4."""
 _IPV4: Final = re.compile(r"\d{1,3}(?:\.\d{1,3}){3}")
 _FOREIGN: Final = "The node restarts with another cluster label, as if its address had been reused."
 

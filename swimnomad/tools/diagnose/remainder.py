@@ -8,6 +8,7 @@ from collections.abc import Iterable
 from swimnomad.tools.diagnose.findings import Unexplained
 from swimnomad.tools.diagnose.model import LogEvent
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
+from swimnomad.tools.diagnose.reasoning.events import by_writer, last_time
 
 
 def unexplained_in(cases: Iterable[PoolCase]) -> list[Unexplained]:
@@ -16,21 +17,21 @@ def unexplained_in(cases: Iterable[PoolCase]) -> list[Unexplained]:
     is_timed = True
     for case in cases:
         is_timed = case.logs.timed
-        for event, is_excused in case.remaining():
-            groups[event.topic, event.meaning, is_excused and not event.harmless].append(event)
+        for event, is_transient in case.remaining():
+            groups[event.topic, event.meaning, is_transient and not event.harmless].append(event)
     found = [
         Unexplained(
             message=topic,
             count=sum(event.count for event in events),
-            writers=tuple(dict.fromkeys(event.writer for event in events)),
+            writers=tuple(by_writer(events)),
             start=min(event.time for event in events) if is_timed else None,
-            end=max(event.time + event.duration for event in events) if is_timed else None,
+            end=last_time(events) if is_timed else None,
             example=events[0],
             meaning=meaning,
             check=events[0].check,
-            is_harmless=is_excused or all(event.harmless for event in events),
-            is_transient=is_excused,
+            is_harmless=is_transient or all(event.harmless for event in events),
+            is_transient=is_transient,
         )
-        for (topic, meaning, is_excused), events in groups.items()
+        for (topic, meaning, is_transient), events in groups.items()
     ]
     return sorted(found, key=lambda group: (group.is_harmless, -group.count))

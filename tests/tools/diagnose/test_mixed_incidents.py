@@ -104,3 +104,10 @@ def test_advice_for_dskit_has_no_udp_or_suspicion_timeout(name):
         assert not re.search(
             "(?i)udp|suspicion timeout", " ".join([finding.decide, *finding.advice])
         )
+
+
+def test_a_lossy_dskit_node_is_named_although_no_line_has_its_name_and_address():
+    incident = INCIDENTS["loki-loss-one"]
+    texts = {path: re.sub(r".*Push/Pull.*\n", "", text) for path, text in incident.texts.items()}
+    (finding,) = diagnose(texts).findings
+    assert (finding.cause, finding.nodes) == ("packet-loss", incident.nodes)

@@ -17,6 +17,7 @@ from swimnomad.scenario.products.catalog import BY_NAME
 from swimnomad.tools.diagnose.model import LogEvent, Logs, NodeLog, Pool
 from swimnomad.tools.diagnose.reasoning.cadence import probe_interval
 from swimnomad.tools.diagnose.reasoning.directory import AddressDirectory
+from swimnomad.tools.diagnose.reasoning.events import grouped, has_id
 from swimnomad.tools.diagnose.reasoning.leadership import Leaderless, leaderless_periods
 from swimnomad.tools.diagnose.reasoning.rule import Explanation
 from swimnomad.tools.diagnose.reasoning.symptoms import (
@@ -87,14 +88,11 @@ class PoolCase:
         self.writers = dict(self.writers)
         self.directory = AddressDirectory(self.events, logs.logs)
         self.symptoms = symptoms_of(self.events, logs.logs, self.directory, self.gap)
-        self._by_kind: dict[MessageKind, list[LogEvent]] = defaultdict(list)
-        self._about: dict[tuple[MessageKind, str], list[LogEvent]] = defaultdict(list)
-        self._joins_by_log: dict[int, list[LogEvent]] = defaultdict(list)
-        for event in self.events:
-            if event.kind is MessageKind.JOINED:
-                self._joins_by_log[event.log].append(event)
-            self._by_kind[event.kind].append(event)
-            self._about[event.kind, event.subject].append(event)
+        self._by_kind = grouped(self.events, attrgetter("kind"))
+        self._about = grouped(self.events, attrgetter("kind", "subject"))
+        self._joins_by_log = grouped(self._by_kind[MessageKind.JOINED], attrgetter("log"))
+        stating = (one for one in self.events if one.error or (one.entry and one.entry.cause))
+        self._by_cause = grouped(stating, attrgetter("cause"))
         self._touching: dict[str, list[Symptom]] = defaultdict(list)
         for symptom in self.symptoms:
             for node in {symptom.accuser, symptom.target} - {""}:
@@ -106,7 +104,7 @@ class PoolCase:
         """The incidents that earlier searches found."""
         self._symptom_of = {id(symptom.event): symptom for symptom in self.symptoms}
         self._taken: set[int] = set()
-        self._excused: set[int] = set()
+        self._transient: set[int] = set()
 
     @cached_property
     def leaderless(self) -> list[Leaderless]:
@@ -157,13 +155,10 @@ class PoolCase:
         return (is_random and (log.name.rpartition("-")[0] or log.address)) or log.name
 
     @cached_property
-    def refusals(self) -> dict[str, list[float]]:
-        """The times at which each server's host refused a Raft or RPC connection."""
-        found: dict[str, list[float]] = defaultdict(list)
-        for event in self.of_kind(MessageKind.RAFT_FAILED, MessageKind.RPC_FAILED):
-            if event.error and event.error.id == "refused":
-                found[self.peer_of(event)].append(event.time)
-        return dict(found)
+    def refusals(self) -> dict[str, list[LogEvent]]:
+        """The Raft and RPC connections that each server's host refused."""
+        errors = self.of_kind(MessageKind.RAFT_FAILED, MessageKind.RPC_FAILED)
+        return grouped((event for event in errors if has_id(event, "refused")), self.peer_of)
 
     def was_dead(self, node: str, time: float) -> bool:
         """Return whether a node's log shows that its process had died at about this time."""
@@ -200,33 +195,25 @@ class PoolCase:
         """Return the open lines that state a cause, according to the catalog."""
         return list(filter(self.is_open, self._by_cause.get(cause, ())))
 
-    @cached_property
-    def _by_cause(self) -> dict[str, list[LogEvent]]:
-        found: dict[str, list[LogEvent]] = defaultdict(list)
-        for event in self.events:
-            if event.error or (event.entry and event.entry.cause):
-                found[event.cause].append(event)
-        return found
-
     def take(self, events: Iterable[LogEvent]) -> None:
         """Record that lines support a finding, so that later rules ignore them."""
         for key in map(id, events):
             self._taken.add(key)
-            self._excused.discard(key)
+            self._transient.discard(key)
             if symptom := self._symptom_of.get(key):
                 symptom.is_explained = True
 
-    def excuse(self, events: Collection[LogEvent]) -> None:
+    def mark_transient(self, events: Collection[LogEvent]) -> None:
         """Record that lines are normal for a start or a planned stop."""
         self.take(events)
-        self._excused.update(map(id, events))
+        self._transient.update(map(id, events))
 
-    def is_excused(self, event: LogEvent) -> bool:
+    def is_transient(self, event: LogEvent) -> bool:
         """Return whether a line is normal for a start or a planned stop."""
-        return id(event) in self._excused
+        return id(event) in self._transient
 
     def remaining(self) -> Iterator[tuple[LogEvent, bool]]:
-        """Yield the warnings that support no finding, each with whether it is excused."""
+        """Yield the warnings that support no finding, each with whether it is transient."""
         for event in self.events:
             symptom = self._symptom_of.get(id(event))
             # memberlist logs failed probes at level INFO. A line on its own is always explained.
@@ -238,7 +225,7 @@ class PoolCase:
                 or is_notable
                 or (symptom and symptom.sign in WARNINGS)
             ):
-                if self.is_excused(event):
+                if self.is_transient(event):
                     yield event, True
                 # A rule may have set symptoms aside for an incident that came to nothing.
                 elif self.is_open(event) or not (self.found or id(event) in self._taken):

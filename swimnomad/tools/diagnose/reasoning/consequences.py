@@ -9,6 +9,7 @@ from typing import NamedTuple
 from swimnomad.scenario.logs.messages import MessageKind
 from swimnomad.tools.diagnose.model import LogEvent
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
+from swimnomad.tools.diagnose.reasoning.events import has_id
 from swimnomad.tools.diagnose.reasoning.rule import Explanation
 from swimnomad.tools.diagnose.reasoning.symptoms import Sign
 
@@ -19,17 +20,11 @@ _CONNECTION_ERRORS = (
     *(_K.RAFT_FAILED, _K.RAFT_SLOW, _K.RPC_FAILED, _K.RPC_REJECTED, _K.NO_SERVERS),
     *(_K.SEND_FAILED, _K.RECEIVE_FAILED, _K.PUSH_PULL_FAILED, _K.FALLBACK_FAILED, _K.JOIN_FAILED),
 )
-_NETWORK_ERRORS = frozenset({"timeout", "refused", "no-route", "closed"})
+NETWORK_ERRORS = ("timeout", "refused", "no-route", "closed")
 """The catalog's errors that say no more than that a connection failed."""
-_SIDE_EFFECTS = frozenset(
-    {
-        "consul-member-failed",
-        "leader-changed",
-        "raft-newer-term",
-        "rejoin-failed",
-        "server-health",
-        "yamux-closed",
-    }
+_SIDE_EFFECTS = (
+    *("consul-member-failed", "leader-changed", "raft-newer-term"),
+    *("rejoin-failed", "server-health", "yamux-closed"),
 )
 """Entries for what else goes wrong while a node is out of reach."""
 
@@ -40,17 +35,6 @@ class Disruption(NamedTuple):
     nodes: Sequence[str]
     start: float
     end: float
-
-
-def is_network_error(event: LogEvent) -> bool:
-    """Return whether a line says that a connection timed out, was refused or broke."""
-    return event.error is not None and event.error.id in _NETWORK_ERRORS
-
-
-def _is_broken(event: LogEvent) -> bool:
-    """Return whether a request failed for lack of a peer, and not because it was invalid."""
-    ids = {each.id for each in (event.entry, event.error) if each}
-    return is_network_error(event) or not ids.isdisjoint(_SIDE_EFFECTS)
 
 
 def take_consequences(case: PoolCase, found: Sequence[Explanation]) -> None:
@@ -75,7 +59,9 @@ def consequences(case: PoolCase, disruptions: Iterable[Disruption]) -> Iterator[
         return
     has_unknown_address = not all(map(case.directory.has_address, filter(None, periods)))
     for event in case.open(*_CONNECTION_ERRORS, _K.OTHER):
-        if event.cause or (event.kind in (_K.OTHER, _K.RPC_FAILED) and not _is_broken(event)):
+        # A request may also fail because it is invalid.
+        is_broken = has_id(event, *NETWORK_ERRORS, *_SIDE_EFFECTS)
+        if event.cause or (event.kind in (_K.OTHER, _K.RPC_FAILED) and not is_broken):
             continue
         peer = case.peer_of(event)
         if has_unknown_address and peer not in case.members and peer not in periods:

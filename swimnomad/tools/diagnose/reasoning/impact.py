@@ -11,6 +11,7 @@ from swimnomad.tools.diagnose.findings import Impact
 from swimnomad.tools.diagnose.model import LogEvent
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
 from swimnomad.tools.diagnose.reasoning.consequences import TIMEOUT_MAX
+from swimnomad.tools.diagnose.reasoning.events import last_time
 from swimnomad.tools.diagnose.reasoning.leadership import Leaderless
 from swimnomad.tools.diagnose.reasoning.rule import Explanation, Fit
 from swimnomad.tools.diagnose.reasoning.symptoms import bursts
@@ -29,7 +30,7 @@ class Costs:
         self._case = case
         self._periods: dict[Explanation, list[Leaderless]] = defaultdict(list)
         self._ring_errors: dict[Explanation, list[LogEvent]] = defaultdict(list)
-        periods = [one for one in case.leaderless if not case.is_excused(one.events[0])]
+        periods = [one for one in case.leaderless if not case.is_transient(one.events[0])]
         self._pending = periods, bursts(case.open(MessageKind.RING_FAILED), RING_LAG)
 
     def assign(self) -> None:
@@ -107,7 +108,7 @@ def _impact(
         sentences.append(f"{names} had no contact with the leader")
     count = sum(event.count for event in ring_errors)
     if count:
-        end = max(event.time + event.duration for event in ring_errors)
+        end = last_time(ring_errors)
         is_ongoing |= max(log.last for log in case.logs.logs) - end <= case.slack
         sentences.append(
             f"Ring reads or writes failed{lasting(case, end - ring_errors[0].time)}"

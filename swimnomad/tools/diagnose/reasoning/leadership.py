@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from swimnomad.scenario.logs.messages import MessageKind
 from swimnomad.tools.diagnose.model import LogEvent
+from swimnomad.tools.diagnose.reasoning.events import by_writer, has_id
 from swimnomad.tools.diagnose.reasoning.symptoms import bursts
 
 if TYPE_CHECKING:
@@ -52,7 +53,7 @@ class Leaderless(NamedTuple):
     @property
     def writers(self) -> list[str]:
         """The nodes that logged it."""
-        return list(dict.fromkeys(event.writer for event in self.events))
+        return list(by_writer(self.events))
 
     def having(self, *kinds: MessageKind) -> list[LogEvent]:
         """Return its lines of these kinds."""
@@ -87,7 +88,7 @@ def leaderless_periods(case: PoolCase) -> list[Leaderless]:
 
     for event in case.of_kind(*ELECTED, *_RESIGNED, *_WAITING, _K.ELECTION, _K.OTHER):
         # Nomad's followers do not log a new leader, but later lines show that they had one.
-        is_following = event.entry is not None and event.entry.id == "raft-vote-has-leader"
+        is_following = has_id(event, "raft-vote-has-leader")
         is_following |= event.kind is _K.ELECTION and bool(event.address)
         if is_following and pending and all(one.writer == event.writer for one in pending):
             close(pending, None, is_local=False, is_over=True)

@@ -1,17 +1,17 @@
-"""Excuses the warnings of starts and planned stops, which are not faults."""
+"""Sets aside the warnings of starts and planned stops, which are not faults."""
 
 from __future__ import annotations
 
 import math
 from bisect import bisect_left
-from collections import defaultdict
 from collections.abc import Iterator, Sequence
 
 from swimnomad.scenario.logs.messages import MessageKind
 from swimnomad.tools.diagnose.model import LogEvent
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
 from swimnomad.tools.diagnose.reasoning.consequences import Disruption, consequences
-from swimnomad.tools.diagnose.reasoning.leadership import ELECTED, Leaderless
+from swimnomad.tools.diagnose.reasoning.events import by_writer, has_id
+from swimnomad.tools.diagnose.reasoning.leadership import Leaderless
 from swimnomad.tools.diagnose.reasoning.symptoms import Sign, having
 
 REORDERED_WITHIN = 0.5
@@ -22,48 +22,46 @@ QUIET_ENOUGH = 15.0
 """Seconds without a further complaint which show that a leader was found, if no line does."""
 _K = MessageKind
 _ACCUSATIONS = (_K.SUSPECT, _K.MARKED_FAILED)
-_PROGRESS = (_K.JOIN_OK, _K.JOINED, _K.SERVER_ADDED, *ELECTED)
+_PROGRESS = (_K.JOIN_OK, _K.JOINED, _K.SERVER_ADDED, _K.LEADER_SEEN)
 
 
-def excuse_starts_and_stops(case: PoolCase) -> None:
-    """Excuse the warnings about nodes that were starting, left, or were stopped and came back.
+def mark_starts_and_stops(case: PoolCase) -> None:
+    """Set aside the warnings about nodes that were starting, left, or were stopped and came back.
 
     Consul and Nomad servers do not leave when they are stopped, so their peers mark them failed.
     """
-    case.excuse(list(_start_up_noise(case)))
+    case.mark_transient(list(_start_up_noise(case)))
     stops = []
     for stop in _planned_stops(case):
         (node,), start, end = stop
         nearby = case.unexplained(start - case.slack, min(end, start + case.reach) + case.reach)
         own = case.explain_node(node, start - case.slack, end + case.slack)
-        case.excuse([one.event for one in (*own, *nearby) if one.is_explained])
+        case.mark_transient([one.event for one in (*own, *nearby) if one.is_explained])
         stops.append(stop if end < math.inf else stop._replace(end=start))
-    case.excuse(list(consequences(case, stops)))
+    case.mark_transient(list(consequences(case, stops)))
     for period in case.leaderless:
         if _is_first_election(case, period) or _is_handover(case, period, stops):
-            case.excuse(period.events)
+            case.mark_transient(period.events)
 
 
-def contacts(case: PoolCase) -> dict[str, list[float]]:
-    """Return the times at which each writer is known to have been in contact with a peer."""
-    found: dict[str, list[float]] = defaultdict(list)
-    for event in case.of_kind(*_PROGRESS):
-        if event.subject != event.writer and event.kind is not _K.LEADER_WON:
-            found[event.writer].append(event.time)
-    return found
+def contacts(case: PoolCase) -> dict[str, list[LogEvent]]:
+    """Return the lines that show each writer in contact with a peer."""
+    return by_writer(event for event in case.of_kind(*_PROGRESS) if event.subject != event.writer)
 
 
 def _start_up_noise(case: PoolCase) -> Iterator[LogEvent]:
     """Yield the complaints of starting nodes that found their peers soon after."""
     times = contacts(case)
     for event in case.events:
-        is_waiting = event.kind in (_K.JOIN_FAILED, _K.NO_SERVERS) or (
-            event.entry is not None and event.entry.id == "rejoin-failed"
-        )
+        is_waiting = event.kind in (_K.JOIN_FAILED, _K.NO_SERVERS)
+        is_waiting |= event.kind is _K.OTHER and has_id(event, "rejoin-failed")
         if is_waiting and (uptime := case.uptime(event)) <= SETTLED_WITHIN and not event.cause:
             own, start = times[event.writer], event.time - uptime
-            index = bisect_left(own, start)
-            if index < len(own) and event.time - case.slack <= own[index] <= start + SETTLED_WITHIN:
+            index = bisect_left(own, start, key=lambda one: one.time)
+            if (
+                index < len(own)
+                and event.time - case.slack <= own[index].time <= start + SETTLED_WITHIN
+            ):
                 yield event
                 continue
         if event.startup and event.kind is not _K.JOIN_FAILED:

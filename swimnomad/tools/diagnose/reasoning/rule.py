@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from swimnomad.tools.diagnose.findings import Alternative, Cause, InferredFault
 from swimnomad.tools.diagnose.model import LogEvent
+from swimnomad.tools.diagnose.reasoning.events import last_time
 
 if TYPE_CHECKING:
     from swimnomad.tools.diagnose.reasoning.case import PoolCase
@@ -61,7 +62,7 @@ class Explanation:
     @cached_property
     def span(self) -> tuple[float, float]:
         """Its start and end. The end is infinite if the fault outlasts the logs."""
-        times = [event.time + lag for event in self.events for lag in (0, event.duration)]
+        times = [min(event.time for event in self.events), last_time(self.events)]
         times += [math.inf if t is None else t for pair in self.fault.intervals for t in pair]
         return min(times), max(times)
 

@@ -9,6 +9,7 @@ from swimnomad.scenario.logs.catalog import CatalogEntry
 from swimnomad.tools.diagnose.findings import Cause, InferredFault
 from swimnomad.tools.diagnose.model import LogEvent
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
+from swimnomad.tools.diagnose.reasoning.events import by_writer, last_time
 from swimnomad.tools.diagnose.reasoning.rule import Explanation, Fit
 from swimnomad.tools.diagnose.reasoning.symptoms import SEVERAL
 from swimnomad.tools.diagnose.reasoning.wording import filled
@@ -20,7 +21,7 @@ def stated(case: PoolCase, cause: Cause, headline: str) -> Iterator[Explanation]
     In `headline`, `{node}` stands for those.
     """
     if events := case.stating(cause):
-        nodes = list(dict.fromkeys(event.writer for event in events))
+        nodes = list(by_writer(events))
         yield from_catalog(cause, nodes, filled(case, headline, nodes), events)
 
 
@@ -31,7 +32,7 @@ def from_catalog(
     entries = [entry for entry, _ in stating_entries(events).most_common(SEVERAL)]
     summary = f"{headline}. {entries[0].meaning.removesuffix('.')}"
     fit = Fit.CERTAIN if sum(event.count for event in events) >= SEVERAL else Fit.LIKELY
-    fault = InferredFault(((events[0].time, events[-1].time + events[-1].duration),))
+    fault = InferredFault(((events[0].time, last_time(events)),))
     advice = [entry.check for entry in entries]
     return Explanation(cause, nodes, fit, summary, events, fault, advice=advice)
 

@@ -15,6 +15,7 @@ import msgspec
 from swimnomad.scenario.logs.messages import MessageKind
 from swimnomad.tools.diagnose.model import LogEvent, NodeLog
 from swimnomad.tools.diagnose.reasoning.directory import AddressDirectory
+from swimnomad.tools.diagnose.reasoning.events import grouped
 
 
 class Sign(enum.Enum):
@@ -194,9 +195,7 @@ def _name_by_refutations(symptoms: Sequence[Symptom], logs: Sequence[NodeLog], g
 
 
 def _confirm(symptoms: Iterable[Symptom], gap: float) -> None:
-    by_target: dict[str, list[Symptom]] = defaultdict(list)
-    for symptom in symptoms:
-        by_target[symptom.target].append(symptom)
+    by_target = grouped(symptoms, lambda symptom: symptom.target)
     by_target.pop("", None)
     for same_target in by_target.values():
         for burst in bursts(having(same_target, *WARNINGS), gap):

@@ -192,8 +192,8 @@ class Trouble:
         """Whether the node's host refused a connection, for gossip, Raft or RPC."""
         case = self.case
         return bool(self.inbound(Sign.REFUSED)) or any(
-            self.start - case.slack <= time <= self.end + case.gap
-            for time in case.refusals.get(self.node, ())
+            self.start - case.slack <= one.time <= self.end + case.gap
+            for one in case.refusals[self.node]
         )
 
     @cached_property

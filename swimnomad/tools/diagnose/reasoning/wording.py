@@ -25,24 +25,16 @@ def nodes_text(case: PoolCase, nodes: Sequence[str]) -> str:
     return listed(names) if names else "its peers"
 
 
-def probe_command(case: PoolCase) -> str:
-    """Return the command that tests the links of this pool."""
-    return f"swimnomad probe ADDRESS --product {case.product.name}"
-
-
 def filled(case: PoolCase, template: str, nodes: Sequence[str] = ()) -> str:
     """Fill in the placeholders of a rule's text. Return "" if the product lacks one of them."""
     product = case.product
-    is_udp = product.packets == "udp"
     multiplier = product.settings.get("suspicion_mult")
     values = {
         **product.hints._asdict(),
         "node": nodes_text(case, nodes) if nodes else "each node",
-        "transports": "UDP and TCP" if is_udp else "TCP",
-        "udp": "UDP" if is_udp else "",
+        "transports": "UDP and TCP" if product.packets == "udp" else "TCP",
         "patience": f"a longer suspicion timeout (`{multiplier}`)" if multiplier else "",
         "raft_timing": product.agent_settings.get("raft_multiplier", ""),
-        "probe": probe_command(case),
     }
     used = (name for _, name, _, _ in Formatter().parse(template) if name)
     return template.format(**values) if all(values[name] for name in used) else ""

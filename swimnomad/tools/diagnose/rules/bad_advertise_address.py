@@ -6,15 +6,14 @@ kind that is not routed, or in another network than all others.
 
 from __future__ import annotations
 
-from collections import defaultdict
 from collections.abc import Iterator
 from ipaddress import ip_address, ip_network
 
 from swimnomad.scenario.logs.messages import MessageKind, host_of
 from swimnomad.tools.diagnose.findings import InferredFault
-from swimnomad.tools.diagnose.model import LogEvent
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
 from swimnomad.tools.diagnose.reasoning.directory import network_of
+from swimnomad.tools.diagnose.reasoning.events import grouped
 from swimnomad.tools.diagnose.reasoning.rule import Assessment, Explanation, Fit, Rule, SearchStage
 from swimnomad.tools.diagnose.reasoning.symptoms import MOST, SAME_PROBE, Sign
 from swimnomad.tools.diagnose.reasoning.trouble import Trouble
@@ -31,10 +30,10 @@ _OWN_HOST = ("unspecified", "loopback")
 
 def search(case: PoolCase) -> Iterator[Explanation]:
     """Yield each node whose pings come back to their senders, because it advertises their host."""
-    echoes: dict[str, list[LogEvent]] = defaultdict(list)
-    for event in case.open(MessageKind.UNEXPECTED_PING):
-        if _kind(host_of(event.address)) == "loopback":
-            echoes[event.subject].append(event)
+    pings = case.open(MessageKind.UNEXPECTED_PING)
+    echoes = grouped(
+        (e for e in pings if _kind(host_of(e.address)) == "loopback"), lambda e: e.subject
+    )
     for node, events in echoes.items():
         if "loopback" in map(_kind, _hosts_of_others(case, node)):
             continue  # The whole cluster runs on one host.

@@ -5,7 +5,7 @@ Most nodes accuse each other, and no node or pair of sides accounts for it.
 
 from __future__ import annotations
 
-from collections import Counter, defaultdict
+from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from statistics import median
@@ -15,6 +15,7 @@ from swimnomad.scenario.spec.prose import plural
 from swimnomad.tools.diagnose.findings import InferredFault
 from swimnomad.tools.diagnose.reasoning.cadence import is_regular
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
+from swimnomad.tools.diagnose.reasoning.events import grouped
 from swimnomad.tools.diagnose.reasoning.rule import Assessment, Explanation, Fit, Rule, SearchStage
 from swimnomad.tools.diagnose.reasoning.symptoms import (
     COINCIDENCES,
@@ -61,11 +62,10 @@ def search(case: PoolCase) -> Iterator[Explanation]:
                 window = case.unexplained(start - case.slack, end + case.gap)
                 case.explain_with_aftermath(window)
                 found.append(window)
-    by_kind: dict[bool, list[list[Symptom]]] = defaultdict(list)
-    for window in filter(None, found):
-        by_kind[len(having(window, Sign.SUSPECT)) > len(having(window, Sign.TCP_ONLY))].append(
-            window
-        )
+    by_kind = grouped(
+        filter(None, found),
+        lambda one: len(having(one, Sign.SUSPECT)) > len(having(one, Sign.TCP_ONLY)),
+    )
     for windows in by_kind.values():
         yield _explanation(case, windows)
 

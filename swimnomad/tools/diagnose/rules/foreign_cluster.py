@@ -12,6 +12,7 @@ from swimnomad.scenario.logs.messages import MessageKind, host_of
 from swimnomad.tools.diagnose.findings import Alternative, InferredFault
 from swimnomad.tools.diagnose.model import LogEvent
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
+from swimnomad.tools.diagnose.reasoning.events import has_id
 from swimnomad.tools.diagnose.reasoning.rejections import outsiders
 from swimnomad.tools.diagnose.reasoning.rule import Explanation, Fit, Rule, SearchStage
 from swimnomad.tools.diagnose.reasoning.stated import from_catalog
@@ -64,7 +65,7 @@ def search(case: PoolCase) -> Iterator[Explanation]:
 
 def _is_foreign(case: PoolCase, event: LogEvent) -> bool:
     if event.kind is MessageKind.MERGE_REFUSED:
-        return event.error is not None and event.error.id in ("wrong-datacenter", "wrong-segment")
+        return has_id(event, "wrong-datacenter", "wrong-segment")
     if event.kind is MessageKind.WRONG_LABEL:
         return True
     if event.address.startswith(("127.", "[::1]")):

@@ -14,6 +14,7 @@ from swimnomad.scenario.spec.prose import abbreviated
 from swimnomad.tools.diagnose.findings import InferredFault
 from swimnomad.tools.diagnose.model import LogEvent
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
+from swimnomad.tools.diagnose.reasoning.events import by_writer, has_id, last_time
 from swimnomad.tools.diagnose.reasoning.planned import QUIET_ENOUGH, contacts
 from swimnomad.tools.diagnose.reasoning.rule import Explanation, Fit, Rule, SearchStage
 from swimnomad.tools.diagnose.reasoning.symptoms import SEVERAL
@@ -54,22 +55,17 @@ _REASONS = {
 
 def search(case: PoolCase) -> Iterator[Explanation]:
     """Yield the nodes that failed to join, grouped by the reason."""
-    by_writer: dict[str, list[LogEvent]] = defaultdict(list)
     attempts = {id(one): one for one in (*case.open(_K.JOIN_FAILED), *case.stating("join-failed"))}
-    for event in attempts.values():
-        by_writer[event.writer].append(event)
     blamed = {node for one in case.found if one.breaks_connections for node in one.nodes}
     times = contacts(case)
-    gossiping: dict[str, list[float]] = defaultdict(list)
-    for event in case.of_kind(*_OF_MEMBERS):
-        gossiping[event.writer].append(event.time)
+    gossiping = by_writer(case.of_kind(*_OF_MEMBERS))
     groups: dict[tuple[str, bool], list[LogEvent]] = defaultdict(list)
-    for writer, own in by_writer.items():
+    for writer, own in by_writer(attempts.values()).items():
         start = own[0].time - case.uptime(own[0])
-        contact = next((time for time in times[writer] if time >= start), None)
+        contact = next((one.time for one in times[writer] if one.time >= start), None)
         failures = [one for one in own if contact is None or one.time < contact]
         reasons = {_reason(case, event) for event in failures}
-        is_member = any(start <= time <= own[-1].time for time in gossiping[writer])
+        is_member = any(start <= one.time <= own[-1].time for one in gossiping[writer])
         if failures and writer not in blamed and not (is_member and "dns" not in reasons):
             groups[next(key for key in _REASONS if key in reasons), contact is None] += failures
     for (reason, is_lasting), events in groups.items():
@@ -78,7 +74,7 @@ def search(case: PoolCase) -> Iterator[Explanation]:
 
 def _purpose(case: PoolCase, event: LogEvent) -> str:
     """Return what the port of a seed serves, if that is not gossip."""
-    if event.error is not None and event.error.id == "http-reply":
+    if has_id(event, "http-reply"):
         return "HTTP"
     ports = case.product.hints.other_ports.items()
     return next((purpose for port, purpose in ports if _seed(event).endswith(f":{port}")), "")
@@ -91,7 +87,7 @@ def _seed(event: LogEvent) -> str:
 
 
 def _reason(case: PoolCase, event: LogEvent) -> str:
-    if event.entry is not None and event.entry.id == "resolve-failed":
+    if has_id(event, "resolve-failed"):
         return "dns"
     error = event.error.id if event.error else ""
     return (
@@ -104,9 +100,9 @@ def _explanation(
 ) -> Explanation:
     telling = [event for event in events if _reason(case, event) == reason]
     seeds = abbreviated(sorted({_seed(event) for event in telling} - {""}) or ["the seed"], SEVERAL)
-    writers = list(dict.fromkeys(event.writer for event in events))
+    writers = list(by_writer(events))
     text, advice = _REASONS[reason]
-    seconds = events[-1].time + events[-1].duration - events[0].time
+    seconds = last_time(events) - events[0].time
     summary = f"{nodes_text(case, writers)} could not join{lasting(case, seconds)}"
     summary += ": " if is_lasting else ", but did so later: "
     summary += text.format(seeds=seeds, purpose=_purpose(case, telling[0]))

@@ -5,12 +5,11 @@ The peers that it then fails to reach are healthy.
 
 from __future__ import annotations
 
-from collections import defaultdict
 from collections.abc import Iterator
 from dataclasses import replace
 
-from swimnomad.tools.diagnose.model import LogEvent
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
+from swimnomad.tools.diagnose.reasoning.events import by_writer, last_time
 from swimnomad.tools.diagnose.reasoning.rule import Explanation, Fit, Rule, SearchStage
 from swimnomad.tools.diagnose.reasoning.stated import stated
 from swimnomad.tools.diagnose.reasoning.symptoms import bursts
@@ -19,9 +18,6 @@ from swimnomad.tools.diagnose.reasoning.symptoms import bursts
 def search(case: PoolCase) -> Iterator[Explanation]:
     """Yield the nodes whose hosts report an error, with the symptoms that this led to."""
     for explanation in stated(case, "local-network-error", "There is a network error on {node}"):
-        by_writer: dict[str, list[LogEvent]] = defaultdict(list)
-        for event in explanation.events:
-            by_writer[event.writer].append(event)
         # Sending fails for one address only if that address is wrong, or a rule singles it out.
         peers = {case.peer_of(event) for event in explanation.events}
         if len(peers) == 1 and all(peers):
@@ -30,10 +26,10 @@ def search(case: PoolCase) -> Iterator[Explanation]:
             continue
         symptoms = [
             one.event
-            for writer, own in by_writer.items()
+            for writer, own in by_writer(explanation.events).items()
             for burst in bursts(own, case.gap)
             for one in case.explain_writer(
-                writer, burst[0].time - case.slack, burst[-1].time + burst[-1].duration + case.gap
+                writer, burst[0].time - case.slack, last_time(burst) + case.gap
             )
         ]
         yield replace(explanation, events=[*explanation.events, *symptoms])

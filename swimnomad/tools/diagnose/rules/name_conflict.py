@@ -18,6 +18,7 @@ from swimnomad.tools.diagnose.reasoning.conflicts import (
     conflicts_by_name,
     is_old_address_dead,
 )
+from swimnomad.tools.diagnose.reasoning.events import has_id
 from swimnomad.tools.diagnose.reasoning.rule import Explanation, Fit, Rule, SearchStage
 from swimnomad.tools.diagnose.reasoning.symptoms import SEVERAL
 from swimnomad.tools.diagnose.reasoning.wording import filled, node_text
@@ -58,7 +59,7 @@ def _duplicate_ids(case: PoolCase) -> Iterator[Explanation]:
     """Yield one explanation per node ID. Each of its two owners names the other."""
     by_id: dict[str, list[LogEvent]] = defaultdict(list)
     for event in case.open(MessageKind.MERGE_REFUSED):
-        if event.error and event.error.id == "duplicate-node-id" and event.subject:
+        if has_id(event, "duplicate-node-id") and event.subject:
             found = _NODE_ID.search(event.detail)
             by_id[found[1] if found else event.subject].append(event)
     for events in by_id.values():

@@ -10,7 +10,8 @@ from swimnomad.scenario.logs.messages import MessageKind, host_of
 from swimnomad.scenario.spec.prose import abbreviated, listed, plural
 from swimnomad.tools.diagnose.findings import InferredFault
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
-from swimnomad.tools.diagnose.reasoning.consequences import is_network_error
+from swimnomad.tools.diagnose.reasoning.consequences import NETWORK_ERRORS
+from swimnomad.tools.diagnose.reasoning.events import has_id
 from swimnomad.tools.diagnose.reasoning.leadership import ELECTED, RETRY_WITHIN, Leaderless
 from swimnomad.tools.diagnose.reasoning.planned import QUIET_ENOUGH
 from swimnomad.tools.diagnose.reasoning.rule import Explanation, Fit, Rule, SearchStage
@@ -35,9 +36,9 @@ def search_old_addresses(case: PoolCase) -> Iterator[Explanation]:
     votes = [
         event
         for event in case.of_kind(_K.RAFT_FAILED)
-        if event.time > settled and event.entry and event.entry.id == "raft-vote-failed"
-        if case.is_open(event) or case.is_excused(event)
-        if is_network_error(event) and host_of(event.address) not in current
+        if event.time > settled and has_id(event, "raft-vote-failed")
+        if case.is_open(event) or case.is_transient(event)
+        if has_id(event, *NETWORK_ERRORS) and host_of(event.address) not in current
     ]
     hosts = sorted({host_of(event.address) for event in votes} - {""})
     moved = [host for host in hosts if case.logs.names_at(host)]

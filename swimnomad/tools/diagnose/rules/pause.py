@@ -16,6 +16,7 @@ from swimnomad.scenario.logs.messages import MessageKind
 from swimnomad.scenario.spec.prose import plural, times
 from swimnomad.tools.diagnose.findings import InferredFault
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
+from swimnomad.tools.diagnose.reasoning.events import by_writer
 from swimnomad.tools.diagnose.reasoning.rule import Assessment, Explanation, Fit, Rule, SearchStage
 from swimnomad.tools.diagnose.reasoning.symptoms import (
     DOMINANT,
@@ -35,9 +36,8 @@ _UNDECIDED = "these lines do not show whether it stalled or packets were lost"
 
 def search(case: PoolCase) -> Iterator[Explanation]:
     """Yield the nodes whose kernel reported a stall while they had gossip trouble."""
-    stalls = case.open(MessageKind.HOST_STALL)
-    for node in dict.fromkeys(event.writer for event in stalls):
-        for burst in bursts((event for event in stalls if event.writer == node), case.reach):
+    for node, stalls in by_writer(case.open(MessageKind.HOST_STALL)).items():
+        for burst in bursts(stalls, case.reach):
             # The kernel reports a stall only after it has lasted for 20 s or more.
             start, end = burst[0].time - case.linger, burst[-1].time + case.gap
             if own := case.explain_writer(node, start, end):

@@ -14,8 +14,9 @@ from swimnomad.scenario.spec.prose import listed, plural
 from swimnomad.tools.diagnose.findings import Alternative, InferredFault
 from swimnomad.tools.diagnose.model import LogEvent
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
-from swimnomad.tools.diagnose.reasoning.consequences import is_network_error
+from swimnomad.tools.diagnose.reasoning.consequences import NETWORK_ERRORS
 from swimnomad.tools.diagnose.reasoning.directory import network_of
+from swimnomad.tools.diagnose.reasoning.events import has_id, last_time
 from swimnomad.tools.diagnose.reasoning.leadership import RETRY_WITHIN
 from swimnomad.tools.diagnose.reasoning.planned import QUIET_ENOUGH, SETTLED_WITHIN
 from swimnomad.tools.diagnose.reasoning.rejections import OUTSIDERS_MAX
@@ -30,7 +31,7 @@ _K = MessageKind
 
 def search(case: PoolCase) -> Iterator[Explanation]:
     """Yield each node whose Raft or RPC connections fail."""
-    errors = filter(is_network_error, case.open(_K.RAFT_FAILED, _K.RPC_FAILED))
+    errors = (e for e in case.open(_K.RAFT_FAILED, _K.RPC_FAILED) if has_id(e, *NETWORK_ERRORS))
     links = [(event, server) for event in errors if (server := case.peer_of(event))]
     links = [(event, server) for event, server in links if server != event.writer]
     for _ in range(OUTSIDERS_MAX):
@@ -51,7 +52,7 @@ def search(case: PoolCase) -> Iterator[Explanation]:
 def _explain(
     case: PoolCase, node: str, peers: Sequence[str], events: Sequence[LogEvent]
 ) -> Explanation | None:
-    start, end = events[0].time, events[-1].time + events[-1].duration
+    start, end = events[0].time, last_time(events)
     fault = InferredFault(((start, end),))
     name, inbound = node_text(case, node), [event for event in events if event.writer != node]
     if inbound and not case.found and (seeds := _joined_elsewhere(case, inbound[0])):
@@ -68,7 +69,7 @@ def _explain(
     # A long log has the odd broken connection. It is listed with the other warnings.
     if not is_lasting and (case.found or case.logs.lines > EXCERPT_LINES or count < SEVERAL):
         return None
-    refusals = sum(event.error is not None and event.error.id == "refused" for event in events)
+    refusals = sum(has_id(event, "refused") for event in events)
     is_refused = refusals >= MOST * len(events)
     is_watched = bool(inbound) and case.knows_members and not case.about(node, _K.FAILED)
     summary = (
@@ -97,7 +98,7 @@ def _is_lasting(case: PoolCase, burst: Sequence[LogEvent]) -> bool:
     """Return whether errors are more than one or two connections that broke and were reopened."""
     is_many = sum(event.count for event in burst) >= PLENTY
     is_repeated = is_many or len(bursts(burst, case.slack)) >= SEVERAL
-    return is_repeated and burst[-1].time + burst[-1].duration - burst[0].time >= QUIET_ENOUGH
+    return is_repeated and last_time(burst) - burst[0].time >= QUIET_ENOUGH
 
 
 def _joined_elsewhere(case: PoolCase, failure: LogEvent) -> str:

@@ -11,6 +11,7 @@ from collections.abc import Iterator
 from swimnomad.scenario.logs.messages import MessageKind
 from swimnomad.scenario.spec.prose import abbreviated
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
+from swimnomad.tools.diagnose.reasoning.events import has_id, last_time
 from swimnomad.tools.diagnose.reasoning.rule import Explanation, Fit, Rule, SearchStage
 
 _K = MessageKind
@@ -22,7 +23,7 @@ def search(case: PoolCase) -> Iterator[Explanation]:
     events = [
         event
         for event in case.open(_K.RING_STALE, _K.RING_FAILED)
-        if not event.harmless and not (event.error and event.error.id == "ring-empty")
+        if not event.harmless and not has_id(event, "ring-empty")
     ]
     named = (found[1] or found[2] for one in events for found in _INSTANCES.finditer(one.text))
     nodes = sorted({node for names in named for node in names.split(",") if node})
@@ -32,7 +33,7 @@ def search(case: PoolCase) -> Iterator[Explanation]:
     summary = f"{abbreviated(nodes or ['Some instances'])} stopped sending heartbeats, and the ring"
     summary += " still lists " + ("it" if len(nodes) == 1 else "them")
     # A writer that was paused finds every entry expired for a moment.
-    is_lasting = events[-1].time + events[-1].duration - events[0].time > case.slack
+    is_lasting = last_time(events) - events[0].time > case.slack
     is_stated = any(event.kind is _K.RING_STALE for event in events)
     fit = Fit.LIKELY if nodes and (is_stated or is_lasting) else Fit.PLAUSIBLE
     yield Explanation("stale-ring-entry", nodes, fit, summary, events)

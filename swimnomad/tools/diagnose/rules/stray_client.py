@@ -5,13 +5,12 @@ It sends an HTTP request, or closes the connection without sending anything.
 
 from __future__ import annotations
 
-from collections import defaultdict
 from collections.abc import Iterator
 
 from swimnomad.scenario.logs.messages import MessageKind, host_of
 from swimnomad.scenario.spec.prose import abbreviated
-from swimnomad.tools.diagnose.model import LogEvent
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
+from swimnomad.tools.diagnose.reasoning.events import by_writer, grouped, has_id
 from swimnomad.tools.diagnose.reasoning.rule import Explanation, Fit, Rule, SearchStage
 from swimnomad.tools.diagnose.reasoning.symptoms import SEVERAL
 from swimnomad.tools.diagnose.reasoning.wording import nodes_text
@@ -22,23 +21,21 @@ _K = MessageKind
 def search(case: PoolCase) -> Iterator[Explanation]:
     """Yield one explanation for all such clients."""
     requests = case.stating("stray-client")
-    by_host: dict[str, list[LogEvent]] = defaultdict(list)
-    for event in case.open(_K.RECEIVE_FAILED, _K.RPC_REJECTED, _K.WRONG_KEY):
-        by_host[host_of(event.address)].append(event)
+    errors = case.open(_K.RECEIVE_FAILED, _K.RPC_REJECTED, _K.WRONG_KEY)
     speaks_http = {host_of(event.address) for event in requests}
     events = list(requests)
-    for host, own in by_host.items():
+    for host, own in grouped(errors, lambda event: host_of(event.address)).items():
         is_stranger = bool(host) and not case.logs.names_at(host)
         # With encryption on, any request looks like a member without a key.
         if host in speaks_http and is_stranger:
-            events += [one for one in own if not one.cause and _is_error(one, "not-encrypted")]
+            events += [one for one in own if not one.cause and has_id(one, "not-encrypted")]
         # Unless the members are known, the connections may be those of a failing peer.
         elif is_stranger and case.knows_members and len(own) >= SEVERAL:
-            events += own if all(_is_error(one, "closed") for one in own) else []
+            events += own if all(has_id(one, "closed") for one in own) else []
     if not events:
         return
     hosts = list(dict.fromkeys(filter(None, (host_of(event.address) for event in events))))
-    writers = nodes_text(case, list(dict.fromkeys(event.writer for event in events)))
+    writers = nodes_text(case, list(by_writer(events)))
     sent = "sent HTTP requests" if requests else "opened connections and sent nothing"
     summary = (
         f"{abbreviated(hosts or ['A client'])} {sent} to the gossip or RPC port of {writers}, as a"
@@ -47,10 +44,6 @@ def search(case: PoolCase) -> Iterator[Explanation]:
     yield Explanation(
         "stray-client", hosts, Fit.CERTAIN if requests else Fit.LIKELY, summary, events
     )
-
-
-def _is_error(event: LogEvent, error: str) -> bool:
-    return event.error is not None and event.error.id == error
 
 
 RULE = Rule(

@@ -10,6 +10,7 @@ from collections.abc import Iterator
 from swimnomad.scenario.logs.messages import MessageKind
 from swimnomad.tools.diagnose.findings import Alternative, InferredFault
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
+from swimnomad.tools.diagnose.reasoning.events import last_time
 from swimnomad.tools.diagnose.reasoning.rejections import outsiders
 from swimnomad.tools.diagnose.reasoning.rule import Explanation, Fit, Rule, SearchStage
 from swimnomad.tools.diagnose.reasoning.stated import stating_entries
@@ -30,7 +31,7 @@ def search(case: PoolCase) -> Iterator[Explanation]:
         fit = Fit.CERTAIN if is_corroborated else Fit.LIKELY if len(peers) > 1 else Fit.PLAUSIBLE
         alternatives = [Alternative("tls-mismatch", (peer,)) for peer in peers if len(peers) == 1]
         advice = [filled(case, _COMPARE, [node]), known.check]
-        fault = InferredFault(((events[0].time, events[-1].time + events[-1].duration),))
+        fault = InferredFault(((events[0].time, last_time(events)),))
         yield Explanation("tls-mismatch", [node], fit, summary, events, fault, alternatives, advice)
 
 

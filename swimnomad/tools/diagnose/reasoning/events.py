@@ -1,0 +1,35 @@
+"""Summaries of log events."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Callable, Iterable
+from typing import TypeVar
+
+from swimnomad.tools.diagnose.model import LogEvent
+
+_T = TypeVar("_T")
+_Key = TypeVar("_Key")
+
+
+def grouped(items: Iterable[_T], key: Callable[[_T], _Key]) -> dict[_Key, list[_T]]:
+    """Return the items for each key, in their order. A missing key gives an empty list."""
+    groups: dict[_Key, list[_T]] = defaultdict(list)
+    for item in items:
+        groups[key(item)].append(item)
+    return groups
+
+
+def by_writer(events: Iterable[LogEvent]) -> dict[str, list[LogEvent]]:
+    """Return the events of each writer."""
+    return grouped(events, lambda event: event.writer)
+
+
+def last_time(events: Iterable[LogEvent]) -> float:
+    """Return the time of the last line, given that an event may stand for many."""
+    return max(event.time + event.duration for event in events)
+
+
+def has_id(event: LogEvent, *ids: str) -> bool:
+    """Return whether the message, or the error that it quotes, is one of these catalog entries."""
+    return any(entry is not None and entry.id in ids for entry in (event.entry, event.error))

@@ -15,9 +15,11 @@ from swimnomad.tools.diagnose.reasoning.attribution import explain_faint, explai
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
 from swimnomad.tools.diagnose.reasoning.consequences import take_consequences
 from swimnomad.tools.diagnose.reasoning.events import last_time
+from swimnomad.tools.diagnose.reasoning.explanation import Explanation, Fit
 from swimnomad.tools.diagnose.reasoning.impact import Costs
+from swimnomad.tools.diagnose.reasoning.leadership import leaderless_periods
 from swimnomad.tools.diagnose.reasoning.planned import mark_starts_and_stops
-from swimnomad.tools.diagnose.reasoning.rule import Explanation, Fit, SearchStage
+from swimnomad.tools.diagnose.reasoning.rule import SearchStage
 from swimnomad.tools.diagnose.reasoning.symptoms import SEVERAL
 from swimnomad.tools.diagnose.reasoning.wording import filled, sentence
 from swimnomad.tools.diagnose.remainder import unexplained_in
@@ -62,6 +64,7 @@ def importance(finding: Finding) -> tuple[bool, ...]:
 
 def _search(case: PoolCase, lan: PoolCase) -> Costs:
     """Run the rules, collect their explanations in `case.found`, and return what they cost."""
+    case.leaderless = leaderless_periods(case)
     mark_starts_and_stops(case)
     if case is not lan:
         _take_repeats(case, lan)

@@ -89,6 +89,10 @@ def test_a_sample_of_random_incidents_meets_the_targets():
             "{at: 10s, latency: {target: node-2, delay: 1500ms, for: 40s}}",
             [("packet-loss", "node-2")],
         ),
+        (
+            "{at: 10s, partition: {side: [node-1, node-2], for: 30s}}, {at: 15s, kill: node-6}",
+            [("crash", "node-6"), ("partition", "node-1", "node-2")],
+        ),
         ("{at: 10s, block: {transport: udp}}", [("udp-blocked",)]),
         (
             "{at: 10s, partition: {side: node-3, one-way: true, for: 40s}}",

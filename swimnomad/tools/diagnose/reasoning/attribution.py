@@ -15,7 +15,8 @@ from dataclasses import replace
 
 from swimnomad.tools.diagnose.findings import Alternative, Cause
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
-from swimnomad.tools.diagnose.reasoning.rule import Assessment, Explanation, Fit, Rule
+from swimnomad.tools.diagnose.reasoning.explanation import Assessment, Explanation, Fit
+from swimnomad.tools.diagnose.reasoning.rule import Rule
 from swimnomad.tools.diagnose.reasoning.symptoms import (
     MOST,
     PLENTY,

@@ -18,8 +18,8 @@ from swimnomad.tools.diagnose.model import LogEvent, Logs, NodeLog, Pool
 from swimnomad.tools.diagnose.reasoning.cadence import probe_interval
 from swimnomad.tools.diagnose.reasoning.directory import AddressDirectory
 from swimnomad.tools.diagnose.reasoning.events import grouped, has_id
-from swimnomad.tools.diagnose.reasoning.leadership import Leaderless, leaderless_periods
-from swimnomad.tools.diagnose.reasoning.rule import Explanation
+from swimnomad.tools.diagnose.reasoning.explanation import Explanation
+from swimnomad.tools.diagnose.reasoning.leaderless import Leaderless
 from swimnomad.tools.diagnose.reasoning.symptoms import (
     HEARSAY,
     PROBE_FAILURES,
@@ -102,14 +102,11 @@ class PoolCase:
         self.members |= {name for name, own in self.writers.items() if own[0].named}
         self.found: list[Explanation] = []
         """The incidents that earlier searches found."""
+        self.leaderless: list[Leaderless] = []
+        """The periods without a Raft leader, which `analysis` sets."""
         self._symptom_of = {id(symptom.event): symptom for symptom in self.symptoms}
         self._taken: set[int] = set()
         self._transient: set[int] = set()
-
-    @cached_property
-    def leaderless(self) -> list[Leaderless]:
-        """The periods without a Raft leader."""
-        return leaderless_periods(self)
 
     def open_periods(self) -> list[Leaderless]:
         """Return the periods without a leader that have no explanation yet."""
@@ -159,6 +156,20 @@ class PoolCase:
         """The Raft and RPC connections that each server's host refused."""
         errors = self.of_kind(MessageKind.RAFT_FAILED, MessageKind.RPC_FAILED)
         return grouped((event for event in errors if has_id(event, "refused")), self.peer_of)
+
+    def stopped(self, failures: Sequence[Symptom]) -> set[str]:
+        """Return the targets whose logs end before peers confirm their failure, for good."""
+        first = {one.target: one.time for one in reversed(failures)}
+        found = set()
+        for node in first.keys() & self.writers.keys():
+            marks = (
+                one.time for one in self.about(node, MessageKind.MARKED_FAILED) if one.confirmations
+            )
+            if (marked := next(marks, None)) is not None and not self.next_join(node, marked):
+                # With Serf, a running node logs every failure. Without, it may be quiet for long.
+                limit = max(first[node], marked - self.slack) if self.product.serf else first[node]
+                found |= {node} if all(log.last < limit for log in self.writers[node]) else set()
+        return found
 
     def was_dead(self, node: str, time: float) -> bool:
         """Return whether a node's log shows that its process had died at about this time."""

@@ -10,7 +10,7 @@ from swimnomad.scenario.logs.messages import MessageKind
 from swimnomad.tools.diagnose.model import LogEvent
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
 from swimnomad.tools.diagnose.reasoning.events import has_id
-from swimnomad.tools.diagnose.reasoning.rule import Explanation
+from swimnomad.tools.diagnose.reasoning.explanation import Explanation
 from swimnomad.tools.diagnose.reasoning.symptoms import Sign
 
 TIMEOUT_MAX = 45.0

@@ -6,15 +6,13 @@ import math
 from bisect import bisect_right
 from collections import defaultdict
 from collections.abc import Sequence
-from typing import TYPE_CHECKING, NamedTuple
 
 from swimnomad.scenario.logs.messages import MessageKind
 from swimnomad.tools.diagnose.model import LogEvent
-from swimnomad.tools.diagnose.reasoning.events import by_writer, has_id
+from swimnomad.tools.diagnose.reasoning.case import PoolCase
+from swimnomad.tools.diagnose.reasoning.events import has_id
+from swimnomad.tools.diagnose.reasoning.leaderless import Leaderless
 from swimnomad.tools.diagnose.reasoning.symptoms import bursts
-
-if TYPE_CHECKING:
-    from swimnomad.tools.diagnose.reasoning.case import PoolCase
 
 RETRY_WITHIN = 60.0
 """Seconds within which an agent without a leader complains again; Consul waits up to 30 s."""
@@ -25,39 +23,6 @@ ELECTED = (_K.LEADER_WON, _K.LEADER_SEEN)
 _RESIGNED = (_K.STEPPED_DOWN, _K.LEADER_LOST)
 _WAITING = (_K.ELECTION_FAILED, _K.NO_LEADER, _K.NO_PEERS)
 """Lines that show that a first election did not restore the leader."""
-
-
-class Leaderless(NamedTuple):
-    """A period in which the writers of `events` had no leader."""
-
-    events: Sequence[LogEvent]
-    elected: LogEvent | None
-    """The line that ends it. Nomad's followers log none."""
-    former: str
-    """The leader before it, if known."""
-    is_local: bool
-    """Whether the rest of the cluster had a leader."""
-    is_ongoing: bool
-    """Whether it lasts until the logs end."""
-
-    @property
-    def start(self) -> float:
-        """The time of its first line."""
-        return self.events[0].time
-
-    @property
-    def end(self) -> float:
-        """The time of the election, or else of its last line."""
-        return (self.elected or self.events[-1]).time
-
-    @property
-    def writers(self) -> list[str]:
-        """The nodes that logged it."""
-        return list(by_writer(self.events))
-
-    def having(self, *kinds: MessageKind) -> list[LogEvent]:
-        """Return its lines of these kinds."""
-        return [event for event in self.events if event.kind in kinds]
 
 
 def leaderless_periods(case: PoolCase) -> list[Leaderless]:

@@ -11,7 +11,7 @@ from swimnomad.tools.diagnose.model import LogEvent
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
 from swimnomad.tools.diagnose.reasoning.consequences import Disruption, consequences
 from swimnomad.tools.diagnose.reasoning.events import by_writer, has_id
-from swimnomad.tools.diagnose.reasoning.leadership import Leaderless
+from swimnomad.tools.diagnose.reasoning.leaderless import Leaderless
 from swimnomad.tools.diagnose.reasoning.symptoms import Sign, having
 
 REORDERED_WITHIN = 0.5

@@ -10,7 +10,7 @@ from swimnomad.tools.diagnose.findings import Cause, InferredFault
 from swimnomad.tools.diagnose.model import LogEvent
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
 from swimnomad.tools.diagnose.reasoning.events import by_writer, last_time
-from swimnomad.tools.diagnose.reasoning.rule import Explanation, Fit
+from swimnomad.tools.diagnose.reasoning.explanation import Explanation, Fit
 from swimnomad.tools.diagnose.reasoning.symptoms import SEVERAL
 from swimnomad.tools.diagnose.reasoning.wording import filled
 

@@ -17,7 +17,8 @@ from swimnomad.tools.diagnose.reasoning.conflicts import (
     is_old_address_dead,
     vacated_host,
 )
-from swimnomad.tools.diagnose.reasoning.rule import Explanation, Fit, Rule, SearchStage
+from swimnomad.tools.diagnose.reasoning.explanation import Explanation, Fit
+from swimnomad.tools.diagnose.reasoning.rule import Rule, SearchStage
 
 RETURN_GAPS = 40
 """A node that returns later than this many gaps after its failure was down for another reason."""

@@ -14,7 +14,8 @@ from swimnomad.tools.diagnose.findings import InferredFault
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
 from swimnomad.tools.diagnose.reasoning.directory import network_of
 from swimnomad.tools.diagnose.reasoning.events import grouped
-from swimnomad.tools.diagnose.reasoning.rule import Assessment, Explanation, Fit, Rule, SearchStage
+from swimnomad.tools.diagnose.reasoning.explanation import Assessment, Explanation, Fit
+from swimnomad.tools.diagnose.reasoning.rule import Rule, SearchStage
 from swimnomad.tools.diagnose.reasoning.symptoms import MOST, SAME_PROBE, Sign
 from swimnomad.tools.diagnose.reasoning.trouble import Trouble
 

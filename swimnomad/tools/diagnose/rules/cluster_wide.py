@@ -10,13 +10,13 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from statistics import median
 
-from swimnomad.scenario.logs.messages import MessageKind
 from swimnomad.scenario.spec.prose import plural
 from swimnomad.tools.diagnose.findings import InferredFault
 from swimnomad.tools.diagnose.reasoning.cadence import is_regular
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
 from swimnomad.tools.diagnose.reasoning.events import grouped
-from swimnomad.tools.diagnose.reasoning.rule import Assessment, Explanation, Fit, Rule, SearchStage
+from swimnomad.tools.diagnose.reasoning.explanation import Assessment, Explanation, Fit
+from swimnomad.tools.diagnose.reasoning.rule import Rule, SearchStage
 from swimnomad.tools.diagnose.reasoning.symptoms import (
     COINCIDENCES,
     DOMINANT,
@@ -126,7 +126,7 @@ def _is_widespread(case: PoolCase, part: list[Symptom], nearby: list[Symptom]) -
     ):  # Any target may be one of the writers.
         running.update(targets(nearby))
     # Nodes that only others accuse may simply be down, also if they went down one after another.
-    running -= _stopped(case, nearby)
+    running -= case.stopped(nearby)
     mutual = [one for one in part if one.target in running or one.sign is Sign.TCP_ONLY]
     observers = len(case.observers(start))
     needed = max(2, MOST * (observers - _hubs_max(case)))
@@ -138,19 +138,6 @@ def _is_widespread(case: PoolCase, part: list[Symptom], nearby: list[Symptom]) -
     if mutual and len(accused) == observers >= SEVERAL and min(accused.values()) > 1:
         return True
     return len(accusers(mutual)) >= needed and len(targets(mutual)) >= max(2, MOST * needed)
-
-
-def _stopped(case: PoolCase, failures: Sequence[Symptom]) -> set[str]:
-    """Return the nodes whose logs end before their first failed probe, and that never came back."""
-    first = {one.target: one.time for one in reversed(failures)}
-    return {
-        node
-        for node, time in first.items()
-        if node in case.writers
-        and all(log.last < time for log in case.writers[node])
-        and any(event.confirmations for event in case.about(node, MessageKind.MARKED_FAILED))
-        and not case.next_join(node, time)
-    }
 
 
 def _explanation(case: PoolCase, windows: Sequence[list[Symptom]]) -> Explanation:

@@ -14,7 +14,8 @@ from swimnomad.scenario.logs.messages import MessageKind
 from swimnomad.scenario.spec.prose import times
 from swimnomad.tools.diagnose.findings import InferredFault
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
-from swimnomad.tools.diagnose.reasoning.rule import Assessment, Explanation, Fit, Rule, SearchStage
+from swimnomad.tools.diagnose.reasoning.explanation import Assessment, Explanation, Fit
+from swimnomad.tools.diagnose.reasoning.rule import Rule, SearchStage
 from swimnomad.tools.diagnose.reasoning.symptoms import SEVERAL, Sign
 from swimnomad.tools.diagnose.reasoning.trouble import Trouble
 from swimnomad.tools.diagnose.reasoning.wording import lasting

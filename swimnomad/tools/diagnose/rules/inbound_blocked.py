@@ -8,7 +8,8 @@ from __future__ import annotations
 
 from swimnomad.scenario.logs.messages import MessageKind
 from swimnomad.tools.diagnose.findings import InferredFault
-from swimnomad.tools.diagnose.reasoning.rule import Assessment, Fit, Rule
+from swimnomad.tools.diagnose.reasoning.explanation import Assessment, Fit
+from swimnomad.tools.diagnose.reasoning.rule import Rule
 from swimnomad.tools.diagnose.reasoning.symptoms import MOST, SEVERAL, STRAY, Sign, targets
 from swimnomad.tools.diagnose.reasoning.trouble import Trouble
 from swimnomad.tools.diagnose.reasoning.wording import nodes_text

@@ -15,8 +15,9 @@ from swimnomad.tools.diagnose.findings import InferredFault
 from swimnomad.tools.diagnose.model import LogEvent
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
 from swimnomad.tools.diagnose.reasoning.events import by_writer, has_id, last_time
+from swimnomad.tools.diagnose.reasoning.explanation import Explanation, Fit
 from swimnomad.tools.diagnose.reasoning.planned import QUIET_ENOUGH, contacts
-from swimnomad.tools.diagnose.reasoning.rule import Explanation, Fit, Rule, SearchStage
+from swimnomad.tools.diagnose.reasoning.rule import Rule, SearchStage
 from swimnomad.tools.diagnose.reasoning.symptoms import SEVERAL
 from swimnomad.tools.diagnose.reasoning.wording import filled, lasting, nodes_text
 

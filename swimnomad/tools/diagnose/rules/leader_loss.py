@@ -8,8 +8,9 @@ from swimnomad.scenario.logs.messages import MessageKind
 from swimnomad.scenario.spec.prose import times
 from swimnomad.tools.diagnose.findings import InferredFault
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
+from swimnomad.tools.diagnose.reasoning.explanation import Explanation, Fit
 from swimnomad.tools.diagnose.reasoning.planned import QUIET_ENOUGH
-from swimnomad.tools.diagnose.reasoning.rule import Explanation, Fit, Rule, SearchStage
+from swimnomad.tools.diagnose.reasoning.rule import Rule, SearchStage
 from swimnomad.tools.diagnose.reasoning.symptoms import SEVERAL
 from swimnomad.tools.diagnose.reasoning.wording import node_text
 

@@ -10,7 +10,8 @@ from dataclasses import replace
 
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
 from swimnomad.tools.diagnose.reasoning.events import by_writer, last_time
-from swimnomad.tools.diagnose.reasoning.rule import Explanation, Fit, Rule, SearchStage
+from swimnomad.tools.diagnose.reasoning.explanation import Explanation, Fit
+from swimnomad.tools.diagnose.reasoning.rule import Rule, SearchStage
 from swimnomad.tools.diagnose.reasoning.stated import stated
 from swimnomad.tools.diagnose.reasoning.symptoms import bursts
 

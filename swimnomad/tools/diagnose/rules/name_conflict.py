@@ -19,7 +19,8 @@ from swimnomad.tools.diagnose.reasoning.conflicts import (
     is_old_address_dead,
 )
 from swimnomad.tools.diagnose.reasoning.events import has_id
-from swimnomad.tools.diagnose.reasoning.rule import Explanation, Fit, Rule, SearchStage
+from swimnomad.tools.diagnose.reasoning.explanation import Explanation, Fit
+from swimnomad.tools.diagnose.reasoning.rule import Rule, SearchStage
 from swimnomad.tools.diagnose.reasoning.symptoms import SEVERAL
 from swimnomad.tools.diagnose.reasoning.wording import filled, node_text
 

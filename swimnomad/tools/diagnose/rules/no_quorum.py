@@ -12,9 +12,11 @@ from swimnomad.tools.diagnose.findings import InferredFault
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
 from swimnomad.tools.diagnose.reasoning.consequences import NETWORK_ERRORS
 from swimnomad.tools.diagnose.reasoning.events import has_id
-from swimnomad.tools.diagnose.reasoning.leadership import ELECTED, RETRY_WITHIN, Leaderless
+from swimnomad.tools.diagnose.reasoning.explanation import Explanation, Fit
+from swimnomad.tools.diagnose.reasoning.leaderless import Leaderless
+from swimnomad.tools.diagnose.reasoning.leadership import ELECTED, RETRY_WITHIN
 from swimnomad.tools.diagnose.reasoning.planned import QUIET_ENOUGH
-from swimnomad.tools.diagnose.reasoning.rule import Explanation, Fit, Rule, SearchStage
+from swimnomad.tools.diagnose.reasoning.rule import Rule, SearchStage
 from swimnomad.tools.diagnose.reasoning.stated import stated
 from swimnomad.tools.diagnose.reasoning.wording import filled
 

@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
-from swimnomad.tools.diagnose.reasoning.rule import Explanation, Rule, SearchStage
+from swimnomad.tools.diagnose.reasoning.explanation import Explanation
+from swimnomad.tools.diagnose.reasoning.rule import Rule, SearchStage
 from swimnomad.tools.diagnose.reasoning.stated import stated
 
 

@@ -14,7 +14,8 @@ from swimnomad.scenario.logs.messages import MessageKind
 from swimnomad.scenario.spec.prose import plural
 from swimnomad.tools.diagnose.findings import InferredFault
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
-from swimnomad.tools.diagnose.reasoning.rule import Assessment, Explanation, Fit, Rule, SearchStage
+from swimnomad.tools.diagnose.reasoning.explanation import Assessment, Explanation, Fit
+from swimnomad.tools.diagnose.reasoning.rule import Rule, SearchStage
 from swimnomad.tools.diagnose.reasoning.sides import CROSSING_MIN, split_of
 from swimnomad.tools.diagnose.reasoning.symptoms import (
     COINCIDENCES,

@@ -16,7 +16,8 @@ from swimnomad.scenario.logs.messages import MessageKind
 from swimnomad.scenario.spec.prose import plural
 from swimnomad.tools.diagnose.findings import Alternative, InferredFault
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
-from swimnomad.tools.diagnose.reasoning.rule import Assessment, Explanation, Fit, Rule, SearchStage
+from swimnomad.tools.diagnose.reasoning.explanation import Assessment, Explanation, Fit
+from swimnomad.tools.diagnose.reasoning.rule import Rule, SearchStage
 from swimnomad.tools.diagnose.reasoning.sides import Split, split_of
 from swimnomad.tools.diagnose.reasoning.symptoms import (
     COINCIDENCES,
@@ -39,12 +40,16 @@ CROSSING_CONGESTED = 0.6
 def search(case: PoolCase) -> Iterator[Explanation]:
     """Yield the partitions with at least two nodes on each side."""
     for burst in bursts(having(case.unexplained(), Sign.SUSPECT), case.gap):
-        probes = [one for one in burst if one.accuser and not one.is_explained]
-        if probes and (explanation := _explain(case, probes)):
+        # Both sides suspect a node that crashed, so it belongs to neither.
+        down = case.stopped(burst)
+        probes = [
+            one for one in burst if one.accuser and not one.is_explained and one.target not in down
+        ]
+        if probes and (explanation := _explain(case, probes, down)):
             yield explanation
 
 
-def _explain(case: PoolCase, probes: list[Symptom]) -> Explanation | None:
+def _explain(case: PoolCase, probes: list[Symptom], down: set[str]) -> Explanation | None:
     start, end = probes[0].time, probes[-1].time
     window = case.unexplained(start - case.slack, end + case.linger)
     # Where probes are too sparse to connect a side, the members that it marked failed do.
@@ -64,7 +69,7 @@ def _explain(case: PoolCase, probes: list[Symptom]) -> Explanation | None:
     # A node that is cut off accuses the other side. One that is silent has a fault of its own.
     silent = (set(split.small) & case.writers.keys() & suspected) - complaining
     if silent and complaining & set(split.small):
-        return _explain(case, [one for one in probes if one.target not in silent])
+        return _explain(case, [one for one in probes if one.target not in silent], down | silent)
     if complaining & set(split.small) and complaining & set(split.large):
         if not split.is_proven:
             return None
@@ -85,12 +90,17 @@ def _explain(case: PoolCase, probes: list[Symptom]) -> Explanation | None:
         )
     large = sorted({*large, *case.members} - set(small))
     side = set(small)
+    window = [one for one in window if one.target not in down]
     own = [one for one in window if is_congested or _crosses(one, side)]
     if is_congested:
         healed = _last_failed_connection(case, own)
     # Each side continues to mark the other's nodes failed, one by one.
     later = case.unexplained(window[-1].time, (healed or math.inf) + case.gap)
-    own += [one for one in later[1:] if (one.event.writer in side) != (one.target in side)]
+    own += [
+        one
+        for one in later[1:]
+        if one.target not in down and (one.event.writer in side) != (one.target in side)
+    ]
     case.explain_with_aftermath(own)
     summary = (
         f"The network split{lasting(case, (healed or start) - start)}, separating"

@@ -17,7 +17,8 @@ from swimnomad.scenario.spec.prose import plural, times
 from swimnomad.tools.diagnose.findings import InferredFault
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
 from swimnomad.tools.diagnose.reasoning.events import by_writer
-from swimnomad.tools.diagnose.reasoning.rule import Assessment, Explanation, Fit, Rule, SearchStage
+from swimnomad.tools.diagnose.reasoning.explanation import Assessment, Explanation, Fit
+from swimnomad.tools.diagnose.reasoning.rule import Rule, SearchStage
 from swimnomad.tools.diagnose.reasoning.symptoms import (
     DOMINANT,
     PROBE_FAILURES,

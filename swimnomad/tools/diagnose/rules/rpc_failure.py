@@ -17,10 +17,11 @@ from swimnomad.tools.diagnose.reasoning.case import PoolCase
 from swimnomad.tools.diagnose.reasoning.consequences import NETWORK_ERRORS
 from swimnomad.tools.diagnose.reasoning.directory import network_of
 from swimnomad.tools.diagnose.reasoning.events import has_id, last_time
+from swimnomad.tools.diagnose.reasoning.explanation import Explanation, Fit
 from swimnomad.tools.diagnose.reasoning.leadership import RETRY_WITHIN
 from swimnomad.tools.diagnose.reasoning.planned import QUIET_ENOUGH, SETTLED_WITHIN
 from swimnomad.tools.diagnose.reasoning.rejections import OUTSIDERS_MAX
-from swimnomad.tools.diagnose.reasoning.rule import Explanation, Fit, Rule, SearchStage
+from swimnomad.tools.diagnose.reasoning.rule import Rule, SearchStage
 from swimnomad.tools.diagnose.reasoning.symptoms import MOST, PLENTY, SEVERAL, bursts
 from swimnomad.tools.diagnose.reasoning.wording import lasting, node_text, nodes_text
 

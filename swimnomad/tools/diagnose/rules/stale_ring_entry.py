@@ -12,7 +12,8 @@ from swimnomad.scenario.logs.messages import MessageKind
 from swimnomad.scenario.spec.prose import abbreviated
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
 from swimnomad.tools.diagnose.reasoning.events import has_id, last_time
-from swimnomad.tools.diagnose.reasoning.rule import Explanation, Fit, Rule, SearchStage
+from swimnomad.tools.diagnose.reasoning.explanation import Explanation, Fit
+from swimnomad.tools.diagnose.reasoning.rule import Rule, SearchStage
 
 _K = MessageKind
 _INSTANCES = re.compile(r"instance (\S+) past heartbeat|unhealthy instances: ([\w.:,\[\]-]+)")

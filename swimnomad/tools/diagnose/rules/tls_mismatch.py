@@ -11,8 +11,9 @@ from swimnomad.scenario.logs.messages import MessageKind
 from swimnomad.tools.diagnose.findings import Alternative, InferredFault
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
 from swimnomad.tools.diagnose.reasoning.events import last_time
+from swimnomad.tools.diagnose.reasoning.explanation import Explanation, Fit
 from swimnomad.tools.diagnose.reasoning.rejections import outsiders
-from swimnomad.tools.diagnose.reasoning.rule import Explanation, Fit, Rule, SearchStage
+from swimnomad.tools.diagnose.reasoning.rule import Rule, SearchStage
 from swimnomad.tools.diagnose.reasoning.stated import stating_entries
 from swimnomad.tools.diagnose.reasoning.wording import filled, node_text, nodes_text
 

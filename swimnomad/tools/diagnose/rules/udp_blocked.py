@@ -11,7 +11,8 @@ from collections.abc import Iterator, Sequence
 from swimnomad.scenario.spec.prose import plural
 from swimnomad.tools.diagnose.findings import Alternative, InferredFault
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
-from swimnomad.tools.diagnose.reasoning.rule import Assessment, Explanation, Fit, Rule, SearchStage
+from swimnomad.tools.diagnose.reasoning.explanation import Assessment, Explanation, Fit
+from swimnomad.tools.diagnose.reasoning.rule import Rule, SearchStage
 from swimnomad.tools.diagnose.reasoning.sides import Split, split_of
 from swimnomad.tools.diagnose.reasoning.symptoms import (
     COINCIDENCES,

@@ -8,16 +8,21 @@ python -m reproduce.probing speed   10 members of each product, and 300 of our o
 from __future__ import annotations
 
 import argparse
+import gc
+import os
 import re
 import subprocess
 import sys
 import time  # noqa: TID251 - real programs
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack
+
+import trio  # noqa: TID251
 
 import swimnomad
+from bench.pool import Pool
 from reproduce.testbed import PROGRAMS, Testbed, run_isolated
+from swimnomad.live.agent.program import GC_THRESHOLDS
 from swimnomad.tools.diagnose.descriptions import blame
 
 _SIZE = 5
@@ -51,29 +56,37 @@ def observe(product: str, seconds: float, loss: int, is_probed: bool) -> str:
     return "\n  ".join([summary, *warnings[:5]])
 
 
-def speed(product: str, size: int) -> str:
-    """Time the command on a healthy cluster. `swimnomad` means members in this one process."""
-    bed = Testbed(product, 1 if product == "swimnomad" else size)
-    with ExitStack() as stack:
-        if product == "swimnomad":
-            address, members = "127.0.1.1:7946", []
-            for number in range(size):
-                bind = f"127.0.{number // 250 + 1}.{number % 250 + 1}:7946"
-                member = swimnomad.join(
-                    [address] * bool(number), name=f"n{number}", bind=bind, profile="wan"
-                )
-                members.append(stack.enter_context(member))
-            bed.wait(lambda: all(len(one.members()) == size for one in members))
-        else:
-            address = f"{bed.hosts[0]}:{bed.port}"
-            bed.form(size)
-        start = time.monotonic()
-        command = [sys.executable, "-m", "swimnomad", "probe", address]
-        done = subprocess.run(command, capture_output=True, text=True)
-        seconds = time.monotonic() - start
-        stack.pop_all()  # Leaving one by one takes minutes, and the sandbox ends anyway.
-    found = re.findall(r"^Found .*|Cause: .*", done.stdout, re.MULTILINE)
-    return f"{product}: {seconds:.1f} s, exit status {done.returncode}. {' '.join(found)}"
+def _time_command(address: str) -> str:
+    start, cpu = time.monotonic(), os.times().children_user + os.times().children_system
+    command = [sys.executable, "-m", "swimnomad", "probe", address]
+    done = subprocess.run(command, capture_output=True, text=True)
+    cpu = os.times().children_user + os.times().children_system - cpu
+    found = " ".join(re.findall(r"^Found .*|Cause: .*", done.stdout, re.MULTILINE))
+    seconds = time.monotonic() - start
+    return f"{seconds:.1f} s ({cpu:.1f} s of CPU), exit status {done.returncode}. {found}"
+
+
+def speed(product: str) -> str:
+    """Time the command on ten healthy members, or on 300 of our own in this process."""
+    bed = Testbed(product, 10)
+    if product == "swimnomad":
+        return trio.run(_speed_of_pool, 300)
+    bed.form(10)
+    return _time_command(f"{bed.hosts[0]}:{bed.port}")
+
+
+async def _speed_of_pool(size: int) -> str:
+    gc.set_threshold(*GC_THRESHOLDS)
+    pool = Pool(argparse.Namespace(profile="wan", no_compression=False, seed=1, net="127.1"))
+    async with trio.open_nursery() as nursery:
+        for number in range(size):
+            await nursery.start(pool.add(number).serve)
+        for _, endpoint in pool.nodes[1:]:
+            nursery.start_soon(pool.join, endpoint)
+        await pool.introduce()
+        text = await trio.to_thread.run_sync(_time_command, str(pool.nodes[0][1].address))
+        nursery.cancel_scope.cancel()
+    return text
 
 
 def main() -> None:
@@ -85,7 +98,7 @@ def main() -> None:
     given = parser.parse_args()
     if given.experiment == "speed":
         for product in given.products or (*PROGRAMS, "swimnomad"):
-            print(run_isolated(speed, product, 300 if product == "swimnomad" else 10), flush=True)
+            print(f"{product}: {run_isolated(speed, product)}", flush=True)
         return
     # On a busy machine, programs also log warnings when they are left alone.
     variants = [(2, True)] if given.experiment == "loss" else [(0, True), (0, False)]

@@ -334,7 +334,9 @@ class Analysis:
             self._add("loss", nodes, seen, nacks=nacks, answered=answered, rate=rate, ends=ends)
 
     def _note_coverage(self) -> None:
-        members = self.survey.members
+        members, product = self.survey.members, self.survey.product
+        if members and self._request.product is None and not product.joining.roles:
+            self.notes.append(f"Assumed {product.title}; specify the product if it is another.")
         for (problem, peers), titles in self._noted.items():
             subject = f"each of {abbreviated(titles, 4)}" if titles[1:] else titles[0]
             self.notes.append(f"From this machine, {subject} {problem}. {peers}.")

@@ -8,7 +8,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import chain, groupby, pairwise
 from typing import Final, NamedTuple
 
-from swimnomad.tools.probe.survey import Attempt, Pair, Survey, count
+from swimnomad.tools.probe.survey import Attempt, Pair, Survey, count, rtts
 
 STALL_MIN: Final = 2.0
 """The shortest stall that is reported, in seconds."""
@@ -58,7 +58,7 @@ def _acked(attempts: Iterable[Attempt], start: float, end: float) -> list[float]
 
 def _gaps(pings: Sequence[Attempt], total: int, last: float) -> Iterator[Span]:
     """Yield the periods with more missed pings in a row than loss explains among `total` pings."""
-    late = _LATE + min(one.rtt for one in pings if one.outcome == "ack")
+    late = _LATE + min(rtts(pings))
     missed = [one.outcome != "ack" or one.rtt > late for one in pings]
     at, misses = 0, sum(missed)
     for is_missed, run in groupby(missed):

@@ -23,7 +23,6 @@ from swimnomad.tools.probe.survey import (
     NO_ANSWER,
     OTHER_PROTOCOLS,
     PACKET_BYTES,
-    Attempt,
     Node,
     Pair,
     Reply,
@@ -217,14 +216,9 @@ class _Prober:
 
     async def _find_largest(self, node: Node) -> None:
         """Find the largest packet that reaches a node, up to the size of a full gossip packet."""
-
-        async def passes(size: int, tries: int) -> bool:
-            attempts: list[Attempt] = []
-            await self._pinger.test([Path(node, attempts, size=size)], 1, tries)
-            return count(attempts, "ack") > 0
-
-        tries = self._survey.pace.tries
-        if await passes(PACKET_BYTES, tries):
+        full = Path(node, [], size=PACKET_BYTES)
+        await self._pinger.test([full], 1, self._survey.pace.tries)
+        if count(full.attempts, "ack"):
             node.largest = PACKET_BYTES
             return
         # A lost packet costs a timeout, so try many sizes at once instead of bisecting.
@@ -247,13 +241,8 @@ class _Prober:
             await self._test_pairs(planning.follow_up_pairs(survey, self._rng), 1, pace.tries)
         states = survey.link_states()
         working = [pair for pair in pairs if states.get(pair)]
-        attempts = (
-            one
-            for a, b in working
-            for pair in ((a, b), (b, a))
-            for one in survey.links.get(pair, ())
-        )
-        if any(one.outcome == "nack" and one.time >= start for one in attempts):
+        tested = (survey.links.get(way, ()) for pair in working for way in (pair, pair[::-1]))
+        if any(one.outcome == "nack" and one.time >= start for its in tested for one in its):
             more = min(_LOSS_PINGS // (2 * len(working)), pace.tries - 1)
             await self._test_pairs(working, more, 0)
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-from collections import Counter
 from collections.abc import Sequence
 from pathlib import Path
 from statistics import median
@@ -14,7 +13,6 @@ import trio
 
 from swimnomad.base.names import Value
 from swimnomad.live.embed.options import checked_strings
-from swimnomad.protocol.wire.messages import NodeState
 from swimnomad.scenario.logs.timestamps import rfc3339
 from swimnomad.tools.diagnose.descriptions import natural_order
 from swimnomad.tools.diagnose.diagnosis import finding_json
@@ -24,13 +22,15 @@ from swimnomad.tools.probe.analysis import Analysis
 from swimnomad.tools.probe.prober import survey_cluster
 from swimnomad.tools.probe.request import Request, read_request
 from swimnomad.tools.probe.scenario import round_trips, scenario_yaml
-from swimnomad.tools.probe.survey import Node, Survey, link_of
+from swimnomad.tools.probe.survey import Node, Survey, count, link_of, rtts
 from swimnomad.tools.scripting.arguments import Duration, seconds_of
 
-_STATES = {
-    NodeState.ALIVE.value: "alive",
-    NodeState.SUSPECT.value: "suspect",
-    NodeState.DEAD.value: "failed",
+_STATES = dict(enumerate(("alive", "suspect", "failed", "left")))
+"""The names of the values of `NodeState`."""
+_LINK_STATES: dict[bool | None, Literal["ok", "lossy", "broken", "unknown"]] = {
+    True: "ok",
+    False: "broken",
+    None: "unknown",
 }
 
 
@@ -102,7 +102,7 @@ class ProbeResult:
         return f"<ProbeResult of {len(self.members)} members, findings: {causes}>"
 
     def _node(self, node: Node) -> ProbedNode:
-        trips = [one.rtt for one in node.pings if one.outcome == "ack"]
+        trips = rtts(node.pings)
         return ProbedNode(
             node.name or None,
             str(node.address),
@@ -121,27 +121,14 @@ class ProbeResult:
 
     def _links(self) -> list[ProbedLink]:
         analysis, found = self._analysis, []
-        trips = round_trips(analysis.survey)
+        links, trips = analysis.survey.links, round_trips(analysis.survey)
         lossy = [set(one.nodes) for one in self.findings if one.cause == "packet-loss"]
-        for pair in sorted(analysis.survey.links, key=lambda pair: [*map(natural_order, pair)]):
-            count = Counter(one.outcome for one in analysis.survey.links[pair])
-            works = analysis.states.get(link_of(pair))
-            is_lossy = count["nack"] and any(nodes <= set(pair) for nodes in lossy)
-            found.append(
-                ProbedLink(
-                    *pair,
-                    "unknown"
-                    if works is None
-                    else "broken"
-                    if not works
-                    else "lossy"
-                    if is_lossy
-                    else "ok",
-                    count["ack"],
-                    count["nack"],
-                    _milliseconds(trips.get(pair, ())),
-                )
-            )
+        for pair in sorted(links, key=lambda pair: [*map(natural_order, pair)]):
+            acks, nacks = count(links[pair], "ack"), count(links[pair], "nack")
+            status = _LINK_STATES[analysis.states.get(link_of(pair))]
+            if status == "ok" and nacks and any(nodes <= set(pair) for nodes in lossy):
+                status = "lossy"
+            found.append(ProbedLink(*pair, status, acks, nacks, _milliseconds(trips.get(pair, ()))))
         return found
 
     def to_json(self) -> bytes:

@@ -22,17 +22,12 @@ from swimnomad.scenario.spec.cluster import (
 )
 from swimnomad.tools.diagnose.descriptions import natural_order, period
 from swimnomad.tools.diagnose.incident import scenario_names
-from swimnomad.tools.measure.measurement import (
-    distribution,
-    loss_bound,
-    one_way,
-    rounded,
-)
+from swimnomad.tools.measure.measurement import distribution, loss_bound, one_way, rounded
 from swimnomad.tools.measure.sites import group_nodes
 from swimnomad.tools.probe.analysis import Analysis
 from swimnomad.tools.probe.losses import STALL_MIN
 from swimnomad.tools.probe.request import Request
-from swimnomad.tools.probe.survey import Pair, Survey, link_of
+from swimnomad.tools.probe.survey import Pair, Survey, link_of, rtts
 
 _DURATION: Final = 120.0
 _TRIP_MIN: Final = 0.0001
@@ -41,21 +36,11 @@ _TRIP_MIN: Final = 0.0001
 
 def round_trips(survey: Survey) -> dict[Pair, list[float]]:
     """Return the round-trip times between members, without our own to the member that pings."""
-    own = {
-        name: median(trips)
-        for name, node in survey.members.items()
-        if (trips := [one.rtt for one in node.pings if one.outcome == "ack"])
-    }
+    own = {name: median(rtts(node.pings) or [0]) for name, node in survey.members.items()}
     return {
-        pair: trips
+        pair: [max(trip - own[pair[0]], _TRIP_MIN) for trip in trips]
         for pair, attempts in survey.links.items()
-        if (
-            trips := [
-                max(one.rtt - own.get(pair[0], 0), _TRIP_MIN)
-                for one in attempts
-                if one.outcome == "ack"
-            ]
-        )
+        if (trips := rtts(attempts))
     }
 
 
@@ -72,16 +57,12 @@ def scenario_yaml(analysis: Analysis, request: Request) -> str:
     names = scenario_names(sorted(survey.members, key=natural_order))
     trips = {link_of(pair): median(its) for pair, its in samples.items()}
     groups = group_nodes(list(dict.fromkeys(name for pair in trips for name in pair)), trips)
-    zone_of = {name: at for at, group in enumerate(groups) for name in group}
-    delays: dict[tuple[int, ...], Counter[float]] = {}
+    zone_of = {name: f"zone-{at}" for at, group in enumerate(groups, 1) for name in group}
+    delays: dict[tuple[str, ...], Counter[float]] = defaultdict(Counter)
     for pair, its in samples.items():
-        zones = tuple(sorted({zone_of[name] for name in pair}))
-        delays.setdefault(zones if zones[1:] else (), Counter()).update(trip / 2 for trip in its)
-    links = [
-        LinkSpec(between=tuple(f"zone-{at + 1}" for at in zones), latency=distribution(its))
-        for zones, its in delays.items()
-        if zones
-    ]
+        ends = tuple(sorted({zone_of[name] for name in pair}))
+        delays[ends if ends[1:] else ()].update(trip / 2 for trip in its)
+    links = [LinkSpec(between=ends, latency=distribution(delays[ends])) for ends in delays if ends]
     links += _faulty_links(analysis, names)
     rest, watched = analysis.losses[-1], round(survey.end - survey.start) * survey.is_watched
     lengths = [end - start for spans in analysis.stalls.values() for start, end in spans]
@@ -95,9 +76,9 @@ def scenario_yaml(analysis: Analysis, request: Request) -> str:
         else (),
         observed=Observed(watched, STALL_MIN * survey.is_watched, rounded(watched / 3), bound),
     )
-    zones_of_nodes = {
-        f"zone-{at + 1}": tuple(new for old, new in names.items() if zone_of.get(old, 0) == at)
-        for at in range(len(groups))
+    zones: dict[str, int | tuple[str, ...]] = {
+        zone: tuple(new for old, new in names.items() if zone_of.get(old, "zone-1") == zone)
+        for zone in dict.fromkeys(zone_of.values())
     }
     cluster = ScenarioCluster(
         product=survey.product.name,
@@ -105,10 +86,9 @@ def scenario_yaml(analysis: Analysis, request: Request) -> str:
         overrides=dict(request.settings),
         start="converged",
     )
-    if groups[1:]:
-        cluster = replace(cluster, zones=zones_of_nodes)
-    else:
-        cluster = replace(cluster, nodes=tuple(names.values()))
+    cluster = (
+        replace(cluster, zones=zones) if groups[1:] else replace(cluster, nodes=zones["zone-1"])
+    )
     comment = [
         f"Measured by `swimnomad probe`, {period(survey.start, survey.end)}.",
         "Latency is half the round-trip time. Loss is assumed to be equal in both directions.",
@@ -121,15 +101,7 @@ def scenario_yaml(analysis: Analysis, request: Request) -> str:
         comment.append("A broken link is assumed to pass TCP, and an MTU to apply to all peers.")
     if not survey.is_watched:
         comment.append("One round shows no stalls and little loss; use --for 10m.")
-    scenario = Scenario(
-        name="probed",
-        description="A live cluster.",
-        cluster=cluster,
-        network=network,
-        steps=(),
-        expect=(),
-        duration=_DURATION,
-    )
+    scenario = Scenario("probed", "A live cluster.", cluster, network, (), (), _DURATION)
     return to_yaml(scenario, "\n".join(comment))
 
 
@@ -152,15 +124,12 @@ def _faulty_links(analysis: Analysis, names: Mapping[str, str]) -> Iterator[Link
         apply(loss.nodes[:1], loss.nodes[1:] or names, loss=one_way(loss.nacks / loss.answered))
     for finding in analysis.findings:
         nodes = finding.nodes
+        is_udp_only = is_udp and finding.cause in ("broken-link", "udp-blocked")
+        blocked = {"loss": 1.0, "transport": "udp" if is_udp_only else "both"}
         if finding.cause == "broken-link":
-            apply(nodes[:1], nodes[1:], loss=1.0, transport="udp" if is_udp else "both")
-        elif finding.cause == "udp-blocked":
-            apply(nodes, names, loss=1.0, transport="udp")
-        elif finding.cause == "partition":
-            for side in finding.fault.sides or [nodes]:
-                apply(side, names.keys() - set(side), loss=1.0, transport="both")
-        else:
-            apply([one for one in nodes if one in analysis.cut], names, loss=1.0, transport="both")
+            apply(nodes[:1], nodes[1:], **blocked)
+        for side in finding.fault.sides or [[one] for one in nodes if one in analysis.cut]:
+            apply(side, names.keys() - set(side), **blocked)
     peers = defaultdict(list)
     for (one, other), rule in sorted(faults.items()):
         peers[names[one], rule].append(names[other])

@@ -63,6 +63,11 @@ def count(attempts: Iterable[Attempt], outcome: Outcome) -> int:
     return sum(one.outcome == outcome for one in attempts)
 
 
+def rtts(attempts: Iterable[Attempt]) -> list[float]:
+    """Return the round-trip times of the attempts that got an ack."""
+    return [one.rtt for one in attempts if one.outcome == "ack"]
+
+
 def link_of(pair: Pair) -> Pair:
     """Return the key that both directions between two members share."""
     return min(pair), max(pair)

@@ -159,7 +159,7 @@ def test_stall_of_this_machine_is_a_note(cluster):
     stall(cluster.grow(3), US)
     result = cluster.probe(duration=45)
     assert causes(result) == []
-    assert "its own network or CPU" in result.notes[0]
+    assert "own network or CPU" in result.notes[0]
 
 
 def test_scenario_has_the_measured_links_and_runs(cluster):

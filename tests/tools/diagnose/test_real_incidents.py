@@ -74,7 +74,9 @@ def test_a_finding_quotes_its_lines_and_names_the_products_port():
 
 def test_the_inferred_faults_are_close_to_the_injected_ones():
     (pauses,) = diagnose(INCIDENTS["serf-freeze-debug"]).findings
-    assert [end - start for start, end in pauses.fault.intervals] == pytest.approx([10] * 3, abs=2)
+    assert [end - start for start, end in pauses.fault.intervals] == pytest.approx(
+        [10] * 3, abs=1.5
+    )
     (loss,) = diagnose(INCIDENTS["serf-loss-debug"]).findings
     assert loss.fault.loss == pytest.approx(0.3, abs=0.08)
 

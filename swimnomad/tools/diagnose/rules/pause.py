@@ -58,7 +58,9 @@ def judge(trouble: Trouble) -> Assessment | None:
     if not outages and not refutations:
         return None
     guessed = tuple((one.time - case.slack - case.interval, one.time) for one in refutations)
-    fault = InferredFault(intervals=tuple(outages) or guessed)
+    # On average, a pause begins one interval before the first probe that it fails.
+    pauses = tuple((start - case.interval, end) for start, end in outages)
+    fault = InferredFault(intervals=pauses or guessed)
     count = len(fault.intervals)
     lengths = [end - start for start, end in outages if end is not None]
     happened = f"{name} stopped responding{f' {times(count)}' if count > 1 else ''}"

@@ -45,10 +45,15 @@ def examples(page: str) -> list[Example]:
     return [Example(page, *found) for found in _CONSOLE.findall((ROOT / page).read_text())]
 
 
-def run(page: str, command: str, directory: Path) -> subprocess.CompletedProcess[str]:
-    """Run a command in a directory that holds the files of its page."""
+def save_files(page: str, directory: Path) -> None:
+    """Write the files that a page asks the reader to save."""
     for content, name in _FILE.findall((ROOT / page).read_text()):
         (directory / name).write_text(content)
+
+
+def run(page: str, command: str, directory: Path) -> subprocess.CompletedProcess[str]:
+    """Run a command in a directory that holds the files of its page."""
+    save_files(page, directory)
     return subprocess.run(
         [sys.executable, "-m", *shlex.split(command)],
         cwd=directory,

@@ -29,6 +29,7 @@ PROGRAMS = {
     "fping": "the Debian package fping",
     "go": "Go, or requirements/go.txt",
     "ip": "the Debian package iproute2",
+    "jq": "the Debian package jq",
     "mtr": "the Debian package mtr-tiny",
     "nft": "the Debian package nftables",
     "nomad": "the conda-forge package nomad, version 1.11.3",

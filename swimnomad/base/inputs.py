@@ -21,6 +21,8 @@ def files_read(*known: Path | None) -> Iterator[set[Path]]:
         yield read
     finally:
         _READ.reset(token)
+        for path in read:  # An enclosing block has read them too.
+            note_input(path)
 
 
 def note_input(path: Path) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import gc
+import os
 from collections.abc import Callable
 from functools import partial
 from pathlib import Path
@@ -43,12 +44,12 @@ if TYPE_CHECKING:
 
 
 def run_file(
-    path: Path,
+    path: str | os.PathLike[str],
     on: str = "sim",
     seed: int = 1,
-    journal_path: Path | None = None,
+    journal_path: str | os.PathLike[str] | None = None,
     *,
-    program: str = "",
+    program: str | os.PathLike[str] = "",
     allow_commands: bool = False,
 ) -> Result:
     """Run a scenario file on a backend.
@@ -67,11 +68,11 @@ def run_file(
         ConfigError: If the file is invalid, or needs something that the backend lacks.
         OperationError: If the cluster could not be started.
     """
-    scenario = load_scenario(path, on, program=program)
+    scenario = load_scenario(Path(path), on, program=os.fspath(program))
     run = partial(run_scenario, scenario, seed, on=on, allow_commands=allow_commands)
     if on == "sim" and journal_path is None:
         return with_deferred_hash(run(has_journal=False), run)
-    return run(journal_path=journal_path)
+    return run(journal_path=None if journal_path is None else Path(journal_path))
 
 
 def run_scenario(

@@ -40,16 +40,21 @@ async def cancelled_by_signals() -> AsyncIterator[trio.CancelScope]:
 
 @contextmanager
 def endings_as_interrupts() -> Iterator[None]:
-    """Make SIGTERM and SIGHUP act like Ctrl-C, for code that cleans up on `KeyboardInterrupt`."""
+    """Raise `KeyboardInterrupt` on the first SIGINT, SIGTERM or SIGHUP, and ignore later ones."""
+    is_interrupted = False
 
     def interrupt(*_: object) -> None:
-        signal.raise_signal(signal.SIGINT)
+        nonlocal is_interrupted
+        if not is_interrupted:
+            is_interrupted = True
+            raise KeyboardInterrupt
 
-    previous = {number: signal.signal(number, interrupt) for number in _OTHERS}
-    # Background jobs of a shell script start with SIGINT ignored. Restore it, or the forwarded
-    # signals would be ignored too and only SIGKILL could stop the command.
-    if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:
-        previous[signal.SIGINT] = signal.signal(signal.SIGINT, signal.default_int_handler)
+    def forward(*_: object) -> None:
+        signal.raise_signal(signal.SIGINT)  # A clean-up may have deferred SIGINT.
+
+    # This also handles SIGINT in background jobs of a shell script, which start with it ignored.
+    previous = {signal.SIGINT: signal.signal(signal.SIGINT, interrupt)}
+    previous |= {number: signal.signal(number, forward) for number in _OTHERS}
     try:
         yield
     finally:

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-import sys
 from pathlib import Path
 
+from swimnomad.base.children import module_command
 from swimnomad.base.names import Value
 from swimnomad.errors import UsageError
 from swimnomad.live.cluster.agent_addresses import AgentAddresses, plan_places
@@ -109,7 +109,7 @@ def _client_command(
 def _agent(
     role: str, spec: ClusterSpec, name: str, place: AgentAddresses, directory: Path
 ) -> list[str]:
-    command = [sys.executable, "-m", "swimnomad", "agent", role, "--node", name]
+    command = [*module_command("swimnomad"), "agent", role, "--node", name]
     command += ["--bind", place.host]
     command += ["--http-port", str(place.ports.http), "--rpc-port", str(place.ports.rpc)]
     command += ["--data-dir", str((directory / "data").absolute())]

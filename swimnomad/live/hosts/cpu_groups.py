@@ -23,6 +23,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path, PurePosixPath
 
+from swimnomad.base.children import module_command
 from swimnomad.errors import OperationError, UsageError
 
 PERIOD = 100_000
@@ -102,7 +103,7 @@ def group_folder(mounts: Path = Path("/proc/self/mountinfo")) -> Iterator[Path]:
             why = f"{why}; {_REMEDIES[error.errno]}"
         raise UsageError(f"cannot create CPU cgroups in {folder.parent}: {why}") from None
     # Start it in its own session, so that Ctrl-C does not reach it.
-    command = [sys.executable, "-m", "swimnomad.live.hosts.cpu_groups", str(folder)]
+    command = [*module_command("swimnomad.live.hosts.cpu_groups"), str(folder)]
     cleaner = subprocess.Popen(command, stdin=subprocess.PIPE, start_new_session=True)
     try:
         yield folder

@@ -22,6 +22,7 @@ from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
 
+from swimnomad.base.children import module_command
 from swimnomad.errors import UsageError
 from swimnomad.live.runtime.processes import ProcessMark, mark_of
 
@@ -125,7 +126,7 @@ def isolated(module: str, *arguments: str) -> list[str]:
     """
     own = mark_of(os.getpid())
     assert own is not None
-    return sandboxed(sys.executable, "-m", module, _OWNER, f"{own.pid}:{own.start}", *arguments)
+    return sandboxed(*module_command(module), _OWNER, f"{own.pid}:{own.start}", *arguments)
 
 
 def end_with_the_command() -> None:

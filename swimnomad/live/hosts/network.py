@@ -10,13 +10,13 @@ from __future__ import annotations
 import os
 import signal
 import subprocess
-import sys
 from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
 
 import msgspec
 
+from swimnomad.base.children import module_command
 from swimnomad.base.faults import FaultTable, LinkFault
 from swimnomad.errors import OperationError
 from swimnomad.live.hosts.filter import MARK, carriers_part, first_rules, host_rules
@@ -164,7 +164,7 @@ class HostNetwork:
 def _start_carrier() -> subprocess.Popen[bytes]:
     """Start the packet forwarder and route marked packets to it."""
     forwarder = subprocess.Popen(
-        [sys.executable, "-m", "swimnomad.live.hosts.packet_forwarder", _DEVICE],
+        [*module_command("swimnomad.live.hosts.packet_forwarder"), _DEVICE],
         stdin=subprocess.PIPE,
         stdout=subprocess.PIPE,
         stderr=subprocess.PIPE,

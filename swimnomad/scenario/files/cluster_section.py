@@ -4,17 +4,19 @@ from __future__ import annotations
 
 import logging
 import os
+import re
 from functools import cache, partial
 from pathlib import Path
 
 import msgspec
 import yaml
 
+from swimnomad.base.inputs import files_read
 from swimnomad.errors import UsageError
 from swimnomad.scenario.files.configuration import ProductConfig, read_configuration
+from swimnomad.scenario.files.outside import outside, unquoted_outside
 from swimnomad.scenario.files.reading import Reader, is_empty
 from swimnomad.scenario.products.catalog import product_named
-from swimnomad.scenario.products.product import Product
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.spec.quantities import NODES_MAX, Nodes
 from swimnomad.scenario.spec.targets import matching
@@ -31,7 +33,7 @@ def read_cluster(reader: Reader, node: yaml.Node, folder: Path | None) -> Scenar
         reader.product = reader.quantity(found["product"], "cluster.product", product_named)
     config: ProductConfig | None = None
     if "config" in found:
-        read = partial(_read_named, folder=folder, product=reader.product)
+        read = partial(_read_named, folder=folder, reader=reader)
         config = reader.quantity(found["config"], "cluster.config", read)
         reader.product = config.product
     others = ("config", "clients")
@@ -68,15 +70,17 @@ def _with_clients(cluster: ScenarioCluster, count: int) -> ScenarioCluster:
     return msgspec.structs.replace(cluster, zones=zones)
 
 
-def _read_named(name: str, folder: Path | None, product: Product | None) -> ProductConfig:
+def _read_named(name: str, folder: Path | None, reader: Reader) -> ProductConfig:
     if folder is None:
         text = f"cannot load {name!r}, because the scenario is not in a file"
         raise UsageError(f"{text}; use product and overrides")
     if not name:
         raise UsageError("expected the name of a configuration file")
-    config = read_configuration(folder / os.path.expanduser(name), product)
-    for note in config.notes:
-        _warn_once(note)
+    with files_read() as read, unquoted_outside(reader.quotable, "configuration"):
+        config = read_configuration(folder / os.path.expanduser(name), reader.product)
+    is_outside = bool(outside(read, reader.quotable))
+    for note in config.notes:  # Variable names are the only free text in notes.
+        _warn_once(re.sub(r"\$\w+", "a variable", note) if is_outside else note)
     return config
 
 

@@ -22,6 +22,7 @@ from swimnomad.scenario.expect import CHECKS, CONDITIONS
 from swimnomad.scenario.files.cluster_section import read_cluster
 from swimnomad.scenario.files.errors import Errors, read_each
 from swimnomad.scenario.files.network_file import read_named
+from swimnomad.scenario.files.outside import outside
 from swimnomad.scenario.files.program_file import find_program, with_files
 from swimnomad.scenario.files.reading import Reader, is_empty, parse_or
 from swimnomad.scenario.files.validate import problems
@@ -95,16 +96,22 @@ def read_tree(path: Path) -> yaml.MappingNode:
 
 
 def load_tree(
-    root: yaml.MappingNode, path: Path, on: str | None = "sim", *, program: str = ""
+    root: yaml.MappingNode,
+    path: Path,
+    on: str | None = "sim",
+    *,
+    program: str = "",
+    is_trusted: bool = False,
 ) -> Scenario:
     """Load a scenario from YAML nodes, which may have been edited since they were read.
 
-    If `on` is None, the scenario is parsed but not validated.
+    If `on` is None, the scenario is parsed but not validated. With `is_trusted`, errors may quote
+    files outside the scenario's directory.
 
     Raises:
         ConfigError: See `load_scenario`.
     """
-    return _load(root, str(path), path.stem, on, path.parent, program)
+    return _load(root, str(path), path.stem, on, path.parent, program, is_trusted=is_trusted)
 
 
 def load_text(text: str, on: str = "sim", *, source: str = "scenario") -> Scenario:
@@ -194,8 +201,10 @@ def _load(
     on: str | None,
     folder: Path | None,
     program: str = "",
+    *,
+    is_trusted: bool = False,
 ) -> Scenario:
-    reader = Reader(source, folder)
+    reader = Reader(source, folder, is_trusted=is_trusted)
     parser = _Parser(reader, folder)
     scenario = parser.scenario(root, name)
     if program:
@@ -232,6 +241,7 @@ class _Parser:
         self.errors = Errors()
         self._has_duration = False
         self._is_complete = True
+        self._is_network_outside = False
         self._knows_nodes = True
         """False if a skipped part may define nodes."""
         self._keys: dict[str, list[str]] = {"steps": [], "expect": []}
@@ -256,13 +266,15 @@ class _Parser:
     def certain(self, found: Problems) -> Problems:
         """Yield the validation errors that are not side effects of a skipped part."""
         for problem in found if self._knows_nodes else ():
+            key, text = problem.key, problem.text
+            if self._is_network_outside and key.startswith("network"):
+                text = re.sub(r"""(?<!\w)['"].*['"]""", "(not quoted)", text)
             if self._is_complete:
-                yield problem
+                yield Problem(key, text)
             elif problem.is_local:
-                key = problem.key
                 if entry := _ENTRY_KEY.match(key):
                     key = self._keys[entry[1]][int(entry[2])] + key[entry.end() :]
-                yield Problem(key, problem.text)
+                yield Problem(key, text)
 
     def _section(self, found: Mapping[str, yaml.Node], key: str, node: yaml.Node) -> object:
         if key not in TOP_KEYS:
@@ -310,6 +322,8 @@ class _Parser:
             return read_named(name, self._folder, self._reader)
 
         named: NetworkSpec = self._reader.quantity(node, "network", read)
+        assert self._folder is not None
+        self._is_network_outside = bool(outside([self._folder / node.value], self._reader.quotable))
         return named
 
     def _read(

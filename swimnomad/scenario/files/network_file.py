@@ -15,6 +15,7 @@ from swimnomad.base.inputs import note_input
 from swimnomad.base.suggestions import did_you_mean
 from swimnomad.base.texts import decode_text
 from swimnomad.errors import ConfigError, UsageError
+from swimnomad.scenario.files.outside import unquoted_outside
 from swimnomad.scenario.files.reading import Reader
 from swimnomad.scenario.files.shipped import find_network, network_names
 from swimnomad.scenario.files.yaml_nodes import TEXT_BYTES_MAX, compose
@@ -87,7 +88,8 @@ def read_named(name: str, folder: Path | None, reader: Reader) -> NetworkSpec:
     if folder is None:
         text = f"cannot load {name!r}, because the scenario is not in a file"
         raise UsageError(f"{text}; write the network as a mapping")
-    network = read_network(folder / name)
+    with unquoted_outside(reader.quotable, "network file"):
+        network = read_network(folder / name)
     for latency in (network.latency, *(link.latency for link in network.links)):
         if latency is not None:
             reader.traces.add(latency)

@@ -9,6 +9,7 @@ from msgspec.structs import replace
 from swimnomad.base.inputs import note_input
 from swimnomad.base.suggestions import choices
 from swimnomad.errors import ConfigError
+from swimnomad.scenario.files.outside import unquoted_outside
 from swimnomad.scenario.files.reading import Reader
 from swimnomad.scenario.files.validate_programs import definition_problems
 from swimnomad.scenario.files.yaml_nodes import TEXT_BYTES_MAX, compose
@@ -64,7 +65,8 @@ def with_files(cluster: ScenarioCluster, folder: Path | None, reader: Reader) ->
         if program != Program(product=name):
             reader.fail_at(key, "a program file takes no other keys")
         try:
-            return read_program(folder / name)
+            with unquoted_outside(reader.quotable, "program file"):
+                return read_program(folder / name)
         except ConfigError as error:
             reader.fail_at(key, str(error).replace("\n", "; "))
 

@@ -73,18 +73,23 @@ class Reader:
     Args:
         source: The document's name in error messages.
         folder: The directory for relative file names; None if the document cannot refer to files.
+        is_trusted: Whether errors may quote files outside that directory.
 
     Attributes:
+        quotable: The directory whose files errors may quote; None if they may quote any.
         lines: The line of each value by its dotted name, for errors that are found later.
         traces: The delay traces read so far.
         product: The cluster's product, whose own names of settings are accepted.
     """
 
-    def __init__(self, source: str, folder: Path | None = None) -> None:
+    def __init__(
+        self, source: str, folder: Path | None = None, *, is_trusted: bool = False
+    ) -> None:
         self.lines: dict[str, int] = {}
         self._aliases: dict[str, str] = {}
         """Maps each field's dotted name, including aliases, to the name used in the file."""
         self._source = source
+        self.quotable = None if is_trusted else folder
         self.traces = Traces(folder)
         self.product: Product | None = None
 
@@ -375,7 +380,7 @@ class Reader:
             )
             latency = Latency("trace", values=delays, shuffled=shuffled)
         elif isinstance(node, yaml.ScalarNode) and not is_empty(node):
-            read = partial(self.traces.from_file, shuffled=shuffled)
+            read = partial(self.traces.from_file, quotable=self.quotable, shuffled=shuffled)
             latency = self.quantity(node, key, read)
         else:
             found = "nothing" if is_empty(node) or not node.value else show(node)

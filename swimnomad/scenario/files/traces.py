@@ -14,6 +14,7 @@ import msgspec
 from swimnomad.base.faults import DELAY_MAX, TRACE_LENGTH_MAX, Latency
 from swimnomad.base.texts import read_text
 from swimnomad.errors import UsageError
+from swimnomad.scenario.files.outside import unquoted_outside
 
 TRACE_BYTES_MAX = 16 * 1024 * 1024
 """Maximum size of a trace file, including comments."""
@@ -67,8 +68,8 @@ class Traces:
         self._read: dict[str, Latency] = {}
         self._count = 0
 
-    def from_file(self, name: str, *, shuffled: bool) -> Latency:
-        """Read a trace file, whose name is relative to the scenario file.
+    def from_file(self, name: str, *, quotable: Path | None, shuffled: bool) -> Latency:
+        """Read a trace file, whose name is relative to the scenario file; see `Reader.quotable`.
 
         Raises:
             UsageError: If the file is missing or invalid.
@@ -79,7 +80,8 @@ class Traces:
         latency = self._read.get(name)
         if latency is None:
             try:
-                latency = self._read[name] = read_trace(self._folder / name)
+                with unquoted_outside(quotable, "trace"):
+                    latency = self._read[name] = read_trace(self._folder / name)
             except UsageError as error:
                 raise UsageError(f"cannot load {name!r}: {error}") from None
         return msgspec.structs.replace(latency, shuffled=shuffled)

@@ -13,6 +13,7 @@ from multiprocessing.connection import Connection, wait
 from multiprocessing.reduction import ForkingPickler
 from typing import Any
 
+from swimnomad.base.children import safe_path
 from swimnomad.tools.engines.engine import Answer, Job, JobFailure, WorkerDied
 
 
@@ -93,7 +94,8 @@ class _Worker:
         context = get_context("spawn")
         self.connection, theirs = context.Pipe()
         self._process = context.Process(target=_serve, args=(theirs,), daemon=True)
-        self._process.start()
+        with safe_path():
+            self._process.start()
         theirs.close()
         self._work: object = None
 

@@ -198,7 +198,7 @@ def parse(document: Mapping[str, object]) -> Scenario:
     root = yaml_node({**document, "duration": "1s"})
     assert isinstance(root, yaml.MappingNode)
     try:
-        return load_tree(root, Path(_SOURCE), None)
+        return load_tree(root, Path(_SOURCE), None, is_trusted=True)
     except InvalidFile as error:
         _, message = error.errors[0]
         raise _error(*message.removeprefix(f"{_SOURCE}:1: ").split(": ", 1)) from None

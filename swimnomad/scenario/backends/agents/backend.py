@@ -19,6 +19,7 @@ import msgspec
 import trio  # noqa: TID251 - real agents run in real time
 
 from swimnomad.base.faults import Latency, LinkFault
+from swimnomad.base.interrupts import interrupts_deferred
 from swimnomad.base.names import Address
 from swimnomad.errors import OperationError, UsageError
 from swimnomad.live.agent.host_counters import BusyMeter
@@ -82,12 +83,28 @@ def run_on_fleet(
         OperationError: If the cluster could not be started.
         UsageError: If addresses are in use, or permissions or tools are missing.
     """
+    scope, is_interrupted = trio.CancelScope(), False
+    token: trio.lowlevel.TrioToken | None = None
+
+    def cancel() -> None:
+        nonlocal is_interrupted
+        is_interrupted = True
+        if token is not None:
+            with suppress(trio.RunFinishedError):
+                token.run_sync_soon(scope.cancel, idempotent=True)
 
     async def main() -> Result:
+        nonlocal token
+        token = trio.lowlevel.current_trio_token()
         async with agents_backend(facts, make_fleet, make_backend) as backend:
-            return await Runner(scenario, backend, facts, seed).run()
+            if not is_interrupted:
+                with scope:
+                    return await Runner(scenario, backend, facts, seed).run()
+        raise OperationError("the run was interrupted", may_have_happened=True)
 
-    return trio.run(main)
+    # Unlike a `KeyboardInterrupt`, cancellation respects the shields around the clean-up.
+    with interrupts_deferred(cancel):
+        return trio.run(main)
 
 
 @asynccontextmanager
@@ -153,7 +170,8 @@ class AgentsBackend(Backend):
             scope.cancel()
         try:
             if self._watcher is not None:
-                await self._watcher.finish(lambda: self.now)
+                with trio.CancelScope(shield=True):
+                    await self._watcher.finish(lambda: self.now)
         finally:
             await self._fleet.down()
         if self._watcher is not None:

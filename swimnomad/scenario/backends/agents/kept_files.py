@@ -9,6 +9,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
+from swimnomad.base.interrupts import interrupts_deferred
 from swimnomad.live.cluster.spec import JOURNAL
 
 logger = logging.getLogger(__name__)
@@ -41,10 +42,11 @@ def run_folder(names: Sequence[str], keep_in: Path | None) -> Iterator[Path]:
         keep_in: Directory that receives `NAME.log` and `NAME.journal` however the run ends, or None
             to discard them. Journals from before a restart are `NAME.journal-1` and so on.
     """
-    with TemporaryDirectory(prefix="swimnomad-") as folder:
-        try:
-            yield Path(folder)
-        finally:
+    temporary = TemporaryDirectory(prefix="swimnomad-")
+    try:
+        yield Path(temporary.name)
+    finally:
+        with interrupts_deferred(), temporary as folder:
             if keep_in is not None:
                 _keep(Path(folder), names, keep_in)
 

@@ -15,6 +15,7 @@ from pathlib import Path
 
 import trio  # noqa: TID251 - real agents run in real time
 
+from swimnomad.base.interrupts import interrupts_deferred
 from swimnomad.errors import OperationError, SwimnomadError
 from swimnomad.live.hosts import isolation
 from swimnomad.live.hosts.cpu_groups import group_folder
@@ -106,9 +107,10 @@ def _run_inside(
     except (EOFError, pickle.UnpicklingError):
         answer = OperationError("the hosts backend exited unexpectedly", may_have_happened=False)
     finally:
-        process.stdin.close()
-        process.stdout.close()
-        process.wait()
+        with interrupts_deferred():
+            process.stdin.close()
+            process.stdout.close()
+            process.wait()
     assert isinstance(answer, Result | SwimnomadError)
     return answer
 

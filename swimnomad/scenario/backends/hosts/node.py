@@ -6,7 +6,6 @@ import os
 import shutil
 import signal
 import subprocess
-import sys
 from collections.abc import AsyncIterable, Awaitable, Callable, Sequence
 from contextlib import suppress
 from pathlib import Path
@@ -16,6 +15,7 @@ from urllib.parse import quote
 import httpx
 import trio  # noqa: TID251 - real programs run in real time
 
+from swimnomad.base.children import module_command
 from swimnomad.base.texts import printable
 from swimnomad.errors import MalformedMessage, OperationError, UsageError, error_text
 from swimnomad.live.cluster.http_probe import NoAnswer
@@ -86,7 +86,7 @@ def _executable(program: Program) -> list[str]:
     if launcher is None or program.binary:
         return [_find(program.binary or program.command[0], program)]
     if not launcher.binaries:
-        return [sys.executable, "-m", "swimnomad"]
+        return module_command("swimnomad")
     for name in launcher.binaries:
         if path := shutil.which(name):
             return [os.path.abspath(path)]

@@ -1,0 +1,31 @@
+"""Starts Python child processes that do not import from the current directory.
+
+That directory may hold untrusted files, such as a `trio.py` that came with a scenario.
+"""
+
+from __future__ import annotations
+
+import os
+import sys
+from collections.abc import Iterator
+from contextlib import contextmanager
+
+_SAFE_PATH = "PYTHONSAFEPATH"
+
+
+def module_command(module: str) -> list[str]:
+    """Return the command that runs a module in this interpreter."""
+    return [sys.executable, "-P", "-m", module]
+
+
+@contextmanager
+def safe_path() -> Iterator[None]:
+    """Apply `-P` to interpreters whose command we cannot change, as in `multiprocessing`."""
+    previous = os.environ.get(_SAFE_PATH, "")
+    os.environ[_SAFE_PATH] = "1"
+    try:
+        yield
+    finally:
+        os.environ[_SAFE_PATH] = previous
+        if not previous:
+            del os.environ[_SAFE_PATH]

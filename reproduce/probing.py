@@ -43,7 +43,8 @@ def observe(product: str, seconds: float, loss: int, is_probed: bool) -> str:
     results = [swimnomad.probe(bed.hosts[0], product=product, duration=one) for one in durations]
     time.sleep(0 if is_probed else seconds)
     bed.drop()
-    changed = sum(bed.view(host) != view for host, view in enumerate(views))
+    changes = [bed.view(host).items() ^ view.items() for host, view in enumerate(views)]
+    changed = sum(map(bool, changes))
     logs = (bed.log(host).read_bytes()[size:].decode() for host, size in enumerate(sizes))
     warnings = [line for log in logs for line in log.splitlines() if _WARNING.search(line)]
     broken = sum(link.status == "broken" for one in results for link in one.links)
@@ -53,7 +54,7 @@ def observe(product: str, seconds: float, loss: int, is_probed: bool) -> str:
         f"(with incarnations), {len(warnings)} warnings logged, {broken} links called broken, "
         f"findings: {dict(found)}"
     )
-    return "\n  ".join([summary, *warnings[:5]])
+    return "\n  ".join([summary, *(str(entry) for _, entry in changes[0]), *warnings[:5]])
 
 
 def _time_command(address: str) -> str:

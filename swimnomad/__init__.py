@@ -1,4 +1,4 @@
-"""A gossip-cluster simulator that runs the real protocol, on sockets or in virtual time.
+"""A gossip-cluster simulator with the real SWIM protocol.
 
 Start with `Simulation`; docs/reference/python.md lists all names. They are imported on first use,
 so that the command line starts quickly.

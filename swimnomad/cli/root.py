@@ -108,7 +108,7 @@ class LazyGroup(click.Group):
 @click.group(cls=LazyGroup, context_settings=CONTEXT)
 @click.version_option(__version__, "--version", "-version", message="swimnomad %(version)s")
 def root() -> None:
-    """Simulate, run and operate gossip clusters (SWIM, Lifeguard, Serf) with Nomad's API.
+    """A gossip-cluster simulator with the real SWIM protocol.
 
     Exit status: 0 on success, 1 on failure or an unknown outcome, 2 for invalid usage.
     """

@@ -18,7 +18,7 @@ from swimnomad.cli.simulate.diagnose import PAGE_NAME, check_targets
 
 if TYPE_CHECKING:
     from swimnomad.tools.probe.result import ProbeResult
-    from swimnomad.tools.probe.survey import Survey
+    from swimnomad.tools.probe.survey import ClusterSurvey
 
 JSON_NAME = "probe.json"
 _PATH = click.Path(path_type=Path, readable=False)
@@ -148,7 +148,7 @@ def command(
         raise click.exceptions.Exit(1)
 
 
-def _echo_result(result: ProbeResult, survey: Survey) -> None:
+def _echo_result(result: ProbeResult, survey: ClusterSurvey) -> None:
     from swimnomad.cli.simulate.diagnose_output import echo_findings
     from swimnomad.tools.probe import presentation
 

@@ -15,14 +15,14 @@ from swimnomad.tools.diagnose.descriptions import period
 from swimnomad.tools.diagnose.findings import Finding, InferredFault
 from swimnomad.tools.probe import losses
 from swimnomad.tools.probe.cases import CASES, EVIDENCE_MAX, Seen, make_finding, ordered, reply_text
-from swimnomad.tools.probe.request import Request
+from swimnomad.tools.probe.request import ProbeRequest
 from swimnomad.tools.probe.survey import (
     KEY_ERRORS,
     NO_ANSWER,
-    Node,
+    ClusterSurvey,
     Pair,
     Reply,
-    Survey,
+    SurveyedNode,
     components,
     count,
     link_of,
@@ -48,7 +48,7 @@ class Analysis:
         losses: The loss on the links that work; the last entry is for all remaining links.
     """
 
-    def __init__(self, survey: Survey, request: Request) -> None:
+    def __init__(self, survey: ClusterSurvey, request: ProbeRequest) -> None:
         self.findings: list[Finding] = []
         self.notes = list(request.notes)
         self._request = request
@@ -61,7 +61,7 @@ class Analysis:
         self._reached = {name for pair in self._working for name in pair}
         self.cut = {name for pair in self.states for name in pair} - self._reached
         self._blamed: set[str] = set()
-        self._gone: list[tuple[Node, str]] = []
+        self._gone: list[tuple[SurveyedNode, str]] = []
         self._noted: dict[tuple[str, str], list[str]] = defaultdict(list)
         """The nodes that we cannot reach, by problem and by what is known from their peers."""
         self._has_replies = any(map(survey.answers, survey.nodes))
@@ -84,7 +84,7 @@ class Analysis:
         self.findings.append(make_finding(self.survey, case, nodes, seen, **values))
         self._blamed.update(self.findings[-1].nodes)
 
-    def _seen_of(self, node: Node) -> Seen:
+    def _seen_of(self, node: SurveyedNode) -> Seen:
         """Return our own results for a node, and those of its peers."""
         seen = [(_US, f"{node.address} {reply_text(node.reply)}")] if node.reply else []
         if pings := node.pings:
@@ -114,7 +114,7 @@ class Analysis:
             seen = [(str(seed.address), f"its members {problem}") for seed in seeds]
             self._add("other-pool", [seed.label for seed in seeds], seen, problem=problem)
 
-    def _check_node(self, node: Node) -> None:
+    def _check_node(self, node: SurveyedNode) -> None:
         """Explain a node whose acks do not reach us."""
         survey, names, reply, seen = self.survey, [node.label], node.reply, self._seen_of(node)
         members = survey.members.values()
@@ -143,7 +143,7 @@ class Analysis:
         elif self._has_replies and not node.is_alias:
             self._noted["answers no ping", _UNASKED].append(node.title)
 
-    def _is_lone_loopback(self, node: Node) -> bool:
+    def _is_lone_loopback(self, node: SurveyedNode) -> bool:
         """Return whether a member on this machine advertises loopback to peers elsewhere."""
         others = self.survey.members.values()
         return (
@@ -152,7 +152,7 @@ class Analysis:
             and not all(one.is_loopback for one in others)
         )
 
-    def _advertise_problem(self, node: Node) -> str:
+    def _advertise_problem(self, node: SurveyedNode) -> str:
         if self._is_lone_loopback(node):
             return "a loopback address, which its peers cannot reach"
         if node.found_at:
@@ -163,7 +163,7 @@ class Analysis:
         owner = next(filter(self.survey.answers, twins), None)
         return f"where {owner.name} answers" if owner and not node.is_replaced else ""
 
-    def _check_failure(self, node: Node, reply: Reply, seen: Seen) -> None:
+    def _check_failure(self, node: SurveyedNode, reply: Reply, seen: Seen) -> None:
         """Explain a node that rejects us or is silent, and that no peer is known to reach."""
         kind, names, problem = reply.kind, [node.label], f"{node.title} {reply_text(reply)}"
         problem += ", and its peers cannot reach it" * (node.name in self.cut)
@@ -297,7 +297,7 @@ class Analysis:
         stable = {
             one for now, before in lists.values() for one in now & before if one[0] not in known
         }
-        groups: dict[frozenset[tuple[str, Address]], list[Node]] = defaultdict(list)
+        groups: dict[frozenset[tuple[str, Address]], list[SurveyedNode]] = defaultdict(list)
         for node, (now, before) in lists.items():
             groups[frozenset(stable - now - before)].append(node)
         if len(groups) < 2:

@@ -14,14 +14,14 @@ from swimnomad.base.names import Value
 from swimnomad.scenario.spec.prose import abbreviated
 from swimnomad.tools.diagnose.descriptions import natural_order
 from swimnomad.tools.diagnose.findings import Alternative, Confidence, Finding, Observation
-from swimnomad.tools.probe.survey import Reply, Survey
+from swimnomad.tools.probe.survey import ClusterSurvey, Reply
 
 EVIDENCE_MAX: Final = 6
 Seen = list[tuple[str, str]]
 """Evidence: the node that made each test, and the result."""
 
 
-class Case(Value, frozen=True, forbid_unknown_fields=True):
+class _Case(Value, frozen=True, forbid_unknown_fields=True):
     """One way in which a cause shows."""
 
     cause: str
@@ -34,7 +34,7 @@ class Case(Value, frozen=True, forbid_unknown_fields=True):
 
 
 _TEXTS: Final = tomllib.loads(Path(__file__).with_name("cases.toml").read_text(encoding="utf-8"))
-CASES: Final = msgspec.convert(_TEXTS["cases"], dict[str, Case])
+CASES: Final = msgspec.convert(_TEXTS["cases"], dict[str, _Case])
 
 
 def reply_text(reply: Reply) -> str:
@@ -48,7 +48,7 @@ def ordered(names: Iterable[str]) -> tuple[str, ...]:
 
 
 def make_finding(
-    survey: Survey, key: str, nodes: Iterable[str], seen: Seen, **values: object
+    survey: ClusterSurvey, key: str, nodes: Iterable[str], seen: Seen, **values: object
 ) -> Finding:
     """Return the finding for a case; `values` fill in its summary."""
     case, names = CASES[key], ordered(nodes)

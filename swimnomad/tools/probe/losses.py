@@ -8,7 +8,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import chain, groupby, pairwise
 from typing import Final, NamedTuple
 
-from swimnomad.tools.probe.survey import Attempt, Pair, Survey, count, rtts
+from swimnomad.tools.probe.survey import Attempt, ClusterSurvey, Pair, count, rtts
 
 STALL_MIN: Final = 2.0
 """The shortest stall that is reported, in seconds."""
@@ -31,7 +31,7 @@ class Loss(NamedTuple):
     answered: int
 
 
-def find_stalls(survey: Survey) -> tuple[dict[str, list[Span]], set[str]]:
+def find_stalls(survey: ClusterSurvey) -> tuple[dict[str, list[Span]], set[str]]:
     """Return the stalls of each member, and the members that only this machine lost for a while."""
     watched = [node for node in survey.members.values() if count(node.pings, "ack")]
     total = sum(len(node.pings) for node in watched)
@@ -72,7 +72,9 @@ def _gaps(pings: Sequence[Attempt], total: int, last: float) -> Iterator[Span]:
                 yield start, end
 
 
-def relevant_links(survey: Survey, stalls: Mapping[str, list[Span]]) -> dict[Pair, list[Attempt]]:
+def relevant_links(
+    survey: ClusterSurvey, stalls: Mapping[str, list[Span]]
+) -> dict[Pair, list[Attempt]]:
     """Return the indirect pings that say something about a link as it is now.
 
     A stall is one fault, and must not also count as loss. Nor does it matter that a link worked

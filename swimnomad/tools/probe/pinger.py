@@ -20,7 +20,7 @@ from swimnomad.protocol.wire.keyring import Keyring
 from swimnomad.protocol.wire.messages import Ack, IndirectPing, MessageType, Nack, Ping
 from swimnomad.protocol.wire.packets import PacketCodec, PacketSettings
 from swimnomad.tools.probe.streams import TIMEOUT, connect, new_nonce
-from swimnomad.tools.probe.survey import Attempt, Node, Survey
+from swimnomad.tools.probe.survey import Attempt, ClusterSurvey, SurveyedNode
 
 RATE: Final = 200
 """Maximum requests per second to all members together."""
@@ -39,9 +39,9 @@ _DIGEST_BYTES: Final = 16
 class Path(NamedTuple):
     """What a ping tests, and where its results go."""
 
-    node: Node
+    node: SurveyedNode
     attempts: list[Attempt]
-    target: Node | None = None
+    target: SurveyedNode | None = None
     """The member that `node` is asked to ping; None for a direct ping."""
     size: int = 0
     """The UDP payload in bytes to which a direct ping is padded."""
@@ -56,7 +56,7 @@ class Pinger:
         label: The cluster label.
     """
 
-    def __init__(self, survey: Survey, keyring: Keyring, label: str) -> None:
+    def __init__(self, survey: ClusterSurvey, keyring: Keyring, label: str) -> None:
         self._survey = survey
         settings = PacketSettings(
             False, label, verify_incoming=False, decompressed_bytes_max=_PACKET_BYTES_MAX

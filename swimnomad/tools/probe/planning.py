@@ -10,8 +10,15 @@ from typing import Final
 
 from swimnomad.base.names import Address
 from swimnomad.protocol.wire.messages import NodeState
-from swimnomad.tools.probe.request import Request
-from swimnomad.tools.probe.survey import Entry, Node, Pair, Survey, components, link_of
+from swimnomad.tools.probe.request import ProbeRequest
+from swimnomad.tools.probe.survey import (
+    ClusterSurvey,
+    ListEntry,
+    Pair,
+    SurveyedNode,
+    components,
+    link_of,
+)
 
 ALL_PAIRS_MAX: Final = 20
 """The largest cluster in which every link is tested."""
@@ -37,14 +44,14 @@ def why_forbidden(address: Address, *, allows_loopback: bool) -> str:
     return next((kind for kind, applies in kinds.items() if applies), "")
 
 
-def update_members(survey: Survey, request: Request) -> None:
+def update_members(survey: ClusterSurvey, request: ProbeRequest) -> None:
     """Take the members from the lists of the given addresses, and from no other list."""
-    listed: dict[str, Node] = {}
+    listed: dict[str, SurveyedNode] = {}
     for seed in survey.seeds:
         for name, entry in seed.view.items():
             node = listed.get(name) or survey.members.get(name)
             if node is None or (node.address != entry.address and name not in listed):
-                node = _seed_of(survey, name, entry) or Node(entry.address)
+                node = _seed_of(survey, name, entry) or SurveyedNode(entry.address)
             if node.address == entry.address:
                 known = node.entry if name in listed else None
                 if not known or (entry.incarnation, entry.state) > (known.incarnation, known.state):
@@ -68,7 +75,7 @@ def update_members(survey: Survey, request: Request) -> None:
             _restrict(node, request)
 
 
-def _seed_of(survey: Survey, name: str, entry: Entry) -> Node | None:
+def _seed_of(survey: ClusterSurvey, name: str, entry: ListEntry) -> SurveyedNode | None:
     """Return the given address of a member, unless its list shows that another node has it."""
     for seed in survey.seeds:
         own = seed.view.get(name) if seed.view else entry
@@ -77,7 +84,7 @@ def _seed_of(survey: Survey, name: str, entry: Entry) -> Node | None:
     return None
 
 
-def _restrict(node: Node, request: Request) -> None:
+def _restrict(node: SurveyedNode, request: ProbeRequest) -> None:
     is_local = any(ipaddress.ip_address(one.host).is_loopback for one in node.listed_by)
     kind = why_forbidden(node.address, allows_loopback=is_local)
     node.is_forbidden, node.excluded = bool(kind), kind
@@ -90,12 +97,12 @@ def _restrict(node: Node, request: Request) -> None:
         node.excluded = "outside --only"
 
 
-def first_pairs(survey: Survey, rng: random.Random) -> list[Pair]:
+def first_pairs(survey: ClusterSurvey, rng: random.Random) -> list[Pair]:
     """Return all pairs of a small cluster, or else a connected sample that covers every member."""
     nodes = _testable(survey)
     if len(nodes) <= ALL_PAIRS_MAX:
         return _allowed(survey, list(combinations(nodes, 2)))
-    pairs: list[tuple[Node, Node]] = []
+    pairs: list[tuple[SurveyedNode, SurveyedNode]] = []
     for seed in {min(node.listed_by) for node in nodes}:
         group = [node for node in nodes if min(node.listed_by) == seed]
         ring = [node for node in group if survey.answers(node)]
@@ -109,7 +116,7 @@ def first_pairs(survey: Survey, rng: random.Random) -> list[Pair]:
     return _allowed(survey, pairs)
 
 
-def follow_up_pairs(survey: Survey, rng: random.Random) -> list[Pair]:
+def follow_up_pairs(survey: ClusterSurvey, rng: random.Random) -> list[Pair]:
     """Return untested pairs that tell a broken link from a broken node or a partition."""
     states = survey.link_states()
     broken = sorted({name for pair, works in states.items() if not works for name in pair})
@@ -124,11 +131,13 @@ def follow_up_pairs(survey: Survey, rng: random.Random) -> list[Pair]:
     return [pair for pair in _allowed(survey, known) if pair not in tested]
 
 
-def _testable(survey: Survey) -> list[Node]:
+def _testable(survey: ClusterSurvey) -> list[SurveyedNode]:
     return [node for node in survey.members.values() if not (node.excluded or node.is_replaced)]
 
 
-def _allowed(survey: Survey, pairs: Sequence[tuple[Node, Node]]) -> list[Pair]:
+def _allowed(
+    survey: ClusterSurvey, pairs: Sequence[tuple[SurveyedNode, SurveyedNode]]
+) -> list[Pair]:
     """Return the distinct sorted pairs of members that are in one list, if one of them answers.
 
     A ping carries gossip, so a ping between two clusters could merge them.

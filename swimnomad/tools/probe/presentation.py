@@ -10,7 +10,7 @@ from swimnomad.scenario.spec.prose import abbreviated, plural
 from swimnomad.tools.diagnose.page import findings_page
 from swimnomad.tools.probe.planning import ALL_PAIRS_MAX
 from swimnomad.tools.probe.result import ProbedLink, ProbedNode, ProbeResult
-from swimnomad.tools.probe.survey import Survey
+from swimnomad.tools.probe.survey import ClusterSurvey
 from swimnomad.tools.report.markup import tag
 from swimnomad.tools.report.overview import table
 
@@ -23,7 +23,7 @@ _CLASSES: Final = {"ok": "seen-alive", "lossy": "seen-suspect", "broken": "seen-
 HEADINGS: Final = ("Member", "Address", "Status", "TCP", "Pings", "RTT", "Largest")
 
 
-def coverage(result: ProbeResult, survey: Survey) -> list[str]:
+def coverage(result: ProbeResult, survey: ClusterSurvey) -> list[str]:
     """Return sentences that say what was tested."""
     joinable = [one.address for one in result.addresses if one.tcp == "ok" and one.acks]
     sentences = []
@@ -82,7 +82,7 @@ def matrix(result: ProbeResult) -> dict[str, list[ProbedLink | None]]:
     return rows if any(map(any, rows.values())) else {}
 
 
-def probe_page(result: ProbeResult, survey: Survey) -> str:
+def probe_page(result: ProbeResult, survey: ClusterSurvey) -> str:
     """Return the report. All text from members is escaped."""
     members = table(HEADINGS, [member_row(one) for one in result.members])
     sections = [*_matrix(result), tag("h2", "Members, from this machine"), members]

@@ -17,16 +17,16 @@ from swimnomad.scenario.products.catalog import PRODUCTS, product_named
 from swimnomad.scenario.products.product import Product
 from swimnomad.tools.probe import planning, streams
 from swimnomad.tools.probe.pinger import RATE, Path, Pinger
-from swimnomad.tools.probe.request import ADDRESSES_MAX, Request
+from swimnomad.tools.probe.request import ADDRESSES_MAX, ProbeRequest
 from swimnomad.tools.probe.survey import (
     KEY_ERRORS,
     NO_ANSWER,
     OTHER_PROTOCOLS,
     PACKET_BYTES,
-    Node,
+    ClusterSurvey,
     Pair,
     Reply,
-    Survey,
+    SurveyedNode,
     count,
     live_members,
 )
@@ -53,7 +53,7 @@ T = TypeVar("T")
 Progress = Callable[[str], None]
 
 
-async def survey_cluster(request: Request, progress: Progress) -> Survey:
+async def survey_cluster(request: ProbeRequest, progress: Progress) -> ClusterSurvey:
     """Test the given addresses, their members and the links between those."""
     async with plain_nursery():  # Ctrl-C must not arrive inside an exception group.
         return await _Prober(request, progress).run()
@@ -76,15 +76,15 @@ def guess_product(port: int, role: str = "") -> Product:
 
 
 class _Prober:
-    def __init__(self, request: Request, progress: Progress) -> None:
+    def __init__(self, request: ProbeRequest, progress: Progress) -> None:
         self._request, self._progress = request, progress
-        self._survey = Survey(request.product or guess_product(request.addresses[0].port))
+        self._survey = ClusterSurvey(request.product or guess_product(request.addresses[0].port))
         self._keyring = Keyring(request.keys, next(iter(request.keys), None))
         self._pinger = Pinger(self._survey, self._keyring, request.label)
         self._connections = trio.CapacityLimiter(_CONNECTIONS)
         self._rng = random.Random()
 
-    async def run(self) -> Survey:
+    async def run(self) -> ClusterSurvey:
         survey, request, pinger = self._survey, self._request, self._pinger
         survey.start = pinger.now()
         self._progress("contacting the given addresses")
@@ -105,7 +105,7 @@ class _Prober:
         return survey
 
     async def _resolve_all(self) -> None:
-        found: dict[Address, list[Node]] = {given: [] for given in self._request.addresses}
+        found: dict[Address, list[SurveyedNode]] = {given: [] for given in self._request.addresses}
 
         async def resolve(given: Address) -> None:
             problem = f"no reply within {_DNS_TIME:g} s"
@@ -113,17 +113,21 @@ class _Prober:
                 with trio.move_on_after(_DNS_TIME):
                     rows = await trio.socket.getaddrinfo(*given, type=socket.SOCK_STREAM)
                     hosts = [str(row[4][0]).partition("%")[0] for row in rows]
-                    found[given] = [Node(address_at(ip_of_host(one), given.port)) for one in hosts]
+                    found[given] = [
+                        SurveyedNode(address_at(ip_of_host(one), given.port)) for one in hosts
+                    ]
             except OSError as error:
                 problem = error.strerror or str(error)
             for node in found[given]:
                 if kind := planning.why_forbidden(node.address, allows_loopback=True):
                     node.excluded, node.reply = kind, Reply("forbidden", kind)
             if not found[given]:
-                found[given] = [Node(given, excluded=problem, reply=Reply("unresolved", problem))]
+                found[given] = [
+                    SurveyedNode(given, excluded=problem, reply=Reply("unresolved", problem))
+                ]
 
         await _each(resolve, found)
-        seeds: dict[Address, Node] = {}
+        seeds: dict[Address, SurveyedNode] = {}
         for given, nodes in found.items():
             for node in nodes[:ADDRESSES_MAX]:
                 node.given = given.host
@@ -144,7 +148,7 @@ class _Prober:
             await self._pinger.wait_turn(address)
             return await streams.ask(address, message, self._keyring, label, is_dskit=is_dskit)
 
-    async def _read(self, node: Node, *, wants_list: bool = True) -> None:
+    async def _read(self, node: SurveyedNode, *, wants_list: bool = True) -> None:
         """Test a node over TCP, and find out why if it rejects us."""
         reply = await self._ask(node.address, streams.EMPTY_STATE if wants_list else Ping(1, ""))
         if self._request.label and reply.kind in ("closed", "wrong-key"):
@@ -153,7 +157,7 @@ class _Prober:
                 reply = Reply("unlabelled")
         node.earlier, node.reply = node.view, reply
 
-    async def _greet(self, seed: Node) -> None:
+    async def _greet(self, seed: SurveyedNode) -> None:
         """Read the list at a given address, or else find out what answers there."""
         await self._read(seed)
         if seed.tcp == "timeout":
@@ -168,7 +172,7 @@ class _Prober:
             elif seed.tcp == "silent":
                 await self._read(seed)
 
-    def _contacted(self) -> list[Node]:
+    def _contacted(self) -> list[SurveyedNode]:
         """Return the nodes to test. A port that belongs to another protocol is left alone."""
         others = self._survey.product.hints.other_ports
         return [
@@ -205,7 +209,7 @@ class _Prober:
         if survey.rounds == 1:
             await self._find_misplaced()
 
-    async def _ping(self, node: Node) -> None:
+    async def _ping(self, node: SurveyedNode) -> None:
         # A member logs an error for each packet that it rejects.
         is_futile = node.is_replaced or node.tcp in (*KEY_ERRORS, "unlabelled")
         if self._survey.product.packets == "tcp":
@@ -214,7 +218,7 @@ class _Prober:
             pace = self._survey.pace
             await self._pinger.test([Path(node, node.pings)], pace.first, pace.tries)
 
-    async def _find_largest(self, node: Node) -> None:
+    async def _find_largest(self, node: SurveyedNode) -> None:
         """Find the largest packet that reaches a node, up to the size of a full gossip packet."""
         full = Path(node, [], size=PACKET_BYTES)
         await self._pinger.test([full], 1, self._survey.pace.tries)
@@ -259,13 +263,13 @@ class _Prober:
 
         await _each(test, pairs)
 
-    async def _look_again(self, listing: set[Node]) -> None:
+    async def _look_again(self, listing: set[SurveyedNode]) -> None:
         """Repeat what failed, and read lists that differ again, to rule out passing effects."""
         survey, nodes = self._survey, self._contacted()
         cut = {name for pair, works in survey.link_states().items() if not works for name in pair}
         lists = {frozenset(live_members(node.view)) for node in nodes if node.view}
 
-        async def read(node: Node) -> None:
+        async def read(node: SurveyedNode) -> None:
             is_failed = node.tcp in NO_ANSWER or bool(
                 node.name and node.tcp in ("closed", "unknown")
             )
@@ -309,9 +313,9 @@ class _Prober:
         interval = min(max(self._request.duration / 10, _ROUND_MIN), _ROUND_MAX)
 
         async def watch(nursery: trio.Nursery) -> None:
-            is_tcp, busy = survey.product.packets == "tcp", set[Node]()
+            is_tcp, busy = survey.product.packets == "tcp", set[SurveyedNode]()
 
-            async def beat(node: Node) -> None:
+            async def beat(node: SurveyedNode) -> None:
                 busy.add(node)
                 await pinger.test([Path(node, node.pings)], 1)
                 busy.discard(node)

@@ -36,7 +36,7 @@ _DISCOVERY: Final = re.compile(r"^dns(srv(?:noa)?)?\+(?:_[\w-]+\._tcp\.)?")
 Network = ipaddress.IPv4Network | ipaddress.IPv6Network
 
 
-class Request(Value, frozen=True):
+class ProbeRequest(Value, frozen=True):
     """The validated arguments of `probe`."""
 
     addresses: tuple[Address, ...]
@@ -56,7 +56,7 @@ class Request(Value, frozen=True):
     notes: tuple[str, ...] = ()
 
     def __repr__(self) -> str:
-        return f"Request({self.addresses})"  # without the keys
+        return f"ProbeRequest({self.addresses})"  # without the keys
 
 
 def read_request(
@@ -70,7 +70,7 @@ def read_request(
     peers: bool = True,
     duration: float = 0.0,
     reply_port: int = 0,
-) -> Request:
+) -> ProbeRequest:
     """Return the request for the arguments of `swimnomad.probe`, or raise `UsageError`."""
     known = None if product is None else product_named(product)
     try:
@@ -103,7 +103,7 @@ def read_request(
         notes.append(f"Assumed port {port}; for another, give it or the product.")
     label = _last(documents, joining.label_at) if label is None else label
     label_bytes(label)
-    return Request(
+    return ProbeRequest(
         tuple(dict.fromkeys(_address(text, port, notes) for text in given)),
         known,
         settings.profile if settings else None,

@@ -20,9 +20,9 @@ from swimnomad.tools.diagnose.findings import Finding
 from swimnomad.tools.measure.measurement import rounded
 from swimnomad.tools.probe.analysis import Analysis
 from swimnomad.tools.probe.prober import survey_cluster
-from swimnomad.tools.probe.request import Request, read_request
+from swimnomad.tools.probe.request import ProbeRequest, read_request
 from swimnomad.tools.probe.scenario import round_trips, scenario_yaml
-from swimnomad.tools.probe.survey import Node, Survey, count, link_of, rtts
+from swimnomad.tools.probe.survey import ClusterSurvey, SurveyedNode, count, link_of, rtts
 from swimnomad.tools.scripting.arguments import Duration, seconds_of
 
 _STATES = dict(enumerate(("alive", "suspect", "failed", "left")))
@@ -86,7 +86,7 @@ class ProbeResult:
         notes: What was assumed or not tested, and what only this machine cannot reach.
     """
 
-    def __init__(self, survey: Survey, request: Request) -> None:
+    def __init__(self, survey: ClusterSurvey, request: ProbeRequest) -> None:
         self._request = request
         self._analysis = analysis = Analysis(survey, request)
         self.findings: tuple[Finding, ...] = tuple(analysis.findings)
@@ -101,7 +101,7 @@ class ProbeResult:
         causes = [finding.cause for finding in self.findings]
         return f"<ProbeResult of {len(self.members)} members, findings: {causes}>"
 
-    def _node(self, node: Node) -> ProbedNode:
+    def _node(self, node: SurveyedNode) -> ProbedNode:
         trips = rtts(node.pings)
         return ProbedNode(
             node.name or None,

@@ -26,15 +26,15 @@ from swimnomad.tools.measure.measurement import distribution, loss_bound, one_wa
 from swimnomad.tools.measure.sites import group_nodes
 from swimnomad.tools.probe.analysis import Analysis
 from swimnomad.tools.probe.losses import STALL_MIN
-from swimnomad.tools.probe.request import Request
-from swimnomad.tools.probe.survey import Pair, Survey, link_of, rtts
+from swimnomad.tools.probe.request import ProbeRequest
+from swimnomad.tools.probe.survey import ClusterSurvey, Pair, link_of, rtts
 
 _DURATION: Final = 120.0
 _TRIP_MIN: Final = 0.0001
 """The shortest round trip in seconds. A difference of two measurements can be less, or negative."""
 
 
-def round_trips(survey: Survey) -> dict[Pair, list[float]]:
+def round_trips(survey: ClusterSurvey) -> dict[Pair, list[float]]:
     """Return the round-trip times between members, without our own to the member that pings."""
     own = {name: median(rtts(node.pings) or [0]) for name, node in survey.members.items()}
     return {
@@ -44,7 +44,7 @@ def round_trips(survey: Survey) -> dict[Pair, list[float]]:
     }
 
 
-def scenario_yaml(analysis: Analysis, request: Request) -> str:
+def scenario_yaml(analysis: Analysis, request: ProbeRequest) -> str:
     """Return a scenario with the cluster's size, product and measured links.
 
     Raises:

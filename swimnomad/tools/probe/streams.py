@@ -25,7 +25,7 @@ from swimnomad.protocol.wire.messages import (
     StreamMessage,
 )
 from swimnomad.protocol.wire.tags import decode_tags
-from swimnomad.tools.probe.survey import Entry, Reply, ReplyKind
+from swimnomad.tools.probe.survey import ListEntry, Reply, ReplyKind
 
 EMPTY_STATE: Final = PushPull(is_join=False, nodes=())
 """A push/pull that claims nothing. The peer replies with its list, and has nothing to merge."""
@@ -118,7 +118,7 @@ def reply_of(message: StreamMessage) -> Reply:
     if not message.nodes:
         return Reply("unknown", "the member list is empty")
     view = {
-        _text(node.name) or "(no name)": Entry(
+        _text(node.name) or "(no name)": ListEntry(
             node.name[: 2 * TEXT_MAX],
             address_at(node.ip, node.port)
             if node.ip and len(node.ip) in (4, 16)

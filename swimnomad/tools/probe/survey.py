@@ -73,7 +73,7 @@ def link_of(pair: Pair) -> Pair:
     return min(pair), max(pair)
 
 
-class Entry(Value, frozen=True, gc=False):
+class ListEntry(Value, frozen=True, gc=False):
     """An entry of a member list."""
 
     wire_name: str
@@ -88,7 +88,7 @@ class Entry(Value, frozen=True, gc=False):
         return self.state in (NodeState.ALIVE, NodeState.SUSPECT)
 
 
-View = Mapping[str, Entry]
+View = Mapping[str, ListEntry]
 
 
 def live_members(view: View) -> set[tuple[str, Address]]:
@@ -107,7 +107,7 @@ class Reply(Value, frozen=True):
     """The Serf tags `role` and `dc` of the first member in the list."""
 
 
-class Node(msgspec.Struct, eq=False):
+class SurveyedNode(msgspec.Struct, eq=False):
     """A given address, a member, or both."""
 
     address: Address
@@ -115,7 +115,7 @@ class Node(msgspec.Struct, eq=False):
     """The member name; empty for a given address that no member advertises."""
     given: str = ""
     """The host name or address as given."""
-    entry: Entry | None = None
+    entry: ListEntry | None = None
     """The newest entry for it in the lists of the given addresses."""
     listed_by: set[Address] = set()
     """The given addresses that list it."""
@@ -180,7 +180,7 @@ class Node(msgspec.Struct, eq=False):
         return bool(self.name and self.view) and self.name not in self.view
 
 
-class Survey(msgspec.Struct):
+class ClusterSurvey(msgspec.Struct):
     """All observations of one run."""
 
     product: Product
@@ -190,8 +190,8 @@ class Survey(msgspec.Struct):
     is_watched: bool = False
     """Whether members were pinged continuously, so that stalls would have been seen."""
     requests: int = 0
-    seeds: list[Node] = []
-    members: dict[str, Node] = {}
+    seeds: list[SurveyedNode] = []
+    members: dict[str, SurveyedNode] = {}
     links: dict[Pair, list[Attempt]] = {}
     reply_address: Address | None = None
     """Where members connect to deliver replies, if packets travel over TCP."""
@@ -202,7 +202,7 @@ class Survey(msgspec.Struct):
         return PACES[self.product.packets]
 
     @property
-    def nodes(self) -> list[Node]:
+    def nodes(self) -> list[SurveyedNode]:
         """The given addresses and the members, each once."""
         return list(dict.fromkeys([*self.seeds, *self.members.values()]))
 
@@ -214,7 +214,7 @@ class Survey(msgspec.Struct):
             one.tcp in NO_ANSWER and not self.answers(one) for one in tried
         )
 
-    def answers(self, node: Node) -> bool:
+    def answers(self, node: SurveyedNode) -> bool:
         """Return whether a node acknowledged one of our latest pings."""
         return count(node.pings[-self.pace.tries :], "ack") > 0
 

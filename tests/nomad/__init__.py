@@ -1,1 +1,1 @@
-"""Tests of nomad."""
+"""Tests of `swimnomad.nomad`."""

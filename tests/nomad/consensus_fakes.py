@@ -1,4 +1,4 @@
-"""Raft without Raft: writes that are kept at once, or are not."""
+"""Fake Raft implementations whose writes commit or fail immediately."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ from swimnomad.nomad.state.tables import Table
 
 @dataclass
 class LoneRaft:
-    """`Consensus` that applies whatever is proposed to its state, as long as it leads."""
+    """A `Consensus` that applies every proposal immediately while it is the leader."""
 
     state: StateStore
     leads: bool = True
@@ -34,13 +34,13 @@ class LoneRaft:
     configuration: tuple[RaftPeer, ...] = ()
     status: RaftStatus = field(default_factory=lambda: RaftStatus(role="Leader", last_contact=0.0))
     failure: OperationError | None = None
-    """What every operation ends with."""
+    """If set, every operation fails with this error."""
     reads: int = 0
     calls: list[tuple[Any, ...]] = field(default_factory=list)
 
     @classmethod
     def at(cls, *addresses: Address, state: StateStore | None = None) -> LoneRaft:
-        """The leader of a region: the first of these."""
+        """Return the leader of a region, which is the first of the given peers."""
         peers = tuple(RaftPeer(str(address), address) for address in addresses)
         return cls(state or StateStore(), leader=addresses[0], configuration=peers)
 
@@ -52,39 +52,32 @@ class LoneRaft:
             raise no_leader()
 
     async def propose(self, data: bytes, deadline: float) -> Outcome:
-        """Apply it."""
         await self._check()
         return self.state.apply(self.state.last_index + 1, data)
 
     async def read_index(self, deadline: float) -> None:
-        """What is there is current."""
         await self._check()
         self.reads += 1
 
     async def add_server(self, peer: RaftPeer, deadline: float) -> None:
-        """Note it."""
         await self._check()
         self.calls.append(("add", peer))
 
     async def remove_server(self, server_id: str, deadline: float) -> None:
-        """Do it."""
         await self._check()
         self.calls.append(("remove", server_id))
         self.configuration = tuple(peer for peer in self.configuration if peer.id != server_id)
 
     async def transfer_leadership(self, server_id: str | None, deadline: float) -> None:
-        """Note it."""
         await self._check()
         self.calls.append(("transfer", server_id))
 
     async def save_snapshot(self, deadline: float, *, stale: bool = False) -> SavedSnapshot:
-        """All that is there."""
         if not stale:
             await self._check()
         return SavedSnapshot(self.state.last_index, 2, self.configuration, self.state.snapshot())
 
     async def restore_snapshot(self, data: bytes, deadline: float) -> None:
-        """Do it at once."""
         await self._check()
         try:
             image, _ = replacement(self.state, data, self.state.last_index + 1)
@@ -95,7 +88,7 @@ class LoneRaft:
 
 @dataclass
 class WatchedState:
-    """A watch that lets virtual time pass, and the state change, while somebody waits."""
+    """A watch that advances virtual time and changes the state while a caller waits."""
 
     state: StateStore
     sleep: Callable[[float], Any]
@@ -103,7 +96,7 @@ class WatchedState:
     waits: list[float] = field(default_factory=list)
 
     async def changed(self, tables: tuple[Table, ...], index: int, seconds: float) -> None:
-        """Let something happen; time passes if nothing did."""
+        """Run the next scripted change, or advance time if there is none."""
         self.waits.append(seconds)
         await trio.lowlevel.checkpoint()
         self.on_wait()
@@ -112,7 +105,7 @@ class WatchedState:
 
 
 def replicated(raft: LoneRaft, watch: Any = None, **fields: Any) -> Replicated:
-    """The replicated state behind a fake Raft, its heartbeats armed if it leads."""
+    """Return replicated state on a fake Raft, with heartbeats armed if it is the leader."""
     rng = random.Random("replicated")
     heartbeats = HeartbeatDeadlines(HeartbeatSettings(), rng)
     if raft.leads:
@@ -128,5 +121,5 @@ def replicated(raft: LoneRaft, watch: Any = None, **fields: Any) -> Replicated:
 
 
 def apply(state: StateStore, command: Command, index: int | None = None) -> Outcome:
-    """Apply a command as an entry of the log."""
+    """Apply a command as a log entry."""
     return state.apply(state.last_index + 1 if index is None else index, encode_command(command))

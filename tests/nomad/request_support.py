@@ -1,4 +1,4 @@
-"""A region of servers whose Raft is a fake, and how requests fail there."""
+"""A region of servers with a fake Raft, for testing request handlers."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ ADDRESSES = tuple(Address(f"127.0.61.{number}", 4647) for number in (1, 2, 3))
 
 @dataclass
 class Region:
-    """Servers s1 (which leads), s2, … with one state."""
+    """Servers s1 (the leader), s2, … that share one state."""
 
     world: AgentWorld
     agents: list[SimAgent]
@@ -33,7 +33,7 @@ class Region:
 
     @property
     def state(self) -> StateStore:
-        """The state of all."""
+        """The shared state."""
         return self.rafts[0].state
 
     @property
@@ -44,11 +44,11 @@ class Region:
         return watch
 
     async def ask(self, request: Request[Any], at: int = 1) -> Any:
-        """Ask the n-th server."""
+        """Send a request to the n-th server."""
         return await self.agents[at - 1].agent.ask(request)
 
     async def refusal(self, request: Request[Any], at: int = 1) -> str:
-        """The words with which the n-th server refuses."""
+        """Return the error message with which the n-th server rejects a request."""
         with pytest.raises(OperationError) as caught:
             await self.ask(request, at)
         return str(caught.value)
@@ -63,9 +63,9 @@ async def region(
     debug: bool = False,
     **fields: Any,
 ) -> Region:
-    """So many servers that know each other; `fields` are those of `Replicated`.
+    """Return a region of servers that know each other; `fields` are passed to `Replicated`.
 
-    Tokens are not obeyed unless `enforced`.
+    ACLs are enforced only if `enforced` is true.
     """
 
     world, state = AgentWorld(), StateStore()

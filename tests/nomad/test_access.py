@@ -1,4 +1,4 @@
-"""Tokens become rights: at a server from its state, at a client from what servers say."""
+"""Resolving tokens to permissions: servers use their state, clients query servers."""
 
 from __future__ import annotations
 
@@ -31,8 +31,8 @@ READ = 'agent { policy = "read" }'
 TOKEN = Token(accessor_id=uuid(1), secret_id=uuid(2), type="client", policies=("reader",))
 
 
-def test_few_operations_ask_for_no_right() -> None:
-    """Those about the region itself, those of nodes, and those whose handlers look closer."""
+def test_only_listed_operations_need_no_permission() -> None:
+    """These are region status and node operations, and those whose handlers check permissions."""
     free = {each.name for each in OPERATIONS.values() if each.right is None}
     assert free == {
         "ACL.Bootstrap",
@@ -77,7 +77,7 @@ def test_few_operations_ask_for_no_right() -> None:
         (["agent {", 'agent { policy = "scale" }', ""], set()),
     ],
 )
-def test_policies_together_allow_the_most_unless_one_denies(
+def test_merged_policies_grant_the_maximum_unless_one_denies(
     rules: list[str], allowed: set[Right]
 ) -> None:
     """acl-22"""
@@ -86,7 +86,7 @@ def test_policies_together_allow_the_most_unless_one_denies(
 
 
 class Servers:
-    """Servers that know one token and some policies, until they are gone."""
+    """Fake servers with one token and some policies, which can become unreachable."""
 
     def __init__(self) -> None:
         self.now = 0.0
@@ -112,7 +112,7 @@ class Servers:
         return Access(tokens, services, is_debug_open=False)
 
 
-async def test_a_client_asks_servers_and_remembers() -> None:
+async def test_client_caches_resolved_tokens() -> None:
     servers = Servers()
     access = servers.access()
     for _ in range(3):
@@ -129,7 +129,7 @@ async def test_a_client_asks_servers_and_remembers() -> None:
         await access.require(TOKEN.secret_id, Right.AGENT_READ)
 
 
-async def test_what_is_remembered_holds_while_no_server_answers() -> None:
+async def test_cached_token_stays_valid_while_servers_are_unreachable() -> None:
     """acl-25"""
     servers = Servers()
     access = servers.access()
@@ -147,7 +147,7 @@ async def test_what_is_remembered_holds_while_no_server_answers() -> None:
         await access.require(TOKEN.secret_id, Right.AGENT_READ)
 
 
-async def test_a_new_policy_holds_at_once() -> None:
+async def test_new_policy_applies_immediately() -> None:
     servers = Servers()
     access = servers.access()
     assert await access.rights_of("") == Rights()
@@ -155,7 +155,7 @@ async def test_a_new_policy_holds_at_once() -> None:
     await access.require("", Right.AGENT_READ)
 
 
-async def test_a_client_remembers_so_much_and_no_more() -> None:
+async def test_client_token_cache_is_bounded() -> None:
     servers = Servers()
     names = tuple(f"p{number}" for number in range(REMEMBERED_MAX + 10))
     servers.policies |= {name: Policy(name=name, rules=READ) for name in names}
@@ -178,7 +178,7 @@ async def test_without_acls_everything_but_debugging_is_allowed() -> None:
     Servers().access().check_debug()
 
 
-async def test_a_cached_token_expires_without_servers() -> None:
+async def test_cached_token_expires_without_servers() -> None:
     servers = Servers()
     servers.token = msgspec.structs.replace(TOKEN, expiration_time_ns=10 * 10**9)
     access = servers.access()

@@ -1,4 +1,4 @@
-"""Policies and tokens as data: written, shown, checked with Nomad's words."""
+"""ACL policy and token requests, with Nomad's error messages."""
 
 from __future__ import annotations
 
@@ -49,25 +49,25 @@ async def guarded(count: int = 1, **fields: object) -> Region:
 
 
 @pytest.mark.parametrize("kind", EVERY)
-async def test_without_acls_nothing_is_answered(kind: type[Request[object]]) -> None:
+async def test_acl_requests_fail_when_acls_are_disabled(kind: type[Request[object]]) -> None:
     assert await (await region()).refusal(kind()) == "RPC Error:: 400,ACL support disabled"
 
 
 @pytest.mark.parametrize("kind", EVERY)
-async def test_what_belongs_to_a_region_must_name_it(kind: type[Request[object]]) -> None:
+async def test_regional_requests_require_a_region(kind: type[Request[object]]) -> None:
     found = await guarded()
-    if kind is ACLBootstrap:  # the authoritative region writes, whatever a request says
+    if kind is ACLBootstrap:  # always written in the authoritative region
         assert (await found.ask(kind())).tokens
         return
     text = "missing region for target RPC"
     if kind in (ACLDeletePolicies, ACLUpsertPolicies):
         text = "RPC Error:: 400,Must specify as least one policy"
-    if kind in (ACLDeleteTokens, ACLUpsertTokens):  # looked at before they go anywhere
+    if kind in (ACLDeleteTokens, ACLUpsertTokens):  # validated before forwarding
         text = "RPC Error:: 400,Must specify as least one token"
     assert await found.refusal(kind()) == text
 
 
-async def test_the_first_token_may_do_everything_and_is_made_once() -> None:
+async def test_bootstrap_creates_management_token_only_once() -> None:
     reset = 0
     found = await guarded(2, reset_index=lambda: reset)
     reply = await found.ask(ACLBootstrap(region="global"), at=2)
@@ -86,7 +86,7 @@ async def test_the_first_token_may_do_everything_and_is_made_once() -> None:
     assert found.state.bootstrap_index == 2
 
 
-async def test_tokens_are_made_changed_and_deleted() -> None:
+async def test_tokens_are_created_updated_and_deleted() -> None:
     found = await guarded()
     reply = await found.ask(ACLUpsertTokens(region="global", tokens=(NEW, NEW)))
     one, other = reply.tokens
@@ -147,14 +147,14 @@ async def test_tokens_are_made_changed_and_deleted() -> None:
         ),
     ],
 )
-async def test_impossible_tokens_are_refused(tokens: tuple[Token, ...], text: str) -> None:
+async def test_invalid_tokens_are_rejected(tokens: tuple[Token, ...], text: str) -> None:
     found = await guarded()
     refusal = await found.refusal(ACLUpsertTokens(region="global", tokens=tokens))
     assert refusal == f"RPC Error:: {text}"
     assert found.state.last_index == 0
 
 
-async def test_a_token_stays_local_or_global() -> None:
+async def test_token_cannot_switch_between_local_and_global() -> None:
     found = await guarded()
     (made,) = (await found.ask(ACLUpsertTokens(region="global", tokens=(NEW,)))).tokens
     toggled = msgspec.structs.replace(made, is_global=True)
@@ -163,7 +163,7 @@ async def test_a_token_stays_local_or_global() -> None:
     )
 
 
-async def test_only_known_tokens_are_deleted() -> None:
+async def test_deleting_unknown_token_fails() -> None:
     found = await guarded()
     for accessors, text in (
         ((), "Must specify as least one token"),
@@ -200,7 +200,7 @@ async def test_local_and_global_tokens_are_not_deleted_together() -> None:
     assert not list(found.state.tokens())
 
 
-async def test_policies_are_written_shown_and_deleted() -> None:
+async def test_policies_are_created_read_and_deleted() -> None:
     found = await guarded()
     both = (policy("writer", 'node { policy = "write" }'), policy("reader"))
     assert (await found.ask(ACLUpsertPolicies(region="global", policies=both))).index == 1
@@ -223,8 +223,8 @@ async def test_policies_are_written_shown_and_deleted() -> None:
     )
 
 
-async def test_lists_begin_at_index_one() -> None:
-    """Before the first write; index 0 would not let anybody wait."""
+async def test_list_index_starts_at_one() -> None:
+    """Index 0 before the first write would make blocking queries impossible."""
     assert (await (await guarded()).ask(ACLListPolicies(region="global"))).index == 1
 
 
@@ -244,7 +244,7 @@ async def test_lists_begin_at_index_one() -> None:
         ),
     ],
 )
-async def test_impossible_policies_are_refused(policies: tuple[Policy, ...], text: str) -> None:
+async def test_invalid_policies_are_rejected(policies: tuple[Policy, ...], text: str) -> None:
     found = await guarded()
     refusal = await found.refusal(ACLUpsertPolicies(region="global", policies=policies))
     assert refusal.startswith(f"RPC Error:: {text}")
@@ -266,9 +266,9 @@ async def test_impossible_policies_are_refused(policies: tuple[Policy, ...], tex
         ("quota { policy = [1] }", 'Invalid quota policy: &acl.QuotaPolicy{Policy:"[1]"}'),
     ],
 )
-def test_rules_have_a_form(rules: str, flaw: str) -> None:
+def test_policy_rules_are_validated(rules: str, flaw: str) -> None:
     assert rules_problem(rules) == flaw
 
 
-def test_deep_rules_are_refused() -> None:
+def test_deeply_nested_rules_are_rejected() -> None:
     assert rules_problem("a = " + "[" * 10_000).startswith("Failed to parse ACL Policy: ")

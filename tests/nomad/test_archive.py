@@ -1,4 +1,4 @@
-"""Backups as files: what stands in them, and what is refused."""
+"""Snapshot archives: contents and validation."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ def files_of(packed: bytes) -> dict[str, bytes]:
 
 
 def made_of(files: Mapping[str, bytes], kind: bytes = tarfile.REGTYPE) -> bytes:
-    """An archive of these files, with checksums that fit unless given."""
+    """Return an archive of these files, with correct checksums by default."""
     files = dict(files)
     if "SHA256SUMS" not in files:
         files["SHA256SUMS"] = "".join(
@@ -54,7 +54,7 @@ def refusal(packed: bytes) -> str:
     return str(caught.value)
 
 
-def test_an_archive_describes_its_state_as_raft_does() -> None:
+def test_archive_metadata_matches_raft_format() -> None:
     files = files_of(PACKED)
     assert list(files) == ["meta.json", "state.bin", "SHA256SUMS"]
     assert json.loads(files["meta.json"]) == {
@@ -72,7 +72,7 @@ def test_an_archive_describes_its_state_as_raft_does() -> None:
         "ConfigurationIndex": 0,
         "Size": len(SAVED.data),
     }
-    # Nomad wants nothing behind the two empty blocks at the end.
+    # Nomad rejects data after the two empty blocks at the end.
     blocks = sum(1 + -(-len(data) // 512) for data in files.values())
     assert len(gzip.decompress(PACKED)) == 512 * (blocks + 2)
     backup = unpack(PACKED)
@@ -81,18 +81,18 @@ def test_an_archive_describes_its_state_as_raft_does() -> None:
     assert digest_of(b"") == "sha-256=47DEQpj8HBSa+/TImW+5JCeuQeRkm5NMpJWZG3hSuFU="
 
 
-def test_no_byte_may_be_missing_or_another() -> None:
+def test_truncated_or_corrupt_archive_is_rejected() -> None:
     for length in range(0, len(PACKED), 7):
         refusal(PACKED[:length])
     rng = random.Random("bytes")
-    for place in range(10, len(PACKED)):  # what stands before says when it was packed
+    for place in range(10, len(PACKED)):  # skip the gzip header, which has the timestamp
         damaged = bytearray(PACKED)
         damaged[place] ^= 1 << rng.randrange(8)
         with suppress(BadArchive):
             assert unpack(bytes(damaged)).state == SAVED.data
 
 
-def test_what_is_no_backup_is_told_so() -> None:
+def test_invalid_archive_is_rejected_with_reason() -> None:
     files = files_of(PACKED)
     sums = files.pop("SHA256SUMS")
     meta, state = files["meta.json"], files["state.bin"]
@@ -118,7 +118,7 @@ def test_what_is_no_backup_is_told_so() -> None:
         assert words in refusal(packed)
 
 
-def test_what_is_too_large_is_refused_at_once(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_oversized_archive_is_rejected_early(monkeypatch: pytest.MonkeyPatch) -> None:
     assert "too much data outside its files" in refusal(gzip.compress(bytes(1 << 26)))
     assert "meta.json is too large" in refusal(made_of({"meta.json": bytes(2 << 20)}))
     monkeypatch.setattr(archive, "ARCHIVE_BYTES_MAX", len(PACKED) - 1)

@@ -1,4 +1,4 @@
-"""Policies and global tokens are written in one region, whichever server is asked."""
+"""Policies and global tokens are written in the authoritative region, from any server."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ SECRET = token(1).secret_id
 
 @dataclass
 class Pair:
-    """The leader of `eu`, where requests are made, and that of `global`, which is authoritative."""
+    """The leaders of `eu`, which receives the requests, and of the authoritative `global`."""
 
     eu: SimAgent
     here: StateStore
@@ -50,7 +50,7 @@ def config_of(number: int, region: str, authority: str) -> AgentConfig:
 
 
 async def pair(*, of_global: str = "global") -> Pair:
-    """Both regions without any token; `global` takes `of_global` for the authoritative one."""
+    """Return both regions without tokens; `global` treats `of_global` as authoritative."""
     world, agents, states = AgentWorld(), [], []
     for number, region, authority in ((1, "global", of_global), (2, "eu", "global")):
         config = config_of(number, region, authority)
@@ -63,7 +63,7 @@ async def pair(*, of_global: str = "global") -> Pair:
 
 
 async def with_manager() -> Pair:
-    """Both regions with the same management token, as after a copy."""
+    """Return both regions with the same management token, as after replication."""
     found = await pair()
     for state in (found.here, found.there):
         manager = token(1, type=MANAGEMENT, policies=(), is_global=True)
@@ -71,14 +71,14 @@ async def with_manager() -> Pair:
     return found
 
 
-async def test_the_first_token_is_that_of_all_regions() -> None:
+async def test_acl_bootstrap_is_forwarded_to_authoritative_region() -> None:
     found = await pair()
     (made,) = (await found.ask(ACLBootstrap(), "")).tokens
     assert found.there.token_of_secret(made.secret_id) == made
     assert not list(found.here.tokens())
 
 
-async def test_policies_and_global_tokens_are_written_there() -> None:
+async def test_policies_and_global_tokens_are_written_in_authoritative_region() -> None:
     found = await with_manager()
     before = found.here.last_index
     await found.ask(ACLUpsertPolicies(policies=(policy("one"), policy("two"))))
@@ -90,7 +90,7 @@ async def test_policies_and_global_tokens_are_written_there() -> None:
     assert found.here.last_index == before
 
 
-async def test_local_tokens_stay_where_they_are_made() -> None:
+async def test_local_tokens_stay_in_their_region() -> None:
     found = await with_manager()
     new = Token(name="here", type="client", policies=("one",))
     (made,) = (await found.ask(ACLUpsertTokens(tokens=(new,)))).tokens
@@ -100,7 +100,7 @@ async def test_local_tokens_stay_where_they_are_made() -> None:
     assert found.here.token(made.accessor_id) is None
 
 
-async def test_a_copied_token_is_deleted_where_it_comes_from() -> None:
+async def test_replicated_token_is_deleted_in_authoritative_region() -> None:
     found = await with_manager()
     copied = token(2, is_global=True)
     for state in (found.here, found.there):
@@ -110,7 +110,7 @@ async def test_a_copied_token_is_deleted_where_it_comes_from() -> None:
     assert found.here.token(copied.accessor_id) is not None
 
 
-async def test_a_token_of_this_region_has_no_say_in_the_other_one() -> None:
+async def test_local_token_is_invalid_in_other_region() -> None:
     found = await with_manager()
     local = token(3, type=MANAGEMENT, policies=())
     apply(found.here, UpsertTokens((local,)))
@@ -118,7 +118,7 @@ async def test_a_token_of_this_region_has_no_say_in_the_other_one() -> None:
         await found.ask(ACLUpsertPolicies(policies=(policy(),)), local.secret_id)
 
 
-async def test_two_regions_that_point_at_each_other_say_so() -> None:
+async def test_circular_authoritative_regions_are_reported() -> None:
     found = await pair(of_global="eu")
     with pytest.raises(OperationError, match="region global is not authoritative"):
         await found.ask(ACLBootstrap(), "")

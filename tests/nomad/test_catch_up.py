@@ -1,4 +1,4 @@
-"""A server that has just started, and has not applied yet what was written before."""
+"""Requests to a restarted server that has not yet applied earlier writes."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ NOT_FOUND = "ACL token not found"
 
 
 async def restarted(*, enforced: bool = True) -> Region:
-    """A leader with a policy, a token and a node, and a server that has applied none of them."""
+    """Return a leader with a policy, a token and a node, and a server that has applied none."""
     world, full = AgentWorld(), StateStore()
     apply(full, UpsertPolicies((READER,)))
     apply(full, UpsertTokens((TOKEN,)))
@@ -56,19 +56,19 @@ async def restarted(*, enforced: bool = True) -> Region:
 
 
 def catch_up(region: Region) -> None:
-    """The second server has applied all."""
+    """Apply all entries on the second server."""
     region.rafts[1].state.restore(region.rafts[0].state.snapshot())
     region.rafts[1].status = RaftStatus(last_contact=0.02, last_log_index=3, applied_index=3)
 
 
 def without_leader(region: Region) -> None:
-    """The first server is gone, and the second one knows it."""
+    """Remove the leader and notify the second server."""
     region.world.kill(region.agents[0])
     region.rafts[1].leader = None
 
 
 def methods(region: Region) -> list[str]:
-    """What servers asked each other since the last look."""
+    """Return the RPC methods called since the last call."""
     found = [method for *_, method in region.world.calls]
     region.world.calls.clear()
     return found
@@ -77,7 +77,7 @@ def methods(region: Region) -> list[str]:
 MEMBERS = StatusMembers(token=TOKEN.secret_id)
 
 
-async def test_a_token_that_is_not_there_yet_is_looked_up_at_the_leader() -> None:
+async def test_unapplied_token_is_resolved_by_leader() -> None:
     region = await restarted()
     assert len((await region.ask(MEMBERS, at=2)).members) == 2
     assert methods(region) == ["Status.RaftStats", "ACL.ResolveToken", "ACL.GetPolicies"]
@@ -90,19 +90,19 @@ async def test_a_token_that_is_not_there_yet_is_looked_up_at_the_leader() -> Non
     assert not methods(region)
 
 
-async def test_without_a_leader_nobody_can_say_that_there_is_no_such_token() -> None:
+async def test_unknown_token_is_not_denied_without_leader() -> None:
     region = await restarted()
     without_leader(region)
     start = region.world.world.now
     assert await region.refusal(MEMBERS, at=2) == "No cluster leader"
     assert region.world.world.now - start >= HOLD_TIME
-    # What a snapshot held is known, and counts.
+    # Tokens restored from a snapshot are valid.
     apply(region.rafts[1].state, UpsertPolicies((READER,)))
     apply(region.rafts[1].state, UpsertTokens((TOKEN,)))
     assert (await region.ask(MEMBERS, at=2)).members
 
 
-async def test_a_complete_state_stays_complete_without_a_leader() -> None:
+async def test_caught_up_server_stays_caught_up_without_leader() -> None:
     region = await restarted()
     catch_up(region)
     await region.ask(MEMBERS, at=2)
@@ -110,7 +110,7 @@ async def test_a_complete_state_stays_complete_without_a_leader() -> None:
     assert await region.refusal(StatusMembers(token=uuid(9)), at=2) == NOT_FOUND
 
 
-async def test_a_token_that_was_deleted_meanwhile_is_refused() -> None:
+async def test_token_deleted_during_downtime_is_rejected() -> None:
     region = await restarted()
     apply(region.rafts[1].state, UpsertPolicies((READER,)))
     old = msgspec.structs.replace(TOKEN, accessor_id=uuid(3), secret_id=uuid(4))
@@ -126,20 +126,20 @@ async def test_a_token_that_was_deleted_meanwhile_is_refused() -> None:
         ACLGetToken(region="global", stale=True, accessor_id=uuid(1)),
     ],
 )
-async def test_a_stale_read_says_nothing_of_a_state_that_is_not_there(request_: Any) -> None:
+async def test_stale_read_fails_before_any_state_is_applied(request_: Any) -> None:
     region = await restarted(enforced=False)
     expected = await region.ask(request_)
     assert await region.ask(request_, at=2) == expected
     without_leader(region)
     assert await region.refusal(request_, at=2) == "No cluster leader"
-    # An old state is what was asked for, if there is any.
+    # A stale read accepts any state, however old.
     catch_up(region)
     region.rafts[1].status = RaftStatus(last_log_index=3, applied_index=2)
     assert not (await region.ask(request_, at=2)).known_leader
 
 
-async def test_a_server_that_nobody_has_asked_yet_knows_that_its_state_is_complete() -> None:
-    """The leader has died since, which the server may not know: it would be asked in vain."""
+async def test_server_detects_catch_up_without_a_request() -> None:
+    """The leader may have died unnoticed since, so querying it would fail."""
     region = await restarted(enforced=False)
     request = NodeList(region="global", stale=True)
     expected = await region.ask(request)
@@ -152,7 +152,7 @@ async def test_a_server_that_nobody_has_asked_yet_knows_that_its_state_is_comple
     assert not methods(region)
 
 
-async def test_a_node_that_is_not_known_yet_is_known_to_the_leader() -> None:
+async def test_unapplied_node_is_resolved_by_leader() -> None:
     region = await restarted(enforced=False)
     words = "RPC Error:: 404,No path to node"
     asked = AgentHost(region="global", node_id=uuid(1))
@@ -172,7 +172,7 @@ async def test_a_node_that_is_not_known_yet_is_known_to_the_leader() -> None:
         await region.agents[1].agent.monitor(log).__aenter__()
 
 
-async def test_a_leader_is_complete_once_it_is_ready() -> None:
+async def test_ready_leader_is_caught_up() -> None:
     region = await restarted()
     region.rafts[0].is_ready = False
     stranger = StatusMembers(token=uuid(9))
@@ -181,7 +181,7 @@ async def test_a_leader_is_complete_once_it_is_ready() -> None:
     assert await region.refusal(stranger) == NOT_FOUND
 
 
-async def test_a_leader_that_cannot_be_asked_leaves_the_question_open() -> None:
+async def test_unreachable_leader_leaves_catch_up_unconfirmed() -> None:
     region = await restarted()
     region.world.kill(region.agents[0])
     with pytest.raises(OperationError, match="failed to get conn"):

@@ -1,4 +1,4 @@
-"""What an agent with a node of its own answers itself, and what it asks its servers."""
+"""Which requests a client agent handles locally and which it forwards to servers."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ SERVER = "127.0.61.1:4647"
 
 
 def client_in(world: AgentWorld, *servers: str, debug: bool = True) -> Agent:
-    """A client only whose node is the first."""
+    """Return a client-only agent for the first node."""
     config = AgentConfig(
         name="c1", client=ClientConfig(enabled=True, servers=servers), enable_debug=debug
     )
@@ -49,7 +49,7 @@ async def first_piece(agent: Agent, request: AgentMonitor) -> bytes | None:
     raise AssertionError("no piece")
 
 
-async def test_a_client_answers_for_its_own_node() -> None:
+async def test_client_answers_for_its_own_node() -> None:
     client = client_in(AgentWorld())
     for request in (AgentHost(), AgentHost(region="global", node_id=uuid(1).upper())):
         assert (await client.ask(request)).agent_id == uuid(1)
@@ -61,7 +61,7 @@ async def test_a_client_answers_for_its_own_node() -> None:
         await first_piece(client, AgentMonitor(level="loud"))
 
 
-async def test_a_client_shows_how_busy_its_host_is() -> None:
+async def test_client_reports_host_stats() -> None:
     app = create_app(client_in(AgentWorld(), debug=False))
     recorded = next(
         exchange["messages"][1]["decoded"][1]["HostStats"]
@@ -81,7 +81,7 @@ async def test_a_client_shows_how_busy_its_host_is() -> None:
         ]
 
 
-async def test_pages_of_any_origin_may_ask_how_busy_a_host_is() -> None:
+async def test_host_stats_allow_any_origin() -> None:
     app = create_app(client_in(AgentWorld()))
     page = {"origin": "http://example.com"}
     answer = await call(app, "GET", "/v1/client/stats", headers=page)
@@ -95,7 +95,7 @@ async def test_pages_of_any_origin_may_ask_how_busy_a_host_is() -> None:
     assert "access-control-allow-origin" not in answer.headers
 
 
-async def test_a_server_shows_how_busy_a_client_is_or_why_not() -> None:
+async def test_server_returns_client_host_stats_or_error() -> None:
     found = await region()
     app = create_app(found.agents[0].agent)
 
@@ -111,13 +111,13 @@ async def test_a_server_shows_how_busy_a_client_is_or_why_not() -> None:
     assert await refusal(f"?node_id={uuid(3)}") == (404, "No path to node")
 
 
-async def test_a_client_without_debugging_shows_no_host() -> None:
+async def test_client_denies_host_info_without_debug_mode() -> None:
     client = client_in(AgentWorld(), debug=False)
     with pytest.raises(OperationError, match=r"^Permission denied$"):
         await client.ask(AgentHost())
 
 
-async def test_a_client_asks_its_servers_for_the_rest() -> None:
+async def test_client_forwards_other_requests_to_servers() -> None:
     world = AgentWorld()
     one = world.start(msgspec.structs.replace(server(1), enable_debug=True))
     client = client_in(world, SERVER)
@@ -136,16 +136,16 @@ async def test_a_client_asks_its_servers_for_the_rest() -> None:
         await client.ask(AgentHost(region="global", node_id=uuid(2)))
 
 
-async def test_a_client_without_servers_reaches_no_other_node() -> None:
+async def test_client_without_servers_cannot_reach_other_nodes() -> None:
     client = client_in(AgentWorld())
     with pytest.raises(RemoteStreamFailed, match=r"^no servers$"):
         await first_piece(client, AgentMonitor(node_id=uuid(2)))
-    client.pass_over_server()  # there is none
+    client.pass_over_server()  # the server list is empty
     with pytest.raises(OperationError, match=r"^no servers$"):
         await client.ask_servers(StatusPing())
 
 
-async def test_servers_that_a_heartbeat_names_replace_the_configured_ones() -> None:
+async def test_servers_from_heartbeat_replace_configured_servers() -> None:
     client = client_in(AgentWorld(), SERVER)
     new = (Address("127.0.61.2", 4647), Address("127.0.61.3", 4647))
     client.use_servers(new)
@@ -155,25 +155,25 @@ async def test_servers_that_a_heartbeat_names_replace_the_configured_ones() -> N
     assert client._known.known[1] == first
 
 
-async def test_servers_behind_a_name_are_looked_up_again_once_nobody_can_be_reached(
+async def test_server_names_are_resolved_again_when_all_are_unreachable(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     world = AgentWorld()
     world.start(server(1))
     client = client_in(world, "servers.test")
     with pytest.raises(OperationError, match=r"^no servers$"):
-        await client.ask_servers(StatusPing())  # the name is not known yet
+        await client.ask_servers(StatusPing())  # the name does not resolve yet
     monkeypatch.setitem(NAMES, "servers.test", ["127.0.61.7", SERVER.partition(":")[0]])
     await client.ask_servers(StatusPing())
     assert await client.servers() == [SERVER, "127.0.61.7:4647"]
-    # What heartbeats named is gone, every server has another address now.
+    # All servers have moved, so the addresses from heartbeats are stale.
     client.use_servers([Address("127.0.61.8", 4647)])
     with pytest.raises(OperationError, match="failed to get conn"):
         await client.ask_servers(StatusPing())
     await client.ask_servers(StatusPing())
 
 
-async def test_the_stats_of_a_client_have_its_block() -> None:
+async def test_agent_stats_include_client_section() -> None:
     """self-13"""
     client = client_in(AgentWorld(), SERVER)
     assert await client.servers() == [SERVER]

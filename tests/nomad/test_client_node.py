@@ -1,4 +1,4 @@
-"""The timetable of a client's node."""
+"""Timing of a client node's registration, heartbeats and polling."""
 
 from __future__ import annotations
 
@@ -60,7 +60,6 @@ class Client:
         self.under_way: dict[NodeCall, CallServers] = {}
 
     def feed(self, incoming: NodeInput) -> list[NodeEffect]:
-        """Feed an input."""
         match incoming:
             case Registered():
                 self.under_way.pop(REGISTER)
@@ -88,19 +87,19 @@ class Client:
         return effects
 
     def until(self, call: NodeCall) -> float:
-        """Let the timer of a call fire; how long that took."""
+        """Fire the timer of a call and return the elapsed time."""
         at = self.timers.pop(call)
         passed, self.now = at - self.now, at
         self.feed(TimerFired(call))
         return passed
 
     def register(self) -> None:
-        """Start and be registered, with the first heartbeat to come."""
+        """Start and register the node, stopping before its first heartbeat."""
         self.feed(Started())
         self.feed(Registered(REPLY))
 
     def beat(self) -> None:
-        """Register and have the first heartbeat answered."""
+        """Register the node and answer its first heartbeat."""
         self.register()
         self.until(BEAT)
         self.feed(Beaten(REPLY))
@@ -110,7 +109,7 @@ def only(kind: type[E], effects: list[NodeEffect]) -> list[E]:
     return [effect for effect in effects if isinstance(effect, kind)]
 
 
-def test_a_node_registers_and_polls_at_the_start() -> None:
+def test_node_registers_and_polls_at_the_start() -> None:
     client = Client()
     first, second = only(CallServers, client.feed(Started()))
     assert first.request == NodeRegister(region="global", node=node())
@@ -120,7 +119,7 @@ def test_a_node_registers_and_polls_at_the_start() -> None:
     assert not client.node.is_registered
 
 
-def test_the_first_heartbeat_comes_within_ten_seconds() -> None:
+def test_first_heartbeat_comes_within_ten_seconds() -> None:
     """client-node-11"""
     waits = set()
     for seed in range(30):
@@ -137,7 +136,7 @@ def test_the_first_heartbeat_comes_within_ten_seconds() -> None:
     assert BEAT in dev.under_way
 
 
-def test_the_next_ones_come_one_ttl_after_the_reply() -> None:
+def test_next_heartbeat_is_sent_one_ttl_after_reply() -> None:
     client = Client()
     client.beat()
     for ttl in (12.5, 19.0):
@@ -162,7 +161,7 @@ def test_servers_are_taken_from_heartbeats_only() -> None:
 
 
 @pytest.mark.parametrize("servers", [None, (), (ServerInfo("", "dc1"), ServerInfo("x:y", ""))])
-def test_a_reply_without_servers_is_a_failure(servers: tuple[ServerInfo, ...] | None) -> None:
+def test_reply_without_servers_is_a_failure(servers: tuple[ServerInfo, ...] | None) -> None:
     """client-node-12"""
     client = Client()
     client.register()
@@ -173,14 +172,14 @@ def test_a_reply_without_servers_is_a_failure(servers: tuple[ServerInfo, ...] | 
     assert client.timers[BEAT] - client.now <= 15.0
 
 
-def test_odd_addresses_are_left_out() -> None:
+def test_invalid_server_addresses_are_skipped() -> None:
     servers = ("[::1]:4647", "127.0.0.1", "127.0.0.1:0", ":4647", "a:b:c:d", "127.0.0.1:99999")
     found = addresses_of([ServerInfo(text, "dc1") for text in servers])
     assert found == (Address("::1", 4647), Address("127.0.0.1", 4647))
 
 
 @pytest.mark.parametrize(("dev", "low", "high"), [(False, 15.0, 30.0), (True, 1.0, 1.0)])
-def test_a_failed_registration_is_tried_again(dev: bool, low: float, high: float) -> None:
+def test_failed_registration_is_retried(dev: bool, low: float, high: float) -> None:
     client = Client(dev_mode=dev)
     client.feed(Started())
     for _ in range(10):
@@ -189,7 +188,7 @@ def test_a_failed_registration_is_tried_again(dev: bool, low: float, high: float
     assert client.node.since_heartbeat(client.now) == client.now - 1000.0
 
 
-def test_a_forgotten_node_registers_again() -> None:
+def test_deregistered_node_registers_again() -> None:
     client = Client()
     client.beat()
     client.until(BEAT)
@@ -213,8 +212,8 @@ def test_a_forgotten_node_registers_again() -> None:
         (4000.0, 1.0, 30.0),
     ],
 )
-def test_a_failed_heartbeat_is_tried_again_in_time(late: float, low: float, high: float) -> None:
-    """`late` seconds after the TTL was over."""
+def test_failed_heartbeat_is_retried_in_time(late: float, low: float, high: float) -> None:
+    """The heartbeat fails `late` seconds after the TTL expired."""
     waits = []
     for seed in range(50):
         client = Client(seed=seed)
@@ -229,7 +228,7 @@ def test_a_failed_heartbeat_is_tried_again_in_time(late: float, low: float, high
         assert sum(25.0 <= wait <= BEAT_RETRY_MAX for wait in waits) > 40
 
 
-def test_a_node_never_heard_waits_as_for_a_registration() -> None:
+def test_failed_first_heartbeat_uses_registration_retry_delay() -> None:
     client = Client()
     client.feed(Started())
     client.node._is_registered = True  # an agent that was registered before it started
@@ -240,7 +239,7 @@ def test_a_node_never_heard_waits_as_for_a_registration() -> None:
     assert 15.0 <= client.timers[BEAT] - client.now <= 30.0
 
 
-def test_polls_go_on_and_remember_where_they_are() -> None:
+def test_polling_continues_from_last_index() -> None:
     client = Client()
     client.register()
     client.feed(Polled(ClientAllocs(index=3)))
@@ -254,7 +253,7 @@ def test_polls_go_on_and_remember_where_they_are() -> None:
     assert 30.0 <= client.until(POLL) <= 60.0
 
 
-def test_a_poll_that_is_not_held_back_does_not_go_round() -> None:
+def test_nonblocking_poll_does_not_busy_loop() -> None:
     client = Client()
     client.beat()
     client.feed(Polled(ClientAllocs(index=3)))
@@ -266,10 +265,10 @@ def test_a_poll_that_is_not_held_back_does_not_go_round() -> None:
         assert client.until(POLL) == 1.0
 
 
-def test_a_call_that_succeeds_brings_the_heartbeat_at_once() -> None:
+def test_successful_call_triggers_immediate_heartbeat() -> None:
     client = Client()
     client.beat()
-    client.feed(OtherCallSucceeded())  # a heartbeat was answered this very moment
+    client.feed(OtherCallSucceeded())  # a heartbeat has just been answered
     assert BEAT not in client.under_way
     client.now += 5.0
     client.feed(OtherCallSucceeded())
@@ -280,7 +279,7 @@ def test_a_call_that_succeeds_brings_the_heartbeat_at_once() -> None:
     assert BEAT in client.under_way
 
 
-def test_a_call_that_succeeds_brings_what_had_failed() -> None:
+def test_successful_call_retries_failed_calls() -> None:
     client = Client()
     client.feed(Started())
     client.feed(CallFailed(REGISTER, LOST))
@@ -290,7 +289,7 @@ def test_a_call_that_succeeds_brings_what_had_failed() -> None:
     assert not client.timers
 
 
-def test_a_node_that_changed_registers_again_and_goes_on_beating() -> None:
+def test_changed_node_reregisters_and_keeps_heartbeating() -> None:
     client = Client()
     client.beat()
     due = client.timers[BEAT]
@@ -301,8 +300,8 @@ def test_a_node_that_changed_registers_again_and_goes_on_beating() -> None:
     assert isinstance(request, NodeRegister)
     assert request.node is not None
     assert (request.node.name, request.node.status) == ("third", "ready")
-    client.feed(NodeChanged(node(name="fourth")))  # too late for that call
-    client.until(BEAT)  # while it is under way
+    client.feed(NodeChanged(node(name="fourth")))  # too late for the call in flight
+    client.until(BEAT)  # while the call is in flight
     assert client.now == due
     client.feed(Beaten(REPLY))
     client.feed(CallFailed(REGISTER, LOST))
@@ -312,7 +311,7 @@ def test_a_node_that_changed_registers_again_and_goes_on_beating() -> None:
     assert REGISTER in client.timers
 
 
-def test_a_heartbeat_that_was_missed_is_said_so() -> None:
+def test_missed_heartbeat_is_logged() -> None:
     client = Client()
     client.beat()
     client.until(BEAT)
@@ -323,7 +322,7 @@ def test_a_heartbeat_that_was_missed_is_said_so() -> None:
 
 
 @pytest.mark.parametrize(("ttl", "wait"), [(0.0, 1.0), (-5.0, 1.0), (1e9, 3600.0)])
-def test_an_odd_ttl_does_no_harm(ttl: float, wait: float) -> None:
+def test_invalid_ttl_is_tolerated(ttl: float, wait: float) -> None:
     client = Client()
     client.beat()
     client.until(BEAT)
@@ -348,10 +347,10 @@ _STEPS = st.one_of(
 
 
 @given(st.lists(_STEPS, max_size=60), st.randoms(use_true_random=False))
-def test_whatever_comes_a_node_never_stops(
+def test_random_inputs_never_stall_node(
     steps: list[tuple[str, object]], choice: random.Random
 ) -> None:
-    """Of each kind of call one is under way at most, or its time is set: nothing is forgotten."""
+    """Each type of call is either in flight once or scheduled."""
     client = Client()
     client.feed(Started())
     for kind, what in steps:

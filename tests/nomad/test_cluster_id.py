@@ -1,4 +1,4 @@
-"""A server knows which cluster it belongs to before a leader has called on it."""
+"""A server knows its cluster ID before a leader contacts it."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from tests.nomad.state.state_support import uuid
 OURS = SetClusterId(ClusterId(uuid(1), 5))
 
 
-def test_what_is_not_applied_yet_is_read_in_the_log() -> None:
+def test_unapplied_cluster_id_is_read_from_log() -> None:
     entries = [LogEntry(index, 1, EntryKind.NOOP) for index in range(1, 700)]
     assert cluster_id_of(StateStore(), MemoryLog(entries)) == ""
     entries += [
@@ -24,7 +24,7 @@ def test_what_is_not_applied_yet_is_read_in_the_log() -> None:
     assert cluster_id_of(StateStore()) == ""
 
 
-def test_the_state_knows_best() -> None:
+def test_applied_cluster_id_takes_precedence() -> None:
     state = StateStore()
     apply(state, OURS)
     other = SetClusterId(ClusterId(uuid(2), 5))

@@ -1,4 +1,4 @@
-"""Two client nodes with one id are named in the log, and not again at every try."""
+"""Client nodes with duplicate IDs are logged, with rate limiting."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ KNOWN = node(1, status="ready", http_addr="127.0.0.1:4646")
 COPY = node(1, status="ready", http_addr="127.0.0.2:4646")
 
 
-async def test_the_server_that_takes_registrations_names_both() -> None:
+async def test_duplicate_node_id_logs_both_nodes() -> None:
     lines: list[str] = []
     found = await region(warn=lines.append)
     for each in (KNOWN, KNOWN, COPY):
@@ -26,7 +26,7 @@ async def test_the_server_that_takes_registrations_names_both() -> None:
     assert "first=c1@127.0.0.1:4646 second=c1@127.0.0.2:4646" in line
 
 
-async def test_a_copy_with_a_secret_of_its_own_is_refused_and_named() -> None:
+async def test_duplicate_with_different_secret_is_rejected_and_logged() -> None:
     lines: list[str] = []
     found = await region(warn=lines.append)
     await found.ask(NodeRegister(region="global", node=KNOWN))
@@ -44,13 +44,13 @@ async def test_a_copy_with_a_secret_of_its_own_is_refused_and_named() -> None:
         (node(1, status="down"), COPY),  # it came back at another address
     ],
 )
-def test_what_happens_every_day_is_no_copy(known: Any, newcomer: Any) -> None:
+def test_normal_reregistration_is_not_logged_as_duplicate(known: Any, newcomer: Any) -> None:
     lines: list[str] = []
     CopiedNodes(lines.append).check(known, newcomer, 0.0)
     assert not lines
 
 
-def test_the_same_two_are_named_again_after_a_while() -> None:
+def test_duplicate_is_logged_again_after_interval() -> None:
     lines: list[str] = []
     copies = CopiedNodes(lines.append)
     for now in (0.0, 1.0, REPEAT_INTERVAL - 1, REPEAT_INTERVAL, REPEAT_INTERVAL + 1):

@@ -1,4 +1,4 @@
-"""Where requests are answered: by a leader, in a region, at one particular agent."""
+"""Request forwarding: to the leader, to another region or to a specific agent."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ def debuggable(config: AgentConfig) -> AgentConfig:
 async def region_of(
     *rafts: FakeRaft | None, debug: bool = True
 ) -> tuple[AgentWorld, list[SimAgent]]:
-    """Servers s1, s2, … of one region with these parts of Raft."""
+    """Return servers s1, s2, … of one region with the given Raft fakes."""
     world = AgentWorld()
     configs = [server(number) for number in range(1, len(rafts) + 1)]
     if debug:
@@ -45,13 +45,13 @@ async def region_of(
 
 
 async def refusal(agent: SimAgent, request: Request[object]) -> str:
-    """The words with which a request is refused."""
+    """Return the error message of a rejected request."""
     with pytest.raises(OperationError) as caught:
         await agent.agent.ask(request)
     return str(caught.value)
 
 
-async def test_a_leader_answers_itself() -> None:
+async def test_leader_handles_request_locally() -> None:
     """rpc-13, rpc-15, rpc-16"""
     world, (one,) = await region_of(FakeRaft.alone(S1))
     assert await one.agent.ask(StatusLeader()) == "127.0.61.1:4647"
@@ -62,13 +62,13 @@ async def test_a_leader_answers_itself() -> None:
     assert not world.calls
 
 
-async def test_a_request_must_name_its_region() -> None:
+async def test_request_requires_region() -> None:
     """rpc-14"""
     _, (one,) = await region_of(FakeRaft.alone(S1))
     assert await refusal(one, StatusVersion()) == "missing region for target RPC"
 
 
-async def test_a_follower_asks_the_leader_once() -> None:
+async def test_follower_forwards_to_leader_once() -> None:
     """rpc-19"""
     follower, leader = FakeRaft(leader=S2), FakeRaft.alone(S2)
     world, (first, _) = await region_of(follower, leader)
@@ -76,12 +76,12 @@ async def test_a_follower_asks_the_leader_once() -> None:
     assert world.calls == [(S2, "global", "Status.Leader")]
     (asked,) = world.requests
     assert (asked.forwarded, asked.region, asked.token) == (True, "global", "s3cret")
-    # What is stale is answered by whoever was asked.
+    # Any server answers a stale read locally.
     assert await first.agent.ask(StatusLeader(stale=True)) == "127.0.61.2:4647"
     assert len(world.calls) == 1
 
 
-async def test_what_the_leader_says_gets_a_prefix() -> None:
+async def test_forwarded_error_gets_prefix() -> None:
     world, (first, second) = await region_of(FakeRaft(leader=S2), FakeRaft())
     assert await refusal(first, StatusLeader()) == "rpc error: No cluster leader"
     world.kill(second)
@@ -90,7 +90,7 @@ async def test_what_the_leader_says_gets_a_prefix() -> None:
     )
 
 
-async def test_a_leader_that_is_not_ready_is_waited_for() -> None:
+async def test_request_waits_for_leader_to_be_ready() -> None:
     """rpc-21"""
     raft = FakeRaft.alone(S1)
     raft.is_ready = False
@@ -109,7 +109,7 @@ async def test_a_leader_that_is_not_ready_is_waited_for() -> None:
     assert sum(slept) < HOLD_TIME
 
 
-async def test_a_leader_that_appears_meanwhile_is_asked() -> None:
+async def test_request_is_forwarded_to_newly_elected_leader() -> None:
     raft = FakeRaft()
     _, (first, _) = await region_of(raft, FakeRaft.alone(S2))
 
@@ -121,12 +121,12 @@ async def test_a_leader_that_appears_meanwhile_is_asked() -> None:
     assert len(first.services.slept) == 1
 
 
-async def test_a_leader_that_gossip_does_not_know_is_none() -> None:
+async def test_leader_missing_from_member_list_counts_as_no_leader() -> None:
     _, (one,) = await region_of(FakeRaft(leader=Address("127.0.61.9", 4647)))
     assert await refusal(one, StatusLeader()) == "No cluster leader"
 
 
-async def test_any_server_of_a_region_may_be_asked() -> None:
+async def test_cross_region_request_may_use_any_server() -> None:
     """rpc-20"""
     world = AgentWorld()
     agents = [world.start(config) for config in (server(1), server(2, "eu"), server(3, "eu"))]
@@ -138,7 +138,7 @@ async def test_any_server_of_a_region_may_be_asked() -> None:
     assert await refusal(agents[0], StatusPeers(region="EU")) == "No path to region"
 
 
-async def test_what_never_travels() -> None:
+async def test_local_only_requests_are_never_forwarded() -> None:
     """rpc-18"""
     world, (one,) = await region_of(None)
     await one.agent.ask(StatusPing())
@@ -149,7 +149,7 @@ async def test_what_never_travels() -> None:
     assert not world.calls
 
 
-async def test_a_server_is_found_by_name_by_id_and_by_leading() -> None:
+async def test_target_server_is_found_by_name_id_or_leader() -> None:
     """rpc-22, rpc-26"""
     world, (first, second) = await region_of(FakeRaft(leader=S2), FakeRaft.alone(S2))
     assert second.core is not None
@@ -164,7 +164,7 @@ async def test_a_server_is_found_by_name_by_id_and_by_leading() -> None:
     assert host.host_data.environment["VAULT_TOKEN"] == "<redacted>"
 
 
-async def test_a_target_in_another_region_is_looked_up_there() -> None:
+async def test_target_in_another_region_is_resolved_there() -> None:
     """rpc-24"""
     world = AgentWorld()
     near, far = world.start(debuggable(server(1))), world.start(debuggable(server(2, "eu")))
@@ -175,12 +175,12 @@ async def test_a_target_in_another_region_is_looked_up_there() -> None:
         assert host.agent_id == (await near.agent.ask(profile)).agent_id == "s2.eu"
     words = await refusal(near, AgentHost(region="eu", server_id="s1.global"))
     assert words == "rpc error: unknown Nomad server s1.global"
-    # Coded errors need no prefix to be told from those of the way.
+    # Errors with a code differ from transport errors, so they need no prefix.
     words = await refusal(near, AgentProfile(region="eu", kind="lookup", profile="nope"))
     assert words == "RPC Error:: 404,Pprof profile not found profile: nope"
 
 
-async def test_what_no_target_is() -> None:
+async def test_invalid_target_is_rejected() -> None:
     """rpc-24"""
     _, (one,) = await region_of(None)
     for kind in (AgentHost, AgentProfile):
@@ -211,20 +211,20 @@ async def test_what_no_target_is() -> None:
         ),
     ],
 )
-async def test_an_identifier_that_is_none_is_told_so(node_id: str, flaw: str) -> None:
+async def test_malformed_id_is_rejected(node_id: str, flaw: str) -> None:
     _, (one,) = await region_of(None)
     words = await refusal(one, AgentHost(region="global", node_id=node_id))
     assert words == f"RPC Error:: 500,node lookup failed: index error: {flaw}"
 
 
-async def test_without_debugging_host_information_is_denied() -> None:
+async def test_host_info_is_denied_without_debug_mode() -> None:
     """rpc-26"""
     _, (one,) = await region_of(None, debug=False)
     for request in (AgentHost(), AgentHost(region="nowhere"), AgentHost(node_id="abc")):
         assert await refusal(one, request) == "Permission denied"
 
 
-async def test_a_profile_is_refused_by_whoever_would_take_it() -> None:
+async def test_profile_request_is_denied_by_target_agent() -> None:
     world = AgentWorld()
     closed, opened = world.start(server(1)), world.start(debuggable(server(2)))
     await world.join(closed, opened)
@@ -236,7 +236,7 @@ async def test_a_profile_is_refused_by_whoever_would_take_it() -> None:
     assert await refusal(closed, host) == "Permission denied"
 
 
-async def test_profiles_are_taken_or_named_as_missing() -> None:
+async def test_profile_is_returned_or_reported_as_unknown() -> None:
     """rpc-25"""
     _, (one,) = await region_of(None)
 
@@ -267,7 +267,7 @@ async def monitor_refusal(agent: SimAgent, request: AgentMonitor) -> tuple[int |
     raise AssertionError(piece)
 
 
-async def test_the_log_is_refused_in_the_order_of_the_checks() -> None:
+async def test_monitor_request_checks_run_in_order() -> None:
     """rpc-27"""
     _, (one,) = await region_of(None)
     for request, failure in (
@@ -281,7 +281,7 @@ async def test_the_log_is_refused_in_the_order_of_the_checks() -> None:
         assert await monitor_refusal(one, request) == failure
 
 
-async def test_the_log_of_another_server_is_passed_through() -> None:
+async def test_monitor_stream_of_another_server_is_proxied() -> None:
     world, (first, second) = await region_of(None, None)
     request = AgentMonitor(region="global", level="debug", plain=True, server_id="s2.global")
     async with first.agent.monitor(request) as pieces:
@@ -296,13 +296,13 @@ async def test_the_log_of_another_server_is_passed_through() -> None:
     assert (asked.server_id, asked.forwarded) == ("", True)
 
 
-async def test_a_region_alone_does_not_move_the_log() -> None:
+async def test_region_alone_does_not_forward_monitor() -> None:
     _, (one,) = await region_of(None)
     async with one.agent.monitor(AgentMonitor(region="nowhere")) as pieces:
         assert await anext(pieces) == b"{}"
 
 
-async def test_a_server_that_is_gone_is_why_there_is_no_log() -> None:
+async def test_monitor_reports_unreachable_server() -> None:
     world, (first, second) = await region_of(None, None)
     world.kill(second)
     request = AgentMonitor(region="global", server_id="s2.global")
@@ -312,7 +312,7 @@ async def test_a_server_that_is_gone_is_why_there_is_no_log() -> None:
     )
 
 
-async def test_a_client_has_no_log_to_offer_yet() -> None:
+async def test_monitor_of_unconnected_client_fails() -> None:
     one = AgentWorld().start(client("127.0.61.1"))
     with pytest.raises(OperationError, match="Invalid method"):
         one.agent.monitor(AgentMonitor())
@@ -330,7 +330,7 @@ async def test_without_rpc_nothing_is_forwarded() -> None:
     assert await refusal(one, StatusLeader()) == words
 
 
-async def test_a_server_that_lost_the_lead_does_not_ask_itself() -> None:
+async def test_deposed_leader_does_not_forward_to_itself() -> None:
     raft = FakeRaft.alone(S1)
     raft.leads = False
     world, (one,) = await region_of(raft)

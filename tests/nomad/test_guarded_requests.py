@@ -1,4 +1,4 @@
-"""What a server asks of the token in a request, whichever way it came."""
+"""Token checks that a server applies to requests from any transport."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ REFUSED = [
 ALLOWED = ("agent-read", "agent-write", "management")
 
 
-async def test_the_host_is_shown_to_readers_without_debugging() -> None:
+async def test_read_permission_allows_host_info_without_debug_mode() -> None:
     """rpc-26"""
     found = await guarded()
     for secret, text in REFUSED:
@@ -35,7 +35,7 @@ async def test_the_host_is_shown_to_readers_without_debugging() -> None:
         assert reply.agent_id == "s1.global"
 
 
-async def test_the_log_is_shown_to_readers() -> None:
+async def test_read_permission_allows_monitor() -> None:
     """rpc-27"""
     agent = (await guarded()).agents[0].agent
     for secret, text in REFUSED:

@@ -1,4 +1,4 @@
-"""How a host is shown."""
+"""Formatting of host information."""
 
 from __future__ import annotations
 
@@ -27,13 +27,13 @@ def test_only_secrets_are_hidden() -> None:
     assert describe_host(facts).environment == {**dict.fromkeys(hidden, "<redacted>"), **shown}
 
 
-def test_disks_are_counted_in_whole_mib() -> None:
+def test_disk_sizes_are_whole_mib() -> None:
     disks = (FileSystem("/", 10 * 2**20 + 5, 3 * 2**20 + 6), FileSystem("/empty", 0, 0))
     facts = msgspec.structs.replace(FACTS, file_systems=disks)
     assert describe_host(facts).disk == {"/": DiskUse(10, 6), "/empty": DiskUse(0, 0)}
 
 
-def test_the_system_is_one_line() -> None:
+def test_os_description_is_one_line() -> None:
     assert describe_host(FACTS).os == "x86_64 host-1 5.10.0 Linux #1 SMP"
 
 
@@ -92,6 +92,6 @@ def test_interfaces_are_described_as_recorded() -> None:
         ("fe80::5", 64, "fe80::", "fe80::ffff:ffff:ffff:ffff"),
     ],
 )
-def test_the_ends_of_a_network(address: str, prefix: int, first: str, last: str) -> None:
+def test_network_address_range_boundaries(address: str, prefix: int, first: str, last: str) -> None:
     found = describe_interface(address, prefix)
     assert (found["first_usable"], found["last_usable"]) == (first, last)

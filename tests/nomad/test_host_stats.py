@@ -1,4 +1,4 @@
-"""How busy a host is: what two readings say together, and when it is read."""
+"""Host statistics: usage computed from two readings, and when readings are taken."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ def reading(*cpus: CpuTimes, mhz: int = 1000) -> HostReading:
     return HostReading(7, 60, mhz, cpus, MemoryStats(total=1), (), DiskStats(size=2))
 
 
-def test_processors_are_judged_by_what_they_did_between_two_readings() -> None:
+def test_cpu_usage_is_computed_from_two_readings() -> None:
     before = reading(CpuTimes(10.0, 10.0, 80.0, 100.0), CpuTimes(0.0, 0.0, 50.0, 50.0))
     after = reading(CpuTimes(11.0, 10.5, 82.5, 104.0), CpuTimes(0.0, 0.0, 54.0, 54.0), mhz=2000)
     found = compare(before, after)
@@ -23,7 +23,7 @@ def test_processors_are_judged_by_what_they_did_between_two_readings() -> None:
         CpuStats("cpu0", user=25.0, system=12.5, idle=62.5, total=37.5),
         CpuStats("cpu1", user=0.0, system=0.0, idle=100.0, total=0.0),
     )
-    assert found.cpu_ticks == 750.0  # of the 4000 MHz of both
+    assert found.cpu_ticks == 750.0  # out of 4000 MHz for both CPUs
     assert (found.memory, found.folder, found.uptime) == (
         MemoryStats(total=1),
         DiskStats(size=2),
@@ -31,16 +31,14 @@ def test_processors_are_judged_by_what_they_did_between_two_readings() -> None:
     )
 
 
-def test_a_processor_that_was_switched_on_or_counted_nothing_is_no_failure() -> None:
+def test_hotplugged_or_unchanged_cpu_is_tolerated() -> None:
     one, two = CpuTimes(1.0, 1.0, 1.0, 3.0), CpuTimes(9.0, 9.0, 9.0, 27.0)
     assert compare(reading(one), reading(one, two)).cpus == (
         CpuStats("cpu0", 0.0, 0.0, 100.0, 0.0),
     )
 
 
-async def test_a_host_is_read_when_somebody_asks_and_not_more_often_than_that_says_something() -> (
-    None
-):
+async def test_host_is_read_on_demand_with_rate_limit() -> None:
     services = AgentWorld().start(server(1)).services
     meter = HostMeter(services, "/")
     first = await meter.measure()

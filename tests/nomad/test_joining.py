@@ -1,4 +1,4 @@
-"""Join addresses taken apart, looked up, and reported on."""
+"""Parsing and resolving join addresses, and reporting the results."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ from swimnomad.protocol.swim.inputs import JoinTarget
         ("", ("", "", 4648)),
     ],
 )
-def test_an_address_is_name_host_and_port(text: str, parts: tuple[str, str, int]) -> None:
+def test_address_is_split_into_name_host_and_port(text: str, parts: tuple[str, str, int]) -> None:
     """join-7"""
     assert split_address(text, 4648) == WrittenAddress(*parts)
 
@@ -49,7 +49,7 @@ def test_an_address_is_name_host_and_port(text: str, parts: tuple[str, str, int]
         ("host:" + "9" * 30, f'strconv.ParseUint: parsing "{"9" * 30}": value out of range'),
     ],
 )
-def test_what_is_no_address_is_refused_in_the_words_of_the_reference(text: str, words: str) -> None:
+def test_invalid_address_gives_upstream_error_message(text: str, words: str) -> None:
     with pytest.raises(BadAddress) as caught:
         split_address(text, 4648)
     assert str(caught.value) == words
@@ -57,7 +57,7 @@ def test_what_is_no_address_is_refused_in_the_words_of_the_reference(text: str, 
 
 @settings(deadline=None)
 @given(st.text(alphabet="a1.:[]/٣", max_size=20))
-def test_any_text_is_taken_apart_or_refused(text: str) -> None:
+def test_arbitrary_text_is_parsed_or_rejected(text: str) -> None:
     try:
         written = split_address(text, 4648)
     except BadAddress:
@@ -80,7 +80,7 @@ async def resolve(host: str, port: int) -> list[str]:
             raise OSError(-2, "Name or service not known")
 
 
-async def test_every_address_of_a_name_is_a_target() -> None:
+async def test_every_resolved_address_is_a_target() -> None:
     found = await find_targets(["n/two.test:7", "::1"], 4648, resolve)
     assert found == [
         JoinTarget(Address("10.0.0.1", 7), "n"),
@@ -89,7 +89,7 @@ async def test_every_address_of_a_name_is_a_target() -> None:
     ]
 
 
-async def test_names_without_addresses_say_why() -> None:
+async def test_unresolvable_name_reports_reason() -> None:
     """join-3"""
     names = ["none.test", "odd.test", "label.test", "nope.test", ""]
     assert await find_targets(names, 4648, resolve) == [
@@ -110,7 +110,7 @@ def test_one_success_hides_the_failures() -> None:
     assert report([FIRST, "bad", SECOND], outcome) == JoinReport(1, "")
 
 
-def test_failures_stand_in_the_order_of_the_addresses() -> None:
+def test_failures_are_listed_in_address_order() -> None:
     """join-4"""
     outcome = JoinFinished(1, 0, ((FIRST, "refused"), (SECOND, "late")))
     assert report([FIRST, "bad", SECOND], outcome) == JoinReport(
@@ -120,10 +120,10 @@ def test_failures_stand_in_the_order_of_the_addresses() -> None:
     )
 
 
-def test_without_a_single_target_only_the_lookups_failed() -> None:
+def test_only_lookup_errors_are_reported_without_targets() -> None:
     assert report(["bad"], None) == JoinReport(0, "1 error occurred:\n\t* bad\n\n")
 
 
-def test_errors_are_laid_out_as_the_reference_does() -> None:
+def test_error_format_matches_upstream() -> None:
     assert errors_text(["a"]) == "1 error occurred:\n\t* a\n\n"
     assert errors_text(["a", "b"]) == "2 errors occurred:\n\t* a\n\t* b\n\n"

@@ -1,4 +1,4 @@
-"""In which order a server leaves, and how long it waits for Raft to let it go."""
+"""The order of a server's leave steps, and how long it waits for removal from Raft."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ OWN, OTHER, THIRD = (Address(f"127.0.0.{number}", 4647) for number in (1, 2, 3))
 
 
 class Services:
-    """Notes what a leave does beside Raft, and lets something happen while it waits."""
+    """Fake services that record the steps of a leave and run a callback while it waits."""
 
     def __init__(self, raft: LoneRaft, on_sleep: Callable[[], None] = lambda: None) -> None:
         self.raft, self.on_sleep = raft, on_sleep
@@ -41,12 +41,12 @@ class Services:
         return LeaveFinished(1, heard=self.heard)
 
     async def begin_leave_step(self, step: LeaveStep) -> None:
-        """Note a step, and how much had been done before it."""
+        """Record a step and the number of Raft operations before it."""
         self.steps.append((step, len(self.raft.calls)))
 
 
 class Region(LoneRaft):
-    """Raft whose lead can be handed over, or not."""
+    """A fake Raft whose leadership transfer can succeed or fail."""
 
     refusal: OperationError | None = None
     deadlines: tuple[float, ...] = ()
@@ -64,7 +64,7 @@ class Region(LoneRaft):
 
 
 def region(*addresses: Address) -> Region:
-    """Seen by its leader, the first of these."""
+    """Return a region as seen by its leader, the first of the given peers."""
     peers = tuple(RaftPeer(str(address), address) for address in addresses)
     return Region(StateStore(), leader=addresses[0], configuration=peers)
 
@@ -82,7 +82,7 @@ async def run(raft: LoneRaft, services: Any) -> list[tuple[Any, ...]]:
     return services.raft.calls  # type: ignore[no-any-return]
 
 
-async def test_a_leader_hands_over_before_it_leaves_gossip_and_waits_for_its_removal() -> None:
+async def test_leader_transfers_leadership_leaves_gossip_and_waits_for_removal() -> None:
     raft = region(OWN, OTHER, THIRD)
     services = Services(raft, remove_own(raft))
     assert await run(raft, services) == [("transfer", None), ("Leave",)]
@@ -95,17 +95,17 @@ async def test_a_leader_hands_over_before_it_leaves_gossip_and_waits_for_its_rem
     ]
 
 
-async def test_a_leader_whose_lead_nobody_takes_removes_itself() -> None:
+async def test_leader_removes_itself_if_transfer_fails() -> None:
     raft = region(OWN, OTHER, THIRD)
     raft.refusal = NotWritten("leadership transfer timeout", may_have_happened=False)
     services = Services(raft)
     assert await run(raft, services) == [("transfer", None), ("remove", str(OWN)), ("Leave",)]
     assert services.time == 100.0
-    # Both together leave an agent half of its time to tell the gossip pool.
+    # Together they use half the budget; the rest is for broadcasting the leave.
     assert raft.deadlines == (100.0 + LEAVE_BUDGET / 2,) * 2
 
 
-async def test_a_follower_waits_until_the_leader_has_removed_it_but_not_for_ever(
+async def test_follower_waits_for_removal_until_timeout(
     caplog: pytest.LogCaptureFixture,
 ) -> None:
     raft = region(OWN, OTHER, THIRD)
@@ -117,8 +117,8 @@ async def test_a_follower_waits_until_the_leader_has_removed_it_but_not_for_ever
     assert caplog.messages == ["failed to leave raft configuration gracefully, timeout"]
 
 
-async def test_a_lead_that_comes_while_it_leaves_is_not_kept() -> None:
-    """Two that leave at once must not hand the lead to and fro."""
+async def test_leadership_gained_while_leaving_is_given_up() -> None:
+    """Two servers that leave together must not pass leadership back and forth."""
     raft = region(OWN, OTHER)
     raft.leads = False
 
@@ -128,13 +128,13 @@ async def test_a_lead_that_comes_while_it_leaves_is_not_kept() -> None:
     assert await run(raft, Services(raft, lead)) == [("Leave",), ("remove", str(OWN))]
 
 
-async def test_without_anybody_else_there_is_nothing_to_hand_over_or_to_wait_for() -> None:
+async def test_single_server_leaves_without_transfer_or_wait() -> None:
     alone = region(OWN)
     assert await run(alone, Services(alone)) == [("Leave",)]
     assert alone.leads
 
 
-async def test_a_leave_that_nobody_heard_is_told_in_the_log(
+async def test_undelivered_leave_is_logged(
     caplog: pytest.LogCaptureFixture,
 ) -> None:
     alone = region(OWN)

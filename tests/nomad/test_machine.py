@@ -1,4 +1,4 @@
-"""Entries become state; a saved state takes the place of another one, whole or not at all."""
+"""The state machine: applying entries and restoring snapshots atomically."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ def apply(applier: Applier, entry: LogEntry) -> object:
 
 
 class Log:
-    """One server's state and the log behind it."""
+    """One server's state and its log."""
 
     def __init__(self) -> None:
         self.applier = Applier(StateStore())
@@ -58,7 +58,7 @@ def saved(*names: str) -> bytes:
     return log.applier.save(())().data
 
 
-def test_a_saved_state_replaces_what_was_written_before_and_not_what_follows() -> None:
+def test_restore_replaces_earlier_writes_but_not_later_ones() -> None:
     log = Log()
     log.write("before")
     outcomes = log.restore(saved("kept"))
@@ -69,7 +69,7 @@ def test_a_saved_state_replaces_what_was_written_before_and_not_what_follows() -
     assert log.names == ["after", "kept"]
 
 
-def test_writes_between_the_pieces_are_replaced_as_those_before() -> None:
+def test_writes_between_restore_chunks_are_replaced() -> None:
     log = Log()
     first, *others = pieces_of(saved("kept"))
     log.add(first, EntryKind.RESTORE)
@@ -82,7 +82,7 @@ def test_writes_between_the_pieces_are_replaced_as_those_before() -> None:
     assert not log.applier.is_restoring
 
 
-def test_a_restore_ends_with_the_term_that_it_began_in() -> None:
+def test_term_change_aborts_restore() -> None:
     log = Log()
     log.write("before")
     *first, last = pieces_of(saved("kept"))
@@ -95,7 +95,7 @@ def test_a_restore_ends_with_the_term_that_it_began_in() -> None:
     assert log.restore(saved("kept"), term=2)[-1] is True
 
 
-def test_a_restore_that_is_given_up_leaves_the_state_alone() -> None:
+def test_abandoned_restore_leaves_state_unchanged() -> None:
     log = Log()
     log.write("before")
     *first, last = pieces_of(saved("kept"))
@@ -108,7 +108,7 @@ def test_a_restore_that_is_given_up_leaves_the_state_alone() -> None:
     assert log.names == ["before"]
 
 
-def test_a_lost_piece_is_noticed() -> None:
+def test_missing_chunk_is_detected() -> None:
     log = Log()
     first, _, *others = pieces_of(saved("kept"))
     log.add(first, EntryKind.RESTORE)
@@ -116,7 +116,7 @@ def test_a_lost_piece_is_noticed() -> None:
     assert log.names == []
 
 
-def test_bytes_that_are_no_state_change_nothing() -> None:
+def test_invalid_snapshot_changes_nothing() -> None:
     log = Log()
     log.write("before")
     with pytest.raises(DamagedSnapshot):
@@ -127,7 +127,7 @@ def test_bytes_that_are_no_state_change_nothing() -> None:
     assert log.names == ["before"]
 
 
-def test_no_index_falls_when_the_saved_state_was_further(
+def test_indexes_never_decrease_after_restoring_newer_snapshot(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(machine, "PIECE_BYTES", 1 << 20)
@@ -146,7 +146,7 @@ def test_no_index_falls_when_the_saved_state_was_further(
     assert log.applier.save(())().index == 52
 
 
-def test_a_server_that_begins_with_a_snapshot_counts_on_as_the_others(
+def test_server_started_from_snapshot_has_same_indexes_as_peers(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(machine, "PIECE_BYTES", 1 << 20)
@@ -163,7 +163,7 @@ def test_a_server_that_begins_with_a_snapshot_counts_on_as_the_others(
         other.applier.read(log.applier.capture()()[:12])
 
 
-def test_a_server_that_reads_its_log_again_comes_to_the_same_state() -> None:
+def test_log_replay_gives_same_state() -> None:
     log = Log()
     log.write("before")
     log.restore(saved("kept", "also"))

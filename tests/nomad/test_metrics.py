@@ -1,4 +1,4 @@
-"""How numbers are gathered and shown."""
+"""Collection and display of metrics."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from swimnomad.nomad.telemetry.metrics import Metrics
 BEGIN = 1_700_000_000.0
 
 
-def test_counters_are_summed_up_as_recorded() -> None:
+def test_counters_are_aggregated_as_recorded() -> None:
     found = Metrics({"host": "h"})
     for value in (150, 75, 75, 150):
         found.count(BEGIN + 1, "memberlist.udp.sent", value)
@@ -31,7 +31,7 @@ def test_counters_are_summed_up_as_recorded() -> None:
     assert found.describe(BEGIN + 2)["Counters"] == [counter]
 
 
-def test_the_last_span_that_is_over_is_shown() -> None:
+def test_last_completed_interval_is_shown() -> None:
     found = Metrics({})
     found.set_gauge(BEGIN, "a", 1)
     found.set_gauge(BEGIN + 9, "a", 2, cpu="cpu0")
@@ -47,7 +47,7 @@ def test_the_last_span_that_is_over_is_shown() -> None:
     assert (later["Timestamp"], len(later["Gauges"])) == ("2023-11-14 22:13:30 +0000 UTC", 1)  # type: ignore[arg-type]
 
 
-def test_gauges_that_are_set_no_more_are_forgotten() -> None:
+def test_stale_gauges_expire() -> None:
     found = Metrics({})
     found.set_gauge(BEGIN, "status", 1, status="initializing")
     for seconds in (5, 15, 25):
@@ -55,7 +55,7 @@ def test_gauges_that_are_set_no_more_are_forgotten() -> None:
     assert [metric.labels for metric in found.since_start().gauges] == [(("status", "ready"),)]
 
 
-def test_the_longest_prefix_decides_what_is_gathered() -> None:
+def test_longest_prefix_filter_wins() -> None:
     found = Metrics({}, rules=("-nomad.raft", "+nomad.raft.apply", "nomad.serf"), is_allowed=True)
     for name in ("raft.lastIndex", "raft.apply", "serf.events"):
         found.count(BEGIN, name)
@@ -69,7 +69,7 @@ def test_the_longest_prefix_decides_what_is_gathered() -> None:
     assert [metric.name for metric in found.since_start().samples] == ["nomad.raft.apply"]
 
 
-def test_requests_have_the_names_that_nomad_measures_them_by() -> None:
+def test_request_metrics_use_nomad_names() -> None:
     assert name_of(NodeGetClientAllocs) == "nomad.client.get_client_allocs"
     assert name_of(ACLUpsertTokens) == "nomad.acl.upsert_tokens"
     assert name_of(StatusLeader) == ""

@@ -1,4 +1,4 @@
-"""Log lines become frames."""
+"""Framing of log lines for the monitor stream."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ def text_of(pieces: list[bytes | None]) -> bytes:
     return b"".join(base64.b64decode(str(frame["Data"])) for frame in frames(pieces) if frame)
 
 
-def test_text_waits_for_the_next_beat() -> None:
+def test_text_is_buffered_until_next_flush() -> None:
     """monitor-14, monitor-16"""
     framer = Framer(10.0, plain=False)
     assert framer.add(b"hello\n", 10.3) == []
@@ -38,7 +38,7 @@ def test_text_waits_for_the_next_beat() -> None:
     assert framer.next_deadline == 11.0
 
 
-def test_full_frames_go_at_once_with_their_place_in_the_batch() -> None:
+def test_full_frames_are_sent_immediately_with_batch_offset() -> None:
     """monitor-15"""
     framer = Framer(0.0, plain=False)
     pieces = framer.add(b"x" * 2500, 0.1)
@@ -46,25 +46,25 @@ def test_full_frames_go_at_once_with_their_place_in_the_batch() -> None:
     rest = framer.on_time(0.2)
     assert [frame.get("Offset") for frame in frames(rest)] == [2048]
     assert len(text_of(pieces + rest)) == 2500
-    # The next batch counts from its own beginning.
+    # Offsets restart with each batch.
     framer.add(b"more", 0.3)
     assert b"Offset" not in (framer.on_time(0.4)[0] or b"")
 
 
-def test_a_batch_that_ends_with_a_full_frame_leaves_nothing() -> None:
+def test_batch_ending_in_full_frame_leaves_no_remainder() -> None:
     framer = Framer(0.0, plain=True)
     assert framer.add(b"x" * FRAME_BYTES_MAX, 0.0) == [b"x" * FRAME_BYTES_MAX]
     assert framer.on_time(0.2) == []
     assert framer.next_deadline == 1.0
 
 
-def test_there_is_a_sign_of_life_every_second() -> None:
+def test_heartbeat_is_sent_every_second() -> None:
     """monitor-12"""
     for plain, sign in ((False, b"{}"), (True, None)):
         framer = Framer(5.0, plain=plain)
         assert framer.next_deadline == 6.0
         assert framer.on_time(6.0) == [sign]
-        # Who was away for long is not buried in them.
+        # Missed heartbeats are not sent in a burst.
         assert framer.on_time(9.5) == [sign]
         assert framer.next_deadline == 10.0
 
@@ -74,7 +74,9 @@ def test_there_is_a_sign_of_life_every_second() -> None:
     steps=st.lists(st.floats(0.0, 0.5), min_size=20, max_size=20),
     plain=st.booleans(),
 )
-def test_nothing_is_lost_or_moved(lines: list[bytes], steps: list[float], plain: bool) -> None:
+def test_frames_preserve_content_and_order(
+    lines: list[bytes], steps: list[float], plain: bool
+) -> None:
     """monitor-17"""
     framer, now = Framer(0.0, plain=plain), 0.0
     pieces: list[bytes | None] = []
@@ -90,7 +92,7 @@ def test_nothing_is_lost_or_moved(lines: list[bytes], steps: list[float], plain:
     assert found == b"".join(lines)
 
 
-def test_levels_are_taken_as_people_write_them() -> None:
+def test_common_log_level_spellings_are_accepted() -> None:
     """monitor-10, monitor-11"""
     assert known_level("") == "info"
     assert known_level(" DEBUG ") == "debug"
@@ -98,7 +100,7 @@ def test_levels_are_taken_as_people_write_them() -> None:
         assert known_level(unknown) is None
 
 
-async def test_lines_are_streamed_between_signs_of_life() -> None:
+async def test_lines_are_streamed_between_heartbeats() -> None:
     world = World("monitor")
     log = SimLog(world)
     log.lines += [b"one\n", b"two\n"]
@@ -110,7 +112,7 @@ async def test_lines_are_streamed_between_signs_of_life() -> None:
     await pieces.aclose()
 
 
-async def test_lost_lines_are_told_every_three_seconds() -> None:
+async def test_dropped_lines_are_reported_every_three_seconds() -> None:
     """monitor-24"""
     world = World("monitor")
     log = SimLog(world, lost=7)

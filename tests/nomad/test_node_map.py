@@ -36,7 +36,7 @@ FACTS = NodeFacts(
 )
 
 
-def test_it_says_what_the_host_says_and_nothing_else() -> None:
+def test_node_contains_only_host_fingerprint() -> None:
     node = make_node(IDENTITY, FACTS)
     assert not node_problem(node)
     assert node.attributes == {
@@ -59,7 +59,7 @@ def test_it_says_what_the_host_says_and_nothing_else() -> None:
     assert is_plain(dict(node.details))
 
 
-def test_it_travels_as_it_is() -> None:
+def test_node_round_trips() -> None:
     facts = msgspec.structs.replace(FACTS, ip="::1")
     request = NodeRegister(region="global", node=make_node(IDENTITY, facts))
     codec = codec_of(NodeRegister)

@@ -1,4 +1,4 @@
-"""How requests reach client nodes: over a connection here, or through the server that has one."""
+"""Routing requests to client nodes, directly or through the connected server."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ def ask(number: int = 1) -> AgentProfile:
     return AgentProfile(region="global", node_id=uuid(number), kind="cmdline")
 
 
-async def test_a_connected_node_is_asked() -> None:
+async def test_connected_node_is_called_directly() -> None:
     found = await region()
     link = Link(5.0)
     await found.agents[0].agent.ask(register(), link)
@@ -32,7 +32,7 @@ async def test_a_connected_node_is_asked() -> None:
     assert link.asked == [ask()]
 
 
-async def test_a_server_that_has_the_connection_passes_it_on() -> None:
+async def test_request_is_forwarded_to_connected_server() -> None:
     """rpc-28"""
     found = await region(3)
     await found.agents[1].agent.ask(register(), Link(5.0))
@@ -54,7 +54,7 @@ async def test_a_server_that_has_the_connection_passes_it_on() -> None:
         ("v1", "RPC Error:: 404,No path to node"),
     ],
 )
-async def test_a_node_that_cannot_be_asked(version: str, text: str) -> None:
+async def test_unreachable_node_returns_error(version: str, text: str) -> None:
     """rpc-29"""
     found = await region(2)
     await found.agents[0].agent.ask(
@@ -63,7 +63,7 @@ async def test_a_node_that_cannot_be_asked(version: str, text: str) -> None:
     assert await found.refusal(ask()) == text
 
 
-async def test_ids_that_are_no_node() -> None:
+async def test_invalid_node_ids_are_rejected() -> None:
     found = await region()
     assert await found.refusal(ask(4)) == f'RPC Error:: 404,Unknown node "{uuid(4)}"'
     assert await found.refusal(AgentProfile(region="global", node_id="x")) == (
@@ -72,7 +72,7 @@ async def test_ids_that_are_no_node() -> None:
     assert await found.refusal(AgentHost(region="global", node_id=uuid(1))) == "Permission denied"
 
 
-async def test_a_server_that_does_not_answer_is_named() -> None:
+async def test_unresponsive_server_is_named_in_error() -> None:
     """rpc-29"""
     found = await region(2)
     await found.ask(register())
@@ -83,8 +83,8 @@ async def test_a_server_that_does_not_answer_is_named() -> None:
     )
 
 
-async def test_how_busy_a_node_is_any_server_can_find_out() -> None:
-    """Their errors have no numbers, and the reading is asked of nobody who leads."""
+async def test_any_server_returns_node_host_stats() -> None:
+    """Errors have no status code, and the request is not forwarded to the leader."""
     found = await region(2)
     link = Link(5.0)
     await found.agents[0].agent.ask(register(), link)
@@ -123,13 +123,13 @@ async def log_of(found: Region, number: int) -> list[bytes | None]:
         return [piece async for piece in pieces]
 
 
-async def test_the_log_of_a_connected_node_is_streamed() -> None:
+async def test_log_of_a_connected_node_is_streamed() -> None:
     found = await region()
     await found.agents[0].agent.ask(register(), Link(5.0))
     assert await log_of(found, 1) == [b"a line"]
 
 
-async def test_the_log_of_a_node_comes_through_the_server_that_is_connected() -> None:
+async def test_node_log_is_proxied_through_connected_server() -> None:
     found = await region(2)
     link = Link(5.0)
     await found.agents[1].agent.ask(register(), link)
@@ -138,7 +138,7 @@ async def test_the_log_of_a_node_comes_through_the_server_that_is_connected() ->
     assert (asked.node_id, asked.forwarded) == (uuid(1), True)
 
 
-async def test_the_log_of_a_node_that_cannot_be_asked() -> None:
+async def test_monitor_of_unreachable_node_returns_error() -> None:
     found = await region()
     await found.ask(register())
     with pytest.raises(RemoteStreamFailed, match="404,No path to node") as caught:
@@ -148,7 +148,7 @@ async def test_the_log_of_a_node_that_cannot_be_asked() -> None:
         await log_of(found, 7)
 
 
-async def test_a_connection_that_is_closed_is_no_way_any_more() -> None:
+async def test_closed_connection_is_no_longer_used() -> None:
     found = await region()
     link = Link(5.0)
     agent = found.agents[0].agent

@@ -1,4 +1,4 @@
-"""Client nodes at the servers: registrations, heartbeats, lists, and waiting for changes."""
+"""Node requests on servers: registration, heartbeats, lists and blocking queries."""
 
 from __future__ import annotations
 
@@ -69,14 +69,14 @@ def listing(**fields: object) -> NodeList:
         ),
     ],
 )
-async def test_an_impossible_registration_is_refused(wrong: Node | None, text: str) -> None:
+async def test_invalid_registration_is_rejected(wrong: Node | None, text: str) -> None:
     """client-node-3"""
     found = await region()
     assert await found.refusal(NodeRegister(region="global", node=wrong)) == text
     assert found.state.last_index == 0 or found.state.node_count == 0
 
 
-async def test_a_registration_is_kept_and_answered() -> None:
+async def test_registration_is_stored_and_acknowledged() -> None:
     """client-node-1, rpc-19"""
     found = await region(2)
     reply = await found.ask(register(status="", status_updated_at=5, events=()), at=2)
@@ -92,7 +92,7 @@ async def test_a_registration_is_kept_and_answered() -> None:
     assert kept.computed_class.startswith("v1:")
 
 
-async def test_clients_are_told_of_the_addresses_that_servers_advertise() -> None:
+async def test_clients_receive_advertised_server_addresses() -> None:
     """client-node-5"""
     found = await region(advertise=Hosts(rpc="192.0.2.7"))
     reply = await found.ask(register())
@@ -103,7 +103,7 @@ async def test_clients_are_told_of_the_addresses_that_servers_advertise() -> Non
 NODE = "Node.Register"
 
 
-async def test_another_nodes_id_is_not_given_away() -> None:
+async def test_node_id_cannot_be_taken_by_another_node() -> None:
     """client-node-2"""
     found = await region()
     await found.ask(register())
@@ -112,7 +112,7 @@ async def test_another_nodes_id_is_not_given_away() -> None:
     )
 
 
-async def test_a_heartbeat_without_news_writes_nothing() -> None:
+async def test_unchanged_heartbeat_writes_nothing() -> None:
     """client-node-4"""
     found = await region()
     await found.ask(register())
@@ -124,7 +124,7 @@ async def test_a_heartbeat_without_news_writes_nothing() -> None:
     assert found.state.last_index == 2
 
 
-async def test_a_node_that_was_down_is_back_by_a_heartbeat() -> None:
+async def test_heartbeat_revives_down_node() -> None:
     """client-node-8"""
     found = await region()
     await found.ask(register(status="ready"))
@@ -165,12 +165,12 @@ async def test_a_node_that_was_down_is_back_by_a_heartbeat() -> None:
         (NodeRegister(node=node()), "missing region for target RPC"),
     ],
 )
-async def test_impossible_requests_are_refused(wrong: Request[object], text: str) -> None:
+async def test_invalid_requests_are_rejected(wrong: Request[object], text: str) -> None:
     """client-node-6"""
     assert await (await region()).refusal(wrong) == text
 
 
-async def test_a_node_is_forgotten() -> None:
+async def test_node_is_deregistered() -> None:
     found = await region()
     await found.ask(register())
     reply = await found.ask(NodeDeregister(region="global", node_id=uuid(1)))
@@ -199,7 +199,7 @@ async def test_nodes_are_shown_without_their_secrets() -> None:
     assert stub.node_resources == {"Cpu": 1}
 
 
-async def test_all_nodes_that_are_down_are_forgotten_when_somebody_asks() -> None:
+async def test_forced_gc_removes_all_down_nodes() -> None:
     found = await region(2)
     for number, status in enumerate(("ready", "down", "initializing", "down"), 1):
         apply(found.state, RegisterNode(node(number, status=status)))
@@ -208,11 +208,11 @@ async def test_all_nodes_that_are_down_are_forgotten_when_somebody_asks() -> Non
         assert [each.name for each in found.state.nodes()] == ["c1", "c3"]
 
 
-async def test_what_may_be_stale_is_answered_by_anybody_and_says_how_stale() -> None:
+async def test_any_server_answers_stale_read_and_reports_staleness() -> None:
     found = await region(2)
     for _ in range(2):
         stale = await found.ask(listing(stale=True), at=2)
-    # Once it has to find out how much it missed while it was not running.
+    # One call is needed to check how far behind the server is after starting.
     assert [method for *_, method in found.world.calls] == ["Status.RaftStats"]
     assert (stale.index, stale.known_leader, stale.last_contact) == (0, True, 0.02)
     assert found.rafts[0].reads == found.rafts[1].reads == 0
@@ -220,7 +220,7 @@ async def test_what_may_be_stale_is_answered_by_anybody_and_says_how_stale() -> 
     assert found.rafts[0].reads == 1
 
 
-async def test_without_raft_stale_reads_are_empty_and_nothing_else_works() -> None:
+async def test_without_raft_stale_reads_are_empty_and_other_requests_fail() -> None:
     world = AgentWorld()
     lonely = Region(world, [world.start(server(1))], [], [])
     empty = await lonely.ask(listing(stale=True))
@@ -230,7 +230,7 @@ async def test_without_raft_stale_reads_are_empty_and_nothing_else_works() -> No
     assert await lonely.refusal(register()) == "No cluster leader"
 
 
-async def test_a_read_waits_for_a_change() -> None:
+async def test_blocking_query_waits_for_change() -> None:
     found = await region()
     await found.ask(register())
 
@@ -239,11 +239,11 @@ async def test_a_read_waits_for_a_change() -> None:
     assert (reply.index, len(reply.nodes)) == (2, 2)
     assert len(found.watch.waits) == 1
     before = found.rafts[0].reads
-    assert (await found.ask(listing(min_index=1))).index == 2  # at once
+    assert (await found.ask(listing(min_index=1))).index == 2  # returns immediately
     assert found.rafts[0].reads == before + 1
 
 
-async def test_a_read_that_waits_in_vain_is_answered_in_the_end() -> None:
+async def test_blocking_query_returns_at_timeout() -> None:
     found = await region()
     await found.ask(register())
     for wait, least in ((5.0, 5.0), (0.0, BLOCK_MAX), (-1.0, BLOCK_MAX), (1e9, BLOCK_MAX)):
@@ -253,14 +253,14 @@ async def test_a_read_that_waits_in_vain_is_answered_in_the_end() -> None:
         assert least <= found.world.world.now - start <= least * 17 / 16
 
 
-async def test_a_read_that_waits_says_when_the_lead_is_lost() -> None:
+async def test_blocking_query_reports_lost_leadership() -> None:
     found = await region()
     await found.ask(register())
     found.watch.on_wait = lambda: setattr(found.rafts[0], "leads", False)
     assert await found.refusal(listing(min_index=1)) == "No cluster leader"
 
 
-async def test_a_client_is_held_back_with_its_allocations() -> None:
+async def test_client_allocations_query_blocks() -> None:
     found = await region()
     await found.ask(register())
     ask = NodeGetClientAllocs(region="global", node_id=uuid(1), secret_id=uuid(1001), stale=True)
@@ -279,7 +279,7 @@ async def test_a_client_is_held_back_with_its_allocations() -> None:
     assert (unknown.index, unknown.allocs) == (1, {})
 
 
-async def test_a_write_says_whether_it_may_have_happened() -> None:
+async def test_failed_write_reports_whether_outcome_is_indeterminate() -> None:
     found = await region()
     text = "leadership lost while committing log"
     found.rafts[0].failure = NotWritten(text, may_have_happened=True)
@@ -295,7 +295,7 @@ async def test_a_write_says_whether_it_may_have_happened() -> None:
 
 
 class Link:
-    """A connection of a client."""
+    """A fake client connection."""
 
     is_open = True
 
@@ -306,13 +306,13 @@ class Link:
         self.answer: object = Profile("a node", b"", {})
 
     async def ask(self, request: Request[Any]) -> Any:
-        """Show a profile, unless told otherwise."""
+        """Return a profile by default."""
         self.asked.append(request)
         return self.answer
 
     @asynccontextmanager
     async def stream(self, request: AgentMonitor) -> AsyncIterator[Pieces]:
-        """Show one piece."""
+        """Yield one chunk."""
         self.asked.append(request)
 
         async def pieces() -> AsyncIterator[bytes | None]:
@@ -321,14 +321,14 @@ class Link:
         yield pieces()
 
 
-async def test_a_server_knows_which_nodes_are_connected() -> None:
+async def test_server_tracks_connected_nodes() -> None:
     """rpc-18, rpc-30, client-node-10"""
     found = await region(2)
     link, older = Link(7.0), Link(5.0)
     await found.agents[1].agent.ask(register(1), link)
     await found.agents[1].agent.ask(beat(1), older)
     await found.ask(register(2))
-    await found.agents[1].agent.ask(beat(2), link)  # it stays the first one's
+    await found.agents[1].agent.ask(beat(2), link)  # the connection still belongs to the first node
     question = StatusHasNodeConn(region="global", node_id=uuid(1))
     reply = await found.ask(question, at=2)
     assert (reply.connected, reply.established) == (True, 7.0)
@@ -342,7 +342,7 @@ async def test_a_server_knows_which_nodes_are_connected() -> None:
     assert not (await found.ask(question, at=2)).connected
 
 
-async def test_a_rejected_or_forwarded_call_connects_no_client() -> None:
+async def test_rejected_or_forwarded_call_connects_no_client() -> None:
     """client-node-10"""
     found = await region()
     link = Link(7.0)

@@ -1,4 +1,4 @@
-"""What operators ask about Raft and autopilot, and tell them."""
+"""Operator requests for Raft and autopilot."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ from tests.nomad.request_support import ADDRESSES, Region, region
 STRANGER = RaftPeer("old", Address("127.0.61.9", 4647), is_voter=False)
 
 
-async def test_the_raft_configuration_is_shown_with_what_gossip_knows() -> None:
+async def test_raft_configuration_includes_member_information() -> None:
     found = await region(2)
     found.rafts[0].configuration += (STRANGER,)
     reply = await found.ask(OperatorRaftGetConfiguration(region="global"), at=2)
@@ -44,7 +44,7 @@ async def test_the_raft_configuration_is_shown_with_what_gossip_knows() -> None:
     assert reply.index == 0
 
 
-async def test_an_empty_configuration_is_none() -> None:
+async def test_empty_raft_configuration_is_treated_as_missing() -> None:
     world = AgentWorld()
     lonely = Region(world, [world.start(server(1))], [], [])
     request = OperatorRaftGetConfiguration(region="global", stale=True)
@@ -69,7 +69,7 @@ async def test_peers_are_removed_by_id_or_address() -> None:
     )
 
 
-async def test_leadership_is_handed_over() -> None:
+async def test_leadership_is_transferred() -> None:
     found = await region(2)
     for request in (
         OperatorTransferLeadershipToPeer(region="global"),
@@ -86,7 +86,7 @@ async def test_leadership_is_handed_over() -> None:
     assert await found.refusal(request) == 'id "x" was not found in the Raft configuration'
 
 
-async def test_autopilot_is_told_and_asked() -> None:
+async def test_autopilot_configuration_is_set_and_read() -> None:
     found = await region()
     get = OperatorAutopilotGetConfiguration(region="global")
     assert await found.refusal(get) == "autopilot config not initialized yet"
@@ -104,7 +104,7 @@ async def test_autopilot_is_told_and_asked() -> None:
     assert (config.min_quorum, config.create_index, config.modify_index) == (3, 1, 4)
 
 
-async def test_health_is_known_where_all_servers_speak_raft_3() -> None:
+async def test_health_requires_raft_protocol_3_on_all_servers() -> None:
     """status-9"""
     old = await region()
     request = OperatorServerHealth(region="global")
@@ -115,7 +115,7 @@ async def test_health_is_known_where_all_servers_speak_raft_3() -> None:
     assert await new.ask(request) == health
 
 
-async def test_status_is_what_raft_says() -> None:
+async def test_status_reflects_raft_state() -> None:
     """status-1, status-2, rpc-15, rpc-16"""
     found = await region(2)
     assert await found.ask(StatusLeader(), at=2) == "127.0.61.1:4647"
@@ -126,13 +126,13 @@ async def test_status_is_what_raft_says() -> None:
     assert (stats.last_contact, stats.last_index) == ("20ms", 5)
 
 
-def test_a_leader_never_heard_is_said_so() -> None:
+def test_last_contact_is_never_without_leader_contact() -> None:
     raft = LoneRaft.at(ADDRESSES[0])
     raft.status = RaftStatus()
     assert raft_stats_of(raft.status).last_contact == "never"
 
 
-async def test_the_statistics_tell_of_raft() -> None:
+async def test_agent_stats_include_raft() -> None:
     """self-16"""
     found = await region(2)
     stats = found.agents[1].agent.describe_self()["stats"]
@@ -178,7 +178,7 @@ RECORDED_KEYS = {
 }
 
 
-async def test_a_server_answers_every_operation_but_the_streams() -> None:
+async def test_server_handles_every_non_streaming_operation() -> None:
     agent = (await region(1)).agents[0].agent
     refusals = []
     for kind in set(OPERATIONS) - {AgentMonitor, EventStream}:

@@ -1,4 +1,4 @@
-"""Which members are Nomad servers, and the tables that are kept of them."""
+"""Recognizing Nomad servers among members, and the server tables."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ def member(
     return Member(name, ip, 4648, tags, Status.ALIVE, bytes((1, 5, 2, 2, 5, 4)))
 
 
-def test_a_server_is_read_from_its_tags() -> None:
+def test_server_is_parsed_from_tags() -> None:
     """region-10"""
     server = parse_server(member())
     assert server is not None
@@ -54,7 +54,7 @@ def test_a_server_is_read_from_its_tags() -> None:
 
 
 @pytest.mark.parametrize("key", ["port", "vsn", "build", "role"])
-def test_a_member_without_a_required_tag_is_no_server(key: str) -> None:
+def test_member_without_required_tag_is_not_a_server(key: str) -> None:
     """region-11"""
     assert parse_server(member({k: v for k, v in TAGS.items() if k != key})) is None
 
@@ -73,17 +73,17 @@ def test_a_member_without_a_required_tag_is_no_server(key: str) -> None:
         {"build": "1..0"},
     ],
 )
-def test_a_member_with_a_wrong_tag_is_no_server(wrong: dict[str, str]) -> None:
+def test_member_with_invalid_tag_is_not_a_server(wrong: dict[str, str]) -> None:
     """region-11"""
     assert parse_server(member({**TAGS, **wrong})) is None
 
 
 @pytest.mark.parametrize("build", ["1.0.4", "0.8.0-dev", "v1.2", "1.0.0-beta.1+ent", "2"])
-def test_builds_are_versions_in_all_their_forms(build: str) -> None:
+def test_build_tag_accepts_all_version_formats(build: str) -> None:
     assert parse_server(member({**TAGS, "build": build})) is not None
 
 
-def test_tags_that_may_be_wrong_fall_back() -> None:
+def test_invalid_optional_tags_use_defaults() -> None:
     server = parse_server(member({**TAGS, "mvn": "x", "rpc_addr": "nonsense", "bootstrap": ""}))
     assert server is not None
     assert server.minor_version == 0
@@ -96,18 +96,18 @@ def test_tags_that_may_be_wrong_fall_back() -> None:
     st.dictionaries(st.sampled_from([*TAGS, "expect", "mvn", "id"]), st.text(max_size=30)),
     st.binary(max_size=17),
 )
-def test_no_tags_of_a_peer_raise(tags: dict[str, str], ip: bytes) -> None:
+def test_arbitrary_tags_never_raise(tags: dict[str, str], ip: bytes) -> None:
     parse_server(member({**TAGS, **tags}, ip=ip))
 
 
-def test_one_stranger_is_enough_to_refuse_a_pool() -> None:
+def test_one_non_server_member_rejects_pool_merge() -> None:
     """join-10"""
     stranger = member({"role": "web"}, name="web-1")
     assert ServersOnly().refuse([member()]) == ""
     assert ServersOnly().refuse([member(), stranger]) == "member 'web-1' is not a server"
 
 
-def test_servers_stand_under_their_region_until_they_leave_or_fail() -> None:
+def test_servers_are_listed_by_region_until_they_leave_or_fail() -> None:
     """region-1, region-2"""
     tables = ServerTables("aws")
     near, far = member(), member({**TAGS, "region": "gcp"}, "s2.gcp", b"\x7f\0\0\2")
@@ -121,7 +121,7 @@ def test_servers_stand_under_their_region_until_they_leave_or_fail() -> None:
     assert (tables.regions, dict(tables.local_peers)) == ([], {})
 
 
-def test_a_server_that_comes_back_elsewhere_replaces_its_entry() -> None:
+def test_server_with_new_address_replaces_its_entry() -> None:
     """region-22"""
     tables = ServerTables("aws")
     tables.apply(MemberJoined(member()))
@@ -130,7 +130,7 @@ def test_a_server_that_comes_back_elsewhere_replaces_its_entry() -> None:
     assert len(tables.peers["aws"]) == 1
 
 
-def test_a_server_that_changes_its_region_leaves_the_old_one() -> None:
+def test_server_that_changes_its_region_leaves_the_old_one() -> None:
     tables = ServerTables("aws")
     tables.apply(MemberJoined(member()))
     tables.apply(MemberJoined(member({**TAGS, "region": "gcp"})))
@@ -138,7 +138,7 @@ def test_a_server_that_changes_its_region_leaves_the_old_one() -> None:
     assert dict(tables.local_peers) == {}
 
 
-def test_an_address_is_foreign_while_only_other_regions_use_it() -> None:
+def test_address_is_foreign_while_only_other_regions_use_it() -> None:
     tables = ServerTables("aws")
     tables.apply(MemberJoined(member({**TAGS, "region": "gcp"}, "s1.gcp")))
     assert tables.foreign == {Address("127.0.0.1", 10_000)}
@@ -146,7 +146,7 @@ def test_an_address_is_foreign_while_only_other_regions_use_it() -> None:
     assert tables.foreign == frozenset()
 
 
-def test_strangers_updates_and_reaping_change_no_table() -> None:
+def test_non_servers_updates_and_reaps_do_not_change_tables() -> None:
     tables = ServerTables("aws")
     stranger = member({"role": "web"}, name="web-1")
     assert tables.apply(MemberJoined(stranger)) == NonServerSeen("web-1")
@@ -158,7 +158,7 @@ def test_strangers_updates_and_reaping_change_no_table() -> None:
     assert tables.peers["aws"]["s1.aws"].datacenter == "east-aws"
 
 
-def test_a_server_that_changes_its_region_changes_tables() -> None:
+def test_server_that_changes_its_region_changes_tables() -> None:
     tables = ServerTables("global")
     own, other = ({**TAGS, "region": each} for each in ("global", "global.swimnomad"))
     tables.apply(MemberJoined(member(other)))

@@ -1,4 +1,4 @@
-"""Profiles as files and as text, read by Go's own tool where there is one."""
+"""Binary and text profiles, checked with `go tool pprof` if it is installed."""
 
 from __future__ import annotations
 
@@ -43,19 +43,19 @@ def test_go_reads_functions_times_and_duration(tmp_path: Path) -> None:
 
 
 @pytest.mark.needs("go")
-def test_go_reads_the_text_of_a_count(tmp_path: Path) -> None:
+def test_go_reads_text_count_profile(tmp_path: Path) -> None:
     tasks = Samples((("goroutine", "count"),), {(WORK, MAIN): (3,)}, ("goroutine", "count"))
     (tmp_path / "goroutine").write_text(samples_text("goroutine", tasks))
     assert "accounting for 3, 100% of 3 total" in pprof_top(tmp_path / "goroutine")
 
 
-def test_the_file_is_the_same_each_time() -> None:
+def test_profile_file_is_deterministic() -> None:
     assert encode_samples(CPU) == encode_samples(CPU)
     empty = Samples((("mutex", "count"),), {}, ("mutex", "count"))
     assert gzip.decompress(encode_samples(empty)).endswith(b"2\x002\x05mutex2\x05count2\x06python")
 
 
-def test_text_begins_with_the_heaviest() -> None:
+def test_text_profile_lists_largest_sample_first() -> None:
     kinds = (("inuse_objects", "count"), ("inuse_space", "bytes"))
     heap = Samples(kinds, {(MAIN,): (9, 90), (WORK, MAIN): (1, 1000)}, ("space", "bytes"))
     assert samples_text("heap", heap) == (

@@ -38,7 +38,7 @@ def test_only_an_up_to_date_voter_is_ready(changes: dict[str, object], problem: 
 
 
 @pytest.mark.live
-def test_a_nonvoter_is_healthy_but_not_ready() -> None:
+def test_nonvoter_is_healthy_but_not_ready() -> None:
     def s1_bootstraps(config: AgentConfig) -> AgentConfig:
         is_first = config.name == "s1"
         server = msgspec.structs.replace(

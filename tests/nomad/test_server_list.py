@@ -21,7 +21,7 @@ from tests.agent_world import SimServices
 A, B, C = (Address(f"10.0.0.{number}", 4647) for number in (1, 2, 3))
 
 
-def test_the_same_set_changes_nothing() -> None:
+def test_setting_same_servers_keeps_order() -> None:
     """servers-12, client-node-13"""
     servers = ServerList([A, B, C], random.Random("order"))
     order = servers.in_order
@@ -32,7 +32,7 @@ def test_the_same_set_changes_nothing() -> None:
     assert sorted(servers.in_order) == [A, B]
 
 
-def test_only_the_first_moves_when_it_fails() -> None:
+def test_only_first_server_is_rotated_on_failure() -> None:
     """client-node-13"""
     servers = ServerList([A, B, C], random.Random("order"))
     first, second, third = servers.in_order
@@ -43,12 +43,12 @@ def test_only_the_first_moves_when_it_fails() -> None:
     ServerList([], random.Random("order")).note_failure(first)
 
 
-def test_clients_with_one_list_ask_different_servers() -> None:
+def test_clients_with_same_list_use_different_servers() -> None:
     many = (ServerList([A, B, C], random.Random(f"client {number}")) for number in range(50))
     assert {servers.in_order[0] for servers in many} == {A, B, C}
 
 
-def test_an_order_counts_only_for_the_set_it_was_made_of() -> None:
+def test_order_for_outdated_server_set_is_ignored() -> None:
     servers = ServerList([A, B], random.Random("order"))
     order = servers.candidates()
     servers.replace([A, B, C])
@@ -57,7 +57,7 @@ def test_an_order_counts_only_for_the_set_it_was_made_of() -> None:
     assert servers.in_order == before
 
 
-def test_a_list_has_an_end() -> None:
+def test_server_list_is_bounded() -> None:
     addresses = [Address("10.0.0.1", port) for port in range(1, SERVERS_MAX + 10)]
     assert len(ServerList(addresses, random.Random("order")).in_order) == SERVERS_MAX
 
@@ -76,7 +76,7 @@ def test_a_list_has_an_end() -> None:
         ("[::1]:99", ("::1", 99)),
     ],
 )
-def test_addresses_are_taken_apart(text: str, found: tuple[str, int]) -> None:
+def test_addresses_are_parsed(text: str, found: tuple[str, int]) -> None:
     assert split_server(text) == found
 
 
@@ -90,14 +90,14 @@ def test_addresses_are_taken_apart(text: str, found: tuple[str, int]) -> None:
         ("[::1]9", "address [::1]9: missing port in address"),
     ],
 )
-def test_what_is_no_address_is_told_so(text: str, words: str) -> None:
+def test_invalid_address_is_rejected(text: str, words: str) -> None:
     with pytest.raises(BadAddress) as caught:
         split_server(text)
     assert str(caught.value) == words
 
 
 class Answers:
-    """A `Remote` that answers as it was told to, and notes whom it asked."""
+    """A `Remote` that returns scripted responses and records the servers called."""
 
     def __init__(self, answers: dict[Address, list[str]]) -> None:
         self._answers = answers
@@ -121,7 +121,7 @@ def client_of(answers: dict[Address, list[str]]) -> tuple[KnownServers, Answers,
     return KnownServers([str(server) for server in answers], "global", services), remote, services
 
 
-async def test_servers_that_cannot_be_reached_are_each_tried_once() -> None:
+async def test_unreachable_servers_are_each_tried_once() -> None:
     known, remote, services = client_of({A: [GONE], B: [GONE], C: [GONE]})
     with pytest.raises(OperationError, match="failed to get conn"):
         await known.ask(StatusLeader())
@@ -129,14 +129,14 @@ async def test_servers_that_cannot_be_reached_are_each_tried_once() -> None:
     assert not services.slept
 
 
-async def test_the_next_one_answers_and_stays_first() -> None:
+async def test_failover_server_stays_first() -> None:
     known, remote, _ = client_of({A: [GONE], B: ["yes"], C: [GONE]})
     for _ in range(3):
         assert await known.ask(StatusLeader()) == "yes"
     assert remote.asked[-2:] == [B, B]
 
 
-async def test_a_region_without_a_leader_is_asked_again_for_a_while() -> None:
+async def test_no_leader_error_is_retried_until_timeout() -> None:
     words = "rpc error: No cluster leader"
     known, remote, services = client_of({A: [words], B: [words, words, "yes"]})
     assert await known.ask(StatusLeader()) == "yes"
@@ -147,21 +147,21 @@ async def test_a_region_without_a_leader_is_asked_again_for_a_while() -> None:
     with pytest.raises(OperationError, match="No cluster leader"):
         await known.ask(StatusLeader())
     assert 5.0 <= sum(services.slept) <= 5.3125
-    # What waits for a change may be held that much longer.
+    # A blocking query extends the deadline by its wait time.
     known, remote, services = client_of({A: [words]})
     with pytest.raises(OperationError, match="No cluster leader"):
         await known.ask(StatusLeader(min_index=1, wait=10.0))
     assert sum(services.slept) >= 15.0
 
 
-async def test_a_read_whose_connection_broke_is_asked_again() -> None:
+async def test_read_is_retried_after_broken_connection() -> None:
     for words in (CONNECTION_LOST, "rpc error: stream closed", "rpc error: session shutdown"):
         known, _, services = client_of({A: [words, "yes"]})
         assert await known.ask(StatusLeader()) == "yes"
         assert len(services.slept) == 1
 
 
-async def test_any_other_answer_is_one() -> None:
+async def test_other_errors_are_not_retried() -> None:
     known, _, services = client_of({A: ["rpc error: Permission denied"], B: ["yes"]})
     failures = 0
     for _ in range(3):
@@ -169,11 +169,11 @@ async def test_any_other_answer_is_one() -> None:
             await known.ask(StatusLeader())
         except OperationError:
             failures += 1
-    assert failures <= 1  # the one who refused went to the end
+    assert failures <= 1  # the failing server was moved to the end
     assert not services.slept
 
 
-async def test_without_servers_nobody_is_asked() -> None:
+async def test_no_request_is_sent_without_servers() -> None:
     known, remote, _ = client_of({})
     with pytest.raises(RequestFailed, match="no servers"):
         await known.ask(StatusPing())
@@ -181,7 +181,7 @@ async def test_without_servers_nobody_is_asked() -> None:
     assert not remote.asked
 
 
-async def test_rebalancing_puts_one_first_that_answers() -> None:
+async def test_rebalancing_puts_responsive_server_first() -> None:
     """client-node-14"""
     known, remote, _ = client_of({A: [GONE], B: ["yes"], C: [GONE]})
     await known.rebalance()

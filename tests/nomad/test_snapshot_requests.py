@@ -1,4 +1,4 @@
-"""Backups of a region: who makes them, who may have them, and what a restore leaves."""
+"""Snapshot save and restore requests, and their permissions."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ SAVE = OperatorSnapshotSave(region="global")
 RESTORE = OperatorSnapshotRestore(region="global")
 
 
-async def test_a_backup_brings_the_state_back() -> None:
+async def test_snapshot_restores_state() -> None:
     found = await region(2)
     apply(found.state, RegisterNode(node(1)))
     saved = await found.ask(SAVE, at=2)
@@ -35,9 +35,11 @@ async def test_a_backup_brings_the_state_back() -> None:
     ]
 
 
-async def test_a_stale_backup_needs_no_leader() -> None:
+async def test_stale_snapshot_needs_no_leader() -> None:
     found = await region(2)
-    await found.ask(msgspec.structs.replace(SAVE, stale=True), at=2)  # it learns how far it is
+    await found.ask(
+        msgspec.structs.replace(SAVE, stale=True), at=2
+    )  # lets the server confirm that it has caught up
     found.world.kill(found.agents[0])
     found.rafts[1].leader = None
     saved = await found.ask(msgspec.structs.replace(SAVE, stale=True), at=2)
@@ -45,7 +47,7 @@ async def test_a_stale_backup_needs_no_leader() -> None:
     assert await found.refusal(SAVE, at=2) == "No cluster leader"
 
 
-async def test_what_cannot_be_restored_changes_nothing() -> None:
+async def test_invalid_snapshot_changes_nothing() -> None:
     found = await region()
     apply(found.state, RegisterNode(node(1)))
     before = found.state.snapshot()
@@ -60,6 +62,6 @@ async def test_what_cannot_be_restored_changes_nothing() -> None:
 
 
 @pytest.mark.parametrize("request_", [SAVE, RESTORE])
-async def test_only_a_management_token_will_do(request_: OperatorSnapshotSave) -> None:
+async def test_snapshots_require_management_token(request_: OperatorSnapshotSave) -> None:
     found = await region(enforced=True, acl_enabled=True)
     assert await found.refusal(request_) == "Permission denied"

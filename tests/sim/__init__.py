@@ -1,1 +1,1 @@
-"""Tests of sim."""
+"""Tests of the simulator."""

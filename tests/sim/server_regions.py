@@ -1,4 +1,4 @@
-"""A simulated region of servers with Raft, watched, and ways to write to it and wait for it."""
+"""A simulated Raft region with invariant checks, and helpers to write to it and wait for it."""
 
 from __future__ import annotations
 
@@ -18,12 +18,12 @@ from swimnomad.sim.servers.settings import RaftSettings
 from swimnomad.sim.world import World
 
 LEADER_SECONDS = 20.0
-"""Within this a region has a leader that is ready, if its servers are well."""
+"""Time within which a healthy region has a ready leader."""
 PATIENCE = 3.0
 
 
 def write_of(name: str) -> Command:
-    """A write that can be found again by its name."""
+    """Return a write command that is identified by its name."""
     return UpsertPolicies((Policy(name=name, rules='node { policy = "read" }'),))
 
 
@@ -31,8 +31,8 @@ class Region:
     """Servers `node-1` … of one region.
 
     Attributes:
-        violations: Broken invariants, as (invariant, node, expected, found).
-        events: What Raft announced, as (time, node, event).
+        violations: Invariant violations, as (invariant, node, expected, found).
+        events: Raft events, as (time, node, event).
     """
 
     def __init__(
@@ -73,7 +73,7 @@ class Region:
         return [server for server in found if server is not None]
 
     def find_leader(self, other_than: str = "") -> SimServer | None:
-        """Who is ready to lead, in the newest term."""
+        """Return the ready leader with the highest term, if any."""
         ready = [one for one in self.running() if one.is_ready and one.name != other_than]
         return max(ready, key=lambda one: one.term, default=None)
 
@@ -88,13 +88,13 @@ class Region:
         return [one for one in self.running() if one is not leader]
 
     def write(self, server: SimServer, name: str, patience: float = PATIENCE) -> list[Any]:
-        """Begin a write; the outcome will be in the list."""
+        """Start a write and return a list that will receive its outcome."""
         outcomes: list[Any] = []
         server.propose(write_of(name), patience, outcomes.append)
         return outcomes
 
     def written(self, name: str) -> int:
-        """Write at the leader, and wait until that is done; the index."""
+        """Write on the leader, wait for completion and return the index."""
         outcomes = self.write(self.leader(), name)
         self.run_until(lambda: outcomes)
         (outcome,) = outcomes
@@ -106,7 +106,7 @@ class Region:
         self.cluster.restart(name, same_data=same_data, new_address=new_address, join=others)
 
     def agree(self) -> bool:
-        """Whether all that run have applied the same, as far as anybody has."""
+        """Return whether all running servers have applied the same entries."""
         servers = self.running()
         return (
             len({one.applied_index for one in servers}) == 1
@@ -114,13 +114,13 @@ class Region:
         )
 
     def peers(self, server: SimServer) -> set[str]:
-        """Names of the nodes that take part."""
+        """Return the names of the Raft peers."""
         hosts = {self.cluster.host(name).address.host: name for name in self.cluster.specs}
         return {hosts.get(peer.address.host, str(peer.address)) for peer in server.configuration}
 
 
 def refusal(outcomes: list[Any]) -> OperationError:
-    """The only outcome, which is none."""
+    """Return the single outcome, which must be an error."""
     (outcome,) = outcomes
     assert isinstance(outcome, OperationError), outcome
     return outcome

@@ -1,9 +1,9 @@
-"""Random schedules for simulated servers: everything that can befall them, drawn from a seed.
+"""Seeded random fault schedules for simulated Raft servers.
 
     python -m tests.sim.server_schedules FIRST COUNT
 
-runs many of them in one process, with the invariants of Raft checked after each step, and prints
-what happened. A failure names the seed; `run_schedule(seed)` repeats it.
+runs many schedules in one process, checks the Raft invariants after each step and prints
+statistics. A failure names the seed; `run_schedule(seed)` repeats it.
 """
 
 from __future__ import annotations
@@ -43,29 +43,29 @@ SETTINGS = RaftSettings(
         "apply_entries_max": 5,
     },
 )
-"""Quick elections and small limits, so that a short run meets all of them."""
+"""Fast elections and small limits, so that a short run reaches every limit."""
 CONVERGENCE_SECONDS = 90.0
-"""Longest until all agree once faults stop: the leader compares its peers with gossip each 60 s."""
+"""Convergence limit after faults end; the leader reconciles its peers every 60 s."""
 LOOK_INTERVAL = 0.1
 WAKE_TIME = 1.0
-"""Seconds after which a leader that slept has heard that it was replaced."""
+"""Seconds for a resumed leader to learn that it was replaced."""
 SERVERS_MAX = 7
 PATIENCE = (0.1, 0.3, 1.0, 3.0)
 WAIT_MAX = max(PATIENCE) + DEADLINE_GRACE
-"""Seconds after which whoever wrote has been told the outcome."""
+"""Seconds within which every write returns an outcome."""
 
 
 class Broken(AssertionError):
-    """An invariant does not hold; its name, and the violation."""
+    """An invariant violation, with the invariant's name and the details."""
 
 
 class Schedule:
-    """One run: a region, and a hand that does things to it.
+    """One run of random actions against a region.
 
     Args:
-        seed: Determines the run.
-        sabotage: Breaks each node that is made.
-        wanted: The invariant that ends the run if it is broken; None: any.
+        seed: Random seed.
+        sabotage: Plants a bug in each new node.
+        wanted: The invariant whose violation ends the run; None for any.
     """
 
     def __init__(
@@ -77,7 +77,7 @@ class Schedule:
         self.wanted = wanted
         self.rng = random.Random(f"{seed}/schedule")
         size = self.rng.choice((1, 2, 3, 3, 3, 4, 5, 5))
-        # Drawn elsewhere, so that the rest of a schedule does not depend on it.
+        # A separate generator keeps the rest of the schedule independent of this choice.
         protocol = random.Random(f"{seed}/protocol").choice((2, 3))
         settings = msgspec.structs.replace(SETTINGS, protocol=protocol)
         self.region = Region(size, str(seed), settings, sabotage=sabotage)
@@ -120,14 +120,14 @@ class Schedule:
         }
 
     def run(self, actions: int = 50) -> None:
-        """Do things for a while, then let everything heal, and see that all agree."""
+        """Run random actions, heal all faults and check that the servers converge."""
         self.region.run(self.rng.choice((0.1, 1.0, 3.0)))
         choices, weights = list(self.actions), list(self.actions.values())
         for _ in range(actions):
             (action,) = self.rng.choices(choices, weights)
             self.counts[action.__name__[1:]] += 1
             action()
-            # Mostly short: things should happen while others are on their way.
+            # Mostly short, so that actions overlap.
             self.region.run(self.rng.choice((0.002, 0.02, 0.1, 0.1, 0.4, 1.0)))
             self._check()
         self.finish()
@@ -138,7 +138,7 @@ class Schedule:
                 raise Broken(violation[0], violation)
 
     def finish(self) -> None:
-        """All is well from now on."""
+        """Heal all faults and check the final state."""
         region = self.region
         self._recover()
         region.run(WAKE_TIME)
@@ -153,7 +153,7 @@ class Schedule:
         leader = region.leader()
         assert leader.applied_index >= index
         invariants.check_end(leader.name, leader.applied_index)
-        for name, (outcome,) in self.outcomes.items():  # told once, each
+        for name, (outcome,) in self.outcomes.items():  # each write has exactly one outcome
             if isinstance(outcome, Written):
                 assert leader.state.policy(name) is not None, f"{name} was acknowledged and is lost"
             elif isinstance(outcome, OperationError) and not outcome.may_have_happened:
@@ -188,7 +188,7 @@ class Schedule:
         self.damaged.clear()
 
     def _is_out(self, address: str) -> bool:
-        """Whether a server takes part no longer; if it does, somebody sees to that."""
+        """Return whether a server is no longer a peer; if it still is, request its removal."""
         leader = self.region.find_leader()
         if leader is None:
             return False
@@ -214,7 +214,7 @@ class Schedule:
             and region.agree()
         )
 
-    # --- what can happen --------------------------------------------------------------------------
+    # --- actions ----------------------------------------------------------------------------------
 
     def _some(self) -> SimServer | None:
         servers = self.region.running()
@@ -267,7 +267,7 @@ class Schedule:
             self.world.partition([source], [target], one_way=True)
 
     def _isolate_leader(self) -> None:
-        """Alone or with one other; it may still hear, or be heard."""
+        """Partition the leader, alone or with one follower, possibly in one direction only."""
         if leader := self._leading():
             names = [name for name in self.cluster.specs if name != leader.name]
             some = self.rng.sample(names, self.rng.choice((0, 0, 1)) if len(names) > 1 else 0)
@@ -311,10 +311,10 @@ class Schedule:
             self._boot(name)
 
     def _lose_one(self) -> SimServer | None:
-        """A follower that may be lost for good, as it was known; at most one in a run.
+        """Pick a follower to lose permanently, at most once per run.
 
-        Raft gets over that if all others come back and nobody else is taken out by hand; otherwise
-        a region may be left without a quorum, here as anywhere.
+        Raft recovers only if all other servers return and none is removed manually; otherwise the
+        region can lose its quorum.
         """
         leader = self.region.find_leader()
         if (
@@ -391,7 +391,7 @@ class Schedule:
             leader.core.transfer_leadership(None, 1.0, lambda _: None)
 
     def _remove(self) -> None:
-        """By hand, although it is alive: the leader takes it in again when it compares."""
+        """Remove a live peer manually; the leader adds it back when it reconciles."""
         leader = self._leading()
         if leader is not None and not self.is_one_lost:
             self.is_one_removed = True
@@ -408,15 +408,16 @@ class Schedule:
             self.cluster.command(by.name, lambda number: ForceLeave(number, member, False))
 
     def _announce(self) -> None:
-        """A stranger tells of servers that do not exist."""
+        """Gossip forged members for servers that do not exist."""
         if server := self._some():
             to = self.cluster.host(server.name).address
             self.stranger.announce(to, "global", self.rng.randint(1, 4))
 
     def _start(self) -> None:
-        """As configured, a later server joins a region that has a leader.
+        """Start an additional server once the region has a leader.
 
-        Who joins earlier may be in the first configuration of one server and not in another's.
+        A server that joined earlier could be in some servers' initial configuration but not in
+        others'.
         """
         number = len(self.cluster.specs) + 1
         if number <= SERVERS_MAX and self.region.find_leader():
@@ -425,14 +426,14 @@ class Schedule:
 
 
 def run_schedule(seed: object) -> Schedule:
-    """Run one schedule; raises what it finds."""
+    """Run one schedule, raising on a violation."""
     schedule = Schedule(seed)
     schedule.run()
     return schedule
 
 
 def run_many(first: int, count: int) -> Counter[str]:
-    """Run schedules one after the other; what they did in all."""
+    """Run consecutive schedules and return their total counts."""
     counts: Counter[str] = Counter()
     for seed in range(first, first + count):
         try:

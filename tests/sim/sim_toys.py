@@ -1,4 +1,4 @@
-"""Toy cores for the tests of the simulator: one that does as told, one that gossips a little."""
+"""Toy cores for simulator tests: a scripted one and a minimal gossiper."""
 
 from __future__ import annotations
 
@@ -26,19 +26,19 @@ class Tick(Timer, frozen=True):
 
 
 class Noted(Event, frozen=True):
-    """Something a toy announces."""
+    """An event that a toy emits."""
 
     text: str
 
 
 class Command(Value, frozen=True):
-    """Makes a toy ask for effects at once."""
+    """An input that makes a toy return the given effects."""
 
     effects: tuple[Any, ...]
 
 
 class Toy:
-    """Keeps every input with its time; answers by its table of reactions."""
+    """A core that records each input with its time and responds with scripted reactions."""
 
     def __init__(self, reactions: dict[type, Reaction] | None = None) -> None:
         self.seen: list[tuple[float, Value]] = []
@@ -52,16 +52,16 @@ class Toy:
         return reaction(incoming, now) if reaction else []
 
     def inputs(self, *kinds: type) -> list[Value]:
-        """What came in so far, of these classes alone if any are named."""
+        """Return the inputs so far, optionally filtered by class."""
         return [one for _, one in self.seen if not kinds or isinstance(one, kinds)]
 
     def times(self, *kinds: type) -> list[float]:
-        """When it came in."""
+        """Return the arrival times of the inputs."""
         return [now for now, one in self.seen if isinstance(one, kinds)]
 
 
 class Gossiper:
-    """Sends a random byte to a random peer at random times; the journal shows every draw."""
+    """A core that sends random bytes to random peers at random times, visible in the journal."""
 
     def __init__(self, rng: random.Random, peers: list[Address]) -> None:
         self._rng, self._peers = rng, peers
@@ -92,5 +92,5 @@ def two_hosts(
 
 
 def outbound(number: int) -> Stream:
-    """Name of a stream that a toy dials."""
+    """Return the ID of a toy's outbound stream."""
     return Stream(False, number)

@@ -1,6 +1,6 @@
-"""One rule of the core is wrong in each of these runs, and the invariants tell what it broke.
+"""Each run plants one bug in the core and checks that an invariant detects it.
 
-`test_invariants.py` puts broken states into healthy cores; here healthy worlds meet broken rules.
+`test_invariants.py` instead injects invalid state into correct cores.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ Life = Callable[[World, SimCluster], None]
 
 
 def live(change: dict[str, object], life: Life) -> list[str]:
-    """The invariants that four nodes with changed settings break in such a life."""
+    """Run a scenario on four nodes with the given settings; return the violated invariants."""
 
     def make(spec: NodeSpec, rng: random.Random) -> GossipCore:
         settings = {**profile_settings(PROFILE), "name": spec.member_name, **change}
@@ -54,18 +54,18 @@ def live(change: dict[str, object], life: Life) -> list[str]:
     return list(dict.fromkeys(one.invariant for one in invariants.violations))
 
 
-# --- rules that are wrong
+# --- planted bugs ---------------------------------------------------------------------------------
 
 
-def hears_no_answer(monkeypatch: pytest.MonkeyPatch) -> dict[str, object]:
-    """Every probe fails, and the accused do not defend themselves."""
+def fails_every_probe(monkeypatch: pytest.MonkeyPatch) -> dict[str, object]:
+    """Make every probe fail and disable refutation."""
     monkeypatch.setattr(Prober, "on_ack", lambda self, *_: None)
     monkeypatch.setattr(Claims, "_refute", lambda self, *_: None)
     return {"stream_pings": False}
 
 
-def forgets_arrivals(monkeypatch: pytest.MonkeyPatch) -> dict[str, object]:
-    """Serf never hears of one of the nodes."""
+def drops_join_event(monkeypatch: pytest.MonkeyPatch) -> dict[str, object]:
+    """Hide one node's join from Serf."""
     right = SerfMembership.on_node_joined
 
     def wrong(self: SerfMembership, node: NodeView, now: float) -> list[object]:
@@ -77,7 +77,7 @@ def forgets_arrivals(monkeypatch: pytest.MonkeyPatch) -> dict[str, object]:
 
 
 def follows_every_clock(monkeypatch: pytest.MonkeyPatch) -> dict[str, object]:
-    """A clock takes over whatever time it sees."""
+    """Make a Lamport clock adopt any time that it witnesses."""
 
     def wrong(self: LamportClock, ltime: int) -> None:
         self._time = ltime + 1
@@ -101,8 +101,8 @@ def files_nobody(monkeypatch: pytest.MonkeyPatch) -> dict[str, object]:
     return {}
 
 
-def defends_itself_with_nothing(monkeypatch: pytest.MonkeyPatch) -> dict[str, object]:
-    """Whoever is accused a second time claims to be alive at incarnation 0."""
+def refutes_with_incarnation_zero(monkeypatch: pytest.MonkeyPatch) -> dict[str, object]:
+    """Refute a second suspicion with incarnation 0."""
     right = Claims._refute
 
     def wrong(self: Claims, accused: int, claim: str, accuser: str, source: Address) -> None:
@@ -117,11 +117,11 @@ def defends_itself_with_nothing(monkeypatch: pytest.MonkeyPatch) -> dict[str, ob
 
 
 def as_upstream(monkeypatch: pytest.MonkeyPatch) -> dict[str, object]:
-    """An alive from a new address counts about who has left, however old it is."""
+    """Accept an alive message from a new address for a left member, however stale."""
     return {"compat": "upstream"}
 
 
-# --- lives that show it
+# --- scenarios that expose them -------------------------------------------------------------------
 
 
 def peace(world: World, cluster: SimCluster) -> None:
@@ -143,7 +143,7 @@ def strangers(world: World, cluster: SimCluster) -> None:
     world.run_for(5.0)
 
 
-def a_death(world: World, cluster: SimCluster) -> None:
+def death_scenario(world: World, cluster: SimCluster) -> None:
     cluster.kill("node-4")
     world.run_for(60.0)
 
@@ -156,7 +156,7 @@ def two_pauses(world: World, cluster: SimCluster) -> None:
         world.run_for(20.0)
 
 
-def a_move(world: World, cluster: SimCluster) -> None:
+def move_scenario(world: World, cluster: SimCluster) -> None:
     cluster.command("node-4", Leave)
     world.run_for(10.0)
     cluster.stop("node-4")
@@ -167,16 +167,16 @@ def a_move(world: World, cluster: SimCluster) -> None:
 @pytest.mark.parametrize(
     ("change", "life", "broken"),
     [
-        (hears_no_answer, peace, "false-death"),
-        (forgets_arrivals, peace, "agreement"),
+        (fails_every_probe, peace, "false-death"),
+        (drops_join_event, peace, "agreement"),
         (follows_every_clock, events, "lamport"),
         (never_refuses_an_intent, strangers, "limits"),
-        (files_nobody, a_death, "side-lists"),
-        (defends_itself_with_nothing, two_pauses, "incarnation"),
-        (as_upstream, a_move, "revival"),
+        (files_nobody, death_scenario, "side-lists"),
+        (refutes_with_incarnation_zero, two_pauses, "incarnation"),
+        (as_upstream, move_scenario, "revival"),
     ],
 )
-def test_a_broken_rule_is_noticed_by_its_invariant_and_a_right_one_is_not(
+def test_invariant_detects_planted_bug_and_passes_without_it(
     change: Change, life: Life, broken: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     assert live({}, life) == []

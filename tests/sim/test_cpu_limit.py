@@ -1,4 +1,4 @@
-"""Processes with a small share of a processor: quick while it lasts, then late, in turns."""
+"""CPU limits: a process runs at full speed until its quota is used, then is throttled."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ def quiet_world(seed: int = 1) -> World:
     return world
 
 
-def test_what_fits_into_the_quota_is_done_at_once() -> None:
+def test_work_within_quota_runs_immediately() -> None:
     world = quiet_world()
     a, _, b, toy = two_hosts(world)
     b.limit_cpu(0.5, PERIOD)
@@ -33,14 +33,14 @@ def test_what_fits_into_the_quota_is_done_at_once() -> None:
     assert toy.times(TimerFired) == [3 + WAKE]
 
 
-def test_what_does_not_fit_waits_for_later_periods() -> None:
+def test_work_beyond_quota_waits_for_later_periods() -> None:
     world = quiet_world()
     a, _, b, toy = two_hosts(world)
     b.limit_cpu(QUOTA, PERIOD)
     a.give(Command((SendDatagram(b.address, b"x"),) * 1000))
     world.run_until(20)
     read = len(toy.inputs(DatagramReceived))
-    # Fewer than reading alone would allow, since garbage is collected, too.
+    # Garbage collection also uses part of the quota.
     assert 50 < read < 21 * QUOTA / READ
     world.run_until(40)
     assert 1.5 * read < len(toy.inputs(DatagramReceived)) < 2.5 * read
@@ -61,7 +61,7 @@ def test_timers_and_streams_do_not_wait_for_all_datagrams() -> None:
     assert 5 <= toy.times(TimerFired)[0] < 5 + PERIOD * (2 + 5 * COLLECTION / QUOTA)
 
 
-def test_sending_costs_time_as_well() -> None:
+def test_sending_uses_cpu_time() -> None:
     world = quiet_world()
     sender = Toy({TimerFired: lambda _, __: [SendDatagram(a.address, b"x")] * 10})
     a, _, b, _ = two_hosts(world, second=sender)
@@ -72,7 +72,7 @@ def test_sending_costs_time_as_well() -> None:
     assert second - first >= 10 * SEND
 
 
-def test_a_pause_holds_what_waits_and_feeding_ends_the_limit() -> None:
+def test_pause_holds_queued_work_and_feed_removes_limit() -> None:
     world = quiet_world()
     a, _, b, toy = two_hosts(world)
     b.limit_cpu(QUOTA, PERIOD)
@@ -90,7 +90,7 @@ def test_a_pause_holds_what_waits_and_feeding_ends_the_limit() -> None:
     assert not b.is_starved
 
 
-def test_the_same_seed_gives_the_same_moments() -> None:
+def test_same_seed_gives_same_timing() -> None:
     found = []
     for _ in range(2):
         world = quiet_world()
@@ -102,7 +102,7 @@ def test_the_same_seed_gives_the_same_moments() -> None:
     assert found[0] == found[1]
 
 
-def test_what_does_not_run_cannot_be_limited() -> None:
+def test_stopped_process_cannot_be_limited() -> None:
     world = quiet_world()
     _, _, b, _ = two_hosts(world)
     b.kill()

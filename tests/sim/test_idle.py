@@ -1,4 +1,4 @@
-"""A jump leaves each node where it would be if it had run all the time."""
+"""Skipping idle time leaves each node in the same state as running through it."""
 
 from __future__ import annotations
 

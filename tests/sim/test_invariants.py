@@ -1,4 +1,4 @@
-"""Each invariant catches what breaks it, holds over healthy runs, and watching changes nothing."""
+"""Invariants detect violations, pass on healthy runs and do not affect the simulation."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ BOUND = convergence_bound(NODES, PROFILE).total
 
 
 class PlainCore:
-    """A Serf node with settings of the test's choice."""
+    """A Serf node with custom settings."""
 
     def __init__(self, config: SerfConfig, rng: random.Random) -> None:
         self.serf = SerfNode(config, rng)
@@ -64,9 +64,9 @@ class Raiser:
 def pool(
     seed: int = 1, make_core: CoreFactory = nomad_core, journal: Journal | None = None
 ) -> tuple[World, SimCluster, Invariants]:
-    """Three watched nodes that know each other, each of which does something five times a second.
+    """Return three converged, monitored nodes that each handle five inputs per second.
 
-    Nodes at rest would not be looked at within the moments that these tests leave them.
+    Idle nodes would not be checked during these short tests.
     """
     world = World(seed, journal, rests=False)
     invariants = Invariants(world, lambda nodes: convergence_bound(nodes, PROFILE).total)
@@ -95,15 +95,15 @@ def set_state(cluster: SimCluster, observer: str, subject: str, state: NodeState
 
 
 def only(invariants: Invariants) -> Violation:
-    """The one violation there is; two of them would mean that a row counts what another does."""
+    """Return the single violation; a second one would mean that two invariants overlap."""
     assert len(invariants.violations) == 1, [str(one) for one in invariants.violations]
     return invariants.violations[0]
 
 
-# --- each invariant catches what breaks it --------------------------------------------------------
+# --- violations -----------------------------------------------------------------------------------
 
 
-def test_an_incarnation_that_falls_is_reported_with_time_node_and_both_numbers() -> None:
+def test_decreasing_incarnation_is_reported_with_time_node_and_values() -> None:
     world, cluster, invariants = pool()
     entry_of(cluster, "node-1", "node-2").incarnation = 7
     world.run_for(0.3)
@@ -118,7 +118,7 @@ def test_an_incarnation_that_falls_is_reported_with_time_node_and_both_numbers()
     assert "incarnation at node-1" in str(found)
 
 
-def test_the_own_incarnation_of_a_node_is_watched_too() -> None:
+def test_own_incarnation_is_also_checked() -> None:
     world, cluster, invariants = pool()
     serf_of(cluster, "node-1").swim.own.incarnation = 4
     world.run_for(0.3)
@@ -129,7 +129,7 @@ def test_the_own_incarnation_of_a_node_is_watched_too() -> None:
 
 @pytest.mark.parametrize("gone", [NodeState.DEAD, NodeState.LEFT])
 @pytest.mark.parametrize("back", [NodeState.ALIVE, NodeState.SUSPECT])
-def test_a_member_revived_without_a_higher_incarnation_is_reported(
+def test_member_revived_without_a_higher_incarnation_is_reported(
     gone: NodeState, back: NodeState
 ) -> None:
     world, cluster, invariants = pool()
@@ -141,7 +141,7 @@ def test_a_member_revived_without_a_higher_incarnation_is_reported(
     assert (only(invariants).invariant, only(invariants).node) == ("revival", "node-1")
 
 
-def test_a_revival_by_a_lower_incarnation_counts_as_revival() -> None:
+def test_revival_with_lower_incarnation_is_reported_as_revival() -> None:
     world, cluster, invariants = pool()
     cluster.kill("node-3")
     entry_of(cluster, "node-1", "node-3").incarnation = 9
@@ -153,7 +153,7 @@ def test_a_revival_by_a_lower_incarnation_counts_as_revival() -> None:
     assert only(invariants).invariant == "revival"
 
 
-def test_a_suspect_that_recovers_without_a_higher_incarnation_is_reported() -> None:
+def test_suspect_that_recovers_without_a_higher_incarnation_is_reported() -> None:
     world, cluster, invariants = pool()
     set_state(cluster, "node-1", "node-2", NodeState.SUSPECT)
     world.run_for(0.15)
@@ -162,7 +162,7 @@ def test_a_suspect_that_recovers_without_a_higher_incarnation_is_reported() -> N
     assert only(invariants).invariant == "worsening"
 
 
-def test_a_higher_incarnation_brings_a_member_back_without_a_word() -> None:
+def test_revival_with_higher_incarnation_is_allowed() -> None:
     world, cluster, invariants = pool()
     cluster.kill("node-3")
     set_state(cluster, "node-1", "node-3", NodeState.DEAD)
@@ -173,7 +173,7 @@ def test_a_higher_incarnation_brings_a_member_back_without_a_word() -> None:
     assert invariants.violations == []
 
 
-def test_a_member_that_was_forgotten_may_come_at_any_incarnation() -> None:
+def test_reaped_member_may_return_with_any_incarnation() -> None:
     world, cluster, invariants = pool()
     entry_of(cluster, "node-1", "node-3").incarnation = 9
     cluster.kill("node-3")
@@ -187,7 +187,7 @@ def test_a_member_that_was_forgotten_may_come_at_any_incarnation() -> None:
     assert invariants.violations == []
 
 
-def test_a_lamport_clock_that_goes_back_is_reported() -> None:
+def test_decreasing_lamport_clock_is_reported() -> None:
     world, cluster, invariants = pool()
     clock = serf_of(cluster, "node-2")._context.clocks.member
     clock._time -= 1
@@ -195,7 +195,7 @@ def test_a_lamport_clock_that_goes_back_is_reported() -> None:
     assert (only(invariants).invariant, only(invariants).node) == ("lamport", "node-2")
 
 
-def test_a_present_member_in_a_side_list_is_reported() -> None:
+def test_live_member_in_failed_or_left_list_is_reported() -> None:
     world, cluster, invariants = pool()
     serf_of(cluster, "node-1")._context.table._left["node-2.global"] = None
     world.run_for(0.3)
@@ -203,7 +203,7 @@ def test_a_present_member_in_a_side_list_is_reported() -> None:
     assert "node-2.global (alive)" in only(invariants).found
 
 
-def test_a_member_in_both_side_lists_is_reported() -> None:
+def test_member_in_both_failed_and_left_lists_is_reported() -> None:
     world, cluster, invariants = pool()
     cluster.kill("node-3")
     world.run_for(40.0)
@@ -214,7 +214,7 @@ def test_a_member_in_both_side_lists_is_reported() -> None:
     assert only(invariants).invariant == "side-lists"
 
 
-def test_a_failed_member_that_is_in_no_side_list_is_reported() -> None:
+def test_failed_member_missing_from_failed_list_is_reported() -> None:
     world, cluster, invariants = pool()
     cluster.kill("node-3")
     world.run_for(40.0)
@@ -223,14 +223,14 @@ def test_a_failed_member_that_is_in_no_side_list_is_reported() -> None:
     assert only(invariants).invariant == "side-lists"
 
 
-def test_a_queue_beyond_its_limit_is_reported() -> None:
+def test_queue_beyond_its_limit_is_reported() -> None:
     def small(spec: NodeSpec, rng: random.Random) -> GossipCore:
         swim = SwimConfig(name=spec.member_name, broadcasts_max=8, gossip_nodes=0)
         return PlainCore(SerfConfig(swim=swim), rng)
 
     world, cluster, invariants = pool(make_core=small)
     queue = serf_of(cluster, "node-1")._context.queues.events
-    queue._items_max = 100  # The mutation: a queue that does not heed its setting.
+    queue._items_max = 100  # Planted bug: the queue ignores its configured limit.
     for number in range(9):
         queue.queue(b"x" * (number + 1))
     world.run_for(1.5)
@@ -265,9 +265,7 @@ def overfill_streams(serf: SerfNode) -> None:
         (overfill_streams, "at most 8 inbound streams"),
     ],
 )
-def test_every_kind_of_limit_is_looked_at(
-    overfill: Callable[[SerfNode], None], expected: str
-) -> None:
+def test_every_limit_is_checked(overfill: Callable[[SerfNode], None], expected: str) -> None:
     def small(spec: NodeSpec, rng: random.Random) -> GossipCore:
         swim = SwimConfig(name=spec.member_name, streams_max=8, inflight_push_pulls_max=8)
         return PlainCore(SerfConfig(swim=swim, intents_max=8, event_buffer_bytes_max=64), rng)
@@ -279,7 +277,7 @@ def test_every_kind_of_limit_is_looked_at(
     assert invariants.violations[0].expected == expected
 
 
-def test_a_core_that_raises_is_reported_and_given_nothing_more() -> None:
+def test_core_that_raises_is_reported_and_gets_no_more_input() -> None:
     cores: list[Raiser] = []
 
     def make(spec: NodeSpec, rng: random.Random) -> GossipCore:
@@ -297,7 +295,7 @@ def test_a_core_that_raises_is_reported_and_given_nothing_more() -> None:
 
 
 @pytest.mark.parametrize("incoming", [DatagramReceived, TimerFired])
-def test_a_refusal_of_what_is_no_command_counts_as_raising(incoming: type) -> None:
+def test_rejecting_a_non_command_input_counts_as_exception(incoming: type) -> None:
     cores: list[Raiser] = []
 
     def make(spec: NodeSpec, rng: random.Random) -> GossipCore:
@@ -310,7 +308,7 @@ def test_a_refusal_of_what_is_no_command_counts_as_raising(incoming: type) -> No
     assert only(invariants).invariant == "raises"
 
 
-def test_a_refused_command_is_the_callers_fault() -> None:
+def test_rejected_command_is_not_a_violation() -> None:
     world, cluster, invariants = pool()
     host = cluster.host("node-1")
     with pytest.raises(UsageError, match="already started"):
@@ -319,7 +317,7 @@ def test_a_refused_command_is_the_callers_fault() -> None:
     assert invariants.violations == []
 
 
-def test_the_death_of_an_undisturbed_member_is_reported() -> None:
+def test_false_positive_without_fault_is_reported() -> None:
     world, cluster, invariants = pool()
     world.run_for(BOUND + 1.0)
     set_state(cluster, "node-1", "node-3", NodeState.DEAD)
@@ -335,7 +333,7 @@ def pause(world: World, host: Host) -> None:
 
 
 def lose_at_another(world: World, host: Host) -> None:
-    """A rule in the table of a node disturbs those it is about, and itself."""
+    """Add packet loss at another node, which affects both it and the targeted peers."""
     world.set_fault("node-1", "lossy", LinkFault(hosts=(host.address.host,), loss=0.5))
     world.run_for(0.3)
     world.clear_faults("node-1")
@@ -354,7 +352,7 @@ def lossy_link(world: World, host: Host) -> None:
 
 
 def starve_another(world: World, host: Host) -> None:
-    """A process that reads late loses the refutations of those it suspects."""
+    """Starve another node, so that it misses refutations from the members it suspects."""
     world.hosts["node-1"].starve(Latency("constant", 0.01))
     world.run_for(0.3)
     world.hosts["node-1"].feed()
@@ -370,7 +368,7 @@ FAULTS = [pause, lose_at_another, lose_everywhere, lossy_link, starve_another, s
 
 
 @pytest.mark.parametrize("fault", FAULTS)
-def test_a_fault_excuses_the_death_of_those_it_touches_for_the_grace(
+def test_affected_nodes_may_be_marked_failed_during_fault_and_grace_period(
     fault: Callable[[World, Host], None],
 ) -> None:
     world, cluster, invariants = pool()
@@ -380,14 +378,14 @@ def test_a_fault_excuses_the_death_of_those_it_touches_for_the_grace(
     set_state(cluster, "node-1", "node-3", NodeState.DEAD)
     world.run_for(0.3)
     assert invariants.violations == []
-    # Afterwards the same is not excused any more.
+    # After the grace period, the same event is a violation.
     world.run_for(10.0)
     set_state(cluster, "node-2", "node-3", NodeState.DEAD)
     world.run_for(0.3)
     assert "false-death" in [one.invariant for one in invariants.violations]
 
 
-def test_a_fault_between_two_nodes_excuses_no_death_of_a_third() -> None:
+def test_fault_between_two_nodes_does_not_exempt_a_third() -> None:
     world, cluster, invariants = pool()
     world.run_for(BOUND + 1.0)
     hosts = (cluster.host("node-2").address.host,)
@@ -398,7 +396,7 @@ def test_a_fault_between_two_nodes_excuses_no_death_of_a_third() -> None:
     assert only(invariants).invariant == "false-death"
 
 
-def test_a_second_node_of_a_name_excuses_both_while_it_runs_and_for_the_grace() -> None:
+def test_name_conflict_exempts_both_nodes_until_grace_period_ends() -> None:
     def of_one_name(spec: NodeSpec, rng: random.Random) -> GossipCore:
         name = "node-3" if spec.name == "twin" else spec.name
         return nomad_core(NodeSpec(name, profile=PROFILE), rng)
@@ -414,7 +412,7 @@ def test_a_second_node_of_a_name_excuses_both_while_it_runs_and_for_the_grace() 
     assert invariants.violations == []
 
 
-def test_the_pause_of_a_node_excuses_no_death_of_another() -> None:
+def test_pause_does_not_exempt_other_nodes() -> None:
     world, cluster, invariants = pool()
     world.run_for(BOUND + 1.0)
     pause(world, cluster.host("node-1"))
@@ -423,7 +421,7 @@ def test_the_pause_of_a_node_excuses_no_death_of_another() -> None:
     assert only(invariants).invariant == "false-death"
 
 
-def test_who_is_said_to_be_disturbed_is_excused() -> None:
+def test_node_marked_as_disturbed_is_exempt() -> None:
     world, cluster, invariants = pool()
     world.run_for(BOUND + 1.0)
     invariants.disturb(["node-3"])
@@ -432,9 +430,9 @@ def test_who_is_said_to_be_disturbed_is_excused() -> None:
     assert invariants.violations == []
 
 
-def test_a_pool_that_does_not_agree_when_the_bound_is_over_is_reported() -> None:
+def test_pool_not_converged_by_deadline_is_reported() -> None:
     world, cluster, invariants = pool()
-    # The mutation: Serf has forgotten whom the gossip layer still knows.
+    # Planted bug: Serf loses a member that SWIM still has.
     serf_of(cluster, "node-2")._context.table.erase("node-3.global")
     world.run_until(BOUND)
     assert invariants.violations == []
@@ -443,7 +441,7 @@ def test_a_pool_that_does_not_agree_when_the_bound_is_over_is_reported() -> None
     assert only(invariants).found == "node-2 sees node-3 as unknown"
 
 
-def test_agreement_may_be_given_more_time_than_a_death_is_excused() -> None:
+def test_convergence_deadline_may_exceed_grace_period() -> None:
     world = World(1)
     invariants = Invariants(world, lambda nodes: 10.0, lambda nodes: 30.0)
     cluster = SimCluster(world, invariants.watch(nomad_core))
@@ -457,7 +455,7 @@ def test_agreement_may_be_given_more_time_than_a_death_is_excused() -> None:
     assert "within 30.0 s" in only(invariants).expected
 
 
-def test_a_dead_node_that_is_held_for_alive_is_a_disagreement() -> None:
+def test_dead_node_listed_as_alive_is_a_disagreement() -> None:
     _world, cluster, invariants = pool()
     cluster.kill("node-3")
     assert list(invariants.disagreements()) == [
@@ -466,7 +464,7 @@ def test_a_dead_node_that_is_held_for_alive_is_a_disagreement() -> None:
     ]
 
 
-def test_nodes_that_cannot_find_each_other_need_not_agree() -> None:
+def test_mutually_unreachable_nodes_need_not_agree() -> None:
     world, cluster, invariants = pool()
     cluster.start(NodeSpec("stranger", profile=PROFILE))
     world.run_for(BOUND + 2.0)
@@ -476,7 +474,7 @@ def test_nodes_that_cannot_find_each_other_need_not_agree() -> None:
 
 
 def labelled_pool(labels: dict[str, str]) -> tuple[World, SimCluster, Invariants]:
-    """As `pool`, with the labels of nodes; who boots again has the label that it has here then."""
+    """Like `pool`, with a label per node that is looked up again on restart."""
 
     def make(spec: NodeSpec, rng: random.Random) -> GossipCore:
         label = labels.get(spec.name, "")
@@ -487,7 +485,7 @@ def labelled_pool(labels: dict[str, str]) -> tuple[World, SimCluster, Invariants
 
 
 def move_to_another_label() -> tuple[World, SimCluster, Invariants]:
-    """node-3 is back at its address, with another label than the two that knew it."""
+    """Restart node-3 at the same address with a different label from its two peers."""
     labels: dict[str, str] = {}
     world, cluster, invariants = labelled_pool(labels)
     cluster.kill("node-3")
@@ -499,14 +497,14 @@ def move_to_another_label() -> tuple[World, SimCluster, Invariants]:
 def test_nodes_of_different_labels_need_not_agree() -> None:
     world, cluster, invariants = move_to_another_label()
     world.run_for(BOUND + 5.0)
-    # It is held for failed, at the address where it is.
+    # It is still listed as failed at its current address.
     assert serf_of(cluster, "node-1")._context.table.failed == ("node-3.global",)
     assert serf_of(cluster, "node-3").swim.live_count == 1
     assert list(invariants.disagreements()) == []
     assert invariants.violations == []
 
 
-def test_a_node_of_another_label_that_is_held_for_alive_is_a_disagreement() -> None:
+def test_node_of_another_label_listed_as_alive_is_a_disagreement() -> None:
     _world, _cluster, invariants = move_to_another_label()
     assert list(invariants.disagreements()) == [
         "node-1 sees node-3 as alive, but it has a different label",
@@ -514,7 +512,7 @@ def test_a_node_of_another_label_that_is_held_for_alive_is_a_disagreement() -> N
     ]
 
 
-def test_nodes_of_one_label_that_do_not_agree_are_reported_beside_those_of_another() -> None:
+def test_disagreement_within_one_label_is_reported_in_mixed_pool() -> None:
     world, cluster, invariants = move_to_another_label()
     world.run_for(BOUND - 5.0)
     serf_of(cluster, "node-1")._context.table.erase("node-2.global")
@@ -522,7 +520,7 @@ def test_nodes_of_one_label_that_do_not_agree_are_reported_beside_those_of_anoth
     assert only(invariants).found == "node-1 sees node-2 as unknown"
 
 
-def test_whoever_declares_a_node_of_another_label_dead_is_right() -> None:
+def test_marking_node_of_another_label_failed_is_allowed() -> None:
     world, cluster, invariants = move_to_another_label()
     world.run_for(BOUND + 5.0)
     invariants.on_death("node-1", "node-3.global")
@@ -543,8 +541,8 @@ def test_violations_beyond_the_limit_are_not_kept() -> None:
 # --- healthy runs ---------------------------------------------------------------------------------
 
 
-def live_through(world: World, cluster: SimCluster) -> None:
-    """Every kind of disturbance, with time to recover."""
+def apply_all_faults(world: World, cluster: SimCluster) -> None:
+    """Apply every type of fault, with time to recover after each."""
     cluster.kill("node-3")
     world.run_for(30.0)
     cluster.restart("node-3", same_data=True, new_address=True, join=["node-1"])
@@ -570,14 +568,14 @@ def live_through(world: World, cluster: SimCluster) -> None:
 
 
 @pytest.mark.parametrize("seed", range(4))
-def test_a_healthy_program_keeps_every_promise_through_a_hard_life(seed: int) -> None:
+def test_correct_core_keeps_all_invariants_under_faults(seed: int) -> None:
     world, cluster, invariants = pool(seed)
-    live_through(world, cluster)
+    apply_all_faults(world, cluster)
     assert [str(one) for one in invariants.violations] == []
     assert list(invariants.disagreements()) == []
 
 
-def test_watching_changes_nothing_of_a_run() -> None:
+def test_invariant_checks_do_not_change_journal() -> None:
     def digest(watch: bool) -> str:
         journal = Journal(5)
         world = World(5, journal)
@@ -586,7 +584,7 @@ def test_watching_changes_nothing_of_a_run() -> None:
             make_core = Invariants(world, lambda nodes: BOUND).watch(nomad_core)
         cluster = SimCluster(world, make_core)
         cluster.build({"global": NODES}, PROFILE)
-        live_through(world, cluster)
+        apply_all_faults(world, cluster)
         return journal.sha256()
 
     assert digest(watch=True) == digest(watch=False)

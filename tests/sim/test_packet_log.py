@@ -1,4 +1,4 @@
-"""The log of a simulation's last packets."""
+"""The log of a simulation's most recent packets."""
 
 import pytest
 
@@ -22,20 +22,20 @@ def numbers(packets):
     return [packet[0] for packet in packets]
 
 
-def test_packets_are_taken_by_time_and_by_either_end_and_only_once(log):
+def test_packets_are_selected_by_time_and_endpoint_without_duplicates(log):
     note(log, (A, B), (B, C), (C, A), (A, C), (A, B))
     assert numbers(log.take(1, 3, {A})) == [2, 3]
     assert numbers(log.take(0, 9, {C})) == [1]
     assert numbers(log.between(1, 3)) == [1, 2, 3]
 
 
-def test_packets_keep_their_numbers_when_older_ones_are_forgotten(log):
+def test_packet_numbers_are_stable_after_eviction(log):
     note(log, (A, B), (A, B), (A, B))
     log.forget(2)
     assert log.between(0, 9) == [(2, 2, A, B, b"2", 2.1, "datagram")]
 
 
-def test_the_last_correction_counts_and_only_for_its_packet(log):
+def test_last_correction_applies_only_to_its_packet(log):
     note(log, (A, B), (A, B), (A, B), (A, B))
     log.forget(1)
     for number, arrived in ((0, 7.0), (1, 1.5), (1, None), (2, 2.7), (4, 7.0)):

@@ -1,4 +1,4 @@
-"""Virtual time: the order of what happens, in Python and in C."""
+"""Event ordering in the Python and C schedulers."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ def schedule(request):
     return (Schedule if request.param == "python" else NativeSchedule)()
 
 
-def test_what_is_due_first_happens_first_and_ties_in_the_order_of_asking(schedule) -> None:
+def test_actions_run_in_time_order_and_ties_in_insertion_order(schedule) -> None:
     done = list[str]()
     for time, name in ((2.0, "c"), (1.0, "a"), (2.0, "d"), (1.0, "b"), (0.5, "first")):
         schedule.at(time, done.append, name)
@@ -29,13 +29,13 @@ def test_what_is_due_first_happens_first_and_ties_in_the_order_of_asking(schedul
 
 def test_actions_are_never_compared_with_each_other(schedule) -> None:
     done = list[object]()
-    for thing in ({}, object(), None):  # none of which can be ordered
+    for thing in ({}, object(), None):  # these objects are not orderable
         schedule.at(1.0, done.append, thing)
     schedule.run_until(1.0)
     assert len(done) == 3
 
 
-def test_a_time_that_has_passed_means_now_but_after_what_is_due_now(schedule) -> None:
+def test_past_action_runs_now_after_those_already_due(schedule) -> None:
     done = list[str]()
 
     def late() -> None:
@@ -48,7 +48,7 @@ def test_a_time_that_has_passed_means_now_but_after_what_is_due_now(schedule) ->
     assert done == ["late", "due anyway", "asked for while it happened"]
 
 
-def test_the_moment_itself_belongs_to_what_is_run_and_a_step_is_one_action(schedule) -> None:
+def test_run_includes_end_time_and_step_runs_one_action(schedule) -> None:
     done = list[str]()
     schedule.at(1.0, done.append, "on time")
     schedule.at(1.5, done.append, "later")
@@ -59,7 +59,7 @@ def test_the_moment_itself_belongs_to_what_is_run_and_a_step_is_one_action(sched
     assert (schedule.now, schedule.next_time(), schedule.step()) == (1.5, None, False)
 
 
-def test_timers_fire_among_all_else_in_the_order_of_their_times(schedule) -> None:
+def test_timers_and_actions_interleave_in_time_order(schedule) -> None:
     done = list[object]()
     timers = schedule.timers(lambda setting: done.append(setting.timer))
     for number, time in enumerate((1.0, 3.0, 1.0, 2.0)):
@@ -69,7 +69,7 @@ def test_timers_fire_among_all_else_in_the_order_of_their_times(schedule) -> Non
     assert done == [Alarm(0), 0, Alarm(2), 2, Alarm(3), 3, Alarm(1), 1]
 
 
-def test_timers_that_were_cancelled_or_set_anew_take_no_turn(schedule) -> None:
+def test_cancelled_or_reset_timers_do_not_take_a_step(schedule) -> None:
     done = list[SetTimer]()
     timers = schedule.timers(done.append)
     timers.set(SetTimer(Alarm(1), 0.25), 0.25)
@@ -83,7 +83,7 @@ def test_timers_that_were_cancelled_or_set_anew_take_no_turn(schedule) -> None:
     assert (done, schedule.executed) == ([SetTimer(Alarm(3), 100)], 1)
 
 
-def test_an_action_that_raises_is_over_and_the_rest_stays(schedule) -> None:
+def test_raising_action_is_removed_and_others_remain(schedule) -> None:
     done = list[str]()
     schedule.at(1.0, int, "no number")
     schedule.at(2.0, done.append, "later")
@@ -94,7 +94,7 @@ def test_an_action_that_raises_is_over_and_the_rest_stays(schedule) -> None:
     assert done == ["later"]
 
 
-def test_what_waits_in_a_schedule_is_collected_with_it(schedule) -> None:
+def test_pending_actions_are_garbage_collected_with_schedule(schedule) -> None:
     toy = Toy()
     toy.schedule = type(schedule)()
     toy.timers = toy.schedule.timers(toy.inputs)
@@ -106,8 +106,8 @@ def test_what_waits_in_a_schedule_is_collected_with_it(schedule) -> None:
     assert gone() is None
 
 
-def story(schedule):
-    """All that happens if actions and timers do something random, with many ties."""
+def event_trace(schedule):
+    """Return the event trace of random actions and timers with many ties."""
     rng, told = random.Random(1), []
 
     def act(what):
@@ -132,5 +132,5 @@ def story(schedule):
 
 
 @pytest.mark.needs("compiler")
-def test_schedules_in_c_and_in_python_do_the_same() -> None:
-    assert story(NativeSchedule()) == story(Schedule())
+def test_c_and_python_schedules_are_equivalent() -> None:
+    assert event_trace(NativeSchedule()) == event_trace(Schedule())

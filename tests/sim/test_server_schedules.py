@@ -1,4 +1,4 @@
-"""Random schedules keep every invariant of Raft, and each meets servers that break it."""
+"""Random schedules keep every Raft invariant, and each invariant detects a planted bug."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from tests.sim.server_schedules import Broken, Schedule, run_many, run_schedule
 
 CHUNK = 25
 SEEDS_TRIED = 60
-"""How many schedules a broken server may get through unnoticed."""
+"""Maximum number of schedules to try before a planted bug must be detected."""
 
 BROKEN: dict[str, tuple[Callable[[RaftNode], None], int]] = {
     "election-safety": (sabotage.lets_its_term_fall, 2),
@@ -28,7 +28,7 @@ BROKEN: dict[str, tuple[Callable[[RaftNode], None], int]] = {
     "acknowledged-write": (sabotage.reports_before_the_commit, 0),
     "certainly-not": (sabotage.calls_the_unknown_certain, 0),
 }
-"""Invariant to what breaks it, and from which seed on to look for that."""
+"""Invariant -> the planted bug that violates it, and the first seed to try."""
 
 
 @pytest.mark.parametrize("first", [0, CHUNK, 2 * CHUNK, 3 * CHUNK])
@@ -40,7 +40,7 @@ def test_random_schedules_keep_every_invariant(first: int) -> None:
     assert counts["terms with a leader"] > 2 * CHUNK
 
 
-def test_the_same_seed_gives_the_same_run() -> None:
+def test_same_seed_gives_the_same_run() -> None:
     def history(seed: int) -> object:
         schedule = run_schedule(seed)
         return schedule.world.now, schedule.counts, [str(e) for e in schedule.region.events]
@@ -50,7 +50,7 @@ def test_the_same_seed_gives_the_same_run() -> None:
 
 
 @pytest.mark.parametrize("invariant", BROKEN)
-def test_a_broken_server_is_noticed(invariant: str) -> None:
+def test_planted_raft_bug_is_detected(invariant: str) -> None:
     broken, first = BROKEN[invariant]
     for seed in range(first, first + SEEDS_TRIED):
         try:
@@ -58,12 +58,12 @@ def test_a_broken_server_is_noticed(invariant: str) -> None:
         except Broken:
             return
         except AssertionError:
-            pass  # it broke something else first, as a gap in the log, or never agreed
+            pass  # another assertion failed first, such as a log gap or no convergence
     pytest.fail("nothing was noticed")
 
 
-def read_at_a_leader_that_slept(broken: Callable[[RaftNode], None] | None) -> Region:
-    """A client asks a leader that slept, and heard nothing of the next one."""
+def read_from_resumed_leader(broken: Callable[[RaftNode], None] | None) -> Region:
+    """Read from a resumed leader that has not yet heard of its successor."""
     region = Region(3, sabotage=broken)
     old = region.leader()
     region.cluster.host(old.name).pause()
@@ -82,12 +82,12 @@ def read_at_a_leader_that_slept(broken: Callable[[RaftNode], None] | None) -> Re
     return region
 
 
-def test_a_read_at_a_leader_that_slept_is_not_served_from_what_it_has() -> None:
-    assert not read_at_a_leader_that_slept(None).violations
-    violations = read_at_a_leader_that_slept(sabotage.reads_without_asking).violations
+def test_resumed_leader_does_not_serve_stale_read() -> None:
+    assert not read_from_resumed_leader(None).violations
+    violations = read_from_resumed_leader(sabotage.reads_without_asking).violations
     assert violations[0][0] == "fresh-reads"
 
 
-def test_every_invariant_has_a_server_that_breaks_it() -> None:
+def test_every_invariant_has_a_planted_bug() -> None:
     assert {*BROKEN, "fresh-reads"} == set(RAFT_INVARIANTS)
     assert set(RAFT_INVARIANTS) <= set(INVARIANTS)

@@ -1,4 +1,4 @@
-"""A machine's own clock, alone and under a core with timers."""
+"""Per-host clocks and their effect on timers."""
 
 from __future__ import annotations
 
@@ -15,13 +15,13 @@ from swimnomad.sim.world import World
 from tests.sim.sim_toys import Alarm, Command, Tick, Toy, two_hosts
 
 
-def test_a_clock_shows_world_time_until_told_otherwise() -> None:
+def test_clock_follows_simulated_time_by_default() -> None:
     clock = Clock()
     assert [clock.own(now) for now in (0.0, 3.5)] == [0.0, 3.5]
     assert clock.world(3.5) == 3.5
 
 
-def test_a_clock_runs_fast_jumps_ahead_and_stands_still() -> None:
+def test_clock_can_run_fast_jump_and_stop() -> None:
     clock = Clock()
     clock.set_rate(2.0, 10.0)
     assert (clock.own(11.0), clock.world(12.0)) == (12.0, 11.0)
@@ -33,7 +33,7 @@ def test_a_clock_runs_fast_jumps_ahead_and_stands_still() -> None:
     assert [clock.own(now) for now in (16.0, 17.0)] == [19.0, 21.0]
 
 
-def test_a_standing_clock_stands_on_when_it_gets_another_rate_or_jumps() -> None:
+def test_stopped_clock_stays_stopped_after_rate_change_or_jump() -> None:
     clock = Clock()
     clock.jump(-10.0, 10.0)
     clock.set_rate(2.0, 15.0)
@@ -42,7 +42,7 @@ def test_a_standing_clock_stands_on_when_it_gets_another_rate_or_jumps() -> None
     assert [clock.own(now) for now in (15.0, 20.0, 21.0)] == [13.0, 13.0, 15.0]
 
 
-def test_a_clock_never_goes_back_whatever_happens_to_it() -> None:
+def test_clock_is_monotonic() -> None:
     rng = random.Random(1)
     clock, now, last = Clock(), 0.0, 0.0
     for _ in range(2000):
@@ -58,7 +58,7 @@ def test_a_clock_never_goes_back_whatever_happens_to_it() -> None:
 
 
 @pytest.mark.parametrize("rate", [0.0, -1.0, 1e9, float("nan")])
-def test_rates_that_no_clock_has_are_refused(rate: float) -> None:
+def test_invalid_clock_rates_are_rejected(rate: float) -> None:
     with pytest.raises(UsageError, match=r"must be 0\.01 to 100"):
         Clock().set_rate(rate, 0.0)
 
@@ -89,7 +89,7 @@ def test_timers_follow_the_clock_and_the_core_sees_its_time() -> None:
     assert toy.times(TimerFired)[2:] == [10.0]
 
 
-def test_a_timer_is_never_early_by_the_clock_whatever_the_rounding() -> None:
+def test_rounding_never_fires_timer_early() -> None:
     def again(_: object, now: float) -> list[SetTimer]:
         return [SetTimer(Tick(), now + 0.1)]
 
@@ -105,7 +105,7 @@ def test_a_timer_is_never_early_by_the_clock_whatever_the_rounding() -> None:
     assert a.clock_time != world.now
 
 
-def test_a_set_rate_ends_the_drift() -> None:
+def test_setting_rate_ends_drift() -> None:
     world = World(1)
     a, _, _, _ = two_hosts(world)
     a.drift_clock(0.5, 1.0)
@@ -117,7 +117,7 @@ def test_a_set_rate_ends_the_drift() -> None:
 
 
 @pytest.mark.parametrize(("deviation", "interval"), [(1.0, 1.0), (-0.1, 1.0), (0.1, 0.0)])
-def test_drifts_that_cannot_be_are_refused(deviation: float, interval: float) -> None:
+def test_invalid_drifts_are_rejected(deviation: float, interval: float) -> None:
     world = World(1)
     a, _, _, _ = two_hosts(world)
     with pytest.raises(UsageError, match=r"drift must be 0 to 0\.9"):

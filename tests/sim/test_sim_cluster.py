@@ -24,11 +24,11 @@ def cluster_of(size: int, seed: int = 1, journal: Journal | None = None) -> SimC
     """A converged cluster of the profile `local`."""
     cluster = SimCluster(World(seed, journal))
     cluster.build({"global": size}, "local")
-    assert cluster.world.run_while(lambda: not everybody_sees(cluster, size), until=30)
+    assert cluster.world.run_while(lambda: not all_nodes_see(cluster, size), until=30)
     return cluster
 
 
-def everybody_sees(cluster: SimCluster, alive: int) -> bool:
+def all_nodes_see(cluster: SimCluster, alive: int) -> bool:
     running = [name for name in cluster.specs if cluster.core(name)]
     return all(statuses(cluster, name).count(Status.ALIVE) == alive for name in running)
 
@@ -72,25 +72,25 @@ def journal_hash(seed: int) -> str:
     return journal.sha256()
 
 
-def test_nodes_that_boot_from_nothing_join_into_one_pool() -> None:
+def test_fresh_nodes_join_one_pool() -> None:
     cluster = cluster_of(5)
     assert list(cluster.specs) == [f"node-{number}" for number in range(1, 6)]
-    assert everybody_sees(cluster, 5)
+    assert all_nodes_see(cluster, 5)
 
 
-def test_names_tell_the_region_where_there_are_several() -> None:
+def test_node_names_include_region_in_multi_region_cluster() -> None:
     assert node_names({"global": 2}) == {"node-1": "global", "node-2": "global"}
     assert node_names({"eu": 1, "us": 2}) == {"eu-1": "eu", "us-1": "us", "us-2": "us"}
 
 
-def test_regions_are_one_pool() -> None:
+def test_regions_share_one_gossip_pool() -> None:
     cluster = SimCluster(World(1))
     cluster.build({"eu": 2, "us": 2}, "local")
-    assert cluster.world.run_while(lambda: not everybody_sees(cluster, 4), until=30)
+    assert cluster.world.run_while(lambda: not all_nodes_see(cluster, 4), until=30)
     assert set(cluster.members("eu-1")) == {"eu-1.eu", "eu-2.eu", "us-1.us", "us-2.us"}
 
 
-def test_a_killed_node_is_seen_as_failed_by_all_others() -> None:
+def test_killed_node_is_seen_as_failed_by_all_others() -> None:
     cluster = cluster_of(5)
     told: list[tuple[str, Event]] = []
     cluster.world.observers.append(lambda _, node, event: told.append((node, event)))
@@ -102,15 +102,15 @@ def test_a_killed_node_is_seen_as_failed_by_all_others() -> None:
     ]
 
 
-def test_a_restarted_node_with_its_data_finds_the_others_by_itself() -> None:
+def test_restarted_node_with_data_rejoins_automatically() -> None:
     cluster = cluster_of(4)
     cluster.kill("node-4")
     cluster.world.run_for(20)
     cluster.restart("node-4", same_data=True, new_address=False, join=())
-    assert cluster.world.run_while(lambda: not everybody_sees(cluster, 4), cluster.world.now + 30)
+    assert cluster.world.run_while(lambda: not all_nodes_see(cluster, 4), cluster.world.now + 30)
 
 
-def test_a_restarted_node_without_data_or_join_stays_alone() -> None:
+def test_restarted_node_without_data_or_join_stays_alone() -> None:
     cluster = cluster_of(3)
     for other in ("node-1", "node-2", "node-3"):
         cluster.kill(other)
@@ -120,7 +120,7 @@ def test_a_restarted_node_without_data_or_join_stays_alone() -> None:
     assert statuses(cluster, "node-3") == statuses(cluster, "node-2") == [Status.ALIVE]
 
 
-def test_a_node_restarted_at_a_new_address_is_refused_while_its_name_is_failed() -> None:
+def test_node_restarted_at_a_new_address_is_refused_while_its_name_is_failed() -> None:
     """As memberlist does with a dead-node reclaim time of 0, which Serf and Nomad run."""
     cluster = cluster_of(4)
     before = cluster.host("node-4").address
@@ -133,24 +133,24 @@ def test_a_node_restarted_at_a_new_address_is_refused_while_its_name_is_failed()
     assert status_of(cluster, "node-1", "node-4") is Status.FAILED
 
 
-def test_a_node_that_left_may_come_back_at_a_new_address() -> None:
+def test_node_that_left_may_come_back_at_a_new_address() -> None:
     cluster = cluster_of(4)
     world = cluster.world
     leave = cluster.command("node-4", Leave)
     assert world.run_while(lambda: cluster.outcome(leave) is None, world.now + 30)
     cluster.stop("node-4")
     cluster.restart("node-4", same_data=False, new_address=True, join=["node-1"])
-    assert world.run_while(lambda: not everybody_sees(cluster, 4), world.now + 20)
+    assert world.run_while(lambda: not all_nodes_see(cluster, 4), world.now + 20)
 
 
-def test_a_node_keeps_trying_to_join_until_somebody_answers() -> None:
+def test_join_is_retried_until_a_peer_responds() -> None:
     cluster = cluster_of(1)
     cluster.kill("node-1")
     cluster.start(NodeSpec("late", profile="local"), join=["node-1"])
     cluster.world.run_for(5)
     assert statuses(cluster, "late") == [Status.ALIVE]
     cluster.restart("node-1", same_data=False, new_address=False, join=())
-    assert cluster.world.run_while(lambda: not everybody_sees(cluster, 2), cluster.world.now + 10)
+    assert cluster.world.run_while(lambda: not all_nodes_see(cluster, 2), cluster.world.now + 10)
 
 
 def test_commands_report_their_outcome_by_operation() -> None:
@@ -180,12 +180,12 @@ def test_force_leave_turns_a_failed_node_into_a_left_one_everywhere() -> None:
     assert status_of(cluster, "node-3", "node-4") is Status.LEFT
 
 
-def test_an_unknown_node_is_refused() -> None:
+def test_unknown_node_is_refused() -> None:
     with pytest.raises(UsageError, match="unknown node 'node-9'"):
         cluster_of(1).host("node-9")
 
 
-def test_real_cores_write_the_same_journal_in_another_process_with_another_hash_seed() -> None:
+def test_journal_is_independent_of_process_and_hash_seed() -> None:
     program = "import test_sim_cluster; print(test_sim_cluster.journal_hash(11))"
     path = str(Path(__file__).parent)
     environment = {**os.environ, "PYTHONHASHSEED": "77", "PYTHONPATH": path}

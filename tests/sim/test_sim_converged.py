@@ -1,4 +1,4 @@
-"""Clusters that begin converged, and nodes that sleep through empty ticks."""
+"""Clusters that start converged, and skipping of empty gossip ticks."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ from swimnomad.sim.world import World
 from tests.sim.sim_toys import Toy
 
 
-def test_bare_gossip_nodes_know_each_other_and_stay_calm() -> None:
+def test_converged_swim_nodes_know_each_other_and_stay_stable() -> None:
     world = World(1)
     told: list[Event] = []
     nodes = swim_nodes(world, 20, probe_timeout=0.3)
@@ -38,7 +38,7 @@ def test_bare_gossip_nodes_know_each_other_and_stay_calm() -> None:
     assert not any(isinstance(event, NodeSuspected) for event in told)
 
 
-def test_a_cluster_of_servers_of_several_regions_knows_itself_and_its_servers() -> None:
+def test_converged_multi_region_cluster_has_all_members_and_servers() -> None:
     cluster = SimCluster(World(1))
     names = cluster.build_converged({"eu": 3, "us": 2}, "local")
     assert names == ["eu-1", "eu-2", "eu-3", "us-1", "us-2"]
@@ -55,7 +55,7 @@ def test_a_cluster_of_servers_of_several_regions_knows_itself_and_its_servers() 
         )
 
 
-def test_a_converged_cluster_notices_what_happens_to_it() -> None:
+def test_converged_cluster_detects_changes() -> None:
     cluster = SimCluster(World(1))
     cluster.build_converged({"global": 8}, "local")
     cluster.kill("node-3")
@@ -71,7 +71,7 @@ def test_a_converged_cluster_notices_what_happens_to_it() -> None:
         assert len(core.servers.local_peers) == 6
 
 
-def test_only_what_has_a_gossip_layer_can_converge() -> None:
+def test_converged_start_requires_gossip_layer() -> None:
     world = World(1)
     with pytest.raises(UsageError, match="Toy has no gossip layer"):
         boot_converged(world, {"a": Toy()})
@@ -79,7 +79,7 @@ def test_only_what_has_a_gossip_layer_can_converge() -> None:
         converge([world.add_host("b")])
 
 
-def test_building_leaves_the_garbage_collector_as_it_was() -> None:
+def test_building_restores_garbage_collector_state() -> None:
     gc.disable()
     try:
         swim_nodes(World(1), 2)
@@ -90,8 +90,8 @@ def test_building_leaves_the_garbage_collector_as_it_was() -> None:
     assert gc.isenabled()
 
 
-def eventful_life(rests: bool, path: Path) -> str:
-    """The journal of a cluster with joins, faults, a pause, events and a leave; no empty ticks."""
+def eventful_run(rests: bool, path: Path) -> str:
+    """Return the journal of a run with joins, faults, events and a leave, without empty ticks."""
     journal = Journal(3, path)
     world = World(3, journal, rests=rests)
     cluster = SimCluster(world)
@@ -126,21 +126,21 @@ def eventful_life(rests: bool, path: Path) -> str:
     return "".join(line for line in lines if not ticks.search(line))
 
 
-def test_sleeping_through_empty_ticks_changes_nothing_but_the_ticks(tmp_path: Path) -> None:
-    """Times, draws and all bytes are the same, also where a fault makes ticks late."""
-    resting = eventful_life(True, tmp_path / "resting")
-    restless = eventful_life(False, tmp_path / "restless")
+def test_skipping_empty_ticks_changes_nothing_else(tmp_path: Path) -> None:
+    """Times, random samples and bytes are identical, even if a fault delays ticks."""
+    resting = eventful_run(True, tmp_path / "resting")
+    restless = eventful_run(False, tmp_path / "restless")
     assert resting.count("\n") > 5000
     assert resting == restless
     sizes = [(tmp_path / name).stat().st_size for name in ("resting", "restless")]
     assert sizes[0] < 0.8 * sizes[1]
 
 
-def test_what_nodes_tell_each_other_in_exchanges_is_what_they_know() -> None:
+def test_cached_push_pull_records_match_member_table() -> None:
     world = World(3)
     nodes = swim_nodes(world, 8, meta=b"tags", push_pull_interval=0.5, gossip_to_the_dead_time=5.0)
     hosts = world.hosts
-    deeds: dict[int, Callable[[], None]] = {
+    actions: dict[int, Callable[[], None]] = {
         2: hosts["node-2"].kill,
         4: lambda: hosts["node-3"].give(UpdateMeta(1, b"other tags")),
         6: hosts["node-4"].pause,
@@ -149,7 +149,7 @@ def test_what_nodes_tell_each_other_in_exchanges_is_what_they_know() -> None:
     }
     written = 0
     for second in range(30):
-        deeds.get(second, lambda: None)()
+        actions.get(second, lambda: None)()
         world.run_for(1.0)
         for table, own in ((node.table, node.own) for node in nodes):
             if table.records is not None:
@@ -161,7 +161,7 @@ def test_what_nodes_tell_each_other_in_exchanges_is_what_they_know() -> None:
     assert len({id(node.table.records) for node in nodes[5:]}) == 1  # shared again
 
 
-def test_a_run_leaves_the_threshold_of_the_garbage_collector_as_it_was() -> None:
+def test_run_restores_garbage_collector_threshold() -> None:
     before, during = gc.get_threshold(), list[tuple[int, int, int]]()
     world = World(1)
     world.schedule.at(1.0, lambda: during.append(gc.get_threshold()))
@@ -170,8 +170,8 @@ def test_a_run_leaves_the_threshold_of_the_garbage_collector_as_it_was() -> None
     assert during[0][0] >= before[0]
 
 
-def test_a_pair_of_servers_takes_a_few_bytes() -> None:
-    def bytes_a_node(size: int) -> float:
+def test_converged_cluster_uses_few_bytes_per_node_pair() -> None:
+    def bytes_per_node(size: int) -> float:
         tracemalloc.start()
         try:
             cluster = SimCluster(World(1))
@@ -180,11 +180,11 @@ def test_a_pair_of_servers_takes_a_few_bytes() -> None:
         finally:
             tracemalloc.stop()
 
-    bytes_a_node(400)  # fills the caches by name and address, whatever ran before
-    assert (bytes_a_node(400) - bytes_a_node(100)) / 300 < 16  # copied tables took over 200
+    bytes_per_node(400)  # warm the name and address caches, so that test order does not matter
+    assert (bytes_per_node(400) - bytes_per_node(100)) / 300 < 16  # copied tables took over 200
 
 
-def test_a_crash_changes_one_entry_of_each_table_and_checksums_follow() -> None:
+def test_crash_changes_one_entry_per_table_and_updates_checksums() -> None:
     cluster, checksums = SimCluster(World(1)), Checksums()
     killed, *others = cluster.build_converged({"global": 20}, "local")
     cluster.kill(killed)

@@ -18,7 +18,7 @@ def constant(seconds: float, loss: float = 0.0) -> Link:
     return Link(Latency("constant", seconds), loss)
 
 
-def test_a_datagram_arrives_after_the_latency_of_the_link() -> None:
+def test_datagram_arrives_after_the_latency_of_the_link() -> None:
     world = World(1)
     world.network.default_link = constant(0.25)
     a, _, b, toy = two_hosts(world)
@@ -32,7 +32,7 @@ def test_a_datagram_arrives_after_the_latency_of_the_link() -> None:
     assert (b.traffic.datagrams_received, b.traffic.datagram_bytes_received) == (1, 5)
 
 
-def test_the_log_tells_apart_what_became_of_equal_datagrams() -> None:
+def test_packet_log_tracks_identical_datagrams_separately() -> None:
     world = World(1)
     world.network.default_link = constant(0.25)
     log = world.network.log = PacketLog()
@@ -63,7 +63,7 @@ def test_links_differ_by_region_and_by_direction() -> None:
     assert at_a.times(DatagramReceived) == [0.3]
 
 
-def test_a_lossy_link_loses_its_share() -> None:
+def test_lossy_link_drops_configured_fraction() -> None:
     world = World(1)
     world.network.default_link = constant(0.01, loss=0.25)
     a, _, b, toy = two_hosts(world)
@@ -74,7 +74,7 @@ def test_a_lossy_link_loses_its_share() -> None:
     assert len(toy.inputs(DatagramReceived)) == 4000 - world.network.datagrams_lost
 
 
-def test_a_datagram_to_nobody_or_to_a_dead_process_is_lost_without_a_word() -> None:
+def test_datagram_to_unknown_address_or_dead_process_is_dropped_silently() -> None:
     world = World(1)
     a, at_a, b, at_b = two_hosts(world)
     b.kill()
@@ -84,7 +84,7 @@ def test_a_datagram_to_nobody_or_to_a_dead_process_is_lost_without_a_word() -> N
     assert at_a.inputs(DatagramReceived) == at_b.inputs(DatagramReceived) == []
 
 
-def test_an_empty_datagram_is_ignored() -> None:
+def test_empty_datagram_is_ignored() -> None:
     world = World(1)
     a, _, b, toy = two_hosts(world)
     a.give(Command((SendDatagram(b.address, b""),)))
@@ -105,7 +105,7 @@ def test_faults_of_sender_and_receiver_both_apply() -> None:
     assert toy.times(DatagramReceived) == [0.75, 0.75]
 
 
-def test_a_fault_on_arrival_sees_the_table_as_it_is_then() -> None:
+def test_inbound_faults_are_evaluated_on_arrival() -> None:
     world = World(1)
     world.network.default_link = constant(0.5)
     a, _, b, toy = two_hosts(world)
@@ -117,7 +117,7 @@ def test_a_fault_on_arrival_sees_the_table_as_it_is_then() -> None:
     assert world.network.datagrams_lost == 1
 
 
-def test_a_two_way_partition_cuts_both_ways_and_healing_ends_it() -> None:
+def test_two_way_partition_blocks_both_directions_until_healed() -> None:
     world = World(1)
     a, at_a, b, at_b = two_hosts(world)
     c = world.add_host("c")
@@ -142,7 +142,7 @@ def test_a_two_way_partition_cuts_both_ways_and_healing_ends_it() -> None:
     assert b"again" in heard(at_b)
 
 
-def test_a_one_way_partition_cuts_one_way() -> None:
+def test_one_way_partition_blocks_one_direction() -> None:
     world = World(1)
     a, at_a, b, at_b = two_hosts(world)
     world.partition(["a"], ["b"], one_way=True)
@@ -153,14 +153,14 @@ def test_a_one_way_partition_cuts_one_way() -> None:
     assert len(at_a.inputs(DatagramReceived)) == 1
 
 
-def test_nobody_can_be_on_both_sides_of_a_partition() -> None:
+def test_node_cannot_be_on_both_sides_of_partition() -> None:
     world = World(1)
     two_hosts(world)
     with pytest.raises(UsageError, match="both sides"):
         world.partition(["a"], ["a", "b"])
 
 
-def test_a_paused_process_gets_what_was_queued_in_a_burst_and_in_order() -> None:
+def test_resumed_process_receives_queued_datagrams_in_order() -> None:
     world = World(1)
     world.network.default_link = constant(0.01)
     a, _, b, toy = two_hosts(world)
@@ -180,7 +180,7 @@ def test_a_paused_process_gets_what_was_queued_in_a_burst_and_in_order() -> None
     ]
 
 
-def test_the_receive_buffer_of_a_paused_process_is_bounded() -> None:
+def test_receive_buffer_of_a_paused_process_is_bounded() -> None:
     world = World(1)
     a, _, b, toy = two_hosts(world)
     b.pause()
@@ -193,7 +193,7 @@ def test_the_receive_buffer_of_a_paused_process_is_bounded() -> None:
     assert b.traffic.datagrams_dropped == 7
 
 
-def test_a_name_is_taken_once_and_addresses_are_never_reused() -> None:
+def test_host_names_are_unique_and_addresses_are_never_reused() -> None:
     world = World(1)
     a, _, b, _ = two_hosts(world)
     with pytest.raises(UsageError, match="already"):

@@ -1,4 +1,4 @@
-"""What a simulated server's disk keeps, and what its faults do to the server."""
+"""Durability of simulated disks, and the effect of disk faults on servers."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ def entries(*indexes: int) -> PersistEntries:
     return PersistEntries(tuple(LogEntry(index, 1, data=b"%d" % index) for index in indexes))
 
 
-def test_what_was_written_is_there_after_a_crash() -> None:
+def test_completed_write_survives_crash() -> None:
     disk = new_disk()
     writes: list[list[Change]] = [
         [PersistTerm(2, "a"), entries(1, 2, 3, 4)],
@@ -49,7 +49,7 @@ def test_what_was_written_is_there_after_a_crash() -> None:
     assert stored.snapshot is not None
 
 
-def test_a_write_under_way_is_kept_whole_or_not_at_all() -> None:
+def test_in_flight_write_is_atomic() -> None:
     found = set()
     for seed in range(20):
         disk = new_disk(seed)
@@ -61,7 +61,7 @@ def test_a_write_under_way_is_kept_whole_or_not_at_all() -> None:
 
 
 @pytest.mark.parametrize("fault", ["lose_unsynced", "tear"])
-def test_a_power_cut_or_a_torn_write_loses_what_was_under_way(fault: str) -> None:
+def test_power_cut_or_torn_write_loses_in_flight_write(fault: str) -> None:
     for seed in range(10):
         disk = new_disk(seed)
         disk.begin([PersistTerm(1, None), entries(1)])
@@ -72,7 +72,7 @@ def test_a_power_cut_or_a_torn_write_loses_what_was_under_way(fault: str) -> Non
         assert disk.load().log.last_index == 1
 
 
-def test_an_acknowledged_write_that_is_torn_is_damage() -> None:
+def test_torn_acknowledged_write_corrupts_log() -> None:
     disk = new_disk()
     disk.begin([PersistTerm(1, None)])
     disk.finish()
@@ -92,7 +92,7 @@ def test_two_snapshots_are_kept() -> None:
     assert list(disk.snapshots) == snapshots[1:3]
 
 
-def test_no_disk_is_faster_than_a_healthy_one() -> None:
+def test_slow_disk_cannot_be_faster_than_healthy_disk() -> None:
     disk = new_disk()
     disk.slow(0.5)
     assert disk.write_time() == SYNC_TIME + 0.5
@@ -100,7 +100,7 @@ def test_no_disk_is_faster_than_a_healthy_one() -> None:
         disk.slow(-1.0)
 
 
-def test_a_full_disk_ends_the_process_and_the_others_go_on() -> None:
+def test_full_disk_stops_only_that_server() -> None:
     region = Region(3)
     leader = region.leader()
     region.cluster.disk(leader.name).fill()
@@ -117,7 +117,7 @@ def test_a_full_disk_ends_the_process_and_the_others_go_on() -> None:
     assert not region.violations
 
 
-def test_a_slow_disk_holds_up_writes_and_not_the_lead() -> None:
+def test_slow_disk_delays_writes_but_keeps_leader() -> None:
     region = Region(3)
     leader = region.leader()
     for follower in region.followers():
@@ -129,7 +129,7 @@ def test_a_slow_disk_holds_up_writes_and_not_the_lead() -> None:
     assert region.leader() is leader
 
 
-def test_a_server_does_not_start_on_a_damaged_log_and_gets_all_again_on_an_empty_disk() -> None:
+def test_corrupt_log_prevents_start_and_empty_disk_catches_up() -> None:
     region = Region(3)
     region.written("one")
     name = region.followers()[0].name
@@ -144,10 +144,10 @@ def test_a_server_does_not_start_on_a_damaged_log_and_gets_all_again_on_an_empty
     assert not region.violations
 
 
-def test_nothing_is_held_against_a_region_whose_voter_came_back_empty() -> None:
+def test_no_violation_is_reported_after_voter_loses_its_disk() -> None:
     region = Region(3)
     region.written("one")
-    # Both that remain lose everything, and elect each other over the one that was acknowledged.
+    # Both followers lose their disks and elect a leader that lacks the acknowledged write.
     names = [one.name for one in region.followers()]
     region.cluster.kill(region.leader().name)
     for name in names:

@@ -10,13 +10,13 @@ from swimnomad.sim.world import World
 from tests.sim.sim_toys import Alarm, Command, Noted, Toy, two_hosts
 
 
-def test_the_first_input_is_start_with_the_address_of_the_host() -> None:
+def test_first_input_is_start_with_host_address() -> None:
     world = World(1)
     a, toy, _, _ = two_hosts(world)
     assert toy.inputs() == [Start(a.address, 1)]
 
 
-def test_a_timer_fires_at_its_time() -> None:
+def test_timer_fires_at_its_time() -> None:
     world = World(1)
     a, toy, _, _ = two_hosts(world)
     a.give(Command((SetTimer(Alarm(1), 2.5),)))
@@ -24,7 +24,7 @@ def test_a_timer_fires_at_its_time() -> None:
     assert toy.times(TimerFired) == [2.5]
 
 
-def test_a_timer_in_the_past_fires_at_once_but_after_the_input_that_set_it() -> None:
+def test_past_timer_fires_right_after_current_input() -> None:
     world = World(1)
     a, toy, _, _ = two_hosts(world)
     world.run_until(5)
@@ -35,7 +35,7 @@ def test_a_timer_in_the_past_fires_at_once_but_after_the_input_that_set_it() -> 
 
 
 @pytest.mark.parametrize("later", [1.0, 3.0])
-def test_a_timer_set_again_is_replaced(later: float) -> None:
+def test_resetting_timer_replaces_it(later: float) -> None:
     world = World(1)
     a, toy, _, _ = two_hosts(world)
     a.give(Command((SetTimer(Alarm(1), 2.0), SetTimer(Alarm(2), 2.0))))
@@ -47,7 +47,7 @@ def test_a_timer_set_again_is_replaced(later: float) -> None:
     )
 
 
-def test_a_cancelled_timer_never_fires_and_cancelling_an_unknown_one_is_fine() -> None:
+def test_cancelled_timer_never_fires_and_cancelling_an_unknown_one_is_fine() -> None:
     world = World(1)
     a, toy, _, _ = two_hosts(world)
     a.give(Command((SetTimer(Alarm(1), 2.0), CancelTimer(Alarm(1)), CancelTimer(Alarm(9)))))
@@ -55,7 +55,7 @@ def test_a_cancelled_timer_never_fires_and_cancelling_an_unknown_one_is_fine() -
     assert toy.inputs(TimerFired) == []
 
 
-def test_overdue_timers_of_a_paused_process_fire_late_once_and_before_what_was_queued() -> None:
+def test_overdue_timers_fire_once_on_resume_before_queued_input() -> None:
     world = World(1)
     a, _, b, toy = two_hosts(world)
     b.give(Command((SetTimer(Alarm(2), 2.0), SetTimer(Alarm(1), 1.0), SetTimer(Alarm(9), 9.0))))
@@ -73,7 +73,7 @@ def test_overdue_timers_of_a_paused_process_fire_late_once_and_before_what_was_q
     assert toy.times(TimerFired) == [5.0, 5.0, 9.0]
 
 
-def test_a_timer_cancelled_by_an_earlier_overdue_one_does_not_fire() -> None:
+def test_timer_cancelled_by_an_earlier_overdue_one_does_not_fire() -> None:
     world = World(1)
     toy = Toy({TimerFired: lambda *_: [CancelTimer(Alarm(2))]})
     a, _, _, _ = two_hosts(world, toy)
@@ -84,7 +84,7 @@ def test_a_timer_cancelled_by_an_earlier_overdue_one_does_not_fire() -> None:
     assert toy.inputs(TimerFired) == [TimerFired(Alarm(1))]
 
 
-def test_a_killed_process_hears_nothing_more_and_its_timers_are_gone() -> None:
+def test_killed_process_gets_no_more_input_or_timers() -> None:
     world = World(1)
     a, _, b, toy = two_hosts(world)
     b.give(Command((SetTimer(Alarm(1), 2.0),)))
@@ -96,7 +96,7 @@ def test_a_killed_process_hears_nothing_more_and_its_timers_are_gone() -> None:
     assert not b.is_running
 
 
-def test_killing_a_paused_process_ends_it_for_good() -> None:
+def test_killed_paused_process_does_not_resume() -> None:
     world = World(1)
     _, _, b, toy = two_hosts(world)
     b.give(Command((SetTimer(Alarm(1), 1.0),)))
@@ -108,7 +108,7 @@ def test_killing_a_paused_process_ends_it_for_good() -> None:
     assert not b.is_paused
 
 
-def test_a_restarted_host_has_a_new_core_and_no_timers_of_the_old_one() -> None:
+def test_restarted_host_has_a_new_core_and_no_timers_of_the_old_one() -> None:
     world = World(1)
     a, _, b, old = two_hosts(world)
     b.give(Command((SetTimer(Alarm(1), 2.0),)))
@@ -122,7 +122,7 @@ def test_a_restarted_host_has_a_new_core_and_no_timers_of_the_old_one() -> None:
     assert b.boots == 2
 
 
-def test_a_moved_host_is_reached_at_its_new_address_alone() -> None:
+def test_moved_host_is_reachable_only_at_new_address() -> None:
     world = World(1)
     a, _, b, _ = two_hosts(world)
     before = b.address
@@ -141,10 +141,10 @@ def test_stopping_lets_the_core_shut_down_first() -> None:
     b.stop()
     assert toy.inputs(Shutdown) == [Shutdown()]
     assert not b.is_running
-    b.stop()  # a second time is nothing
+    b.stop()  # stopping twice is a no-op
 
 
-def test_observers_are_told_of_events_with_time_and_node() -> None:
+def test_observers_receive_events_with_time_and_node() -> None:
     world = World(1)
     told: list[tuple[float, str, Event]] = []
     world.observers.append(lambda now, node, event: told.append((now, node, event)))
@@ -154,7 +154,7 @@ def test_observers_are_told_of_events_with_time_and_node() -> None:
     assert told == [(3.0, "a", Noted("seen"))]
 
 
-def test_an_error_in_a_core_names_node_time_and_input() -> None:
+def test_error_in_a_core_names_node_time_and_input() -> None:
     def fail(_: object, __: float) -> list[object]:
         raise AssertionError("broken")
 
@@ -167,7 +167,7 @@ def test_an_error_in_a_core_names_node_time_and_input() -> None:
     assert "node a at 2.0 s, handling TimerFired" in caught.value.__notes__[0]
 
 
-def test_running_while_a_condition_holds_stops_right_after_the_action_that_ends_it() -> None:
+def test_conditional_run_stops_after_action_that_ends_condition() -> None:
     world = World(1)
     a, toy, _, _ = two_hosts(world)
     a.give(Command((SetTimer(Alarm(1), 2.0), SetTimer(Alarm(2), 4.0))))
@@ -177,7 +177,7 @@ def test_running_while_a_condition_holds_stops_right_after_the_action_that_ends_
     assert world.now == 10.0
 
 
-def test_each_boot_draws_from_a_generator_of_its_own() -> None:
+def test_each_boot_has_its_own_random_generator() -> None:
     world = World(5)
     assert world.rng_for("b").random() == World(5).rng_for("b").random()
     first = world.rng_for("b").random()

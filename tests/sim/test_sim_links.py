@@ -30,7 +30,7 @@ def pair(link: Link, reverse: Link | None = None) -> tuple[World, Host, Toy, Hos
     return (world, *two_hosts(world))
 
 
-def test_a_burst_loses_the_share_that_its_numbers_say_in_runs_of_their_length() -> None:
+def test_burst_loss_matches_configured_rate_and_length() -> None:
     world, a, _, b, toy = pair(Link(AT_ONCE, burst=Burst(enter=0.01, leave=0.1)))
     arrived = []
     for _ in range(40_000):
@@ -44,7 +44,7 @@ def test_a_burst_loses_the_share_that_its_numbers_say_in_runs_of_their_length() 
     assert lost / bursts == pytest.approx(10, rel=0.15)
 
 
-def test_bandwidth_makes_datagrams_wait_their_turn_and_the_queue_is_bounded() -> None:
+def test_bandwidth_limit_queues_datagrams_in_bounded_queue() -> None:
     link = Link(Latency("constant", 0.1), bandwidth=Bandwidth(1000.0, queue_bytes=450))
     world, a, _, b, toy = pair(link)
     send(a, b.address, 9)
@@ -64,14 +64,14 @@ def test_tcp_waits_for_bandwidth_and_loses_nothing() -> None:
 
 
 @pytest.mark.parametrize(("size", "passes"), [(1472, True), (1473, False)])
-def test_a_datagram_above_the_mtu_is_lost(size: int, passes: bool) -> None:
+def test_datagram_above_the_mtu_is_lost(size: int, passes: bool) -> None:
     world, a, _, b, toy = pair(Link(AT_ONCE, mtu=1500))
     send(a, b.address, 1, size)
     world.run_for(1)
     assert bool(toy.times(DatagramReceived)) is passes
 
 
-def test_a_trace_gives_its_delays_in_order_and_from_the_first_again() -> None:
+def test_latency_trace_replays_in_order_and_repeats() -> None:
     world, a, _, b, toy = pair(Link(Latency("trace", values=(0.1, 0.3, 0.2))))
     for _ in range(4):
         send(a, b.address, 1)
@@ -79,7 +79,7 @@ def test_a_trace_gives_its_delays_in_order_and_from_the_first_again() -> None:
     assert toy.times(DatagramReceived) == pytest.approx([0.1, 1.3, 2.2, 3.1])
 
 
-def test_the_way_back_and_the_other_transport_are_links_of_their_own() -> None:
+def test_links_are_separate_per_direction_and_transport() -> None:
     world = World(1)
     world.network.default_link = Link(AT_ONCE)
     world.set_link("a", "b", Link(AT_ONCE, loss=1.0), "udp")
@@ -95,7 +95,7 @@ def test_the_way_back_and_the_other_transport_are_links_of_their_own() -> None:
     assert world.network.link("a", "b", "tcp").loss == 0.0
 
 
-def test_a_link_of_two_nodes_counts_before_one_of_their_regions() -> None:
+def test_node_link_overrides_region_link() -> None:
     world = World(1)
     world.set_link("global", "global", Link(Latency("constant", 0.5)))
     world.set_link("a", "global", Link(Latency("constant", 0.2)))
@@ -112,7 +112,7 @@ def test_a_link_of_two_nodes_counts_before_one_of_their_regions() -> None:
     assert times == [[0.1], [0.2], [0.5]]
 
 
-def test_a_burst_costs_a_tcp_segment_its_retransmissions() -> None:
+def test_burst_loss_delays_tcp_segment_by_retransmissions() -> None:
     world, a, _, b, toy = pair(Link(AT_ONCE, burst=Burst(enter=1.0, leave=0.0)))
     a.give(Command((OpenStream(outbound(1), b.address, b"x"),)))
     world.run_for(60)
@@ -121,7 +121,7 @@ def test_a_burst_costs_a_tcp_segment_its_retransmissions() -> None:
 
 
 @pytest.mark.parametrize("where", ["link", "fault"])
-def test_a_lost_syn_costs_a_second_and_the_last_ack_of_a_handshake_nothing(where) -> None:
+def test_lost_syn_costs_one_second_and_lost_final_ack_costs_nothing(where) -> None:
     world, a, _, b, toy = pair(Link(AT_ONCE, loss=0.2 if where == "link" else 0.0))
     if where == "fault":
         world.set_fault("a", "loss", LinkFault(transport="tcp", direction="out", loss=0.2))
@@ -132,7 +132,7 @@ def test_a_lost_syn_costs_a_second_and_the_last_ack_of_a_handshake_nothing(where
     assert sum(at < 1 for at in times) / 2000 == pytest.approx(0.8 * (1 - 0.2**3), abs=0.04)
 
 
-def test_a_fault_at_a_node_limits_its_bandwidth_too() -> None:
+def test_node_fault_can_limit_bandwidth() -> None:
     world, a, _, b, toy = pair(Link(AT_ONCE))
     fault = LinkFault(direction="out", bandwidth=Bandwidth(1000.0, queue_bytes=1000))
     world.set_fault("a", "modem", fault)
@@ -153,7 +153,7 @@ def test_a_fault_at_a_node_limits_its_bandwidth_too() -> None:
         (Link(Latency("uniform", 2.0, 1.0)), "latency.b must be 2 to 3600, got 1"),
     ],
 )
-def test_a_link_that_cannot_be_is_refused_by_field(link: Link, text: str) -> None:
+def test_invalid_link_error_names_field(link: Link, text: str) -> None:
     world = World(1)
     with pytest.raises(UsageError, match=text):
         world.set_link("a", "b", link)

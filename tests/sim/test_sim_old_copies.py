@@ -1,4 +1,4 @@
-"""Simulated servers with an older copy of their disk, or an empty one: no write is lost by it."""
+"""No write is lost when a server restarts with a stale or empty disk."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ def has(server: SimServer, name: str) -> bool:
 
 
 def elections_with_an_older_copy(*, others_remember: bool, is_empty: bool = False) -> Region:
-    """The leader and one follower alone have a write; then the latter comes back without it."""
+    """Commit a write on the leader and one follower, then restart the follower without it."""
     region = Region(3)
     leader = region.leader()
     returning, behind = region.followers()
@@ -34,7 +34,9 @@ def elections_with_an_older_copy(*, others_remember: bool, is_empty: bool = Fals
     region.restart(returning.name, same_data=not is_empty)
     region.run(30.0)
     if others_remember:
-        assert region.find_leader() is None  # the two left cannot know what was acknowledged
+        assert (
+            region.find_leader() is None
+        )  # the two remaining servers cannot know which writes were acknowledged
     region.restart(leader.name)
     region.leader()
     region.run_until(region.agree)
@@ -42,7 +44,7 @@ def elections_with_an_older_copy(*, others_remember: bool, is_empty: bool = Fals
 
 
 @pytest.mark.parametrize("is_empty", [False, True])
-def test_an_older_copy_of_a_disk_elects_nobody_who_lacks_a_write(is_empty: bool) -> None:
+def test_stale_disk_does_not_elect_leader_missing_a_write(is_empty: bool) -> None:
     region = elections_with_an_older_copy(others_remember=True, is_empty=is_empty)
     assert all(has(server, "last") for server in region.running())
     lost = [event for _, _, event in region.events if isinstance(event, EntriesLost)]
@@ -50,14 +52,14 @@ def test_an_older_copy_of_a_disk_elects_nobody_who_lacks_a_write(is_empty: bool)
     assert [event for _, _, event in region.events if isinstance(event, CaughtUp)]
 
 
-def test_without_the_memory_of_the_others_that_write_is_lost() -> None:
-    """What the rule is for; nobody has told the one that was behind."""
+def test_write_is_lost_without_peers_record_of_progress() -> None:
+    """Shows why the rule is needed: the lagging server never learned the others' progress."""
     region = elections_with_an_older_copy(others_remember=False)
     assert not any(has(server, "last") for server in region.running())
 
 
-def test_older_logs_on_most_servers_elect_nobody_who_lacks_a_write() -> None:
-    """So the write is still there once the right disks are back."""
+def test_stale_logs_on_majority_do_not_elect_leader_missing_a_write() -> None:
+    """The write therefore survives once the current disks are restored."""
     region = Region(3)
     leader, (returning, behind) = region.leader(), region.followers()
     names = leader.name, returning.name
@@ -69,7 +71,7 @@ def test_older_logs_on_most_servers_elect_nobody_who_lacks_a_write() -> None:
     for name in region.names:
         region.cluster.kill(name)
     region.world.clear_faults(behind.name)
-    for name in names:  # the logs alone: what was told of them stands beside
+    for name in names:  # replace only the logs; the peers' progress is stored separately
         region.cluster.disk(name).put_back(old[name]._replace(marks=right[name].marks))
     for name in region.names:
         region.restart(name)
@@ -84,7 +86,7 @@ def test_older_logs_on_most_servers_elect_nobody_who_lacks_a_write() -> None:
     assert all(has(server, "told") for server in region.running())
 
 
-def test_an_older_copy_is_noticed_after_all_servers_were_stopped() -> None:
+def test_stale_disk_is_detected_after_full_shutdown() -> None:
     region = Region(3)
     region.leader()
     name = region.followers()[0].name
@@ -103,7 +105,7 @@ def test_an_older_copy_is_noticed_after_all_servers_were_stopped() -> None:
     assert all(has(server, "kept") for server in region.running())
 
 
-def test_a_region_whose_servers_all_start_again_has_a_leader_at_once() -> None:
+def test_region_elects_leader_promptly_after_full_restart() -> None:
     region = Region(5)
     region.written("kept")
     region.run(3.0)
@@ -118,7 +120,7 @@ def test_a_region_whose_servers_all_start_again_has_a_leader_at_once() -> None:
     assert not [event for _, _, event in region.events if isinstance(event, EntriesLost)]
 
 
-def test_a_region_of_two_goes_on_after_one_has_lost_its_disk() -> None:
+def test_two_server_region_recovers_after_disk_loss() -> None:
     region = Region(2)
     region.written("kept")
     region.run(3.0)
@@ -131,7 +133,7 @@ def test_a_region_of_two_goes_on_after_one_has_lost_its_disk() -> None:
     assert all(has(server, "kept") for server in region.running())
 
 
-def test_a_copy_from_when_a_server_was_alone_does_not_lead_again() -> None:
+def test_disk_from_single_server_period_does_not_become_leader() -> None:
     region = Region(1)
     region.written("first")
     copy = region.cluster.disk("node-1").copy()
@@ -150,7 +152,7 @@ def test_a_copy_from_when_a_server_was_alone_does_not_lead_again() -> None:
     assert has(region.server("node-1"), "second")
 
 
-def test_whatever_copies_come_back_a_region_with_all_its_servers_has_a_leader() -> None:
+def test_complete_region_elects_leader_with_any_stale_disks() -> None:
     for seed in range(8):
         rng = random.Random(seed)
         region = Region(rng.choice((2, 3, 5)), seed=seed)

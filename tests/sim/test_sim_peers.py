@@ -1,4 +1,4 @@
-"""What befalls a region's peers: invented servers, copied disks, changed addresses."""
+"""Raft peers with forged servers, cloned disks and changed addresses."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ def members(region: Region, name: str) -> int:
 
 
 def is_whole(region: Region) -> bool:
-    """Whether all servers are voters, at the addresses that they have by now."""
+    """Return whether all servers are voters at their current addresses."""
     leader = region.find_leader()
     return (
         leader is not None
@@ -33,7 +33,7 @@ def is_whole(region: Region) -> bool:
 
 
 @PROTOCOLS
-def test_servers_that_do_not_exist_take_no_leader_away(settings: RaftSettings) -> None:
+def test_forged_servers_do_not_depose_leader(settings: RaftSettings) -> None:
     region = Region(3, settings=settings)
     leader = region.leader()
     announce(region, leader.name)
@@ -45,7 +45,7 @@ def test_servers_that_do_not_exist_take_no_leader_away(settings: RaftSettings) -
     assert not region.violations
 
 
-def test_servers_that_do_not_exist_stop_no_bootstrap() -> None:
+def test_forged_servers_do_not_block_bootstrap() -> None:
     region = Region(3)
     for name in region.names:
         announce(region, name)
@@ -55,8 +55,8 @@ def test_servers_that_do_not_exist_stop_no_bootstrap() -> None:
 
 
 @pytest.mark.parametrize("size", [1, 3])
-def test_a_copy_that_has_its_originals_vote_does_not_use_it(size: int) -> None:
-    """Else a region of one voter would have two leaders, each with writes of its own."""
+def test_clone_does_not_use_vote_of_original(size: int) -> None:
+    """Otherwise a single-voter region would have two leaders with diverging writes."""
     region = Region(size, settings=BY_ID)
     leader = region.leader()
     region.written("before-it")
@@ -72,7 +72,7 @@ def test_a_copy_that_has_its_originals_vote_does_not_use_it(size: int) -> None:
     assert not region.violations
 
 
-def test_a_copy_takes_the_place_of_an_original_that_is_gone_for_good() -> None:
+def test_clone_replaces_permanently_lost_original() -> None:
     region = Region(3, settings=BY_ID)
     region.leader()
     original = region.followers()[0].name
@@ -87,8 +87,8 @@ def test_a_copy_takes_the_place_of_an_original_that_is_gone_for_good() -> None:
     assert not region.violations
 
 
-def test_two_only_servers_with_one_node_id_do_not_both_lead_for_long() -> None:
-    """The copy was started while the original was away, as a server would be that has moved."""
+def test_two_single_servers_with_same_node_id_resolve_to_one_leader() -> None:
+    """The clone starts while the original is down, so it looks like a moved server."""
     region = Region(1, settings=BY_ID)
     region.leader()
     region.cluster.kill("node-1")
@@ -100,8 +100,8 @@ def test_two_only_servers_with_one_node_id_do_not_both_lead_for_long() -> None:
     assert not region.server("node-1").status.owns_id
 
 
-def test_the_copy_of_an_only_server_does_not_replace_it() -> None:
-    """Neither while it is away for a moment, nor after a restart: that would cost writes."""
+def test_clone_of_single_server_does_not_replace_it() -> None:
+    """Replacing it during a short outage or after a restart would lose writes."""
     region = Region(1, settings=BY_ID)
     region.leader()
     region.cluster.start(NodeSpec("copy", profile="local"), join=region.names, copy_of="node-1")
@@ -122,7 +122,7 @@ def test_the_copy_of_an_only_server_does_not_replace_it() -> None:
     assert not region.violations
 
 
-def test_a_copied_disk_pushes_nobody_out() -> None:
+def test_cloned_disk_evicts_no_peer() -> None:
     region = Region(3)
     leader = region.leader()
     region.written("before-it")
@@ -133,7 +133,7 @@ def test_a_copied_disk_pushes_nobody_out() -> None:
     assert region.leader() is leader
     assert region.peers(leader) == set(region.names)
     region.written("after-it")
-    # Gone for good: then the copy is as good as any other server.
+    # Once the original is permanently gone, the clone is treated as an ordinary server.
     region.cluster.kill(original)
     region.run_until(lambda: "copy" in region.peers(region.leader()), 200.0)
     assert original not in region.peers(region.leader())
@@ -142,14 +142,14 @@ def test_a_copied_disk_pushes_nobody_out() -> None:
 
 
 @PROTOCOLS
-def test_a_server_that_returns_elsewhere_keeps_its_vote(settings: RaftSettings) -> None:
+def test_server_with_new_address_keeps_its_vote(settings: RaftSettings) -> None:
     region = Region(3, settings=settings)
     leader = region.leader()
     for server in region.followers():
         region.cluster.kill(server.name)
         region.run(0.5)
         region.restart(server.name, new_address=True)
-        # Gossip gives a name to another address once its owner has been dead for a while.
+        # Gossip accepts a new address only after the member has been dead for a while.
         region.run_until(lambda: is_whole(region), MOVED_SECONDS)
         region.run_until(region.agree)
     assert region.leader() is leader
@@ -158,7 +158,7 @@ def test_a_server_that_returns_elsewhere_keeps_its_vote(settings: RaftSettings) 
 
 
 @pytest.mark.parametrize("size", [1, 2, 3])
-def test_a_leader_that_returns_elsewhere_corrects_its_own_entry(size: int) -> None:
+def test_leader_with_new_address_updates_its_own_entry(size: int) -> None:
     region = Region(size, settings=BY_ID)
     name = region.leader().name
     region.written("before")
@@ -170,7 +170,7 @@ def test_a_leader_that_returns_elsewhere_corrects_its_own_entry(size: int) -> No
 
 
 @pytest.mark.parametrize("size", [2, 3, 5])
-def test_a_region_survives_that_all_its_servers_get_new_addresses_at_once(size: int) -> None:
+def test_region_survives_all_servers_changing_address_at_once(size: int) -> None:
     region = Region(size, settings=BY_ID)
     region.leader()
     region.written("before")
@@ -183,7 +183,7 @@ def test_a_region_survives_that_all_its_servers_get_new_addresses_at_once(size: 
     assert not region.violations
 
 
-def test_a_server_of_another_cluster_is_no_peer_though_it_comes_from_the_same_region() -> None:
+def test_server_of_another_cluster_in_same_region_is_not_admitted() -> None:
     region, other = Region(3), Region(3, seed=2)
     leader = region.leader()
     other.run_until(lambda: other.server("node-2").state.cluster)

@@ -1,4 +1,4 @@
-"""Requests between simulated servers end as those of live ones do, whatever happens on the way."""
+"""Requests between simulated servers have the same outcomes under faults as live ones."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ VOTE = RequestVote(1, "a", 0, 0)
 
 
 class End:
-    """A process that answers what it is asked, or keeps it."""
+    """A process that answers requests or leaves them pending."""
 
     def __init__(self, world: World, host: Host) -> None:
         self.host = host
@@ -59,7 +59,7 @@ def failures(end: End) -> list[Failure]:
     return [one.failure for one in end.told]
 
 
-def test_answers_come_in_the_order_of_requests() -> None:
+def test_responses_arrive_in_request_order() -> None:
     world, a, b = two()
     b.is_silent = True
     for _ in range(3):
@@ -74,7 +74,7 @@ def test_answers_come_in_the_order_of_requests() -> None:
     assert [reply.last_index for reply in a.told] == [0, 1, 2]
 
 
-def test_a_dead_process_refuses() -> None:
+def test_dead_process_refuses_connection() -> None:
     world, a, b = two()
     b.host.kill()
     a.ask(b.port.address)
@@ -82,7 +82,7 @@ def test_a_dead_process_refuses() -> None:
     assert failures(a) == [Failure.UNREACHABLE]
 
 
-def test_a_process_that_dies_resets_what_it_was_asked() -> None:
+def test_dying_process_resets_pending_requests() -> None:
     world, a, b = two()
     b.is_silent = True
     a.ask(b.port.address)
@@ -92,7 +92,7 @@ def test_a_process_that_dies_resets_what_it_was_asked() -> None:
     assert failures(a) == [Failure.LOST]
 
 
-def test_a_silent_process_is_given_up_after_the_time_of_live_servers() -> None:
+def test_silent_process_times_out_like_live_server() -> None:
     world, a, b = two()
     b.is_silent = True
     a.ask(b.port.address)
@@ -102,7 +102,7 @@ def test_a_silent_process_is_given_up_after_the_time_of_live_servers() -> None:
     assert failures(a) == [Failure.LOST]
 
 
-def test_what_never_reached_anybody_certainly_did_not() -> None:
+def test_undelivered_request_fails_definitely() -> None:
     world, a, b = two()
     world.partition(["a"], ["b"])
     a.ask(b.port.address)
@@ -110,7 +110,7 @@ def test_what_never_reached_anybody_certainly_did_not() -> None:
     assert failures(a) == [Failure.UNREACHABLE]
 
 
-def test_a_paused_process_answers_when_it_goes_on() -> None:
+def test_paused_process_responds_after_resume() -> None:
     world, a, b = two()
     b.host.pause()
     a.ask(b.port.address)
@@ -121,7 +121,7 @@ def test_a_paused_process_answers_when_it_goes_on() -> None:
     assert [type(one) for one in a.told] == [AppendEntriesReply]
 
 
-def test_a_vote_does_not_wait_behind_heartbeats() -> None:
+def test_vote_does_not_wait_behind_heartbeats() -> None:
     world, a, b = two()
     b.is_silent = True
     a.ask(b.port.address)
@@ -133,7 +133,7 @@ def test_a_vote_does_not_wait_behind_heartbeats() -> None:
     assert a.told == [RequestVoteReply(1, True)]
 
 
-def test_who_hangs_up_on_a_pre_vote_and_is_gone_is_unreachable() -> None:
+def test_peer_that_closes_on_pre_vote_and_exits_is_unreachable() -> None:
     world, a, b = two()
     b.is_silent = True
     a.ask(b.port.address, PreVote(1, "a", 0, 0))
@@ -143,7 +143,7 @@ def test_who_hangs_up_on_a_pre_vote_and_is_gone_is_unreachable() -> None:
     assert failures(a) == [Failure.UNREACHABLE]
 
 
-def test_a_link_heals_and_what_was_asked_arrives() -> None:
+def test_pending_request_arrives_after_link_heals() -> None:
     world, a, b = two()
     a.ask(b.port.address)
     world.run_for(0.1)

@@ -12,7 +12,7 @@ def names(server: SimServer) -> list[str]:
     return [policy.name for policy in server.state.policies()]
 
 
-def test_a_saved_state_replaces_that_of_all_servers() -> None:
+def test_restore_replaces_state_on_all_servers() -> None:
     region = Region()
     region.written("saved")
     saved = region.leader().core.applier.save(())()
@@ -27,7 +27,7 @@ def test_a_saved_state_replaces_that_of_all_servers() -> None:
     assert not region.violations
 
 
-def test_a_restore_at_a_leader_that_dies_happens_everywhere_or_nowhere() -> None:
+def test_restore_is_atomic_when_leader_dies() -> None:
     results = set()
     for seed in range(6):
         region = Region(seed=seed)
@@ -56,7 +56,7 @@ def test_a_restore_at_a_leader_that_dies_happens_everywhere_or_nowhere() -> None
     assert results == {("after", "saved"), ("after", "replaced", "saved")}
 
 
-def test_what_is_no_saved_state_is_refused() -> None:
+def test_invalid_snapshot_is_rejected() -> None:
     region = Region(1)
     outcomes: list[OperationError | None] = []
     region.leader().core.restore(b"nonsense", 5.0, outcomes.append)

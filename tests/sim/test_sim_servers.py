@@ -1,4 +1,4 @@
-"""Servers with Raft on simulated hosts: they elect, replicate, and obey what befalls the host."""
+"""Raft servers on simulated hosts: elections, replication and host faults."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ from swimnomad.sim.world import World
 from tests.sim.server_regions import Region, refusal
 
 
-def test_servers_bootstrap_through_gossip_and_elect_one() -> None:
+def test_servers_bootstrap_through_gossip_and_elect_leader() -> None:
     region = Region(3)
     leader = region.leader()
     region.run(1.0)
@@ -35,7 +35,7 @@ def test_servers_bootstrap_through_gossip_and_elect_one() -> None:
     assert not region.violations
 
 
-def test_servers_that_begin_converged_elect_one_too() -> None:
+def test_converged_servers_elect_leader() -> None:
     cluster = SimCluster(World(3), raft=RaftSettings())
     names = cluster.build_converged({"eu": 3, "us": 1}, "local")
     cluster.world.run_for(10)
@@ -45,7 +45,7 @@ def test_servers_that_begin_converged_elect_one_too() -> None:
     assert servers[-1].is_ready
 
 
-def test_a_servers_tags_are_those_of_a_live_one() -> None:
+def test_server_tags_match_live_server() -> None:
     region = Region(3)
     core = region.cluster.core("node-2")
     assert core is not None
@@ -58,7 +58,7 @@ def test_a_servers_tags_are_those_of_a_live_one() -> None:
     assert tags == config.server_tags(tags["id"])
 
 
-def test_gossip_alone_has_no_servers() -> None:
+def test_gossip_only_cluster_has_no_raft_servers() -> None:
     cluster = SimCluster(World(1))
     cluster.build({"global": 2}, "local")
     assert cluster.server("node-1") is None
@@ -66,7 +66,7 @@ def test_gossip_alone_has_no_servers() -> None:
         cluster.disk("node-1")
 
 
-def test_a_write_is_applied_everywhere() -> None:
+def test_write_is_applied_everywhere() -> None:
     region = Region(3)
     index = region.written("one")
     region.run(1.0)
@@ -77,7 +77,7 @@ def test_a_write_is_applied_everywhere() -> None:
         assert server.applied_index >= index
 
 
-def test_a_follower_refuses_a_write_and_a_read() -> None:
+def test_follower_refuses_a_write_and_a_read() -> None:
     region = Region(3)
     follower = region.followers()[0]
     write = region.write(follower, "one")
@@ -88,7 +88,7 @@ def test_a_follower_refuses_a_write_and_a_read() -> None:
     assert not refusal(write).may_have_happened
 
 
-def test_a_read_is_confirmed_by_a_quorum() -> None:
+def test_read_is_confirmed_by_a_quorum() -> None:
     region = Region(3)
     leader = region.leader()
     reads: list[object] = []
@@ -98,7 +98,7 @@ def test_a_read_is_confirmed_by_a_quorum() -> None:
     assert reads == [None]
 
 
-def test_another_leads_after_a_kill_and_the_old_one_comes_back() -> None:
+def test_killed_leader_is_replaced_and_rejoins() -> None:
     region = Region(3)
     region.written("before")
     old = region.leader()
@@ -115,7 +115,7 @@ def test_another_leads_after_a_kill_and_the_old_one_comes_back() -> None:
     assert not region.violations
 
 
-def test_a_minority_refuses_writes_and_nothing_is_doubled() -> None:
+def test_minority_rejects_writes_and_none_is_duplicated() -> None:
     region = Region(5)
     old = region.leader()
     others = [one.name for one in region.followers()]
@@ -136,7 +136,7 @@ def test_a_minority_refuses_writes_and_nothing_is_doubled() -> None:
     assert not region.violations
 
 
-def test_a_paused_leader_is_replaced_and_learns_of_it() -> None:
+def test_paused_leader_is_replaced_and_steps_down() -> None:
     region = Region(3)
     old = region.leader()
     region.cluster.host(old.name).pause()
@@ -148,8 +148,8 @@ def test_a_paused_leader_is_replaced_and_learns_of_it() -> None:
     assert not region.violations
 
 
-def test_a_follower_reads_what_came_before_its_patience_ends() -> None:
-    # Ten elections could have begun meanwhile; but the leader was never silent.
+def test_follower_reads_queued_messages_before_election_timeout() -> None:
+    # The pause spans ten election timeouts, but the leader kept sending heartbeats.
     region = Region(3)
     term, follower = region.leader().term, region.followers()[0]
     region.cluster.host(follower.name).pause()
@@ -159,7 +159,7 @@ def test_a_follower_reads_what_came_before_its_patience_ends() -> None:
     assert [one.term for one in region.running()] == [term] * 3
 
 
-def test_a_starved_follower_still_follows() -> None:
+def test_starved_follower_still_follows() -> None:
     region = Region(3, profile="lan")
     follower = region.followers()[0]
     region.cluster.host(follower.name).starve(Latency("uniform", 0.0, 0.1))
@@ -168,18 +168,18 @@ def test_a_starved_follower_still_follows() -> None:
     assert not region.violations
 
 
-def test_a_server_whose_clock_races_stands_early_and_does_no_harm() -> None:
+def test_server_with_fast_clock_campaigns_early_without_disruption() -> None:
     region = Region(3)
     leader, follower = region.leader(), region.followers()[0]
     region.cluster.host(follower.name).set_clock_rate(50.0)
     region.run(20.0)
     region.cluster.host(follower.name).set_clock_rate(1.0)
     region.written("after")
-    assert leader.term == region.leader().term  # pre-vote: nobody was deposed
+    assert leader.term == region.leader().term  # pre-vote protects the leader
     assert not region.violations
 
 
-def test_tcp_faults_hold_for_raft() -> None:
+def test_tcp_faults_apply_to_raft() -> None:
     region = Region(3)
     old = region.leader()
     region.world.set_fault(old.name, "wall", LinkFault(transport="tcp", blocked=True))
@@ -189,13 +189,13 @@ def test_tcp_faults_hold_for_raft() -> None:
     assert not old.leads
 
 
-def test_a_moved_server_takes_part_under_its_new_address() -> None:
+def test_moved_server_participates_at_new_address() -> None:
     region = Region(3)
     name = region.followers()[0].name
     region.cluster.kill(name)
     region.restart(name, new_address=True)
     moved, leader = region.server(name).address, region.leader()
-    # Gossip tells of an update only, so the leader notices when it compares all servers.
+    # Gossip emits only an update event, so the leader notices when it next reconciles.
     region.run_until(
         lambda: moved in [peer.address for peer in leader.configuration], SWEEP_INTERVAL + 1.0
     )
@@ -204,7 +204,7 @@ def test_a_moved_server_takes_part_under_its_new_address() -> None:
     assert not region.violations
 
 
-def test_a_new_server_joins_a_region_that_has_a_leader() -> None:
+def test_new_server_joins_a_region_that_has_a_leader() -> None:
     region = Region(3)
     region.written("before")
     region.cluster.start(NodeSpec("late", profile="local"), join=["node-1"])
@@ -231,7 +231,7 @@ def test_autopilot_cleans_up_dead_servers() -> None:
 
 
 @pytest.mark.parametrize("who", ["leader", "follower"])
-def test_a_server_that_leaves_takes_its_vote_along(who: str) -> None:
+def test_leaving_server_is_removed_from_voters(who: str) -> None:
     region = Region(3)
     leader, follower = region.leader(), region.followers()[0]
     name, term = leader.name if who == "leader" else follower.name, leader.term
@@ -248,12 +248,12 @@ def test_a_server_that_leaves_takes_its_vote_along(who: str) -> None:
     assert region.leader().name in others
     assert all(region.peers(server) == others for server in region.running())
     region.written("after")
-    # A leader hands over: nobody had to notice that it was gone.
+    # A leaving leader transfers leadership, so no election timeout is needed.
     assert region.leader().term == term + (who == "leader")
     assert not region.violations
 
 
-def test_a_killed_server_tells_who_waits_that_it_does_not_know() -> None:
+def test_killed_server_fails_pending_write_as_indeterminate() -> None:
     region = Region(3)
     leader = region.leader()
     outcomes = region.write(leader, "one")
@@ -263,7 +263,7 @@ def test_a_killed_server_tells_who_waits_that_it_does_not_know() -> None:
     assert len(outcomes) == 1
 
 
-def test_a_paused_server_does_not_hold_up_who_waits() -> None:
+def test_request_to_paused_server_times_out() -> None:
     region = Region(3)
     leader = region.leader()
     region.cluster.host(leader.name).pause()
@@ -284,7 +284,7 @@ def journal_hash(seed: int) -> str:
     return journal.sha256()
 
 
-def test_the_same_seed_gives_the_same_journal_in_another_process() -> None:
+def test_same_seed_gives_the_same_journal_in_another_process() -> None:
     expected = journal_hash(7)
     assert journal_hash(8) != expected
     code = "from tests.sim.test_sim_servers import journal_hash; print(journal_hash(7))"
@@ -300,7 +300,7 @@ def test_the_same_seed_gives_the_same_journal_in_another_process() -> None:
         assert found.stdout.strip() == expected
 
 
-def test_an_election_takes_one_to_two_heartbeat_timeouts() -> None:
+def test_election_takes_one_to_two_heartbeat_timeouts() -> None:
     region = Region(3, settings=RaftSettings(multiplier=2.0))
     leader = region.leader()
     region.run(5.0)

@@ -1,4 +1,4 @@
-"""Starved processes: everything is read, late, in order, from a bounded buffer."""
+"""CPU starvation: inputs are processed late, in order, from a bounded buffer."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ def quiet_world() -> World:
     return world
 
 
-def test_a_starved_process_reads_datagrams_streams_and_timers_late_and_in_order() -> None:
+def test_starved_process_reads_datagrams_streams_and_timers_late_and_in_order() -> None:
     world = quiet_world()
     a, _, b, toy = two_hosts(world)
     b.give(Command((SetTimer(Alarm(1), 1.0),)))
@@ -40,7 +40,7 @@ def test_a_starved_process_reads_datagrams_streams_and_timers_late_and_in_order(
     assert toy.times(*kinds) == [0.5, 0.5, 0.5, 1.5]
 
 
-def test_the_order_stays_whatever_the_delays() -> None:
+def test_order_is_preserved_with_any_delays() -> None:
     world = quiet_world()
     a, _, b, toy = two_hosts(world)
     b.starve(Latency("uniform", 0.0, 2.0))
@@ -53,7 +53,7 @@ def test_the_order_stays_whatever_the_delays() -> None:
     assert len(set(toy.times(DatagramReceived))) > 5
 
 
-def test_a_timer_cancelled_or_set_anew_while_it_waits_does_not_fire() -> None:
+def test_queued_timer_does_not_fire_after_cancel_or_reset() -> None:
     world = quiet_world()
     a, toy, _, _ = two_hosts(world)
     a.give(Command((SetTimer(Alarm(1), 1.0), SetTimer(Alarm(2), 1.0))))
@@ -64,7 +64,7 @@ def test_a_timer_cancelled_or_set_anew_while_it_waits_does_not_fire() -> None:
     assert toy.times(TimerFired) == [3.5]
 
 
-def test_once_fed_it_reads_what_waits_at_once_and_then_in_time() -> None:
+def test_backlog_is_read_immediately_when_starvation_ends() -> None:
     world = quiet_world()
     a, _, b, toy = two_hosts(world)
     b.starve(Latency("constant", 100.0))
@@ -79,7 +79,7 @@ def test_once_fed_it_reads_what_waits_at_once_and_then_in_time() -> None:
     assert not b.is_starved
 
 
-def test_its_receive_buffer_is_bounded_and_gets_free_as_it_reads() -> None:
+def test_receive_buffer_is_bounded_and_drains() -> None:
     world = quiet_world()
     a, _, b, toy = two_hosts(world)
     b.starve(HALF)
@@ -93,7 +93,7 @@ def test_its_receive_buffer_is_bounded_and_gets_free_as_it_reads() -> None:
     assert len(toy.inputs(DatagramReceived)) == 2 * room
 
 
-def test_a_pause_holds_what_is_late_and_goes_on_with_it_first() -> None:
+def test_delayed_input_is_held_during_pause_and_read_first_on_resume() -> None:
     world = quiet_world()
     a, _, b, toy = two_hosts(world)
     b.starve(HALF)
@@ -110,7 +110,7 @@ def test_a_pause_holds_what_is_late_and_goes_on_with_it_first() -> None:
     assert toy.times(TimerFired) == [5.5]
 
 
-def test_starving_and_feeding_a_paused_process_waits_for_it() -> None:
+def test_starvation_changes_on_paused_process_apply_after_resume() -> None:
     world = quiet_world()
     a, _, b, toy = two_hosts(world)
     b.starve(HALF)
@@ -132,7 +132,7 @@ def test_starving_and_feeding_a_paused_process_waits_for_it() -> None:
     assert toy.times(DatagramReceived) == [1.0, 1.0, 2.5]
 
 
-def test_a_killed_process_reads_no_more_and_the_next_one_is_well() -> None:
+def test_kill_drops_backlog_and_restart_ends_starvation() -> None:
     world = quiet_world()
     a, _, b, toy = two_hosts(world)
     b.starve(HALF)
@@ -147,7 +147,7 @@ def test_a_killed_process_reads_no_more_and_the_next_one_is_well() -> None:
     assert after.times(DatagramReceived) == [0.1]
 
 
-def test_what_does_not_run_cannot_starve_nor_can_delays_be_nonsense() -> None:
+def test_starvation_rejects_stopped_process_and_invalid_delay() -> None:
     world = quiet_world()
     a, _, b, _ = two_hosts(world)
     b.kill()

@@ -29,7 +29,7 @@ def world() -> World:
 
 
 def answering() -> Toy:
-    """Answers the first bytes of a stream and closes."""
+    """React to the first bytes of a stream by replying and closing it."""
     return Toy(
         {
             StreamReceived: lambda one, _: [
@@ -41,7 +41,7 @@ def answering() -> Toy:
 
 
 def closing() -> Toy:
-    """Closes what it dialled once the answer ends."""
+    """React to the end of the response by closing the outbound stream."""
     return Toy({StreamEnded: lambda one, _: [CloseStream(one.stream)]})
 
 
@@ -53,7 +53,7 @@ def stream_inputs(toy: Toy) -> list[Value]:
     return toy.inputs(StreamOpened, StreamReceived, StreamEnded, StreamFailed)
 
 
-def test_question_answer_and_end_arrive_in_order(world: World) -> None:
+def test_request_response_and_eof_arrive_in_order(world: World) -> None:
     a, at_a, b, at_b = two_hosts(world, closing(), answering())
     dial(a, b.address)
     world.run_until(10)
@@ -88,7 +88,7 @@ def test_several_writes_keep_their_order_under_random_delays(world: World) -> No
     assert data == b"0" + b"".join(b"%d," % number for number in range(1, 40))
 
 
-def test_the_peer_may_still_write_after_the_other_side_ended(world: World) -> None:
+def test_peer_can_write_after_half_close(world: World) -> None:
     toy = Toy()
     a, at_a, b, _ = two_hosts(world, None, toy)
     dial(a, b.address)
@@ -99,7 +99,7 @@ def test_the_peer_may_still_write_after_the_other_side_ended(world: World) -> No
     assert STREAM in a.streams
 
 
-def test_writing_to_a_side_that_has_closed_is_answered_by_a_reset(world: World) -> None:
+def test_write_to_closed_peer_causes_reset(world: World) -> None:
     a, at_a, b, _ = two_hosts(world)
     dial(a, b.address)
     world.run_for(1)
@@ -112,7 +112,7 @@ def test_writing_to_a_side_that_has_closed_is_answered_by_a_reset(world: World) 
 
 
 @pytest.mark.parametrize("nobody", ["never there", "killed"])
-def test_a_dial_is_refused_when_nobody_listens(world: World, nobody: str) -> None:
+def test_dial_is_refused_without_listener(world: World, nobody: str) -> None:
     a, at_a, b, _ = two_hosts(world)
     to = b.address if nobody == "killed" else Address("10.9.9.9", 4648)
     b.kill()
@@ -122,7 +122,7 @@ def test_a_dial_is_refused_when_nobody_listens(world: World, nobody: str) -> Non
     assert at_a.times(StreamFailed) == [pytest.approx(2 * ONE_WAY)]
 
 
-def test_a_stream_breaks_when_the_other_process_dies(world: World) -> None:
+def test_stream_breaks_when_the_other_process_dies(world: World) -> None:
     a, at_a, b, _ = two_hosts(world)
     dial(a, b.address)
     world.run_until(1)
@@ -132,7 +132,7 @@ def test_a_stream_breaks_when_the_other_process_dies(world: World) -> None:
     assert at_a.times(StreamFailed) == [pytest.approx(1 + ONE_WAY)]
 
 
-def test_a_stream_to_a_process_that_died_behind_a_blocked_link_stays_silent(world: World) -> None:
+def test_stream_to_a_process_that_died_behind_a_blocked_link_stays_silent(world: World) -> None:
     a, at_a, b, _ = two_hosts(world)
     dial(a, b.address)
     world.run_until(1)
@@ -142,7 +142,7 @@ def test_a_stream_to_a_process_that_died_behind_a_blocked_link_stays_silent(worl
     assert stream_inputs(at_a) == []
 
 
-def test_a_stream_dialled_to_a_former_process_is_reset_by_its_successor(world: World) -> None:
+def test_stream_to_old_process_is_reset_after_restart(world: World) -> None:
     a, at_a, b, _ = two_hosts(world)
     dial(a, b.address)
     world.run_until(1)
@@ -158,9 +158,7 @@ def test_a_stream_dialled_to_a_former_process_is_reset_by_its_successor(world: W
 
 
 @pytest.mark.parametrize("direction", ["in", "out", "both"])
-def test_a_blocked_dial_is_silent_for_as_long_as_the_core_waits(
-    world: World, direction: str
-) -> None:
+def test_blocked_dial_stays_pending(world: World, direction: str) -> None:
     a, at_a, b, at_b = two_hosts(world)
     world.set_fault("a", "cut", LinkFault(blocked=True, transport="tcp", direction=direction))  # type: ignore[arg-type]  # literal
     dial(a, b.address)
@@ -172,7 +170,7 @@ def test_a_blocked_dial_is_silent_for_as_long_as_the_core_waits(
     assert stream_inputs(at_a) == stream_inputs(at_b) == []
 
 
-def test_a_blocked_dial_times_out_when_even_the_kernel_gives_up(world: World) -> None:
+def test_blocked_dial_times_out_after_syn_retries(world: World) -> None:
     a, at_a, b, _ = two_hosts(world)
     world.set_fault("b", "cut", LinkFault(blocked=True))
     dial(a, b.address)
@@ -181,7 +179,7 @@ def test_a_blocked_dial_times_out_when_even_the_kernel_gives_up(world: World) ->
     assert at_a.times(StreamFailed) == [127.0]  # Linux: 1 + 2 + … + 64 s
 
 
-def test_a_dial_succeeds_by_its_next_attempt_when_the_link_heals(world: World) -> None:
+def test_dial_succeeds_on_next_retry_after_link_heals(world: World) -> None:
     a, at_a, b, at_b = two_hosts(world, closing(), answering())
     world.partition(["a"], ["b"])
     dial(a, b.address)
@@ -210,7 +208,7 @@ def test_data_on_a_blocked_link_waits_and_comes_in_order_after_healing(world: Wo
     ]
 
 
-def test_data_that_never_gets_through_fails_in_the_end(world: World) -> None:
+def test_undeliverable_data_eventually_fails_stream(world: World) -> None:
     a, at_a, b, _ = two_hosts(world)
     dial(a, b.address)
     world.run_until(1)
@@ -234,7 +232,7 @@ def test_writing_or_closing_an_unknown_stream_is_fine(world: World) -> None:
     assert stream_inputs(at_a) == []
 
 
-def test_a_paused_process_accepts_through_its_system_and_reads_later(world: World) -> None:
+def test_paused_process_accepts_connection_and_reads_after_resume(world: World) -> None:
     a, at_a, b, at_b = two_hosts(world, closing(), answering())
     b.pause()
     dial(a, b.address)
@@ -247,7 +245,7 @@ def test_a_paused_process_accepts_through_its_system_and_reads_later(world: Worl
     assert stream_inputs(at_a) == [StreamReceived(STREAM, b"answer"), StreamEnded(STREAM)]
 
 
-def test_a_full_backlog_keeps_a_dial_waiting(world: World) -> None:
+def test_full_backlog_keeps_a_dial_waiting(world: World) -> None:
     a, _, b, at_b = two_hosts(world)
     b.pause()
     for number in range(BACKLOG_MAX):
@@ -262,7 +260,7 @@ def test_a_full_backlog_keeps_a_dial_waiting(world: World) -> None:
     assert len(at_b.inputs(StreamOpened)) == BACKLOG_MAX + 3
 
 
-def test_losses_delay_a_segment_and_never_lose_it(world: World) -> None:
+def test_packet_loss_delays_tcp_segment_but_never_drops_it(world: World) -> None:
     world.network.default_link = Link(Latency("constant", ONE_WAY), loss=0.3)
     a, _, b, at_b = two_hosts(world)
     for number in range(100):

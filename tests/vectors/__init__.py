@@ -1,1 +1,1 @@
-"""Tests of vectors."""
+"""Tests against recorded traffic of real agents."""

@@ -14,13 +14,13 @@ from tests.nomad.consensus_fakes import apply
 
 VECTORS: dict[str, Any] = json.loads((Path(__file__).parent / "nomad-acl.json").read_text())
 SECRETS: dict[str, str] = VECTORS["secrets"]
-"""Role to secret. `unknown` and `malformed` are those of no token."""
+"""Role -> secret. `unknown` and `malformed` match no token."""
 
 LEVELS = ("read", "write", "deny")
 
 
 def hand_out_tokens(state: StateStore) -> None:
-    """Make every recorded token, and the policy that it is named for."""
+    """Create every recorded token and the policy of the same name."""
     policies, tokens = [], []
     for number, (role, secret) in enumerate(SECRETS.items(), 1):
         if role in ("unknown", "malformed"):

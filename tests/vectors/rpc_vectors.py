@@ -1,7 +1,7 @@
-"""The recorded bytes of port 4647 taken apart: type bytes, frames, objects.
+"""Parsing of recorded port 4647 traffic into type bytes, frames and objects.
 
-Objects become plain ones that `pack_any` writes back as they were: raw as bytes, and integers that
-know whether Go wrote them signed.
+Decoded objects round-trip through `pack_any`: raw values stay bytes, and integers keep Go's
+signedness.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ def _count(data: bytes, position: int, width: int) -> tuple[int, int]:
 
 
 def take(data: bytes, position: int = 0) -> tuple[object, int]:
-    """The object at a position, and where it ends. For well-formed bytes only."""
+    """Return the object at a position and its end offset. The input must be well-formed."""
     first = data[position]
     position += 1
     if first < 0x80 or first >= 0xE0:
@@ -65,7 +65,7 @@ def take(data: bytes, position: int = 0) -> tuple[object, int]:
 
 
 def take_all(data: bytes) -> list[object]:
-    """All objects of `data`, which holds nothing else."""
+    """Decode `data` as a sequence of objects."""
     found = []
     position = 0
     while position < len(data):
@@ -75,7 +75,7 @@ def take_all(data: bytes) -> list[object]:
 
 
 def plain(value: object) -> object:
-    """What `decoded` of a vector says, in our terms: bytes for text and for `{"hex": …}`."""
+    """Convert a vector's `decoded` value, with bytes for strings and for `{"hex": …}`."""
     if isinstance(value, str):
         return value.encode()
     if isinstance(value, list):
@@ -94,12 +94,12 @@ class Frame(NamedTuple):
     payload: bytes
 
     def to_bytes(self) -> bytes:
-        """Header and payload."""
+        """Encode the header and payload."""
         return self.header.to_bytes() + self.payload
 
 
 def frames_of(data: bytes) -> list[Frame]:
-    """The whole frames of `data`; what is left of one that is not whole is dropped."""
+    """Return the complete frames in `data`, dropping a partial one at the end."""
     found = []
     position = 0
     while position + HEADER_BYTES <= len(data):
@@ -120,7 +120,7 @@ def is_from_client(message: Vector) -> bool:
 
 
 def bare(message: Vector) -> tuple[str, bytes]:
-    """The type byte of a message (empty if it has none) and the bytes behind it."""
+    """Split a message into its type byte (empty if absent) and the rest."""
     data = bytes.fromhex(message["hex"])
     kind = (message.get("type_byte") or "")[:4]
     return kind, data[1:] if kind else data

@@ -1,4 +1,4 @@
-"""The tables of the codec file: LZW, MessagePack, compounds, encryption."""
+"""Codec vectors: LZW, MessagePack, compound messages and encryption."""
 
 from __future__ import annotations
 
@@ -51,7 +51,7 @@ def test_lzw_streams_are_written_and_read_as_recorded(vector: Decoded) -> None:
 
 
 @for_each(named("codec", "lzw-read/"))
-def test_odd_lzw_streams_are_read_as_the_reference_does(vector: Decoded) -> None:
+def test_malformed_lzw_streams_decode_like_upstream(vector: Decoded) -> None:
     stream, error = wire_bytes(vector), vector["decoded"]["error"]
     if error is None:
         assert lzw.decompress_untrusted(stream, LIMIT) == some(vector["decoded"]["output"])
@@ -77,7 +77,7 @@ def test_compress_messages_are_written_and_read_as_recorded(vector: Decoded) -> 
 
 
 def plain(kind: str, value: object) -> object:
-    """What a vector's value is in Python."""
+    """Convert a vector's value to Python."""
     if kind.startswith("float"):
         assert isinstance(value, str)
         return float(value)
@@ -105,7 +105,7 @@ def is_same(found: object, expected: object) -> bool:
 
 
 @for_each(named("codec", "msgpack/"))
-def test_both_parsers_read_what_the_reference_writes(vector: Decoded) -> None:
+def test_both_parsers_decode_upstream_output(vector: Decoded) -> None:
     kind, value = vector["decoded"]["kind"], vector["decoded"]["value"]
     expected = plain(kind, value)
     assert is_same(parse_untrusted(wire_bytes(vector)), expected)
@@ -116,10 +116,10 @@ def test_both_parsers_read_what_the_reference_writes(vector: Decoded) -> None:
     [
         parameters
         for parameters in named("codec", "msgpack/gossip/")
-        if "float32" not in str(parameters.id)  # no message has one: it is only read
+        if "float32" not in str(parameters.id)  # no message uses float32, so it is only decoded
     ]
 )
-def test_plain_values_are_written_as_the_reference_writes_them(vector: Decoded) -> None:
+def test_plain_values_encode_like_upstream(vector: Decoded) -> None:
     kind, value = vector["decoded"]["kind"], vector["decoded"]["value"]
     if "random key order" in vector["name"]:
         expected = load_untrusted(wire_bytes(vector))
@@ -148,11 +148,11 @@ RECORD = Schema(
 
 
 @for_each(named("codec", "msgpack-read/"))
-def test_odd_records_are_read_as_the_reference_does(vector: Decoded) -> None:
+def test_unusual_records_decode_like_upstream(vector: Decoded) -> None:
     value = vector["decoded"]["value"]
     expected = Record(value["A"], value["B"], raw(value["C"]), value["D"])
     if vector["name"].endswith("/bin for a string field"):
-        # Newer codecs of the reference take it, and so do we.
+        # Newer upstream codecs accept it, and so do we.
         assert RECORD.decode_untrusted(wire_bytes(vector)) == expected._replace(b="a")
     elif vector["decoded"]["error"]:
         with pytest.raises(MalformedMessage):
@@ -165,11 +165,11 @@ def test_odd_records_are_read_as_the_reference_does(vector: Decoded) -> None:
 
 
 @for_each(named("codec", "compound/"))
-def test_compounds_are_read_whatever_their_size(vector: Decoded) -> None:
+def test_compounds_of_any_size_are_decoded(vector: Decoded) -> None:
     parts = [some(part) for part in vector["decoded"]["parts"]]
     data = wire_bytes(vector)
     if len(parts) > 255:
-        # The count of the sender has wrapped: nobody can tell.
+        # The sender's part count overflowed, which a receiver cannot detect.
         found, lost = split_compound_untrusted(data)
         assert len(found) + lost == len(parts) % 256
         return
@@ -177,7 +177,7 @@ def test_compounds_are_read_whatever_their_size(vector: Decoded) -> None:
 
 
 @for_each(named("codec", "compound/"))
-def test_compounds_are_written_unless_some_version_could_not_read_them(vector: Decoded) -> None:
+def test_compounds_are_encoded_only_if_all_versions_can_decode_them(vector: Decoded) -> None:
     """gossip-19: 2 bytes, 2 more for each part, and the parts."""
     parts = [some(part) for part in vector["decoded"]["parts"]]
     if 0 < len(parts) <= PARTS_MAX and all(parts):
@@ -189,8 +189,8 @@ def test_compounds_are_written_unless_some_version_could_not_read_them(vector: D
 
 
 @for_each(named("codec", "compound-read/"))
-def test_odd_compounds_are_read_as_the_reference_does(vector: Decoded) -> None:
-    """gossip-19: whole parts count, the rest is reported, a table cut short is an error."""
+def test_malformed_compounds_decode_like_upstream(vector: Decoded) -> None:
+    """gossip-19: complete parts are kept, others are reported, a truncated table is an error."""
     decoded = vector["decoded"]
     if decoded["error"]:
         with pytest.raises(MalformedMessage, match=decoded["error"]):
@@ -221,7 +221,7 @@ def test_envelopes_are_sealed_and_opened_as_recorded(vector: Decoded) -> None:
 
 
 @for_each(named("codec", "decrypt/"))
-def test_odd_envelopes_are_opened_as_the_reference_does(vector: Decoded) -> None:
+def test_malformed_envelopes_decrypt_like_upstream(vector: Decoded) -> None:
     decoded, ring = vector["decoded"], keyring(vector)
     if decoded["error"]:
         with pytest.raises(MalformedMessage, match=f"^{decoded['error']}$"):

@@ -1,4 +1,4 @@
-"""Every recorded datagram means what its vector says, and is written again byte for byte."""
+"""Every recorded datagram decodes as its vector specifies and re-encodes byte for byte."""
 
 from __future__ import annotations
 
@@ -47,7 +47,7 @@ def no_nonce() -> bytes:
 
 
 @for_each(DATAGRAMS)
-def test_a_datagram_holds_the_messages_of_its_vector(vector: Decoded) -> None:
+def test_datagram_decodes_to_expected_messages(vector: Decoded) -> None:
     codec = PacketCodec(PacketSettings(), keyring(vector), no_nonce)
     packet = codec.unpack_untrusted(wire_bytes(vector))
     expected = [packet_message(message) for message in bare_messages(vector["decoded"])]
@@ -56,13 +56,13 @@ def test_a_datagram_holds_the_messages_of_its_vector(vector: Decoded) -> None:
 
 
 @for_each(DATAGRAMS)
-def test_a_datagram_is_built_again_layer_by_layer(vector: Decoded) -> None:
+def test_datagram_is_rebuilt_layer_by_layer(vector: Decoded) -> None:
     assert build(vector["decoded"], keyring(vector).primary) == wire_bytes(vector)
 
 
 @for_each(DATAGRAMS)
-def test_the_whole_way_out_gives_the_recorded_datagram(vector: Decoded) -> None:
-    """It compresses exactly when the reference did."""
+def test_send_path_reproduces_recorded_datagram(vector: Decoded) -> None:
+    """Compression is used exactly when upstream used it."""
     decoded = vector["decoded"]
     parts = [encode(packet_message(message)) for message in bare_messages(decoded)]
     message = parts[0] if len(parts) == 1 else make_compound(parts)
@@ -77,7 +77,7 @@ def test_the_whole_way_out_gives_the_recorded_datagram(vector: Decoded) -> None:
 
 
 @for_each(DATAGRAMS)
-def test_serf_messages_inside_mean_what_the_vector_says(vector: Decoded) -> None:
+def test_embedded_serf_messages_match_vector(vector: Decoded) -> None:
     for message in find_all(vector["decoded"], "serf"):
         if isinstance(message["serf"], str):
             continue
@@ -97,7 +97,7 @@ def every(key: str) -> list[Decoded]:
     return list(unique.values())
 
 
-def test_tags_are_read_from_metadata_and_written_again() -> None:
+def test_tags_round_trip_through_metadata() -> None:
     """serf-42."""
     for found in every("Meta_decoded"):
         meta, meaning = raw(found["body"]["Meta"]), found["Meta_decoded"]
@@ -137,7 +137,7 @@ def test_payloads_of_internal_queries_are_serf_messages_or_a_name() -> None:
             assert "coordinate" in meaning
 
 
-def test_query_filters_are_read_and_written_again() -> None:
+def test_query_filters_round_trip() -> None:
     for found in every("Filters_decoded"):
         raws = [some(element) for element in found["body"]["Filters"]]
         for element, meaning in zip(raws, found["Filters_decoded"], strict=True):
@@ -150,7 +150,7 @@ def test_query_filters_are_read_and_written_again() -> None:
             assert encode_filter(expected) == element
 
 
-def test_a_ring_without_the_key_opens_no_recorded_datagram() -> None:
+def test_keyring_without_the_key_cannot_decrypt_recorded_datagrams() -> None:
     codec = PacketCodec(PacketSettings(), Keyring(primary=bytes(16)), no_nonce)
     refused = 0
     for vector in load("gossip-udp"):

@@ -1,4 +1,4 @@
-"""Serf's agent RPC as its own command line and agent spoke it."""
+"""Serf's agent RPC, as recorded between the real CLI and agent."""
 
 from __future__ import annotations
 
@@ -46,8 +46,8 @@ MEMBER_EVENTS: dict[str, type[MemberEvent]] = {
 }
 
 
-def plain(value: Any) -> Any:  # whatever JSON holds
-    """A decoded value with its bytes as bytes."""
+def plain(value: Any) -> Any:  # any JSON value
+    """Convert a decoded value, restoring its byte strings."""
     if isinstance(value, dict):
         if set(value) == {"hex"}:
             return bytes.fromhex(value["hex"])
@@ -56,7 +56,7 @@ def plain(value: Any) -> Any:  # whatever JSON holds
 
 
 def as_bytes(value: object) -> bytes | None:
-    """What a payload means, written as bytes or as text."""
+    """Return a payload as bytes, whether it was recorded as bytes or text."""
     return value.encode() if isinstance(value, str) else value  # type: ignore[return-value]
 
 
@@ -65,7 +65,7 @@ def as_tuple(value: list[str] | None) -> tuple[str, ...] | None:
 
 
 def request(command: str, body: Decoded) -> object:
-    """The value that a body stands for; what it lacks is empty."""
+    """Convert a request body, leaving missing fields empty."""
     get = body.get
     match command:
         case "handshake":
@@ -108,7 +108,7 @@ def request(command: str, body: Decoded) -> object:
 
 
 @pytest.mark.parametrize("vector", CLIENTS, ids=lambda vector: vector["exchange"])
-def test_recorded_requests_are_understood(vector: Decoded) -> None:
+def test_recorded_requests_are_decoded(vector: Decoded) -> None:
     objects = ObjectSplitter().receive(wire_bytes(vector))
     header = codec.IpcHeader()
     for exchange in vector["decoded"]:
@@ -125,7 +125,7 @@ def test_recorded_requests_are_understood(vector: Decoded) -> None:
 
 
 @pytest.mark.parametrize("vector", AGENTS, ids=lambda vector: vector["exchange"])
-def test_recorded_answers_are_written_alike(vector: Decoded) -> None:
+def test_responses_encode_as_recorded(vector: Decoded) -> None:
     written = b"".join(
         codec.answer(one["header"]["Seq"], one["header"]["Error"], plain(one.get("body")))
         for one in vector["decoded"]
@@ -148,7 +148,7 @@ def member(record: Decoded) -> Member:
 
 
 def ours(command: str, body: Decoded) -> object:
-    """What our agent tells of the same; None for what is no record of `records`."""
+    """Return our agent's equivalent record, or None if `records` has no such type."""
     match body:
         case {"Event": "user"}:
             event = UserEventReceived(
@@ -182,7 +182,7 @@ def ours(command: str, body: Decoded) -> object:
             return None
 
 
-def test_our_records_are_those_of_the_reference() -> None:
+def test_records_match_upstream() -> None:
     compared = 0
     for vector in AGENTS:
         for exchange in vector["decoded"]:

@@ -1,4 +1,4 @@
-"""Raft's recorded exchanges on port 4647: read, understood, and written back byte for byte."""
+"""Recorded Raft exchanges on port 4647 decode and re-encode byte for byte."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ OURS = {vector["name"].removeprefix("client-ours/raft "): vector for vector in A
 
 
 def read_request(vector: Vector) -> tuple[Asked, bytes]:
-    """The request of an exchange, and its bytes without the byte that opens the connection."""
+    """Return an exchange's request and its bytes, without the connection type byte."""
     (message,) = [found for found in vector["messages"] if is_from_client(found)]
     _, data = bare(message)
     reader = RequestReader()
@@ -36,7 +36,7 @@ def read_request(vector: Vector) -> tuple[Asked, bytes]:
 
 
 def read_reply(vector: Vector, asked: Asked) -> tuple[Reply, bytes]:
-    """The answer of an exchange, and its bytes."""
+    """Return an exchange's response and its bytes."""
     (message,) = [found for found in vector["messages"] if not is_from_client(found)]
     _, data = bare(message)
     reader = ReplyReader()
@@ -53,26 +53,26 @@ def protocol_of(data: bytes) -> int:
     return protocol
 
 
-def test_all_recorded_exchanges_are_here() -> None:
+def test_all_recorded_exchanges_are_present() -> None:
     assert len(REAL) == 22
     assert len(OURS) == 7
 
 
 @pytest.mark.parametrize("vector", REAL, ids=lambda vector: vector["name"])
-def test_what_real_servers_ask_is_written_back_as_it_was(vector: Vector) -> None:
+def test_recorded_requests_round_trip(vector: Vector) -> None:
     asked, data = read_request(vector)
     assert encode_request(asked.request, asked.protocol) == data
 
 
 @pytest.mark.parametrize("vector", REAL, ids=lambda vector: vector["name"])
-def test_what_real_servers_answer_is_written_back_as_it_was(vector: Vector) -> None:
+def test_recorded_responses_round_trip(vector: Vector) -> None:
     asked, _ = read_request(vector)
     reply, data = read_reply(vector, asked)
     assert encode_reply(reply, protocol_of(data)) == data
 
 
 @pytest.mark.parametrize("vector", REAL, ids=lambda vector: vector["name"])
-def test_the_fields_are_those_that_were_decoded_independently(vector: Vector) -> None:
+def test_fields_match_independent_decoding(vector: Vector) -> None:
     asked, _ = read_request(vector)
     question = vector["messages"][0]["decoded"]
     answer = vector["messages"][1]["decoded"]["response"]
@@ -112,21 +112,21 @@ def test_the_fields_are_those_that_were_decoded_independently(vector: Vector) ->
 
 
 @pytest.mark.parametrize("name", ["RequestVote term 0", "RequestVote known leader"])
-def test_a_vote_that_is_refused_is_refused_in_the_same_bytes(name: str) -> None:
+def test_vote_rejection_matches_recorded_bytes(name: str) -> None:
     asked, _ = read_request(OURS[name])
     assert isinstance(asked.request, RequestVote)
     _, data = read_reply(OURS[name], asked)
     assert encode_reply(RequestVoteReply(2, False), 2) == data
 
 
-def test_entries_of_an_old_term_are_refused_in_the_same_bytes() -> None:
+def test_stale_term_rejection_matches_recorded_bytes() -> None:
     asked, _ = read_request(OURS["AppendEntries term 0"])
     assert asked.request == AppendEntries(0, "127.0.61.9:4647", 0, 0, (), 0)
     _, data = read_reply(OURS["AppendEntries term 0"], asked)
     assert encode_reply(AppendEntriesReply(2, 25, False), 2) == data
 
 
-def test_a_newer_protocol_is_answered_and_an_unknown_one_refused_in_the_same_bytes() -> None:
+def test_protocol_version_responses_match_recorded_bytes() -> None:
     asked, _ = read_request(OURS["RequestVote protocol 3"])
     assert protocol_refusal(asked.protocol, own=2) is None
     asked, _ = read_request(OURS["RequestVote protocol 9"])
@@ -138,7 +138,7 @@ def test_a_newer_protocol_is_answered_and_an_unknown_one_refused_in_the_same_byt
 
 
 @pytest.mark.parametrize("name", ["unknown rpc type", "garbage"])
-def test_what_real_servers_hang_up_on_is_malformed(name: str) -> None:
+def test_requests_that_real_servers_drop_are_malformed(name: str) -> None:
     assert OURS[name]["connection_after"] == "closed by the server"
     reader = RequestReader()
     reader.receive(bare(OURS[name]["messages"][0])[1])

@@ -1,4 +1,4 @@
-"""What real agents wrote on port 4647 is read and written back byte for byte."""
+"""Recorded RPC traffic on port 4647 decodes and re-encodes byte for byte."""
 
 from __future__ import annotations
 
@@ -33,9 +33,9 @@ from tests.vectors.vector_files import for_each, load, named
 FILE = "nomad-rpc"
 COUNT = 252
 
-# These are no RPC: the bytes are a TLS handshake and a gossip stream on the wrong port.
+# Not RPC: a TLS handshake, and a gossip stream sent to the wrong port.
 NOT_RPC = {"agents/tls upgrade", "agents/gossip push-pull on 4647"}
-# Written by hand on purpose in forms no encoder of ours has: bin, str8, and what is no object.
+# Crafted in forms that our encoder never produces: bin, str8 and non-object data.
 NOT_OURS = {"client-ours/args bin", "client-ours/args str8"}
 NO_OBJECTS = {"client-ours/garbage", "client-ours/raft garbage"}
 KINDS = {"data": 0, "window_update": 1, "ping": 2, "go_away": 3}
@@ -43,21 +43,21 @@ FLAGS = {"SYN": SYN, "ACK": ACK, "FIN": FIN, "RST": RST}
 
 
 def messages(vector: Vector) -> list[Vector]:
-    """Everything in a vector that has bytes; frames that were left out have none."""
+    """Return the messages of a vector that have bytes; omitted frames have none."""
     listed: list[Vector] = vector.get("messages") or vector.get("frames") or []
     return [message for message in listed if message["hex"] is not None]
 
 
-def test_the_file_is_whole() -> None:
+def test_vector_file_is_complete() -> None:
     assert len(load(FILE)) == COUNT
     empty = {vector["name"] for vector in load(FILE) if not messages(vector)}
     assert empty == {"client-ours/no type byte"}
 
 
 def object_bytes(vector: Vector, message: Vector) -> list[bytes]:
-    """The stretches of a message that are MessagePack objects and nothing else."""
+    """Return the parts of a message that consist only of MessagePack objects."""
     kind, data = bare(message)
-    if "frames" in vector:  # one frame a message
+    if "frames" in vector:  # one frame per message
         return [data[12:]] if data[1] == DATA and len(data) > 13 else []
     if "frames" in message:
         found = []
@@ -74,7 +74,7 @@ def object_bytes(vector: Vector, message: Vector) -> list[bytes]:
 
 
 @for_each(named(FILE))
-def test_objects_are_written_back_as_they_were(vector: Vector) -> None:
+def test_objects_round_trip(vector: Vector) -> None:
     name = vector["name"]
     if name in NOT_RPC | NO_OBJECTS:
         return
@@ -90,7 +90,7 @@ def test_objects_are_written_back_as_they_were(vector: Vector) -> None:
 
 
 @for_each(named(FILE))
-def test_frames_are_written_back_as_they_were(vector: Vector) -> None:
+def test_frames_round_trip(vector: Vector) -> None:
     for message in messages(vector):
         listed = message.get("frames") or ([message] if "frames" in vector else [])
         _, data = bare(message)
@@ -127,7 +127,7 @@ def calls() -> list[Any]:
     return found
 
 
-# Origin says agent, but the request has ServiceMethod first, which no real caller writes.
+# Attributed to an agent, but ServiceMethod comes first, unlike in any real request.
 OTHER_ORDER = {"agents/Nope.Nope error"}
 ANSWERED_WITHOUT_WORDS = {
     "client-ours/seq negative",
@@ -137,7 +137,7 @@ ANSWERED_WITHOUT_WORDS = {
 
 
 @for_each(calls())
-def test_calls_are_read_and_answered_in_the_recorded_bytes(vector: Vector) -> None:
+def test_calls_and_responses_match_recorded_bytes(vector: Vector) -> None:
     if vector["name"] in ANSWERED_WITHOUT_WORDS:
         with pytest.raises(MalformedMessage):
             ServerCalls().receive(bare(vector["messages"][0])[1])
@@ -169,7 +169,7 @@ def test_calls_are_read_and_answered_in_the_recorded_bytes(vector: Vector) -> No
 
 
 def is_request(vector: Vector, message: Vector) -> bool:
-    """Whether a message asks; in the reverse direction it is the server who does."""
+    """Return whether a message is a request; on a reverse stream the server sends them."""
     return bool(message["direction"] == vector["messages"][0]["direction"])
 
 
@@ -189,7 +189,7 @@ def streams() -> list[Any]:
 
 
 @for_each(streams())
-def test_streaming_calls_are_read_and_answered_in_the_recorded_bytes(vector: Vector) -> None:
+def test_streaming_calls_and_responses_match_recorded_bytes(vector: Vector) -> None:
     callee, caller, reader = ServerHandshake(), ClientHandshake(), WrapperReader()
     is_answered = False
     for message in vector["messages"]:
@@ -216,7 +216,7 @@ def test_streaming_calls_are_read_and_answered_in_the_recorded_bytes(vector: Vec
         assert written == data
 
 
-def test_errors_of_streams_have_signed_codes() -> None:
+def test_stream_errors_have_signed_codes() -> None:
     (vector,) = [v for v in load(FILE) if v["name"] == "client-ours/streaming bad level"]
     _, data = bare(vector["messages"][-1])
     (wrapper,) = take_all(data)

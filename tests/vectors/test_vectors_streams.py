@@ -1,4 +1,4 @@
-"""Every recorded stream means what its vector says, however cut, and is written again."""
+"""Recorded streams decode correctly in chunks of any size and re-encode identically."""
 
 from __future__ import annotations
 
@@ -47,7 +47,7 @@ def read(reader: StreamReader, data: bytes, size: int) -> StreamMessage | None:
 
 
 @for_each(STREAMS)
-def test_a_stream_holds_the_message_of_its_vector(vector: Decoded) -> None:
+def test_stream_decodes_to_expected_message(vector: Decoded) -> None:
     reader = stream_codec(vector).reader(dialer=not is_dialer(vector))
     assert reader.feed(wire_bytes(vector)) == stream_message(vector["decoded"])
     assert reader.is_done
@@ -55,19 +55,19 @@ def test_a_stream_holds_the_message_of_its_vector(vector: Decoded) -> None:
 
 
 @pytest.mark.parametrize("size", [1, 7, 500])
-def test_recorded_streams_may_be_cut_anywhere(size: int) -> None:
+def test_recorded_streams_may_be_split_anywhere(size: int) -> None:
     for vector in load("gossip-tcp"):
         reader = stream_codec(vector).reader(dialer=not is_dialer(vector))
         assert read(reader, wire_bytes(vector), size) == stream_message(vector["decoded"])
 
 
 @for_each(STREAMS)
-def test_a_stream_is_written_again(vector: Decoded) -> None:
+def test_stream_round_trips(vector: Decoded) -> None:
     message = stream_message(vector["decoded"])
     assert stream_codec(vector).pack(message, is_dialer(vector)) == wire_bytes(vector)
 
 
-def test_the_serf_state_of_a_push_pull_is_written_again() -> None:
+def test_push_pull_serf_state_round_trips() -> None:
     states = 0
     for vector in load("gossip-tcp"):
         message = stream_message(vector["decoded"])

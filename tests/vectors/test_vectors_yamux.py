@@ -1,7 +1,7 @@
-"""The recorded sessions of port 4647 played against a session of ours.
+"""Recorded yamux sessions on port 4647, replayed against our implementation.
 
-Where the recorded side was a real agent, ours has to write the same frames in the same order: on
-its own accord the pings, and what an application that does the same causes.
+Where the recorded side was a real agent, we must write the same frames in the same order: both
+keep-alive pings and the frames caused by the same application calls.
 """
 
 from __future__ import annotations
@@ -34,12 +34,12 @@ def vector_of(name: str) -> Vector:
 
 
 def sent_bytes(vector: Vector) -> bytes:
-    """What the client of a hand-made session sent, without the type byte."""
+    """Return the bytes that the client of a crafted session sent, without the type byte."""
     return b"".join(bare(message)[1] for message in vector["messages"] if is_from_client(message))
 
 
 def say(session: YamuxSession, frame: Frame) -> None:
-    """Let the application of `session` do what led to this frame."""
+    """Perform the application call on `session` that produces this frame."""
     header = frame.header
     if header.kind == DATA:
         assert session.send(header.stream, frame.payload) == len(frame.payload)
@@ -55,11 +55,11 @@ def accept_all(session: YamuxSession, events: list[YamuxEvent]) -> None:
             session.accepted(event.stream)
 
 
-# --- hand-made requests, golden answers -----------------------------------------------------------
+# --- crafted requests, recorded responses ---------------------------------------------------------
 
 
 @for_each(named(FILE, "client-ours/multiplex "))
-def test_answers_come_in_the_recorded_frames(vector: Vector) -> None:
+def test_responses_match_recorded_frames(vector: Vector) -> None:
     if "requires TLS" in vector["name"] or not is_session(vector):
         return
     session = YamuxSession(YamuxRole.ACCEPTOR)
@@ -69,7 +69,7 @@ def test_answers_come_in_the_recorded_frames(vector: Vector) -> None:
             accept_all(session, session.receive(data, 0.0))
             continue
         for frame in frames_of(data):
-            say(session, frame)  # the ACKs are there already
+            say(session, frame)  # the ACKs have already been written
         assert session.take_output() == data
     assert not session.is_closed
 
@@ -94,11 +94,11 @@ FATAL = {
     "client-ours/yamux go_away unknown code": ("unexpected go away received", b""),
     "client-ours/yamux window exceeded": ("recv window exceeded", GO_AWAY),
 }
-"""Why the session ends, and the go-away, which the recorded server did not get out in time."""
+"""The session error and the go-away frame, which the recorded server closed too early to send."""
 
 
 @pytest.mark.parametrize("name", sorted(QUIET))
-def test_what_is_of_no_concern_gets_no_answer(name: str) -> None:
+def test_irrelevant_frames_get_no_response(name: str) -> None:
     session = YamuxSession(YamuxRole.ACCEPTOR)
     events = session.receive(sent_bytes(vector_of(name)), 0.0)
     assert events == ([GoAwayReceived(0)] if "go_away" in name else [])
@@ -113,7 +113,7 @@ def ping(value: int) -> Frame:
 
 
 @pytest.mark.parametrize("name", sorted(FATAL))
-def test_a_violation_ends_the_session(name: str) -> None:
+def test_protocol_violation_ends_session(name: str) -> None:
     reason, last = FATAL[name]
     session = YamuxSession(YamuxRole.ACCEPTOR)
     events = session.receive(sent_bytes(vector_of(name)), 0.0)
@@ -122,7 +122,7 @@ def test_a_violation_ends_the_session(name: str) -> None:
     assert session.reason == reason
 
 
-def test_a_stream_may_end_before_it_is_accepted() -> None:
+def test_stream_may_end_before_it_is_accepted() -> None:
     session = YamuxSession(YamuxRole.ACCEPTOR)
     events = session.receive(sent_bytes(vector_of("client-ours/yamux SYN then FIN")), 0.0)
     assert events == [PeerOpened(1), PeerFinished(1)]
@@ -134,7 +134,7 @@ def test_a_stream_may_end_before_it_is_accepted() -> None:
     assert session.stream_count == 0
 
 
-def test_an_empty_data_frame_opens_a_stream() -> None:
+def test_empty_data_frame_opens_a_stream() -> None:
     vector = vector_of("client-ours/yamux zero-length data")
     session = YamuxSession(YamuxRole.ACCEPTOR)
     accept_all(session, session.receive(sent_bytes(vector), 0.0))
@@ -144,7 +144,7 @@ def test_an_empty_data_frame_opens_a_stream() -> None:
     assert session.take_output() == answer
 
 
-def test_an_idle_session_pings_after_half_a_minute() -> None:
+def test_idle_session_pings_after_half_a_minute() -> None:
     vector = vector_of("client-ours/yamux keep-alive")
     session = YamuxSession(YamuxRole.ACCEPTOR, now=100.0)
     assert session.next_deadline == 130.0
@@ -158,7 +158,7 @@ def test_an_idle_session_pings_after_half_a_minute() -> None:
 
 
 @for_each(named(FILE, "agents/session "))
-def test_both_sides_of_a_recorded_session(vector: Vector) -> None:
+def test_both_sides_of_recorded_session_are_reproduced(vector: Vector) -> None:
     sides = {True: YamuxSession(YamuxRole.DIALLER), False: YamuxSession(YamuxRole.ACCEPTOR)}
     recorded: dict[bool, list[bytes]] = {True: [], False: []}
     answered: dict[bool, list[bytes]] = {True: [], False: []}
@@ -166,7 +166,7 @@ def test_both_sides_of_a_recorded_session(vector: Vector) -> None:
         now, is_client = what["t_ms"] / 1000, is_from_client(what)
         ours, theirs = sides[is_client], sides[not is_client]
         frame = frame_of(what)
-        if frame.header.flags == ACK:  # written when its cause arrived
+        if frame.header.flags == ACK:  # already written in response to the peer's frame
             recorded[is_client].append(frame.to_bytes())
             continue
         if frame.header.kind == PING:
@@ -182,19 +182,21 @@ def test_both_sides_of_a_recorded_session(vector: Vector) -> None:
             ours.receive(answer, now)
     for side, answers in recorded.items():
         assert answers == answered[side][: len(answers)]
-        assert len(answered[side]) - len(answers) <= 1  # the recording stops behind a ping
+        assert (
+            len(answered[side]) - len(answers) <= 1
+        )  # the recording may end with an unanswered ping
         assert not sides[side].is_closed
 
 
 def frame_of(what: Vector) -> Frame:
-    """A recorded frame; zeros stand for machine data that was left out."""
+    """Return a recorded frame, with zeros in place of redacted machine data."""
     if what["hex"] is not None:
         return frames_of(bytes.fromhex(what["hex"]))[0]
     header = f"00000000{what['stream']:08x}{what['length']:08x}"
     return frames_of(bytes.fromhex(header) + bytes(what["length"]))[0]
 
 
-def test_keep_alive_of_both_ends() -> None:
+def test_both_ends_send_keep_alive_pings() -> None:
     sides = {True: YamuxSession(YamuxRole.DIALLER), False: YamuxSession(YamuxRole.ACCEPTOR)}
     frames = vector_of("agents/yamux keep-alive")["frames"]
     for asked, answered in zip(frames[::2], frames[1::2], strict=True):
@@ -210,7 +212,7 @@ def test_keep_alive_of_both_ends() -> None:
 
 
 @pytest.mark.parametrize("index", range(6))
-def test_credit_is_given_back_from_half_a_window_on(index: int) -> None:
+def test_window_update_is_sent_after_half_the_window(index: int) -> None:
     what = vector_of("agents/yamux window update")["frames"][index]
     stream, delta = what["stream"], what["delta"]
     dialler, acceptor = YamuxSession(YamuxRole.DIALLER), YamuxSession(YamuxRole.ACCEPTOR)

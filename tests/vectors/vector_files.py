@@ -1,4 +1,4 @@
-"""The vector files, and what their `decoded` parts mean in values of ours."""
+"""Loading of vector files, and conversion of their `decoded` parts to our types."""
 
 from __future__ import annotations
 
@@ -72,9 +72,9 @@ def named(file: str, prefix: str = "") -> list[ParameterSet]:
 
 
 def for_each(vectors: Sequence[ParameterSet]) -> Callable[[Check], Callable[[], None]]:
-    """Make one test of a check that takes a vector; it names all vectors that fail.
+    """Turn a per-vector check into one test that lists all failing vectors.
 
-    As parameters, thousands of vectors take several times longer than what is checked of them.
+    Parametrizing over thousands of vectors would take several times longer than the checks.
     """
 
     def decorate(check: Check) -> Callable[[], None]:
@@ -101,22 +101,22 @@ def wire_bytes(vector: Decoded) -> bytes:
 
 
 def keyring(vector: Decoded) -> Keyring:
-    """A ring with the key of a vector, empty if it has none."""
+    """Return a keyring with the vector's key, or an empty one."""
     return Keyring(primary=base64.b64decode(vector["key"])) if "key" in vector else Keyring()
 
 
 def raw(value: Decoded | None) -> bytes | None:
-    """Bytes as they stand in `decoded`."""
+    """Convert a byte string from `decoded`."""
     return None if value is None else bytes.fromhex(value["hex"])
 
 
 def some(value: Decoded) -> bytes:
-    """Bytes that are not nil."""
+    """Convert a byte string that must not be nil."""
     return bytes.fromhex(value["hex"])
 
 
 def expand(recipe: Decoded) -> bytes:
-    """The bytes of a recipe."""
+    """Expand a recipe into bytes."""
     if "hex" in recipe:
         return some(recipe)
     if "repeat" in recipe:
@@ -140,7 +140,7 @@ def _source(body: Decoded) -> tuple[bytes | None, int, str]:
 
 
 def packet_message(decoded: Decoded) -> PacketMessage:
-    """The value that one bare message of a datagram stands for."""
+    """Convert one unwrapped datagram message."""
     kind, body = decoded["msg"], decoded.get("body", {})
     match kind:
         case "ping":
@@ -169,7 +169,7 @@ def packet_message(decoded: Decoded) -> PacketMessage:
 
 
 def stream_message(decoded: Decoded) -> StreamMessage:
-    """The value that the message of a stream stands for, its wrappers left out."""
+    """Convert a stream's message, ignoring its wrappers."""
     kind, body = decoded["msg"], decoded.get("body", {})
     match kind:
         case "encrypt" | "compress":
@@ -227,7 +227,7 @@ def build(decoded: Decoded, key: bytes | None) -> bytes:
 
 
 def serf_message(decoded: Decoded) -> SerfMessage:
-    """The value that a Serf message stands for."""
+    """Convert a Serf message."""
     kind, body = decoded["serf"], decoded.get("body")
     if kind == "relay":
         to = decoded["header"]["DestAddr"]

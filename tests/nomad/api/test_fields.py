@@ -1,4 +1,4 @@
-"""What follows from a declared record: its bytes, its JSON, the type of that."""
+"""Encodings derived from a declared record: MessagePack, JSON and the JSON type."""
 
 from __future__ import annotations
 
@@ -45,7 +45,7 @@ class Whole(Base, frozen=True, kw_only=True):
 WHOLE = Whole(last_contact=0.25, parts=(Part("a", b"\1"),), leads=True, index=7)
 
 
-def test_a_record_travels_under_nomads_names() -> None:
+def test_record_is_encoded_with_nomad_field_names() -> None:
     data = codec_of(Whole).encode(WHOLE)
     found = msgpack.unpackb(data, raw=True)
     assert list(found) == sorted(found)
@@ -55,12 +55,12 @@ def test_a_record_travels_under_nomads_names() -> None:
     assert codec_of(Whole).decode_untrusted(data) == WHOLE
 
 
-def test_a_record_as_an_array_has_the_declared_order_and_its_base_last() -> None:
+def test_array_encoding_keeps_declared_order_with_base_fields_last() -> None:
     data = msgpack.packb([None, 250_000_000, [[b"a", b"\1"]], None, True, None, 7])
     assert codec_of(Whole).decode_untrusted(data) == WHOLE
 
 
-def test_json_has_nomads_order() -> None:
+def test_json_field_order_matches_nomad() -> None:
     shown = to_json(WHOLE)
     assert list(shown) == ["LastContact", "StableSince", "Parts", "ByName", "Leader", "Index"]
     assert shown["LastContact"] == "250ms"
@@ -68,14 +68,14 @@ def test_json_has_nomads_order() -> None:
     assert list(to_json(Part())) == ["Hash", "NodeID"]
 
 
-def test_the_type_of_the_json_reads_it() -> None:
+def test_derived_json_type_decodes_the_json() -> None:
     read = msgspec.json.decode(msgspec.json.encode(to_json(WHOLE)), type=shown_type(Whole))
     assert (read.last_contact, read.parts[0].node_id, read.note) == ("250ms", "a", None)
     with pytest.raises(msgspec.ValidationError, match="Leader"):
         msgspec.convert({**to_json(WHOLE), "Leader": "yes"}, shown_type(Whole))
 
 
-def test_details_of_a_node_stand_among_its_fields() -> None:
+def test_node_details_are_flattened_into_its_fields() -> None:
     node = Node(id="x", details={"Drivers": {"exec": {"Healthy": True}}})
     assert codec_of(Node).decode_untrusted(codec_of(Node).encode(node)) == node
     assert to_json(node)["Drivers"] == {"exec": {"Healthy": True}}

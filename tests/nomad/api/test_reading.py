@@ -1,4 +1,4 @@
-"""How answers of agents of other versions are read."""
+"""Decoding responses from agents of other versions."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ def read(value: object, kind: Any) -> Any:
     return read_answer(msgspec.json.encode(value), kind)
 
 
-def test_what_is_missing_or_null_is_empty() -> None:
+def test_missing_or_null_fields_decode_as_empty() -> None:
     health = read({"Servers": [{"Name": "s1", "LastContact": "5ms"}]}, RegionHealth)
     [server] = health.servers
     assert (server.name, server.last_contact, server.id, server.voter) == ("s1", "5ms", "", False)
@@ -34,19 +34,19 @@ def test_unknown_fields_are_ignored() -> None:
 
 
 @pytest.mark.parametrize("value", [{"hello": 1}, {"Servers": [{"hello": 1}]}, {"Servers": 1}, []])
-def test_what_has_another_shape_is_no_answer(value: object) -> None:
+def test_response_with_wrong_shape_is_rejected(value: object) -> None:
     with pytest.raises(msgspec.ValidationError):
         read(value, RegionHealth)
 
 
-def test_a_body_says_what_servers_do_not_set_themselves() -> None:
+def test_request_body_omits_fields_set_by_servers() -> None:
     fields = [field.encode_name for field in msgspec.structs.fields(body_type(Token))]
     expiry = ["ExpirationTTL", "ExpirationTime"]
     assert sorted(fields) == ["AccessorID", *expiry, "Global", "Name", "Policies", "Type"]
     assert msgspec.convert({"Name": "x"}, body_type(Token)).type is msgspec.UNSET
 
 
-def test_frames_of_a_log_may_come_in_pieces() -> None:
+def test_log_frames_may_arrive_in_chunks() -> None:
     frames = LogFrames()
     assert list(frames.feed(b'{"Data":"aGVs')) == []
     assert list(frames.feed(b'bG8="}{}3 errors')) == [b"hello", b""]

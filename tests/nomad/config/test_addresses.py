@@ -41,7 +41,7 @@ def problem(text: str, key: str = "bind_addr", host: HostAddresses = SERVER) -> 
         ('{{ GetDefaultInterfaces | exclude "type" "IPv4" | attr "address" }}', "2a01:4f8::7"),
     ],
 )
-def test_what_an_agent_can_listen_on(text: str, expected: str) -> None:
+def test_valid_bind_addresses(text: str, expected: str) -> None:
     assert settled(text) == expected
 
 
@@ -56,12 +56,12 @@ def test_what_an_agent_can_listen_on(text: str, expected: str) -> None:
         ("n{{ GetPrivateInterfaces | attr `hex` }}.example.org", "n0a140005.example.org"),
     ],
 )
-def test_what_an_agent_can_advertise(text: str, expected: str) -> None:
+def test_valid_advertise_addresses(text: str, expected: str) -> None:
     assert settled(text, "advertise.rpc") == expected
 
 
-def test_an_interface_by_name_may_be_the_loopback() -> None:
-    """go-sockaddr passes over addresses that no router forwards."""
+def test_named_interface_may_be_loopback() -> None:
+    """go-sockaddr skips non-forwardable addresses."""
     assert settled('{{ GetInterfaceIP "lo" }}') == "127.0.0.1"
     assert settled('{{ GetInterfaceIP "^wlan" }}', host=DESK) == "100.64.3.4"
 
@@ -80,18 +80,18 @@ def test_an_interface_by_name_may_be_the_loopback() -> None:
     ],
 )
 @pytest.mark.parametrize("key", ["bind_addr", "advertise.http"])
-def test_a_template_gives_one_address(text: str, expected: str, key: str) -> None:
+def test_template_must_yield_one_address(text: str, expected: str, key: str) -> None:
     assert problem(text, key, BARE) == f"{key} is {text!r}: {expected}"
 
 
-def test_an_agent_does_not_listen_everywhere_because_a_template_finds_nothing() -> None:
+def test_empty_template_result_does_not_bind_all_interfaces() -> None:
     text = '{{ GetInterfaceIP "eth9" }}'
     expected = f"addresses.rpc is {text!r}: No addresses found, please configure one."
     assert problem(text, "addresses.rpc", BARE) == expected
     assert settled(text, "advertise.rpc", BARE) == ""
 
 
-def test_ports_to_listen_on_have_a_block_of_their_own() -> None:
+def test_bind_address_with_port_points_to_ports_block() -> None:
     hint = "; set the port in the ports block"
     assert problem("10.0.0.1:4646", "addresses.http").endswith(hint)
     assert problem("[::1]:4646", "addresses.http").endswith(hint)
@@ -101,11 +101,11 @@ def test_ports_to_listen_on_have_a_block_of_their_own() -> None:
 @pytest.mark.parametrize(
     "text", ["", ".", "a..b", "-", "10.0.0", "1", "a" * 64, "a." * 200, "é.org"]
 )
-def test_what_is_no_host_name(text: str) -> None:
+def test_invalid_host_names_are_rejected(text: str) -> None:
     assert not is_host_name(text)
 
 
-def test_a_wrong_template_is_named_with_its_place_in_the_file(tmp_path: Path) -> None:
+def test_invalid_template_is_reported_with_its_location(tmp_path: Path) -> None:
     file = tmp_path / "agent.hcl"
     file.write_text('server { enabled = true }\naddresses {\n  http = "{{ GetPublicIP }}"\n}\n')
     with pytest.raises(ConfigError) as caught:
@@ -133,7 +133,7 @@ HEAD = "Iface\tDestination\tGateway \tFlags\tRefCnt\tUse\tMetric\tMask\t\tMTU\tW
         ("eth0\t00000000\t0100140A\t0202\t0\t0\t0\t00000000\t0\t0\t0\n", ""),
     ],
 )
-def test_the_default_route_is_read_from_the_table_of_the_system(routes: str, expected: str) -> None:
+def test_default_route_is_read_from_routing_table(routes: str, expected: str) -> None:
     assert default_interface_of(HEAD + routes) == expected
 
 
@@ -143,9 +143,9 @@ def shown_by_ip(*words: str) -> Any:
 
 
 @pytest.mark.needs("ip")
-def test_the_interfaces_of_this_host_are_those_that_the_system_shows() -> None:
+def test_host_interfaces_match_ip_command() -> None:
     before: Any = None
-    while before != (before := shown_by_ip("address")):  # until no address came or went
+    while before != (before := shown_by_ip("address")):  # repeat until the addresses are stable
         found = read_interfaces()
     wanted = [
         (link["ifname"], link["mtu"], f"{one['local']}/{one['prefixlen']}")

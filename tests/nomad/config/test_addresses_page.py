@@ -17,14 +17,14 @@ from tests.nomad.config.sockaddr.hosts import SERVER
 PAGE = (Path(__file__).parents[3] / "docs" / "reference" / "addresses.md").read_text()
 
 
-def test_every_example_gives_what_the_page_says() -> None:
+def test_documented_examples_give_documented_output() -> None:
     (block,) = re.findall("```text\n(.*?)```", PAGE, re.DOTALL)
     examples = [re.split(r"(?<=\}\}) +(?=\S+$)", line) for line in block.splitlines()]
     assert len(examples) >= 10
     assert [(text, evaluate(text, SERVER)) for text, _ in examples] == [(t, g) for t, g in examples]
 
 
-def test_the_configurations_on_the_page_can_be_loaded(tmp_path: Path) -> None:
+def test_documented_configurations_load(tmp_path: Path) -> None:
     blocks = re.findall("```hcl\n(.*?)```", PAGE, re.DOTALL)
     assert len(blocks) == 2
     for block in blocks:
@@ -34,7 +34,7 @@ def test_the_configurations_on_the_page_can_be_loaded(tmp_path: Path) -> None:
         assert config.advertised("rpc").host == "10.20.0.5"
 
 
-def test_the_host_of_the_examples_is_shown() -> None:
+def test_page_shows_the_example_host() -> None:
     for address in SERVER.addresses:
         row = next(line for line in PAGE.splitlines() if f"| {address.interface.name} |" in line)
         assert str(address.ip) in row
@@ -43,7 +43,7 @@ def test_the_host_of_the_examples_is_shown() -> None:
         assert ("down" in row) == ("up" not in address.interface.flags)
 
 
-def test_the_page_names_everything_that_templates_know() -> None:
+def test_page_covers_whole_template_language() -> None:
     words = set(re.findall(r"`([\w-]+)[` ]", PAGE))
     known = {*functions_of(SERVER), *BUILTINS, *CRITERIA, *KEYS, *NAMES}
     assert known - {"flag", "rfcs"} <= words

@@ -1,4 +1,4 @@
-"""The values an agent is configured with and what follows from them."""
+"""Agent configuration values and the settings derived from them."""
 
 from __future__ import annotations
 
@@ -14,13 +14,13 @@ from tests.helpers import dev_config
 SERVER = AgentConfig(name="s1", server=ServerConfig(enabled=True, bootstrap_expect=3))
 
 
-def test_nothing_but_loopback_is_bound_unless_told() -> None:
+def test_binds_only_loopback_by_default() -> None:
     assert AgentConfig().bind("http") == Address("127.0.0.1", 4646)
     assert AgentConfig().bind("rpc") == Address("127.0.0.1", 4647)
     assert AgentConfig().bind("serf") == Address("127.0.0.1", 4648)
 
 
-def test_addresses_of_a_service_win_over_the_common_bind_address() -> None:
+def test_service_address_overrides_bind_address() -> None:
     config = AgentConfig(bind_addr="10.0.0.1", addresses=Hosts(serf="10.0.0.2"))
     assert config.bind("serf").host == "10.0.0.2"
     assert config.bind("rpc").host == "10.0.0.1"
@@ -52,12 +52,12 @@ def test_advertise_takes_addresses_with_and_without_port(text: str, expected: Ad
 @pytest.mark.parametrize(
     "text", ["1.2.3", "1.2.3.4:x", "1.2.3.4:70000", "a:" + "9" * 5000, "[::1]x:1", ":80"]
 )
-def test_advertise_refuses_what_is_no_address(text: str) -> None:
+def test_advertise_rejects_invalid_address(text: str) -> None:
     with pytest.raises(ConfigError, match=r"^advertise\.rpc is "):
         AgentConfig(advertise=Hosts(rpc=text)).advertised("rpc")
 
 
-def test_gossip_settings_are_what_a_nomad_server_runs() -> None:
+def test_gossip_settings_match_nomad_server() -> None:
     """region-23"""
     serf = SERVER.serf_config("4ac39b0e-0000-0000-0000-000000000000")
     assert serf.swim.name == "s1.global"
@@ -79,7 +79,7 @@ def test_gossip_settings_are_what_a_nomad_server_runs() -> None:
     }
 
 
-def test_a_single_server_carries_both_bootstrap_tags() -> None:
+def test_single_server_has_both_bootstrap_tags() -> None:
     """members-5"""
     tags = dev_config().serf_config().tags
     assert (tags["bootstrap"], tags["expect"]) == ("1", "1")
@@ -91,7 +91,7 @@ def test_profile_scale_and_label_reach_the_gossip_layer() -> None:
     assert (swim.probe_interval, swim.label, swim.compat) == (0.5, "blue", "upstream")
 
 
-def test_both_styles_of_joining_give_one_answer() -> None:
+def test_both_retry_join_styles_give_same_settings() -> None:
     old = ServerConfig(retry_join=("a",), retry_max=3)
     new = ServerConfig(server_join=ServerJoin(retry_join=("a",), retry_max=3))
     assert old.joining == new.joining == ServerJoin(retry_join=("a",), retry_max=3)
@@ -124,7 +124,7 @@ def test_dev_mode_runs_both_roles_in_memory() -> None:
         ),
     ],
 )
-def test_values_out_of_range_are_named(config: AgentConfig, text: str) -> None:
+def test_out_of_range_values_are_reported(config: AgentConfig, text: str) -> None:
     """agent-11"""
     with pytest.raises(UsageError) as caught:
         config.validate()

@@ -1,4 +1,4 @@
-"""Files as people write them for Nomad mean here what they mean there."""
+"""Real-world Nomad configuration files are interpreted as Nomad interprets them."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ SHOWN_OTHERWISE = (
     "Plugins",
     "Server.DefaultSchedulerConfig",
 )
-"""Without effect here; `/v1/agent/self` has them as they were written."""
+"""Keys without effect, which `/v1/agent/self` returns verbatim."""
 
 
 def flat(value: object, path: str = "") -> Iterator[tuple[str, object]]:
@@ -38,7 +38,7 @@ def test_every_file_was_recorded() -> None:
 
 
 @pytest.mark.parametrize("name", RECORDED)
-def test_a_file_means_what_it_means_to_nomad(name: str, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_parsed_file_matches_nomad(name: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("swimnomad.nomad.config.addresses.this_host", lambda: SERVER)
     config = load_config([str(FOLDER / name)], read_interfaces=lambda: SERVER).config
     config.validate()
@@ -52,7 +52,7 @@ def test_a_file_means_what_it_means_to_nomad(name: str, monkeypatch: pytest.Monk
 
 
 @pytest.mark.parametrize("name", ["aws-server.hcl", "packer-client.json"])
-def test_servers_that_only_a_cloud_knows_are_told(name: str) -> None:
+def test_cloud_auto_join_is_reported(name: str) -> None:
     warnings = load_config([str(FOLDER / name)], read_interfaces=lambda: SERVER).warnings
     (warning,) = (
         text for text in warnings if text.startswith('retry_join contains "provider=aws …"')
@@ -60,7 +60,7 @@ def test_servers_that_only_a_cloud_knows_are_told(name: str) -> None:
     assert "cloud auto-join is not supported" in warning
 
 
-def test_a_template_that_finds_nothing_to_advertise_is_told() -> None:
+def test_empty_advertise_template_is_reported() -> None:
     path = str(FOLDER / "public-server.json")
     (warning,) = load_config([path], read_interfaces=lambda: SERVER).warnings
     assert warning.startswith("advertise.http is '{{ GetAllInterfaces | ")

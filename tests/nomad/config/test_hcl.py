@@ -1,4 +1,4 @@
-"""HCL 1 and JSON as trees that know their lines."""
+"""Parsing HCL 1 and JSON into trees with line numbers."""
 
 from __future__ import annotations
 
@@ -37,17 +37,17 @@ def test_all_three_kinds_of_comments_are_skipped() -> None:
 
 
 @pytest.mark.parametrize("end", ["\r", "\r\n"])
-def test_a_comment_ends_with_its_line_whatever_ends_that(end: str) -> None:
+def test_comment_ends_at_any_line_ending(end: str) -> None:
     text = end.join(["# one", "a = 1 // two", "b = <<-E", "  x", "  y", "  E", ""])
     assert plain(parse(text)) == {"a": 1, "b": "x\ny\n"}
 
 
-def test_only_line_ends_part_the_lines_of_a_here_document() -> None:
+def test_heredoc_is_split_only_at_line_endings() -> None:
     text = "a = <<-E\n  x\x0by\u2028z\n  E\n"
     assert plain(parse(text)) == {"a": "x\x0by\u2028z\n"}
 
 
-def test_numbers_keep_their_kind() -> None:
+def test_numbers_keep_their_type() -> None:
     assert plain(parse("a = -3\nb = 1.5\nc = 2e3\nd = 0x1F")) == {
         "a": -3,
         "b": 1.5,
@@ -61,7 +61,7 @@ def test_strings_take_escapes_and_keep_interpolations() -> None:
     assert plain(parse(text)) == {"a": 'tab\there "q" é A A', "b": '${env["HOME"]}/x'}
 
 
-def test_here_documents_lose_their_indentation_only_when_asked() -> None:
+def test_only_indented_heredoc_is_dedented() -> None:
     assert plain(parse("a = <<EOF\n  x\nEOF\nb = <<-EOF\n  x\n    y\n  EOF\n")) == {
         "a": "  x\n",
         "b": "x\n  y\n",
@@ -75,20 +75,20 @@ def test_here_documents_lose_their_indentation_only_when_asked() -> None:
         ("<<-E\n    x\n\n    y\n    E\n", "    x\n\n    y\n"),
     ],
 )
-def test_the_closing_word_says_how_much_a_here_document_is_indented(text: str, value: str) -> None:
+def test_heredoc_terminator_sets_indentation(text: str, value: str) -> None:
     assert plain(parse(f"a = {text}")) == {"a": value}
 
 
-def test_json_may_have_a_comma_behind_the_last_item() -> None:
+def test_json_allows_trailing_comma() -> None:
     text = '{"a": [1, 2, ], "b": {"c": ",}\\",]"},\n}'
     assert plain(parse(text)) == {"a": [1, 2], "b": {"c": ',}",]'}}
 
 
-def test_json_is_known_by_its_first_character() -> None:
+def test_json_is_detected_by_first_character() -> None:
     assert plain(parse('\n {"a": [1, null, {"b": "\\u00e9\\/"}]}')) == {"a": [1, None, {"b": "é/"}]}
 
 
-def test_every_value_knows_its_line() -> None:
+def test_values_have_line_numbers() -> None:
     tree = parse('a = 1\n\nserver {\n  b = "x"\n}')
     server = tree.entries[1]
     assert (tree.entries[0].line, server.line) == (1, 3)
@@ -119,21 +119,21 @@ def test_every_value_knows_its_line() -> None:
         ("a = " + "[" * 40, "At 1:37: objects and lists are nested more than 32 levels deep"),
     ],
 )
-def test_errors_name_line_and_column(text: str, problem: str) -> None:
+def test_errors_report_line_and_column(text: str, problem: str) -> None:
     with pytest.raises(ConfigError) as caught:
         parse(text)
     assert str(caught.value) == problem
 
 
 @pytest.mark.parametrize("text", ['{"a":' * 3000, '{"a": ' + "9" * 5000 + "}", '{"a": -Infinity}'])
-def test_extreme_json_is_refused_in_good_order(text: str) -> None:
+def test_extreme_json_is_rejected_cleanly(text: str) -> None:
     with pytest.raises(ConfigError):
         parse(text)
 
 
 @settings(deadline=None)
 @given(st.text(alphabet='ab{}[]=,:"\\\n $<-#/*.0e1x', max_size=60))
-def test_any_text_is_read_or_refused(text: str) -> None:
+def test_arbitrary_text_is_parsed_or_rejected(text: str) -> None:
     with suppress(ConfigError):
         assert isinstance(plain(parse(text)), dict)
 
@@ -147,6 +147,6 @@ JSON_VALUES = st.recursive(
 
 @settings(deadline=None)
 @given(st.dictionaries(st.text(max_size=5), JSON_VALUES, max_size=4))
-def test_json_is_read_as_any_json_reader_does(value: dict[str, object]) -> None:
+def test_json_parsing_matches_standard_library(value: dict[str, object]) -> None:
     assert plain(parse(json.dumps(value))) == value
     assert DEPTH_MAX > 8

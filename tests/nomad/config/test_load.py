@@ -1,4 +1,4 @@
-"""Files and flags become one checked configuration, or one sentence that says what is wrong."""
+"""Loading files and flags into a validated configuration, and the errors reported."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ def problem(*paths: str, dev: bool = True, flags: Flags | None = None) -> str:
     return str(caught.value)
 
 
-def test_dev_mode_without_files_is_the_dev_configuration() -> None:
+def test_dev_mode_without_files_uses_dev_defaults() -> None:
     assert load() == AgentConfig(
         bind_addr="127.0.0.1",
         log_level="DEBUG",
@@ -51,7 +51,7 @@ def test_dev_mode_without_files_is_the_dev_configuration() -> None:
     )
 
 
-def test_every_key_of_ours_has_its_place_in_the_configuration() -> None:
+def test_swimnomad_keys_are_loaded() -> None:
     for path, key in walk():
         value: object = load(
             flags={"server.server_join.retry_max": 1, "client.server_join.retry_max": 1}
@@ -61,7 +61,7 @@ def test_every_key_of_ours_has_its_place_in_the_configuration() -> None:
             value = getattr(value, part)
 
 
-def test_hcl_and_json_say_the_same(write: Write) -> None:
+def test_hcl_and_json_are_equivalent(write: Write) -> None:
     hcl = write(
         """
         name = "s1"
@@ -86,7 +86,7 @@ def test_hcl_and_json_say_the_same(write: Write) -> None:
     assert describe_config(config) | {"Files": 0} == describe_config(same) | {"Files": 0}
 
 
-def test_a_directory_is_read_in_alphabetical_order_without_what_editors_leave(
+def test_directory_is_read_alphabetically_without_editor_backups(
     tmp_path: Path, write: Write
 ) -> None:
     """agent-13"""
@@ -99,7 +99,7 @@ def test_a_directory_is_read_in_alphabetical_order_without_what_editors_leave(
     assert config.files == (str(tmp_path / "a.json"), str(tmp_path / "b.hcl"))
 
 
-def test_later_sources_win_by_the_rules_of_each_kind(write: Write) -> None:
+def test_later_sources_are_merged_by_value_type(write: Write) -> None:
     first = write(
         """
         name = "a" log_json = true
@@ -127,7 +127,7 @@ def test_later_sources_win_by_the_rules_of_each_kind(write: Write) -> None:
     assert config.foreign["consul.auto_advertise"] is False
 
 
-def test_what_is_empty_means_the_default(write: Write) -> None:
+def test_empty_value_uses_default(write: Write) -> None:
     path = write(
         """
         region = "" datacenter = "" bind_addr = "" log_level = ""
@@ -144,7 +144,7 @@ def test_what_is_empty_means_the_default(write: Write) -> None:
     assert config.server.joining.retry_interval == 30
 
 
-def test_keys_have_any_letter_case_and_booleans_may_be_numbers(write: Write) -> None:
+def test_keys_are_case_insensitive_and_booleans_may_be_numbers(write: Write) -> None:
     config = load(
         write('Region = "eu"\nclient { No_Host_UUID = 0 }'),
         write('{"Server": {"Enabled": "1"}, "LOG_JSON": 1,}', "b.json"),
@@ -154,14 +154,14 @@ def test_keys_have_any_letter_case_and_booleans_may_be_numbers(write: Write) -> 
     assert config.foreign["client.no_host_uuid"] is False
 
 
-def test_numbers_that_are_texts_stay_as_they_were_written(write: Write) -> None:
+def test_numbers_in_string_fields_are_kept_verbatim(write: Write) -> None:
     """1.10 is a later version than 1.1."""
     config = load(write("server { upgrade_version = 1.10 } client { meta { release = 2.0 } }"))
     assert config.server.upgrade_version == "1.10"
     assert config.foreign["client.meta"] == {"release": "2.0"}
 
 
-def test_blocks_of_the_enterprise_version_are_shown_and_change_nothing(write: Write) -> None:
+def test_enterprise_blocks_are_shown_but_have_no_effect(write: Write) -> None:
     path = write(
         """
         audit { enabled = true sink "file" { format = "json" } }
@@ -175,13 +175,13 @@ def test_blocks_of_the_enterprise_version_are_shown_and_change_nothing(write: Wr
     assert shown["Sentinel"] == {"Imports": {"a": {"path": "b"}}}
 
 
-def test_flags_come_last(write: Write) -> None:
+def test_flags_override_files(write: Write) -> None:
     path = write('name = "file" ports { http = 1 }')
     config = load(path, flags={"name": "flag", "ports.http": 2, "gossip.profile": "local"})
     assert (config.name, config.ports.http, config.gossip.profile) == ("flag", 2, "local")
 
 
-def test_repeated_blocks_of_one_file_are_one_block(write: Write) -> None:
+def test_repeated_blocks_are_merged(write: Write) -> None:
     config = load(write('server { encrypt = "" }\nserver { bootstrap_expect = 5 }'))
     assert config.server.bootstrap_expect == 5
 
@@ -242,7 +242,7 @@ def test_repeated_blocks_of_one_file_are_one_block(write: Write) -> None:
         ("server {\n", " At 2:1: object expected closing RBRACE got: EOF"),
     ],
 )
-def test_what_a_file_says_wrong_is_named_with_its_place(
+def test_invalid_value_is_reported_with_its_location(
     write: Write, text: str, expected: str
 ) -> None:
     """agent-12"""
@@ -251,7 +251,7 @@ def test_what_a_file_says_wrong_is_named_with_its_place(
 
 
 @pytest.mark.parametrize("text", ["acl { enabled = false }", "tls { http = false }"])
-def test_what_cannot_be_set_may_be_off(write: Write, text: str) -> None:
+def test_unsupported_feature_may_be_disabled(write: Write, text: str) -> None:
     load(write(text))
 
 
@@ -269,7 +269,7 @@ FILES = 'cert_file = "/t.pem" key_file = "/t.key"'
         ("tls { verify_https_client = true verify_server_hostname = true }", ""),
     ],
 )
-def test_tls_needs_the_files_that_its_use_needs(write: Write, text: str, missing: str) -> None:
+def test_tls_requires_files_for_enabled_protocols(write: Write, text: str, missing: str) -> None:
     path = write(text)
     if missing:
         assert problem(path).endswith(f" requires tls.{missing} to be set")
@@ -277,8 +277,8 @@ def test_tls_needs_the_files_that_its_use_needs(write: Write, text: str, missing
         load(path)
 
 
-def test_tls_is_shown_as_nomad_shows_it(write: Write) -> None:
-    """As the agent tc1 of the recordings does, whose checksum comes from reading the files."""
+def test_tls_is_displayed_like_nomad(write: Write) -> None:
+    """Matches the recorded agent tc1, whose checksum is computed from the files."""
     config = load(
         write(
             """
@@ -313,13 +313,13 @@ def test_tls_is_shown_as_nomad_shows_it(write: Write) -> None:
     }
 
 
-def test_a_flag_is_not_blamed_on_the_file_it_overrides(write: Write) -> None:
+def test_flag_error_is_not_attributed_to_overridden_file(write: Write) -> None:
     path = write("gossip { scale = 2 }")
     text = problem(path, flags={"gossip.scale": -1.0})
     assert text == "gossip.scale is -1.0; it must be greater than 0"
 
 
-def test_files_that_cannot_be_read_are_named(tmp_path: Path) -> None:
+def test_unreadable_files_are_reported(tmp_path: Path) -> None:
     assert problem(str(tmp_path / "x")) == f"{tmp_path}/x: no such file or directory"
     (tmp_path / "latin.hcl").write_bytes(b'name = "\xe9"')
     found = "invalid UTF-8 bytes (e9); save the file as UTF-8"
@@ -349,7 +349,7 @@ JSON = r"""{
 @pytest.mark.parametrize("text", [HCL, JSON], ids=["hcl", "json"])
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
 @pytest.mark.parametrize("end", ["\n", "\r\n", "\r"], ids=["lf", "crlf", "cr"])
-def test_a_file_means_the_same_however_it_was_saved(
+def test_encoding_and_line_endings_do_not_affect_result(
     tmp_path: Path, text: str, encoding: str, end: str
 ) -> None:
     path = tmp_path / "agent.conf"
@@ -359,12 +359,12 @@ def test_a_file_means_the_same_however_it_was_saved(
     assert config.foreign["client.meta"] == {"note": "one\ntwo\n"}
 
 
-def test_lines_are_counted_whatever_ends_them(tmp_path: Path) -> None:
+def test_line_numbers_are_correct_for_any_line_ending(tmp_path: Path) -> None:
     (tmp_path / "old.hcl").write_bytes(b"# one\r# two\rnme = 1\r")
     assert problem(str(tmp_path / "old.hcl")).startswith(f"{tmp_path}/old.hcl:3: unexpected keys")
 
 
-def test_text_in_utf_16_without_its_mark_is_named(tmp_path: Path) -> None:
+def test_utf16_without_bom_is_reported(tmp_path: Path) -> None:
     (tmp_path / "wide.hcl").write_bytes('name = "s1"'.encode("utf-16-le"))
     text = "the file contains NUL characters; save the file as UTF-8"
     assert problem(str(tmp_path / "wide.hcl")) == f"{tmp_path}/wide.hcl:1: {text}"
@@ -381,19 +381,17 @@ def test_text_in_utf_16_without_its_mark_is_named(tmp_path: Path) -> None:
         ('tls { tls_min_version = "tsl12" }', "tls12"),
     ],
 )
-def test_unknown_words_are_answered_with_the_closest_known(
-    write: Write, text: str, meant: str
-) -> None:
+def test_unknown_key_suggests_closest_match(write: Write, text: str, meant: str) -> None:
     assert problem(write(text)).endswith(f"; did you mean {meant!r}?")
 
 
-def test_a_file_without_content_is_named_where_it_may_be_all_that_is_wrong(write: Write) -> None:
+def test_missing_role_error_mentions_empty_file(write: Write) -> None:
     path = write("")
     expected = f"dev mode for the agent. (No configuration loaded from {path})"
     assert problem(path, dev=False).endswith(expected)
 
 
-def test_empty_files_and_directories_are_worth_a_warning(tmp_path: Path, write: Write) -> None:
+def test_empty_files_and_directories_cause_warning(tmp_path: Path, write: Write) -> None:
     path = write("# nothing\n")
     assert load_config([path], dev=True).warnings == (f"No configuration loaded from {path}",)
     (tmp_path / "empty").mkdir()
@@ -401,7 +399,7 @@ def test_empty_files_and_directories_are_worth_a_warning(tmp_path: Path, write: 
     assert warnings == (f"No configuration loaded from {tmp_path}/empty",)
 
 
-def test_an_agent_needs_a_role() -> None:
+def test_agent_requires_a_role() -> None:
     """agent-5"""
     text = "Must specify either server, client or dev mode for the agent."
     assert problem(dev=False) == text
@@ -413,7 +411,7 @@ def test_bootstrapping_needs_the_server_role() -> None:
     assert text == "Bootstrap requires server mode to be enabled"
 
 
-def test_a_single_server_is_warned_of() -> None:
+def test_single_server_causes_warning() -> None:
     """agent-9"""
     flags = {"server.enabled": True, "server.bootstrap_expect": 1, "data_dir": "/x"}
     assert load_config(flags=flags).warnings == (
@@ -421,7 +419,7 @@ def test_a_single_server_is_warned_of() -> None:
     )
 
 
-def test_a_server_without_data_directory_is_told_what_it_loses() -> None:
+def test_server_without_data_directory_warns_of_data_loss() -> None:
     (warning,) = load_config(flags={"server.enabled": True}).warnings
     assert warning.startswith("no data_dir: ")
 
@@ -451,16 +449,14 @@ def test_a_server_without_data_directory_is_told_what_it_loses() -> None:
         ({"advertise.rpc": "a b"}, "advertise.rpc is 'a b'; expected an IP address or host "),
     ],
 )
-def test_values_an_agent_cannot_start_with_are_refused(
-    flags: dict[str, object], expected: str
-) -> None:
+def test_invalid_startup_values_are_rejected(flags: dict[str, object], expected: str) -> None:
     """agent-11, agent-20, http-37, rpc-8"""
     assert problem(flags=flags).startswith(expected)
 
 
 @pytest.mark.parametrize("key", ["https_handshake_timeout", "rpc_handshake_timeout"])
 @pytest.mark.parametrize("value", ["5", "x"])
-def test_a_timeout_that_is_none_is_refused(key: str, value: str, write: Write) -> None:
+def test_invalid_timeout_is_rejected(key: str, value: str, write: Write) -> None:
     """http-37, rpc-8"""
     path = write(f'limits {{ {key} = "{value}" }}')
     text = f'{path}:1: error parsing {key}: time: invalid duration "{value}"; expected a duration'
@@ -468,7 +464,7 @@ def test_a_timeout_that_is_none_is_refused(key: str, value: str, write: Write) -
 
 
 @pytest.mark.parametrize("key", ["invalid..key", ".invalid", "invalid.", ""])
-def test_metadata_that_no_job_could_refer_to_is_refused(key: str) -> None:
+def test_invalid_metadata_key_is_rejected(key: str) -> None:
     """agent-10"""
     assert load(flags={"client.meta": {"nested.var": "y"}})
     flags = {"client.meta": {"nested.var": "y", key: "x"}}
@@ -484,9 +480,7 @@ def test_metadata_that_no_job_could_refer_to_is_refused(key: str) -> None:
         ('data_dir = "here"', "data-dir must be given as an absolute path: got here"),
     ],
 )
-def test_what_nomad_says_of_a_key_comes_with_its_place(
-    line: str, text: str, tmp_path: Path
-) -> None:
+def test_nomad_validation_error_includes_location(line: str, text: str, tmp_path: Path) -> None:
     file = tmp_path / "agent.hcl"
     file.write_text(f"server {{ enabled = true }}\n{line}\n")
     with pytest.raises(ConfigError) as caught:
@@ -503,13 +497,13 @@ def test_what_nomad_says_of_a_key_comes_with_its_place(
         ("YWJj", "failed to configure keyring: Invalid key: key size must be 16, 24 or 32 bytes"),
     ],
 )
-def test_a_wrong_gossip_key_is_refused(key: str, text: str) -> None:
+def test_invalid_gossip_key_is_rejected(key: str, text: str) -> None:
     """agent-22"""
     assert problem(flags={"server.encrypt": key}) == text
 
 
 @pytest.mark.parametrize("name", ["start_join", "retry_join", "retry_max", "retry_interval"])
-def test_the_two_styles_of_joining_do_not_mix(name: str) -> None:
+def test_old_and_new_join_styles_are_mutually_exclusive(name: str) -> None:
     """agent-15"""
     old = ("a",) if name.endswith("join") else 1
     text = problem(flags={f"server.{name}": old, "server.server_join.retry_join": ("b",)})
@@ -518,7 +512,7 @@ def test_the_two_styles_of_joining_do_not_mix(name: str) -> None:
     )
 
 
-def test_joining_at_start_and_later_are_one_or_the_other() -> None:
+def test_start_join_and_retry_join_are_mutually_exclusive() -> None:
     """agent-15"""
     both = {"server.server_join.start_join": ("a",), "server.server_join.retry_join": ("b",)}
     assert problem(flags=both) == "retry_join and start_join cannot both be defined"
@@ -526,12 +520,12 @@ def test_joining_at_start_and_later_are_one_or_the_other() -> None:
     assert text == "start_join is not supported for Nomad clients"
 
 
-def test_the_old_style_of_joining_is_warned_of() -> None:
+def test_deprecated_join_style_causes_warning() -> None:
     (warning,) = load_config(flags={"server.retry_join": ("a",)}, dev=True).warnings
     assert warning.startswith("using deprecated retry_join fields.")
 
 
-def test_acls_that_are_kept_but_not_enforced_are_announced() -> None:
+def test_unenforced_acls_cause_warning() -> None:
     flags = {"server.enabled": True, "acl.enabled": True}
     assert not load_config(flags=flags, dev=True).warnings
     (warning,) = load_config(flags=flags | {"acl.enforced": False}, dev=True).warnings

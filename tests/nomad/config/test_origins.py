@@ -1,4 +1,4 @@
-"""Which texts are origins of web pages, and the setting that lists them."""
+"""Validation of web origins and the setting that lists them."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ from swimnomad.nomad.config.origins import check_origin
         "chrome-extension://abcdefghijklmnop",
     ],
 )
-def test_origins_as_browsers_write_them_are_taken(text: str) -> None:
+def test_valid_origins_are_accepted(text: str) -> None:
     check_origin(text, "key")
 
 
@@ -44,7 +44,7 @@ def test_origins_as_browsers_write_them_are_taken(text: str) -> None:
         ("https://[::1", ""),
     ],
 )
-def test_what_no_browser_sends_is_refused_with_the_right_spelling(text: str, meant: str) -> None:
+def test_invalid_origin_is_rejected_with_correct_spelling(text: str, meant: str) -> None:
     with pytest.raises(ConfigError) as caught:
         check_origin(text, "http.allowed_origins")
     message = str(caught.value)
@@ -52,7 +52,7 @@ def test_what_no_browser_sends_is_refused_with_the_right_spelling(text: str, mea
     assert message.endswith(f"; did you mean {meant}?" if meant else "for any origin")
 
 
-def test_a_file_lists_the_origins_that_may_change_something(tmp_path: Path) -> None:
+def test_allowed_origins_are_loaded_from_file(tmp_path: Path) -> None:
     file = tmp_path / "agent.hcl"
     file.write_text(
         'server { enabled = true }\nhttp { allowed_origins = ["https://a.example", "*"] }\n'

@@ -1,4 +1,4 @@
-"""Every key of Nomad's configuration reference is known, with its type."""
+"""The schema covers every key in Nomad's configuration reference, with its type."""
 
 from __future__ import annotations
 
@@ -239,7 +239,7 @@ vault {
   token = "t"
 }
 """
-"""Every key that the reference of Nomad 1.0.4 has, and those that only its source knows."""
+"""Every key in the Nomad 1.0.4 reference, plus undocumented keys from its source."""
 
 LATER = """
 log_include_location = true
@@ -265,7 +265,7 @@ def write(folder: Path, text: str) -> str:
     return str(path)
 
 
-def test_the_whole_reference_is_accepted(tmp_path: Path) -> None:
+def test_whole_reference_is_accepted(tmp_path: Path) -> None:
     config = load_config([write(tmp_path, REFERENCE)]).config
     assert config.log_rotate_max_files == 5
     assert config.foreign["client.host_volume"] == {
@@ -273,7 +273,7 @@ def test_the_whole_reference_is_accepted(tmp_path: Path) -> None:
     }
 
 
-def test_every_key_of_nomad_stands_in_the_reference() -> None:
+def test_every_nomad_key_appears_in_reference() -> None:
     given, _ = read_settings(parse(REFERENCE), "x")
     old_joins = ("start_join", "retry_join", "retry_max", "retry_interval")
     missing = {path for path, key in KEYS.items() if key.shown} - set(given)
@@ -330,27 +330,27 @@ def test_keys_that_nomad_1_11_accepts_are_listed_as_having_no_effect(
         ("limits { rpc_max_conns = 1 }", "limits unexpected keys rpc_max_conns; expected one of "),
     ],
 )
-def test_types_are_checked_within_blocks_without_effect(text: str, problem: str) -> None:
+def test_types_are_checked_in_ignored_blocks(text: str, problem: str) -> None:
     with pytest.raises(ConfigError) as caught:
         read_settings(parse(text), "a.hcl")
     line = 1 + text.count("\n")
     assert str(caught.value).startswith(f"a.hcl:{line}: {problem}")
 
 
-def test_booleans_count_as_texts_where_nomad_documents_them_so() -> None:
+def test_booleans_are_accepted_for_documented_string_fields() -> None:
     text = "telemetry { circonus_check_force_metric_activation = true }"
     settings, _ = read_settings(parse(text), "x")
     assert settings == {"telemetry.circonus_check_force_metric_activation": "true"}
 
 
-def test_json_lists_of_named_blocks_are_the_same_blocks() -> None:
+def test_json_lists_of_named_blocks_equal_hcl_blocks() -> None:
     hcl = 'plugin "a" { config { x = 1 } }\nplugin "b" { config { } }'
     json = '{"plugin": [{"a": [{"config": {"x": 1}}]}, {"b": {"config": {}}}]}'
     assert read_settings(parse(hcl), "x")[0] == read_settings(parse(json), "x")[0]
 
 
-def test_what_is_read_somewhere_is_not_called_idle() -> None:
-    """A part that begins to read a key from `foreign` has to say so in `READ_HERE`."""
+def test_used_keys_are_not_listed_as_having_no_effect() -> None:
+    """Code that reads a key from `foreign` must list it in `READ_HERE`."""
     package = Path(swimnomad.__file__).parent
     sources = [
         path.read_text()

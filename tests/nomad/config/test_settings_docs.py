@@ -1,4 +1,4 @@
-"""docs/reference/settings.md has every setting that Nomad does not have, with its default."""
+"""docs/reference/settings.md lists every setting that Nomad lacks, with its default."""
 
 from __future__ import annotations
 
@@ -23,8 +23,8 @@ ROWS = {
 COLUMNS = {"lan": 0, "wan": 1, "nomad": 1, "local": 2, "paper": 3}
 
 
-def meant(cell: str, like: object) -> object:
-    """The value that a cell shows, of the type of another one."""
+def parse_cell(cell: str, like: object) -> object:
+    """Parse a table cell as the type of the given value."""
     match like:
         case bool():
             return {"true": True, "false": False}[cell]
@@ -44,7 +44,9 @@ def test_each_gossip_setting_has_a_row_with_its_default(profile: str) -> None:
         value = getattr(serf.swim if name in SWIM_TYPES else serf, name)
         cells = ROWS[name]
         cell = cells[COLUMNS[profile] if len(cells) > 2 else 0]
-        if meant(cell, value) != value or (isinstance(value, float) and _has_no_unit(name, cell)):
+        if parse_cell(cell, value) != value or (
+            isinstance(value, float) and _has_no_unit(name, cell)
+        ):
             wrong[name] = (cell, value)
     assert wrong == {}
 
@@ -53,20 +55,20 @@ def _has_no_unit(name: str, cell: str) -> bool:
     return name not in SHARES and cell[-1].isdigit()
 
 
-def test_each_other_key_of_ours_has_a_row_with_its_default() -> None:
+def test_each_other_swimnomad_key_has_a_row_with_its_default() -> None:
     wrong = {}
     for path, key in KEYS.items():
         if not key.ours or key.shown or path.removeprefix("gossip.") in AGENT_SETTINGS:
             continue
-        if path == "server.encrypt":  # Nomad has it, and shows it nowhere
+        if path == "server.encrypt":  # a Nomad key that its API never shows
             continue
         value: object = AgentConfig()
         for part in path.split("."):
             value = getattr(value, part)
-        if meant(ROWS[path][0], value) != value:
+        if parse_cell(ROWS[path][0], value) != value:
             wrong[path] = (ROWS[path], value)
     assert wrong == {}
 
 
-def test_no_row_is_about_a_setting_that_is_gone() -> None:
+def test_no_row_documents_a_removed_setting() -> None:
     assert {name for name in ROWS if name not in KEYS and f"gossip.{name}" not in KEYS} == set()

@@ -1,4 +1,4 @@
-"""A region as its duties see it, made by hand."""
+"""A fake region for testing a server's duties."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ def address(number: int) -> Address:
 
 
 def member(number: int, status: Status = Status.ALIVE, /, **tags: str) -> Member:
-    """The member s<number>.global; tags given empty are left out."""
+    """Return the member s<number>.global, omitting empty tags."""
     own = {
         "role": "nomad",
         "region": "global",
@@ -60,7 +60,7 @@ def member(number: int, status: Status = Status.ALIVE, /, **tags: str) -> Member
 
 
 def identity(name: str, node_id: str, **fields: Any) -> ServerIdentity:
-    """A server of this program and region; each name is a process."""
+    """Return the identity of a swimnomad server in this region, with one process per name."""
     given = {"region": "global", "instance": f"process of {name}", **fields}
     return ServerIdentity(PROGRAM, RAFT_FORMAT, name, node_id=node_id, **given)
 
@@ -71,7 +71,7 @@ def peer(number: int, *, is_voter: bool = True, name: str = "") -> RaftPeer:
 
 @dataclass
 class FakeView:
-    """A `ServerView` that holds what a test puts there; members may be of any region."""
+    """A `ServerView` filled by the test; members may belong to any region."""
 
     members: dict[str, Member] = field(default_factory=dict)
     peers: tuple[RaftPeer, ...] = ()
@@ -82,17 +82,15 @@ class FakeView:
     gossip_keys: tuple[bytes, ...] = ()
     cluster_id: str = ""
     looks: int = 0
-    """How often somebody went through all members."""
+    """Number of scans of the member list."""
 
     @property
     def servers(self) -> dict[str, Server]:
-        """Of the region."""
         self.looks += 1
         found = map(parse_server, self.members.values())
         return {s.name: s for s in found if s is not None and s.region == self.region}
 
     def servers_of(self, region: str) -> tuple[Server, ...]:
-        """Of any region."""
         found = map(parse_server, self.members.values())
         return tuple(
             each
@@ -101,15 +99,15 @@ class FakeView:
         )
 
     def put(self, *members: Member) -> None:
-        """Know these, instead of those of the same name."""
+        """Add members, replacing those with the same name."""
         self.members |= {each.name: each for each in members}
 
 
 @dataclass
 class World:
-    """The duties of one server, and a driver that does what they ask at once.
+    """One server's duties, with a driver that executes their effects immediately.
 
-    Effects that wait for something from outside are kept in `asked`.
+    Effects that wait for an external response are kept in `asked`.
     """
 
     view: FakeView
@@ -122,10 +120,10 @@ class World:
     changes_hang: bool = False
     answers: dict[Address, ServerIdentity | None] = field(default_factory=dict)
     mute: set[Address] = field(default_factory=set)
-    """Where nobody says yet whether anybody is there."""
+    """Addresses whose identity requests stay pending."""
 
     def feed(self, *inputs: DutyInput) -> list[DutyEffect]:
-        """Feed inputs; all effects that came of them."""
+        """Feed inputs and return all resulting effects."""
         new: list[DutyEffect] = []
         todo = list(inputs)
         while todo:
@@ -161,7 +159,7 @@ class World:
         return []
 
     def resident(self, at: Address) -> ServerIdentity | None:
-        """Who is at an address: whom the test put there, else who gossip says is alive there."""
+        """Return the server at an address: the one set by the test, else the live member."""
         if at in self.answers:
             return self.answers[at]
         for server in self.view.servers.values():
@@ -170,17 +168,17 @@ class World:
         return None
 
     def know(self, number: int) -> Member:
-        """Let gossip know one more server, without news of it."""
+        """Add a server to the member list without an event."""
         self.view.put(member(number))
         return member(number)
 
     def announce(self, event: MemberEvent) -> list[DutyEffect]:
-        """Gossip says something."""
+        """Deliver a gossip event."""
         self.view.put(event.member)
         return self.feed(MemberChanged(event))
 
     def pass_time(self, seconds: float) -> list[DutyEffect]:
-        """Let timers fire in their order."""
+        """Advance time, firing timers in order."""
         new: list[DutyEffect] = []
         end = self.now + seconds
         while due := [(at, timer.value) for timer, at in self.timers.items() if at <= end]:
@@ -200,7 +198,7 @@ def world(
     source: CopySource = NOWHERE,
     **view: Any,
 ) -> World:
-    """The duties of s1, which knows these members."""
+    """Return the duties of s1 with the given members."""
     rng = random.Random("duties")
     heartbeats = HeartbeatDeadlines(HeartbeatSettings(), rng)
     found = FakeView(**view)
@@ -216,5 +214,5 @@ def world(
 
 
 def only(kind: type[E], effects: list[DutyEffect]) -> list[E]:
-    """The effects of one kind."""
+    """Return the effects of one type."""
     return [effect for effect in effects if isinstance(effect, kind)]

@@ -1,4 +1,4 @@
-"""Who may be a peer of Raft: servers that answer, run this program, and hold their ids alone."""
+"""Admission to Raft: a peer must respond, run swimnomad and have a unique ID."""
 
 from __future__ import annotations
 
@@ -32,21 +32,21 @@ from tests.nomad.duties.test_duty_node import UUIDS, VOTERS, changes, three
 
 
 def skipped(effects: list[DutyEffect]) -> list[str]:
-    """What the log says of servers that are no peers."""
+    """Return the log messages about servers that were not admitted."""
     logs = [log.message for log in only(Log, effects)]
     return [text for text in logs if text.startswith("skipping Raft peer")]
 
 
 def region(**tags: str) -> World:
-    """Three servers, of which the first leads."""
+    """Return three servers, the first of which is the leader."""
     peers = UUIDS if tags.get("raft_vsn") == "3" else VOTERS
     return world(*three(**tags), peers=peers, leads=True)
 
 
-# --- strangers ----------------------------------------------------------------------------------
+# --- unverified servers ---------------------------------------------------------------------------
 
 
-def test_a_server_that_was_only_announced_is_no_peer_and_named_once() -> None:
+def test_unresponsive_server_is_not_admitted_and_is_logged_once() -> None:
     found = region()
     found.answers[address(9)] = None
     effects = found.announce(MemberJoined(member(9)))
@@ -57,10 +57,10 @@ def test_a_server_that_was_only_announced_is_no_peer_and_named_once() -> None:
     later = found.pass_time(3600.0)
     assert not changes(later)
     assert not skipped(later)
-    assert 8 <= len(only(AskIdentity, later)) <= 16  # the pauses grow
+    assert 8 <= len(only(AskIdentity, later)) <= 16  # retries back off
 
 
-def test_a_server_that_answers_later_becomes_a_peer() -> None:
+def test_server_that_responds_later_is_admitted() -> None:
     found = region()
     found.answers[address(4)] = None
     assert not changes(found.announce(MemberJoined(member(4))))
@@ -68,7 +68,7 @@ def test_a_server_that_answers_later_becomes_a_peer() -> None:
     assert changes(found.pass_time(2.0)) == [("add", peer(4))]
 
 
-def test_a_server_that_never_existed_asks_for_no_more_than_a_look_now_and_then() -> None:
+def test_nonexistent_server_is_only_probed_occasionally() -> None:
     found = region()
     found.answers[address(9)] = None
     found.announce(MemberJoined(member(9)))
@@ -76,7 +76,7 @@ def test_a_server_that_never_existed_asks_for_no_more_than_a_look_now_and_then()
     assert len(only(AskIdentity, found.pass_time(10 * PAUSE_MAX))) <= 11
 
 
-def test_a_thousand_made_up_servers_are_not_gone_through_for_each_of_them() -> None:
+def test_many_fake_servers_do_not_cause_quadratic_scans() -> None:
     found = region()
     for number in range(1000):
         made_up = msgspec.structs.replace(member(9), name=f"x{number}.global")
@@ -99,7 +99,7 @@ def test_a_thousand_made_up_servers_are_not_gone_through_for_each_of_them() -> N
         (ServerIdentity("other", 1, "s4.global"), "got other format 1"),
     ],
 )
-def test_who_is_not_of_this_cluster_is_no_peer(who: ServerIdentity, reason: str) -> None:
+def test_server_of_another_cluster_is_not_admitted(who: ServerIdentity, reason: str) -> None:
     found = world(*three(), peers=VOTERS, leads=True, cluster_id="ours")
     found.answers[address(4)] = who
     effects = found.announce(MemberJoined(member(4)))
@@ -116,13 +116,13 @@ def test_who_is_not_of_this_cluster_is_no_peer(who: ServerIdentity, reason: str)
         identity("s4.global", "id-4", cluster_id="ours"),
     ],
 )
-def test_who_is_of_this_cluster_or_knows_none_is_one(who: ServerIdentity) -> None:
+def test_server_with_same_or_no_cluster_id_is_admitted(who: ServerIdentity) -> None:
     found = world(*three(), peers=VOTERS, leads=True, cluster_id="ours")
     found.answers[address(4)] = who
     assert changes(found.announce(MemberJoined(member(4)))) == [("add", peer(4))]
 
 
-def test_strangers_block_no_clean_up_and_no_server_in_bootstrap_mode() -> None:
+def test_unverified_servers_block_neither_cleanup_nor_bootstrap_mode_server() -> None:
     found = region()
     for number in (7, 8, 9):
         found.answers[address(number)] = None
@@ -135,7 +135,7 @@ def test_strangers_block_no_clean_up_and_no_server_in_bootstrap_mode() -> None:
     assert changes(found.announce(MemberJoined(member(4, bootstrap="1")))) == [("add", peer(4))]
 
 
-def test_strangers_change_neither_the_ids_of_servers_nor_the_health_of_the_region() -> None:
+def test_unverified_servers_do_not_affect_server_ids_or_health() -> None:
     found = region(raft_vsn="3")
     found.answers[address(9)] = None
     found.announce(MemberJoined(member(9, raft_vsn="2")))
@@ -149,23 +149,25 @@ def test_strangers_change_neither_the_ids_of_servers_nor_the_health_of_the_regio
     assert [server.name for server in ask.servers] == ["s1.global", "s2.global", "s3.global"]
 
 
-# --- whom Raft listens to -----------------------------------------------------------------------
+# --- accepted Raft senders ------------------------------------------------------------------------
 
 
-def test_a_follower_listens_to_a_server_that_it_does_not_know_once_that_has_answered() -> None:
-    """Its configuration may be old: the others have taken in a server that leads by now."""
+def test_follower_accepts_unknown_sender_after_verifying_it() -> None:
+    """The follower's configuration may be stale, and a newly added server may be the leader."""
     found = world(*three(), peers=VOTERS)
     assert not found.announce(MemberJoined(member(4)))
     assert found.node.servers.introduced() == Introduced()
     assert only(IntroduceServers, found.feed(SenderRefused(str(address(4)))))
     assert found.node.servers.introduced() == Introduced(frozenset({address(4)}))
     assert not found.feed(SenderRefused(str(address(4))))
-    assert not found.feed(SenderRefused("10.9.9.9:4647"))  # nobody dials whom gossip does not know
+    assert not found.feed(
+        SenderRefused("10.9.9.9:4647")
+    )  # addresses outside the member list are never dialled
     assert only(IntroduceServers, found.announce(MemberLeft(member(4, Status.LEFT))))
     assert found.node.servers.introduced() == Introduced()
 
 
-def test_a_server_without_peers_does_not_follow_a_real_nomad_server() -> None:
+def test_server_without_peers_does_not_follow_a_real_nomad_server() -> None:
     found = world(member(1, expect=""), member(2), expect=0)
     found.answers[address(2)] = NOMAD
     assert skipped(found.feed(Started()))
@@ -174,16 +176,16 @@ def test_a_server_without_peers_does_not_follow_a_real_nomad_server() -> None:
     assert found.node.servers.introduced().strangers == {address(2)}
 
 
-# --- copied disks -------------------------------------------------------------------------------
+# --- cloned disks ---------------------------------------------------------------------------------
 
 
 def clone(name: int, of: int, **tags: str) -> Member:
-    """A server with the node id of another."""
+    """Return a server with another server's node ID."""
     return member(name, id=f"id-{of}", **tags)
 
 
 @pytest.mark.parametrize("tags", [{}, {"raft_vsn": "3"}])
-def test_a_copy_of_a_servers_disk_does_not_take_its_place(tags: dict[str, str]) -> None:
+def test_clone_does_not_replace_original(tags: dict[str, str]) -> None:
     found = region(**tags)
     for original in (1, 2):
         effects = found.announce(MemberJoined(clone(9, original, **tags)))
@@ -194,7 +196,7 @@ def test_a_copy_of_a_servers_disk_does_not_take_its_place(tags: dict[str, str]) 
     assert not changes(found.pass_time(3 * SWEEP_INTERVAL))
 
 
-def test_a_copy_takes_over_when_the_original_is_gone_for_good() -> None:
+def test_clone_takes_over_when_original_is_permanently_gone() -> None:
     found = region(raft_vsn="3")
     copy = clone(9, 2, raft_vsn="3")
     found.announce(MemberJoined(copy))
@@ -204,13 +206,13 @@ def test_a_copy_takes_over_when_the_original_is_gone_for_good() -> None:
     assert "s2.global (10.0.0.2:4647), which is unreachable" in skipped(effects)[0]
     effects = found.announce(MemberLeft(member(2, Status.LEFT, raft_vsn="3")))
     effects += found.pass_time(SWEEP_INTERVAL)
-    # Its log may be older than what the original had acknowledged: it begins without a vote.
+    # Its log may lack entries that the original acknowledged, so it starts as a nonvoter.
     new = msgspec.structs.replace(peer(9, name="id-2"), is_voter=False)
     assert changes(effects) == [("remove", peer(2, name="id-2")), ("add", new)]
 
 
-def test_raft_does_not_hear_a_copy_before_a_leader_has_taken_it_in() -> None:
-    """Its original may have voted already, and only be frozen, though somebody forced it out."""
+def test_raft_ignores_clone_until_leader_admits_it() -> None:
+    """The original may have voted and merely be paused, even after a force-leave."""
     peers = tuple(peer(number, name=f"id-{number}") for number in (1, 2, 3))
     found = world(*(member(number, raft_vsn="3") for number in (1, 2, 3)), expect=0, peers=peers)
     found.announce(MemberLeft(member(3, Status.LEFT, raft_vsn="3")))
@@ -219,15 +221,15 @@ def test_raft_does_not_hear_a_copy_before_a_leader_has_taken_it_in() -> None:
     introduced = found.node.servers.introduced()
     assert address(9) not in introduced.known
     assert not introduced.moved
-    # The original itself, which has moved, is heard in spite of the copy.
+    # The original is accepted at its new address despite the clone.
     found.announce(MemberJoined(at(3, 33, raft_vsn="3")))
     found.answers[address(33)] = identity("s3.global", "id-3")
     found.announce(MemberJoined(at(3, 33, raft_vsn="3")))
     assert found.node.servers.introduced().moved == {address(3): address(33)}
 
 
-def test_an_original_that_has_moved_comes_before_its_copy() -> None:
-    """Whatever their names are."""
+def test_moved_original_takes_precedence_over_clone() -> None:
+    """The order of their names does not matter."""
     found = region(raft_vsn="3")
     found.announce(MemberFailed(member(2, Status.FAILED, raft_vsn="3")))
     assert not changes(found.announce(MemberJoined(clone(10, 2, raft_vsn="3"))))
@@ -235,7 +237,7 @@ def test_an_original_that_has_moved_comes_before_its_copy() -> None:
     assert changes(effects)[-1][1].address == address(22)
 
 
-def test_a_copy_that_leaves_does_not_take_the_original_with_it() -> None:
+def test_leaving_clone_does_not_remove_original() -> None:
     found = region(raft_vsn="3")
     found.announce(MemberJoined(clone(9, 2, raft_vsn="3")))
     found.announce(MemberFailed(member(2, Status.FAILED, raft_vsn="3")))
@@ -246,7 +248,7 @@ def test_a_copy_that_leaves_does_not_take_the_original_with_it() -> None:
     assert changes(effects) == [("remove", peer(2, name="id-2"))]
 
 
-def test_a_made_up_owner_of_an_id_keeps_nobody_out() -> None:
+def test_fake_server_with_same_id_does_not_block_admission() -> None:
     found = region()
     found.answers[address(9)] = None
     found.view.put(clone(9, 4))
@@ -257,27 +259,27 @@ def test_a_made_up_owner_of_an_id_keeps_nobody_out() -> None:
 
 
 def at(number: int, new: int, **tags: Any) -> Member:
-    """A server that came back elsewhere."""
+    """Return a server that restarted at another address."""
     return msgspec.structs.replace(member(number, **tags), ip=bytes((10, 0, 0, new)))
 
 
-def test_a_server_that_moved_keeps_its_vote_under_its_id() -> None:
+def test_moved_server_keeps_its_vote_and_id() -> None:
     found = region(raft_vsn="3")
     found.announce(MemberFailed(member(2, Status.FAILED, raft_vsn="3")))
     moved = msgspec.structs.replace(peer(22, name="id-2"), is_voter=True)
     assert changes(found.announce(MemberJoined(at(2, 22, raft_vsn="3")))) == [("add", moved)]
 
 
-def test_a_server_that_moved_is_exchanged_where_ids_are_addresses() -> None:
-    """The old entry goes first: four voters of which one is dead need three."""
+def test_moved_server_is_replaced_when_ids_are_addresses() -> None:
+    """The old entry is removed first: four voters with one dead would need all three others."""
     found = region()
     found.announce(MemberFailed(member(2, Status.FAILED)))
     effects = found.announce(MemberJoined(at(2, 22)))
     assert changes(effects) == [("remove", peer(2)), ("add", peer(22))]
 
 
-def test_a_voter_that_raft_depends_on_stays_though_gossip_takes_it_for_gone() -> None:
-    """Of three the second is dead: without the third nothing would ever be committed again."""
+def test_voter_needed_for_quorum_is_kept_although_gossip_reports_it_gone() -> None:
+    """With the second of three servers dead, removing the third would lose the quorum."""
     found = region()
     found.view.raft = msgspec.structs.replace(found.view.raft, voter_contacts=(13.0, 0.1))
     assert not changes(found.announce(MemberLeft(member(3, Status.LEFT))))
@@ -286,7 +288,7 @@ def test_a_voter_that_raft_depends_on_stays_though_gossip_takes_it_for_gone() ->
     assert changes(found.pass_time(AUTOPILOT_INTERVAL)) == [("remove", peer(3))]
 
 
-def test_a_second_process_at_the_old_address_is_not_pushed_out() -> None:
+def test_second_process_at_old_address_is_not_evicted() -> None:
     found = region(raft_vsn="3")
     found.answers[address(2)] = identity("s2.global", "id-2", instance="the first")
     found.answers[address(22)] = identity("s2.global", "id-2", instance="the second")
@@ -295,7 +297,7 @@ def test_a_second_process_at_the_old_address_is_not_pushed_out() -> None:
     assert "it has the same node ID as s2.global (10.0.0.2:4647)" in skipped(effects)[0]
 
 
-def test_two_addresses_of_one_process_are_no_copies() -> None:
+def test_one_process_with_two_addresses_is_not_a_clone() -> None:
     found = region(raft_vsn="3")
     for each in (address(2), address(22)):
         found.answers[each] = identity("s2.global", "id-2", instance="the one")
@@ -303,13 +305,13 @@ def test_two_addresses_of_one_process_are_no_copies() -> None:
 
 
 @pytest.mark.parametrize("size", [1, 2, 3])
-def test_a_leader_corrects_its_own_address(size: int) -> None:
+def test_leader_corrects_its_own_address(size: int) -> None:
     members = [at(1, 11, raft_vsn="3"), *three(raft_vsn="3")[1:size]]
     found = world(*members, peers=UUIDS[:size], leads=True)
     assert changes(found.effects) == [("add", peer(11, name="id-1"))]
 
 
-def test_whoever_has_the_address_of_another_by_now_does_not_keep_it_out() -> None:
+def test_reused_address_does_not_block_admission() -> None:
     found = region(raft_vsn="3")
     found.view.put(at(2, 3, raft_vsn="3"), at(3, 2, raft_vsn="3"))
     found.pass_time(2 * SWEEP_INTERVAL)
@@ -320,8 +322,8 @@ def test_whoever_has_the_address_of_another_by_now_does_not_keep_it_out() -> Non
     }
 
 
-def test_a_follower_without_a_leader_finds_a_peer_that_moved() -> None:
-    """It may be needed to elect one; only a leader could correct its entry."""
+def test_leaderless_follower_finds_moved_peer() -> None:
+    """The peer may be needed for an election, and only a leader can update its entry."""
     found = world(*three(raft_vsn="3"), peers=UUIDS)
     found.announce(MemberFailed(member(2, Status.FAILED, raft_vsn="3")))
     assert only(IntroduceServers, found.announce(MemberJoined(at(2, 22, raft_vsn="3"))))

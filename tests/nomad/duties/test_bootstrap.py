@@ -1,4 +1,4 @@
-"""How a region gets its first Raft configuration."""
+"""Bootstrapping a region's initial Raft configuration."""
 
 from __future__ import annotations
 
@@ -35,14 +35,14 @@ def all_empty(ask: AskPeers) -> PeersReported:
     return PeersReported(ask.number, {server.name: () for server in ask.servers})
 
 
-def test_a_single_server_bootstraps_itself_at_the_start() -> None:
+def test_single_server_bootstraps_at_startup() -> None:
     found = world(member(1, expect="1", bootstrap="1"), expect=1)
     (bootstrap,) = only(BootstrapRaft, found.feed(Started()))
     assert bootstrap.peers == (peer(1),)
     assert not only(BootstrapRaft, found.feed(Started()))
 
 
-def test_of_several_each_waits_until_all_are_there() -> None:
+def test_bootstrap_waits_for_all_expected_servers() -> None:
     """region-4"""
     found = world(member(1), member(2))
     assert not only(AskPeers, found.feed(Started()))
@@ -50,11 +50,11 @@ def test_of_several_each_waits_until_all_are_there() -> None:
     assert [server.name for server in ask.servers] == ["s1.global", "s2.global", "s3.global"]
     (bootstrap,) = only(BootstrapRaft, found.feed(all_empty(ask)))
     assert bootstrap.peers == (peer(1), peer(2), peer(3))
-    # Whoever joins later is for the leader to add.
+    # Servers that join later are added by the leader.
     assert not only(AskPeers, found.announce(MemberJoined(member(4))))
 
 
-def test_all_of_them_come_to_the_same_configuration() -> None:
+def test_all_servers_bootstrap_same_configuration() -> None:
     configurations = []
     for own in (1, 2, 3):
         order = [member(number, raft_vsn="3") for number in (own, 1, 2, 3)]
@@ -66,13 +66,13 @@ def test_all_of_them_come_to_the_same_configuration() -> None:
     assert [each.id for each in configurations[0]] == ["id-1", "id-2", "id-3"]
 
 
-def test_one_server_of_an_old_protocol_makes_all_ids_addresses() -> None:
+def test_one_old_protocol_server_forces_address_ids() -> None:
     found = world(member(1, raft_vsn="3"), member(2, raft_vsn="2"), member(3, raft_vsn="3"))
     (bootstrap,) = only(BootstrapRaft, found.feed(all_empty(asked(found.feed(Started())))))
     assert bootstrap.peers == (peer(1), peer(2), peer(3))
 
 
-def test_nonvoters_do_not_count_and_take_part() -> None:
+def test_nonvoters_are_included_but_not_counted() -> None:
     """region-6"""
     found = world(member(1), member(2), member(4, nonvoter="1"))
     assert not only(AskPeers, found.feed(Started()))
@@ -88,7 +88,7 @@ def test_nonvoters_do_not_count_and_take_part() -> None:
         (member(3, expect="", bootstrap="1"), "peer has bootstrap mode. Expect disabled"),
     ],
 )
-def test_a_conflict_stops_the_attempt(odd: Member, text: str) -> None:
+def test_conflicting_bootstrap_expect_aborts_bootstrap(odd: Member, text: str) -> None:
     """region-7"""
     found = world(member(1), member(2))
     found.feed(Started())
@@ -97,12 +97,12 @@ def test_a_conflict_stops_the_attempt(odd: Member, text: str) -> None:
     assert asked(found.announce(MemberJoined(member(3))))
 
 
-def test_who_expects_nothing_counts_as_a_server() -> None:
+def test_server_without_bootstrap_expect_is_counted() -> None:
     found = world(member(1), member(2), member(3, expect=""))
     assert asked(found.feed(Started()))
 
 
-def test_who_expects_nothing_bootstraps_nothing() -> None:
+def test_server_without_bootstrap_expect_does_not_bootstrap() -> None:
     """region-8"""
     found = world(member(1, expect=""), expect=0)
     effects = found.feed(Started())
@@ -111,7 +111,7 @@ def test_who_expects_nothing_bootstraps_nothing() -> None:
     assert not only(BootstrapRaft, effects)
 
 
-def test_existing_peers_end_the_expecting() -> None:
+def test_existing_peers_disable_bootstrap() -> None:
     found = world(*three())
     ask = asked(found.feed(Started()))
     (log,) = found.feed(PeersReported(ask.number, {"s2.global": ("10.0.0.9:4647",)}))
@@ -121,7 +121,7 @@ def test_existing_peers_end_the_expecting() -> None:
     assert not found.feed(all_empty(ask))
 
 
-def test_a_log_that_is_not_empty_ends_the_expecting() -> None:
+def test_nonempty_log_disables_bootstrap() -> None:
     for view in ({"raft": RaftStatus(last_log_index=3)}, {"peers": (peer(1),)}):
         found = world(*three(), **view)
         assert not only(AskPeers, found.feed(Started()))
@@ -133,7 +133,7 @@ def test_a_log_that_is_not_empty_ends_the_expecting() -> None:
     assert found.node.servers.bootstrapping.expect == 0
 
 
-def test_a_log_that_came_while_asking_is_kept() -> None:
+def test_log_received_during_peer_query_is_kept() -> None:
     found = world(*three())
     ask = asked(found.feed(Started()))
     found.view.peers = (peer(1),)
@@ -141,12 +141,12 @@ def test_a_log_that_came_while_asking_is_kept() -> None:
 
 
 def silent(found: World, ask: AskPeers) -> list[DutyEffect]:
-    """The third server does not tell its peers."""
+    """Set up a region whose third server does not answer the peer query."""
     answers: dict[str, tuple[str, ...] | None] = {server.name: () for server in ask.servers}
     return found.feed(PeersReported(ask.number, {**answers, "s3.global": None}))
 
 
-def test_who_does_not_tell_its_peers_is_asked_again_after_longer_and_longer_pauses() -> None:
+def test_unanswered_peer_query_is_retried_with_backoff() -> None:
     found = world(*three())
     ask = asked(found.feed(Started()))
     pauses = []
@@ -160,8 +160,8 @@ def test_who_does_not_tell_its_peers_is_asked_again_after_longer_and_longer_paus
     assert only(BootstrapRaft, found.feed(all_empty(ask)))
 
 
-def test_servers_that_were_only_announced_neither_count_nor_stop_a_bootstrap() -> None:
-    """Of three datagrams one claims to expect another number, one a mode, one fills the region."""
+def test_unverified_servers_neither_count_nor_block_bootstrap() -> None:
+    """Forged members: one expects another count, one is in bootstrap mode, one adds a server."""
     found = world(member(1), member(2))
     found.answers = {address(number): None for number in (7, 8, 9)}
     found.feed(Started())
@@ -176,8 +176,8 @@ def test_servers_that_were_only_announced_neither_count_nor_stop_a_bootstrap() -
     assert bootstrap.peers == (peer(1), peer(2), peer(3))
 
 
-def test_a_copied_disk_takes_no_part_in_a_first_configuration() -> None:
-    """Each of the servers comes to that by itself, the copy included."""
+def test_clone_is_excluded_from_initial_configuration() -> None:
+    """Every server decides this independently, including the clone."""
     members = [member(1), member(2), member(3, id="id-2")]
     for own in (1, 2):
         found = world(*members, own_name=f"s{own}.global")
@@ -197,8 +197,8 @@ def test_a_copied_disk_takes_no_part_in_a_first_configuration() -> None:
     ]
 
 
-def test_who_may_still_answer_is_waited_for_but_not_for_ever() -> None:
-    """Else each server would begin with those that answered it first."""
+def test_bootstrap_waits_for_pending_servers_until_timeout() -> None:
+    """Otherwise each server would bootstrap with whichever peers responded first."""
     found = world(*three())
     found.mute.add(address(4))
     found.know(4)
@@ -206,7 +206,7 @@ def test_who_may_still_answer_is_waited_for_but_not_for_ever() -> None:
     assert len(asked(found.pass_time(PATIENCE)).servers) == 3
 
 
-def test_a_leader_expects_nobody() -> None:
+def test_leader_does_not_bootstrap() -> None:
     found = world(member(1), member(2))
     found.feed(Started(), LeadBegan())
     assert not only(AskPeers, found.announce(MemberJoined(member(3))))

@@ -1,4 +1,4 @@
-"""A leader looks after its region: peers, the dead, the new, and nodes that fell silent."""
+"""Leader duties: peer reconciliation, autopilot and node heartbeats."""
 
 from __future__ import annotations
 
@@ -85,7 +85,7 @@ def answer_stats(found: World, ask: AskStats, **odd: RaftStats | None) -> None:
 
 
 def stay_healthy(found: World, seconds: float, **odd: RaftStats | None) -> list[DutyEffect]:
-    """Let time pass while all servers but the odd ones answer well."""
+    """Advance time while all servers except the given ones report good health."""
     new: list[DutyEffect] = []
     end = found.now + seconds
     while found.now < end:
@@ -95,10 +95,10 @@ def stay_healthy(found: World, seconds: float, **odd: RaftStats | None) -> list[
     return new
 
 
-# --- leading ------------------------------------------------------------------------------------
+# --- leadership -----------------------------------------------------------------------------------
 
 
-def test_a_first_leader_writes_down_what_the_region_needs() -> None:
+def test_first_leader_initializes_region_state() -> None:
     found = world(*three(), peers=VOTERS)
     effects = found.feed(LeadBegan())
     kinds = [type(each.command) for each in only(Propose, effects)]
@@ -108,7 +108,7 @@ def test_a_first_leader_writes_down_what_the_region_needs() -> None:
     assert not changes(effects)
 
 
-def test_a_leader_notes_which_gossip_keys_are_in_use_and_not_the_keys() -> None:
+def test_leader_records_gossip_key_usage_without_the_keys() -> None:
     first, second = bytes(16), bytes(range(16))
     found = world(*three(), peers=VOTERS, gossip_keys=(first,), leads=True)
     keyring = found.view.state.keyring
@@ -126,7 +126,7 @@ def test_a_leader_notes_which_gossip_keys_are_in_use_and_not_the_keys() -> None:
     assert keyring.fingerprints == (fingerprint(second), fingerprint(first))
 
 
-def test_a_leader_is_done_when_its_lead_is() -> None:
+def test_duties_stop_when_leadership_is_lost() -> None:
     found = world(*three(), peers=VOTERS, leads=True)
     cancelled = only(CancelTimer, found.feed(LeadEnded()))
     never_begun = {DutyTimer.ASK_AGAIN, DutyTimer.COPY_POLICIES, DutyTimer.COPY_TOKENS}
@@ -140,7 +140,7 @@ def test_a_leader_is_done_when_its_lead_is() -> None:
     assert not found.feed(LeadEnded())
 
 
-def test_reports_about_an_earlier_lead_are_ignored() -> None:
+def test_results_from_earlier_leadership_are_ignored() -> None:
     found = world(*three(), peers=VOTERS, leads=True)
     (ask,) = only(AskStats, found.effects)
     found.feed(LeadEnded(), LeadBegan())
@@ -152,7 +152,7 @@ def test_reports_about_an_earlier_lead_are_ignored() -> None:
 # --- reconciliation -----------------------------------------------------------------------------
 
 
-def test_a_new_leader_compares_gossip_with_the_peers() -> None:
+def test_new_leader_reconciles_members_with_peers() -> None:
     found = world(
         member(1),
         member(2),
@@ -162,11 +162,11 @@ def test_a_new_leader_compares_gossip_with_the_peers() -> None:
         peers=(peer(1), peer(3), peer(4), peer(5)),
         leads=True,
     )
-    # The first is asked who it is meanwhile.
+    # Meanwhile, the first server's identity is being verified.
     assert changes(found.effects) == [("remove", peer(3)), ("add", peer(2))]
 
 
-def test_a_server_that_joins_is_added_and_one_that_left_removed() -> None:
+def test_joined_server_is_added_and_departed_server_removed() -> None:
     found = world(*three(), peers=VOTERS, leads=True)
     assert changes(found.announce(MemberJoined(member(4)))) == [("add", peer(4))]
     assert not changes(found.announce(MemberFailed(member(4, Status.FAILED))))
@@ -175,27 +175,27 @@ def test_a_server_that_joins_is_added_and_one_that_left_removed() -> None:
     assert not changes(found.announce(MemberJoined(member(9, region="eu"))))
 
 
-def test_a_reaped_server_is_removed_although_gossip_knows_it_no_more() -> None:
+def test_reaped_server_is_removed_from_peers() -> None:
     """region-3"""
     found = world(*three(), peers=VOTERS, leads=True)
     gone = found.view.members.pop("s3.global")
     assert changes(found.feed(MemberChanged(MemberReaped(gone)))) == [("remove", peer(3))]
 
 
-def test_a_leader_does_not_remove_itself() -> None:
+def test_leader_does_not_remove_itself() -> None:
     found = world(*three(), peers=VOTERS, leads=True)
     assert not changes(found.announce(MemberLeft(member(1, Status.LEFT))))
 
 
-def test_whoever_took_the_place_of_one_that_left_stays() -> None:
-    """A server started again under another name, at the same address."""
+def test_replacement_of_departed_server_is_kept() -> None:
+    """A server restarted with a new name at the same address."""
     found = world(*three(), peers=VOTERS, leads=True)
     heir = msgspec.structs.replace(member(2), name="new.global")
     found.view.put(heir)
     assert not changes(found.announce(MemberLeft(member(2, Status.LEFT))))
 
 
-def test_one_change_at_a_time_and_each_decided_anew() -> None:
+def test_peer_changes_run_one_at_a_time_and_are_reevaluated() -> None:
     found = world(*three(), peers=VOTERS, leads=True)
     asked = [
         ask
@@ -208,13 +208,13 @@ def test_one_change_at_a_time_and_each_decided_anew() -> None:
     answers = [IdentityReported(ask.number, found.resident(ask.address)) for ask in asked]
     (change,) = only(ChangePeer, found.node.handle(answers[0], found.now))
     assert not only(ChangePeer, found.node.handle(answers[1], found.now))
-    # Meanwhile the second one left: nothing is left to do about it.
+    # The second server has left in the meantime, so it is no longer added.
     found.view.put(member(5, Status.LEFT))
     found.node.handle(MemberChanged(MemberLeft(member(5, Status.LEFT))), found.now)
     assert not only(ChangePeer, found.node.handle(Finished(change.number), found.now))
 
 
-def test_a_change_that_failed_is_made_up_for_by_the_sweep() -> None:
+def test_periodic_reconciliation_retries_failed_change() -> None:
     found = world(*three(), peers=VOTERS, leads=True)
     found.changes_fail = "busy"
     logs = only(Log, found.announce(MemberJoined(member(4))))
@@ -224,7 +224,7 @@ def test_a_change_that_failed_is_made_up_for_by_the_sweep() -> None:
     assert changes(found.pass_time(2.0)) == [("add", peer(4))]
 
 
-def test_too_many_announcements_wait_for_the_sweep() -> None:
+def test_excess_member_events_wait_for_periodic_reconciliation() -> None:
     found = world(*three(), peers=VOTERS, leads=True)
     found.changes_hang = True
     for number in range(4, 51):
@@ -232,7 +232,7 @@ def test_too_many_announcements_wait_for_the_sweep() -> None:
     assert found.node.servers.dropped == 46 - QUEUE_MAX
 
 
-def test_so_many_are_asked_at_one_time_and_no_more() -> None:
+def test_concurrent_identity_requests_are_limited() -> None:
     found = world(*three(), peers=VOTERS, leads=True)
     asked = [
         ask
@@ -253,7 +253,7 @@ def test_two_servers_in_bootstrap_mode_do_not_join_each_other() -> None:
     assert "only one server should be in bootstrap mode" in log.message
 
 
-def test_with_protocol_3_a_server_comes_in_without_a_vote() -> None:
+def test_protocol_3_server_is_added_as_nonvoter() -> None:
     """region-17"""
     found = world(*three(raft_vsn="3"), peers=UUIDS, leads=True)
     effects = found.announce(MemberJoined(member(4, raft_vsn="3")))
@@ -263,7 +263,7 @@ def test_with_protocol_3_a_server_comes_in_without_a_vote() -> None:
 @pytest.mark.parametrize(
     ("own", "other", "count"), [("2", "3", 1), ("2", "2", 0), ("3", "3", 0), ("3", "2", 0)]
 )
-def test_a_protocol_2_server_warns_once_among_protocol_3_servers(
+def test_protocol_2_server_warns_once_among_protocol_3_servers(
     own: str, other: str, count: int
 ) -> None:
     found = world(member(1, raft_vsn=own), expect=0)
@@ -275,7 +275,7 @@ def test_a_protocol_2_server_warns_once_among_protocol_3_servers(
     assert all("autopilot/health" in text and "--raft-protocol 3" in text for text in warnings)
 
 
-def test_a_server_that_came_back_as_another_is_exchanged() -> None:
+def test_server_with_new_id_replaces_old_peer() -> None:
     found = world(*three(raft_vsn="3"), peers=UUIDS, leads=True)
     new = RaftPeer("new", address(2), is_voter=False)
     assert changes(found.announce(MemberJoined(member(2, raft_vsn="3", id="new")))) == [
@@ -283,7 +283,7 @@ def test_a_server_that_came_back_as_another_is_exchanged() -> None:
         ("add", new),
     ]
     assert new in found.view.peers
-    # With addresses for ids it is the same server to Raft.
+    # With addresses as IDs, Raft sees the same server.
     old = world(*three(), peers=VOTERS, leads=True)
     assert not changes(old.announce(MemberJoined(member(2, id="new"))))
 
@@ -291,7 +291,7 @@ def test_a_server_that_came_back_as_another_is_exchanged() -> None:
 # --- autopilot ----------------------------------------------------------------------------------
 
 
-def test_a_failed_server_of_three_is_forced_out_within_ten_seconds() -> None:
+def test_failed_server_of_three_is_forced_out_within_ten_seconds() -> None:
     """region-12"""
     found = world(*three(), peers=VOTERS, leads=True)
     found.announce(MemberFailed(member(2, Status.FAILED)))
@@ -303,7 +303,7 @@ def test_a_failed_server_of_three_is_forced_out_within_ten_seconds() -> None:
 @pytest.mark.parametrize(
     ("dead", "voters"), [((2,), (1, 2)), ((2, 3), (1, 2, 3)), ((2, 3), (1, 2, 3, 4))]
 )
-def test_the_quorum_is_never_endangered(dead: tuple[int, ...], voters: tuple[int, ...]) -> None:
+def test_cleanup_never_endangers_quorum(dead: tuple[int, ...], voters: tuple[int, ...]) -> None:
     """region-14"""
     found = world(*map(member, voters), peers=tuple(map(peer, voters)), leads=True)
     for number in dead:
@@ -313,7 +313,7 @@ def test_the_quorum_is_never_endangered(dead: tuple[int, ...], voters: tuple[int
     assert any("Failed to remove dead servers" in log.message for log in only(Log, effects))
 
 
-def test_two_dead_of_five_may_go() -> None:
+def test_two_failed_servers_of_five_are_removed() -> None:
     found = world(*map(member, range(1, 6)), peers=tuple(map(peer, range(1, 6))), leads=True)
     for number in (4, 5):
         found.announce(MemberFailed(member(number, Status.FAILED)))
@@ -321,7 +321,7 @@ def test_two_dead_of_five_may_go() -> None:
     assert {each.name for each in only(ForceLeave, effects)} == {"s4.global", "s5.global"}
 
 
-def test_servers_are_replaced_one_by_one_and_raft_keeps_step() -> None:
+def test_rolling_replacement_updates_raft_peers() -> None:
     """region-15"""
     names = range(1, 6)
     found = world(*map(member, names), peers=tuple(map(peer, names)), leads=True)
@@ -337,14 +337,14 @@ def test_servers_are_replaced_one_by_one_and_raft_keeps_step() -> None:
         }
 
 
-def test_peers_that_gossip_does_not_know_are_removed() -> None:
+def test_peers_missing_from_member_list_are_removed() -> None:
     """region-16"""
     found = world(*three(), peers=(*VOTERS, peer(9)), leads=True)
     assert not changes(found.effects)
     assert changes(found.pass_time(AUTOPILOT_INTERVAL)) == [("remove", peer(9))]
 
 
-def test_what_operators_forbid_is_left_alone() -> None:
+def test_disabled_cleanup_removes_no_server() -> None:
     """region-13"""
     found = world(*three(), peers=VOTERS, leads=True)
     found.announce(MemberFailed(member(2, Status.FAILED)))
@@ -355,7 +355,7 @@ def test_what_operators_forbid_is_left_alone() -> None:
     assert only(ForceLeave, found.pass_time(AUTOPILOT_INTERVAL))
 
 
-def test_a_failed_nonvoter_may_always_go() -> None:
+def test_failed_nonvoter_is_always_removed() -> None:
     found = world(
         member(1),
         member(2, Status.FAILED),
@@ -373,7 +373,7 @@ def test_a_failed_nonvoter_may_always_go() -> None:
     assert only(ForceLeave, both.pass_time(AUTOPILOT_INTERVAL)) == [ForceLeave("s3.global")]
 
 
-def test_a_server_is_healthy_that_is_near_its_leader() -> None:
+def test_server_close_to_leader_is_healthy() -> None:
     found = world(*three(raft_vsn="3"), peers=UUIDS, leads=True)
     assert not found.node.health().healthy
     (ask,) = only(AskStats, found.effects)
@@ -398,7 +398,7 @@ def test_a_server_is_healthy_that_is_near_its_leader() -> None:
         RaftStats("1ms", 10, 1),
     ],
 )
-def test_a_server_is_not_healthy_that_is_not(stats: RaftStats | None) -> None:
+def test_server_failing_a_health_criterion_is_unhealthy(stats: RaftStats | None) -> None:
     found = world(*three(raft_vsn="3"), peers=UUIDS, leads=True)
     (ask,) = only(AskStats, found.effects)
     answer_stats(found, ask, s2=stats)
@@ -406,7 +406,7 @@ def test_a_server_is_not_healthy_that_is_not(stats: RaftStats | None) -> None:
     assert (health.healthy, health.failure_tolerance) == (False, 0)
 
 
-def test_a_negative_threshold_makes_all_servers_unhealthy() -> None:
+def test_negative_threshold_makes_all_servers_unhealthy() -> None:
     """status-10"""
     settings = AgentConfig(foreign={"autopilot.last_contact_threshold": -1.0})
     found = world(*three(), peers=VOTERS)
@@ -418,7 +418,7 @@ def test_a_negative_threshold_makes_all_servers_unhealthy() -> None:
     assert [server.healthy for server in health.servers or ()] == [False] * 3
 
 
-def test_a_server_far_behind_is_not_healthy() -> None:
+def test_lagging_server_is_unhealthy() -> None:
     found = world(*three(raft_vsn="3"), peers=UUIDS, leads=True)
     found.view.raft = msgspec.structs.replace(found.view.raft, last_log_index=261)
     (ask,) = only(AskStats, found.effects)
@@ -428,7 +428,7 @@ def test_a_server_far_behind_is_not_healthy() -> None:
     assert [server.healthy for server in servers] == [False, True, False]
 
 
-def test_a_healthy_server_gets_its_vote_after_ten_seconds() -> None:
+def test_healthy_server_is_promoted_after_ten_seconds() -> None:
     """region-17"""
     found = world(*three(raft_vsn="3"), peers=UUIDS, leads=True)
     (ask,) = only(AskStats, found.effects)
@@ -442,7 +442,7 @@ def test_a_healthy_server_gets_its_vote_after_ten_seconds() -> None:
     assert not changes(stay_healthy(found, 20.0))
 
 
-def test_a_server_that_was_unhealthy_in_between_waits_again() -> None:
+def test_unhealthy_period_restarts_stabilization_time() -> None:
     found = world(*three(raft_vsn="3"), peers=UUIDS, leads=True)
     (ask,) = only(AskStats, found.effects)
     answer_stats(found, ask)
@@ -453,7 +453,7 @@ def test_a_server_that_was_unhealthy_in_between_waits_again() -> None:
     assert changes(stay_healthy(found, 21.0))
 
 
-def test_servers_are_asked_once_at_a_time() -> None:
+def test_one_stats_request_per_server_is_in_flight() -> None:
     found = world(*three(), peers=VOTERS, leads=True)
     assert not only(AskStats, found.pass_time(10 * HEALTH_INTERVAL))
 
@@ -478,7 +478,7 @@ def statuses(found: World) -> set[str]:
     return {each.status for each in found.view.state.nodes()}
 
 
-def test_a_silent_node_is_set_down_once_the_lead_is_confirmed() -> None:
+def test_silent_node_is_marked_down_after_leadership_is_confirmed() -> None:
     """client-node-7"""
     found = with_nodes(1)
     apply(found.view.state, RegisterNode(node(2, status="down")))
@@ -495,13 +495,13 @@ def test_a_silent_node_is_set_down_once_the_lead_is_confirmed() -> None:
     assert not only(ConfirmLead, found.pass_time(500.0))
 
 
-def test_a_lead_that_is_not_confirmed_takes_nobody_down() -> None:
-    """A leader that was cut off, or frozen while another was elected."""
+def test_unconfirmed_leader_marks_no_node_down() -> None:
+    """Models a leader that was partitioned or paused while another was elected."""
     found = with_nodes(3)
     effects = confirm(found, found.pass_time(301.0), "No cluster leader")
     assert not only(Propose, effects)
     assert statuses(found) == {"ready"}
-    # It asks again as long as it believes to lead, but only one question at a time.
+    # It retries while it considers itself the leader, with one request in flight.
     asked = only(ConfirmLead, found.pass_time(5.0))
     assert len(asked) == 1
     found.feed(LeadEnded())
@@ -509,7 +509,7 @@ def test_a_lead_that_is_not_confirmed_takes_nobody_down() -> None:
     assert statuses(found) == {"ready"}
 
 
-def test_who_is_heard_while_the_lead_is_confirmed_stays() -> None:
+def test_heartbeat_during_leadership_check_keeps_node_up() -> None:
     found = with_nodes(2)
     effects = found.pass_time(301.0)
     found.heartbeats.reset(uuid(1), found.now)
@@ -517,13 +517,13 @@ def test_who_is_heard_while_the_lead_is_confirmed_stays() -> None:
     assert [each.status for each in found.view.state.nodes()] == ["ready", "down"]
 
 
-def test_a_frozen_leader_takes_nobody_down_on_waking() -> None:
-    """nomad#4666: nor if it still leads, as the only server of its region does."""
+def test_resumed_leader_marks_no_node_down() -> None:
+    """nomad#4666: this also applies if it is still the leader, as in a single-server region."""
     found = with_nodes(10)
     for number in range(1, 11):
         found.heartbeats.reset(uuid(number), found.now)
     found.pass_time(5.0)
-    found.now += 3600.0  # the process stood still; its timers come late
+    found.now += 3600.0  # the process was paused, so its timers fire late
     for timer in list(found.timers):
         found.timers[timer] = found.now
     assert not only(ConfirmLead, found.pass_time(8.0))
@@ -533,7 +533,7 @@ def test_a_frozen_leader_takes_nobody_down_on_waking() -> None:
     assert statuses(found) == {"ready"}
 
 
-def test_a_status_that_could_not_be_written_is_written_later() -> None:
+def test_failed_status_write_is_retried() -> None:
     found = with_nodes(1)
     (ask,) = only(ConfirmLead, found.pass_time(301.0))
     (proposal,) = only(Propose, found.node.handle(Finished(ask.number), found.now))
@@ -544,7 +544,7 @@ def test_a_status_that_could_not_be_written_is_written_later() -> None:
     assert statuses(found) == {"down"}
 
 
-def test_many_silent_nodes_are_set_down_by_and_by() -> None:
+def test_many_silent_nodes_are_marked_down_in_batches() -> None:
     found = with_nodes(EXPIRIES_MAX + 5)
     first = confirm(found, found.pass_time(300.5))
     assert len(only(Propose, first)) == EXPIRIES_MAX
@@ -552,7 +552,7 @@ def test_many_silent_nodes_are_set_down_by_and_by() -> None:
     assert len(only(Propose, second)) == 5
 
 
-def test_nodes_that_are_gone_or_down_meanwhile_are_left_alone() -> None:
+def test_nodes_already_removed_or_down_are_skipped() -> None:
     found = with_nodes(2)
     (ask,) = only(ConfirmLead, found.pass_time(301.0))
     apply(found.view.state, SetNodeStatus(uuid(1), "down", 5))
@@ -563,7 +563,7 @@ def test_nodes_that_are_gone_or_down_meanwhile_are_left_alone() -> None:
     ]
 
 
-# --- anything -----------------------------------------------------------------------------------
+# --- properties -----------------------------------------------------------------------------------
 
 _EVENTS = {
     Status.ALIVE: MemberJoined,
@@ -581,8 +581,8 @@ _STEPS = st.one_of(
 
 @settings(max_examples=150)
 @given(st.lists(_STEPS, max_size=40))
-def test_whatever_comes_the_quorum_of_the_living_is_kept(steps: list[tuple[object, ...]]) -> None:
-    """Nothing raises, changes go one by one, and autopilot forces out a minority at most."""
+def test_random_events_preserve_quorum(steps: list[tuple[object, ...]]) -> None:
+    """No exceptions, one peer change at a time, and autopilot removes at most a minority."""
     found = world(*map(member, range(1, 6)), peers=tuple(map(peer, range(1, 6))))
     for kind, one, two in steps:
         effects: list[DutyEffect] = []

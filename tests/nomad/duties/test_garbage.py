@@ -1,4 +1,4 @@
-"""Client nodes that have been down for long are forgotten, by and by or when somebody asks."""
+"""Garbage collection of client nodes that have been down for a long time."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from tests.nomad.state.state_support import node, token, uuid
 
 
 def down_since(*ages: float) -> World:
-    """A leader with nodes that went down so many seconds ago."""
+    """Return a leader with nodes that went down the given numbers of seconds ago."""
     found = world(member(1), expect=1, peers=(peer(1),))
     now = EPOCH + found.now
     for number, age in enumerate(ages, 1):
@@ -32,12 +32,12 @@ def down_since(*ages: float) -> World:
 
 
 def forgotten(found: World, seconds: float) -> list[int]:
-    """How many nodes each entry forgets that is written in this time."""
+    """Advance time and return the number of nodes that each new log entry removes."""
     commands = [each.command for each in only(Propose, found.pass_time(seconds))]
     return [len(each.node_ids) for each in commands if isinstance(each, DeregisterNodes)]
 
 
-def test_a_node_is_forgotten_once_it_has_been_down_for_the_threshold() -> None:
+def test_down_node_is_collected_after_threshold() -> None:
     found = down_since(NODE_THRESHOLD, NODE_THRESHOLD - 2 * COLLECTION_INTERVAL)
     apply(found.view.state, RegisterNode(node(3, status="ready", status_updated_at=1)))
     assert not forgotten(found, COLLECTION_INTERVAL - 1)
@@ -46,27 +46,27 @@ def test_a_node_is_forgotten_once_it_has_been_down_for_the_threshold() -> None:
     assert forgotten(found, COLLECTION_INTERVAL) == [1]
 
 
-def test_only_the_leader_forgets() -> None:
+def test_only_leader_collects_garbage() -> None:
     found = down_since(NODE_THRESHOLD)
     found.feed(LeadEnded())
     assert not forgotten(found, 10 * COLLECTION_INTERVAL)
 
 
-def test_thousands_are_forgotten_in_entries_of_bounded_size() -> None:
+def test_large_collection_is_split_into_bounded_entries() -> None:
     found = down_since(*[NODE_THRESHOLD] * (2 * BATCH_MAX + 1))
     assert forgotten(found, COLLECTION_INTERVAL + 1) == [BATCH_MAX, BATCH_MAX, 1]
     assert found.view.state.node_count == 0
 
 
 @pytest.mark.parametrize(("text", "seconds"), [("", NODE_THRESHOLD), ("5s", 5.0), ("1h", 3600.0)])
-def test_the_threshold_is_that_of_the_configuration(text: str, seconds: float) -> None:
+def test_gc_threshold_is_configurable(text: str, seconds: float) -> None:
     config = AgentConfig(foreign={"server.node_gc_threshold": text})
     assert node_threshold(config) == seconds
     with pytest.raises(UsageError, match="'soon' is not a duration"):
         node_threshold(AgentConfig(foreign={"server.node_gc_threshold": "soon"}))
 
 
-def test_the_leader_deletes_a_token_an_hour_after_it_expires() -> None:
+def test_leader_deletes_a_token_an_hour_after_it_expires() -> None:
     found = down_since()
     expiring = token(1, expiration_time_ns=int(EPOCH + found.now) * 10**9)
     apply(found.view.state, upsert_tokens((expiring, token(2))))

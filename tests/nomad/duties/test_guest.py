@@ -1,4 +1,4 @@
-"""A server that finds itself in a region of real Nomad servers takes no part in their Raft."""
+"""A server in a region of real Nomad servers becomes a guest and stays out of their Raft."""
 
 from __future__ import annotations
 
@@ -28,20 +28,20 @@ from tests.nomad.duties.duty_support import World, address, member, only, peer, 
 
 
 def among_nomad_servers(expect: int, *peers: RaftPeer) -> World:
-    """One of ours, and two real ones."""
+    """Return one swimnomad server with two real Nomad servers."""
     found = world(member(1), member(2), member(3), expect=expect, peers=peers)
     found.answers = {address(2): NOMAD, address(3): NOMAD}
     return found
 
 
 def told(found: World, effects: list[DutyEffect], *peers: str) -> list[DutyEffect]:
-    """The real server that is asked for its peers has these."""
+    """Answer the peer query to a real server with the given peers."""
     (ask,) = only(AskPeers, effects)
     return found.feed(PeersReported(ask.number, {ask.servers[0].name: peers}))
 
 
 @pytest.mark.parametrize("expect", [0, 3])
-def test_it_says_so_and_gossips_as_a_server_of_another_region(expect: int) -> None:
+def test_guest_logs_its_status_and_advertises_another_region(expect: int) -> None:
     found = among_nomad_servers(expect)
     effects = told(found, found.feed(Started()), "10.0.0.2:4647", "10.0.0.3:4647")
     assert only(GossipAs, effects) == [GossipAs("global.swimnomad")]
@@ -53,7 +53,7 @@ def test_it_says_so_and_gossips_as_a_server_of_another_region(expect: int) -> No
     assert not only(GossipAs, found.effects)[1:]
 
 
-def test_a_server_that_leads_only_itself_stands_aside_too() -> None:
+def test_single_server_leader_also_becomes_guest() -> None:
     found = among_nomad_servers(0, peer(1))
     found.feed(Started())
     found.node.servers.lead(found.now)
@@ -61,19 +61,19 @@ def test_a_server_that_leads_only_itself_stands_aside_too() -> None:
     assert only(GossipAs, told(found, effects, "10.0.0.2:4647"))
 
 
-def test_real_servers_without_peers_are_the_guests() -> None:
+def test_real_servers_without_peers_do_not_trigger_guest_mode() -> None:
     found = among_nomad_servers(3)
     assert not only(GossipAs, told(found, found.feed(Started())))
 
 
-def test_a_region_of_ours_does_not_give_way() -> None:
+def test_established_swimnomad_region_does_not_become_guest() -> None:
     found = world(member(1), member(2), member(4), peers=(peer(1), peer(2)), leads=True)
     found.answers = {address(4): NOMAD}
     assert not only(AskPeers, found.announce(MemberJoined(member(4))))
 
 
 def guest(expect: int = 0) -> World:
-    """One of ours that has told the others that it is a guest; s2 and s3 are real servers."""
+    """Return a server that has announced itself as a guest; s2 and s3 are real servers."""
     found = among_nomad_servers(expect)
     found.feed(RegionIsForeign(), Started())
     found.view.put(member(1, region="global.swimnomad"))
@@ -84,7 +84,7 @@ def back(effects: list[DutyEffect]) -> bool:
     return GossipAs("global") in effects
 
 
-def test_it_goes_back_when_the_real_servers_have_left() -> None:
+def test_guest_mode_ends_when_real_servers_leave() -> None:
     found = guest(expect=1)
     assert not back(found.announce(MemberFailed(member(2, Status.FAILED))))
     assert not back(found.announce(MemberLeft(member(2, Status.LEFT))))
@@ -92,11 +92,11 @@ def test_it_goes_back_when_the_real_servers_have_left() -> None:
     assert back(effects)
     (log,) = only(Log, effects)
     assert "no longer has any real Nomad servers" in log.message
-    assert not only(BootstrapRaft, effects)  # before the others know
+    assert not only(BootstrapRaft, effects)  # not until the change has been gossiped
     assert only(BootstrapRaft, found.announce(MemberUpdated(member(1))))
 
 
-def test_it_goes_back_when_the_region_belongs_to_servers_of_ours() -> None:
+def test_guest_mode_ends_when_swimnomad_servers_own_region() -> None:
     found = guest(expect=1)
     found.announce(MemberFailed(member(2, Status.FAILED)))
     found.announce(MemberFailed(member(3, Status.FAILED)))
@@ -104,7 +104,7 @@ def test_it_goes_back_when_the_region_belongs_to_servers_of_ours() -> None:
     assert not only(BootstrapRaft, found.announce(MemberUpdated(member(1))))
 
 
-def test_it_stays_a_guest_beside_real_servers_and_while_it_knows_nobody() -> None:
+def test_guest_mode_persists_with_real_servers_or_no_members() -> None:
     found = guest()
     assert not back(found.announce(MemberJoined(member(4))))
     found = world(member(1, region="global.swimnomad"))
@@ -112,7 +112,7 @@ def test_it_stays_a_guest_beside_real_servers_and_while_it_knows_nobody() -> Non
     assert not back(found.pass_time(3600.0))
 
 
-def test_a_leader_takes_in_a_server_that_was_a_guest() -> None:
+def test_leader_admits_former_guest() -> None:
     found = world(member(1), member(2, region="global.swimnomad"), peers=(peer(1),), leads=True)
     (change,) = only(ChangePeer, found.announce(MemberUpdated(member(2))))
     assert change.peer.address == address(2)

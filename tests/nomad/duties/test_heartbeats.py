@@ -1,4 +1,4 @@
-"""Deadlines of client nodes: when they are set, and when nobody may be taken for down."""
+"""Heartbeat deadlines of client nodes, and when nodes must not be marked down."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ def deadlines(*numbers: int, now: float = 0.0) -> HeartbeatDeadlines:
 
 
 def tick(made: HeartbeatDeadlines, start: float, end: float) -> float | None:
-    """Look every second; when the first node is overdue."""
+    """Check every second and return when the first node becomes overdue."""
     now = start
     while now <= end:
         if made.overdue(now):
@@ -37,7 +37,7 @@ def tick(made: HeartbeatDeadlines, start: float, end: float) -> float | None:
     return None
 
 
-def test_the_ttl_grows_with_the_number_of_nodes() -> None:
+def test_ttl_grows_with_the_number_of_nodes() -> None:
     few = deadlines()
     assert all(10 <= few.reset(uuid(1), 0.0) < 20 for _ in range(100))
     many = deadlines(*range(2000))
@@ -46,7 +46,7 @@ def test_the_ttl_grows_with_the_number_of_nodes() -> None:
     assert len(set(ttls)) == 100
 
 
-def test_a_silent_node_is_overdue_after_ttl_and_grace() -> None:
+def test_silent_node_is_overdue_after_ttl_and_grace() -> None:
     """client-node-7"""
     made = deadlines()
     ttl = made.reset(uuid(1).upper(), 0.0)
@@ -57,14 +57,14 @@ def test_a_silent_node_is_overdue_after_ttl_and_grace() -> None:
     assert made.overdue(found) == ()
 
 
-def test_a_new_leader_gives_every_node_five_minutes() -> None:
+def test_new_leader_gives_every_node_five_minutes() -> None:
     """client-node-9"""
     made = deadlines(1, 2, now=50.0)
     assert tick(made, 50.0, 349.0) is None
     assert tick(made, 350.0, 351.0) == 350.0
 
 
-def test_a_node_that_was_heard_meanwhile_is_not_expired() -> None:
+def test_late_heartbeat_cancels_expiry() -> None:
     made = deadlines(1, 2)
     late = tick(made, 0.0, 400.0)
     assert late is not None
@@ -73,7 +73,7 @@ def test_a_node_that_was_heard_meanwhile_is_not_expired() -> None:
     assert made.expire(overdue, late) == (key_of(uuid(2)),)
 
 
-def test_only_a_leader_counts() -> None:
+def test_only_leader_tracks_heartbeats() -> None:
     made = HeartbeatDeadlines(HeartbeatSettings(), random.Random(7))
     assert made.overdue(1e9) == ()
     with pytest.raises(OperationError, match="since server is not leader") as caught:
@@ -87,14 +87,14 @@ def test_only_a_leader_counts() -> None:
     assert tick(made, 0.0, 1000.0) is None
 
 
-def test_forgotten_nodes_are_not_watched() -> None:
+def test_removed_nodes_are_not_tracked() -> None:
     made = deadlines(1)
     made.forget(uuid(1))
     made.forget(uuid(2))
     assert tick(made, 0.0, 1000.0) is None
 
 
-def test_a_status_that_could_not_be_written_is_tried_again() -> None:
+def test_failed_status_write_is_retried() -> None:
     made = deadlines(1)
     late = tick(made, 0.0, 400.0)
     assert late is not None
@@ -104,8 +104,8 @@ def test_a_status_that_could_not_be_written_is_tried_again() -> None:
 
 
 @pytest.mark.parametrize("first", ["tick", "heartbeat"])
-def test_a_frozen_leader_marks_nobody_down_on_waking(first: str) -> None:
-    """nomad#4666; whatever it does first, and however long it slept."""
+def test_resumed_leader_marks_no_node_down(first: str) -> None:
+    """nomad#4666, for any first input and any pause length."""
     made = deadlines()
     for number in range(1, 20):
         made.reset(uuid(number), 0.0)
@@ -114,17 +114,17 @@ def test_a_frozen_leader_marks_nobody_down_on_waking(first: str) -> None:
     if first == "heartbeat":
         made.reset(uuid(1), woke)
     assert made.overdue(woke) == ()
-    # What was left to each before is left to it now.
+    # Each node keeps the time that it had left before the pause.
     silent = tick(made, woke, woke + 100.0)
     assert silent is not None
     assert silent >= woke + 10.0
 
 
 @given(st.lists(st.tuples(st.booleans(), st.floats(0.0, 40.0)), max_size=40))
-def test_nobody_is_overdue_who_was_heard_while_the_server_ran(
+def test_only_running_time_counts_toward_deadline(
     steps: list[tuple[bool, float]],
 ) -> None:
-    """Whatever the gaps: as much running time as TTL and grace has to pass in silence."""
+    """With any pauses, a node must be silent for TTL plus grace of the server's running time."""
     made = deadlines()
     now, ran, ttl = 0.0, 0.0, made.reset(uuid(1), 0.0)
     for is_heartbeat, seconds in steps:

@@ -1,4 +1,4 @@
-"""Of two servers with one node ID, as copied disks have it, one takes no part in Raft."""
+"""If two servers share a node ID, as with cloned disks, one withdraws from Raft."""
 
 from __future__ import annotations
 
@@ -19,11 +19,11 @@ from swimnomad.protocol.serf.events import MemberJoined
 from tests.nomad.duties.duty_support import World, address, identity, member, only, world
 
 ELSEWHERE = RaftPeer("id-1", address(9))
-"""Where the log has this server, which is at the first address."""
+"""This server's entry in the log; it now runs at the first address."""
 
 
 def at_another_address(*, is_copy: bool) -> tuple[World, list[DutyEffect]]:
-    """A server that starts where its log does not expect it, and what it does first."""
+    """Start a server at another address than in its log; return it and its first effects."""
     found = world(member(1, raft_vsn="3"), expect=0, peers=(ELSEWHERE,))
     found.answers[address(9)] = identity("s9.global", "id-1", voters=1) if is_copy else None
     return found, found.feed(Started())
@@ -33,7 +33,7 @@ def told(effects: list[DutyEffect]) -> list[str]:
     return [log.message for log in only(Log, effects)]
 
 
-def test_a_server_that_has_moved_takes_part_once_nobody_answers_where_it_was() -> None:
+def test_moved_server_participates_if_old_address_is_silent() -> None:
     found, effects = at_another_address(is_copy=False)
     kinds = [type(each) for each in effects if isinstance(each, StandAside | TakePart)]
     assert kinds == [StandAside, TakePart]
@@ -41,12 +41,12 @@ def test_a_server_that_has_moved_takes_part_once_nobody_answers_where_it_was() -
     assert not only(AskIdentity, found.pass_time(600.0))
 
 
-def test_a_server_where_its_log_has_it_asks_nobody() -> None:
+def test_server_at_logged_address_skips_clone_check() -> None:
     found = world(member(1), expect=0, peers=(RaftPeer("id-1", address(1)),))
     assert not only(AskIdentity, found.feed(Started()))
 
 
-def test_a_copy_stands_aside_and_says_so_once() -> None:
+def test_clone_withdraws_and_logs_once() -> None:
     found, effects = at_another_address(is_copy=True)
     unsure, aside = only(StandAside, effects)
     assert (unsure.is_copy, aside.is_copy) == (False, True)
@@ -60,11 +60,11 @@ def test_a_copy_stands_aside_and_says_so_once() -> None:
     assert not only(TakePart, later)
 
 
-def test_it_takes_part_while_the_original_is_silent() -> None:
+def test_clone_participates_while_original_is_silent() -> None:
     found, _ = at_another_address(is_copy=True)
     found.answers[address(1)] = identity("s1.global", "")
     found.answers[address(9)] = None
-    effects = found.feed(SenderRefused("10.0.0.2:4647"))  # by a leader that has taken it in
+    effects = found.feed(SenderRefused("10.0.0.2:4647"))  # from a leader that has admitted it
     assert only(TakePart, effects)
     (text,) = told(effects)
     assert "s9.global" in text
@@ -81,16 +81,16 @@ def test_it_takes_part_while_the_original_is_silent() -> None:
 @pytest.mark.parametrize(
     ("ours", "theirs", "yields"),
     [
-        ((1, 5), (3, 9), True),  # a region, and a copy from when it had one server
+        ((1, 5), (3, 9), True),  # a region, and a clone from when it had one server
         ((3, 9), (1, 5), False),
-        ((1, 9), (1, 5), True),  # two that lead themselves
+        ((1, 9), (1, 5), True),  # two single-server leaders
         ((1, 5), (1, 9), False),
         ((0, 5), (3, 9), True),
-        ((0, 9), (0, 5), False),  # neither is a voter: that is for a leader to decide
+        ((0, 9), (0, 5), False),  # neither is a voter, so the leader decides
         ((3, 9), (3, 5), False),
     ],
 )
-def test_of_two_that_meet_one_gives_way(
+def test_one_of_two_servers_with_same_id_withdraws(
     ours: tuple[int, int], theirs: tuple[int, int], yields: bool
 ) -> None:
     found = world(member(1), expect=0, peers=(RaftPeer("id-1", address(1)),))
@@ -103,7 +103,7 @@ def test_of_two_that_meet_one_gives_way(
     assert not only(TakePart, effects)
 
 
-def test_who_comes_while_another_is_asked_is_asked_next() -> None:
+def test_clone_checks_are_queued() -> None:
     found = world(member(1, raft_vsn="3"), expect=0, peers=(ELSEWHERE,))
     found.mute.add(address(9))
     (ask, _) = only(AskIdentity, found.feed(Started()))
@@ -112,7 +112,7 @@ def test_who_comes_while_another_is_asked_is_asked_next() -> None:
     assert only(StandAside, found.feed(IdentityReported(ask.number, None, "no answer")))
 
 
-def test_a_copy_that_gave_way_hides_nobody() -> None:
+def test_withdrawn_clone_does_not_mask_other_servers() -> None:
     found = world(member(1), expect=0, peers=(RaftPeer("id-1", address(1)),))
     found.answers = {
         address(1): identity("s1.global", "id-1", voters=1, started=9),
@@ -124,7 +124,7 @@ def test_a_copy_that_gave_way_hides_nobody() -> None:
     assert only(StandAside, found.announce(MemberJoined(member(8, id="id-1"))))
 
 
-def test_a_server_that_goes_by_two_names_does_not_give_way_to_itself() -> None:
+def test_server_with_two_names_is_not_its_own_clone() -> None:
     found = world(member(1), expect=0, peers=(RaftPeer("id-1", address(1)),))
     found.feed(Started())
     for number in (1, 7):

@@ -1,4 +1,4 @@
-"""A leader copies policies and global tokens from the authoritative region."""
+"""Replication of policies and global tokens from the authoritative region."""
 
 from __future__ import annotations
 
@@ -56,7 +56,7 @@ MANAGER = token(90, type=MANAGEMENT, policies=(), is_global=True)
 
 
 def copying(secret: str = MANAGER.secret_id, *here: Policy | Token) -> World:
-    """The new leader of region `eu`, which has these records and copies from `global`."""
+    """Return the new leader of `eu`, which has these records and replicates from `global`."""
     found = world(
         member(1, region="eu"), member(4), region="eu", source=CopySource("global", secret)
     )
@@ -69,19 +69,19 @@ def copying(secret: str = MANAGER.secret_id, *here: Policy | Token) -> World:
     return found
 
 
-# --- against the answers of a real server ---------------------------------------------------------
+# --- with real request handlers -------------------------------------------------------------------
 
 
 @dataclass
 class Regions:
-    """A leader that copies, and servers of the authoritative region that answer it."""
+    """A replicating leader and the servers of the authoritative region."""
 
     leader: World
     there: Region
     waiting: list[AskRegion] = field(default_factory=list)
 
     async def settle(self) -> list[DutyEffect]:
-        """Go on until all that is asked waits for a change; the effects."""
+        """Run until all requests are blocking queries; return the effects."""
         new: list[DutyEffect] = []
         while self.leader.effects or any(map(self._is_answered, self.waiting)):
             effects, self.leader.effects = self.leader.effects, []
@@ -95,13 +95,13 @@ class Regions:
         return new
 
     async def change(self, *commands: Command) -> None:
-        """Have something written there, and copied."""
+        """Write in the authoritative region and replicate the change."""
         for command in commands:
             apply(self.there.state, command)
         await self.settle()
 
     def _is_answered(self, ask: AskRegion) -> bool:
-        """Whether the answer does not wait for a change."""
+        """Return whether the request completes without blocking."""
         table = Table.TOKENS if isinstance(ask.request, ACLListTokens) else Table.POLICIES
         return bool(ask.request.min_index < max(1, self.there.state.index_of(table)))
 
@@ -114,18 +114,18 @@ class Regions:
 
 
 async def regions(secret: str = MANAGER.secret_id, *here: Policy | Token) -> Regions:
-    """Both, before anything was answered; the management token there is `MANAGER`."""
+    """Return both regions before replication; the authoritative management token is `MANAGER`."""
     there = await region(acl_enabled=True, enforced=True)
     apply(there.state, UpsertTokens((MANAGER,)))
     return Regions(copying(secret, *here), there)
 
 
 def names(state: StateStore) -> tuple[list[str], list[str]]:
-    """Those of policies and of tokens."""
+    """Return the names of the policies and tokens."""
     return [each.name for each in state.policies()], [each.name for each in state.tokens()]
 
 
-async def test_a_region_becomes_equal_to_the_authoritative_one_and_stays_so() -> None:
+async def test_region_stays_in_sync_with_authoritative_region() -> None:
     old = policy("writer", 'agent { policy = "read" }')
     own, gone = token(7), token(8, is_global=True)
     found = await regions(MANAGER.secret_id, policy("gone"), old, own, gone)
@@ -142,7 +142,7 @@ async def test_a_region_becomes_equal_to_the_authoritative_one_and_stays_so() ->
     await found.change(UpsertTokens((renamed,)), DeletePolicies(("reader",)))
     assert names(here) == (["writer"], ["renamed", "token 7", "token 90"])
     written = here.last_index
-    await found.change(UpsertTokens((token(5),)))  # local tokens there are nobody else's
+    await found.change(UpsertTokens((token(5),)))  # local tokens are not replicated
     assert here.last_index == written
 
 
@@ -154,7 +154,7 @@ async def test_a_region_becomes_equal_to_the_authoritative_one_and_stays_so() ->
         (uuid(99), "ACL token not found"),
     ],
 )
-async def test_who_may_not_see_everything_there_deletes_nothing_here(
+async def test_replication_with_insufficient_permissions_deletes_nothing(
     secret: str, reason: str
 ) -> None:
     found = await regions(secret, policy("kept"), token(8, is_global=True))
@@ -167,7 +167,7 @@ async def test_who_may_not_see_everything_there_deletes_nothing_here(
     assert names(found.leader.view.state) == (["kept"], ["token 8"])
 
 
-async def test_many_records_go_into_commands_that_are_not_too_long() -> None:
+async def test_many_records_are_split_into_bounded_commands() -> None:
     found = await regions()
     here, there = found.leader.view.state, found.there.state
     for first in range(0, 40, 10):
@@ -190,18 +190,18 @@ def errors(effects: list[DutyEffect]) -> list[str]:
 
 
 def answer(found: World, reply: Answered | None, error: str = "") -> list[DutyEffect]:
-    """Answer the latest question; what comes of it."""
+    """Answer the latest request and return the effects."""
     ask = only(AskRegion, found.effects)[-1]
     return found.feed(RegionAnswered(ask.number, reply, error))
 
 
-def test_a_region_that_is_its_own_authority_asks_nobody() -> None:
+def test_authoritative_region_does_not_replicate() -> None:
     found = world(member(1), member(2), leads=True)
     found.pass_time(100.0)
     assert not only(AskRegion, found.effects)
 
 
-def test_a_record_that_cannot_be_kept_holds_up_no_other() -> None:
+def test_invalid_record_does_not_block_others() -> None:
     odd, good = Policy(name="not good").hashed(), policy("good").hashed()
     found = copying()
     answer(found, TokensListed(index=3))
@@ -213,7 +213,7 @@ def test_a_record_that_cannot_be_kept_holds_up_no_other() -> None:
     assert names(found.view.state) == (["good"], [])
 
 
-def test_listings_come_no_faster_than_ten_a_second() -> None:
+def test_list_requests_are_limited_to_ten_per_second() -> None:
     found = copying()
     for index in range(1, 30):
         answer(found, TokensListed(index=index))
@@ -227,7 +227,7 @@ def is_about_policies(effect: DutyEffect) -> bool:
     return isinstance(effect, AskRegion) and isinstance(effect.request, ACLListPolicies)
 
 
-def test_errors_are_followed_by_longer_and_longer_pauses() -> None:
+def test_errors_are_retried_with_backoff() -> None:
     found = copying()
     pauses = []
     for _ in range(8):
@@ -242,7 +242,7 @@ def test_errors_are_followed_by_longer_and_longer_pauses() -> None:
     assert found.timers[DutyTimer.COPY_TOKENS] - found.now == 1
 
 
-def test_without_a_server_there_it_is_tried_again() -> None:
+def test_retries_when_authoritative_region_has_no_server() -> None:
     found = world(member(1, region="eu"), region="eu", source=CopySource("global"), leads=True)
     assert errors(found.effects) == [
         "failed to replicate global ACL tokens from region global: No path to region"
@@ -251,7 +251,7 @@ def test_without_a_server_there_it_is_tried_again() -> None:
     assert only(AskRegion, found.pass_time(1.0))
 
 
-def test_a_write_that_fails_begins_it_anew() -> None:
+def test_failed_write_restarts_replication() -> None:
     found = copying()
     fetched = token(1, is_global=True).hashed()
     answer(found, TokensListed(tokens=(fetched,), index=3))
@@ -270,7 +270,7 @@ def test_a_write_that_fails_begins_it_anew() -> None:
     assert again.request.min_index == 0
 
 
-def test_who_leads_no_more_asks_no_more() -> None:
+def test_replication_stops_when_leadership_is_lost() -> None:
     found = copying()
     answer(found, TokensListed(index=3))
     (asked,) = (ask for ask in only(AskRegion, found.effects) if is_about_policies(ask))
@@ -286,7 +286,7 @@ def test_who_leads_no_more_asks_no_more() -> None:
     assert not isinstance(first.request, ACLGetPolicies)
 
 
-async def test_a_global_token_is_copied_with_its_expiry() -> None:
+async def test_global_token_is_replicated_with_its_expiry() -> None:
     found = await regions(MANAGER.secret_id)
     expiring = token(2, is_global=True, expiration_time_ns=2 * 10**18, expiration_ttl=60.0)
     apply(found.there.state, UpsertTokens((expiring,)))

@@ -1,4 +1,4 @@
-"""How the requests of a server's duties are carried out."""
+"""Execution of the requests that a server's duties make."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from swimnomad.nomad.interfaces.raft_api import LeadershipReady
 
 
 class Rules:
-    """Asks again after every failure."""
+    """Duties that retry after every failure."""
 
     def __init__(self, count: int) -> None:
         self.left = count
@@ -26,7 +26,7 @@ class Rules:
 
 
 class StoppedRaft:
-    """Refuses at once."""
+    """A Raft that rejects every request immediately."""
 
     is_ready = False
     give = None
@@ -48,7 +48,7 @@ def duties_of(rules: Rules) -> ServerDuties:
     return ServerDuties(node, raft, nothing, nothing)
 
 
-def test_requests_that_fail_at_once_do_not_pile_up() -> None:
+def test_immediately_failing_requests_do_not_accumulate() -> None:
     rules = Rules(5000)
     duties = duties_of(rules)
     duties.start()
@@ -57,7 +57,7 @@ def test_requests_that_fail_at_once_do_not_pile_up() -> None:
     assert rules.heard[-1] == Finished(0, "No cluster leader")
 
 
-def test_nothing_is_heard_before_the_start() -> None:
+def test_inputs_before_start_are_ignored() -> None:
     rules = Rules(0)
     duties = duties_of(rules)
     duties.on_raft(LeadershipReady(1))

@@ -31,12 +31,11 @@ from swimnomad.nomad.state.store import StateStore
 
 
 def uuid(number: int) -> str:
-    """The n-th identifier."""
+    """Return the n-th UUID."""
     return f"{number:08x}-0000-4000-8000-000000000000"
 
 
 def node(number: int = 1, **fields: Any) -> Node:
-    """The n-th node."""
     given: dict[str, Any] = {
         "id": uuid(number),
         "secret_id": uuid(1000 + number),
@@ -50,7 +49,6 @@ def node(number: int = 1, **fields: Any) -> Node:
 
 
 def token(number: int = 1, **fields: Any) -> Token:
-    """The n-th token."""
     given: dict[str, Any] = {
         "accessor_id": uuid(2000 + number),
         "secret_id": uuid(3000 + number),
@@ -63,7 +61,6 @@ def token(number: int = 1, **fields: Any) -> Token:
 
 
 def policy(name: str = "reader", rules: str = 'node { policy = "read" }') -> Policy:
-    """A policy."""
     return Policy(name=name, description=f"{name} policy", rules=rules)
 
 
@@ -78,7 +75,7 @@ class Replica:
         return self.state.apply(self.state.last_index + 1, encode_command(command))
 
     def restored(self) -> Replica:
-        """Another one, made from a snapshot of this."""
+        """Return a new replica restored from a snapshot of this one."""
         other = Replica()
         other.state.restore(self.state.snapshot())
         return other
@@ -138,7 +135,7 @@ COMMANDS: st.SearchStrategy[Command] = st.one_of(
         st.builds(KeyringRecord, _text, st.lists(_text, max_size=2).map(tuple), st.just(7)),
     ),
 )
-"""Commands of every kind, possible and impossible ones."""
+"""Valid and invalid commands of every type."""
 
 
 def same(first: object, second: object) -> bool:

@@ -1,4 +1,4 @@
-"""What of a saved state replaces that of a running region, and what belongs to its servers."""
+"""Which parts of a region's state a restore replaces, and which it keeps."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ def replica(number: int) -> Replica:
     return made
 
 
-def test_servers_keep_who_they_are_and_take_over_the_rest() -> None:
+def test_restore_keeps_server_identity_and_replaces_the_rest() -> None:
     old, new = replica(1), replica(2)
     old.apply(UpsertPolicies((policy("saved"),)))
     new.apply(UpsertPolicies((policy("replaced"),)))
@@ -35,7 +35,7 @@ def test_servers_keep_who_they_are_and_take_over_the_rest() -> None:
     assert (image.cluster, image.keyring) == (new.state.cluster, new.state.keyring)
 
 
-def test_every_table_counts_as_written_and_the_first_token_keeps_its_number() -> None:
+def test_restore_advances_table_indexes_and_keeps_acl_bootstrap_index() -> None:
     old = replica(1)
     old.apply(BootstrapAcl(token(1, type="management", policies=()), 0))
     bootstrapped = old.state.index_of(Table.BOOTSTRAP)
@@ -47,7 +47,7 @@ def test_every_table_counts_as_written_and_the_first_token_keeps_its_number() ->
     assert {new.index_of(table) for table in Table} == {index, bootstrapped}
 
 
-def test_a_state_whose_index_leaves_no_room_is_refused() -> None:
+def test_state_with_index_near_overflow_is_rejected() -> None:
     data = write_image(Image(last_index=INDEX_MAX + 1, indexes={}))
     with pytest.raises(DamagedSnapshot, match=r"last index .* is too large"):
         replacement(Replica().state, data, 1)

@@ -1,4 +1,4 @@
-"""Commands as bytes: what is written is read, and everything else is refused with one sentence."""
+"""Encoding and decoding of state commands."""
 
 from __future__ import annotations
 
@@ -29,25 +29,25 @@ from tests.nomad.state.state_support import COMMANDS, Replica, node, token
 
 
 @given(COMMANDS)
-def test_a_command_is_read_as_it_was_written(command: Command) -> None:
+def test_command_round_trips(command: Command) -> None:
     data = encode_command(command)
     assert decode_command(data) == command
     assert encode_command(command) == data
 
 
-def test_the_kinds_are_nomads_numbers() -> None:
+def test_command_types_match_nomad() -> None:
     assert encode_command(RegisterNode(node()))[0] == 0
     assert encode_command(UpsertTokens((token(),)))[0] == 21
     assert len({number & ~IGNORABLE for number in KINDS}) == len(KINDS)
 
 
-def test_an_unknown_kind_is_skipped_if_it_may_be() -> None:
+def test_unknown_ignorable_type_is_skipped() -> None:
     assert decode_command(bytes((100 | IGNORABLE, 1)) + b"anything") is None
     with pytest.raises(BadCommand, match="unknown command kind 100, version 1"):
         decode_command(bytes((100, 1)) + b"\x80")
 
 
-def test_a_newer_version_of_a_kind_is_an_unknown_kind() -> None:
+def test_newer_command_version_is_treated_as_unknown_type() -> None:
     keyring = encode_command(SetKeyring(KeyringRecord("a", ("a",), 1)))
     assert decode_command(keyring[:1] + b"\x02" + keyring[2:]) is None
     deletion = encode_command(DeletePolicies(("a",)))
@@ -55,7 +55,7 @@ def test_a_newer_version_of_a_kind_is_an_unknown_kind() -> None:
         decode_command(deletion[:1] + b"\x02" + deletion[2:])
 
 
-def test_a_skipped_entry_counts_and_changes_nothing() -> None:
+def test_skipped_entry_only_advances_index() -> None:
     replica = Replica()
     told: list[object] = []
     replica.state.subscribe(told.append)
@@ -64,7 +64,7 @@ def test_a_skipped_entry_counts_and_changes_nothing() -> None:
     assert not told
 
 
-def test_fields_of_a_newer_program_are_skipped() -> None:
+def test_fields_from_newer_version_are_ignored() -> None:
     command = b"\x82\xa5names\x91\xa1a\xa5newer\x01"
     assert decode_command(bytes((20, 1)) + command) == DeletePolicies(("a",))
 
@@ -81,12 +81,12 @@ def test_fields_of_a_newer_program_are_skipped() -> None:
     ],
     ids=["surrogate", "key", "integer", "object", "time", "length"],
 )
-def test_what_cannot_be_read_back_is_not_written(wrong: object) -> None:
+def test_undecodable_command_is_not_encoded(wrong: object) -> None:
     with pytest.raises(UsageError):
         encode_command(RegisterNode(wrong))  # type: ignore[arg-type]
 
 
-def test_details_nest_to_a_limit() -> None:
+def test_details_nesting_is_limited() -> None:
     def nested(levels: int) -> object:
         return [nested(levels - 1)] if levels else 1
 
@@ -104,7 +104,7 @@ def test_details_nest_to_a_limit() -> None:
         lambda pair: bytes((pair[0], 1)) + pair[1]
     )
 )
-def test_any_bytes_are_a_command_or_refused(data: bytes) -> None:
+def test_arbitrary_bytes_are_decoded_or_rejected(data: bytes) -> None:
     replica = Replica()
     before = replica.state.snapshot()
     with suppress(BadCommand):
@@ -113,6 +113,6 @@ def test_any_bytes_are_a_command_or_refused(data: bytes) -> None:
     assert replica.state.snapshot() == before
 
 
-def test_too_long_a_command_is_refused_unread() -> None:
+def test_oversized_command_is_rejected_before_decoding() -> None:
     with pytest.raises(BadCommand, match="too large"):
         decode_command(bytes((20, 1)) + bytes(COMMAND_BYTES_MAX))

@@ -1,4 +1,4 @@
-"""The state as bytes: whole, or refused whole."""
+"""Snapshot encoding: a state is restored completely or rejected."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ def filled() -> Replica:
     return replica
 
 
-def test_a_restored_state_is_the_same() -> None:
+def test_snapshot_round_trips() -> None:
     replica = filled()
     told: list[tuple[Table, ...]] = []
     other = StateStore()
@@ -43,7 +43,7 @@ def test_a_restored_state_is_the_same() -> None:
     assert told == [tuple(Table)]
 
 
-def test_every_damaged_byte_is_noticed() -> None:
+def test_every_corrupt_byte_is_detected() -> None:
     data = filled().state.snapshot()
     state = filled().state
     before = state.snapshot()
@@ -60,7 +60,7 @@ def test_every_damaged_byte_is_noticed() -> None:
     assert state.snapshot() == before
 
 
-def test_what_is_wrong_is_said_in_one_sentence() -> None:
+def test_invalid_snapshot_error_gives_reason() -> None:
     data = filled().state.snapshot()
     for wrong, text in (
         (b"", "not a swimnomad state snapshot"),
@@ -98,20 +98,20 @@ IMPOSSIBLE = {
 
 
 @pytest.mark.parametrize("image", IMPOSSIBLE.values(), ids=IMPOSSIBLE)
-def test_what_no_server_writes_is_refused(image: Image) -> None:
+def test_inconsistent_snapshot_is_rejected(image: Image) -> None:
     with pytest.raises(DamagedSnapshot, match="the state snapshot is damaged"):
         StateStore().restore(write_image(image))
 
 
 @given(st.binary(max_size=100), st.booleans())
-def test_any_bytes_are_refused(data: bytes, framed: bool) -> None:
+def test_arbitrary_bytes_are_rejected(data: bytes, framed: bool) -> None:
     with pytest.raises(DamagedSnapshot):
         StateStore().restore(MAGIC + data if framed else data)
 
 
 @settings(max_examples=50)
 @given(st.lists(COMMANDS, max_size=15))
-def test_a_snapshot_says_it_all(commands: list[Command]) -> None:
+def test_snapshot_captures_whole_state(commands: list[Command]) -> None:
     replica = Replica()
     for command in commands:
         replica.apply(command)

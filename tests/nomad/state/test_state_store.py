@@ -1,4 +1,4 @@
-"""The tables: what commands do to them, what readers and listeners see."""
+"""The state store: effects of commands, reads and change notifications."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ def messages(found: Node | None) -> list[str]:
     return [event.message for event in found.events or ()]
 
 
-def test_a_node_is_registered_and_replaced() -> None:
+def test_node_is_registered_and_replaced() -> None:
     replica = Replica()
     assert replica.apply(RegisterNode(node())) == Written(1)
     first = replica.state.node(uuid(1))
@@ -53,13 +53,13 @@ def test_a_node_is_registered_and_replaced() -> None:
     second = replica.state.node(uuid(1).upper())
     assert second is not None
     assert (second.create_index, second.modify_index, second.status) == (1, 2, "ready")
-    # What operators decided about it is not the node's to change.
+    # Registration does not overwrite operator settings.
     assert (second.eligibility, second.drain) == ("eligible", False)
     assert messages(second) == ["Node registered"]
 
 
-def test_another_secret_does_not_replace_a_node() -> None:
-    """Two clients may register one id at the same time: the leader's check alone would not do."""
+def test_registration_with_wrong_secret_is_rejected() -> None:
+    """Two clients may register one ID concurrently, so the leader's check is not enough."""
     replica = Replica()
     replica.apply(RegisterNode(node()))
     outcome = replica.apply(RegisterNode(node(secret_id=uuid(9))))
@@ -78,13 +78,13 @@ def test_another_secret_does_not_replace_a_node() -> None:
     ],
     ids=["id", "secret", "status", "size", "events"],
 )
-def test_an_impossible_node_is_refused(wrong: Node, text: str) -> None:
+def test_invalid_node_is_rejected(wrong: Node, text: str) -> None:
     outcome = Replica().apply(RegisterNode(wrong))
     assert isinstance(outcome, Refused)
     assert outcome.text.startswith(text)
 
 
-def test_a_node_goes_down_and_comes_back() -> None:
+def test_node_goes_down_and_comes_back() -> None:
     replica = Replica()
     replica.apply(RegisterNode(node(status="ready")))
     missed = NodeEvent("Node heartbeat missed", 5)
@@ -113,7 +113,7 @@ def test_only_the_latest_events_are_kept() -> None:
     assert messages(replica.state.node(uuid(1))) == [str(n) for n in range(10, 20)]
 
 
-def test_nodes_are_forgotten_all_or_none() -> None:
+def test_node_deregistration_is_atomic() -> None:
     replica = Replica()
     for number in (3, 1, 2):
         replica.apply(RegisterNode(node(number)))
@@ -143,7 +143,7 @@ def test_policies_are_written_and_deleted() -> None:
     assert replica.state.policy("c") is None
 
 
-def test_a_token_keeps_its_secret_and_time() -> None:
+def test_token_update_keeps_secret_and_creation_time() -> None:
     replica = Replica()
     outcome = replica.apply(UpsertTokens((token(),)))
     assert isinstance(outcome, Written)
@@ -161,7 +161,7 @@ def test_a_token_keeps_its_secret_and_time() -> None:
     assert kept.hash != made.hash
 
 
-def test_one_secret_stands_for_one_token() -> None:
+def test_token_secrets_are_unique() -> None:
     replica = Replica()
     replica.apply(UpsertTokens((token(1),)))
     text = "the secret ID is already used by another token"
@@ -174,7 +174,7 @@ def test_one_secret_stands_for_one_token() -> None:
     assert isinstance(replica.apply(UpsertTokens((thief,))), Written)
 
 
-def test_the_first_token_is_made_once() -> None:
+def test_acl_bootstrap_succeeds_only_once() -> None:
     replica = Replica()
     first = token(1, type="management", policies=None)
     assert isinstance(replica.apply(BootstrapAcl(first)), Written)
@@ -190,7 +190,7 @@ def test_the_first_token_is_made_once() -> None:
     assert replica.state.index_of(Table.TOKENS) == 4
 
 
-def test_autopilot_is_configured_on_condition() -> None:
+def test_autopilot_configuration_supports_check_and_set() -> None:
     replica = Replica()
     cautious = AutopilotConfig(cleanup_dead_servers=False)
     assert replica.apply(SetAutopilot(cautious, cas=True)) == Unchanged()
@@ -205,7 +205,7 @@ def test_autopilot_is_configured_on_condition() -> None:
     assert (found.cleanup_dead_servers, found.create_index, found.modify_index) == (False, 2, 5)
 
 
-def test_a_cluster_is_named_once() -> None:
+def test_cluster_id_is_set_only_once() -> None:
     replica = Replica()
     assert isinstance(replica.apply(SetClusterId(ClusterId("x", 1))), Refused)
     assert replica.apply(SetClusterId(ClusterId(uuid(1), 1))) == Written(2)
@@ -213,7 +213,7 @@ def test_a_cluster_is_named_once() -> None:
     assert replica.state.cluster == ClusterId(uuid(1), 1)
 
 
-def test_installed_keys_are_noted() -> None:
+def test_installed_keys_are_recorded() -> None:
     replica = Replica()
     assert replica.apply(SetKeyring(KeyringRecord("a", ("a", "b"), 1))) == Written(1)
     many = tuple(map(str, range(KEYS_MAX + 1)))
@@ -221,7 +221,7 @@ def test_installed_keys_are_noted() -> None:
     assert replica.state.keyring == KeyringRecord("a", ("a", "b"), 1, 1, 1)
 
 
-def test_each_table_has_its_index_and_listeners_hear_of_it() -> None:
+def test_writes_update_table_index_and_notify_listeners() -> None:
     replica = Replica()
     told: list[tuple[Table, ...]] = []
     end = replica.state.subscribe(told.append)
@@ -241,7 +241,7 @@ def test_each_table_has_its_index_and_listeners_hear_of_it() -> None:
     assert len(told) == 3
 
 
-def test_the_class_of_a_node_ignores_what_is_unique() -> None:
+def test_computed_node_class_ignores_unique_attributes() -> None:
     one = node(1, attributes={"kernel.name": "linux", "unique.hostname": "a"})
     other = node(2, attributes={"unique.hostname": "b", "kernel.name": "linux"})
     assert computed_class(one) == computed_class(other)
@@ -250,8 +250,8 @@ def test_the_class_of_a_node_ignores_what_is_unique() -> None:
 
 
 @given(st.lists(COMMANDS, max_size=30))
-def test_the_same_commands_make_the_same_state(commands: list[Command]) -> None:
-    """Whatever the commands: none raises, and every replica is equal, restored ones too."""
+def test_same_commands_give_same_state(commands: list[Command]) -> None:
+    """No command raises, and all replicas are equal, including restored ones."""
     one, other = Replica(), Replica()
     for number, command in enumerate(commands):
         if number % 7 == 3:

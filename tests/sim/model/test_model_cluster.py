@@ -1,4 +1,4 @@
-"""The rules of the model, each seen in a whole cluster."""
+"""The large-cluster model's rules, tested on whole clusters."""
 
 from __future__ import annotations
 
@@ -24,23 +24,23 @@ def block(cluster, count, **more):
     cluster.network.faults.append(ModelFault(side, ~side, is_blocked=True, **more))
 
 
-def held_dead(cluster):
+def count_marked_failed(cluster):
     return cluster.views.holds_dead(cluster.views.rows).sum()
 
 
-def test_a_seed_repeats_a_run() -> None:
+def test_same_seed_gives_same_run() -> None:
     first, again, other = (crash_one(cluster_of(500, seed)) for seed in (1, 1, 2))
     assert first == again != other
 
 
-def test_a_large_cluster_knows_of_a_crash_soon_after_the_shortest_suspicion() -> None:
+def test_large_cluster_detects_crash_soon_after_minimum_suspicion_timeout() -> None:
     times = crash_one(cluster_of(100_000))
     assert 1 + 4 * 5 < times.first < 1 + 4 * 5 + 6
     assert 0.6 < times.last - times.first < 1.5
 
 
 @pytest.mark.parametrize("link", [LOCAL_LINK, LOCAL_LINK._replace(longest=np.inf)])
-def test_a_quiet_member_sends_a_ping_and_an_ack_in_each_interval(link) -> None:
+def test_idle_member_sends_one_ping_and_one_ack_per_interval(link) -> None:
     cluster = cluster_of(20, paths=link)
     cluster.run_until(30.0)
     assert (cluster.members.datagrams, cluster.members.streams) == (20 * 30 * 2, 20)
@@ -60,14 +60,14 @@ def test_confirmations_shorten_a_suspicion(survivors, seconds) -> None:
     ("settings", "is_suspected"),
     [({"indirect_checks": 0}, False), ({"stream_pings": False}, True)],
 )
-def test_tcp_gets_through_where_datagrams_do_not(settings, is_suspected) -> None:
+def test_tcp_fallback_prevents_suspicion_when_udp_is_blocked(settings, is_suspected) -> None:
     cluster = cluster_of(10, **settings)
     block(cluster, 1, transport="udp")
     cluster.run_until(5.0)
     assert bool(len(cluster.views.rows)) == is_suspected
 
 
-def test_helpers_prevent_most_false_suspicions() -> None:
+def test_indirect_probes_prevent_most_false_suspicions() -> None:
     def refutations(helpers):
         lossy = LOCAL_LINK._replace(loss=0.05)
         cluster = cluster_of(paths=lossy, stream_pings=False, indirect_checks=helpers)
@@ -78,7 +78,7 @@ def test_helpers_prevent_most_false_suspicions() -> None:
     assert refutations(3) < 3
 
 
-def test_only_the_member_that_hears_nobody_loses_health() -> None:
+def test_only_isolated_member_loses_local_health() -> None:
     cluster = cluster_of()
     block(cluster, 1)
     cluster.run_until(14.0)
@@ -86,11 +86,11 @@ def test_only_the_member_that_hears_nobody_loses_health() -> None:
     assert np.median(cluster.members.health) == 0
 
 
-def test_a_paused_member_refutes_and_its_row_is_freed() -> None:
+def test_paused_member_refutes_and_its_row_is_freed() -> None:
     cluster = cluster_of()
     cluster.pause([7])
     cluster.run_until(15.0)
-    assert held_dead(cluster) == 49
+    assert count_marked_failed(cluster) == 49
     cluster.resume([7])
     cluster.run_until(22.0)
     assert cluster.members.incarnation[7] == 2
@@ -98,7 +98,7 @@ def test_a_paused_member_refutes_and_its_row_is_freed() -> None:
 
 
 @pytest.mark.parametrize(("interval", "is_spread"), [(0.0, False), (0.2, True)])
-def test_push_pull_spreads_what_no_datagram_can_hold(interval, is_spread) -> None:
+def test_push_pull_spreads_message_too_large_for_udp(interval, is_spread) -> None:
     # Long suspicions, and an alive message that is longer than a datagram.
     cluster = cluster_of(20, packet_bytes_max=128, suspicion_mult=20, push_pull_interval=interval)
     block(cluster, 1, until=5.0)
@@ -113,10 +113,10 @@ def test_only_reconnecting_ends_a_long_partition(reconnect, wrong) -> None:
     cluster = cluster_of(6, reconnect=reconnect, gossip_to_the_dead_time=1.0)
     block(cluster, 3, until=40.0)
     cluster.run_until(55.0)
-    assert held_dead(cluster) == wrong
+    assert count_marked_failed(cluster) == wrong
 
 
-def test_limits_are_named(monkeypatch) -> None:
+def test_exceeded_limits_are_reported(monkeypatch) -> None:
     with pytest.raises(UsageError, match="expected 2 to 1000000 members"):
         cluster_of(10**9)
     with pytest.raises(UsageError, match="at most 40 in the model, got 98"):

@@ -33,7 +33,7 @@ def swimnomad(capsys, monkeypatch, tmp_path) -> CommandLine:
     return CommandLine(capsys, monkeypatch)
 
 
-def test_a_seed_gives_the_same_result_in_another_process(swimnomad) -> None:
+def test_same_seed_gives_same_result_in_another_process(swimnomad) -> None:
     words = ("run", "kill-one", "--on", "model", "--json", "-")
     alone = swimnomad(*words, "--seed", "2").json()
     _, among = swimnomad(*words, "--seeds", "1..2", "--jobs", "2").json()
@@ -48,11 +48,11 @@ def test_flags_that_need_events_are_refused(swimnomad, flag) -> None:
     assert f"{flag[0]} is not supported by the model backend" in done.err
 
 
-def test_the_exact_simulator_points_to_the_model(swimnomad) -> None:
+def test_exact_simulator_suggests_model_for_large_cluster(swimnomad) -> None:
     assert "--on model" in swimnomad("run", "large.yaml").err
 
 
-def test_a_large_sweep_uses_the_model_and_says_so(swimnomad) -> None:
+def test_large_sweep_uses_model_and_reports_it(swimnomad) -> None:
     done = swimnomad(*SWEEP, "cluster.nodes=10,2000", "--report", "pages")
     assert done.err.startswith("using the large-cluster model")
     assert done.json()["backend"] == "model"
@@ -60,14 +60,14 @@ def test_a_large_sweep_uses_the_model_and_says_so(swimnomad) -> None:
     assert "large-cluster model" in Path("pages/index.html").read_text()
 
 
-def test_kept_results_of_the_two_simulators_do_not_mix(swimnomad) -> None:
+def test_cache_separates_results_of_the_two_simulators(swimnomad) -> None:
     Path("large.yaml").write_text(TEXT.replace("20000", "5"))
     runs = [swimnomad(*SWEEP, "cluster.nodes=5", "--on", on) for on in ("model", "auto", "model")]
     assert [one.json()["backend"] for one in runs] == ["model", "sim", "model"]
     assert ["cached" in one.err for one in runs] == [False, False, True]
 
 
-def test_a_sweep_stays_exact_if_the_model_lacks_a_word(swimnomad) -> None:
+def test_sweep_uses_exact_simulator_if_model_lacks_a_feature(swimnomad) -> None:
     file, settings = Path("large.yaml"), [parse_setting("cluster.encrypt=false,true")]
     with pytest.raises(
         UsageError, match=r"(?s)cannot run on sim.*got 20000.*cannot run on model.*encrypt"
@@ -99,13 +99,13 @@ def test_tune_runs_all_members_of_a_large_cluster() -> None:
 
 
 @pytest.mark.parametrize(("members", "backend"), [(1000, "sim"), (1001, "model")])
-def test_tune_says_when_it_used_the_model(members, backend) -> None:
+def test_tune_reports_use_of_model(members, backend) -> None:
     advice = find_settings(targets_for(members), FormulaEngine())
     assert advice.backend == backend
     assert ("large-cluster model" in " ".join(advice.notes)) == (backend == "model")
 
 
-def test_tune_takes_bursts_but_no_large_cluster_on_sim() -> None:
+def test_tune_allows_bursts_on_model_and_rejects_large_cluster_on_sim() -> None:
     assert choose_simulator(targets_for(5000, network="three-regions"), "auto") == "model"
     with pytest.raises(UsageError, match=r"--on sim: expected at most [0-9]+ members, got 5000"):
         choose_simulator(targets_for(5000), "sim")

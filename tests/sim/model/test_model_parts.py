@@ -18,7 +18,7 @@ from swimnomad.sim.model.views import ACCUSER_BITS, ALIVE, SUSPECT
 
 
 @pytest.mark.parametrize("packet_bytes", [128, 300, 1400, 9000])
-def test_datagrams_are_filled_as_by_the_real_queue(packet_bytes) -> None:
+def test_packets_are_filled_like_the_real_broadcast_queue(packet_bytes) -> None:
     cluster = ModelCluster(30, SwimConfig(name="any", packet_bytes_max=packet_bytes), 1)
     model, real = Broadcasts(cluster.members, cluster.views), TransmitLimitedQueue(4, 1000)
     sizes = {ALIVE: cluster.members.sizes.alive, SUSPECT: cluster.members.sizes.accusation}
@@ -35,7 +35,7 @@ def test_datagrams_are_filled_as_by_the_real_queue(packet_bytes) -> None:
                 assert (cells[is_sent] // 30).tolist() == wanted
 
 
-def test_many_acks_at_once_keep_the_retransmit_limit() -> None:
+def test_simultaneous_acks_respect_retransmit_limit() -> None:
     cluster = ModelCluster(30, SwimConfig(name="any"), 1)
     queues = Broadcasts(cluster.members, cluster.views)
     queues.queue(np.array([0]), np.array([0]), np.zeros(1))
@@ -43,7 +43,7 @@ def test_many_acks_at_once_keep_the_retransmit_limit() -> None:
     assert fetched.is_sent.tolist() == [[True] * 8 + [False] * 12]
 
 
-def test_a_pass_probes_every_other_member_once() -> None:
+def test_pass_probes_every_other_member_once() -> None:
     cluster = ModelCluster(12, SwimConfig(name="any"), 1)
     order = ProbeOrder(cluster.members, cluster.views, cluster.claims)
     for _ in range(3):
@@ -63,7 +63,7 @@ def test_no_tick_is_lost_or_doubled(spans) -> None:
     assert set(counts) == {100}
 
 
-def test_a_lost_syn_costs_a_second_and_the_last_ack_of_a_handshake_nothing() -> None:
+def test_lost_syn_costs_one_second_and_lost_final_ack_costs_nothing() -> None:
     link = ModelLink(lambda _, count: np.zeros(count), loss=0.2)
     network = ModelNetwork(link, np.random.default_rng(1))
     requests, _ = network.exchanges(np.zeros(4000), np.zeros(4000, int), np.ones(4000, int))

@@ -1,4 +1,4 @@
-"""Scenario files on the model: the same verdicts as on `sim`, or a refusal by name."""
+"""Scenarios on the model give the same results as on `sim`, or name what is unsupported."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ def on_both(**parts):
 
 
 @pytest.mark.needs("time")
-def test_shipped_scenarios_pass_or_are_refused_by_name() -> None:
+def test_builtin_scenarios_pass_or_are_rejected_as_unsupported() -> None:
     passed, refusals = {}, []
     for file in sorted((ROOT / "scenarios").glob("*.yaml")):
         try:
@@ -45,7 +45,7 @@ def test_shipped_scenarios_pass_or_are_refused_by_name() -> None:
     assert all("on model" in one for one in refusals)
 
 
-def test_every_check_can_hold_and_fail() -> None:
+def test_every_check_can_pass_and_fail() -> None:
     checks = [
         *("{converged: , at: 15s}", "{converged: , always: true, of: crash}"),
         *("{detected: , within: 15s, of: crash}", "{detected: , within: 2s, of: crash}"),
@@ -66,7 +66,7 @@ def test_every_check_can_hold_and_fail() -> None:
     assert set(MODEL_CHECKS) == set(vocabulary.CHECK_WORDS)
 
 
-def test_both_sides_of_a_partition_are_detected_and_excused() -> None:
+def test_partition_is_detected_on_both_sides_without_false_positives() -> None:
     steps, expect = "partition: 'node-[1-3]'", "{detected: , within: 60s}"
     for result in on_both(steps=steps, expect=expect):
         assert result.checks[0].measured.startswith("all 8 peers marked ")
@@ -83,18 +83,18 @@ def test_both_sides_of_a_partition_are_detected_and_excused() -> None:
         {"steps": "latency: {target: node-1, delay: 20s, direction: in}"},
     ],
 )
-def test_a_bad_network_causes_false_positives(parts) -> None:
+def test_bad_network_causes_false_positives(parts) -> None:
     for result in on_both(**{"steps": "", "expect": "{false-positives: 0, at: 20s}", **parts}):
         assert result.false_positives >= 4
 
 
-def test_a_seed_hits_the_same_node_and_an_impossible_step_fails() -> None:
+def test_same_seed_picks_same_node_and_invalid_step_fails() -> None:
     sim, model = on_both(steps="{kill: random, id: crash}, pause: of crash")
     assert model.checks[0] == sim.checks[0]
     assert "is killed; it must be running" in model.checks[0].measured
 
 
-def test_traffic_is_that_of_the_exact_simulator() -> None:
+def test_traffic_matches_exact_simulator() -> None:
     sim, model = on_both(cluster="nodes: 30", steps="", expect="{converged: , at: 30s}")
     assert model.messages == pytest.approx(sim.messages, rel=0.01)
     assert model.bytes == pytest.approx(sim.bytes, rel=0.05)
@@ -123,17 +123,17 @@ def test_traffic_is_that_of_the_exact_simulator() -> None:
         ("expect", "invariants", "expect[0].invariants: not"),
     ],
 )
-def test_unknown_words_are_refused(part, text, named) -> None:
+def test_unsupported_keys_are_rejected(part, text, named) -> None:
     with pytest.raises(ConfigError, match=re.escape(named)):
         load_text(TEXT.format(**PARTS | {part: text}), "model")
 
 
-def test_a_scenario_about_joining_is_refused() -> None:
+def test_join_scenario_is_rejected() -> None:
     with pytest.raises(ConfigError, match="joins are not supported on model"):
         load_text("expect: {converged: , within: 5s}", "model")
 
 
-def test_the_manual_names_all_that_the_model_knows() -> None:
+def test_manual_lists_all_supported_keys() -> None:
     page = (ROOT / "docs" / "explanation" / "scale.md").read_text()
     words = vocabulary.STEP_WORDS + vocabulary.CHECK_WORDS + vocabulary.SETTINGS
     assert not [word for word in words if f"`{word}`" not in page]
@@ -148,7 +148,7 @@ def test_the_manual_names_all_that_the_model_knows() -> None:
         Latency("quantiles", values=(1.0, 5.0), shares=(0.3, 0.9)),
     ],
 )
-def test_delays_have_the_distributions_of_the_exact_simulator(latency) -> None:
+def test_delay_distributions_match_exact_simulator(latency) -> None:
     rng, shares = random.Random(1), (0.2, 0.5, 0.8)
     wanted = np.quantile([latency.sample(rng) for _ in range(20_000)], shares)
     found = np.quantile(delay_of(latency)(np.random.default_rng(1), 20_000), shares)

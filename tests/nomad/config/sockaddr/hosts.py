@@ -1,4 +1,4 @@
-"""The made-up hosts whose answers were recorded."""
+"""The synthetic hosts on which go-sockaddr's output was recorded."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What a template says when it is wrong, and what it may not use up."""
+"""Error messages and resource limits of address templates."""
 
 from __future__ import annotations
 
@@ -77,12 +77,12 @@ def problem(template: str, host: HostAddresses = SERVER) -> str:
         ('{{ define "x" }}{{ end }}', "character 4: unexpected 'define'"),
     ],
 )
-def test_an_error_names_the_place_and_the_reason(template: str, expected: str) -> None:
+def test_error_reports_position_and_reason(template: str, expected: str) -> None:
     host = HostAddresses(SERVER.addresses) if "Default" in template else SERVER
     assert problem(template, host).startswith(expected)
 
 
-def test_a_close_name_is_suggested() -> None:
+def test_similar_name_is_suggested() -> None:
     assert problem("{{ GetPrivatIP }}").endswith("; did you mean 'GetPrivateIP'?")
     assert problem('{{ . | include "nme" "lo" }}').endswith("; did you mean 'name'?")
 
@@ -106,7 +106,7 @@ def test_a_close_name_is_suggested() -> None:
          "character 324: include: cannot filter more than 100000"),
     ],
 )  # fmt: skip
-def test_a_template_cannot_use_up_time_and_memory(template: str, expected: str) -> None:
+def test_template_time_and_memory_are_bounded(template: str, expected: str) -> None:
     assert problem(template).startswith(expected)
 
 
@@ -162,6 +162,6 @@ pipelines = st.lists(commands, min_size=1, max_size=4).map(" | ".join)
 
 @given(st.one_of(broken, pipelines.map("{{{{ {} }}}}".format)))
 @settings(max_examples=500, derandomize=True)
-def test_whatever_is_written_gives_a_text_or_an_error(template: str) -> None:
+def test_arbitrary_template_returns_text_or_error(template: str) -> None:
     with suppress(TemplateError):
         assert isinstance(evaluate(template, SERVER), str)

@@ -1,4 +1,4 @@
-"""Templates give here what go-sockaddr gives on the same host."""
+"""Templates give the same output as go-sockaddr on the same host."""
 
 from __future__ import annotations
 
@@ -8,12 +8,12 @@ from swimnomad.nomad.config.sockaddr.rfcs import KNOWN, blocks_of
 from tests.nomad.config.sockaddr.hosts import HOSTS, RECORDED
 
 ONLY_IN_THE_MANUAL = ('offset "-2"', "{{ Attr ", "| reverse}}", "($ip | len) gt 0")
-"""What the library's manual and tests have, and the library with its newer Go refuses."""
+"""Forms in the library's documentation and tests that it rejects when built with newer Go."""
 ONLY_THERE = ("{{ 'a' }}",)
-"""Gives the character's number there. Here the error says which quotes strings stand in."""
+"""go-sockaddr prints the code point; we report an error that explains string quoting."""
 
 
-def test_every_template_gives_what_the_library_gives() -> None:
+def test_template_output_matches_go_sockaddr() -> None:
     differ = []
     for template, *answers in RECORDED["answers"]:
         if any(text in template for text in (*ONLY_IN_THE_MANUAL, *ONLY_THERE)):
@@ -28,7 +28,7 @@ def test_every_template_gives_what_the_library_gives() -> None:
     assert not differ, "\n".join(differ)
 
 
-def test_the_blocks_of_every_rfc_are_those_of_the_library() -> None:
+def test_rfc_address_blocks_match_go_sockaddr() -> None:
     recorded = {int(number): blocks for number, blocks in RECORDED["rfcs"].items()}
     assert set(KNOWN) == set(recorded)
     for number, blocks in recorded.items():

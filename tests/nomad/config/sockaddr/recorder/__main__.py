@@ -51,11 +51,11 @@ HOSTS = {
     """,
     "bare": "ip link set lo up",
 }
-"""Name of a host -> how its network is made."""
+"""Host name -> commands that set up its network."""
 
 
 def run(program: Path, commands: str, *tasks: str, given: str = "") -> list[Any]:
-    """What the Go program prints on a host, one task after the other."""
+    """Run the Go program on a host and return its output for each task."""
     script = "\n".join([commands, *(f"{program} {task} || exit 1" for task in tasks)])
     command = ["unshare", "--net", "sh", "-c", script]
     done = subprocess.run(command, input=given, capture_output=True, text=True, check=True)
@@ -63,21 +63,21 @@ def run(program: Path, commands: str, *tasks: str, given: str = "") -> list[Any]
 
 
 def record(program: Path, commands: str, templates: list[str]) -> tuple[Any, list[Any]]:
-    """A host, and its answers; an answer is a text, or `{"error": …}`."""
+    """Return a host and its results; each is a string or `{"error": …}`."""
     while True:
         tasks = ("host", "eval", "host")
         host, answers, later = run(program, commands, *tasks, given=json.dumps(templates))
-        if host == later:  # the system is done with giving it addresses
+        if host == later:  # wait for address assignment to finish
             return host, [{"error": cut(reason)} if reason else text for _, text, reason in answers]
 
 
 def cut(reason: str) -> str:
-    """An error without the template, which it begins with."""
+    """Strip the leading template from an error message."""
     return reason.partition(" template: sockaddr.Parse:")[2] or reason
 
 
 def main() -> None:
-    """Build the program, ask it on every host, write the file."""
+    """Build the program, run it on every host and write the file."""
     templates = all_templates()
     with tempfile.TemporaryDirectory() as folder:
         program = Path(folder) / "recorder"
@@ -98,7 +98,7 @@ def main() -> None:
 
 
 def as_lines(parts: dict[str, Any]) -> str:
-    """JSON with a line for each member of a part, so that changes can be read."""
+    """Format JSON with one entry per line, to keep diffs readable."""
     texts = []
     for name, part in parts.items():
         is_list = isinstance(part, list)

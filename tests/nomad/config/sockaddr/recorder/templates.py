@@ -1,4 +1,4 @@
-"""The templates whose answers are recorded."""
+"""The templates whose output is recorded."""
 
 from __future__ import annotations
 
@@ -51,7 +51,7 @@ MATHS = {
 }
 
 LIBRARY = (
-    # After the manual of the package `template`.
+    # Based on the documentation of the `template` package.
     *("{{ GetAllInterfaces }}", "{{ GetDefaultInterfaces }}", "{{ GetPrivateIP }}"),
     *("{{ GetPrivateIPs }}", "{{ GetPublicIP }}", "{{ GetPublicIPs }}"),
     '{{ GetPrivateInterfaces | sort "default" | join "address" " " }}',
@@ -74,7 +74,7 @@ LIBRARY = (
     '{{ range GetAllInterfaces | sort "+type,+address" -}}\n'
     '  {{ Attr "address" . }} in {{ Attr "network" . }}/{{ Attr "size" . }}\n{{- end }}',
     '{{ GetAllInterfaces | include "flags" "forwardable" | join "address" " " }}',
-    # After the manual of the command `sockaddr`.
+    # Based on the documentation of the `sockaddr` command.
     '{{GetAllInterfaces | include "flags" "forwardable" | include "up" | attr "address"}}',
     '{{GetDefaultInterfaces | sort "type,size" | include "RFC" "6890" | limit 1'
     ' | join "address" " "}}',
@@ -84,7 +84,7 @@ LIBRARY = (
     '{{with $ifSet := include "name" "lo" . }}{{ range include "type" "IPv6" $ifSet'
     ' | sort "address" | reverse}}{{ . }} {{end}}{{end}}',
     '{{. | include "name" "lo" | include "type" "IPv6" | sort "address" | join "address" " "}}',
-    # After the library's tests.
+    # Based on the library's tests.
     '{{GetAllInterfaces | include "name" "lo" | printf "%v"}}',
     "{{",
     '{{GetDefaultInterfaces | include "type" "IPv4" | attr "name" }}',
@@ -115,7 +115,7 @@ LIBRARY = (
 )
 
 SYNTAX = (
-    # What text/template makes of it.
+    # Syntax of text/template.
     "plain",
     "",
     "{{}}",
@@ -202,7 +202,7 @@ SYNTAX = (
 
 
 def all_templates() -> list[str]:
-    """Every template once."""
+    """Return all templates, without duplicates."""
     found = [*LIBRARY, *SYNTAX]
     found += (f'{{{{ {source} | join "string" " " }}}}' for source in LISTS)
     found += (f"{{{{ {source} }}}}" for source in TEXTS)

@@ -6,6 +6,8 @@
 #
 # Each restart is over long before a suspicion can expire, so no peer notices the kill.
 #
+# In the report: each node's lane has three restarts, and never turns red.
+#
 # Topic: rollouts. Backends: sim.
 description: Gossip encryption is turned on in three rolling restarts.
 cluster: {product: consul, nodes: 10, start: converged}

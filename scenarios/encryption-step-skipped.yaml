@@ -5,6 +5,8 @@
 #
 # `encryption-rollout` has all three steps.
 #
+# In the report: in the last round, the lanes turn red one after another, and recover together.
+#
 # Topic: rollouts. Backends: sim.
 description: Gossip encryption is turned on without the second of three rolling restarts.
 cluster: {product: consul, nodes: 10, start: converged}
@@ -16,5 +18,5 @@ steps:
       wait: 5s
       steps: [{kill: each}, {restart: {target: each, overrides: {encrypt_verify_outgoing: true, encrypt_verify_incoming: true}}}]
 expect:
-  - {transitions: {of: node-1, as: [alive, failed, alive], seen-by: node-10}}
-  - converged
+  - {status: {of: node-1, as: failed, seen-by: node-10}, at: 75s}
+  - {converged: , within: 1m}

@@ -8,6 +8,8 @@
 # This is the worst case, a stall that also holds up heartbeats. When only fsync was delayed, real
 # Consul 1.7.3 kept its leader even with a multiplier of 1, and writes only waited.
 #
+# In the report: the leader lane has no gap at the stalls, and a long one after the kill.
+#
 # Topic: leaders and writes. Backends: sim.
 description: The disk of Consul's leader stalls for 2 s three times, and then the leader dies.
 cluster: {product: consul, nodes: 3, raft: true, overrides: {raft_multiplier: 5}}

@@ -7,6 +7,8 @@
 # Try `overrides: {raft_prevote_disabled: false}` under `cluster`, as in Consul 1.20 and later. The
 # returning servers then no longer depose the leader.
 #
+# In the report: the matrix splits into two blocks, and the leader lane has a gap after the heal.
+#
 # Topic: leaders and writes. Backends: sim.
 description: A zone with two of five Consul servers is partitioned for 90 s during writes.
 cluster:

@@ -90,7 +90,7 @@ def test_building_restores_garbage_collector_state() -> None:
     assert gc.isenabled()
 
 
-def eventful_run(rests: bool, path: Path) -> str:
+def eventful_life(rests: bool, path: Path) -> str:
     """Return the journal of a run with joins, faults, events and a leave, without empty ticks."""
     journal = Journal(3, path)
     world = World(3, journal, rests=rests)
@@ -128,8 +128,8 @@ def eventful_run(rests: bool, path: Path) -> str:
 
 def test_skipping_empty_ticks_changes_nothing_else(tmp_path: Path) -> None:
     """Times, random samples and bytes are identical, even if a fault delays ticks."""
-    resting = eventful_run(True, tmp_path / "resting")
-    restless = eventful_run(False, tmp_path / "restless")
+    resting = eventful_life(True, tmp_path / "resting")
+    restless = eventful_life(False, tmp_path / "restless")
     assert resting.count("\n") > 5000
     assert resting == restless
     sizes = [(tmp_path / name).stat().st_size for name in ("resting", "restless")]

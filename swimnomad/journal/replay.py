@@ -10,6 +10,7 @@ A truncated journal is compared up to its last complete line.
 from __future__ import annotations
 
 import json
+import re
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager
@@ -18,6 +19,7 @@ from typing import Any
 import msgspec
 
 from swimnomad.base.names import Value
+from swimnomad.base.version import __version__
 from swimnomad.errors import UsageError
 from swimnomad.journal.ending import JournalEnding
 from swimnomad.journal.recipe import RaftRecipe, Recipe, make_core, make_raft_node
@@ -30,6 +32,8 @@ from swimnomad.protocol.swim.inputs import Converge, KnownNode, Roster
 
 LATEST = 1e10
 """Largest accepted timestamp in seconds, about 300 years."""
+_WORDING = re.compile(r'"(?:reason|text)":"(?:[^"\\]|\\.)*"')
+"""The human-readable fields of Raft effects, which may be reworded between versions."""
 
 
 class Difference(Value, frozen=True):
@@ -91,9 +95,11 @@ class _Player:
         self.inputs += 1
         self.pending.extend(filter(None, (self.line_of(now, self.name, one) for one in effects)))
 
-    def compare(self, text: str, number: int) -> Difference | None:
+    def compare(self, text: str, number: int, *, any_wording: bool = False) -> Difference | None:
         found = self.pending.popleft() if self.pending else None
-        if found == text:
+        if found == text or (
+            any_wording and found and _WORDING.sub("", found) == _WORDING.sub("", text)
+        ):
             self.effects += 1
             return None
         return Difference(number, text.rstrip("\n"), found and found.rstrip("\n"))
@@ -121,7 +127,7 @@ class _Node:
             yield self.gossip.compare(text, number)
             return
         if "raft_effect" in line:
-            yield self.raft.compare(text, number)
+            yield self.raft.compare(text, number, any_wording=self.written_by != __version__)
             return
         yield self.gossip.leftover(number)
         yield self.raft.leftover(number)

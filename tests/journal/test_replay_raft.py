@@ -6,6 +6,7 @@ import json
 
 import pytest
 
+from swimnomad.base.version import __version__
 from swimnomad.errors import UsageError
 from swimnomad.journal.replay import replay
 from swimnomad.journal.schema import journal_schema
@@ -87,3 +88,12 @@ def test_raft_lines_have_the_keys_of_the_schema(lines: list[str]) -> None:
                 inner = schema["$defs"][f"raft.{value['type']}"]
                 assert list(inner["properties"]) == list(value)
     assert {"RequestReceived", "TakeSnapshot", "PersistEntries", "StorageFailed"} <= seen
+
+
+def test_reasons_are_compared_only_in_journals_of_the_same_version(lines: list[str]) -> None:
+    at = next(at for at, line in enumerate(lines) if '"type":"NodeStopped"' in line)
+    node = json.loads(lines[at])["node"]
+    reworded = [*lines[:at], lines[at].replace("storage failed", r"\"disk\" error")]
+    assert replay(reworded, node).difference is not None
+    reworded[0] = lines[0].replace(__version__, "0.0.1")
+    assert replay(reworded, node).difference is None

@@ -29,7 +29,7 @@ from swimnomad.protocol.raft.servers import (
 )
 
 BUSY = "another membership change is in progress"
-TOO_EARLY = "the leader has not committed an entry of its term yet"
+TERM_NOT_COMMITTED = "the leader has not yet committed an entry in its term"
 HAS_STATE = "bootstrap only works on new clusters"
 
 
@@ -58,7 +58,7 @@ class Changes:
         change: Callable[[Configuration], Configuration],
     ) -> None:
         context = self._context
-        refusal = self._proposals.refusal(deadline) or self._obstacle()
+        refusal = self._proposals.refusal(deadline) or self._blocker()
         if refusal is not None:
             context.fail(operation, refusal)
             return
@@ -79,11 +79,11 @@ class Changes:
         self._replication.follow_configuration()
         self._proposals.wait(operation, index, deadline)
 
-    def _obstacle(self) -> str | None:
+    def _blocker(self) -> str | None:
         context = self._context
         if context.configurations.is_changing:
             return BUSY
-        return TOO_EARLY if context.commit_index < context.term_start else None
+        return TERM_NOT_COMMITTED if context.commit_index < context.term_start else None
 
     def bootstrap(self, command: Bootstrap) -> None:
         """Write the first configuration as entry 1 of term 1."""
@@ -94,7 +94,7 @@ class Changes:
         elif context.term or context.log.last_index or context.snapshot is not None:
             problem = HAS_STATE
         elif command.configuration.by_id(context.config.id) is None:
-            problem = f"{context.config.id!r} itself is not in the configuration"
+            problem = f"the configuration does not include this server ({context.config.id!r})"
         else:
             problem = problem_of(command.configuration, context.config.servers_max)
         if problem is not None:

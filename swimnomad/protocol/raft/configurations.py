@@ -26,7 +26,7 @@ class Configurations:
         voters: Its voters.
         quorum: The number of voters that form a majority.
         is_voter: Whether the local server is a voter.
-        may_stand: Whether the local server is a voter or its removal is not yet committed.
+        may_campaign: Whether the local server is a voter or its removal is not yet committed.
     """
 
     __slots__ = (
@@ -35,7 +35,7 @@ class Configurations:
         "is_voter",
         "latest",
         "latest_index",
-        "may_stand",
+        "may_campaign",
         "quorum",
         "voters",
     )
@@ -45,7 +45,7 @@ class Configurations:
     voters: tuple[Server, ...]
     quorum: int
     is_voter: bool
-    may_stand: bool
+    may_campaign: bool
 
     def __init__(self, own: ServerId) -> None:
         self._own = own
@@ -60,7 +60,7 @@ class Configurations:
         self.is_voter = self.latest.is_voter(self._own)
         # A removed server may hold the only copy of its own removal entry. Unless it can become
         # leader, no server could commit that entry (Ongaro 2014, §4.2.2).
-        self.may_stand = any(known.is_voter(self._own) for _, known in self._history)
+        self.may_campaign = any(known.is_voter(self._own) for _, known in self._history)
 
     def reset(self, snapshot: Snapshot) -> None:
         """Reset the history to the configuration in a snapshot."""

@@ -147,7 +147,7 @@ class RaftContext:
         """Record that a timer has fired and is no longer set."""
         self._timers.pop(timer, None)
 
-    def stretch(self, seconds: float) -> float:
+    def randomize(self, seconds: float) -> float:
         """Return a random duration between `seconds` and twice that."""
         # With equal timeouts, servers would start elections together and keep splitting the vote.
         return seconds * (1.0 + self.rng.random())
@@ -182,7 +182,7 @@ class RaftContext:
     def count(self, counter: str, by: int = 1) -> None:
         self.counters[counter] = self.counters.get(counter, 0) + by
 
-    # --- what is to become durable ----------------------------------------------------------------
+    # --- persistence ------------------------------------------------------------------------------
 
     def set_term(self, term: int, voted_for: ServerAddress | None) -> None:
         """Set the term and vote. They are persisted before the next message is sent."""
@@ -264,7 +264,7 @@ class RaftContext:
         return term
 
     @property
-    def hears_leader(self) -> bool:
+    def has_leader_contact(self) -> bool:
         """Whether votes must be withheld because of recent contact with a leader."""
         if self.state is State.LEADER:
             return True

@@ -44,7 +44,7 @@ from swimnomad.protocol.raft.servers import ServerAddress
 from swimnomad.protocol.raft.stats import State
 from swimnomad.protocol.raft.timers import ElectionTimeout
 
-LEGAL: Mapping[State, frozenset[State]] = MappingProxyType(
+TRANSITIONS: Mapping[State, frozenset[State]] = MappingProxyType(
     {
         State.FOLLOWER: frozenset(
             # A sole voter and the target of a leadership transfer skip the pre-vote.
@@ -63,10 +63,12 @@ LEGAL: Mapping[State, frozenset[State]] = MappingProxyType(
 """The legal state transitions."""
 
 NO_PEERS = "no known peers"
-NOT_STABLE = "not part of stable configuration"
+NOT_A_VOTER = "not part of stable configuration"
 INCOMPLETE = "this server has lost entries that it had acknowledged"
 COPIED_LOG = "this server's log is a copy of another server's"
-HALF_A_VOTE = "it may have lost entries: its vote counts only if all voters vote alike"
+CONDITIONAL_VOTE = (
+    "the voter may have lost entries, so its vote counts only in a unanimous election"
+)
 
 
 class Elections:
@@ -83,17 +85,17 @@ class Elections:
         self._memory = memory
         self._votes: dict[ServerAddress, None] = {}
         self._votes_if_unanimous: dict[ServerAddress, None] = {}
-        self._patience = 0.0
-        self._patient_since = 0.0
+        self._timeout = 0.0
+        self._timer_reset_at = 0.0
         self.on_elected: Callable[[], None] = lambda: None
         self.on_deposed: Callable[[str], None] = lambda _reason: None
         self.on_leader: Callable[[ServerAddress], None] = lambda _leader: None
 
-    # --- moving -----------------------------------------------------------------------------------
+    # --- state transitions ------------------------------------------------------------------------
 
-    def _move(self, state: State) -> None:
+    def _transition(self, state: State) -> None:
         context = self._context
-        assert state in LEGAL[context.state], f"{context.state} to {state}"
+        assert state in TRANSITIONS[context.state], f"{context.state} to {state}"
         context.state = state
 
     def adopt_term(self, term: int, reason: str) -> None:
@@ -104,10 +106,10 @@ class Elections:
     def follow(self, term: int, leader: ServerAddress) -> None:
         """Follow the leader of `term`, which must be at least the current term."""
         context = self._context
-        context.last_contact = self._patient_since = context.now
+        context.last_contact = self._timer_reset_at = context.now
         if context.state is State.FOLLOWER and (term, leader) == (context.term, context.leader):
             return
-        self._to_follower(term, leader, f"{leader} leads term {term}")
+        self._to_follower(term, leader, f"{leader} is the leader in term {term}")
         self.on_leader(leader)
 
     def step_down(self, reason: str) -> None:
@@ -118,7 +120,7 @@ class Elections:
         context = self._context
         led = context.term if context.state is State.LEADER else None
         if context.state is not State.FOLLOWER:
-            self._move(State.FOLLOWER)
+            self._transition(State.FOLLOWER)
             self._votes.clear()
             self._votes_if_unanimous.clear()
             if led is not None:
@@ -134,7 +136,7 @@ class Elections:
 
     def stop(self) -> None:
         """Enter the final `STOPPED` state."""
-        self._move(State.STOPPED)
+        self._transition(State.STOPPED)
         self._votes.clear()
         self._votes_if_unanimous.clear()
         self._context.in_flight.clear()
@@ -142,11 +144,11 @@ class Elections:
     def wait_for_leader(self) -> None:
         """Start the election timer, which triggers an election unless a leader makes contact."""
         context = self._context
-        self._patient_since = context.now
-        self._patience = context.stretch(context.config.heartbeat_timeout)
-        context.set_timer(ElectionTimeout(), context.now + self._patience)
+        self._timer_reset_at = context.now
+        self._timeout = context.randomize(context.config.heartbeat_timeout)
+        context.set_timer(ElectionTimeout(), context.now + self._timeout)
 
-    # --- standing ---------------------------------------------------------------------------------
+    # --- campaigning ------------------------------------------------------------------------------
 
     def on_timeout(self) -> None:
         """Start an election if the leader has been silent or the last election had no winner."""
@@ -155,37 +157,37 @@ class Elections:
             return
         # Leader messages are too frequent to reset the timer each time, so check here instead.
         timeout, is_periodic = context.config.heartbeat_timeout, context.config.periodic_timer
-        due = self._patient_since + (timeout if is_periodic else self._patience)
+        due = self._timer_reset_at + (timeout if is_periodic else self._timeout)
         if context.state is State.FOLLOWER and due > context.now:
             if is_periodic:
-                due = context.now + context.stretch(timeout)
+                due = context.now + context.randomize(timeout)
             context.set_timer(ElectionTimeout(), due)
             return
         context.set_leader(None)
         known = context.configurations
-        if not known.may_stand:
-            context.emit(ElectionAborted(NOT_STABLE if known.latest.servers else NO_PEERS))
+        if not known.may_campaign:
+            context.emit(ElectionAborted(NOT_A_VOTER if known.latest.servers else NO_PEERS))
             self.wait_for_leader()
             return
-        obstacle = self._obstacle
-        if obstacle:
-            context.emit(ElectionAborted(obstacle))
+        blocker = self._blocker
+        if blocker:
+            context.emit(ElectionAborted(blocker))
             if context.state is not State.FOLLOWER:
-                self._to_follower(context.term, None, obstacle)
+                self._to_follower(context.term, None, blocker)
             else:
                 self.wait_for_leader()
             return
-        self._report_silent()
+        self._report_missing_votes()
         self._campaign()
 
     @property
-    def _obstacle(self) -> str:
+    def _blocker(self) -> str:
         """Return the reason this voter cannot start an election, or "" if it can."""
-        if self._context.aside or not self._memory.has_lost:
+        if self._context.aside or not self._memory.has_lost_entries:
             return self._context.aside
         return INCOMPLETE if self._memory.copied is None else COPIED_LOG
 
-    def _report_silent(self) -> None:
+    def _report_missing_votes(self) -> None:
         """Report the voters that did not answer in the last election, if there was one."""
         context = self._context
         if context.state is not State.FOLLOWER:
@@ -193,13 +195,13 @@ class Elections:
                 seconds = context.now - sent.at
                 context.emit(VoteFailed(sent.to, context.term, f"no answer within {seconds:.1f} s"))
             for voter in self._votes_if_unanimous:
-                context.emit(VoteFailed(voter, context.term, HALF_A_VOTE))
+                context.emit(VoteFailed(voter, context.term, CONDITIONAL_VOTE))
 
     def _campaign(self) -> None:
         context = self._context
         known = context.configurations
-        is_alone = known.is_voter and len(known.voters) == 1
-        if context.config.pre_vote and not is_alone:
+        is_sole_voter = known.is_voter and len(known.voters) == 1
+        if context.config.pre_vote and not is_sole_voter:
             self._ask(State.PRE_CANDIDATE)
         else:
             self._become_candidate(is_transfer=False)
@@ -214,11 +216,11 @@ class Elections:
     def _ask(self, state: State, *, is_transfer: bool = False) -> None:
         context = self._context
         own = context.config.address
-        self._move(state)
+        self._transition(state)
         context.in_flight.clear()
         self._votes = {own: None}
         self._votes_if_unanimous.clear()
-        wait = context.stretch(context.config.election_timeout)
+        wait = context.randomize(context.config.election_timeout)
         context.set_timer(ElectionTimeout(), context.now + wait)
         last, last_term = context.log.last_index, context.last_term
         request: PreVote | RequestVote
@@ -240,7 +242,7 @@ class Elections:
         for server in known.voters:
             # Match ourselves by ID, because our entry may have a newer address than ours.
             if server.id == self._context.config.id:
-                granted += not self._memory.has_lost
+                granted += not self._memory.has_lost_entries
                 agreeing += 1
             else:
                 granted += server.address in votes
@@ -254,7 +256,7 @@ class Elections:
         if context.state is State.PRE_CANDIDATE:
             self._become_candidate(is_transfer=False)
             return
-        self._move(State.LEADER)
+        self._transition(State.LEADER)
         self._votes.clear()
         self._votes_if_unanimous.clear()
         context.in_flight.clear()
@@ -270,7 +272,7 @@ class Elections:
         if sent.kind is not asked or sent.term != self._context.term:
             return
         if reply.granted:
-            self._take_vote(sent.to)
+            self._record_vote(sent.to)
         elif isinstance(reply, RequestVoteReply) and reply.if_unanimous:
             self._votes_if_unanimous[sent.to] = None
             self._count()
@@ -280,15 +282,15 @@ class Elections:
         if failure is not Failure.UNSUPPORTED:
             self._context.emit(VoteFailed(sent.to, self._context.term, reason))
         elif self._context.state is State.PRE_CANDIDATE and sent.kind is PreVote:
-            self._take_vote(sent.to)
+            self._record_vote(sent.to)
 
-    def _take_vote(self, voter: ServerAddress) -> None:
+    def _record_vote(self, voter: ServerAddress) -> None:
         self._votes[voter] = None
         self._count()
 
     # --- voting -----------------------------------------------------------------------------------
 
-    def _missing_in_log(self, request: PreVote | RequestVote) -> str:
+    def _stale_log_reason(self, request: PreVote | RequestVote) -> str:
         """Return why a candidate's log is too stale for our vote, or "" if it is up to date.
 
         This check preserves acknowledged writes. Each is stored on a majority and each leader is
@@ -298,23 +300,25 @@ class Elections:
         own = (context.last_term, context.log.last_index)
         if (request.last_term, request.last_index) >= max(own, acknowledged):
             return ""
-        ends = f"its log ends at {request.last_index} of term {request.last_term}"
+        behind = (
+            f"candidate's log is behind (last index {request.last_index}, term {request.last_term})"
+        )
         if acknowledged <= own:
-            return ends
+            return behind
         term, index = acknowledged
-        return f"{ends}, but this server had acknowledged entry {index} of term {term}"
+        return f"{behind}; this server had acknowledged entry {index} of term {term}"
 
     def on_pre_vote(self, ticket: Ticket, request: PreVote) -> None:
         """Answer a pre-vote request without changing any state."""
         context = self._context
-        self._memory.meet(request.candidate)
+        self._memory.ask_candidate(request.candidate)
         reason = ""
-        if context.hears_leader and context.leader != request.candidate:
-            reason = f"{context.leader} leads"
+        if context.has_leader_contact and context.leader != request.candidate:
+            reason = f"{context.leader} is the current leader"
         elif request.term <= context.term:
-            reason = f"the term here is {context.term} already"
+            reason = f"stale term; the current term is {context.term}"
         else:
-            reason = self._missing_in_log(request)
+            reason = self._stale_log_reason(request)
         if reason:
             context.emit(VoteDenied(request.candidate, request.term, reason))
         context.answer(ticket, PreVoteReply(context.term, not reason))
@@ -323,34 +327,42 @@ class Elections:
         """Grant or deny a candidate's request for our vote."""
         context = self._context
         candidate = request.candidate
-        self._memory.meet(candidate)
+        self._memory.ask_candidate(candidate)
         # Stay loyal to a live leader, or any server that lost contact could depose it.
-        keeps = context.hears_leader and context.leader != candidate and not request.is_transfer
-        if keeps or request.term < context.term:
-            reason = f"{context.leader} leads" if keeps else f"the term here is {context.term}"
+        has_leader = (
+            context.has_leader_contact and context.leader != candidate and not request.is_transfer
+        )
+        if has_leader or request.term < context.term:
+            reason = (
+                f"{context.leader} is the current leader"
+                if has_leader
+                else f"stale term; the current term is {context.term}"
+            )
             context.refuse(candidate, request, reason)
             context.answer(ticket, RequestVoteReply(context.term, False))
             return
         if request.term > context.term:
-            self.adopt_term(request.term, f"{candidate} stands for term {request.term}")
+            self.adopt_term(request.term, f"{candidate} requested a vote for term {request.term}")
         if context.voted_for not in (None, candidate):
-            reason = f"the vote went to {context.voted_for}"
+            reason = f"already voted for {context.voted_for}"
         else:
-            reason = self._missing_in_log(request)
+            reason = self._stale_log_reason(request)
         if reason:
             context.emit(VoteDenied(candidate, request.term, reason))
         else:
             context.set_term(request.term, candidate)
-            self._patient_since = context.now
-        has_vote, is_sure = not reason, self._memory.is_sure
-        reply = RequestVoteReply(context.term, has_vote and is_sure, has_vote and not is_sure)
+            self._timer_reset_at = context.now
+        has_vote, is_log_trusted = not reason, self._memory.is_log_trusted
+        reply = RequestVoteReply(
+            context.term, has_vote and is_log_trusted, has_vote and not is_log_trusted
+        )
         context.answer(ticket, reply)
 
     def on_timeout_now(self, ticket: Ticket, request: TimeoutNow, source: str) -> None:
         """Start an election immediately, as the target of a leadership transfer."""
         context = self._context
         if context.state is not State.FOLLOWER or context.leader is None:
-            reason = "nobody leads who could hand over"
+            reason = "no current leader to transfer leadership from"
         elif not context.configurations.is_voter:
             reason = "this server is not a voter"
         else:

@@ -30,16 +30,14 @@ STEPS_BACK_MAX = 4096
 """Maximum number of entries scanned to find the start of a term."""
 
 
-def problem_with_leader(
-    context: RaftContext, request: AppendEntries | InstallSnapshot
-) -> str | None:
+def check_leader(context: RaftContext, request: AppendEntries | InstallSnapshot) -> str | None:
     """Return why the sender cannot be the leader of its term, or None if it can."""
     if request.term != context.term:
         return None
     if context.state is State.LEADER:
-        return f"this server leads term {context.term}"
+        return f"this server is the leader in term {context.term}"
     if context.leader not in (None, request.leader):
-        return f"{context.leader} leads term {context.term}"
+        return f"{context.leader} is the leader in term {context.term}"
     return None
 
 
@@ -58,10 +56,12 @@ class Follower:
         """Handle an append or a heartbeat that `untrusted` has already validated."""
         context = self._context
         if request.term < context.term:
-            context.refuse(request.leader, request, f"the term here is {context.term}")
+            context.refuse(
+                request.leader, request, f"stale term; the current term is {context.term}"
+            )
             self._answer(ticket, context.log.last_index, success=False)
             return
-        problem = problem_with_leader(context, request)
+        problem = check_leader(context, request)
         if problem is not None:
             context.reject(ticket, request.leader, request, problem)
             return
@@ -73,10 +73,10 @@ class Follower:
         if hint is not None:
             self._answer(ticket, hint, success=False, retry_at_once=True)
             return
-        self._take(request.entries)
+        self._append_entries(request.entries)
         self._answer(ticket, context.log.last_index, success=True)
-        vouched = request.previous_index + len(request.entries)
-        commit = min(request.commit_index, vouched)
+        last_verified = request.previous_index + len(request.entries)
+        commit = min(request.commit_index, last_verified)
         if commit > context.commit_index:
             self._commits.advance(commit)
         # A new leader's commit index may be stale until it commits an entry in its own term.
@@ -100,16 +100,16 @@ class Follower:
         last = context.log.last_index
         if previous > last:
             return last
-        held = context.term_at(previous)
-        if held == request.previous_term:
+        local_term = context.term_at(previous)
+        if local_term == request.previous_term:
             return None
         hint = previous - 1
         floor = max(context.commit_index, previous - STEPS_BACK_MAX)
-        while hint > floor and context.term_at(hint) == held:
+        while hint > floor and context.term_at(hint) == local_term:
             hint -= 1
         return hint
 
-    def _take(self, entries: tuple[LogEntry, ...]) -> None:
+    def _append_entries(self, entries: tuple[LogEntry, ...]) -> None:
         """Append new entries, first truncating any that conflict with them.
 
         Only a conflict truncates the log. A delayed message may end before our log does, and
@@ -126,9 +126,9 @@ class Follower:
             if entry.index > last:
                 context.append(list(entries[place:]))
                 return
-            held = context.log.term_at(entry.index)
+            local_term = context.log.term_at(entry.index)
             # An entry missing from the log was compacted, so it is committed and must match.
-            if held is not None and held != entry.term:
+            if local_term is not None and local_term != entry.term:
                 context.truncate(entry.index)
                 context.append(list(entries[place:]))
                 return

@@ -67,7 +67,7 @@ class LeaderRole:
         for timer in (HeartbeatTick(), LeaseCheck(), CommitTick()):
             context.cancel_timer(timer)
         self._replication.end()
-        self._reads.give_up(DEPOSED)
+        self._reads.abort(DEPOSED)
         self._transfer.on_deposed()
 
     def on_heartbeat_tick(self) -> None:
@@ -79,7 +79,7 @@ class LeaderRole:
         self._replication.check_idle()
         self._memory.send_marks()
         interval = context.config.heartbeat_timeout / HEARTBEATS_PER_TIMEOUT
-        context.set_timer(HeartbeatTick(), context.now + context.stretch(interval))
+        context.set_timer(HeartbeatTick(), context.now + context.randomize(interval))
 
     def on_lease_check(self) -> None:
         """Step down if no quorum has responded within the lease."""
@@ -89,7 +89,7 @@ class LeaderRole:
         lease = context.config.leader_lease
         end = self._replication.quorum_contact + lease
         if end <= context.now:
-            self._elections.step_down(f"no quorum was heard for {lease:g} s")
+            self._elections.step_down(f"failed to contact a quorum within {lease:g} s")
         else:
             context.set_timer(LeaseCheck(), max(end, context.now + LEASE_CHECK_MIN))
 
@@ -101,7 +101,7 @@ class LeaderRole:
     def _arm_commit_tick(self) -> None:
         context = self._context
         if not context.is_armed(_COMMIT_TICK) and not self._replication.all_know_commit:
-            interval = context.stretch(context.config.commit_interval)
+            interval = context.randomize(context.config.commit_interval)
             context.set_timer(_COMMIT_TICK, context.now + interval)
 
     def work(self) -> None:
@@ -130,4 +130,4 @@ class LeaderRole:
         if not known.is_changing and not known.is_voter:
             # If this is lost, the next leader must have the entry and will commit it.
             self._replication.send_commit()
-            self._elections.step_down("this server is no voter any more")
+            self._elections.step_down("this server is no longer a voter")

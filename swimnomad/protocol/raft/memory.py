@@ -54,7 +54,7 @@ class Memory:
         recalls: Whether to exchange marks. Without them, a server trusts its own log.
 
     Attributes:
-        has_lost: Whether this server lacks entries that it had acknowledged.
+        has_lost_entries: Whether this server lacks entries that it had acknowledged.
         copied: The mark flagging the log as a copy of another server's, or None.
         settled_index: An index that covers everything committed before this server started,
             or 0 if not yet known.
@@ -75,19 +75,19 @@ class Memory:
         self._asked: set[ServerAddress] = set()
         self._awaited: set[ServerAddress] = set()
         self._awaited_until = 0.0
-        self._able: dict[ServerAddress, bool] = {}
-        self._told: tuple[Mark, ...] = ()
-        self._told_at = 0.0
+        self._supports_recall: dict[ServerAddress, bool] = {}
+        self._sent_marks: tuple[Mark, ...] = ()
+        self._marks_sent_at = 0.0
         self._recalls = recalls
         self._is_settled = not recalls
         self.settled_index = 0
-        self.has_lost = False
+        self.has_lost_entries = False
 
     @property
-    def is_sure(self) -> bool:
+    def is_log_trusted(self) -> bool:
         """Whether this server is believed to still have every entry it acknowledged."""
-        if self._is_settled or self.has_lost:
-            return not self.has_lost
+        if self._is_settled or self.has_lost_entries:
+            return not self.has_lost_entries
         # A server with no state knows no peers to ask until one contacts it.
         is_waiting = bool(self._awaited) and self._context.now < self._awaited_until
         return bool(self._asked) and not is_waiting
@@ -98,7 +98,7 @@ class Memory:
         mark = self._marks.get(self._context.config.id)
         return (0, 0) if mark is None else (mark.term, mark.index)
 
-    # --- asking -----------------------------------------------------------------------------------
+    # --- recalling marks --------------------------------------------------------------------------
 
     def start(self) -> None:
         """Check the log against the stored marks, then request the peers' marks."""
@@ -122,7 +122,7 @@ class Memory:
             if address != context.config.address:
                 self._ask(address)
 
-    def meet(self, candidate: ServerAddress) -> None:
+    def ask_candidate(self, candidate: ServerAddress) -> None:
         """Request marks from a candidate if no other server is known."""
         if not self._is_settled and not self._asked:
             self._ask(candidate)
@@ -141,30 +141,30 @@ class Memory:
 
     def on_reply(self, sender: ServerAddress, reply: RecallReply) -> None:
         """Merge the marks from a peer's reply."""
-        self._able[sender] = True
+        self._supports_recall[sender] = True
         self._awaited.discard(sender)
-        self._learn(reply.marks)
+        self._merge_marks(reply.marks)
 
     def on_failure(self, sender: ServerAddress, failure: Failure) -> None:
         """Stop waiting for a server that did not answer."""
         self._awaited.discard(sender)
         if failure is Failure.UNSUPPORTED:
-            self._able[sender] = False
+            self._supports_recall[sender] = False
 
-    def on_recall(self, ticket: Ticket, request: Recall, *, is_stranger: bool) -> None:
+    def on_recall(self, ticket: Ticket, request: Recall, *, is_unknown_sender: bool) -> None:
         """Reply with our marks and merge those in the request.
 
         Unknown senders also get a reply, because a server that returns at a new address must learn
         what it had acknowledged. Their marks are ignored.
         """
-        if not is_stranger:
-            self._able[request.server] = True
-            self._learn(request.marks)
+        if not is_unknown_sender:
+            self._supports_recall[request.server] = True
+            self._merge_marks(request.marks)
         if self._context.state is State.LEADER:
-            self._learn(self._own_marks())
+            self._merge_marks(self._own_marks())
         self._context.answer(ticket, RecallReply(tuple(self._marks.values())))
 
-    def _learn(self, marks: Iterable[Mark]) -> None:
+    def _merge_marks(self, marks: Iterable[Mark]) -> None:
         context, before = self._context, dict(self._marks)
         for mark in marks:
             known = self._marks.get(mark.server)
@@ -175,9 +175,9 @@ class Memory:
             if mark.server == context.config.id:
                 self._compare(mark)
         if self._marks != before:
-            self._keep()
+            self._store_marks()
 
-    def _keep(self) -> None:
+    def _store_marks(self) -> None:
         copied = () if self.copied is None else (self.copied,)
         self._context.effects.append(Remember((*self._marks.values(), *copied)))
 
@@ -189,12 +189,12 @@ class Memory:
     def _compare(self, mark: Mark) -> None:
         """Check that the local log still contains the entries that this server acknowledged."""
         context = self._context
-        if self._is_settled or self.has_lost:
+        if self._is_settled or self.has_lost_entries:
             return
         # Compare as in an election: a log this up to date has all earlier committed entries.
         last = context.log.last_index
         if (mark.term, mark.index) > (context.last_term, last):
-            self.has_lost = True
+            self.has_lost_entries = True
             if mark.server != COPIED:  # We do not know how much a copy is missing.
                 context.emit(EntriesLost(mark.index, last))
 
@@ -203,7 +203,7 @@ class Memory:
         context = self._context
         self._is_settled, self.settled_index = False, 0
         self.copied = Mark(COPIED, context.log.last_index + 1, max(context.last_term, 1))
-        self._keep()
+        self._store_marks()
         self._compare(self.copied)
 
     def on_up_to_date(self) -> None:
@@ -216,9 +216,9 @@ class Memory:
             self.settled_index = context.log.last_index if leads else context.commit_index
         if self.copied is not None:
             self.copied = None
-            self._keep()
-        if self.has_lost:
-            self.has_lost = False
+            self._store_marks()
+        if self.has_lost_entries:
+            self.has_lost_entries = False
             self._context.emit(CaughtUp(self._context.commit_index))
 
     # --- leading ----------------------------------------------------------------------------------
@@ -238,25 +238,28 @@ class Memory:
 
     def begin(self) -> None:
         """Find out which followers support `Recall`. Called on becoming leader."""
-        self._told, self._told_at = (), self._context.now
+        self._sent_marks, self._marks_sent_at = (), self._context.now
         self.on_up_to_date()
         for peer in self._replication:
-            if self._recalls and peer.server.address not in self._able:
+            if self._recalls and peer.server.address not in self._supports_recall:
                 self._send(peer.server.address, ())
 
     def send_marks(self) -> None:
         """Send the marks to all followers, at most once per heartbeat timeout."""
         context = self._context
-        if not self._recalls or context.now < self._told_at + context.config.heartbeat_timeout:
+        if (
+            not self._recalls
+            or context.now < self._marks_sent_at + context.config.heartbeat_timeout
+        ):
             return
-        self._told_at = context.now
+        self._marks_sent_at = context.now
         marks = self._own_marks()
-        if marks == self._told:
+        if marks == self._sent_marks:
             return
-        self._told = marks
-        self._learn(marks)
+        self._sent_marks = marks
+        self._merge_marks(marks)
         for peer in self._replication:
-            if self._able.get(peer.server.address, True):
+            if self._supports_recall.get(peer.server.address, True):
                 self._send(peer.server.address, marks)
 
     @property
@@ -264,8 +267,8 @@ class Memory:
         """Return why a restore cannot be written now, or None if it can."""
         for peer in self._replication:
             address = peer.server.address
-            if self._able.get(address) is False:
-                return f"server {address} runs a version that cannot take part in a restore"
-            if address not in self._able and not peer.failures:
-                return f"not known yet whether server {address} can take part in a restore"
+            if self._supports_recall.get(address) is False:
+                return f"server {address} runs a version that does not support snapshot restore"
+            if address not in self._supports_recall and not peer.failures:
+                return f"not yet known whether server {address} supports snapshot restore"
         return None

@@ -138,7 +138,7 @@ from swimnomad.protocol.raft.timers import (
     TransferDeadline,
 )
 from swimnomad.protocol.raft.transfer import LeadershipTransfer
-from swimnomad.protocol.raft.untrusted import problem_with_request, problem_with_sender, sender_of
+from swimnomad.protocol.raft.untrusted import check_request, check_sender, sender_of
 
 _REPLY_KINDS: Mapping[type, type] = MappingProxyType(
     {
@@ -415,9 +415,9 @@ class RaftNode:
         if snapshot is not None:
             context.commit_index = snapshot.last_index
             context.configurations.reset(snapshot)
-            held = context.log.term_at(snapshot.last_index)
+            local_term = context.log.term_at(snapshot.last_index)
             is_behind = context.log.last_index < snapshot.last_index
-            if is_behind or held not in (None, snapshot.last_term):
+            if is_behind or local_term not in (None, snapshot.last_term):
                 # We crashed between installing a leader's snapshot and clearing the log.
                 if context.log.last_index > snapshot.last_index:
                     context.truncate(snapshot.last_index + 1)
@@ -437,9 +437,9 @@ class RaftNode:
         context = self._context
         if context.state is State.LEADER:
             self._elections.step_down(reason)
-        self._transfer.give_up(reason)
-        self._reads.give_up(reason)
-        self._proposals.give_up(reason)
+        self._transfer.abort(reason)
+        self._reads.abort(reason)
+        self._proposals.abort(reason)
         self._elections.stop()
         context.cancel_timers()
         context.emit(NodeStopped(reason))
@@ -478,11 +478,11 @@ class RaftNode:
         sender = sender_of(request, received.source)
         problem: str | None = None
         if not isinstance(request, TimeoutNow):
-            problem = problem_with_sender(context, sender)
-        is_stranger = problem is not None
+            problem = check_sender(context, sender)
+        is_unknown_sender = problem is not None
         if isinstance(request, Recall):
             problem = None  # A server at a new address must learn what it had acknowledged.
-        problem = problem or problem_with_request(context, request)
+        problem = problem or check_request(context, request)
         if problem is not None:
             context.reject(ticket, sender, request, problem)
             return
@@ -498,7 +498,7 @@ class RaftNode:
             case TimeoutNow():
                 self._elections.on_timeout_now(ticket, request, sender)
             case Recall():
-                self._memory.on_recall(ticket, request, is_stranger=is_stranger)
+                self._memory.on_recall(ticket, request, is_unknown_sender=is_unknown_sender)
             case _:
                 assert_never(request)
 
@@ -511,16 +511,18 @@ class RaftNode:
             self._on_failure(number, Failure.REFUSED, reply.text)
             return
         if type(reply) is not _REPLY_KINDS[sent.kind]:
-            context.emit(ReplyRefused(sent.to, f"{type(reply).__name__} to {sent.kind.__name__}"))
-            self._on_failure(number, Failure.REFUSED, "its answer makes no sense")
+            context.emit(
+                ReplyRefused(sent.to, f"unexpected {type(reply).__name__} for {sent.kind.__name__}")
+            )
+            self._on_failure(number, Failure.REFUSED, "invalid reply")
             return
         if not isinstance(reply, TimeoutNowReply | RecallReply):
             if not 0 <= reply.term <= INDEX_MAX:
-                context.emit(ReplyRefused(sent.to, f"term {reply.term} is impossible"))
-                self._on_failure(number, Failure.REFUSED, "its answer makes no sense")
+                context.emit(ReplyRefused(sent.to, f"invalid term {reply.term}"))
+                self._on_failure(number, Failure.REFUSED, "invalid reply")
                 return
             if reply.term > context.term:
-                self._elections.adopt_term(reply.term, f"{sent.to} knows term {reply.term}")
+                self._elections.adopt_term(reply.term, f"{sent.to} has newer term {reply.term}")
                 return
         del context.in_flight[number]
         self._settle(number, sent, reply)

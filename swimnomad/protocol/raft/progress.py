@@ -40,7 +40,7 @@ class Progress:
         contact: Time of its last reply, in seconds.
         round: The latest heartbeat round that it answered.
         asked_at: Time of the last append sent to it, even an empty one, in seconds.
-        told_commit: The last commit index sent to it.
+        sent_commit: The last commit index sent to it.
         known_commit: The highest commit index that it has acknowledged.
         failures: Number of failures since the last success.
         is_waiting: Whether the retry timer is set.
@@ -61,8 +61,8 @@ class Progress:
         "next",
         "obsolete",
         "round",
+        "sent_commit",
         "server",
-        "told_commit",
         "until",
     )
 
@@ -77,7 +77,7 @@ class Progress:
         self.contact = now
         self.round = 0
         self.asked_at = now
-        self.told_commit = 0
+        self.sent_commit = 0
         self.known_commit = 0
         self.failures = 0
         self.is_waiting = False

@@ -85,7 +85,7 @@ class Proposals:
         if deadline <= context.now:
             return TIMED_OUT
         if self._count >= context.config.proposals_max:
-            return f"{self._count} writes wait already"
+            return f"too many pending writes ({self._count})"
         return None
 
     def propose(self, proposal: Propose, problem: str | None = None) -> None:
@@ -94,9 +94,9 @@ class Proposals:
         refusal = self.refusal(proposal.deadline)
         refusal = refusal or problem
         if refusal is None and len(proposal.data) > context.config.entry_bytes_max:
-            refusal = f"a write of {len(proposal.data)} bytes is too long"
+            refusal = f"entry is too large ({len(proposal.data)} bytes)"
         if refusal is None and proposal.kind not in PROPOSED:
-            refusal = f"{proposal.kind.name.lower()} entries are not proposed"
+            refusal = f"{proposal.kind.name.lower()} entries cannot be proposed"
         if refusal is not None:
             context.fail(proposal.operation, refusal)
             return
@@ -158,7 +158,7 @@ class Proposals:
                 yield pending
                 pending = pending.older
 
-    def give_up(self, text: str) -> None:
+    def abort(self, text: str) -> None:
         """Fail all pending writes with `text`. Called when the node stops."""
         for index in list(self._pending):
             self._drop(index, text)

@@ -51,7 +51,7 @@ class Reads:
         elif read.deadline <= context.now:
             refusal = TIMED_OUT
         elif len(self._waiting) >= context.config.reads_max:
-            refusal = f"{len(self._waiting)} reads wait already"
+            refusal = f"too many pending reads ({len(self._waiting)})"
         if refusal is not None:
             context.fail(read.operation, refusal)
             return
@@ -98,7 +98,7 @@ class Reads:
         if kept:
             self._deadlines.watch(min(read.deadline for read in kept))
 
-    def give_up(self, text: str) -> None:
+    def abort(self, text: str) -> None:
         """Fail all pending reads after losing leadership. They are safe to retry."""
         reads, self._waiting = self._waiting, []
         self._round_asked = 0

@@ -27,7 +27,7 @@ from swimnomad.protocol.raft.progress import Mode, Progress
 from swimnomad.protocol.raft.servers import ServerAddress
 from swimnomad.protocol.raft.timers import RetryReplication
 
-_DOUBLINGS_MAX = 32
+_BACKOFF_DOUBLINGS_MAX = 32
 
 
 class Followers:
@@ -126,7 +126,7 @@ class Followers:
         last = previous + len(entries)
         number, outgoing = context.send(peer.server.address, request, previous, last)
         peer.appends.append(number)
-        peer.told_commit = outgoing.commit = min(context.commit_index, last)
+        peer.sent_commit = outgoing.commit = min(context.commit_index, last)
         peer.asked_at = context.now
         if peer.mode is Mode.REPLICATE:
             peer.next = last + 1
@@ -186,8 +186,8 @@ class Followers:
         for peer in self._peers.values():
             if peer.mode is not Mode.REPLICATE or peer.known_commit >= context.commit_index:
                 continue  # The next probe carries the commit index.
-            is_told = peer.appends and peer.told_commit >= context.commit_index
-            if not is_told and len(peer.appends) < context.config.appends_in_flight_max:
+            is_notified = peer.appends and peer.sent_commit >= context.commit_index
+            if not is_notified and len(peer.appends) < context.config.appends_in_flight_max:
                 self._send_append(peer)
 
     @property
@@ -241,7 +241,7 @@ class Followers:
             peer.known_commit = max(peer.known_commit, sent.commit)
             self._on_reached(peer, sent.last)
         elif was_awaited:
-            self._fail(peer, "it did not take the snapshot")
+            self._fail(peer, "follower rejected the snapshot")
 
     def on_failure(self, number: int, sent: Outgoing, reason: str) -> None:
         """Handle an append, heartbeat or snapshot that got no reply."""
@@ -274,8 +274,8 @@ class Followers:
     def _on_mismatch(self, peer: Progress, sent: Outgoing, reply: AppendEntriesReply) -> None:
         address = peer.server.address
         if sent.previous == 0:
-            self._context.emit(ReplyRefused(address, "it says that its log does not begin as ours"))
-            self._fail(peer, "it does not take the first entry")
+            self._context.emit(ReplyRefused(address, "follower reported a log mismatch at index 0"))
+            self._fail(peer, "follower rejected the first log entry")
             return
         hint = max(1, min(sent.previous, reply.last_index + 1))
         if peer.mode is Mode.REPLICATE:
@@ -288,7 +288,7 @@ class Followers:
             self._context.emit(PeerForgot(address, peer.match))
             peer.match = 0
         if not reply.retry_at_once:
-            self._fail(peer, "it does not take the entries")
+            self._fail(peer, "follower rejected the log entries")
 
     def _fail(self, peer: Progress, reason: str) -> None:
         if peer.until is not None:
@@ -299,7 +299,7 @@ class Followers:
         if not peer.failures:
             context.emit(PeerFailed(address, reason))
         config = context.config
-        doublings = min(peer.failures, _DOUBLINGS_MAX)
+        doublings = min(peer.failures, _BACKOFF_DOUBLINGS_MAX)
         wait = min(config.retry_backoff * 2**doublings, config.retry_backoff_max)
         peer.failures += 1
         peer.is_waiting = True

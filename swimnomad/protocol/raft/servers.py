@@ -99,17 +99,19 @@ def problem_of(configuration: Configuration, servers_max: int) -> str | None:
     """Return why a proposed or received configuration is invalid, or None if it is valid."""
     servers = configuration.servers
     if len(servers) > servers_max:
-        return f"{len(servers)} servers, at most {servers_max} are allowed"
+        return f"expected at most {servers_max} servers, got {len(servers)}"
     for server in servers:
         for text in (server.id, server.address):
             if not 0 < len(text) <= TEXT_BYTES_MAX:
-                return f"an id or address of {len(text)} characters, 1 to {TEXT_BYTES_MAX} allowed"
+                return (
+                    f"an ID or address must have 1 to {TEXT_BYTES_MAX} characters, got {len(text)}"
+                )
     for kind, texts in (
-        ("id", [server.id for server in servers]),
+        ("ID", [server.id for server in servers]),
         ("address", [server.address for server in servers]),
     ):
         if len(set(texts)) != len(texts):
-            return f"two servers share one {kind}"
+            return f"duplicate server {kind} in configuration"
     if not configuration.voters:
         return "need at least one voter in configuration"
     return None
@@ -153,7 +155,7 @@ def without_server(configuration: Configuration, server_id: ServerId) -> Configu
     _known(configuration, server_id)
     left = Configuration(tuple(s for s in configuration.servers if s.id != server_id))
     if not left.voters:
-        raise UsageError(f"{server_id!r} is the last voter; one has to stay")
+        raise UsageError(f"cannot remove the last voter {server_id!r}")
     return left
 
 

@@ -24,7 +24,7 @@ from swimnomad.protocol.raft.effects import (
 )
 from swimnomad.protocol.raft.elections import Elections
 from swimnomad.protocol.raft.events import ConfigurationChanged
-from swimnomad.protocol.raft.following import problem_with_leader
+from swimnomad.protocol.raft.following import check_leader
 from swimnomad.protocol.raft.inputs import SnapshotTaken, Ticket
 from swimnomad.protocol.raft.log import EntryKind
 from swimnomad.protocol.raft.messages import InstallSnapshot, InstallSnapshotReply
@@ -32,7 +32,7 @@ from swimnomad.protocol.raft.proposals import Proposals
 from swimnomad.protocol.raft.snapshot import Snapshot
 from swimnomad.protocol.raft.timers import SnapshotTick
 
-_LOOK_ENTRIES = 512
+_SCAN_ENTRIES = 512
 
 
 class Snapshots:
@@ -49,7 +49,7 @@ class Snapshots:
         """Set the timer for the next snapshot check."""
         context = self._context
         context.set_timer(
-            SnapshotTick(), context.now + context.stretch(context.config.snapshot_interval)
+            SnapshotTick(), context.now + context.randomize(context.config.snapshot_interval)
         )
 
     # --- taking -----------------------------------------------------------------------------------
@@ -79,13 +79,13 @@ class Snapshots:
         self._is_taking = False
         if context.snapshot is None or snapshot.last_index > context.snapshot.last_index:
             context.snapshot = snapshot
-            self._cut()
+            self._compact_log()
 
     def on_failed(self) -> None:
         """Record a failed snapshot, so that the next tick retries."""
         self._is_taking = False
 
-    def _cut(self) -> None:
+    def _compact_log(self) -> None:
         context = self._context
         assert context.snapshot is not None
         last = context.log.last_index - context.config.trailing_entries
@@ -99,7 +99,7 @@ class Snapshots:
         log, found = self._context.log, 0
         place = max(first, log.first_index)
         while place <= last:
-            entries = log.entries(place, min(last - place + 1, _LOOK_ENTRIES))
+            entries = log.entries(place, min(last - place + 1, _SCAN_ENTRIES))
             found = max((e.index for e in entries if e.kind is EntryKind.RESTORE), default=found)
             place += len(entries)
         return found
@@ -110,10 +110,12 @@ class Snapshots:
         """Handle a snapshot request that `untrusted` has already validated."""
         context = self._context
         if request.term < context.term:
-            context.refuse(request.leader, request, f"the term here is {context.term}")
+            context.refuse(
+                request.leader, request, f"stale term; the current term is {context.term}"
+            )
             context.answer(ticket, InstallSnapshotReply(context.term, False))
             return
-        problem = problem_with_leader(context, request)
+        problem = check_leader(context, request)
         if problem is not None:
             context.reject(ticket, request.leader, request, problem)
             return
@@ -175,7 +177,7 @@ class Snapshots:
         context.commit_index = snapshot.last_index
         if is_prefix:
             context.configurations.scan(context.log, snapshot.last_index)
-            self._cut()
+            self._compact_log()
         else:
             context.compact(snapshot.last_index)
         context.effects.append(Restore(snapshot))

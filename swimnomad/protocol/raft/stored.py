@@ -69,7 +69,7 @@ class Stored:
         covered = 0 if snapshot is None else snapshot.last_index
         if log.first_index > covered + 1:
             raise UsageError(
-                f"the log begins at entry {log.first_index}, but the snapshot ends at {covered}:"
+                f"the log starts at entry {log.first_index}, but the snapshot ends at {covered}:"
                 " the entries in between are missing"
             )
         newest = log.term_at(log.last_index) or 0

@@ -77,7 +77,7 @@ class LeadershipTransfer:
     def on_failure(self, number: int, reason: str) -> None:
         """Fail the transfer if the target is unreachable or rejects it."""
         if number == self._number:
-            self._fail(f"{self._target} does not take over: {reason}")
+            self._fail(f"leadership transfer to {self._target} failed: {reason}")
 
     def on_leader(self, leader: ServerAddress) -> None:
         """Finish the transfer now that another server is the leader."""
@@ -101,7 +101,7 @@ class LeadershipTransfer:
         """Record that we have stepped down, before the new leader is known."""
         self._proposals.is_transferring = False
 
-    def give_up(self, text: str) -> None:
+    def abort(self, text: str) -> None:
         """Report a pending transfer as indeterminate. Called when the node stops."""
         if self._operation is not None:
             self._fail(text, may_have_happened=True)

@@ -48,7 +48,7 @@ def forgets_its_vote(node: Parts) -> None:
 
 def votes_for_short_logs(node: Parts) -> None:
     """Does not care what the candidate's log lacks."""
-    node._elections._missing_in_log = lambda _request: ""
+    node._elections._stale_log_reason = lambda _request: ""
 
 
 def lets_its_term_fall(node: Parts) -> None:
@@ -85,7 +85,7 @@ def keeps_contradicting_entries(node: Parts) -> None:
         if new:
             context.append(new)
 
-    node._follower._take = take
+    node._follower._append_entries = take
 
 
 def believes_the_whole_log(node: Parts) -> None:
@@ -180,7 +180,7 @@ def reports_before_the_commit(node: Parts) -> None:
 
 def changes_two_servers_at_once(node: Parts) -> None:
     """Begins a membership change while another, or its term, is not committed."""
-    node._changes._obstacle = lambda: None
+    node._changes._blocker = lambda: None
 
 
 def applies_out_of_turn(node: Parts) -> None:

@@ -35,7 +35,7 @@ def stand(world: RaftWorld, host: Host, until: State = State.LEADER) -> None:
             if other.node is not None and not other.is_leader:
                 other.node._context.leader = None
         elections = core(host)._elections
-        elections._patience = 0.0
+        elections._timeout = 0.0
         host.feed(TimerFired(ElectionTimeout()))
         end = world.now + 0.02
         while core(host).state is not until and world.now < end:

@@ -189,7 +189,7 @@ def test_who_alone_has_its_removal_in_the_log_stands_and_needs_the_others() -> N
     rig.answer(number, AppendEntriesReply(2, 1, False, True))
     number, request = rig.appends()["b"]
     rig.yes(number, request)
-    assert rig.events(LostLeadership) == [LostLeadership(2, "this server is no voter any more")]
+    assert rig.events(LostLeadership) == [LostLeadership(2, "this server is no longer a voter")]
     assert rig.node.commit_index == 3
     rig.time_out()
     assert rig.state() is State.FOLLOWER
@@ -206,7 +206,7 @@ def test_a_vote_is_durable_before_it_is_given_and_once_a_term() -> None:
     assert rig.ask(vote("b", 5)) == RequestVoteReply(5, True)
     assert not rig.of(PersistTerm)
     assert rig.ask(vote("c", 5)) == RequestVoteReply(5, False)
-    assert rig.events(VoteDenied) == [VoteDenied("c", 5, "the vote went to b")]
+    assert rig.events(VoteDenied) == [VoteDenied("c", 5, "already voted for b")]
     assert rig.node.voted_for == "b"
 
 
@@ -233,9 +233,11 @@ def test_no_vote_while_a_leader_is_heard_and_the_term_stays() -> None:
     rig.now += 0.9
     assert rig.ask(vote("c", 5)) == RequestVoteReply(1, False)
     assert rig.node.term == 1
-    assert rig.events(RequestRefused) == [RequestRefused("c", "RequestVote", "b leads")]
+    assert rig.events(RequestRefused) == [
+        RequestRefused("c", "RequestVote", "b is the current leader")
+    ]
     assert rig.ask(PreVote(5, "c", 9, 4)) == PreVoteReply(1, False)
-    assert rig.events(VoteDenied) == [VoteDenied("c", 5, "b leads")]
+    assert rig.events(VoteDenied) == [VoteDenied("c", 5, "b is the current leader")]
     rig.now += 0.2
     assert rig.ask(PreVote(5, "c", 9, 4)) == PreVoteReply(1, True)
     assert rig.ask(vote("c", 5)) == RequestVoteReply(5, True)
@@ -258,11 +260,11 @@ def test_an_older_term_gets_no_vote_but_hears_the_newer() -> None:
 @pytest.mark.parametrize(
     ("term", "last_index", "last_term", "reason"),
     [
-        (0, 1, 0, "term 0 is impossible"),
-        (2**80, 1, 1, "is impossible"),
-        (9, -1, 1, "last index -1 is impossible"),
+        (0, 1, 0, "invalid term 0"),
+        (2**80, 1, 1, "invalid term"),
+        (9, -1, 1, "invalid last index -1"),
         (9, 2**80, 1, "last index"),
-        (9, 1, 9, "last term 9 is impossible in term 9"),
+        (9, 1, 9, "invalid last term 9 for term 9"),
         (9, 1, -1, "last term -1"),
     ],
 )
@@ -303,7 +305,7 @@ def test_an_answer_from_a_newer_term_deposes() -> None:
     rig.answer(number, AppendEntriesReply(6, 9, False))
     assert rig.state() is State.FOLLOWER
     assert rig.of(PersistTerm) == [PersistTerm(6, None)]
-    assert rig.events(LostLeadership) == [LostLeadership(2, "b knows term 6")]
+    assert rig.events(LostLeadership) == [LostLeadership(2, "b has newer term 6")]
     assert not {HeartbeatTick(), LeaseCheck()} & set(rig.timers)
     assert ElectionTimeout() in rig.timers
 
@@ -323,7 +325,9 @@ def test_a_leader_that_hears_no_quorum_for_its_lease_steps_down() -> None:
     while rig.state() is State.LEADER:
         rig.fire(LeaseCheck)
     assert rig.now - start == pytest.approx(0.5)
-    assert rig.events(LostLeadership) == [LostLeadership(2, "no quorum was heard for 0.5 s")]
+    assert rig.events(LostLeadership) == [
+        LostLeadership(2, "failed to contact a quorum within 0.5 s")
+    ]
     assert rig.node.leader is None
 
 
@@ -345,7 +349,9 @@ def test_answers_that_make_no_sense_change_nothing() -> None:
     rig.time_out()
     sent = rig.sent(PreVote)
     rig.answer(sent["b"][0], AppendEntriesReply(9, 9, True))
-    assert rig.events(ReplyRefused) == [ReplyRefused("b", "AppendEntriesReply to PreVote")]
+    assert rig.events(ReplyRefused) == [
+        ReplyRefused("b", "unexpected AppendEntriesReply for PreVote")
+    ]
     rig.answer(sent["c"][0], PreVoteReply(2**80, True))
     assert rig.events(ReplyRefused)
     rig.answer(999, PreVoteReply(1, True))
@@ -369,7 +375,7 @@ def test_told_to_stand_it_skips_the_pre_vote() -> None:
 def test_nobody_else_is_told_to_stand() -> None:
     rig = Rig()
     refused = rig.ask(TimeoutNow(), "x")
-    assert refused == Refusal("nobody leads who could hand over")
+    assert refused == Refusal("no current leader to transfer leadership from")
     assert rig.events(RequestRefused)[0].sender == "x"
     rig = Rig("bc")
     rig.ask(AppendEntries(1, "b"))

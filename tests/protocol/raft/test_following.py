@@ -128,7 +128,7 @@ def test_an_older_term_is_told_the_newer_one() -> None:
     rig = Rig(term=6)
     assert rig.append("b", 5, (1, 1), entry(2, 5)) == AppendEntriesReply(6, 1, False)
     (event,) = rig.events(RequestRefused)
-    assert event == RequestRefused("b", "AppendEntries", "the term here is 6")
+    assert event == RequestRefused("b", "AppendEntries", "stale term; the current term is 6")
     assert rig.node.leader is None
 
 
@@ -142,9 +142,9 @@ def test_a_deposed_leader_hears_of_the_new_term_though_it_contradicts_what_is_co
 def test_strangers_and_impostors_are_refused() -> None:
     rig = Rig()
     refused(rig, AppendEntries(9, "x"), "x is not a server of this region")
-    refused(rig, AppendEntries(9, "a"), "from this server itself")
-    refused(rig, AppendEntries(9, ""), "a sender of 0 characters")
-    refused(rig, AppendEntries(9, "x" * 1000), "a sender of 1000 characters")
+    refused(rig, AppendEntries(9, "a"), "own address")
+    refused(rig, AppendEntries(9, ""), "characters, got 0")
+    refused(rig, AppendEntries(9, "x" * 1000), "characters, got 1000")
 
 
 def test_an_introduced_server_is_no_stranger() -> None:
@@ -191,16 +191,16 @@ def test_a_leader_that_removes_itself_is_heard_to_the_end() -> None:
 def test_one_term_has_one_leader() -> None:
     rig = Rig()
     rig.ask(AppendEntries(4, "b"))
-    refused(rig, AppendEntries(4, "c"), "b leads term 4")
+    refused(rig, AppendEntries(4, "c"), "b is the leader in term 4")
     rig = leading()
-    refused(rig, AppendEntries(2, "b"), "this server leads term 2")
+    refused(rig, AppendEntries(2, "b"), "this server is the leader in term 2")
 
 
 def test_committed_entries_never_change() -> None:
     rig = Rig("abc", 2, 3)
     rig.append("b", 3, (3, 3), commit=3)
-    refused(rig, AppendEntries(4, "c", 1, 1, (entry(2, 4),)), "committed here in term 2, not 4")
-    refused(rig, AppendEntries(4, "c", 3, 4, (entry(4, 4),)), "committed here in term 3, not 4")
+    refused(rig, AppendEntries(4, "c", 1, 1, (entry(2, 4),)), "has term 2, not 4")
+    refused(rig, AppendEntries(4, "c", 3, 4, (entry(4, 4),)), "has term 3, not 4")
     # Entries behind those committed are looked at no more.
     assert rig.append("b", 3, (1, 1), entry(2, 2), entry(3, 3), entry(4, 3)) == (
         AppendEntriesReply(3, 4, True)
@@ -210,7 +210,7 @@ def test_committed_entries_never_change() -> None:
 def test_impossible_numbers_are_refused() -> None:
     rig = Rig(received_entries_max=3, entry_bytes_max=8, servers_max=3)
     for term in (0, -1, 2**80):
-        refused(rig, AppendEntries(term, "b"), "is impossible")
+        refused(rig, AppendEntries(term, "b"), "invalid term")
     for previous in (-1, 2**80):
         refused(rig, AppendEntries(5, "b", previous, 1, ()), "previous index")
     for previous_term in (-1, 6):
@@ -221,15 +221,17 @@ def test_impossible_numbers_are_refused() -> None:
     def entries(reason: str, *items: LogEntry) -> None:
         refused(rig, AppendEntries(5, "b", 1, 1, items), reason)
 
-    entries("entry 3 stands where 2 belongs", entry(3, 1))
-    entries("entry 2 stands where 3 belongs", entry(2, 1), entry(2, 1))
-    entries("is of term 9", entry(2, 9))
-    entries("is of term 1, after 2", entry(2, 2), entry(3, 1))
-    entries("is of term 0", entry(2, 0))
-    entries("4 entries", *(entry(index, 1) for index in range(2, 6)))
+    entries("expected entry index 2, got 3", entry(3, 1))
+    entries("expected entry index 3, got 2", entry(2, 1), entry(2, 1))
+    entries("has term 9", entry(2, 9))
+    entries("has term 1, expected 2", entry(2, 2), entry(3, 1))
+    entries("has term 0", entry(2, 0))
+    entries("entries, got 4", *(entry(index, 1) for index in range(2, 6)))
     entries("9 bytes", entry(2, 1, bytes(9)))
-    entries("disagree", LogEntry(2, 1, EntryKind.CONFIGURATION))
-    entries("disagree", LogEntry(2, 1, EntryKind.NOOP, configuration=servers("a")))
+    entries("does not match its payload", LogEntry(2, 1, EntryKind.CONFIGURATION))
+    entries(
+        "does not match its payload", LogEntry(2, 1, EntryKind.NOOP, configuration=servers("a"))
+    )
     entries("at least one voter", configuration_entry(2, 1, ""))
-    entries("4 servers", configuration_entry(2, 1, "abcd"))
+    entries("servers, got 4", configuration_entry(2, 1, "abcd"))
     assert rig.node.counters["refused.AppendEntries"] > 10

@@ -249,7 +249,7 @@ def test_a_server_of_an_earlier_version_is_left_alone_and_keeps_restores_from_be
     rig.settle("bc")
     rig.feed(Propose(1, b"piece", rig.now + 5, EntryKind.RESTORE))
     (failed,) = rig.events(OperationFailed)
-    assert "c runs a version that cannot take part in a restore" in failed.text
+    assert "c runs a version that does not support snapshot restore" in failed.text
     assert not failed.may_have_happened
     for _ in range(20):
         rig.fire(HeartbeatTick)

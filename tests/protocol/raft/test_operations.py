@@ -131,11 +131,11 @@ def test_who_does_not_lead_refuses_certainly() -> None:
 def test_what_cannot_be_taken_is_refused_certainly() -> None:
     rig = leading(proposals_max=1, entry_bytes_max=4)
     assert propose(rig, wait=0.0) == failed("timed out enqueuing operation")
-    assert propose(rig, data=bytes(5)) == failed("a write of 5 bytes is too long")
+    assert propose(rig, data=bytes(5)) == failed("entry is too large (5 bytes)")
     rig.feed(Propose(1, b"", rig.now + SOON, EntryKind.CONFIGURATION))
-    assert outcomes(rig) == failed("configuration entries are not proposed")
+    assert outcomes(rig) == failed("configuration entries cannot be proposed")
     assert propose(rig, 7) == []
-    assert propose(rig) == failed("1 writes wait already")
+    assert propose(rig) == failed("too many pending writes (1)")
     assert rig.node.log.last_index == 3
 
 
@@ -274,7 +274,7 @@ def test_reads_end_with_their_deadline_or_their_leader() -> None:
     rig.feed(ReadIndex(1, rig.now + 0.1))
     rig.feed(ReadIndex(2, rig.now + 0.4))
     rig.feed(ReadIndex(3, rig.now + 0.4))
-    assert outcomes(rig) == failed("2 reads wait already", 3)
+    assert outcomes(rig) == failed("too many pending reads (2)", 3)
     rig.fire(OperationDeadline)
     assert outcomes(rig) == failed("timed out waiting for a quorum to confirm the leader")
     rig.ask(AppendEntries(5, "b"))
@@ -320,7 +320,7 @@ def test_a_transfer_that_is_refused_leaves_the_leader_leading() -> None:
     rig = leading()
     rig.feed(TransferLeadership(1, "b"))
     rig.answer(rig.sent(TimeoutNow)["b"][0], Refusal("this server is not a voter"))
-    assert outcomes(rig) == failed("b does not take over: this server is not a voter")
+    assert outcomes(rig) == failed("leadership transfer to b failed: this server is not a voter")
     assert propose(rig, 2) == []
 
 
@@ -389,7 +389,7 @@ def test_no_change_before_the_first_commit_of_the_term() -> None:
     rig.append("b", 1, (2, 1), commit=2)
     rig.become_leader()
     rig.feed(RemoveServer(1, "c", rig.now + SOON))
-    assert outcomes(rig) == failed("the leader has not committed an entry of its term yet")
+    assert outcomes(rig) == failed("the leader has not yet committed an entry in its term")
 
 
 def test_a_change_that_changes_nothing_is_done() -> None:
@@ -405,14 +405,14 @@ def test_impossible_changes_are_refused_certainly() -> None:
     rig.feed(AddServer(1, Server("x", "b"), rig.now + SOON))
     assert outcomes(rig) == failed("b is already the address of server 'b'")
     rig.feed(AddServer(1, Server("d", "d"), rig.now + SOON))
-    assert outcomes(rig) == failed("4 servers, at most 3 are allowed")
+    assert outcomes(rig) == failed("expected at most 3 servers, got 4")
     rig.feed(RemoveServer(1, "x", rig.now + SOON))
     assert outcomes(rig) == failed("server 'x' is not in the configuration")
     rig.feed(PromoteServer(1, "x", rig.now + SOON))
     assert outcomes(rig) == failed("server 'x' is not in the configuration")
     rig = leading("a")
     rig.feed(RemoveServer(1, "a", rig.now + SOON))
-    assert outcomes(rig) == failed("'a' is the last voter; one has to stay")
+    assert outcomes(rig) == failed("cannot remove the last voter 'a'")
 
 
 def test_a_removed_server_is_served_until_it_knows() -> None:
@@ -492,7 +492,7 @@ def test_bootstrap_writes_the_first_configuration_in_term_one() -> None:
 def test_bootstrap_needs_a_sensible_configuration() -> None:
     rig = Rig("")
     rig.feed(Bootstrap(1, servers("bc")))
-    assert outcomes(rig) == failed("'a' itself is not in the configuration")
+    assert outcomes(rig) == failed("the configuration does not include this server ('a')")
     rig.feed(Bootstrap(1, servers("", "a")))
     assert outcomes(rig) == failed("need at least one voter in configuration")
 

@@ -72,13 +72,13 @@ def test_quorums() -> None:
     [
         (servers("abc"), None),
         (servers("", "a"), "need at least one voter"),
-        (Configuration((Server("a", "x"), Server("a", "y"))), "share one id"),
+        (Configuration((Server("a", "x"), Server("a", "y"))), "duplicate server ID"),
         (
             Configuration((Server("a", "x"), Server("b", "x"))),
-            "share one address",
+            "duplicate server address",
         ),
-        (Configuration((Server("", "x"),)), "of 0 characters"),
-        (servers("abcdef"), "6 servers"),
+        (Configuration((Server("", "x"),)), "characters, got 0"),
+        (servers("abcdef"), "servers, got 6"),
     ],
 )
 def test_impossible_configurations(configuration: Configuration, problem: str | None) -> None:

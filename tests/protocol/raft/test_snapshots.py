@@ -150,7 +150,7 @@ def test_a_snapshot_that_is_not_taken_is_tried_again() -> None:
     rig = compacted_leader()
     number, _ = rig.sent(InstallSnapshot)["c"]
     rig.answer(number, InstallSnapshotReply(2, False))
-    assert rig.events(PeerFailed) == [PeerFailed("c", "it did not take the snapshot")]
+    assert rig.events(PeerFailed) == [PeerFailed("c", "follower rejected the snapshot")]
     rig.fire(HeartbeatTick)
     rig.answer(rig.heartbeats()["c"][0], AppendEntriesReply(2, 0, True))
     number, _ = rig.sent(InstallSnapshot)["c"]
@@ -269,15 +269,15 @@ def test_a_write_that_a_snapshot_passes_over_may_have_happened() -> None:
 @pytest.mark.parametrize(
     ("request_", "reason"),
     [
-        (InstallSnapshot(0, "b", snapshot()), "term 0 is impossible"),
+        (InstallSnapshot(0, "b", snapshot()), "invalid term 0"),
         (InstallSnapshot(3, "b", snapshot(0)), "last index 0"),
         (InstallSnapshot(3, "b", snapshot(5, 4)), "last term 4"),
-        (InstallSnapshot(3, "b", Snapshot(5, 2, servers("abc"), 6)), "a configuration at 6"),
-        (InstallSnapshot(3, "b", snapshot(size=2**40)), f"{2**40} bytes"),
-        (InstallSnapshot(3, "b", snapshot(names="")), "its configuration is impossible"),
-        (InstallSnapshot(3, "b", snapshot(2, 2)), "entry 2 is committed here in term 1"),
+        (InstallSnapshot(3, "b", Snapshot(5, 2, servers("abc"), 6)), "configuration index 6"),
+        (InstallSnapshot(3, "b", snapshot(size=2**40)), f"size {2**40}"),
+        (InstallSnapshot(3, "b", snapshot(names="")), "invalid snapshot configuration"),
+        (InstallSnapshot(3, "b", snapshot(2, 2)), "committed entry 2 has term 1"),
         (InstallSnapshot(3, "x", snapshot()), "x is not a server of this region"),
-        (InstallSnapshot(1, "c", snapshot(5, 1)), "b leads term 1"),
+        (InstallSnapshot(1, "c", snapshot(5, 1)), "b is the leader in term 1"),
     ],
 )
 def test_impossible_snapshots_are_refused(request_: InstallSnapshot, reason: str) -> None:

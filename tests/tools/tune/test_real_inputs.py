@@ -49,7 +49,9 @@ def test_a_crash_trial_outlasts_the_detection_target() -> None:
 
 
 @pytest.mark.needs("time")
-@pytest.mark.parametrize(("name", "current"), [("every-2m", None), ("every-10m", "hand.hcl")])
+@pytest.mark.parametrize(
+    ("name", "current"), [("every-2m", None), ("every-2m", "hand12.hcl"), ("every-10m", "hand.hcl")]
+)
 def test_stalls_of_one_member_get_more_tolerant_settings(name, current) -> None:
     options = {"current": str(INPUTS / current)} if current else {}
     effort = Effort(candidates=12, crashes=10, first_trials=8, trials=160, survival_trials=1)
@@ -81,18 +83,20 @@ def test_a_configuration_alone_gets_a_row(name, product, detection) -> None:
 
 
 @pytest.mark.needs("time")
-def test_alertmanager_gets_flags_that_work_without_a_suspicion_multiplier() -> None:
+def test_alertmanager_gets_a_trade_off_that_works_without_a_suspicion_multiplier() -> None:
     part = load_scenario(INPUTS / "alertmanager-part.yaml", "sim")
     options = {"members": "12", "latency": "1ms", "loss": "0.1%", "stalls": "5s/10m"}
     options |= {"detect-within": "30s", "false-verdicts": "1/month", "product": "alertmanager"}
-    advice = advised(None, options)
-    assert all(line.startswith("--cluster.") for line in advice.configuration.splitlines())
-    assert "suspicion" not in advice.configuration
+    advice = advised(None, options, msgspec.structs.replace(SMALL, candidates=4))
+    # So few trials cannot confirm one false positive a month within the detection target.
+    assert advice.configuration == ""
+    (option,) = (one for one in advice.options[1:] if one.unmet == ("false-verdicts",))
+    assert "suspicion_mult" not in option.timings.changes_from(advice.targets.current)
 
     def failed(scenario) -> int:
         return sum(not run_scenario(scenario, n, has_journal=False).passed for n in range(1, 81))
 
-    cluster = advice.targets.cluster(advice.recommended.timings, 12)
+    cluster = advice.targets.cluster(option.timings, 12)
     assert failed(part) >= 3
     assert failed(msgspec.structs.replace(part, cluster=cluster, duration=100.0)) == 0
 

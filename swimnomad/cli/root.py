@@ -19,7 +19,7 @@ SECTIONS: Mapping[str, Mapping[str, str]] = {
         "scenarios": "List, show and copy the built-in scenarios.",
         "lab": "Inject faults in the browser and watch the cluster react.",
         "sweep": "Run a scenario with every combination of the given settings.",
-        "tune": "Find gossip settings that meet your targets.",
+        "tune": "Find the smallest change of settings that meets your targets.",
         "compare": "Run a scenario on several backends and compare the results.",
         "explore": "Search random fault schedules for invariant violations.",
         "diagnose": "Find the cause of gossip trouble in logs.",

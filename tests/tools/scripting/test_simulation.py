@@ -33,7 +33,8 @@ def run_text(text, seed, tmp_path):
 def assert_replays(sim, seed, tmp_path):
     result, events = run_text(sim.scenario(), seed, tmp_path)
     ours = sim.result()
-    assert events == sim.events()
+    # Records have no lines for user events.
+    assert events == [event for event in sim.events() if event["kind"] != "user-event"]
     assert (result.checks, result.messages, result.bytes) == (
         ours.checks,
         ours.messages,

@@ -1,8 +1,8 @@
-// What is wrong with a node over time: the state of its process, and the faults injected into it.
+// A node's condition over time: its process state and the faults injected into it.
 
 /**
- * Steps that leave the process running, by their word in scenario files. `look` selects the colour.
- * Those that are `isInstant` have no duration.
+ * Steps that leave the process running, keyed by their name in scenario files. `look` selects the
+ * colour. Steps with `isInstant` have no duration.
  */
 export const FAULTS = new Map([
   ["partition", { label: "partitioned", look: "cut" }],
@@ -64,7 +64,7 @@ export function faultIntervals(node) {
   return found;
 }
 
-/** Return whether a fault singled out this node, as opposed to hitting the whole cluster. */
+/** Return whether a fault targeted this node rather than the whole cluster. */
 export const isTargeted = (node) =>
   node.states.some(({ state }) => state !== "running") ||
   node.cuts.some(({ state }) => state) ||

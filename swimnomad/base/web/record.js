@@ -214,7 +214,7 @@ export const newNode = (number, name, region, since) => ({
   doubts: [], // peer counts by state: { at, suspect, failed, left, reaped }
   faults: [], // the steps that injected a fault into it
   flaps: [], // when its flaps started
-  recoveries: [], // from the end of a fault until its effects were gone: { from, to }
+  recoveries: [], // from the end of a fault until recovery: { from, to }
   refutes: [],
   health: [],
   errors: [],
@@ -312,7 +312,7 @@ function countDoubts(run) {
   views.grow(run.nodes.length);
   for (; counted.next < changes.length; counted.next++) {
     const change = changes[counted.next];
-    // Also split at the node's own state changes: its peers may be right until it is back.
+    // Also split at the node's own state changes: its peers' view may be correct until it restarts.
     const own = change.kind === "life" && run.nodes[change.node].doubts.length ? [change.node] : [];
     for (const subject of [...own, ...views.apply(change)]) {
       const { doubts } = run.nodes[subject];
@@ -348,7 +348,7 @@ export function lastAt(list, at, key = "at") {
 }
 
 export const stateAt = (node, at) => lastAt(node.states, at, "from")?.state ?? "none";
-/** Return whether a node is gone, so that its peers are right to list it as failed or left. */
+/** Return whether a node is gone, so that peers correctly list it as failed or left. */
 export const isGoneAt = (node, at) => ["killed", "left"].includes(stateAt(node, at));
 export const isCutAt = (node, at) => lastAt(node.cuts, at, "from")?.state ?? false;
 export const doubtsAt = (node, at) =>

@@ -6,12 +6,12 @@ import { conditionAt, isGoneAt, nameOf, stateAt, viewsAt } from "./record.js";
 import { Tip } from "./tip.js";
 import { clock, count, listed } from "./words.js";
 
-const HIGHEST = 440; // px; total height of the rows of a large cluster
+const HIGHEST = 440; // px; maximum total height of the rows
 const WORST = ["failed", "suspect", "left", "none", "self"]; // priority within one pixel
-const FEW = 12; // the most nodes that get large cells
-const NAMED = 40; // the most nodes whose names fit beside the cells
-const CELLS = 400_000; // the most cells examined per redraw
-const TOLD = 12; // the most members described in the text summary
+const FEW = 12; // maximum number of nodes with large cells
+const NAMED = 40; // maximum number of nodes with name labels
+const CELLS = 400_000; // maximum number of cells examined per redraw
+const TOLD = 12; // maximum number of members in the text summary
 
 export class Sees {
   constructor(run, cursor) {

@@ -20,7 +20,7 @@ const hasStory = (node) =>
   isTargeted(node) ||
   node.doubts.some(({ suspect, failed, left }) => suspect + failed + left > 0);
 
-/** Rank a lane: targets of faults first, then by how many peers suspected it or marked it failed. */
+/** Rank a lane: fault targets first, then by how many peers suspected it or marked it failed. */
 const weight = (node) =>
   node.doubts.reduce(
     (most, { suspect, failed }) => Math.max(most, suspect + 2 * failed),
@@ -102,8 +102,8 @@ export class Timeline {
 
   /** Return the number of lanes above which the least affected nodes are folded. */
   maxLanes() {
-    // The target of a fault is shown even if no peer noticed anything. However many targets there
-    // are, the most affected of the other nodes keep their lanes too.
+    // Always show fault targets, even if no peer noticed. Reserve lanes for the most affected other
+    // nodes, however many targets there are.
     const targets = this.told.filter(isTargeted).length;
     return Math.min(Math.max(MANY, targets + MANY / 2), MOST);
   }

@@ -11,7 +11,7 @@ export class Cluster {
     this.history = history;
     this.rights = null; // the permissions of the user's token, as reported by the agent
     this.heard = 0; // number of events received
-    this.isListening = false; // past events are replayed first, and start the history
+    this.isListening = false; // past events are replayed first to seed the history
     this.pool = new Part(() => this.loadPool(), null, tell);
     this.clients = new Part(loadClients, [], tell);
     this.faults = new Part(() => ask("/v1/swimnomad/faults"), {}, tell);

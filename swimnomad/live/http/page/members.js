@@ -6,8 +6,8 @@ import { makeTable } from "./table.js";
 import { span } from "./words.js";
 
 const LABELLED = 40; // names that fit around the ring; above this, only unhealthy members get one
-const DRAWN = 250; // the most members that are distinguishable on the ring
-const ROWS = 24; // the longest table that is shown by default
+const DRAWN = 250; // maximum number of members drawn on the ring
+const ROWS = 24; // maximum number of rows shown by default
 const TILES = 500;
 const MARKS = {
   alive: "is-running",
@@ -82,7 +82,7 @@ function tiles(items) {
       "li",
       { title: visible(name) },
       mark(status),
-      tags ? html("a", { href: pathOf(name) }, label) : label, // Client nodes have neither.
+      tags ? html("a", { href: pathOf(name) }, label) : label, // Clients have no member page.
       word && html("small", {}, ` ${word}`),
     );
   });

@@ -19,7 +19,7 @@ export class EventLog {
   }
 
   add(lines) {
-    // The record has a step after its immediate effects, but a log reads better the other way.
+    // The record lists a step after its immediate effects; the log shows the step first.
     const rank = ([, kind]) => (kind === "step" ? 0 : 1);
     const events = lines
       .toSorted((one, other) => one[0] - other[0] || rank(one) - rank(other))
@@ -81,7 +81,7 @@ export class EventLog {
     return [{ subject: node.short, text: `{}: ${life}` }];
   }
 
-  /** Log the first peer that sees a node in a new state, and the time from which all do. */
+  /** Log when the first peer sees a node's new state, and when all peers do. */
   describeView(at, observer, subject, state, _incarnation, accuser) {
     const { run } = this.world;
     const node = run.nodes[subject];

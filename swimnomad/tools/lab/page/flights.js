@@ -1,17 +1,17 @@
-// Packets that travel between the nodes, as dots on a canvas above them.
+// Animates packets between nodes as dots on a canvas overlay.
 
 import { visible } from "./record.js";
 
-const QUICKEST = 0.45; // s that a packet takes on the screen at least: real ones arrive at once
-const FADES = 0.7; // s that a lost packet can be seen where it ended; if time is slow, any packet
-const REPLY = 0.002; // s within which a packet answers one that has just arrived
-const MOST = 1000; // packets at a time
+const QUICKEST = 0.45; // s; minimum animation time, since real latency is too short to see
+const FADES = 0.7; // s; fade-out time of a lost packet, or of any packet at low speed
+const REPLY = 0.002; // s; a packet sent this soon after an arrival counts as its reply
+const MOST = 1000; // maximum number of packets in flight
 const SIZE = 3.2; // px
-const SLOW = 0.05; // pace up to which one can read what a packet says
-const READABLE = 12; // packets that can be read at a time
+const SLOW = 0.05; // maximum speed at which packets are labelled
+const READABLE = 12; // maximum number of labelled packets
 
 export class Flights {
-  /** `ring` knows the places of the nodes and their size. */
+  /** `ring` provides the position and size of the nodes. */
   constructor(world, ring) {
     this.world = world;
     this.ring = ring;
@@ -21,7 +21,7 @@ export class Flights {
     this.isClear = true;
     this.flying = [];
     this.colours = new Map();
-    this.usual = 0.001; // s that the last packet took
+    this.usual = 0.001; // s; latency of the last packet
     this.still = matchMedia("(prefers-reduced-motion: reduce)");
     matchMedia("(prefers-color-scheme: dark)").addEventListener("change", () =>
       this.colours.clear(),
@@ -44,7 +44,7 @@ export class Flights {
     }
   }
 
-  /** The packet that this one answers: it leaves when that one is seen to arrive. */
+  /** Return the packet that this one replies to, whose animation must finish first. */
   causeOf({ sent, from }) {
     return this.flying.findLast(
       (one) => one.to === from && one.arrived !== null && Math.abs(sent - one.arrived) < REPLY,
@@ -59,7 +59,7 @@ export class Flights {
     this.isClear = true;
   }
 
-  /** Draw the next frame, `seconds` after the last; `at`: the moment on the clock. */
+  /** Draw the next frame, `seconds` after the previous one, at simulated time `at`. */
   draw(seconds, at) {
     if (!this.flying.length && this.isClear) return;
     const { brush, canvas } = this;
@@ -75,7 +75,7 @@ export class Flights {
     return this.world.isPaused || this.world.pace <= SLOW;
   }
 
-  /** What the packets say, next to them. */
+  /** Draw a label with its contents next to each packet. */
   drawTexts() {
     const { brush, ring } = this;
     const shown = this.flying.filter((flight) => flight.done && this.placeOf(flight));
@@ -95,7 +95,7 @@ export class Flights {
     brush.lineWidth = 1;
   }
 
-  /** Where a packet is on its way from the rim of one node to that of the other. */
+  /** Return a packet's position between the edges of its source and destination nodes. */
   placeOf({ from, to, done }) {
     const { places, size } = this.ring;
     const [start, end] = [places[from], places[to]];
@@ -145,7 +145,7 @@ export class Flights {
     for (const place of lost) drawCross(brush, place);
   }
 
-  /** As the legend has it, in light and in dark. */
+  /** Return the legend's colour for the current light or dark theme. */
   colourOf(kind) {
     if (!this.colours.has(kind)) {
       const known = document.querySelector(`#kinds .kind-${CSS.escape(kind)}`);
@@ -156,7 +156,7 @@ export class Flights {
   }
 }
 
-/** For readers who want nothing to move. */
+/** Draw a static line, for users who prefer reduced motion. */
 function drawPath(brush, from, to) {
   brush.moveTo(from.x, from.y);
   brush.lineTo(to.x, to.y);

@@ -1,18 +1,18 @@
-// Keys for everything that buttons do, and the panel that lists them.
+// Keyboard shortcuts for all buttons, and the help panel that lists them.
 
 import { html } from "./draw.js";
 
 const FIELDS = "input, select, textarea, [contenteditable]";
-const PRESSED = "button, summary, a, [role=button]"; // where Enter and Space have a meaning already
+const PRESSED = "button, summary, a, [role=button]"; // these handle Enter and Space themselves
 
 export class Keys {
   constructor() {
-    this.known = new Map(); // key -> actions; the first that can be done is
-    this.listed = []; // [keys, what they do]
+    this.known = new Map(); // key -> actions; the first applicable one runs
+    this.listed = []; // [keys, description]
     addEventListener("keydown", (event) => this.press(event));
   }
 
-  /** `act` returns false if it cannot be done now. */
+  /** Bind a key. `act` returns false if the action is currently unavailable. */
   add(key, act) {
     if (!this.known.has(key)) this.known.set(key, []);
     this.known.get(key).push(act);
@@ -31,7 +31,7 @@ export class Keys {
     if (acts.some((act) => act() !== false)) event.preventDefault();
   }
 
-  /** A panel with all keys. */
+  /** Create the panel that lists all shortcuts. */
   makeHelp() {
     const close = html("button", { type: "button", onclick: () => help.close() }, "Close");
     const rows = this.listed.map(([keys, words]) => {

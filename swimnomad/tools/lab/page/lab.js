@@ -120,7 +120,7 @@ function showCluster() {
   if (ring.isDrawn()) ring.update();
   else drawRing();
   const state = describeCluster(run, now);
-  if ($("state").textContent !== state) $("state").textContent = state; // It is read aloud.
+  if ($("state").textContent !== state) $("state").textContent = state; // ARIA live region
   actions.show();
 }
 
@@ -134,7 +134,7 @@ function drawCharts() {
 let chartsDue = 0; // earliest time of the next redraw
 function drawChartsIfDue(hasNews) {
   const start = performance.now();
-  // With the clock stopped, the charts must show its time at once, and need no redraw after that.
+  // While paused, redraw once immediately so that the charts show the current time.
   const isDue = world.isPaused ? hasNews || chartsTime !== world.now : start >= chartsDue;
   if (document.hidden || !isDue) return;
   chartsDue = Infinity;

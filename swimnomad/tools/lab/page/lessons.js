@@ -30,7 +30,7 @@ export class Lessons {
       html("div", { class: "tools" }, this.back, this.next),
     );
     world.on("begin", () => {
-      this.pointed = undefined; // A new world has new elements.
+      this.pointed = undefined; // A new world recreates the elements, so highlight them again.
     });
     world.on("lesson", ({ position }) => {
       this.position = position;
@@ -86,7 +86,7 @@ export class Lessons {
     const isRunning = !this.world.isPaused && !request && !this.isLastStep();
     this.title.textContent = `${lesson.number}. ${lesson.title}`;
     this.counter.textContent = `${number + 1} of ${lesson.steps.length}`;
-    if (this.text.textContent !== step.text) this.text.textContent = step.text; // It is read aloud.
+    if (this.text.textContent !== step.text) this.text.textContent = step.text; // ARIA live region
     this.panel.classList.toggle("is-running", isRunning);
     this.back.disabled = number === 0 && isAtStep;
     this.next.disabled = isRunning;

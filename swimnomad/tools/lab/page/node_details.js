@@ -5,7 +5,7 @@ import { conditionAt, visible } from "./record.js";
 import { ask } from "./server.js";
 import { clock, count, span } from "./words.js";
 
-const EVERY = 500; // ms between two looks
+const EVERY = 500; // ms between polls
 const ORDER = ["suspect", "failed", "left", "none", "alive"];
 
 export class NodeDetails {
@@ -21,7 +21,7 @@ export class NodeDetails {
     );
     const thead = html("thead", {}, html("tr", {}, head));
     this.table = html("table", { "aria-label": "Member list" }, thead, this.rows);
-    place.tabIndex = 0; // It scrolls.
+    place.tabIndex = 0; // Make the scrollable panel reachable by keyboard.
     place.append(
       this.title,
       this.facts,
@@ -66,7 +66,7 @@ export class NodeDetails {
       for (const part of [this.suspicions, this.rows, this.log]) part.replaceChildren();
     }
     this.isAsking = false;
-    if (this.node() && node !== this.node()) this.look(); // Another one was chosen meanwhile.
+    if (this.node() && node !== this.node()) this.look(); // The selection has changed.
   }
 
   show({ table, suspicions, health, queue, ltime, log }) {
@@ -81,7 +81,7 @@ export class NodeDetails {
         .map(([value, say]) => say(value))
         .join(" · ") || "The process is not running.";
     this.suspicions.replaceChildren(...suspicions.map(showSuspicion));
-    // The members with news come first, since only a few rows fit.
+    // List members that are not alive first, since only a few rows fit.
     const rank = ({ status }) => ORDER.indexOf(status);
     const members = table.toSorted((a, b) => rank(a) - rank(b) || b.incarnation - a.incarnation);
     this.table.hidden = !members.length;

@@ -1,4 +1,4 @@
-// The timeline and the matrix of reports, adapted to a running cluster and a panel of fixed size.
+// The report's timeline and matrix, adapted to a running cluster and a fixed-size panel.
 
 import { Cursor } from "./cursor.js";
 import { rect } from "./draw.js";
@@ -11,7 +11,7 @@ const LANE_MAX = 32;
 const COMPACT_LANES = 10;
 const LABELLED_CELL_MIN = 11; // px; with smaller cells, every other label is hidden
 const AXIS = 26; // px below the lanes
-const STEP_LABELS = 38; // px that two rows of step labels take above the lanes
+const STEP_LABELS = 38; // px for two rows of step labels above the lanes
 
 /** The charts of client operations would leave no space for the nodes. */
 const withoutClients = (run) => ({ ...run, operations: [] });
@@ -66,7 +66,7 @@ export class LiveTimeline extends Timeline {
   }
 }
 
-/** The timeline of a finished run, low enough to fit below the settings. */
+/** The timeline of a finished run, compact enough to fit below the settings. */
 export class CompactTimeline extends Timeline {
   constructor(run) {
     super(withoutClients(run), new Cursor(run.end));

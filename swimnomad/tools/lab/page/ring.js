@@ -1,16 +1,16 @@
-// The cluster as a ring of nodes: what each is, and around it how the others see it.
+// The cluster as a ring. Each node shows its actual state, surrounded by its peers' views.
 
 import { faultsAt } from "./conditions.js";
 import { fit, rect, svg, text, textWidth } from "./draw.js";
 import { conditionAt, stateAt, viewsAt } from "./record.js";
 import { count } from "./words.js";
 
-const FEW = 24; // nodes whose names stand upright
-const LARGEST = 21; // px, radius of a node with its ring
+const FEW = 24; // maximum number of nodes with horizontal labels
+const LARGEST = 21; // px; maximum radius of a node, including its outer ring
 const SMALLEST = 4.5;
-const READABLE = 11; // px that a name needs along the ring
-const GAP = 0.09; // fraction of the circle that each gap of a two-way partition takes
-const LONGEST = 90; // px of a name
+const READABLE = 11; // px of circumference needed per label
+const GAP = 0.09; // fraction of the circle used by each gap of a two-way partition
+const LONGEST = 90; // px; maximum label width
 const VIEWS = ["alive", "suspect", "failed", "left", "none"];
 
 const namesOf = (nodes) => nodes.map(({ short }) => short).join("\n");
@@ -20,9 +20,9 @@ export class Ring {
     this.world = world;
     this.selection = selection;
     this.groups = []; // node numbers on each side of the active partitions
-    this.highlights = []; // parts that a lesson points at, such as `node NAME`
+    this.highlights = []; // parts highlighted by a lesson, such as `node NAME`
     this.places = [];
-    this.members = []; // how each is drawn, and what of it can change
+    this.members = []; // each node's SVG elements and their mutable state
     this.picture = svg("svg", { role: "group", "aria-label": "Nodes" });
     this.frame = rect(0, 0, 0, 0, "selection", { hidden: true });
     this.focused = 0;
@@ -30,7 +30,7 @@ export class Ring {
     selection.changed.push(() => this.update());
   }
 
-  // --- places ------------------------------------------------------------------------------------
+  // --- layout ------------------------------------------------------------------------------------
 
   /** Lay out all nodes, after the nodes, the partitions or the size have changed. */
   draw(width, height) {
@@ -110,7 +110,7 @@ export class Ring {
     const radius = this.isNamed ? named : half - size - 4;
     this.size = sizeAt(radius);
     this.isCrowded = step * (radius + this.size + label / 2) < label - 8;
-    // Where they would touch, every other node stands further inside.
+    // If nodes would overlap, move every second one inward.
     const isTight = step * radius < 2 * this.size;
     this.places = nodes.map((_, number) => {
       const angle = angles[number];
@@ -175,12 +175,12 @@ export class Ring {
     });
   }
 
-  /** Whether these nodes are drawn, and no others. */
+  /** Return whether exactly the current nodes are drawn. */
   isDrawn() {
     return this.drawn === namesOf(this.world.run.nodes);
   }
 
-  /** Show what the nodes are now, and how they see each other. */
+  /** Update each node's state and its peers' views. */
   update() {
     const { run, now } = this.world;
     if (!this.isDrawn()) return;
@@ -197,7 +197,7 @@ export class Ring {
     });
   }
 
-  /** The document is only touched if something is different. */
+  /** Update the DOM only if something changed. */
   show(member, { node, shares, leads }) {
     const { now } = this.world;
     const isSelected = this.selection.has(node.number);
@@ -227,7 +227,7 @@ export class Ring {
     });
   }
 
-  // --- choosing ----------------------------------------------------------------------------------
+  // --- selection ---------------------------------------------------------------------------------
 
   listen() {
     const { picture, selection } = this;

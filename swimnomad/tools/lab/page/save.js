@@ -12,7 +12,7 @@ const button = (label, onclick, more) =>
 export class Save {
   constructor(world) {
     this.world = world;
-    this.revision = 0; // of the session, as the server numbers it; 0 if the user changed nothing
+    this.revision = 0; // the server's session revision; 0 if the user changed nothing
     this.savedRevision = 0;
     this.file = null; // { name, text, revision }; null while loading and after an error
     this.requests = 0;

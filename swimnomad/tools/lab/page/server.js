@@ -1,9 +1,9 @@
-// Questions to the lab's server, and what it tells all the time.
+// Requests to the lab's server, and its event stream.
 
-// The address of the page has a token that other users of this machine do not know.
+// The page URL contains a token that keeps out other users of this machine.
 const token = new URLSearchParams(location.search).get("token") ?? "";
 
-/** The server said no; the message is its sentence. */
+/** A request that the server rejected, with the server's error message. */
 export class Refused extends Error {}
 
 async function request(path, options = {}) {
@@ -23,7 +23,7 @@ export const tell = async (path, value = {}) => {
   return answer.json().catch(() => ({}));
 };
 
-/** Server-sent events; `EventSource` could not send the token as a header. */
+/** Yield server-sent events. `EventSource` cannot send the token as a header. */
 export async function* listen(path) {
   const answer = await request(path);
   const reader = answer.body.pipeThrough(new TextDecoderStream()).getReader();
@@ -40,7 +40,7 @@ export async function* listen(path) {
       }
     }
   } finally {
-    // A browser has only six connections to a server. One that broke has nothing to cancel.
+    // Browsers allow only six connections per server. Cancelling a broken one fails harmlessly.
     reader.cancel().catch(() => {});
   }
 }

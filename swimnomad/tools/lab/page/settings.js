@@ -1,4 +1,4 @@
-// The gossip settings: replay the session with other values, side by side or in its place.
+// Gossip settings: replay the session with other values, to compare with it or replace it.
 
 import { html } from "./draw.js";
 import { CompactTimeline } from "./panels.js";
@@ -133,7 +133,7 @@ export class Settings {
       const values = [before[key], after[key]];
       return { cells: [label, ...values.map((value) => (value === null ? "–" : format(value)))] };
     });
-    // The current run may continue meanwhile, so it is cut off where the other one ends.
+    // The current run may have advanced, so truncate it to the length of the other one.
     const runs = [{ ...this.world.run, end: other.end }, other];
     this.timelines = runs.map((run) => new CompactTimeline(run));
     this.outcome.replaceChildren(

@@ -1,10 +1,10 @@
-// Any step of scenario files: a list of them, and a field for each argument.
+// A form for any scenario step: a list of steps and a field for each argument.
 
 import { html } from "./draw.js";
 import { visible } from "./record.js";
 
 export class StepForm {
-  /** `names()` gives the chosen nodes. */
+  /** `names()` returns the selected nodes. */
   constructor(names, act) {
     this.names = names;
     this.act = act;
@@ -22,7 +22,7 @@ export class StepForm {
     this.element = html("details", {}, html("summary", {}, "All steps and arguments"), form);
   }
 
-  /** The steps that have a button of their own stand at the end. */
+  /** Set the available steps, listing those with their own button last. */
   setSteps(steps, usual) {
     const order = ({ word }) => Number(usual.has(word));
     this.steps = [...steps].sort((one, other) => order(one) - order(other));
@@ -55,7 +55,7 @@ export class StepForm {
     this.act("/api/do", { step: { [word]: values } });
   }
 
-  /** Null if the argument keeps its default. */
+  /** Return an argument's value, or null if it has its default. */
   valueOf({ kind, name, default: usual }, input) {
     if (kind === "flag") return input.checked === Boolean(usual) ? null : input.checked;
     if (kind === "number" && input.value) return Number(input.value);

@@ -1,4 +1,4 @@
-// The summary of the run so far. The server writes it with the generator of `swimnomad run`.
+// The summary of the run so far, generated on the server as for `swimnomad run`.
 
 import { html } from "./draw.js";
 import { visible } from "./record.js";

@@ -8,14 +8,14 @@ const BACK = 10; // s
 
 const times = (pace) => (pace < 1 ? `1/${Math.round(1 / pace)}×` : `${pace}×`);
 
-/** The place of a pace on the slider, or of the nearest. */
+/** Return the slider position closest to a speed. */
 const placeOf = (pace) => {
   const away = PACES.map((one) => Math.abs(Math.log(one / pace)));
   return away.indexOf(Math.min(...away));
 };
 
 export class TimeControls {
-  /** `act(path, value)` asks the server for something and shows what it refuses. */
+  /** `act(path, value)` sends a request to the server and displays any error. */
   constructor(world, keys, act) {
     this.world = world;
     this.act = act;
@@ -97,13 +97,13 @@ export class TimeControls {
     if (!this.slider.matches(":active")) this.slider.value = placeOf(pace);
     this.slider.setAttribute("aria-valuetext", times(pace));
     this.told.textContent = times(pace) + (isBehind && !isPaused ? " (CPU-bound)" : "");
-    // Real agents live in real time.
+    // Real agents run in real time, so these controls do not apply.
     for (const part of [this.back, this.play, this.step, this.range]) {
       part.hidden = !this.canRewind();
     }
   }
 
-  /** The clock shows milliseconds where they can be seen passing. */
+  /** Display the time, with milliseconds only at speeds where they are readable. */
   showClock(at) {
     const words = clock(at, this.world.pace < 0.1 || this.world.isPaused ? 3 : 1);
     if (this.clock.textContent !== words) this.clock.textContent = words;

@@ -1,28 +1,28 @@
-// The world that is played, as far as its server has told of it, and its time.
+// Client-side state of the running world, built from server events, and its clock.
 
 import { Cursor } from "./cursor.js";
 import { addLines, newRun } from "./record.js";
 
-const LEAST = 1; // s that the timeline shows at least
-const USUAL_GAP = 0.2; // s between two reports of the server
+const LEAST = 1; // s; minimum range of the timeline
+const USUAL_GAP = 0.2; // s between server updates
 
 export class World {
   constructor() {
-    this.number = null; // of the world, as the server counts them
+    this.number = null; // the server's sequence number for this world
     this.run = newRun({});
     this.cursor = new Cursor(LEAST);
     this.settings = {};
-    this.now = 0; // up to when everything is known
-    this.shown = 0; // the moment on the clock, a little behind, so that it runs smoothly
+    this.now = 0; // time up to which all events have been received
+    this.shown = 0; // displayed time; lags slightly so that it advances smoothly
     this.pace = 1;
     this.isPaused = true;
     this.isBehind = false;
     this.gap = USUAL_GAP;
-    this.speed = 1; // at which time really passes: no machine keeps every pace
+    this.speed = 1; // actual speed, which may be below the requested one
     this.listeners = new Map();
   }
 
-  /** Call `act` with each event of a type, once this world has taken it in. */
+  /** Call `act` with each event of a type, after it has been applied to this world. */
   on(type, act) {
     if (!this.listeners.has(type)) this.listeners.set(type, []);
     this.listeners.get(type).push(act);
@@ -31,7 +31,7 @@ export class World {
   take(event) {
     const { type, world } = event;
     if (type === "begin") this.begin(event);
-    else if (world !== undefined && world !== this.number) return; // Of a world that is gone.
+    else if (world !== undefined && world !== this.number) return; // from a previous world
     else if (type === "lines") this.goOn(event);
     else if (type === "pace") this.setPace(event);
     for (const act of this.listeners.get(type) ?? []) act(event);
@@ -56,7 +56,7 @@ export class World {
     }
     this.told = told;
     this.now = now;
-    if (this.isFresh) this.shown = now; // After going back, the clock begins where the world does.
+    if (this.isFresh) this.shown = now; // After a rewind, start the clock at the new world's time.
     this.isFresh = false;
     this.moveCursor();
   }

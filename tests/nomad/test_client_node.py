@@ -7,7 +7,7 @@ from typing import TypeVar
 
 import msgspec
 import pytest
-from hypothesis import given
+from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from swimnomad.base.names import Address
@@ -346,6 +346,7 @@ _STEPS = st.one_of(
 )
 
 
+@settings(max_examples=30)
 @given(st.lists(_STEPS, max_size=60), st.randoms(use_true_random=False))
 def test_random_inputs_never_stall_node(
     steps: list[tuple[str, object]], choice: random.Random

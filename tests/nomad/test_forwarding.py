@@ -312,7 +312,7 @@ async def test_monitor_reports_unreachable_server() -> None:
     )
 
 
-async def test_monitor_of_unconnected_client_fails() -> None:
+async def test_client_without_node_rejects_monitor() -> None:
     one = AgentWorld().start(client("127.0.61.1"))
     with pytest.raises(OperationError, match="Invalid method"):
         one.agent.monitor(AgentMonitor())

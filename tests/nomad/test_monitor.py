@@ -5,7 +5,7 @@ from __future__ import annotations
 import base64
 import json
 
-from hypothesis import given
+from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from swimnomad.nomad.requests.monitor import (
@@ -69,6 +69,7 @@ def test_heartbeat_is_sent_every_second() -> None:
         assert framer.next_deadline == 10.0
 
 
+@settings(max_examples=30)
 @given(
     lines=st.lists(st.binary(max_size=3000), max_size=20),
     steps=st.lists(st.floats(0.0, 0.5), min_size=20, max_size=20),

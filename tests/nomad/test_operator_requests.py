@@ -44,7 +44,7 @@ async def test_raft_configuration_includes_member_information() -> None:
     assert reply.index == 0
 
 
-async def test_empty_raft_configuration_is_treated_as_missing() -> None:
+async def test_empty_raft_configuration_has_null_servers() -> None:
     world = AgentWorld()
     lonely = Region(world, [world.start(server(1))], [], [])
     request = OperatorRaftGetConfiguration(region="global", stale=True)
@@ -126,7 +126,7 @@ async def test_status_reflects_raft_state() -> None:
     assert (stats.last_contact, stats.last_index) == ("20ms", 5)
 
 
-def test_last_contact_is_never_without_leader_contact() -> None:
+def test_last_contact_defaults_to_never() -> None:
     raft = LoneRaft.at(ADDRESSES[0])
     raft.status = RaftStatus()
     assert raft_stats_of(raft.status).last_contact == "never"

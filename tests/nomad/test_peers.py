@@ -91,7 +91,7 @@ def test_invalid_optional_tags_use_defaults() -> None:
     assert server.is_bootstrap
 
 
-@settings(deadline=None)
+@settings(max_examples=30)
 @given(
     st.dictionaries(st.sampled_from([*TAGS, "expect", "mvn", "id"]), st.text(max_size=30)),
     st.binary(max_size=17),

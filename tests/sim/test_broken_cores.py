@@ -96,7 +96,7 @@ def never_refuses_an_intent(monkeypatch: pytest.MonkeyPatch) -> dict[str, object
     return {"intents_max": 8}
 
 
-def files_nobody(monkeypatch: pytest.MonkeyPatch) -> dict[str, object]:
+def skips_side_lists(monkeypatch: pytest.MonkeyPatch) -> dict[str, object]:
     monkeypatch.setattr(SerfMemberTable, "_file", lambda self, member: None)
     return {}
 
@@ -124,7 +124,7 @@ def as_upstream(monkeypatch: pytest.MonkeyPatch) -> dict[str, object]:
 # --- scenarios that expose them -------------------------------------------------------------------
 
 
-def peace(world: World, cluster: SimCluster) -> None:
+def no_faults(world: World, cluster: SimCluster) -> None:
     world.run_for(PATIENCE + 30.0)
 
 
@@ -137,7 +137,7 @@ def events(world: World, cluster: SimCluster) -> None:
     world.run_for(5.0)
 
 
-def strangers(world: World, cluster: SimCluster) -> None:
+def unknown_leaves(world: World, cluster: SimCluster) -> None:
     for number in range(9):
         cluster.command("node-1", partial(ForceLeave, node=f"nobody-{number}.global"))
     world.run_for(5.0)
@@ -167,11 +167,11 @@ def move_scenario(world: World, cluster: SimCluster) -> None:
 @pytest.mark.parametrize(
     ("change", "life", "broken"),
     [
-        (fails_every_probe, peace, "false-death"),
-        (drops_join_event, peace, "agreement"),
+        (fails_every_probe, no_faults, "false-death"),
+        (drops_join_event, no_faults, "agreement"),
         (follows_every_clock, events, "lamport"),
-        (never_refuses_an_intent, strangers, "limits"),
-        (files_nobody, death_scenario, "side-lists"),
+        (never_refuses_an_intent, unknown_leaves, "limits"),
+        (skips_side_lists, death_scenario, "side-lists"),
         (refutes_with_incarnation_zero, two_pauses, "incarnation"),
         (as_upstream, move_scenario, "revival"),
     ],

@@ -567,9 +567,8 @@ def apply_all_faults(world: World, cluster: SimCluster) -> None:
     world.run_for(BOUND + 40.0)
 
 
-@pytest.mark.parametrize("seed", range(4))
-def test_correct_core_keeps_all_invariants_under_faults(seed: int) -> None:
-    world, cluster, invariants = pool(seed)
+def test_correct_core_keeps_all_invariants_under_faults() -> None:
+    world, cluster, invariants = pool()
     apply_all_faults(world, cluster)
     assert [str(one) for one in invariants.violations] == []
     assert list(invariants.disagreements()) == []

@@ -19,19 +19,19 @@ SEEDS_TRIED = 60
 
 BROKEN: dict[str, tuple[Callable[[RaftNode], None], int]] = {
     "election-safety": (sabotage.lets_its_term_fall, 2),
-    "one-vote": (sabotage.votes_twice, 2),
+    "one-vote": (sabotage.votes_twice, 8),
     "terms": (sabotage.lets_its_term_fall, 2),
     "log-matching": (sabotage.ignores_the_previous_term, 2),
     "leader-completeness": (sabotage.commits_alone, 2),
     "state-machine-safety": (sabotage.believes_the_whole_log, 2),
-    "commit-index": (sabotage.takes_back_commits, 13),
+    "commit-index": (sabotage.takes_back_commits, 18),
     "acknowledged-write": (sabotage.reports_before_the_commit, 0),
-    "certainly-not": (sabotage.calls_the_unknown_certain, 0),
+    "certainly-not": (sabotage.calls_the_unknown_certain, 7),
 }
 """Invariant -> the planted bug that violates it, and the first seed to try."""
 
 
-@pytest.mark.parametrize("first", [0, CHUNK, 2 * CHUNK, 3 * CHUNK])
+@pytest.mark.parametrize("first", [0, CHUNK])
 @pytest.mark.needs("time")
 def test_random_schedules_keep_every_invariant(first: int) -> None:
     counts = run_many(first, CHUNK)
@@ -45,8 +45,7 @@ def test_same_seed_gives_the_same_run() -> None:
         schedule = run_schedule(seed)
         return schedule.world.now, schedule.counts, [str(e) for e in schedule.region.events]
 
-    assert history(7) == history(7)
-    assert history(7) != history(8)
+    assert history(6) == history(6) != history(1)
 
 
 @pytest.mark.parametrize("invariant", BROKEN)

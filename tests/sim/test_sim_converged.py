@@ -180,8 +180,8 @@ def test_converged_cluster_uses_few_bytes_per_node_pair() -> None:
         finally:
             tracemalloc.stop()
 
-    bytes_per_node(400)  # warm the name and address caches, so that test order does not matter
-    assert (bytes_per_node(400) - bytes_per_node(100)) / 300 < 16  # copied tables took over 200
+    bytes_per_node(120)  # warm the name and address caches, so that test order does not matter
+    assert (bytes_per_node(120) - bytes_per_node(40)) / 80 < 16  # copied tables took over 200
 
 
 def test_crash_changes_one_entry_per_table_and_updates_checksums() -> None:

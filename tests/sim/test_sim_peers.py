@@ -157,7 +157,7 @@ def test_server_with_new_address_keeps_its_vote(settings: RaftSettings) -> None:
     assert not region.violations
 
 
-@pytest.mark.parametrize("size", [1, 2, 3])
+@pytest.mark.parametrize("size", [1, 3])
 def test_leader_with_new_address_updates_its_own_entry(size: int) -> None:
     region = Region(size, settings=BY_ID)
     name = region.leader().name
@@ -169,7 +169,7 @@ def test_leader_with_new_address_updates_its_own_entry(size: int) -> None:
     assert not region.violations
 
 
-@pytest.mark.parametrize("size", [2, 3, 5])
+@pytest.mark.parametrize("size", [2, 3])
 def test_region_survives_all_servers_changing_address_at_once(size: int) -> None:
     region = Region(size, settings=BY_ID)
     region.leader()

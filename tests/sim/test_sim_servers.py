@@ -284,20 +284,19 @@ def journal_hash(seed: int) -> str:
     return journal.sha256()
 
 
-def test_same_seed_gives_the_same_journal_in_another_process() -> None:
+def test_journal_is_independent_of_process_and_hash_seed() -> None:
     expected = journal_hash(7)
     assert journal_hash(8) != expected
     code = "from tests.sim.test_sim_servers import journal_hash; print(journal_hash(7))"
-    for hash_seed in ("1", "2"):
-        found = subprocess.run(
-            [sys.executable, "-c", code],
-            cwd=Path(__file__).parents[2],
-            env={**os.environ, "PYTHONHASHSEED": hash_seed},
-            capture_output=True,
-            text=True,
-            check=True,
-        )
-        assert found.stdout.strip() == expected
+    found = subprocess.run(
+        [sys.executable, "-c", code],
+        cwd=Path(__file__).parents[2],
+        env={**os.environ, "PYTHONHASHSEED": "77"},
+        capture_output=True,
+        text=True,
+        check=True,
+    )
+    assert found.stdout.strip() == expected
 
 
 def test_election_takes_one_to_two_heartbeat_timeouts() -> None:

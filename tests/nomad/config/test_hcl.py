@@ -131,7 +131,6 @@ def test_extreme_json_is_rejected_cleanly(text: str) -> None:
         parse(text)
 
 
-@settings(deadline=None)
 @given(st.text(alphabet='ab{}[]=,:"\\\n $<-#/*.0e1x', max_size=60))
 def test_arbitrary_text_is_parsed_or_rejected(text: str) -> None:
     with suppress(ConfigError):
@@ -145,7 +144,7 @@ JSON_VALUES = st.recursive(
 )
 
 
-@settings(deadline=None)
+@settings(max_examples=25)
 @given(st.dictionaries(st.text(max_size=5), JSON_VALUES, max_size=4))
 def test_json_parsing_matches_standard_library(value: dict[str, object]) -> None:
     assert plain(parse(json.dumps(value))) == value

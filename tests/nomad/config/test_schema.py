@@ -356,6 +356,8 @@ def test_used_keys_are_not_listed_as_having_no_effect() -> None:
         path.read_text()
         for path in package.rglob("*.py")
         if path.name not in ("self_config.py", "rules.py", "schema.py", "nomad_flags.py")
+        # Product descriptions name keys of real Nomad agents, which ours does not read.
+        and path.parent != package / "scenario" / "products"
     ]
     named = {name for text in sources for name in re.findall(r'"([a-z]+\.[a-z_]+)"', text)}
     foreign = {path for path, key in KEYS.items() if not key.ours}

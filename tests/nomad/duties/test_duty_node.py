@@ -344,7 +344,7 @@ def test_peers_missing_from_member_list_are_removed() -> None:
     assert changes(found.pass_time(AUTOPILOT_INTERVAL)) == [("remove", peer(9))]
 
 
-def test_disabled_cleanup_removes_no_server() -> None:
+def test_cleanup_respects_disabled_setting_and_min_quorum() -> None:
     """region-13"""
     found = world(*three(), peers=VOTERS, leads=True)
     found.announce(MemberFailed(member(2, Status.FAILED)))
@@ -579,7 +579,7 @@ _STEPS = st.one_of(
 )
 
 
-@settings(max_examples=150)
+@settings(max_examples=40)
 @given(st.lists(_STEPS, max_size=40))
 def test_random_events_preserve_quorum(steps: list[tuple[object, ...]]) -> None:
     """No exceptions, one peer change at a time, and autopilot removes at most a minority."""

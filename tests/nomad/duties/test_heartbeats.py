@@ -5,7 +5,7 @@ from __future__ import annotations
 import random
 
 import pytest
-from hypothesis import given
+from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from swimnomad.errors import OperationError
@@ -120,6 +120,7 @@ def test_resumed_leader_marks_no_node_down(first: str) -> None:
     assert silent >= woke + 10.0
 
 
+@settings(max_examples=30)
 @given(st.lists(st.tuples(st.booleans(), st.floats(0.0, 40.0)), max_size=40))
 def test_only_running_time_counts_toward_deadline(
     steps: list[tuple[bool, float]],

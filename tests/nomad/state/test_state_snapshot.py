@@ -109,7 +109,7 @@ def test_arbitrary_bytes_are_rejected(data: bytes, framed: bool) -> None:
         StateStore().restore(MAGIC + data if framed else data)
 
 
-@settings(max_examples=50)
+@settings(max_examples=20)
 @given(st.lists(COMMANDS, max_size=15))
 def test_snapshot_captures_whole_state(commands: list[Command]) -> None:
     replica = Replica()

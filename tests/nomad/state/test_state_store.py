@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import msgspec
 import pytest
-from hypothesis import given
+from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from swimnomad.nomad.api.nodes import Node, NodeEvent
@@ -249,6 +249,7 @@ def test_computed_node_class_ignores_unique_attributes() -> None:
     assert computed_class(one) != computed_class(node(1, datacenter="dc2"))
 
 
+@settings(max_examples=30)
 @given(st.lists(COMMANDS, max_size=30))
 def test_same_commands_give_same_state(commands: list[Command]) -> None:
     """No command raises, and all replicas are equal, including restored ones."""

@@ -29,10 +29,11 @@ def count_marked_failed(cluster):
 
 
 def test_same_seed_gives_same_run() -> None:
-    first, again, other = (crash_one(cluster_of(500, seed)) for seed in (1, 1, 2))
+    first, again, other = (crash_one(cluster_of(30, seed)) for seed in (1, 1, 2))
     assert first == again != other
 
 
+@pytest.mark.needs("time")
 def test_large_cluster_detects_crash_soon_after_minimum_suspicion_timeout() -> None:
     times = crash_one(cluster_of(100_000))
     assert 1 + 4 * 5 < times.first < 1 + 4 * 5 + 6

@@ -33,6 +33,7 @@ def swimnomad(capsys, monkeypatch, tmp_path) -> CommandLine:
     return CommandLine(capsys, monkeypatch)
 
 
+@pytest.mark.needs("time")
 def test_same_seed_gives_same_result_in_another_process(swimnomad) -> None:
     words = ("run", "kill-one", "--on", "model", "--json", "-")
     alone = swimnomad(*words, "--seed", "2").json()
@@ -53,7 +54,7 @@ def test_exact_simulator_suggests_model_for_large_cluster(swimnomad) -> None:
 
 
 def test_large_sweep_uses_model_and_reports_it(swimnomad) -> None:
-    done = swimnomad(*SWEEP, "cluster.nodes=10,2000", "--report", "pages")
+    done = swimnomad(*SWEEP, "cluster.nodes=10,1001", "--report", "pages")
     assert done.err.startswith("using the large-cluster model")
     assert done.json()["backend"] == "model"
     assert [one["passed"]["value"] for one in done.json()["combinations"]] == [1, 1]

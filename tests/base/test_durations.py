@@ -1,4 +1,4 @@
-"""Durations as Go writes and reads them."""
+"""Parsing and formatting of Go durations."""
 
 from __future__ import annotations
 
@@ -23,14 +23,14 @@ from swimnomad.errors import UsageError
         ("100ms", 0.1),
     ],
 )
-def test_numbers_with_units_add_up(text: str, seconds: float) -> None:
+def test_duration_components_are_summed(text: str, seconds: float) -> None:
     assert parse_duration(text) == pytest.approx(seconds)
 
 
 @pytest.mark.parametrize(
     "text", ["", "10", "60foo", "s", "-", "1 s", "1s ", "1sx", "300000000h", "."]
 )
-def test_anything_else_is_no_duration(text: str) -> None:
+def test_invalid_duration_is_rejected(text: str) -> None:
     with pytest.raises(UsageError):
         parse_duration(text)
 
@@ -49,12 +49,12 @@ def test_anything_else_is_no_duration(text: str) -> None:
         (30.0, "30s"),
     ],
 )
-def test_durations_are_printed_as_go_does(seconds: float, text: str) -> None:
+def test_durations_are_formatted_like_go(seconds: float, text: str) -> None:
     assert duration_text(seconds) == text
 
 
 @settings(deadline=None)
 @given(st.integers(-(10**15), 10**15))
-def test_what_is_printed_reads_back(nanoseconds: int) -> None:
+def test_formatted_duration_parses_back(nanoseconds: int) -> None:
     seconds = nanoseconds / 1e9
     assert parse_duration(duration_text(seconds)) == pytest.approx(seconds, abs=1e-9, rel=1e-12)

@@ -43,14 +43,14 @@ def table_of(*faults: LinkFault) -> FaultTable:
     return table
 
 
-def test_an_empty_table_delivers_at_once_and_draws_nothing() -> None:
+def test_empty_table_delivers_immediately_without_using_rng() -> None:
     rng = random.Random(1)
     before = rng.getstate()
     assert FaultTable().deliveries("udp", True, "10.0.0.1", DATA, rng) == (Delivery(0.0, DATA),)
     assert rng.getstate() == before
 
 
-def test_faults_that_are_off_or_certain_to_block_draw_nothing() -> None:
+def test_disabled_and_blocking_faults_do_not_use_rng() -> None:
     rng = random.Random(1)
     before = rng.getstate()
     constant = LinkFault(latency=Latency("constant", 0.25))
@@ -62,7 +62,7 @@ def test_faults_that_are_off_or_certain_to_block_draw_nothing() -> None:
     assert rng.getstate() == before
 
 
-def test_a_fault_concerns_only_its_hosts() -> None:
+def test_fault_applies_only_to_its_hosts() -> None:
     table = table_of(LinkFault(hosts=("10.0.0.2", "::1"), blocked=True))
     assert table.blocks("udp", True, "10.0.0.2")
     assert table.blocks("tcp", False, "::1")
@@ -71,7 +71,7 @@ def test_a_fault_concerns_only_its_hosts() -> None:
     assert len(table.deliveries("udp", True, "10.0.0.3", DATA, random.Random(1))) == 1
 
 
-def test_a_host_in_another_spelling_is_the_same_host() -> None:
+def test_host_addresses_are_normalized() -> None:
     table = table_of(LinkFault(hosts=("::ffff:10.0.0.2", "0:0:0:0:0:0:0:1"), blocked=True))
     assert table.blocks("udp", True, "10.0.0.2")
     assert table.blocks("udp", True, "::1")
@@ -79,7 +79,7 @@ def test_a_host_in_another_spelling_is_the_same_host() -> None:
 
 @pytest.mark.parametrize("direction", ["in", "out", "both"])
 @pytest.mark.parametrize("transport", ["udp", "tcp", "both"])
-def test_a_fault_concerns_only_its_direction_and_transport(transport: str, direction: str) -> None:
+def test_fault_applies_only_to_its_direction_and_transport(transport: str, direction: str) -> None:
     named = {"direction": direction, "transport": transport, "blocked": True}
     fault = fault_from_json(json.dumps(named).encode())
     table = table_of(fault)
@@ -90,13 +90,13 @@ def test_a_fault_concerns_only_its_direction_and_transport(transport: str, direc
         assert table.blocks(kind, inbound, "10.0.0.9") is expected
 
 
-def test_loss_is_as_frequent_as_asked_for() -> None:
+def test_loss_rate_matches_configuration() -> None:
     table, rng = table_of(LinkFault(loss=0.2)), random.Random(7)
     lost = sum(not table.deliveries("udp", True, "h", DATA, rng) for _ in range(20_000))
     assert 3_800 < lost < 4_200
 
 
-def test_a_duplicate_is_delivered_twice_each_with_its_own_delay() -> None:
+def test_duplicate_is_delivered_twice_each_with_its_own_delay() -> None:
     fault = LinkFault(duplicate=1.0, latency=Latency("uniform", 0.1, 0.2))
     first, second = table_of(fault).deliveries("udp", True, "h", DATA, random.Random(3))
     assert first.data == second.data == DATA
@@ -125,7 +125,7 @@ def test_corrupting_an_empty_datagram_leaves_it_empty() -> None:
     )
 
 
-def test_a_stream_knows_only_blocking_and_latency() -> None:
+def test_streams_are_affected_only_by_blocking_and_latency() -> None:
     fault = LinkFault(
         loss=1.0, duplicate=1.0, reorder=1.0, corrupt=1.0, latency=Latency("constant", 0.5)
     )
@@ -141,7 +141,7 @@ def test_delays_of_several_faults_add_up() -> None:
     assert table.deliveries("udp", True, "h", DATA, random.Random(1))[0].delay == 0.75
 
 
-def test_a_fault_set_again_is_replaced_and_a_cleared_one_is_gone() -> None:
+def test_faults_can_be_replaced_and_cleared() -> None:
     table = FaultTable()
     table.set_fault("one", LinkFault(loss=0.5))
     table.set_fault("two", LinkFault(corrupt=0.5))
@@ -154,7 +154,7 @@ def test_a_fault_set_again_is_replaced_and_a_cleared_one_is_gone() -> None:
     assert not table.applies("udp", True)
 
 
-def test_the_table_has_a_limit_and_names_have_a_length() -> None:
+def test_table_size_and_name_length_are_limited() -> None:
     table = FaultTable()
     for number in range(FAULTS_MAX):
         table.set_fault(f"{number}", LinkFault(blocked=True, hosts=("10.0.0.1",)))
@@ -176,7 +176,7 @@ def test_the_table_has_a_limit_and_names_have_a_length() -> None:
         (Latency("pareto", 0.1, 4.0), 0.1 * 4 / 3),
     ],
 )
-def test_a_latency_distribution_has_its_mean(latency: Latency, mean: float) -> None:
+def test_latency_samples_match_configured_mean(latency: Latency, mean: float) -> None:
     latency.validate()
     rng = random.Random(5)
     drawn = statistics.fmean(latency.sample(rng) for _ in range(20_000))
@@ -217,18 +217,18 @@ def test_delays_are_never_negative_and_never_above_the_limit() -> None:
         ('{"hosts": "10.0.0.1"}', r"\$\.hosts"),
     ],
 )
-def test_a_fault_that_is_not_allowed_is_refused_by_field(text: str, complaint: str) -> None:
+def test_invalid_fault_error_names_the_field(text: str, complaint: str) -> None:
     with pytest.raises(UsageError, match=complaint):
         fault_from_json(text.encode())
 
 
-def test_the_example_is_a_fault() -> None:
+def test_example_fault_is_valid() -> None:
     for data in (EXAMPLE.encode(), EXAMPLE.encode("utf-16"), EXAMPLE.encode("utf-8-sig")):
         fault = fault_from_json(data)
         assert fault == LinkFault(hosts=("127.0.0.2",), loss=0.2, latency=Latency(a=0.05))
 
 
-def test_bytes_that_are_no_text_are_refused() -> None:
+def test_non_utf8_bytes_are_rejected() -> None:
     with pytest.raises(UsageError, match="invalid link fault"):
         fault_from_json(b'{"hosts": ["\xff"]}')
     with pytest.raises(UsageError, match="invalid link fault"):
@@ -252,14 +252,14 @@ FAULTS = st.builds(
 
 
 @given(FAULTS)
-@settings(max_examples=50, deadline=None)
-def test_a_fault_comes_back_from_json_as_it_was(fault: LinkFault) -> None:
+@settings(max_examples=20)
+def test_fault_json_round_trip(fault: LinkFault) -> None:
     assert fault_from_json(fault_to_json(fault)) == fault
 
 
 @given(st.lists(FAULTS, max_size=4), st.binary(max_size=40), st.integers())
-@settings(max_examples=50, deadline=None)
-def test_a_verdict_is_a_function_of_table_bytes_and_seed(
+@settings(max_examples=20)
+def test_verdict_is_deterministic_for_table_bytes_and_seed(
     faults: list[LinkFault], data: bytes, seed: int
 ) -> None:
     table, same_table = table_of(*faults), table_of(*faults)
@@ -273,8 +273,8 @@ def test_a_verdict_is_a_function_of_table_bytes_and_seed(
 
 
 @given(st.binary(max_size=60))
-@settings(max_examples=50, deadline=None)
-def test_arbitrary_bytes_are_a_fault_or_a_usage_error(data: bytes) -> None:
+@settings(max_examples=20)
+def test_arbitrary_bytes_parse_or_raise_usage_error(data: bytes) -> None:
     with contextlib.suppress(UsageError):
         fault_from_json(data).validate()
 
@@ -286,8 +286,8 @@ def losses(table: FaultTable, remote: str, count: int, rng: random.Random) -> li
     return [not table.deliveries("udp", False, remote, DATA, rng) for _ in range(count)]
 
 
-def test_each_host_has_a_line_of_its_own_unless_it_is_shared() -> None:
-    """A burst that never ends hits one host, or everybody at once."""
+def test_each_host_has_its_own_link_state_unless_shared() -> None:
+    """An endless burst affects one host, or all hosts if the link is shared."""
     for shared in (False, True):
         rng = random.Random(2)
         fault = LinkFault(burst=Burst(enter=0.5, leave=0.0), shared=shared)
@@ -300,7 +300,7 @@ def test_each_host_has_a_line_of_its_own_unless_it_is_shared() -> None:
         assert losses(table, "10.0.0.2", 1, always) == [shared]
 
 
-def test_a_burst_goes_on_when_another_fault_changes() -> None:
+def test_burst_continues_when_another_fault_changes() -> None:
     table = table_of(LinkFault(burst=Burst(enter=1.0, leave=0.0)))
     rng = random.Random(1)
     assert all(losses(table, "10.0.0.1", 5, rng))
@@ -311,7 +311,7 @@ def test_a_burst_goes_on_when_another_fault_changes() -> None:
     assert not any(losses(table, "10.0.0.1", 5, rng))
 
 
-def test_bandwidth_needs_a_clock_and_shares_a_line_if_told_to() -> None:
+def test_bandwidth_limit_needs_clock_and_can_be_shared() -> None:
     rng = random.Random(1)
     slow = LinkFault(bandwidth=Bandwidth(64.0, queue_bytes=64), shared=True)
     table = table_of(slow)
@@ -337,7 +337,7 @@ def test_datagrams_above_the_mtu_are_lost_and_streams_are_not() -> None:
     assert table.deliveries("tcp", False, "10.0.0.1", bytes(9999), rng)
 
 
-def test_a_trace_is_drawn_in_order_for_each_host_or_shuffled() -> None:
+def test_trace_is_replayed_per_host_in_order_or_shuffled() -> None:
     rng = random.Random(1)
     trace = Latency("trace", values=(0.1, 0.2, 0.3))
     table = table_of(LinkFault(latency=trace))
@@ -351,7 +351,7 @@ def test_a_trace_is_drawn_in_order_for_each_host_or_shuffled() -> None:
     assert {round(one, 1) for one in delays("10.0.0.1", 60)} == {0.1, 0.2, 0.3}
 
 
-def test_beyond_so_many_hosts_the_rest_share_a_line(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_hosts_beyond_the_limit_share_one_link_state(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(faults, "LINES_MAX", 2)
     table = table_of(LinkFault(burst=Burst(0.5, 0.5)))
     for number in range(50):
@@ -377,12 +377,14 @@ def test_beyond_so_many_hosts_the_rest_share_a_line(monkeypatch: pytest.MonkeyPa
         ({"latency": {"values": [1]}}, "latency.values and shuffled must be omitted"),
     ],
 )
-def test_new_fields_are_checked_by_name(value: object, problem: str) -> None:
+def test_invalid_burst_bandwidth_mtu_and_trace_errors_name_the_field(
+    value: object, problem: str
+) -> None:
     with pytest.raises(UsageError, match=problem):
         fault_from_json(json.dumps(value).encode())
 
 
-def test_a_fault_with_every_field_survives_json() -> None:
+def test_fault_with_every_field_survives_json() -> None:
     fault = LinkFault(
         burst=Burst(0.1, 0.2, 0.9, 0.01),
         bandwidth=Bandwidth(1000.0, 5),

@@ -15,7 +15,7 @@ BASE = MappingProxyType({"a": 1, "b": 2, "c": 3})
 
 
 @given(st.lists(st.tuples(st.sampled_from(KEYS), st.none() | st.integers(0, 3))))
-def test_it_behaves_as_a_copy_of_its_base(changes):
+def test_overlay_behaves_like_a_copy_of_its_base(changes):
     overlay, plain = Overlay(BASE), dict(BASE)
     for key, value in changes:
         earlier, earlier_items = copy(overlay), list(plain.items())

@@ -11,7 +11,7 @@ KNOWN = ("kill", "restart", "force-leave", "probe_interval")
     ("word", "meant"),
     [("kil", "kill"), ("Restart", "restart"), ("force_leve", "force-leave")],
 )
-def test_the_closest_known_word_is_suggested(word, meant):
+def test_closest_known_word_is_suggested(word, meant):
     assert did_you_mean(word, KNOWN) == f"; did you mean {meant!r}?"
 
 
@@ -19,14 +19,14 @@ def test_nothing_is_suggested_for_a_word_unlike_all_known_ones():
     assert did_you_mean("bandwidth", KNOWN) == ""
 
 
-def test_a_name_that_differs_in_its_number_alone_is_no_better_spelling():
+def test_name_differing_only_in_number_is_not_suggested():
     names = [f"node-{number}" for number in range(1, 6)]
     assert did_you_mean("node-9", names) == ""
     assert did_you_mean("node4", names) == "; did you mean 'node-4'?"
     assert did_you_mean("nod-4", names) == "; did you mean 'node-4'?"
 
 
-def test_a_word_of_a_megabyte_is_not_compared():
+def test_megabyte_long_word_is_not_compared():
     compared = []
     assert did_you_mean("kill" * 250_000, (compared.append(name) or name for name in KNOWN)) == ""
     assert not compared

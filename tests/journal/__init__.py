@@ -1,1 +1,1 @@
-"""Tests of journal."""
+"""Tests of journal writing and replay."""

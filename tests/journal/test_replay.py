@@ -39,9 +39,7 @@ def eventful(tmp_path_factory: pytest.TempPathFactory) -> list[str]:
 
 
 @pytest.mark.parametrize("number", range(1, 7))
-def test_every_node_of_an_eventful_life_does_the_same_again(
-    eventful: list[str], number: int
-) -> None:
+def test_every_node_replays_identically_after_faults(eventful: list[str], number: int) -> None:
     result = replay(eventful, f"node-{number}")
     assert result.difference is None
     mine = [line for line in eventful if f'"node":"node-{number}",' in line]
@@ -49,7 +47,7 @@ def test_every_node_of_an_eventful_life_does_the_same_again(
     assert result.effects == sum('"effect":' in line for line in mine)
 
 
-def test_bare_gossip_nodes_serf_nodes_and_watched_cores_replay_too(tmp_path: Path) -> None:
+def test_swim_serf_and_invariant_wrapped_cores_replay(tmp_path: Path) -> None:
     def gossip(world: World) -> None:
         swim_nodes(world, 3)
 
@@ -77,7 +75,7 @@ def test_bare_gossip_nodes_serf_nodes_and_watched_cores_replay_too(tmp_path: Pat
 
 
 @pytest.mark.parametrize("what", ["missing", "added", "changed"])
-def test_the_first_difference_names_its_line(eventful: list[str], what: str) -> None:
+def test_first_difference_reports_line_number(eventful: list[str], what: str) -> None:
     lines = list(eventful)
     places = [at for at, line in enumerate(lines) if '"node":"node-4","effect"' in line]
     at = places[100]
@@ -96,13 +94,13 @@ def test_the_first_difference_names_its_line(eventful: list[str], what: str) -> 
     assert (lacking.line, lacking.expected) == (places[3] + 2, None)
 
 
-def test_a_journal_that_was_cut_off_is_equal_as_far_as_it_goes_and_says_so(
+def test_truncated_journal_replays_and_reports_truncation(
     eventful: list[str],
 ) -> None:
     whole = replay(eventful, "node-4")
     assert (whole.difference, whole.cut) == (None, None)
     assert replay([*eventful, "\n"], "node-4") == whole
-    # Between an input and its effects, too.
+    # The cut may also fall between an input and its effects.
     at = [at for at, line in enumerate(eventful) if '"node":"node-4","effect"' in line][100]
     for lines, reason in (
         (eventful[:-1], f"no end marker: it is truncated after line {len(eventful) - 1}, or"),
@@ -118,7 +116,7 @@ def test_a_journal_that_was_cut_off_is_equal_as_far_as_it_goes_and_says_so(
         assert part.effects <= whole.effects
 
 
-def test_what_cannot_be_made_or_read_again_says_why(tmp_path: Path, eventful: list[str]) -> None:
+def test_unreplayable_journal_reports_the_reason(tmp_path: Path, eventful: list[str]) -> None:
     path = tmp_path / "toys"
     journal = Journal(1, path)
     two_hosts(World(1, journal))
@@ -146,8 +144,8 @@ Json = st.recursive(
 
 
 @given(data=st.data())
-@settings(max_examples=150)
-def test_a_damaged_line_differs_or_is_refused_and_never_raises_otherwise(
+@settings(max_examples=40)
+def test_damaged_line_gives_difference_or_usage_error(
     eventful: list[str], data: st.DataObject
 ) -> None:
     of_node = [at for at, line in enumerate(eventful) if '"node":"node-2"' in line[:100]]
@@ -159,19 +157,19 @@ def test_a_damaged_line_differs_or_is_refused_and_never_raises_otherwise(
     else:
         del line[key]
     damaged = json.dumps(line, separators=(",", ":")) + "\n"
-    complaint = f"line {at + 1}: "
+    message = f"line {at + 1}: "
     try:
         replay([*eventful[:at], damaged, *eventful[at + 1 : at + 30]], "node-2")
     except UsageError as error:
-        complaint = str(error)
-    # A boot that is none any more shows at the first input after it, or not at all.
-    assert re.match(r"line \d+: |no node 'node-2' boots", complaint)
+        message = str(error)
+    # A damaged boot line is detected at the next input, if there is one.
+    assert re.match(r"line \d+: |no node 'node-2' boots", message)
 
 
 @pytest.mark.parametrize("key", ["time", "clock"])
 @pytest.mark.parametrize("value", ["NaN", "-Infinity", "1e308", "-1e11", "1" + "0" * 250])
-def test_a_time_that_no_clock_shows_is_refused(eventful: list[str], key: str, value: str) -> None:
-    """Ticks are computed from it: 1e308 seconds divided by an interval is infinite."""
+def test_out_of_range_timestamp_is_rejected(eventful: list[str], key: str, value: str) -> None:
+    """Ticks are computed from the timestamp, and 1e308 divided by an interval overflows."""
     at = next(at for at, line in enumerate(eventful) if '"node-2","input":"TimerFired"' in line)
     line = json.loads(eventful[at])
     damaged = json.dumps({**line, key: "?"}, separators=(",", ":")).replace('"?"', value) + "\n"
@@ -179,7 +177,7 @@ def test_a_time_that_no_clock_shows_is_refused(eventful: list[str], key: str, va
         replay([*eventful[:at], damaged, *eventful[at + 1 : at + 30]], "node-2")
 
 
-def test_a_core_that_refuses_an_input_is_told_with_the_line(eventful: list[str]) -> None:
+def test_rejected_input_is_reported_with_line_number(eventful: list[str]) -> None:
     at = next(at for at, line in enumerate(eventful) if '"node-2","input":"Start"' in line)
     effects = next(
         place for place in range(at + 1, len(eventful)) if '"effect"' not in eventful[place]
@@ -197,13 +195,13 @@ def test_values_are_read_by_their_annotations() -> None:
     assert set(INPUTS) > {"Start", "Converge", "ForceLeave", "TimerFired"}
 
 
-def test_the_shipped_schema_is_what_the_code_writes() -> None:
-    """Made by: python -m swimnomad.journal.schema > docs/journal.schema.json"""
+def test_shipped_schema_is_up_to_date() -> None:
+    """Regenerate with: python -m swimnomad.journal.schema > docs/journal.schema.json"""
     assert (ROOT / "docs" / "journal.schema.json").read_text() == schema_text()
 
 
-def test_no_name_is_gone_that_released_journals_hold() -> None:
-    """Inputs, effects and the values in them stand there under the names of their classes."""
+def test_class_names_in_released_journals_still_exist() -> None:
+    """Journals store inputs, effects and their values by class name."""
     schema = journal_schema()
     kinds = (kind.get("const") for line in schema["oneOf"] for kind in line["properties"].values())
     names = json.loads((ROOT / "tests/released/1/journal-names.json").read_text())

@@ -41,7 +41,7 @@ def lines(tmp_path_factory: pytest.TempPathFactory) -> list[str]:
 
 
 @pytest.mark.parametrize("node", ["node-1", "node-2", "node-3"])
-def test_a_servers_raft_does_the_same_again(lines: list[str], node: str) -> None:
+def test_raft_core_replays_identically(lines: list[str], node: str) -> None:
     result = replay(lines, node)
     assert result.difference is None
     mine = [line for line in lines if f'"node":"{node}",' in line]
@@ -50,7 +50,7 @@ def test_a_servers_raft_does_the_same_again(lines: list[str], node: str) -> None
     assert result.inputs == sum('"input":' in line for line in mine)
 
 
-def test_a_changed_effect_of_raft_is_found(lines: list[str]) -> None:
+def test_changed_raft_effect_is_detected(lines: list[str]) -> None:
     at = [at for at, line in enumerate(lines) if '"node-2","raft_effect":"Answer"' in line][20]
     changed = [*lines[:at], lines[at].replace('"term":', '"term":1'), *lines[at + 1 :]]
     difference = replay(changed, "node-2").difference
@@ -58,7 +58,7 @@ def test_a_changed_effect_of_raft_is_found(lines: list[str]) -> None:
     assert difference.line == at + 1
 
 
-def test_an_unknown_input_of_raft_is_refused(lines: list[str]) -> None:
+def test_unknown_raft_input_is_rejected(lines: list[str]) -> None:
     at = next(at for at, line in enumerate(lines) if '"node-1","raft_input":"Start"' in line)
     broken = [*lines[:at], lines[at].replace('"Start"', '"Begin"')]
     with pytest.raises(UsageError, match=f"line {at + 1}: unknown input type 'Begin'"):

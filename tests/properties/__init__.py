@@ -1,1 +1,1 @@
-"""Tests of properties."""
+"""Property-based tests."""

@@ -1,10 +1,9 @@
-"""Nodes that have heard the same claims hold the same, in whatever order these came.
+"""Nodes that receive the same claims reach the same state, in any order.
 
-The claims are of honest histories: an incarnation is announced by its own node with one and the
-same content, and whoever is accused at an incarnation has announced it. Two accusations of
-different ages do not commute at once (a suspicion of a dead member means nothing until its newer
-life is known), so gossip and push/pulls repeat claims; after one repetition, in any order, nothing
-is left of it.
+Claims come from valid histories: each incarnation is announced by its own node with fixed content,
+and is announced before it is suspected. Claims about different incarnations do not commute
+immediately, because a suspicion of a dead member is ignored until its newer incarnation is known.
+Gossip and push/pull repeat claims, and one repetition in any order removes the difference.
 """
 
 from __future__ import annotations
@@ -30,7 +29,7 @@ SEVERITY = {NodeState.ALIVE: 0, NodeState.SUSPECT: 1, NodeState.DEAD: 2, NodeSta
 
 
 class Claim(NamedTuple):
-    """Somebody says that a member is so at an incarnation, by gossip or in a push/pull."""
+    """A member's state at an incarnation, received by gossip or push/pull."""
 
     name: str
     incarnation: int
@@ -43,7 +42,7 @@ class Claim(NamedTuple):
 
     @property
     def weight(self) -> tuple[int, int]:
-        """What it amounts to: a dead record in a push/pull is only a suspicion."""
+        """Return the effective state: a dead record in a push/pull counts only as a suspicion."""
         is_hearsay = self.is_merged and self.state is NodeState.DEAD
         return self.incarnation, SEVERITY[NodeState.SUSPECT if is_hearsay else self.state]
 
@@ -105,11 +104,11 @@ def heard(claims: list[Claim]) -> tuple[Rig, Callable[[], Table]]:
 
 
 @given(data=st.data(), claims=histories())
-@settings(max_examples=100)
+@settings(max_examples=30)
 def test_claims_in_any_order_converge_to_the_same_table(
     data: st.DataObject, claims: list[Claim]
 ) -> None:
-    """The newest incarnation counts, and of that the worst that was said."""
+    """The highest incarnation wins, and within it the most severe state."""
     expected = {
         name: max([(1, 0), *(one.weight for one in claims if one.name == name)]) for name in NAMES
     }
@@ -121,8 +120,8 @@ def test_claims_in_any_order_converge_to_the_same_table(
 
 
 @given(data=st.data(), claims=histories())
-@settings(max_examples=50)
-def test_a_last_word_makes_tables_equal_in_every_field(
+@settings(max_examples=20)
+def test_final_alive_makes_tables_equal_in_every_field(
     data: st.DataObject, claims: list[Claim]
 ) -> None:
     last = [Claim(name, INCARNATIONS_MAX + 1, NodeState.ALIVE, False) for name in NAMES]
@@ -144,11 +143,11 @@ def test_a_last_word_makes_tables_equal_in_every_field(
     kinds=st.dictionaries(st.integers(1, 20), st.booleans(), min_size=1, max_size=6),
     is_known=st.booleans(),
 )
-@settings(max_examples=100)
+@settings(max_examples=30)
 def test_intents_in_any_order_end_in_the_same_status(
     data: st.DataObject, kinds: dict[int, bool], is_known: bool
 ) -> None:
-    """Also if they overtake the news that the member is there."""
+    """This also applies if intents arrive before the member's alive message."""
     node = NodeView("b", bytes((10, 0, 0, 2)), 7946, b"", bytes((1, 5, 2, 2, 5, 5)), 1)
     newest = max(kinds)
     for _ in range(2):

@@ -80,7 +80,7 @@ def obeys_a_force_leave(monkeypatch):
         (obeys_a_force_leave, "no convergence"),
     ],
 )
-def test_the_deep_profile_finds_a_planted_bug(plant, symptom, monkeypatch):
+def test_deep_profile_finds_a_planted_bug(plant, symptom, monkeypatch):
     plant(monkeypatch)
 
     @seed(1)

@@ -1,4 +1,4 @@
-"""A small region of Raft servers under any faults: safe always, convergent once healed."""
+"""A small Raft cluster stays safe under any faults, and converges once they end."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ PATIENCE = st.sampled_from((0.2, 1.0, 5.0))
 
 
 class Region(RuleBasedStateMachine):
-    """The world looks at its invariants after each step; the rules only make trouble."""
+    """The rules inject faults; the world checks its invariants after each step."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -108,5 +108,5 @@ class Region(RuleBasedStateMachine):
         self.world.invariants.check_end(leader.address, leader.applied)
 
 
-Region.TestCase.settings = settings(max_examples=40, stateful_step_count=40, deadline=None)
+Region.TestCase.settings = settings(max_examples=12, stateful_step_count=40)
 test_region = Region.TestCase

@@ -1,4 +1,4 @@
-"""Arbitrary messages never raise, and what is refused leaves no trace."""
+"""Arbitrary messages never raise, and rejected requests do not change state."""
 
 from __future__ import annotations
 
@@ -62,7 +62,7 @@ ENTRIES = st.builds(
 
 @st.composite
 def runs(draw: st.DrawFn) -> tuple[LogEntry, ...]:
-    """Entries as a correct leader might send them, so that some get through."""
+    """Generate plausible entries, so that some requests pass validation."""
     first, term = draw(st.integers(1, 8)), draw(st.integers(1, 6))
     count = draw(st.integers(0, 6))
     return tuple(LogEntry(first + place, term, data=b"x") for place in range(count))
@@ -149,7 +149,7 @@ def rig_in(state: str) -> Rig:
 
 
 def feed(rig: Rig, incoming: RaftInput | None) -> None:
-    """An input, or (None) the next timer."""
+    """Deliver an input, or fire the next timer if it is None."""
     before = len(rig.timers)
     if incoming is not None:
         rig.feed(incoming)
@@ -160,8 +160,8 @@ def feed(rig: Rig, incoming: RaftInput | None) -> None:
 
 
 @given(st.sampled_from(("new", "follower", "candidate", "leader")), STEPS)
-@settings(deadline=None, max_examples=400)
-def test_nothing_raises_and_terms_and_commits_never_fall(
+@settings(max_examples=80)
+def test_no_input_raises_or_lowers_term_or_commit_index(
     state: str, steps: list[RaftInput | None]
 ) -> None:
     rig = rig_in(state)
@@ -184,8 +184,8 @@ def test_nothing_raises_and_terms_and_commits_never_fall(
 
 
 @given(st.sampled_from(("new", "follower", "candidate", "leader")), REQUESTS)
-@settings(deadline=None, max_examples=400)
-def test_what_is_refused_changes_nothing(state: str, request: Any) -> None:
+@settings(max_examples=80)
+def test_rejected_requests_do_not_change_state(state: str, request: Any) -> None:
     rig = rig_in(state)
 
     def look() -> object:

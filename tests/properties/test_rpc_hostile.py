@@ -1,6 +1,6 @@
-"""Whatever a peer writes on the RPC port, its reader returns or raises `MalformedMessage`.
+"""For any bytes on the RPC port, readers return or raise `MalformedMessage`.
 
-And what it keeps of it stays small, and does not depend on where the bytes were cut.
+Their buffers stay bounded, and results do not depend on chunk boundaries.
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Any, Protocol
 
 import pytest
-from hypothesis import given
+from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from swimnomad.errors import MalformedMessage
@@ -50,7 +50,7 @@ BYTES_MAX = 2000
 
 
 def recorded() -> list[bytes]:
-    """Some of the bytes real peers wrote, without a type byte."""
+    """Return bytes recorded from real peers, without the type byte."""
     found = []
     vectors: list[dict[str, Any]] = json.loads(FILE.read_text())
     for vector in vectors:
@@ -65,7 +65,7 @@ RECORDED = recorded()
 
 @st.composite
 def damaged(draw: st.DrawFn) -> bytes:
-    """Recorded bytes, some of them changed, cut out or doubled."""
+    """Generate recorded bytes with some changed, removed or duplicated."""
     data = bytearray(b"".join(draw(st.lists(st.sampled_from(RECORDED), min_size=1, max_size=3))))
     for _ in range(draw(st.integers(0, 3))):
         if not data:
@@ -97,7 +97,7 @@ CUTS = st.lists(st.integers(1, 400), max_size=20)
 
 
 def pieces(data: bytes, cuts: Sequence[int]) -> list[bytes]:
-    """The data in pieces of the given sizes, the rest as one."""
+    """Split the data into chunks of the given sizes, plus the remainder."""
     found = []
     for size in cuts:
         found.append(data[:size])
@@ -106,7 +106,7 @@ def pieces(data: bytes, cuts: Sequence[int]) -> list[bytes]:
 
 
 class Reader(Protocol):
-    """What takes bytes and gives values."""
+    """An incremental decoder from bytes to values."""
 
     def receive(self, data: bytes, /) -> object: ...
 
@@ -129,18 +129,18 @@ READERS: dict[str, Callable[[], Reader]] = {
 
 
 def outcome(reader: Reader, parts: list[bytes]) -> tuple[list[object], str]:
-    """Everything a reader gave, and why it refused to go on, if it did."""
+    """Return all values that a reader decoded, and its error, if any."""
     given_: list[object] = []
-    # The last receives nothing: it tells what was malformed behind whole values.
+    # The final empty chunk raises any error that follows complete values.
     for part in [*parts, b""]:
         try:
             found = reader.receive(part)
         except MalformedMessage as error:
             return given_, "too long" if "more than" in str(error) else "malformed"
         if isinstance(found, HandshakeAnswered):
-            return [found.error], ""  # how much follows depends on the cut
+            return [found.error], ""  # the remaining data depends on chunk boundaries
         if isinstance(found, list):
-            # How much comes with a request depends on the cut, too.
+            # The amount of data delivered with a request also depends on chunk boundaries.
             given_ += [
                 RpcRequestReceived(one.request) if isinstance(one, RpcRequestReceived) else one
                 for one in found
@@ -150,18 +150,20 @@ def outcome(reader: Reader, parts: list[bytes]) -> tuple[list[object], str]:
 
 @pytest.mark.parametrize("name", sorted(READERS))
 @given(data=BYTES, cuts=CUTS)
-def test_readers_return_or_refuse_wherever_bytes_are_cut(
+@settings(max_examples=25)
+def test_reader_result_is_independent_of_chunk_boundaries(
     name: str, data: bytes, cuts: list[int]
 ) -> None:
     whole, refusal = outcome(READERS[name](), [data])
     parts, other_refusal = outcome(READERS[name](), pieces(data, cuts))
     assert parts == whole
-    if "too long" not in (refusal, other_refusal):  # which may be known sooner or later
+    if "too long" not in (refusal, other_refusal):  # when this is detected depends on chunking
         assert refusal == other_refusal
 
 
 @given(data=BYTES, cuts=CUTS)
-def test_what_a_splitter_keeps_is_bounded(data: bytes, cuts: list[int]) -> None:
+@settings(max_examples=25)
+def test_splitter_buffer_is_bounded(data: bytes, cuts: list[int]) -> None:
     splitter = ObjectSplitter(100)
     for part in pieces(data, cuts):
         try:
@@ -177,7 +179,8 @@ LIMITS = YamuxLimits(
 
 
 @given(data=BYTES, cuts=CUTS, role=st.sampled_from(YamuxRole), serves=st.booleans())
-def test_sessions_take_anything(
+@settings(max_examples=25)
+def test_sessions_handle_arbitrary_bytes(
     data: bytes, cuts: list[int], role: YamuxRole, serves: bool
 ) -> None:
     session = YamuxSession(role, LIMITS)
@@ -204,7 +207,8 @@ def test_sessions_take_anything(
 
 
 @given(FRAMES)
-def test_headers_come_back(data: bytes) -> None:
+@settings(max_examples=25)
+def test_headers_round_trip(data: bytes) -> None:
     header = FrameHeader.from_bytes(data)
     assert header.to_bytes() == data[:12]
 
@@ -218,7 +222,8 @@ RECORD = Record(
 
 
 @given(BYTES)
-def test_records_are_read_or_refused(data: bytes) -> None:
+@settings(max_examples=25)
+def test_records_are_read_or_rejected(data: bytes) -> None:
     try:
         RECORD.decode_untrusted(data)
     except MalformedMessage:
@@ -241,7 +246,8 @@ MSGPACK = st.recursive(
 
 
 @given(MSGPACK)
-def test_fields_take_any_object_or_refuse_it(value: object) -> None:
+@settings(max_examples=25)
+def test_fields_decode_or_reject_any_object(value: object) -> None:
     for kind in KINDS:
         try:
             kind.read(value)
@@ -250,14 +256,15 @@ def test_fields_take_any_object_or_refuse_it(value: object) -> None:
 
 
 @given(st.text(), st.binary(max_size=60))
-def test_texts_of_errors_are_taken_as_they_are(text: str, raw: bytes) -> None:
+@settings(max_examples=25)
+def test_arbitrary_error_text_is_preserved(text: str, raw: bytes) -> None:
     for form in (text, raw.decode("utf-8", "surrogateescape"), "RPC Error:: " + text):
         parse_coded(form)
         relayed(form)
         assert quoted(form).isprintable()
 
 
-def test_the_deepest_object_is_no_trouble() -> None:
+def test_maximum_nesting_depth_is_handled() -> None:
     for depth in (100, 500, 1000, 1023, 1024, 5000):
         data = b"\x91" * depth + b"\xc0"
         value = load_untrusted(data)

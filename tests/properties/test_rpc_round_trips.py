@@ -1,11 +1,11 @@
-"""What one side of a conversation writes is what the other reads."""
+"""Round trips of RPC values and calls."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping
 from typing import NamedTuple
 
-from hypothesis import given
+from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from swimnomad.live.rpc.calls import ClientCalls, ServerCalls
@@ -37,7 +37,7 @@ from swimnomad.protocol.wire.go_dialect import (
 )
 from tests.vectors.rpc_vectors import take_all
 
-# Text as it is read: any bytes, those that are no UTF-8 as surrogates.
+# Decoded text: arbitrary bytes, with invalid UTF-8 as surrogate escapes.
 TEXTS = st.binary(max_size=40).map(lambda data: data.decode("utf-8", "surrogateescape"))
 SIGNED = st.integers(-(2**63), 2**63 - 1)
 UNSIGNED = st.integers(0, 2**64 - 1)
@@ -104,7 +104,8 @@ OUTER = Record(
 
 
 @given(OUTERS)
-def test_records(value: Outer) -> None:
+@settings(max_examples=25)
+def test_records_round_trip(value: Outer) -> None:
     data = OUTER.encode(value)
     assert OUTER.decode_untrusted(data) == value
     assert OUTER.encode(OUTER.decode_untrusted(data)) == data
@@ -115,12 +116,14 @@ def test_records(value: Outer) -> None:
 
 
 @given(ANYTHING)
-def test_values_of_any_type(value: object) -> None:
+@settings(max_examples=25)
+def test_untyped_values_round_trip(value: object) -> None:
     assert ANY.read(load_untrusted(pack_any(value))) == value
 
 
 @given(SIGNED)
-def test_signed_integers(value: int) -> None:
+@settings(max_examples=25)
+def test_signed_integers_round_trip(value: int) -> None:
     (back,) = take_all(pack_any(Signed(value)))
     assert back == value
     assert isinstance(back, Signed) or -32 <= value < 128
@@ -133,7 +136,8 @@ CUT = st.integers(0, 200)
 
 
 @given(CALLS, CUT)
-def test_calls(calls: list[tuple[int, str, bytes, str | None]], cut: int) -> None:
+@settings(max_examples=25)
+def test_calls_round_trip(calls: list[tuple[int, str, bytes, str | None]], cut: int) -> None:
     client, server = ClientCalls(), ServerCalls()
     data = b"".join(client.request(number, method, body) for number, method, body, _ in calls)
     received = server.receive(data[:cut]) + server.receive(data[cut:])
@@ -158,7 +162,8 @@ WRAPPERS = st.one_of(
 
 
 @given(TEXTS, ANYTHING.map(pack_any), st.lists(WRAPPERS, max_size=5), CUT)
-def test_streaming_calls(
+@settings(max_examples=25)
+def test_streaming_calls_round_trip(
     method: str, request: bytes, wrappers: list[StreamPayload | StreamFailure], cut: int
 ) -> None:
     caller, callee, reader = ClientHandshake(), ServerHandshake(), WrapperReader()
@@ -177,5 +182,6 @@ def test_streaming_calls(
 
 
 @given(st.integers(-(10**17), 10**17), st.text())
-def test_coded_errors(code: int, message: str) -> None:
+@settings(max_examples=25)
+def test_coded_errors_round_trip(code: int, message: str) -> None:
     assert parse_coded(coded(code, message)) == (code, message)

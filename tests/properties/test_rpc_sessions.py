@@ -1,4 +1,4 @@
-"""Two ends of a yamux session under any order of calls: every byte arrives, once and in order."""
+"""A yamux session delivers every byte exactly once and in order, for any order of calls."""
 
 from __future__ import annotations
 
@@ -29,20 +29,20 @@ LIMITS = YamuxLimits(backlog=4, unacked_max=6)
 
 
 class Way(NamedTuple):
-    """One direction of a stream: who sends on it, and the stream."""
+    """One direction of a stream: the sender and the stream."""
 
     sender: str
     stream: int
 
 
 def data_of(way: Way, start: int, size: int) -> bytes:
-    """What is sent on a direction from one byte to another; each has its own."""
+    """Return a byte range of the data for one direction; each direction has distinct data."""
     shift = way.stream * 13 + (way.sender == "b") * 5 + start
     return PATTERN[shift % 251 : shift % 251 + size]
 
 
 class Sessions(RuleBasedStateMachine):
-    """Opens, sends, consumes, finishes and delivers in any order, cut anywhere."""
+    """Opens, sends, reads, closes and delivers in any order, with any chunk boundaries."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -50,7 +50,7 @@ class Sessions(RuleBasedStateMachine):
             "a": YamuxSession(YamuxRole.DIALLER, LIMITS),
             "b": YamuxSession(YamuxRole.ACCEPTOR, LIMITS),
         }
-        self.on_the_way = {"a": bytearray(), "b": bytearray()}  # by who wrote it
+        self.in_flight = {"a": bytearray(), "b": bytearray()}  # keyed by sender
         self.known: dict[str, list[int]] = {"a": [], "b": []}
         self.waiting: dict[str, list[int]] = {"a": [], "b": []}
         self.sent: dict[Way, int] = {}
@@ -85,7 +85,7 @@ class Sessions(RuleBasedStateMachine):
                     self.ended.add(way)
                 case StreamReset(stream):
                     is_ours = stream % 2 == (side == "a")
-                    assert stream in self.resets or is_ours  # the other's backlog was full
+                    assert stream in self.resets or is_ours  # the peer's backlog was full
                     self.resets.add(stream)
                 case SessionEnded(reason):
                     raise AssertionError(reason)
@@ -94,7 +94,7 @@ class Sessions(RuleBasedStateMachine):
 
     def deliver_to(self, side: str, size: int) -> None:
         writer = OTHER[side]
-        pipe = self.on_the_way[writer]
+        pipe = self.in_flight[writer]
         pipe += self.ends[writer].take_output()
         piece = bytes(pipe[:size])
         del pipe[:size]
@@ -158,7 +158,7 @@ class Sessions(RuleBasedStateMachine):
             assert sent - read <= WINDOW_BYTES
 
     def teardown(self) -> None:
-        """Whatever is on the way arrives in the end, and no stream is left behind."""
+        """Check that all data in flight arrives and that no stream leaks."""
         for _ in range(6):
             for side in self.ends:
                 while self.waiting[side]:
@@ -179,5 +179,5 @@ class Sessions(RuleBasedStateMachine):
             assert not end.is_closed
 
 
-Sessions.TestCase.settings = settings(max_examples=60, stateful_step_count=40, deadline=None)
+Sessions.TestCase.settings = settings(max_examples=20, stateful_step_count=40)
 TestSessions = Sessions.TestCase

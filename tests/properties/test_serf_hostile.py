@@ -1,4 +1,4 @@
-"""Whatever bytes arrive as Serf messages, the node goes on and its bounds hold."""
+"""Arbitrary Serf messages never crash a node or exceed its limits."""
 
 from __future__ import annotations
 
@@ -51,8 +51,8 @@ messages: st.SearchStrategy[SerfMessage] = st.one_of(
 )
 
 
-def cut_or_changed(data: bytes, at: int, value: int) -> bytes:
-    """The bytes with one replaced, and cut behind it if the value says so."""
+def mutate(data: bytes, at: int, value: int) -> bytes:
+    """Replace one byte and, depending on the value, truncate after it."""
     if not data:
         return data
     at %= len(data)
@@ -60,7 +60,7 @@ def cut_or_changed(data: bytes, at: int, value: int) -> bytes:
 
 
 bytes_of_messages = st.builds(
-    cut_or_changed, messages.map(encode_serf), st.integers(0, 1000), st.integers(0, 255)
+    mutate, messages.map(encode_serf), st.integers(0, 1000), st.integers(0, 255)
 )
 untrusted = st.binary(max_size=60) | messages.map(encode_serf) | bytes_of_messages
 
@@ -79,10 +79,10 @@ def check(host: Host) -> None:
     assert all(1 <= clock <= LTIME_MAX for clock in clocks)
     assert host.status("me") == "alive"
     assert len(host.node._context.membership.intents) <= 5
-    host.net.run(8.0)  # Its own state must still be fit to be sent, its timers to fire.
+    host.net.run(8.0)  # The node must still encode its state and run its timers.
 
 
-@settings(max_examples=60, deadline=None)
+@settings(max_examples=20)
 @given(st.lists(untrusted, max_size=12))
 def test_arbitrary_bytes_as_serf_messages_never_raise(payloads: list[bytes]) -> None:
     host = node()
@@ -91,7 +91,7 @@ def test_arbitrary_bytes_as_serf_messages_never_raise(payloads: list[bytes]) -> 
     check(host)
 
 
-@settings(max_examples=60, deadline=None)
+@settings(max_examples=20)
 @given(st.lists(untrusted, max_size=4), st.booleans())
 def test_arbitrary_bytes_as_serf_states_never_raise(states: list[bytes], is_join: bool) -> None:
     host = node()

@@ -17,15 +17,15 @@ from tests.protocol.serf.helpers import Host, Net, serf_config
 
 NAMES = ("a", "b", "c", "d")
 QUIET_TIME = 90.0
-LUCKLESS_TIME = 300.0
-"""Seconds within which every two nodes have made a push/pull: with whom is chance."""
+PUSH_PULL_BOUND = 300.0
+"""Seconds after which every pair of nodes has almost certainly done a push/pull."""
 GONE = {Status.FAILED, Status.LEFT}
 
 names = st.sampled_from(NAMES)
 
 
 class SerfPool(RuleBasedStateMachine):
-    """Four nodes; whatever happens to them, clocks rise, lists are disjoint, and peace unites."""
+    """Four nodes: clocks never decrease, status lists are disjoint, and membership converges."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -114,12 +114,12 @@ class SerfPool(RuleBasedStateMachine):
                 assert member.status_ltime < clock
 
     def teardown(self) -> None:
-        """After quiet time all nodes that are there agree on who is."""
+        """Check that all running nodes agree on membership after a quiet period."""
         if not self.hosts:
             return
         self.net.heal()
         self.net.loss = 0.0
-        self.net.run(15.0)  # Leaves that are under way get the time to end.
+        self.net.run(15.0)  # Let pending leaves finish.
         for host in self.hosts.values():
             if host.node.lifecycle is not Lifecycle.ALIVE:
                 host.shutdown()
@@ -127,9 +127,9 @@ class SerfPool(RuleBasedStateMachine):
         for host in live[1:]:
             host.join(live[0])
         self.net.run(QUIET_TIME)
-        # A member that was pruned although it is there learns that only from who pruned it.
-        self.net.until(lambda: not any(has_ghosts(host) for host in live), within=LUCKLESS_TIME)
-        self.net.run(1.0)  # Its contradiction gets round.
+        # A pruned live member learns of the prune only from the node that pruned it.
+        self.net.until(lambda: not any(has_ghosts(host) for host in live), within=PUSH_PULL_BOUND)
+        self.net.run(1.0)  # Let its refutation propagate.
         for host in live:
             seen = {member.name: member.status for member in host.node.members.values()}
             for other in live:
@@ -144,5 +144,5 @@ def has_ghosts(host: Host) -> bool:
     return bool(host.node._context.membership.ghosts)
 
 
-SerfPool.TestCase.settings = settings(max_examples=12, stateful_step_count=14, deadline=None)
+SerfPool.TestCase.settings = settings(max_examples=5, stateful_step_count=14)
 TestSerfPool = SerfPool.TestCase

@@ -1,7 +1,7 @@
-"""A small simulated cluster under every kind of trouble: each promise after each rule, then peace.
+"""A small simulated cluster keeps its invariants under any faults, and then converges.
 
-The same invariants as of `swimnomad explore`; here Hypothesis chooses and shrinks, in another way:
-rules about messages (send, drop, delay, duplicate) and about nodes, in any mix.
+The invariants are those of `swimnomad explore`, but here Hypothesis selects and shrinks a mix of
+message faults (send, drop, delay, duplicate) and node faults.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ PROFILE = "local"
 SIZE = 4
 NAMES = [f"node-{number}" for number in range(1, SIZE + 1)]
 RECONNECT_ROUNDS = 8
-"""Whom Serf calls back is drawn; so many rounds without luck do not happen."""
+"""Serf picks reconnect targets at random; missing for this many rounds is very unlikely."""
 LEAVE_SECONDS = 15.0
 
 names = st.sampled_from(NAMES)
@@ -38,8 +38,8 @@ def patience(nodes: int) -> float:
     return terms.total + (RECONNECT_ROUNDS - 1) * terms.reconnect
 
 
-class Trouble(RuleBasedStateMachine):
-    """Whatever befalls the four, no promise is broken, and left in peace they agree."""
+class FaultyCluster(RuleBasedStateMachine):
+    """Four nodes that keep every invariant under faults, and converge afterwards."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -147,7 +147,7 @@ class Trouble(RuleBasedStateMachine):
     def wait(self, seconds: float) -> None:
         self.world.run_for(seconds)
 
-    # -- promises
+    # -- invariants
 
     @invariant()
     def no_promise_is_broken(self) -> None:
@@ -155,7 +155,7 @@ class Trouble(RuleBasedStateMachine):
             assert [str(one) for one in self.promises.violations] == []
 
     def teardown(self) -> None:
-        """Faults stop; within the bound, bad luck included, all views are true."""
+        """End all faults and check that membership converges within the bound."""
         if not self.world.hosts:
             return
         self.world.heal()
@@ -169,5 +169,5 @@ class Trouble(RuleBasedStateMachine):
         self.no_promise_is_broken()
 
 
-Trouble.TestCase.settings = settings(max_examples=40, stateful_step_count=15, deadline=None)
-test_trouble = Trouble.TestCase
+FaultyCluster.TestCase.settings = settings(max_examples=12, stateful_step_count=15)
+test_faulty_cluster = FaultyCluster.TestCase

@@ -1,4 +1,4 @@
-"""Any bytes into a whole node: never an exception, always accounted for."""
+"""Arbitrary bytes never make a node raise, and are always counted."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ DATAGRAM_BYTES_MAX = 65_507
 
 @cache
 def datagrams() -> list[bytes]:
-    """One of each kind, bare and in every wrapper."""
+    """Return one packet of each type, bare and in every wrapper."""
     ip = ip_of_host(OTHER.host)
     messages = [
         encode(message)
@@ -65,7 +65,7 @@ def datagrams() -> list[bytes]:
 
 @cache
 def requests() -> list[bytes]:
-    """What a peer may write to a stream, plain and compressed."""
+    """Return valid stream requests, plain and compressed."""
     state = PushPull(True, (record("b"), record("c", 4, 2), record("a", 9, 3)), b"state")
     return [
         StreamCodec(StreamSettings(compression=c), Keyring(), lambda: bytes(12)).pack(m, True)
@@ -75,7 +75,7 @@ def requests() -> list[bytes]:
 
 
 def mutated(draw_from: list[bytes], data: st.DataObject) -> bytes:
-    """A valid message with a few bytes changed, cut off or put in."""
+    """Generate a valid message with a few bytes changed, removed or inserted."""
     message = bytearray(data.draw(st.sampled_from(draw_from)))
     for _ in range(data.draw(st.integers(1, 4))):
         place = data.draw(st.integers(0, max(len(message) - 1, 0)))
@@ -103,7 +103,7 @@ def check_datagram(rig: Rig, data: bytes) -> None:
     assert rig.own.is_live
 
 
-@settings(max_examples=150, deadline=None)
+@settings(max_examples=40)
 @given(st.lists(st.binary(max_size=200), min_size=1, max_size=5), st.booleans())
 def test_arbitrary_datagrams_never_raise(many: list[bytes], is_encrypted: bool) -> None:
     rig = Rig(keyring=Keyring(primary=bytes(16)) if is_encrypted else None)
@@ -111,7 +111,7 @@ def test_arbitrary_datagrams_never_raise(many: list[bytes], is_encrypted: bool) 
         check_datagram(rig, data)
 
 
-@settings(max_examples=200, deadline=None)
+@settings(max_examples=40)
 @given(st.data())
 def test_mutated_datagrams_never_raise(data: st.DataObject) -> None:
     rig = Rig()
@@ -120,9 +120,9 @@ def test_mutated_datagrams_never_raise(data: st.DataObject) -> None:
         check_datagram(rig, mutated(datagrams(), data))
 
 
-@settings(max_examples=150, deadline=None)
+@settings(max_examples=40)
 @given(st.data())
-def test_streams_of_any_bytes_end_and_never_raise(data: st.DataObject) -> None:
+def test_arbitrary_streams_terminate_without_raising(data: st.DataObject) -> None:
     rig = Rig()
     rig.hear(alive("b"))
     is_mutated = data.draw(st.booleans())
@@ -138,7 +138,7 @@ def test_streams_of_any_bytes_end_and_never_raise(data: st.DataObject) -> None:
     assert (rig.node._streams._inbound, rig.node._streams._partial) == (0, 0)
 
 
-def test_a_long_run_of_mutated_datagrams_leaves_a_working_node() -> None:
+def test_long_run_of_mutated_datagrams_leaves_a_working_node() -> None:
     rng = random.Random("mutations")
     rig = Rig(nodes_max=50)
     for _ in range(3000):

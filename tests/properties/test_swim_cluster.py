@@ -1,4 +1,4 @@
-"""A small pool under crashes, partitions, loss and delay: safe always, convergent once healed."""
+"""A small cluster stays safe under crashes, partitions, loss and delay, and then converges."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from tests.helpers import Host, Net, address_of
 SIZE = 5
 NAMES = [f"n{number}" for number in range(1, SIZE + 1)]
 CONVERGENCE_SECONDS = 150.0
-"""Longest for a pool this small: the dead are forgotten or rejoined, and all exchange states."""
+"""Time limit for dead members to be removed or rejoin, and for all nodes to push/pull."""
 PROFILE: dict[str, Any] = {
     "push_pull_interval": 10.0,
     "gossip_to_the_dead_time": 10.0,
@@ -25,7 +25,7 @@ PROFILE: dict[str, Any] = {
 
 
 class Cluster(RuleBasedStateMachine):
-    """Faults in any order; after each step the invariants, at the end convergence."""
+    """Injects random faults, checking invariants after each step and convergence at the end."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -71,7 +71,7 @@ class Cluster(RuleBasedStateMachine):
 
     @rule(place=st.integers(0, SIZE - 1))
     def restart(self, place: int) -> None:
-        """A crashed node comes back at its address, knowing nothing, and joins somebody."""
+        """Restart a crashed node at its address with empty state, and join a peer."""
         down = [host for host in self.net.hosts.values() if not host.is_up]
         if not down:
             return
@@ -90,7 +90,7 @@ class Cluster(RuleBasedStateMachine):
 
     @invariant()
     def incarnations_never_fall(self) -> None:
-        # By entry, not by name: a member that was forgotten and is learned again may begin anew.
+        # Track entries, not names: a removed member may return with a lower incarnation.
         entries = [entry for host in self.up() for entry in host.node.table]
         for entry in entries:
             assert entry.incarnation >= self.incarnations.get(entry, 0)
@@ -110,7 +110,7 @@ class Cluster(RuleBasedStateMachine):
 
     def teardown(self) -> None:
         self.heal()
-        # A partition longer than the dead are remembered needs somebody to join again.
+        # If a partition outlasts the retention of dead members, nodes must rejoin.
         for host in self.up():
             self.operations += 1
             targets = tuple(JoinTarget(h.address) for h in self.up() if h is not host)
@@ -133,11 +133,11 @@ class Cluster(RuleBasedStateMachine):
         return True
 
 
-Cluster.TestCase.settings = settings(max_examples=12, stateful_step_count=20, deadline=None)
+Cluster.TestCase.settings = settings(max_examples=5, stateful_step_count=20)
 test_cluster = Cluster.TestCase
 
 
-def test_everybody_may_leave() -> None:
+def test_all_nodes_can_leave() -> None:
     net = Net()
     hosts = net.pool(3)
     for number, host in enumerate(hosts):

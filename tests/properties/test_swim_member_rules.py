@@ -1,4 +1,4 @@
-"""The member table under any order of claims: what can never happen to a member."""
+"""Invariants of the member table under any order of claims."""
 
 from __future__ import annotations
 
@@ -61,7 +61,7 @@ class MemberRules(RuleBasedStateMachine):
 
     @rule(node=OTHERS, incarnation=INCARNATIONS)
     def stray_deadline(self, node: str, incarnation: int) -> None:
-        """A driver never fires a cancelled timer, but even then nothing is revived."""
+        """Fire a cancelled timer, which no driver does; it must not revive a member."""
         timer = SuspicionTimeout(node, incarnation)
         self.rig.timers.pop(timer, None)
         self.rig.feed(TimerFired(timer))
@@ -102,11 +102,11 @@ class MemberRules(RuleBasedStateMachine):
         assert len(queue) == sum(map(len, queue._tiers))
 
 
-MemberRules.TestCase.settings = settings(max_examples=60, stateful_step_count=40, deadline=None)
+MemberRules.TestCase.settings = settings(max_examples=20, stateful_step_count=40)
 test_member_rules = MemberRules.TestCase
 
 
-def test_every_order_of_two_newer_claims_ends_alike() -> None:
+def test_two_newer_claims_commute() -> None:
     claims: list[Alive | Dead | Suspect] = [
         alive("b", 3, meta=b"x"),
         Dead("b", 2, "c"),

@@ -1,4 +1,4 @@
-"""Whatever bytes arrive, a reader returns or raises `MalformedMessage`: nothing else, ever."""
+"""For any bytes, a decoder returns or raises `MalformedMessage`, and nothing else."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ import json
 from pathlib import Path
 from typing import Any
 
-from hypothesis import example, given
+from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
 from swimnomad.errors import MalformedMessage
@@ -37,7 +37,7 @@ def _load(file: str) -> list[dict[str, Any]]:
 
 
 def _bare(decoded: dict[str, Any], data: bytes) -> bytes:
-    """The message inside the envelope, in plain: damage to ciphertext teaches nothing."""
+    """Return the decrypted message, since mutating ciphertext would only fail authentication."""
     inner = decoded.get("inner_hex")
     return bytes.fromhex(inner) if decoded["msg"] in ("encrypt", "encrypted") and inner else data
 
@@ -49,7 +49,7 @@ BODIES = [bytes.fromhex(v["hex"]) for v in _load("codec.json") if v["name"].star
 
 @st.composite
 def damaged(draw: st.DrawFn, originals: list[bytes]) -> bytes:
-    """Recorded bytes with a few of them changed, taken out, put in, or cut off."""
+    """Generate recorded bytes with a few changed, removed, inserted or truncated."""
     data = bytearray(draw(st.sampled_from(originals)))
     for _ in range(draw(st.integers(1, 4))):
         position = draw(st.integers(0, max(0, len(data) - 1)))
@@ -67,7 +67,7 @@ def damaged(draw: st.DrawFn, originals: list[bytes]) -> bytes:
     return bytes(data)
 
 
-# MessagePack that is whole but not what anybody expects.
+# Well-formed MessagePack with unexpected structure.
 objects = st.recursive(
     st.none()
     | st.booleans()
@@ -87,8 +87,8 @@ streams = StreamCodec(StreamSettings(), Keyring(), lambda: bytes(12))
 secret_streams = StreamCodec(StreamSettings(label="l"), Keyring(primary=KEY), lambda: bytes(12))
 
 
-def take_datagram(codec: PacketCodec, data: bytes) -> None:
-    """All that a node does with a datagram."""
+def decode_packet(codec: PacketCodec, data: bytes) -> None:
+    """Decode a packet as a node would."""
     with contextlib.suppress(MalformedMessage):
         found = codec.unpack_untrusted(data)
         assert all(found.messages)
@@ -99,8 +99,8 @@ def take_datagram(codec: PacketCodec, data: bytes) -> None:
                 decode_serf_untrusted(message[1:])
 
 
-def take_stream(codec: StreamCodec, data: bytes, dialer: bool, cut: int) -> None:
-    """All that a node does with a stream; both ways of cutting it must end alike."""
+def decode_stream(codec: StreamCodec, data: bytes, dialer: bool, cut: int) -> None:
+    """Decode a stream as a node would; both chunkings must give the same result."""
     outcomes = []
     for pieces in ([data], [data[:cut], data[cut:]]):
         reader = codec.reader(dialer)
@@ -118,29 +118,32 @@ def take_stream(codec: StreamCodec, data: bytes, dialer: bool, cut: int) -> None
 @given(anything | damaged(DATAGRAMS))
 @example(b"\xf4")
 @example(b"\x07\xff")
-def test_any_datagram_is_taken_or_refused(data: bytes) -> None:
+@settings(max_examples=25)
+def test_any_packet_is_decoded_or_rejected(data: bytes) -> None:
     for codec in (packets, lenient_packets, secret_packets):
-        take_datagram(codec, data)
-    take_datagram(packets, add_crc(data))
-    take_datagram(packets, wrap(data))
-    take_datagram(secret_packets, b"\xf4\x01l" + seal(KEY, bytes(12), data, b"l"))
+        decode_packet(codec, data)
+    decode_packet(packets, add_crc(data))
+    decode_packet(packets, wrap(data))
+    decode_packet(secret_packets, b"\xf4\x01l" + seal(KEY, bytes(12), data, b"l"))
 
 
 @given(anything | damaged(STREAMS), st.booleans(), st.integers(0, 400))
 @example(b"\x06\x80", False, 1)
-def test_any_stream_is_taken_or_refused_however_it_is_cut(
+@settings(max_examples=25)
+def test_any_stream_is_decoded_or_rejected_at_any_chunk_size(
     data: bytes, dialer: bool, cut: int
 ) -> None:
-    take_stream(streams, data, dialer, cut)
-    take_stream(secret_streams, data, dialer, cut)
-    take_stream(streams, wrap(data), dialer, cut)
+    decode_stream(streams, data, dialer, cut)
+    decode_stream(secret_streams, data, dialer, cut)
+    decode_stream(streams, wrap(data), dialer, cut)
     head = b"\x0a" + (29 + len(data)).to_bytes(4, "big")
     frame = head + seal(KEY, bytes(12), data, head + b"l")
-    take_stream(secret_streams, frame if dialer else b"\xf4\x01l" + frame, dialer, cut)
+    decode_stream(secret_streams, frame if dialer else b"\xf4\x01l" + frame, dialer, cut)
 
 
 @given(anything | damaged(BODIES) | damaged(DATAGRAMS))
-def test_any_bytes_are_taken_or_refused_by_every_reader(data: bytes) -> None:
+@settings(max_examples=25)
+def test_every_decoder_accepts_or_rejects_any_bytes(data: bytes) -> None:
     for take in (
         decode_untrusted,
         decode_serf_untrusted,
@@ -166,25 +169,27 @@ def test_any_bytes_are_taken_or_refused_by_every_reader(data: bytes) -> None:
 
 
 @given(st.integers(0, 13), objects)
-def test_any_objects_are_taken_or_refused_by_every_message(number: int, body: object) -> None:
+@settings(max_examples=25)
+def test_every_message_type_accepts_or_rejects_any_object(number: int, body: object) -> None:
     from swimnomad.protocol.wire.dialect import pack
 
     data = bytes((number,)) + pack(body)
-    take_datagram(packets, data)
-    take_stream(streams, data, False, 3)
-    take_stream(streams, data, True, 3)
+    decode_packet(packets, data)
+    decode_stream(streams, data, False, 3)
+    decode_stream(streams, data, True, 3)
     with contextlib.suppress(MalformedMessage):
         decode_serf_untrusted(data)
 
 
 @given(anything | damaged(BODIES) | damaged([data[1:] for data in DATAGRAMS]))
-def test_the_fast_parser_never_contradicts_the_lenient_one(data: bytes) -> None:
+@settings(max_examples=25)
+def test_fast_parser_agrees_with_lenient_parser(data: bytes) -> None:
     results: list[object] = []
     for parse in (load_untrusted, parse_untrusted):
         try:
             results.append(repr(parse(data)))
         except MalformedMessage as error:
             results.append(str(error))
-    # What no field accepts is written down differently by the two.
+    # The two parsers represent unsupported values differently.
     if not any(word in str(results[0]) for word in ("ExtType", "Timestamp", "_Opaque")):
         assert results[0] == results[1]

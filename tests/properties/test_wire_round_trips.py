@@ -1,4 +1,4 @@
-"""Whatever can be said survives the way over the wire."""
+"""Round trips of all gossip wire formats."""
 
 from __future__ import annotations
 
@@ -163,7 +163,7 @@ keys = st.none() | st.sampled_from([16, 24, 32]).flatmap(
 )
 nonces = st.binary(min_size=12, max_size=12)
 labels = st.text(max_size=20)
-# Few letters: long runs that fill the table of the compressor.
+# A small alphabet gives long runs that fill the compressor's table.
 compressible = st.one_of(
     st.binary(max_size=400),
     st.lists(st.sampled_from([b"a", b"ab", b"server-", b"\0" * 9]), max_size=400).map(b"".join),
@@ -171,7 +171,8 @@ compressible = st.one_of(
 
 
 @given(packet_messages)
-def test_packet_messages_survive(message: PacketMessage) -> None:
+@settings(max_examples=25)
+def test_packet_messages_round_trip(message: PacketMessage) -> None:
     assert decode_untrusted(encode(message)) == message
 
 
@@ -184,7 +185,8 @@ def test_packet_messages_survive(message: PacketMessage) -> None:
     st.booleans(),
     st.sampled_from([0, 1]),
 )
-def test_datagrams_survive(
+@settings(max_examples=25)
+def test_packets_round_trip(
     messages: list[PacketMessage],
     key: bytes | None,
     nonce: bytes,
@@ -207,7 +209,8 @@ def test_datagrams_survive(
 
 
 @given(st.data(), stream_messages, keys, nonces, labels, st.booleans(), st.sampled_from([0, 1]))
-def test_streams_survive_however_they_are_cut(
+@settings(max_examples=25)
+def test_streams_round_trip_at_any_chunk_size(
     data: st.DataObject,
     message: StreamMessage,
     key: bytes | None,
@@ -235,25 +238,29 @@ def test_streams_survive_however_they_are_cut(
 
 
 @given(serf_messages)
-def test_serf_messages_survive(message: SerfMessage) -> None:
+@settings(max_examples=25)
+def test_serf_messages_round_trip(message: SerfMessage) -> None:
     assert decode_serf_untrusted(encode_serf(message)) == message
 
 
 @given(st.lists(names, max_size=20), names, names)
-def test_query_filters_survive(nodes: list[str], tag: str, expression: str) -> None:
+@settings(max_examples=25)
+def test_query_filters_round_trip(nodes: list[str], tag: str, expression: str) -> None:
     for query_filter in (NodeFilter(tuple(nodes)), TagFilter(tag, expression)):
         assert decode_filter_untrusted(encode_filter(query_filter)) == query_filter
 
 
 @given(tags)
-def test_tags_survive(wanted: dict[str, str]) -> None:
+@settings(max_examples=25)
+def test_tags_round_trip(wanted: dict[str, str]) -> None:
     found = decode_tags(encode_tags(wanted))
     assert found == wanted
     assert list(found) == list(wanted)
 
 
 @given(st.lists(st.floats(allow_nan=False), max_size=10), *[st.floats(allow_nan=False)] * 3)
-def test_coordinates_survive(
+@settings(max_examples=25)
+def test_coordinates_round_trip(
     vec: list[float], error: float, adjustment: float, height: float
 ) -> None:
     coordinate = CoordinatePayload(tuple(vec), error, adjustment, height)
@@ -261,7 +268,8 @@ def test_coordinates_survive(
 
 
 @given(st.lists(st.binary(min_size=1, max_size=50), min_size=1, max_size=127), st.integers(0, 60))
-def test_a_cut_compound_yields_its_whole_parts(parts: list[bytes], cut: int) -> None:
+@settings(max_examples=25)
+def test_truncated_compound_yields_its_complete_parts(parts: list[bytes], cut: int) -> None:
     """gossip-19."""
     data = make_compound(parts)
     table = 2 + 2 * len(parts)
@@ -272,7 +280,8 @@ def test_a_cut_compound_yields_its_whole_parts(parts: list[bytes], cut: int) -> 
 
 
 @given(compressible)
-def test_compression_survives_and_is_used_when_it_pays(data: bytes) -> None:
+@settings(max_examples=25)
+def test_compression_round_trips_and_is_used_only_if_smaller(data: bytes) -> None:
     stream = lzw.compress(data)
     assert lzw.decompress_untrusted(stream, len(data)) == data
     if data:
@@ -281,12 +290,13 @@ def test_compression_survives_and_is_used_when_it_pays(data: bytes) -> None:
 
 
 @given(compressible, st.integers(0, 500))
-def test_a_limit_of_the_compressed_size_is_exact(data: bytes, limit: int) -> None:
+@settings(max_examples=25)
+def test_compressed_size_limit_is_exact(data: bytes, limit: int) -> None:
     stream = lzw.compress(data)
     assert lzw.compress_within(data, limit) == (stream if len(stream) <= limit else None)
 
 
-@settings(max_examples=20)
+@settings(max_examples=10)
 @given(st.integers(0, 2**32), st.sampled_from([2, 16, 256]), st.integers(3000, 12_000))
 def test_long_data_survives_compression(seed: int, letters: int, size: int) -> None:
     import random

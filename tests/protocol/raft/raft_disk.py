@@ -1,4 +1,4 @@
-"""The disk of a simulated server: what outlives a crash of a Raft node."""
+"""The disk of a simulated server: the state that survives a crash."""
 
 from __future__ import annotations
 
@@ -18,11 +18,11 @@ from swimnomad.protocol.raft.snapshot import Snapshot
 from swimnomad.protocol.raft.stored import Stored
 
 GENESIS = 0
-"""State of a state machine that nothing was applied to."""
+"""Checksum of an empty state machine."""
 
 
 class Disk:
-    """What outlives a crash."""
+    """Durable state of a Raft node."""
 
     def __init__(self) -> None:
         self.term = 0
@@ -34,7 +34,7 @@ class Disk:
 
     @property
     def last_term(self) -> int | None:
-        """Term of the last entry; None if nobody knows any more."""
+        """Return the term of the last entry, or None if it is unknown."""
         if self.entries:
             return self.entries[-1].term
         if self.base == 0:

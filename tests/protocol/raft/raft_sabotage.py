@@ -1,7 +1,6 @@
-"""Nodes with one rule broken each, to prove that the invariants can fail.
+"""Mutants that each break one Raft rule, to prove that the invariants can fail.
 
-Each function takes a node that was just made and replaces one of its ways. `SABOTAGES` says which
-invariant has to notice.
+Each function patches a newly created node. `RANDOM` lists the invariants that must detect it.
 """
 
 from __future__ import annotations
@@ -17,11 +16,11 @@ from swimnomad.protocol.raft.proposals import PendingWrite
 from swimnomad.protocol.raft.stats import State
 
 Parts = Any
-"""Nodes are broken from inside."""
+"""Mutants patch a node's private components."""
 
 
 def votes_twice(node: Parts) -> None:
-    """Gives its vote to everybody who asks."""
+    """Grant a vote to every candidate."""
     context = node._context
 
     def on_vote_request(ticket: object, request: RequestVote) -> None:
@@ -33,8 +32,8 @@ def votes_twice(node: Parts) -> None:
     node._elections.on_vote_request = on_vote_request
 
 
-def forgets_its_vote(node: Parts) -> None:
-    """Writes its term down, but not whom it voted for."""
+def does_not_persist_vote(node: Parts) -> None:
+    """Persist the term but not the vote."""
     handle_all = node.handle_all
 
     def forgetful(incoming: object, now: float) -> list[Effect]:
@@ -47,12 +46,12 @@ def forgets_its_vote(node: Parts) -> None:
 
 
 def votes_for_short_logs(node: Parts) -> None:
-    """Does not care what the candidate's log lacks."""
+    """Skip the check that the candidate's log is up to date."""
     node._elections._stale_log_reason = lambda _request: ""
 
 
 def lets_its_term_fall(node: Parts) -> None:
-    """Follows a leader of an older term."""
+    """Follow a leader with a stale term."""
     context = node._context
     on_append = node._follower.on_append
 
@@ -66,7 +65,7 @@ def lets_its_term_fall(node: Parts) -> None:
 
 
 def ignores_the_previous_term(node: Parts) -> None:
-    """Appends wherever the index fits."""
+    """Append entries without checking the previous term."""
     context = node._context
 
     def mismatch(request: AppendEntries) -> int | None:
@@ -76,8 +75,8 @@ def ignores_the_previous_term(node: Parts) -> None:
     node._follower._mismatch = mismatch
 
 
-def keeps_contradicting_entries(node: Parts) -> None:
-    """Takes its own entries for the leader's if the index is the same."""
+def keeps_conflicting_entries(node: Parts) -> None:
+    """Keep local entries that conflict with the leader's."""
     context = node._context
 
     def take(entries: tuple[Any, ...]) -> None:
@@ -89,7 +88,7 @@ def keeps_contradicting_entries(node: Parts) -> None:
 
 
 def believes_the_whole_log(node: Parts) -> None:
-    """Commits as far as its log goes, not as far as the message vouches for."""
+    """Commit up to the end of the log instead of the last entry that the request matched."""
     context, follower = node._context, node._follower
     on_append = follower.on_append
 
@@ -104,7 +103,7 @@ def believes_the_whole_log(node: Parts) -> None:
 
 
 def commits_alone(node: Parts) -> None:
-    """Takes its own copy for a quorum."""
+    """Commit without a quorum."""
     leadership = node._leadership
 
     def commit() -> bool:
@@ -118,7 +117,7 @@ def commits_alone(node: Parts) -> None:
 
 
 def commits_old_terms_by_counting(node: Parts) -> None:
-    """Counts copies of entries of earlier terms too."""
+    """Commit entries of earlier terms by counting replicas."""
     leadership, replication = node._leadership, node._replication
 
     def commit() -> bool:
@@ -132,7 +131,7 @@ def commits_old_terms_by_counting(node: Parts) -> None:
 
 
 def answers_before_writing(node: Parts) -> None:
-    """Lets the others know at once, and writes afterwards."""
+    """Send messages before the write is durable."""
     handle_all = node.handle_all
 
     def hasty(incoming: object, now: float) -> list[Effect]:
@@ -143,7 +142,7 @@ def answers_before_writing(node: Parts) -> None:
 
 
 def reads_without_asking(node: Parts) -> None:
-    """Believes that it still leads."""
+    """Serve reads without confirming leadership."""
     reads = node._reads
     settle = reads.settle
 
@@ -155,7 +154,7 @@ def reads_without_asking(node: Parts) -> None:
 
 
 def calls_the_unknown_certain(node: Parts) -> None:
-    """Says of what it has not heard that it has not happened."""
+    """Report indeterminate outcomes as definite failures."""
     context = node._context
 
     def fail(operation: int, text: str, *, may_have_happened: bool = False) -> None:
@@ -165,7 +164,7 @@ def calls_the_unknown_certain(node: Parts) -> None:
 
 
 def reports_before_the_commit(node: Parts) -> None:
-    """Says done as soon as it has written."""
+    """Report success before the entry is committed."""
     pending = node._proposals
     wait = pending.wait
 
@@ -179,12 +178,12 @@ def reports_before_the_commit(node: Parts) -> None:
 
 
 def changes_two_servers_at_once(node: Parts) -> None:
-    """Begins a membership change while another, or its term, is not committed."""
+    """Start a membership change before the previous one, or the term's first entry, commits."""
     node._changes._blocker = lambda: None
 
 
-def applies_out_of_turn(node: Parts) -> None:
-    """Hands out the newest committed entry only."""
+def skips_entries(node: Parts) -> None:
+    """Apply only the newest committed entry."""
     commits = node._leadership._commits
     advance = commits.advance
 
@@ -197,7 +196,7 @@ def applies_out_of_turn(node: Parts) -> None:
 
 
 def takes_back_commits(node: Parts) -> None:
-    """Believes the commit index of every message, also a lower one."""
+    """Let a request lower the commit index."""
     context, follower = node._context, node._follower
     on_append = follower.on_append
 
@@ -209,8 +208,8 @@ def takes_back_commits(node: Parts) -> None:
     follower.on_append = credulous
 
 
-def restores_what_it_has(node: Parts) -> None:
-    """Keeps its own state when a leader sends a snapshot, and says that it took it."""
+def skips_restore(node: Parts) -> None:
+    """Acknowledge a snapshot without restoring it."""
     handle_all = node.handle_all
 
     def stubborn(incoming: object, now: float) -> list[Effect]:
@@ -221,18 +220,18 @@ def restores_what_it_has(node: Parts) -> None:
 
 RANDOM: tuple[tuple[Callable[[RaftNode], None], tuple[str, ...], int], ...] = (
     (votes_twice, ("one-vote", "election-safety"), 3),
-    (forgets_its_vote, ("one-vote", "election-safety"), 32),
+    (does_not_persist_vote, ("one-vote", "election-safety"), 70),
     (votes_for_short_logs, ("leader-completeness",), 3),
     (lets_its_term_fall, ("terms",), 0),
-    (ignores_the_previous_term, ("log-matching",), 3),
-    (keeps_contradicting_entries, ("log-matching", "state-machine-safety"), 2),
+    (ignores_the_previous_term, ("log-matching",), 31),
+    (keeps_conflicting_entries, ("log-matching", "state-machine-safety"), 2),
     (believes_the_whole_log, ("state-machine-safety", "leader-completeness"), 31),
     (commits_alone, ("state-machine-safety", "leader-completeness"), 2),
     (answers_before_writing, ("leader-completeness", "one-vote"), 11),
     (calls_the_unknown_certain, ("certainly-not",), 0),
     (reports_before_the_commit, ("acknowledged-write",), 0),
-    (applies_out_of_turn, ("state-machine-safety",), 0),
+    (skips_entries, ("state-machine-safety",), 0),
     (takes_back_commits, ("commit-index",), 0),
-    (restores_what_it_has, ("state-machine-safety",), 0),
+    (skips_restore, ("state-machine-safety",), 4),
 )
-"""What breaks, which invariants may notice first, and from which seed on to look for it."""
+"""Each mutant, the invariants that may detect it first, and the first seed to try."""

@@ -1,9 +1,9 @@
-"""Random schedules: everything that can happen to servers, drawn from a seed.
+"""Random schedules of faults and operations for Raft servers.
 
     python -m tests.protocol.raft.raft_schedules FIRST COUNT
 
-runs many of them in one process, each with the invariants checked after each step, and prints
-what happened. A failure names the seed; `run_schedule(seed)` repeats it.
+runs many schedules, checks the invariants after each step, and prints statistics. A failure reports
+its seed; `run_schedule(seed)` reproduces it.
 """
 
 from __future__ import annotations
@@ -27,14 +27,14 @@ SETTINGS: dict[str, Any] = {
     "trailing_entries": 4,
     "apply_entries_max": 5,
 }
-"""Small limits, so that a short run meets all of them."""
+"""Small limits, so that a short run reaches all of them."""
 
 CONVERGENCE_SECONDS = 40.0
-"""Longest until all agree once faults stop: a few elections, snapshots and RPC timeouts."""
+"""Time limit for convergence after the faults stop: a few elections, snapshots and timeouts."""
 
 
 class Schedule:
-    """One run: a world, and a hand that does things to it."""
+    """One run of random actions against a `RaftWorld`."""
 
     def __init__(
         self,
@@ -73,14 +73,14 @@ class Schedule:
         ]
 
     def run(self, actions: int = 60) -> None:
-        """Do things for a while, then let everything heal, and see that all agree."""
+        """Run random actions, heal all faults, and check convergence."""
         choices = [action for action, _ in self.actions]
         weights = [weight for _, weight in self.actions]
         for _ in range(actions):
             (action,) = self.rng.choices(choices, weights)
             self.counts[action.__name__[1:]] += 1
             action()
-            # Mostly short: things should happen while others are on their way.
+            # Mostly short, so that actions overlap with messages in flight.
             self.world.run(self.rng.choice((0.002, 0.02, 0.1, 0.1, 0.4, 1.5)))
         self.finish()
 
@@ -104,7 +104,7 @@ class Schedule:
             if isinstance(outcome, OperationFailed):
                 self.counts["unknown" if outcome.may_have_happened else "certainly not"] += 1
 
-    # --- what can happen --------------------------------------------------------------------------
+    # --- actions ----------------------------------------------------------------------------------
 
     def _hosts(self, *, up: bool = True) -> list[Host]:
         return [h for h in self.world.hosts.values() if (h.node is not None) == up]
@@ -221,14 +221,14 @@ def run_schedule(
     actions: int = 60,
     **settings: Any,
 ) -> Schedule:
-    """Run one schedule; raises what it finds."""
+    """Run one schedule, raising on any invariant violation."""
     schedule = Schedule(seed, sabotage, **settings)
     schedule.run(actions)
     return schedule
 
 
 def run_many(first: int, count: int) -> Counter[str]:
-    """Run schedules one after the other; what they did in all."""
+    """Run consecutive schedules and return their combined statistics."""
     counts: Counter[str] = Counter()
     for seed in range(first, first + count):
         try:

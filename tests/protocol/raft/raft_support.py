@@ -1,4 +1,4 @@
-"""One Raft node under test: builders with good defaults, and its effects by kind."""
+"""Test harness for a single Raft node: builders and effect accessors."""
 
 from __future__ import annotations
 
@@ -51,7 +51,7 @@ F = TypeVar("F")
 
 
 def servers(names: str, nonvoters: str = "") -> Configuration:
-    """One server for each letter, called by it."""
+    """Return a configuration with one server per letter."""
     return Configuration(
         tuple(
             Server(name, name, Suffrage.NONVOTER if name in nonvoters else Suffrage.VOTER)
@@ -69,13 +69,13 @@ def configuration_entry(index: int, term: int, names: str) -> LogEntry:
 
 
 def log_of(names: str, *terms: int) -> list[LogEntry]:
-    """A log that begins with a configuration at index 1, then one command for each term."""
+    """Return a log with a configuration at index 1, then one command per given term."""
     first = configuration_entry(1, 1, names)
     return [first, *(entry(index, term) for index, term in enumerate(terms, 2))]
 
 
 class Rig:
-    """A started node called `a`, its clock, and what it did with the last input."""
+    """A started node named `a`, with its clock and the effects of the last input."""
 
     def __init__(
         self,
@@ -102,12 +102,12 @@ class Rig:
         self.timers: dict[Timer, float] = {}
         self._tickets = 0
         begun = self.feed(Start())
-        if forgets:  # the others remember nothing of it
+        if forgets:  # peers have no marks for this server
             for number, _ in self.sent(Recall).values():
                 self.answer(number, RecallReply())
         self.effects = begun
 
-    # --- feeding ----------------------------------------------------------------------------------
+    # --- inputs -----------------------------------------------------------------------------------
 
     def feed(self, *incoming: RaftInput) -> list[Effect]:
         self.effects = self.node.handle_all(incoming, self.now)
@@ -125,7 +125,7 @@ class Rig:
         return self.feed(TimerFired(timer))
 
     def ask(self, request: Request, source: str = "") -> Reply | None:
-        """A peer asks; the answer, if it comes at once."""
+        """Deliver a peer's request and return the immediate reply, if any."""
         self._tickets += 1
         ticket = Ticket(self._tickets)
         self.feed(RequestReceived(ticket, request, source))
@@ -141,29 +141,29 @@ class Rig:
     def append(
         self, leader: str, term: int, previous: tuple[int, int], *entries: LogEntry, commit: int = 0
     ) -> Reply | None:
-        """A leader sends entries behind (index, term)."""
+        """Deliver an AppendEntries request whose entries follow (index, term)."""
         return self.ask(AppendEntries(term, leader, *previous, entries, commit))
 
     def state(self) -> State:
-        """What the node is. A method, since type checkers believe that attributes stay."""
+        """Return the node's state. A method, because type checkers would narrow an attribute."""
         return self.node.state
 
-    # --- reading back -----------------------------------------------------------------------------
+    # --- effects ----------------------------------------------------------------------------------
 
     def of(self, kind: type[F]) -> list[F]:
-        """The last effects of one kind."""
+        """Return the effects of this type from the last input."""
         return [effect for effect in self.effects if isinstance(effect, kind)]
 
     def events(self, kind: type[E]) -> list[E]:
-        """The last events of one kind."""
+        """Return the events of this type from the last input."""
         return [e.event for e in self.of(Emit) if isinstance(e.event, kind)]
 
     def sent(self, kind: type[F]) -> dict[str, tuple[int, F]]:
-        """The last requests of one kind: number and request, by receiver; the last to each."""
+        """Return the last request of this kind to each receiver, with its number."""
         return {e.to: (e.number, e.request) for e in self.of(Send) if isinstance(e.request, kind)}
 
     def appends(self) -> dict[str, tuple[int, AppendEntries]]:
-        """The last messages with entries (or none): not the heartbeats."""
+        """Return the last AppendEntries requests, excluding heartbeats."""
         return {
             e.to: (e.number, e.request)
             for e in self.of(Send)
@@ -178,23 +178,23 @@ class Rig:
         }
 
     def applied(self) -> list[int]:
-        """Indexes of the entries last handed out to be applied."""
+        """Return the indexes of the entries applied by the last input."""
         return [e.index for effect in self.of(Apply) for e in effect.entries]
 
-    # --- getting there ----------------------------------------------------------------------------
+    # --- setup ------------------------------------------------------------------------------------
 
     def time_out(self) -> list[Effect]:
         """Let the election timeout pass."""
         return self.fire(ElectionTimeout)
 
     def grant(self, voter: str, *, pre: bool = False) -> list[Effect]:
-        """A voter grants what it was last asked for."""
+        """Grant the last vote request sent to a voter."""
         (number,) = [e.number for e in self.of(Send) if e.to == voter]
         reply = PreVoteReply(self.node.term, True) if pre else None
         return self.answer(number, reply or RequestVoteReply(self.node.term, True))
 
     def become_leader(self, voters: str = "b") -> None:
-        """Be elected by these; the first messages as leader are the last effects."""
+        """Win an election with the votes of these servers."""
         self.time_out()
         for kind in (PreVoteReply, RequestVoteReply):
             sent = {e.to: e.number for e in self.of(Send)}
@@ -204,7 +204,7 @@ class Rig:
         self.first = self.appends()
 
     def settle(self, followers: str = "bc") -> None:
-        """As leader: have these followers take all that is sent, until all is done."""
+        """Have these followers accept requests until the leader has nothing left to send."""
         pending = dict(self.first) if hasattr(self, "first") else self.appends()
         for _ in range(20):
             effects: dict[str, tuple[int, AppendEntries]] = {}
@@ -217,13 +217,13 @@ class Rig:
                 return
 
     def yes(self, number: int, request: AppendEntries) -> list[Effect]:
-        """A follower has taken a message."""
+        """Deliver a follower's successful reply."""
         last = request.previous_index + len(request.entries or ())
         return self.answer(number, AppendEntriesReply(self.node.term, last, True))
 
 
 def vote(candidate: str, term: int, last: tuple[int, int] | None = None) -> RequestVote:
-    """A request for a vote; the candidate's log ends at (index, term), by default far enough."""
+    """Return a vote request whose log ends at (index, term); it is up to date by default."""
     return RequestVote(term, candidate, *(last or (9, term - 1)))
 
 

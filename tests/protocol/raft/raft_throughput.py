@@ -1,8 +1,8 @@
-"""How many entries a second three nodes commit, in the world and in one process.
+"""Commit throughput of three Raft nodes in one process.
 
     python -m tests.protocol.raft.raft_throughput
 
-Seconds are of CPU, for all three nodes and the world between them.
+Times are CPU seconds for all three nodes and the simulator together.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ DATA = bytes(64)
 
 
 def throughput(batch: int, entries: int) -> float:
-    """Entries a second when `batch` writes arrive together, each applied by three nodes."""
+    """Return the entries committed per second when writes arrive in batches of `batch`."""
     world = RaftWorld(1, snapshot_threshold=2**40)
     world.keeps_events = world.keeps_timeouts = False
     world.build(3)

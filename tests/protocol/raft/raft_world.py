@@ -1,9 +1,8 @@
-"""Raft nodes joined by bad links, each on a disk that takes its time, in virtual time.
+"""A minimal virtual-time driver for Raft nodes, with unreliable links and slow disks.
 
-The smallest driver there can be: a heap of (time, sequence, action). It keeps the one promise that
-the core asks for, the order of effects, and otherwise does its worst: requests and answers are
-lost, doubled, late and out of order, writes are slow, and a crash loses what was not yet written,
-or half of it. What it watches is in `raft_invariants`.
+The driver is a heap of (time, sequence, action). It guarantees only the order of effects, which the
+core requires. Messages are lost, duplicated, delayed and reordered, writes are slow, and a crash
+loses some or all pending writes.
 """
 
 from __future__ import annotations
@@ -68,14 +67,14 @@ from swimnomad.sim.servers.invariants import RaftInvariants
 from tests.protocol.raft.raft_disk import GENESIS, Disk
 
 Sabotage = Callable[[RaftNode], None]
-"""Breaks a rule of a node that was just made."""
+"""A function that patches a bug into a newly created node."""
 
 RPC_TIMEOUT = 0.8
-"""Seconds until the driver reports a request without answer as lost."""
+"""Seconds until the driver reports an unanswered request as lost."""
 
 
 class Broken(AssertionError):
-    """An invariant does not hold; the text begins with its name."""
+    """An invariant violation. The message starts with the invariant's name."""
 
 
 def report(invariant: str, server: str, expected: str, found: str) -> None:
@@ -93,7 +92,7 @@ def address_of(number: int) -> str:
 
 
 class Host:
-    """A server: its disk, and while it is up its core, state machine and unfinished effects."""
+    """A server: its disk and, while it runs, its core, state machine and pending effects."""
 
     def __init__(self, world: RaftWorld, number: int) -> None:
         self.world = world
@@ -111,7 +110,7 @@ class Host:
         self.tickets: dict[Ticket, tuple[Host, int, int, int]] = {}
         self.disk_delay = 0.0
 
-    # --- life -------------------------------------------------------------------------------------
+    # --- lifecycle --------------------------------------------------------------------------------
 
     def start(self) -> None:
         world = self.world
@@ -130,7 +129,7 @@ class Host:
             self.feed(Introduce(frozenset(world.hosts)))
 
     def crash(self) -> None:
-        """Lose all that is not on disk; of what is being written some may have got there."""
+        """Lose all volatile state. A write in progress may be partly persisted."""
         if self.writing and self.world.rng.random() < 0.5:
             count = self.world.rng.randrange(len(self.writing) + 1)
             for effect in self.writing[:count]:
@@ -150,7 +149,7 @@ class Host:
         self.staged.clear()
 
     def fail_storage(self) -> None:
-        """The disk takes nothing more: what was not written, and all behind it, never happens."""
+        """Fail the disk: pending writes and all later effects are dropped."""
         self.writing = []
         self.queue.clear()
         self.disk_delay = 0.0
@@ -173,7 +172,7 @@ class Host:
         self._pump()
 
     def _pump(self) -> None:
-        """Carry out effects in order, up to one that has to wait for the disk."""
+        """Execute effects in order until one has to wait for the disk."""
         queue = self.queue
         while queue and not self.writing:
             effect, term = queue.popleft()
@@ -189,7 +188,7 @@ class Host:
             self._later(self.disk_delay * self.world.rng.uniform(0.5, 1.5), self._written)
 
     def _later(self, delay: float, action: Callable[[], None]) -> None:
-        """Do it unless the server has crashed by then."""
+        """Schedule an action that is skipped if the server crashes first."""
         life = self.life
 
         def act() -> None:
@@ -234,7 +233,7 @@ class Host:
                 self.state, self.applied = self.disk.contents, snapshot.last_index
                 world.invariants.note_state(self.address, self.applied, self.state)
             case Remember():
-                pass  # what is remembered here is forgotten with the process
+                pass  # marks are not persisted in this driver
             case TakeSnapshot(snapshot):
                 assert snapshot.last_index == self.applied
                 contents = self.state
@@ -248,7 +247,7 @@ class Host:
             case Emit(event):
                 world.on_event(self, event)
             case _:
-                raise AssertionError(f"{effect} is to be written, not carried out")
+                raise AssertionError(f"{effect} must be persisted, not executed")
 
     def _apply(self, entries: Iterable[LogEntry], term: int) -> None:
         for entry in entries:
@@ -288,13 +287,13 @@ class Host:
 
 
 class RaftWorld:
-    """Servers, links, and what they are asked to do.
+    """Simulated servers, their links, and client operations.
 
     Attributes:
-        loss: Share of requests and answers lost.
-        doubling: Share of requests that arrive twice.
-        delay: Longest latency of a message in seconds.
-        blocked: Pairs (from, to) that do not reach each other.
+        loss: Fraction of requests and replies that are lost.
+        doubling: Fraction of requests that are duplicated.
+        delay: Maximum latency of a message in seconds.
+        blocked: Pairs (from, to) whose link is down.
     """
 
     def __init__(
@@ -332,7 +331,7 @@ class RaftWorld:
         self._contents: dict[Ticket, int] = {}
         self._candidates: dict[Ticket, Any] = {}
 
-    # --- building ---------------------------------------------------------------------------------
+    # --- setup ------------------------------------------------------------------------------------
 
     def add_host(self) -> Host:
         host = Host(self, len(self.hosts) + 1)
@@ -340,7 +339,7 @@ class RaftWorld:
         return host
 
     def build(self, size: int, spare: int = 0) -> None:
-        """Servers of a region, bootstrapped all alike, and some that may join."""
+        """Create identically bootstrapped servers, plus spares that can join later."""
         for _ in range(size + spare):
             self.add_host()
         first = list(self.hosts.values())[:size]
@@ -356,12 +355,12 @@ class RaftWorld:
         heapq.heappush(self._heap, (self.now + delay, next(self._sequence), action, None, 0, 0))
 
     def at(self, at: float, host: Host, timer: Timer) -> None:
-        """A timer of the host's present life."""
+        """Set a timer that is discarded if the host restarts."""
         item = (max(at, self.now), next(self._sequence), host, timer, self.token, host.life)
         heapq.heappush(self._heap, item)
 
     def step(self) -> bool:
-        """Do the next thing; whether there was one."""
+        """Run the next action; return whether there was one."""
         if not self._heap:
             return False
         self.now, _, action, timer, token, life = heapq.heappop(self._heap)
@@ -381,7 +380,7 @@ class RaftWorld:
     def run_until(self, condition: Callable[[], bool], seconds: float) -> None:
         end = self.now + seconds
         while not condition():
-            assert self._heap, "nothing happens any more"
+            assert self._heap, "no further effects"
             assert self._heap[0][0] <= end, f"not within {seconds} s"
             self.step()
 
@@ -456,7 +455,7 @@ class RaftWorld:
             source.feed(RequestFailed(number, failure))
 
     def partition(self, side: Iterable[str]) -> None:
-        """Nobody of one side reaches anybody of the other."""
+        """Block all links between the sides."""
         inside = set(side)
         for a in self.hosts:
             for b in self.hosts:
@@ -473,12 +472,12 @@ class RaftWorld:
     # --- commands ---------------------------------------------------------------------------------
 
     def leader(self) -> Host | None:
-        """The leader of the newest term, if somebody believes to be one."""
+        """Return the leader with the highest term, if any."""
         leaders = [host for host in self.hosts.values() if host.is_leader]
         return max(leaders, key=lambda h: h.node.term if h.node else 0, default=None)
 
     def await_leader(self, seconds: float = 20.0) -> Host:
-        """Wait until a leader has committed something in its term."""
+        """Wait until a leader has committed an entry in its term."""
 
         def is_ready() -> bool:
             host = self.leader()
@@ -545,17 +544,17 @@ class RaftWorld:
         return outcome
 
     def of(self, kind: type[Any], address: str | None = None) -> list[Any]:
-        """Announced events of a kind."""
+        """Return the emitted events of one kind."""
         return [
             event
             for _, source, event in self.events
             if isinstance(event, kind) and address in (None, source)
         ]
 
-    # --- what holds once all is well --------------------------------------------------------------
+    # --- convergence ------------------------------------------------------------------------------
 
     def has_converged(self) -> bool:
-        """Whether one leads, and all that are in its configuration have applied the same."""
+        """Return whether there is a leader and all its servers have applied the same entries."""
         leader = self.leader()
         if leader is None or leader.node is None:
             return False

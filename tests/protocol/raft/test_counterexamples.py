@@ -1,4 +1,4 @@
-"""The known ways to go wrong that chance does not find soon: played out, right and broken."""
+"""Known Raft pitfalls that random schedules rarely hit, run on correct and mutated nodes."""
 
 from __future__ import annotations
 
@@ -16,8 +16,8 @@ from tests.protocol.raft.raft_world import Broken, Host, RaftWorld
 Break = Callable[[RaftNode], None]
 
 
-def only(world: RaftWorld, *hosts: Host) -> None:
-    """Nobody but these reach each other."""
+def connect_only(world: RaftWorld, *hosts: Host) -> None:
+    """Block all links except those between these hosts."""
     names = [host.address for host in hosts]
     pairs = ((a, b) for a in world.hosts for b in world.hosts if a != b)
     world.blocked = {(a, b) for a, b in pairs if not (a in names and b in names)}
@@ -28,8 +28,8 @@ def core(host: Host) -> RaftNode:
     return host.node
 
 
-def stand(world: RaftWorld, host: Host, until: State = State.LEADER) -> None:
-    """Have `host` elected at once: nobody hears a leader, and its patience is over."""
+def force_election(world: RaftWorld, host: Host, until: State = State.LEADER) -> None:
+    """Force `host` to be elected now, by expiring leader contact and its election timeout."""
     for _ in range(5):
         for other in world.hosts.values():
             if other.node is not None and not other.is_leader:
@@ -46,59 +46,59 @@ def stand(world: RaftWorld, host: Host, until: State = State.LEADER) -> None:
 
 
 def overwrite_a_counted_entry(broken: Break | None) -> None:
-    """The Raft paper's figure 8: an entry of an old term on a majority, and then replaced."""
+    """Reproduce figure 8 of the Raft paper: an old-term entry on a majority is overwritten."""
     world = RaftWorld(8, sabotage=broken, append_entries_max=1)
     world.build(5)
     s1, s2, s3, s4, s5 = world.hosts.values()
-    stand(world, s1)
+    force_election(world, s1)
     world.run(0.2)
     base, first_term = core(s1).log.last_index, core(s1).term
-    # (a) s1 gets an entry to s2 only.
-    only(world, s1, s2)
+    # (a) s1 replicates an entry to s2 only.
+    connect_only(world, s1, s2)
     world.propose(s1)
     world.run_until(lambda: core(s2).log.last_index > base, 0.2)
-    # (b) s5 leads by the votes of s3 and s4, and keeps its first entry to itself.
+    # (b) s5 is elected by s3 and s4, and does not replicate its first entry.
     s1.crash()
-    only(world, s3, s4, s5)
-    stand(world, s5, State.CANDIDATE)
+    connect_only(world, s3, s4, s5)
+    force_election(world, s5, State.CANDIDATE)
     world.blocked |= {(s5.address, other) for other in world.hosts}
     world.run_until(lambda: s5.is_leader, 0.2)
     assert core(s5).log.last_index == base + 1
-    # (c) s1 leads again and brings its old entry to a majority, but nothing newer.
+    # (c) s1 is re-elected and replicates only its old entry to a majority.
     s5.crash()
     s1.start()
-    only(world, s1, s2, s3)
-    stand(world, s1)
+    connect_only(world, s1, s2, s3)
+    force_election(world, s1)
     world.run_until(lambda: core(s3).log.last_index > base, 0.2)
     assert core(s3).log.term_at(base + 1) == first_term
     world.blocked.add((s1.address, s3.address))
     world.run(0.05)
-    # (d) s5 leads and replaces it.
+    # (d) s5 is elected and overwrites the entry.
     s1.crash()
     s5.start()
-    only(world, s3, s4, s5)
-    stand(world, s5)
+    connect_only(world, s3, s4, s5)
+    force_election(world, s5)
     world.run(0.3)
     assert core(s3).log.term_at(base + 1) != first_term
 
 
-def test_copies_of_an_old_term_are_not_counted() -> None:
+def test_old_term_entries_are_not_committed_by_counting_replicas() -> None:
     overwrite_a_counted_entry(None)
     with pytest.raises(Broken, match=r"state-machine-safety|leader-completeness"):
         overwrite_a_counted_entry(sabotage.commits_old_terms_by_counting)
 
 
 def read_from_a_deposed_leader(broken: Break | None) -> None:
-    """Leadership goes over within the lease of a leader who does not hear of it."""
+    """Change the leader while the old leader's lease is still valid."""
     world = RaftWorld(2, sabotage=broken)
     world.build(3)
     s1, s2, s3 = world.hosts.values()
-    stand(world, s1)
+    force_election(world, s1)
     world.run(0.2)
     world.transfer(s1, s2.address)
     world.blocked.add((s2.address, s1.address))
     world.run_until(lambda: core(s2).state is State.CANDIDATE, 0.2)
-    only(world, s2, s3)
+    connect_only(world, s2, s3)
     world.run_until(lambda: s2.is_leader, 0.2)
     written = world.propose(s2)
     world.run_until(lambda: written in world.outcomes, 0.1)
@@ -107,36 +107,36 @@ def read_from_a_deposed_leader(broken: Break | None) -> None:
     world.run(2.0)
 
 
-def test_a_read_is_confirmed_by_a_quorum() -> None:
+def test_read_is_confirmed_by_a_quorum() -> None:
     read_from_a_deposed_leader(None)
     with pytest.raises(Broken, match="fresh-reads"):
         read_from_a_deposed_leader(sabotage.reads_without_asking)
 
 
 def change_two_servers_at_once(broken: Break | None) -> None:
-    """Two leaders each change the set by one, with disjoint majorities (Ongaro 2015)."""
+    """Have two leaders each make one membership change with disjoint majorities (Ongaro 2015)."""
     world = RaftWorld(5, sabotage=broken)
     world.build(4, spare=1)
     s1, s2, s3, s4, s5 = world.hosts.values()
-    stand(world, s1)
+    force_election(world, s1)
     world.run(0.2)
-    # s1 adds s5: two of five have that.
-    only(world, s1, s5)
+    # s1 adds s5; the change reaches two of five servers.
+    connect_only(world, s1, s5)
     world.add_server(s1, s5.address, patience=30.0)
     world.run_until(lambda: core(s5).log.last_index == core(s1).log.last_index, 0.2)
-    # s2 leads by the votes of s3 and s4, and removes s1: two of three have that.
-    only(world, s2, s3, s4)
-    stand(world, s2, State.CANDIDATE)
+    # s2 is elected by s3 and s4, and removes s1; the change reaches two of three.
+    connect_only(world, s2, s3, s4)
+    force_election(world, s2, State.CANDIDATE)
     world.blocked.add((s2.address, s4.address))
     world.run_until(lambda: s2.is_leader, 0.2)
     removal = world.remove_server(s2, s1.address)
     world.run(0.1)
     assert (removal in world.outcomes) == (broken is None or core(s2).commit_index > 2)
-    # s1 leads by the votes of s4 and s5: three of five.
-    only(world, s1, s4, s5)
+    # s1 is elected by s4 and s5: three of five.
+    connect_only(world, s1, s4, s5)
     world.run(0.6)
     assert not s1.is_leader
-    stand(world, s1)
+    force_election(world, s1)
     world.run(0.2)
 
 

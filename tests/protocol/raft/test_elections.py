@@ -43,13 +43,13 @@ from tests.protocol.raft.raft_support import (
 )
 
 
-def test_a_new_node_is_a_follower_with_patience_for_one_to_two_timeouts() -> None:
+def test_new_node_is_follower_with_randomized_election_timeout() -> None:
     rig = Rig()
     assert rig.state() is State.FOLLOWER
     assert 1.0 <= rig.timers[ElectionTimeout()] - rig.now <= 2.0
 
 
-def test_a_silent_leader_makes_it_ask_before_it_stands() -> None:
+def test_election_timeout_starts_a_pre_vote() -> None:
     rig = Rig(term=4)
     rig.time_out()
     assert rig.state() is State.PRE_CANDIDATE
@@ -63,7 +63,7 @@ def test_a_silent_leader_makes_it_ask_before_it_stands() -> None:
     assert rig.events(ElectionStarted) == [ElectionStarted(5, True)]
 
 
-def test_its_own_vote_is_durable_before_it_asks_for_others() -> None:
+def test_candidate_persists_its_vote_before_requesting_votes() -> None:
     rig = Rig()
     rig.time_out()
     rig.grant("b", pre=True)
@@ -74,7 +74,7 @@ def test_its_own_vote_is_durable_before_it_asks_for_others() -> None:
     assert rig.sent(RequestVote)["c"][1] == RequestVote(2, "a", 1, 1)
 
 
-def test_a_majority_makes_a_leader_that_writes_its_first_entry() -> None:
+def test_majority_elects_leader_which_appends_noop() -> None:
     rig = Rig()
     rig.become_leader()
     assert rig.events(BecameLeader) == [BecameLeader(2)]
@@ -83,7 +83,7 @@ def test_a_majority_makes_a_leader_that_writes_its_first_entry() -> None:
     assert HeartbeatTick() in rig.timers
     assert rig.timers[LeaseCheck()] == rig.now + 0.5
     assert set(rig.heartbeats()) == {"b", "c"}
-    # The others may write at the same time.
+    # Followers may persist the entry in parallel with the leader.
     kinds = [type(effect) for effect in rig.effects]
     assert kinds.index(Send) < kinds.index(PersistEntries)
     assert rig.appends()["b"][1].entries == rig.of(PersistEntries)[0].entries
@@ -102,7 +102,7 @@ def test_one_vote_of_five_is_not_enough() -> None:
     assert rig.state() is State.CANDIDATE
 
 
-def test_a_peer_without_pre_vote_counts_as_agreeing_and_others_that_fail_do_not() -> None:
+def test_unsupported_pre_vote_counts_as_granted_but_other_failures_do_not() -> None:
     rig = Rig()
     rig.time_out()
     sent = rig.sent(PreVote)
@@ -120,7 +120,7 @@ def test_pre_vote_can_be_turned_off() -> None:
     assert rig.state() is State.CANDIDATE
 
 
-def test_an_only_voter_elects_itself_and_commits_at_once() -> None:
+def test_sole_voter_elects_itself_and_commits_immediately() -> None:
     rig = Rig("a")
     rig.time_out()
     assert rig.state() is State.LEADER
@@ -130,7 +130,7 @@ def test_an_only_voter_elects_itself_and_commits_at_once() -> None:
     assert kinds.index("PersistEntries") < kinds.index("Apply")
 
 
-def test_nobody_wins_so_it_asks_again() -> None:
+def test_split_vote_starts_a_new_election() -> None:
     rig = Rig()
     rig.time_out()
     rig.grant("b", pre=True)
@@ -140,7 +140,7 @@ def test_nobody_wins_so_it_asks_again() -> None:
     assert set(rig.sent(PreVote)) == {"b", "c"}
 
 
-def test_answers_to_an_earlier_question_count_for_nothing() -> None:
+def test_replies_from_an_earlier_election_are_ignored() -> None:
     rig = Rig("abcde")
     rig.time_out()
     old = rig.sent(PreVote)
@@ -150,7 +150,7 @@ def test_answers_to_an_earlier_question_count_for_nothing() -> None:
     assert rig.state() is State.PRE_CANDIDATE
 
 
-def test_a_late_timer_that_finds_a_leader_waits_on() -> None:
+def test_election_timer_is_rearmed_after_recent_leader_contact() -> None:
     rig = Rig()
     rig.now += 0.9
     rig.ask(AppendEntries(1, "b"))
@@ -163,7 +163,7 @@ def test_a_late_timer_that_finds_a_leader_waits_on() -> None:
 
 
 @pytest.mark.parametrize("names", ["bcd", ""])
-def test_who_is_no_voter_does_not_stand(names: str) -> None:
+def test_server_outside_configuration_does_not_campaign(names: str) -> None:
     rig = Rig(names)
     rig.time_out()
     assert rig.state() is State.FOLLOWER
@@ -171,14 +171,14 @@ def test_who_is_no_voter_does_not_stand(names: str) -> None:
     rig.time_out()
 
 
-def test_a_nonvoter_does_not_stand() -> None:
+def test_nonvoter_does_not_campaign() -> None:
     first = configuration_entry(1, 1, "bc")
     rig = Rig(entries=[type(first)(1, 1, first.kind, configuration=servers("bc", "a"))])
     rig.time_out()
     assert rig.state() is State.FOLLOWER
 
 
-def test_who_alone_has_its_removal_in_the_log_stands_and_needs_the_others() -> None:
+def test_server_with_uncommitted_removal_campaigns_without_counting_itself() -> None:
     rig = Rig(entries=[*log_of("ab"), configuration_entry(2, 1, "b")])
     rig.time_out()
     assert rig.state() is State.PRE_CANDIDATE
@@ -198,7 +198,7 @@ def test_who_alone_has_its_removal_in_the_log_stands_and_needs_the_others() -> N
 # --- voting ---------------------------------------------------------------------------------------
 
 
-def test_a_vote_is_durable_before_it_is_given_and_once_a_term() -> None:
+def test_vote_is_persisted_before_reply_and_granted_once_per_term() -> None:
     rig = Rig()
     assert rig.ask(vote("b", 5)) == RequestVoteReply(5, True)
     assert [type(effect) for effect in rig.effects] == [PersistTerm, Answer]
@@ -210,7 +210,7 @@ def test_a_vote_is_durable_before_it_is_given_and_once_a_term() -> None:
     assert rig.node.voted_for == "b"
 
 
-def test_a_vote_survives_a_restart() -> None:
+def test_vote_survives_a_restart() -> None:
     rig = Rig(term=5, voted_for="b")
     assert rig.ask(vote("c", 5)) == RequestVoteReply(5, False)
     assert rig.ask(vote("b", 5)) == RequestVoteReply(5, True)
@@ -219,7 +219,7 @@ def test_a_vote_survives_a_restart() -> None:
 @pytest.mark.parametrize(
     ("last", "granted"), [((3, 2), True), ((2, 3), True), ((2, 2), False), ((9, 1), False)]
 )
-def test_the_candidate_needs_a_log_that_is_not_behind(last: tuple[int, int], granted: bool) -> None:
+def test_vote_requires_up_to_date_candidate_log(last: tuple[int, int], granted: bool) -> None:
     rig = Rig("abc", 1, 2)
     assert rig.ask(vote("b", 5, last)) == RequestVoteReply(5, granted)
     assert rig.of(PersistTerm) == [PersistTerm(5, "b" if granted else None)]
@@ -227,7 +227,7 @@ def test_the_candidate_needs_a_log_that_is_not_behind(last: tuple[int, int], gra
     assert rig.ask(PreVote(6, "b", *last)) == PreVoteReply(5, granted)
 
 
-def test_no_vote_while_a_leader_is_heard_and_the_term_stays() -> None:
+def test_vote_is_denied_and_term_unchanged_during_leader_contact() -> None:
     rig = Rig()
     rig.ask(AppendEntries(1, "b"))
     rig.now += 0.9
@@ -243,13 +243,13 @@ def test_no_vote_while_a_leader_is_heard_and_the_term_stays() -> None:
     assert rig.ask(vote("c", 5)) == RequestVoteReply(5, True)
 
 
-def test_a_candidate_that_the_leader_chose_is_voted_for() -> None:
+def test_transfer_candidate_gets_vote_despite_leader_contact() -> None:
     rig = Rig()
     rig.ask(AppendEntries(1, "b"))
     assert rig.ask(RequestVote(2, "c", 9, 1, is_transfer=True)) == RequestVoteReply(2, True)
 
 
-def test_an_older_term_gets_no_vote_but_hears_the_newer() -> None:
+def test_stale_term_vote_request_is_denied_with_current_term() -> None:
     rig = Rig(term=7)
     assert rig.ask(vote("b", 6, (9, 5))) == RequestVoteReply(7, False)
     assert rig.events(RequestRefused)
@@ -268,7 +268,7 @@ def test_an_older_term_gets_no_vote_but_hears_the_newer() -> None:
         (9, 1, -1, "last term -1"),
     ],
 )
-def test_an_impossible_candidate_is_refused_and_changes_nothing(
+def test_invalid_vote_request_is_rejected_without_state_change(
     kind: type[RequestVote | PreVote], term: int, last_index: int, last_term: int, reason: str
 ) -> None:
     rig = Rig(term=7)
@@ -279,7 +279,7 @@ def test_an_impossible_candidate_is_refused_and_changes_nothing(
     assert (rig.node.term, rig.node.voted_for) == (7, None)
 
 
-def test_a_granted_vote_gives_the_winner_time() -> None:
+def test_granting_a_vote_resets_the_election_timeout() -> None:
     rig = Rig()
     rig.now += 0.9
     rig.ask(vote("b", 5))
@@ -287,7 +287,7 @@ def test_a_granted_vote_gives_the_winner_time() -> None:
     assert rig.state() is State.FOLLOWER
 
 
-def test_a_leader_deposes_itself_only_for_a_transfer() -> None:
+def test_leader_steps_down_for_vote_request_only_in_a_transfer() -> None:
     rig = leading()
     assert rig.ask(vote("b", 9)) == RequestVoteReply(2, False)
     assert rig.state() is State.LEADER
@@ -298,7 +298,7 @@ def test_a_leader_deposes_itself_only_for_a_transfer() -> None:
 # --- stepping down --------------------------------------------------------------------------------
 
 
-def test_an_answer_from_a_newer_term_deposes() -> None:
+def test_leader_steps_down_on_reply_with_newer_term() -> None:
     rig = leading()
     rig.fire(HeartbeatTick)
     number, _ = rig.heartbeats()["b"]
@@ -310,7 +310,7 @@ def test_an_answer_from_a_newer_term_deposes() -> None:
     assert ElectionTimeout() in rig.timers
 
 
-def test_a_candidate_yields_to_the_leader_of_its_term() -> None:
+def test_candidate_follows_leader_of_same_term() -> None:
     rig = Rig()
     rig.time_out()
     rig.grant("b", pre=True)
@@ -319,7 +319,7 @@ def test_a_candidate_yields_to_the_leader_of_its_term() -> None:
     assert rig.node.leader == "c"
 
 
-def test_a_leader_that_hears_no_quorum_for_its_lease_steps_down() -> None:
+def test_leader_steps_down_when_lease_expires_without_quorum() -> None:
     rig = leading("abcde")
     start = rig.now
     while rig.state() is State.LEADER:
@@ -331,7 +331,7 @@ def test_a_leader_that_hears_no_quorum_for_its_lease_steps_down() -> None:
     assert rig.node.leader is None
 
 
-def test_a_leader_that_hears_a_quorum_goes_on() -> None:
+def test_leader_with_quorum_contact_stays_leader() -> None:
     rig = leading("abcde")
     for _ in range(30):
         rig.fire(HeartbeatTick)
@@ -344,7 +344,7 @@ def test_a_leader_that_hears_a_quorum_goes_on() -> None:
     assert rig.node.stats(rig.now).last_contact == 0.0
 
 
-def test_answers_that_make_no_sense_change_nothing() -> None:
+def test_invalid_replies_do_not_change_state() -> None:
     rig = Rig()
     rig.time_out()
     sent = rig.sent(PreVote)
@@ -359,10 +359,10 @@ def test_answers_that_make_no_sense_change_nothing() -> None:
     assert (rig.state(), rig.node.term) == (State.PRE_CANDIDATE, 1)
 
 
-# --- being told to stand --------------------------------------------------------------------------
+# --- TimeoutNow -----------------------------------------------------------------------------------
 
 
-def test_told_to_stand_it_skips_the_pre_vote() -> None:
+def test_timeout_now_skips_pre_vote() -> None:
     rig = Rig()
     rig.ask(AppendEntries(1, "b"))
     assert rig.ask(TimeoutNow(), "b") == TimeoutNowReply()
@@ -372,7 +372,7 @@ def test_told_to_stand_it_skips_the_pre_vote() -> None:
     assert kinds.index(PersistTerm) < kinds.index(Send)
 
 
-def test_nobody_else_is_told_to_stand() -> None:
+def test_timeout_now_is_rejected_unless_voter_is_following_a_leader() -> None:
     rig = Rig()
     refused = rig.ask(TimeoutNow(), "x")
     assert refused == Refusal("no current leader to transfer leadership from")

@@ -15,7 +15,7 @@ from swimnomad.protocol.raft.messages import AppendEntries, AppendEntriesReply, 
 from tests.protocol.raft.raft_support import Rig, configuration_entry, entry, leading, servers
 
 
-def test_a_heartbeat_makes_a_leader_known_and_says_nothing_of_the_log() -> None:
+def test_heartbeat_sets_leader_without_touching_log() -> None:
     rig = Rig("abc", 1, 1)
     assert rig.ask(AppendEntries(4, "b", commit_index=3)) == AppendEntriesReply(4, 3, True)
     assert [type(e) for e in rig.effects if not isinstance(e, Emit)] == [PersistTerm, Answer]
@@ -26,7 +26,7 @@ def test_a_heartbeat_makes_a_leader_known_and_says_nothing_of_the_log() -> None:
     assert stats.leader == "b"
 
 
-def test_entries_are_durable_before_they_are_acknowledged_and_acknowledged_before_applied() -> None:
+def test_entries_are_persisted_then_acknowledged_then_applied() -> None:
     rig = Rig()
     new = entry(2, 1), entry(3, 1)
     assert rig.append("b", 1, (1, 1), *new, commit=2) == AppendEntriesReply(1, 3, True)
@@ -36,25 +36,25 @@ def test_entries_are_durable_before_they_are_acknowledged_and_acknowledged_befor
     assert rig.applied() == [1, 2]
 
 
-def test_a_gap_is_refused_with_the_place_to_go_on_from() -> None:
+def test_log_gap_is_rejected_with_next_index_hint() -> None:
     rig = Rig()
     assert rig.append("b", 1, (7, 1), entry(8, 1)) == AppendEntriesReply(1, 1, False, True)
     assert not rig.of(PersistEntries)
 
 
-def test_another_term_before_is_refused_with_the_place_before_that_term() -> None:
+def test_term_mismatch_hint_skips_the_conflicting_term() -> None:
     rig = Rig("abc", 1, 2, 2, 2)
     assert rig.append("b", 5, (5, 4), entry(6, 5)) == AppendEntriesReply(5, 2, False, True)
     assert rig.node.log.last_index == 5
 
 
-def test_the_place_named_is_never_before_what_is_committed() -> None:
+def test_hint_is_never_below_commit_index() -> None:
     rig = Rig("abc", 2, 2, 2)
     rig.append("b", 2, (3, 2), commit=3)
     assert rig.append("b", 5, (4, 4)) == AppendEntriesReply(5, 3, False, True)
 
 
-def test_contradicting_entries_are_replaced_and_matching_ones_kept() -> None:
+def test_conflicting_entries_are_replaced_and_matching_ones_kept() -> None:
     rig = Rig("abc", 1, 2, 2)
     new = entry(3, 3), entry(4, 3)
     assert rig.append("b", 3, (1, 1), entry(2, 1), *new) == AppendEntriesReply(3, 4, True)
@@ -62,7 +62,7 @@ def test_contradicting_entries_are_replaced_and_matching_ones_kept() -> None:
     assert rig.of(PersistEntries) == [PersistEntries(new)]
 
 
-def test_an_old_message_takes_nothing_back() -> None:
+def test_stale_append_does_not_truncate_log() -> None:
     rig = Rig()
     rig.append("b", 1, (1, 1), entry(2, 1), entry(3, 1))
     assert rig.append("b", 1, (1, 1), entry(2, 1)) == AppendEntriesReply(1, 3, True)
@@ -71,22 +71,22 @@ def test_an_old_message_takes_nothing_back() -> None:
     assert rig.append("b", 1, (1, 1)) == AppendEntriesReply(1, 3, True)
 
 
-def test_the_commit_index_is_believed_as_far_as_the_message_vouches() -> None:
+def test_commit_index_is_capped_at_last_matched_entry() -> None:
     rig = Rig("abc", 1, 2, 2)
     rig.append("b", 3, (1, 1), entry(2, 1), commit=9)
-    # Entries 3 and 4 may be ones that the leader does not have.
+    # The leader may not have entries 3 and 4.
     assert rig.applied() == [1, 2]
     rig.append("b", 3, (1, 1), entry(2, 1), commit=1)
     assert rig.applied() == []
 
 
-def test_long_runs_are_applied_in_pieces() -> None:
+def test_large_commits_are_applied_in_batches() -> None:
     rig = Rig("abc", *[1] * 9, apply_entries_max=4)
     rig.append("b", 1, (10, 1), commit=10)
     assert [len(effect.entries) for effect in rig.of(Apply)] == [4, 4, 2]
 
 
-def test_a_configuration_is_in_force_at_once_and_falls_back_when_it_is_replaced() -> None:
+def test_configuration_applies_on_append_and_reverts_on_truncation() -> None:
     rig = Rig()
     rig.append("b", 1, (1, 1), configuration_entry(2, 1, "abcd"))
     assert rig.node.configuration == servers("abcd")
@@ -102,14 +102,14 @@ def test_a_configuration_is_in_force_at_once_and_falls_back_when_it_is_replaced(
     ]
 
 
-def test_a_new_server_takes_everything_from_whoever_leads() -> None:
+def test_empty_server_accepts_entries_from_any_leader() -> None:
     rig = Rig("")
     first = configuration_entry(1, 1, "abc")
     assert rig.append("b", 3, (0, 0), first, commit=1) == AppendEntriesReply(3, 1, True)
     assert rig.node.configuration == servers("abc")
 
 
-# --- what is refused, and changes nothing ---------------------------------------------------------
+# --- rejected requests ----------------------------------------------------------------------------
 
 
 def refused(rig: Rig, request: AppendEntries, reason: str) -> None:
@@ -124,7 +124,7 @@ def refused(rig: Rig, request: AppendEntries, reason: str) -> None:
     assert before == after
 
 
-def test_an_older_term_is_told_the_newer_one() -> None:
+def test_stale_term_append_is_rejected_with_current_term() -> None:
     rig = Rig(term=6)
     assert rig.append("b", 5, (1, 1), entry(2, 5)) == AppendEntriesReply(6, 1, False)
     (event,) = rig.events(RequestRefused)
@@ -132,14 +132,14 @@ def test_an_older_term_is_told_the_newer_one() -> None:
     assert rig.node.leader is None
 
 
-def test_a_deposed_leader_hears_of_the_new_term_though_it_contradicts_what_is_committed() -> None:
+def test_deposed_leader_gets_new_term_even_if_its_log_conflicts() -> None:
     rig = Rig("abc", 2, 3)
     rig.append("b", 3, (3, 3), commit=3)
     assert rig.append("c", 2, (2, 2), entry(3, 2)) == AppendEntriesReply(3, 3, False)
     assert rig.append("c", 2, (3, 2), entry(4, 2)) == AppendEntriesReply(3, 3, False)
 
 
-def test_strangers_and_impostors_are_refused() -> None:
+def test_unknown_and_spoofed_senders_are_rejected() -> None:
     rig = Rig()
     refused(rig, AppendEntries(9, "x"), "x is not a server of this region")
     refused(rig, AppendEntries(9, "a"), "own address")
@@ -147,18 +147,18 @@ def test_strangers_and_impostors_are_refused() -> None:
     refused(rig, AppendEntries(9, "x" * 1000), "characters, got 1000")
 
 
-def test_an_introduced_server_is_no_stranger() -> None:
+def test_introduced_server_is_accepted_as_sender() -> None:
     rig = Rig()
     rig.feed(Introduce(frozenset({"x"})))
     assert rig.ask(AppendEntries(9, "x")) == AppendEntriesReply(9, 1, True)
-    # A server without configuration listens to those introduced only, once there are any.
+    # After introductions, a server without a configuration accepts only those servers.
     rig = Rig("")
     rig.feed(Introduce(frozenset({"x"})))
     refused(rig, AppendEntries(9, "b"), "not a server")
 
 
-def test_nobody_listens_to_another_region() -> None:
-    """A server that is new at its address waits for its own region, whoever else calls it."""
+def test_servers_of_other_regions_are_rejected() -> None:
+    """A new server waits for its own region, even if another region contacts its address."""
     rig = Rig("")
     rig.feed(Introduce(frozenset(), frozenset({"x"})))
     refused(rig, AppendEntries(9, "x"), "x is a server of another region")
@@ -168,13 +168,13 @@ def test_nobody_listens_to_another_region() -> None:
     refused(rig, AppendEntries(9, "b"), "b is a server of another region")
 
 
-def test_introductions_are_limited() -> None:
+def test_number_of_introduced_servers_is_limited() -> None:
     rig = Rig(introduced_max=2)
     rig.feed(Introduce(frozenset({"x", "y", "z"})))
     refused(rig, AppendEntries(9, "z"), "not a server")
 
 
-def test_a_removed_server_is_a_stranger_once_that_is_committed() -> None:
+def test_removed_server_is_rejected_once_removal_commits() -> None:
     rig = Rig()
     rig.append("b", 1, (1, 1), configuration_entry(2, 1, "ab"))
     assert isinstance(rig.ask(AppendEntries(2, "c")), AppendEntriesReply)
@@ -182,13 +182,13 @@ def test_a_removed_server_is_a_stranger_once_that_is_committed() -> None:
     refused(rig, AppendEntries(9, "c"), "not a server")
 
 
-def test_a_leader_that_removes_itself_is_heard_to_the_end() -> None:
+def test_leader_removing_itself_is_still_accepted() -> None:
     rig = Rig()
     rig.append("b", 1, (1, 1), configuration_entry(2, 1, "ac"), commit=2)
     assert rig.ask(AppendEntries(1, "b")) == AppendEntriesReply(1, 2, True)
 
 
-def test_one_term_has_one_leader() -> None:
+def test_second_leader_in_same_term_is_rejected() -> None:
     rig = Rig()
     rig.ask(AppendEntries(4, "b"))
     refused(rig, AppendEntries(4, "c"), "b is the leader in term 4")
@@ -201,13 +201,13 @@ def test_committed_entries_never_change() -> None:
     rig.append("b", 3, (3, 3), commit=3)
     refused(rig, AppendEntries(4, "c", 1, 1, (entry(2, 4),)), "has term 2, not 4")
     refused(rig, AppendEntries(4, "c", 3, 4, (entry(4, 4),)), "has term 3, not 4")
-    # Entries behind those committed are looked at no more.
+    # Entries up to the commit index are not appended again.
     assert rig.append("b", 3, (1, 1), entry(2, 2), entry(3, 3), entry(4, 3)) == (
         AppendEntriesReply(3, 4, True)
     )
 
 
-def test_impossible_numbers_are_refused() -> None:
+def test_out_of_range_terms_and_indexes_are_rejected() -> None:
     rig = Rig(received_entries_max=3, entry_bytes_max=8, servers_max=3)
     for term in (0, -1, 2**80):
         refused(rig, AppendEntries(term, "b"), "invalid term")

@@ -1,4 +1,4 @@
-"""A server whose disk has lost something is told by the others, and its vote counts for less."""
+"""Detection of lost log entries from peers' marks, and its effect on voting."""
 
 from __future__ import annotations
 
@@ -43,10 +43,10 @@ def granted(reply: Reply | None) -> tuple[bool, bool]:
     return reply.granted, reply.if_unanimous
 
 
-# --- starting -------------------------------------------------------------------------------------
+# --- startup --------------------------------------------------------------------------------------
 
 
-def test_a_server_that_starts_asks_the_others_what_it_had() -> None:
+def test_starting_server_requests_marks_from_peers() -> None:
     rig = Rig(forgets=False)
     assert {to: request for to, (_, request) in rig.sent(Recall).items()} == {
         "b": Recall("a"),
@@ -60,7 +60,7 @@ def test_a_server_that_starts_asks_the_others_what_it_had() -> None:
     assert granted(rig.ask(vote("b", 4))) == (True, False)
 
 
-def test_it_does_not_wait_for_long() -> None:
+def test_wait_for_marks_times_out() -> None:
     rig = Rig(forgets=False)
     rig.now += 0.99
     assert granted(rig.ask(vote("b", 2))) == (False, True)
@@ -68,7 +68,7 @@ def test_it_does_not_wait_for_long() -> None:
     assert granted(rig.ask(vote("b", 3))) == (True, False)
 
 
-def test_a_region_that_starts_again_elects_a_leader_at_once() -> None:
+def test_restarted_region_elects_leader_immediately() -> None:
     rig = Rig(forgets=False)
     rig.time_out()
     rig.answer(rig.sent(PreVote)["b"][0], PreVoteReply(1, True))
@@ -80,7 +80,7 @@ def test_a_region_that_starts_again_elects_a_leader_at_once() -> None:
 
 
 @pytest.mark.parametrize("mark", [Mark("a", 4, 1), Mark("a", 3, 2)])
-def test_a_server_that_lost_entries_neither_stands_nor_votes_as_others(mark: Mark) -> None:
+def test_server_with_lost_entries_does_not_campaign_and_votes_conditionally(mark: Mark) -> None:
     rig = Rig("abc", 1, 1, forgets=False)
     rig.answer(asked(rig)["b"], RecallReply((mark,)))
     assert rig.events(EntriesLost) == [EntriesLost(mark.index, 3)]
@@ -93,7 +93,7 @@ def test_a_server_that_lost_entries_neither_stands_nor_votes_as_others(mark: Mar
     assert rig.state() is State.FOLLOWER
     # A leader brings it up to date, in two steps.
     rig.append("b", 3, (1, 1), entry(2, 2), commit=0)
-    assert not rig.events(CaughtUp)  # a leader that was just elected knows of no commit
+    assert not rig.events(CaughtUp)  # a newly elected leader does not know the commit index yet
     rig.append("b", 3, (1, 1), entry(2, 2), commit=3)
     assert not rig.events(CaughtUp)
     rig.append("b", 3, (2, 2), entry(3, 3), commit=3)
@@ -104,7 +104,7 @@ def test_a_server_that_lost_entries_neither_stands_nor_votes_as_others(mark: Mar
 
 
 @pytest.mark.parametrize("is_empty", [False, True])
-def test_a_server_that_lost_entries_votes_for_nobody_who_lacks_them(is_empty: bool) -> None:
+def test_server_with_lost_entries_denies_candidates_that_lack_them(is_empty: bool) -> None:
     rig = Rig("" if is_empty else "abc", forgets=False)
     if is_empty:
         rig.feed(Introduce(frozenset("abc")))
@@ -118,19 +118,19 @@ def test_a_server_that_lost_entries_votes_for_nobody_who_lacks_them(is_empty: bo
     assert granted(rig.ask(vote("b", 6, (7, 2)))) == (False, True)
 
 
-def test_marks_beside_a_log_that_was_put_back_alone_tell_of_the_loss() -> None:
+def test_stored_marks_detect_a_rolled_back_log() -> None:
     rig = Rig("abc", 1, marks=(Mark("a", 3, 1),))
     assert rig.events(EntriesLost) == [EntriesLost(3, 2)]
     assert not Rig("abc", 1, 1, marks=(Mark("a", 3, 1),)).events(EntriesLost)
 
 
-def test_marks_that_were_left_without_a_log_say_nothing() -> None:
+def test_stored_marks_are_ignored_if_log_is_empty() -> None:
     rig = Rig("", marks=(Mark("a", 3, 1), Mark("b", 3, 1)))
     assert not rig.events(EntriesLost)
     assert rig.ask(Recall("b")) == RecallReply()
 
 
-def test_an_empty_server_asks_whom_it_is_introduced_to() -> None:
+def test_empty_server_requests_marks_from_introduced_servers() -> None:
     rig = Rig("")
     assert not rig.sent(Recall)
     rig.feed(Introduce(frozenset("abc")))
@@ -141,7 +141,7 @@ def test_an_empty_server_asks_whom_it_is_introduced_to() -> None:
     assert set(asked(rig)) == {"d"}
 
 
-def test_an_empty_server_that_knows_nobody_asks_the_candidate() -> None:
+def test_empty_server_without_peers_requests_marks_from_candidate() -> None:
     rig = Rig("")
     assert granted(rig.ask(vote("b", 2))) == (False, True)
     assert set(asked(rig)) == {"b"}
@@ -153,17 +153,17 @@ def test_an_empty_server_that_knows_nobody_asks_the_candidate() -> None:
     assert granted(rig.ask(vote("b", 2))) == (False, True)
 
 
-def test_what_a_server_had_is_of_no_interest_once_a_leader_was_heard() -> None:
+def test_marks_are_ignored_after_catching_up_with_leader() -> None:
     rig = Rig("abc", 1, 1)
     rig.append("b", 2, (3, 1), entry(4, 2), commit=4)
     rig.ask(Recall("b", (Mark("a", 9, 2),)))
     assert not rig.events(EntriesLost)
 
 
-# --- standing -------------------------------------------------------------------------------------
+# --- elections ------------------------------------------------------------------------------------
 
 
-def test_a_vote_of_a_server_that_lost_entries_counts_only_if_all_agree() -> None:
+def test_conditional_vote_counts_only_in_unanimous_election() -> None:
     rig = Rig()
     rig.time_out()
     rig.grant("b", pre=True)
@@ -177,7 +177,7 @@ def test_a_vote_of_a_server_that_lost_entries_counts_only_if_all_agree() -> None
     assert "lost entries" in failed.reason
 
 
-def test_a_candidate_that_hears_of_its_loss_does_not_count_itself() -> None:
+def test_candidate_that_detects_lost_entries_discounts_its_own_vote() -> None:
     rig = Rig()
     rig.time_out()
     rig.grant("b", pre=True)
@@ -189,28 +189,28 @@ def test_a_candidate_that_hears_of_its_loss_does_not_count_itself() -> None:
     assert rig.state() is State.LEADER
 
 
-# --- telling --------------------------------------------------------------------------------------
+# --- distributing marks ---------------------------------------------------------------------------
 
 
-def test_a_leader_tells_what_was_acknowledged_now_and_then() -> None:
+def test_leader_sends_marks_periodically() -> None:
     rig = leading("abc", 1, followers="b")
     told = []
     for _ in range(30):
         rig.fire(HeartbeatTick)
         told += [request for _, request in rig.sent(Recall).values()]
     marks = (Mark("a", 3, 2), Mark("b", 3, 2))
-    assert told == [Recall("a", marks)] * 2  # to each once: nothing has changed since
+    assert told == [Recall("a", marks)] * 2  # once per follower, since nothing has changed
     assert rig.ask(Recall("c")) == RecallReply(marks)
 
 
-def test_followers_pass_on_what_they_were_told() -> None:
+def test_followers_share_received_marks() -> None:
     rig = Rig("abc", 1)
     marks = (Mark("c", 7, 1),)
     assert rig.ask(Recall("b", marks)) == RecallReply(marks)
     assert rig.ask(Recall("b", (Mark("c", 5, 1),))) == RecallReply(marks)
 
 
-def test_strangers_are_answered_and_not_believed() -> None:
+def test_unknown_sender_gets_reply_but_its_marks_are_ignored() -> None:
     rig = Rig()
     assert rig.ask(Recall("x", (Mark("a", 9, 2),))) == RecallReply()
     assert not rig.events(RequestRefused)
@@ -221,12 +221,12 @@ def test_strangers_are_answered_and_not_believed() -> None:
     "marks",
     [(Mark("b", 0, 1),), (Mark("b", 1, 2**70),), (Mark("", 1, 1),), (Mark("b", 1, 1),) * 65],
 )
-def test_marks_that_make_no_sense_are_refused(marks: tuple[Mark, ...]) -> None:
+def test_invalid_marks_are_rejected(marks: tuple[Mark, ...]) -> None:
     rig = Rig()
     assert isinstance(rig.ask(Recall("b", marks)), Refusal)
 
 
-def test_marks_take_bounded_room() -> None:
+def test_number_of_stored_marks_is_bounded() -> None:
     rig = Rig()
     for number in range(200):
         rig.ask(Recall("b", (Mark(f"gone{number}", 1, 1), Mark("c", 5, 1))))
@@ -237,10 +237,10 @@ def test_marks_take_bounded_room() -> None:
     assert Mark("c", 5, 1) in answer.reply.marks
 
 
-# --- versions that do not know the question -------------------------------------------------------
+# --- versions without Recall ----------------------------------------------------------------------
 
 
-def test_a_server_of_an_earlier_version_is_left_alone_and_keeps_restores_from_beginning() -> None:
+def test_peer_without_recall_support_is_skipped_and_blocks_restore() -> None:
     rig = Rig(forgets=False)
     numbers = asked(rig)
     rig.answer(numbers["b"], RecallReply())
@@ -254,12 +254,12 @@ def test_a_server_of_an_earlier_version_is_left_alone_and_keeps_restores_from_be
     for _ in range(20):
         rig.fire(HeartbeatTick)
         assert set(rig.sent(Recall)) <= {"b"}
-    rig.ask(Recall("c"))  # it was upgraded
+    rig.ask(Recall("c"))  # the peer was upgraded
     rig.feed(Propose(2, b"piece", rig.now + 5, EntryKind.RESTORE))
     assert not rig.events(OperationFailed)
 
 
-def test_heartbeats_go_on_beside_it() -> None:
+def test_heartbeat_tick_sends_append_entries() -> None:
     rig = leading("abc", 1)
     rig.fire(HeartbeatTick)
     assert {type(request) for _, request in rig.heartbeats().values()} == {AppendEntries}

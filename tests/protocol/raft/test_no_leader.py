@@ -1,4 +1,4 @@
-"""A node that wins no election says why."""
+"""Events that explain why an election did not succeed."""
 
 from __future__ import annotations
 
@@ -9,20 +9,20 @@ from swimnomad.protocol.raft.timers import ElectionTimeout
 from tests.protocol.raft.raft_support import Rig
 
 
-def test_a_server_without_configuration_knows_no_peers() -> None:
+def test_election_aborts_without_known_peers() -> None:
     rig = Rig("")
     rig.time_out()
     assert rig.events(ElectionAborted) == [ElectionAborted("no known peers")]
     assert ElectionTimeout() in rig.timers
 
 
-def test_a_server_that_is_not_in_the_configuration_does_not_stand() -> None:
+def test_election_aborts_if_server_is_not_in_configuration() -> None:
     rig = Rig("b")
     rig.time_out()
     assert rig.events(ElectionAborted) == [ElectionAborted("not part of stable configuration")]
 
 
-def test_voters_that_do_not_answer_are_named() -> None:
+def test_unresponsive_voters_are_reported() -> None:
     rig = Rig("abcd")
     rig.time_out()
     asked = rig.sent(PreVote)

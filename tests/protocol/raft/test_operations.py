@@ -1,4 +1,4 @@
-"""Writes, reads, transfers and membership changes: what the caller is told."""
+"""Outcomes of writes, reads, leadership transfers and membership changes."""
 
 from __future__ import annotations
 
@@ -69,7 +69,7 @@ def outcomes(rig: Rig) -> list[object]:
 
 
 def accept(rig: Rig, *followers: str) -> list[object]:
-    """These followers take what was just sent, until there is nothing more; all outcomes."""
+    """Have these followers accept requests until none are left; return all outcomes."""
     found: list[object] = []
     pending = rig.appends()
     while pending:
@@ -84,7 +84,7 @@ def accept(rig: Rig, *followers: str) -> list[object]:
 
 
 def beat(rig: Rig, *followers: str) -> list[object]:
-    """These followers answer the heartbeats just sent."""
+    """Have these followers reply to the last heartbeats."""
     found: list[object] = []
     for to, (number, _) in rig.heartbeats().items():
         if to in followers:
@@ -100,7 +100,7 @@ def failed(text: str, operation: int = 1, *, unknown: bool = False) -> list[obje
 # --- writes ---------------------------------------------------------------------------------------
 
 
-def test_a_write_is_done_once_it_is_applied() -> None:
+def test_write_succeeds_once_applied() -> None:
     rig = leading()
     assert propose(rig) == []
     (b, _c) = rig.appends().values()
@@ -110,14 +110,14 @@ def test_a_write_is_done_once_it_is_applied() -> None:
     assert outcomes(rig) == [ProposalDone(1, 3)]
 
 
-def test_a_barrier_is_a_write_without_contents() -> None:
+def test_barrier_appends_an_empty_entry() -> None:
     rig = leading()
     rig.feed(Propose(1, b"", rig.now + SOON, EntryKind.BARRIER))
     assert rig.node.log.entries(3, 1)[0].kind is EntryKind.BARRIER
     assert accept(rig, "b") == [ProposalDone(1, 3)]
 
 
-def test_who_does_not_lead_refuses_certainly() -> None:
+def test_non_leader_rejects_operations_with_definite_failure() -> None:
     rig = Rig()
     assert propose(rig) == failed("node is not the leader")
     rig.feed(ReadIndex(1, rig.now + SOON))
@@ -128,7 +128,7 @@ def test_who_does_not_lead_refuses_certainly() -> None:
     assert outcomes(rig) == failed("node is not the leader")
 
 
-def test_what_cannot_be_taken_is_refused_certainly() -> None:
+def test_invalid_proposals_fail_definitely() -> None:
     rig = leading(proposals_max=1, entry_bytes_max=4)
     assert propose(rig, wait=0.0) == failed("timed out enqueuing operation")
     assert propose(rig, data=bytes(5)) == failed("entry is too large (5 bytes)")
@@ -139,7 +139,7 @@ def test_what_cannot_be_taken_is_refused_certainly() -> None:
     assert rig.node.log.last_index == 3
 
 
-def test_a_write_without_quorum_is_unknown_at_its_deadline_and_not_later() -> None:
+def test_write_without_quorum_is_indeterminate_at_deadline() -> None:
     rig = leading(leader_lease=1.0)
     propose(rig, 1, wait=0.3)
     propose(rig, 2, wait=0.2)
@@ -155,12 +155,12 @@ def test_a_write_without_quorum_is_unknown_at_its_deadline_and_not_later() -> No
         (0.3, failed(unknown, 1, unknown=True)),
         (0.6, failed(unknown, 3, unknown=True)),
     ]
-    # It may be committed still; nobody waits for that any more.
+    # The entry may still commit, but no caller is waiting for it.
     rig.fire(HeartbeatTick)
     assert OperationDeadline() not in rig.timers
 
 
-def test_a_deposed_leaders_write_that_is_kept_is_done() -> None:
+def test_deposed_leaders_write_succeeds_if_new_leader_commits_it() -> None:
     rig = leading()
     propose(rig, wait=9.0)
     rig.ask(AppendEntries(3, "c"))
@@ -169,16 +169,16 @@ def test_a_deposed_leaders_write_that_is_kept_is_done() -> None:
     assert outcomes(rig) == [ProposalDone(1, 3)]
 
 
-def test_a_deposed_leaders_write_that_is_replaced_certainly_has_not_happened() -> None:
+def test_deposed_leaders_write_fails_definitely_if_overwritten() -> None:
     rig = leading()
     propose(rig, wait=9.0)
     rig.append("c", 3, (2, 2), entry(3, 3))
-    assert outcomes(rig) == []  # Replaced here; it may still be committed by somebody else.
+    assert outcomes(rig) == []  # Overwritten locally, but another leader may still commit it.
     rig.append("c", 3, (3, 3), commit=3)
     assert outcomes(rig) == failed("leadership lost while committing log")
 
 
-def test_two_writes_for_one_place_each_get_their_own_answer() -> None:
+def test_writes_at_same_index_get_separate_outcomes() -> None:
     rig = leading()
     propose(rig, 1, wait=50.0)
     propose(rig, 2, wait=3.0)
@@ -202,7 +202,7 @@ def test_two_writes_for_one_place_each_get_their_own_answer() -> None:
     ]
 
 
-def test_an_operation_that_shares_its_place_keeps_its_deadline() -> None:
+def test_writes_at_same_index_keep_their_own_deadlines() -> None:
     rig = leading()
     propose(rig, 1, wait=2.0)
     pending = rig.node._proposals
@@ -218,7 +218,7 @@ def test_an_operation_that_shares_its_place_keeps_its_deadline() -> None:
 # --- reads ----------------------------------------------------------------------------------------
 
 
-def test_a_read_waits_for_a_quorum_that_was_asked_after_it_came() -> None:
+def test_read_waits_for_quorum_of_a_later_heartbeat_round() -> None:
     rig = leading()
     rig.fire(HeartbeatTick)
     earlier = rig.heartbeats()
@@ -231,7 +231,7 @@ def test_a_read_waits_for_a_quorum_that_was_asked_after_it_came() -> None:
     assert outcomes(rig) == [ReadReady(1, 2)]
 
 
-def test_reads_that_come_while_one_waits_share_the_next_round() -> None:
+def test_concurrent_reads_share_the_next_heartbeat_round() -> None:
     rig = leading()
     rig.feed(ReadIndex(1, rig.now + SOON))
     first = rig.heartbeats()
@@ -243,7 +243,7 @@ def test_reads_that_come_while_one_waits_share_the_next_round() -> None:
     assert beat(rig, "b") == [ReadReady(2, 2), ReadReady(3, 2)]
 
 
-def test_a_lost_round_is_made_up_for_by_the_next_heartbeat() -> None:
+def test_next_heartbeat_confirms_read_after_lost_round() -> None:
     rig = leading()
     rig.feed(ReadIndex(1, rig.now + SOON))
     rig.feed(ReadIndex(2, rig.now + SOON))
@@ -251,7 +251,7 @@ def test_a_lost_round_is_made_up_for_by_the_next_heartbeat() -> None:
     assert beat(rig, "b") == [ReadReady(1, 2), ReadReady(2, 2)]
 
 
-def test_a_new_leader_reads_only_after_its_first_commit() -> None:
+def test_new_leader_reads_only_after_its_first_commit() -> None:
     rig = Rig("abc", 1)
     rig.become_leader()
     first = rig.first
@@ -261,13 +261,13 @@ def test_a_new_leader_reads_only_after_its_first_commit() -> None:
     assert outcomes(rig) == [ReadReady(1, 3)]
 
 
-def test_an_only_voter_reads_at_once() -> None:
+def test_sole_voter_reads_immediately() -> None:
     rig = leading("a")
     rig.feed(ReadIndex(1, rig.now + SOON))
     assert outcomes(rig) == [ReadReady(1, 2)]
 
 
-def test_reads_end_with_their_deadline_or_their_leader() -> None:
+def test_reads_fail_on_deadline_or_lost_leadership() -> None:
     rig = leading(reads_max=2)
     rig.feed(ReadIndex(1, rig.now))
     assert outcomes(rig) == failed("timed out enqueuing operation")
@@ -284,7 +284,7 @@ def test_reads_end_with_their_deadline_or_their_leader() -> None:
 # --- transfer -------------------------------------------------------------------------------------
 
 
-def test_leadership_goes_to_the_one_asked_for_once_it_has_everything() -> None:
+def test_transfer_starts_once_target_has_caught_up() -> None:
     rig = leading(followers="b")
     rig.feed(TransferLeadership(1, "c"))
     assert not rig.sent(TimeoutNow)
@@ -301,14 +301,14 @@ def test_leadership_goes_to_the_one_asked_for_once_it_has_everything() -> None:
     assert TransferDeadline() not in rig.timers
 
 
-def test_without_a_wish_the_voter_that_is_farthest_is_chosen() -> None:
+def test_transfer_without_target_picks_most_up_to_date_voter() -> None:
     rig = leading(followers="c")
     rig.feed(TransferLeadership(1))
     assert set(rig.sent(TimeoutNow)) == {"c"}
 
 
 @pytest.mark.parametrize(("names", "target"), [("a", None), ("abc", "x"), ("abc", "a")])
-def test_there_must_be_somebody_to_transfer_to(names: str, target: str | None) -> None:
+def test_transfer_fails_without_eligible_target(names: str, target: str | None) -> None:
     rig = leading(names)
     rig.feed(TransferLeadership(1, target))
     (event,) = rig.events(OperationFailed)
@@ -316,7 +316,7 @@ def test_there_must_be_somebody_to_transfer_to(names: str, target: str | None) -
     assert not event.may_have_happened
 
 
-def test_a_transfer_that_is_refused_leaves_the_leader_leading() -> None:
+def test_rejected_transfer_keeps_current_leader() -> None:
     rig = leading()
     rig.feed(TransferLeadership(1, "b"))
     rig.answer(rig.sent(TimeoutNow)["b"][0], Refusal("this server is not a voter"))
@@ -324,7 +324,7 @@ def test_a_transfer_that_is_refused_leaves_the_leader_leading() -> None:
     assert propose(rig, 2) == []
 
 
-def test_a_transfer_takes_no_longer_than_an_election() -> None:
+def test_transfer_times_out_after_election_timeout() -> None:
     rig = leading(leader_lease=1.0)
     rig.feed(TransferLeadership(1, "b"))
     rig.fire(TransferDeadline)
@@ -334,7 +334,7 @@ def test_a_transfer_takes_no_longer_than_an_election() -> None:
     assert outcomes(rig) == []
 
 
-def test_a_transfer_whose_end_is_not_seen_may_have_happened() -> None:
+def test_transfer_timeout_after_step_down_is_indeterminate() -> None:
     rig = leading()
     rig.feed(TransferLeadership(1, "b"))
     rig.ask(RequestVote(3, "b", 2, 2, is_transfer=True))
@@ -342,7 +342,7 @@ def test_a_transfer_whose_end_is_not_seen_may_have_happened() -> None:
     assert outcomes(rig) == failed("leadership transfer timeout", unknown=True)
 
 
-def test_a_transfer_that_another_wins_has_failed() -> None:
+def test_transfer_fails_if_another_server_is_elected() -> None:
     rig = leading()
     rig.feed(TransferLeadership(1, "b"))
     rig.ask(AppendEntries(3, "c"))
@@ -352,13 +352,13 @@ def test_a_transfer_that_another_wins_has_failed() -> None:
 # --- membership -----------------------------------------------------------------------------------
 
 
-def test_a_server_is_added_and_sent_everything() -> None:
+def test_added_server_receives_the_whole_log() -> None:
     rig = leading()
     rig.feed(AddServer(1, Server("d", "d"), rig.now + SOON))
     assert rig.node.configuration == servers("abcd")
     assert rig.events(ConfigurationChanged) == [ConfigurationChanged(servers("abcd"), 3, False)]
     d = rig.appends()["d"]
-    assert accept(rig, "b") == []  # Two of four.
+    assert accept(rig, "b") == []  # Two of four is not a quorum.
     rig.answer(d[0], AppendEntriesReply(2, 0, False, True))
     number, request = rig.appends()["d"]
     assert [e.index for e in request.entries or ()] == [1, 2, 3]
@@ -367,7 +367,7 @@ def test_a_server_is_added_and_sent_everything() -> None:
     assert rig.events(ConfigurationChanged) == [ConfigurationChanged(servers("abcd"), 3, True)]
 
 
-def test_a_nonvoter_does_not_count_until_it_is_promoted() -> None:
+def test_nonvoter_does_not_count_until_it_is_promoted() -> None:
     rig = leading("ab")
     rig.feed(AddServer(1, Server("c", "c", Suffrage.NONVOTER), rig.now + SOON))
     assert accept(rig, "b") == [ProposalDone(1, 3)]
@@ -377,14 +377,14 @@ def test_a_nonvoter_does_not_count_until_it_is_promoted() -> None:
     assert accept(rig, "b") == [ProposalDone(2, 4)]
 
 
-def test_one_change_at_a_time() -> None:
+def test_concurrent_membership_change_is_rejected() -> None:
     rig = leading()
     rig.feed(AddServer(1, Server("d", "d"), rig.now + SOON))
     rig.feed(RemoveServer(2, "c", rig.now + SOON))
     assert outcomes(rig) == failed("another membership change is in progress", 2)
 
 
-def test_no_change_before_the_first_commit_of_the_term() -> None:
+def test_membership_change_is_rejected_before_first_commit_of_term() -> None:
     rig = Rig("abc", 1)
     rig.append("b", 1, (2, 1), commit=2)
     rig.become_leader()
@@ -392,7 +392,7 @@ def test_no_change_before_the_first_commit_of_the_term() -> None:
     assert outcomes(rig) == failed("the leader has not yet committed an entry in its term")
 
 
-def test_a_change_that_changes_nothing_is_done() -> None:
+def test_noop_membership_change_succeeds() -> None:
     rig = leading()
     rig.feed(AddServer(1, Server("b", "b"), rig.now + SOON))
     assert outcomes(rig) == [ProposalDone(1, 1)]
@@ -400,7 +400,7 @@ def test_a_change_that_changes_nothing_is_done() -> None:
     assert outcomes(rig) == [ProposalDone(2, 1)]
 
 
-def test_impossible_changes_are_refused_certainly() -> None:
+def test_invalid_membership_changes_fail_definitely() -> None:
     rig = leading(servers_max=3)
     rig.feed(AddServer(1, Server("x", "b"), rig.now + SOON))
     assert outcomes(rig) == failed("b is already the address of server 'b'")
@@ -415,7 +415,7 @@ def test_impossible_changes_are_refused_certainly() -> None:
     assert outcomes(rig) == failed("cannot remove the last voter 'a'")
 
 
-def test_a_removed_server_is_served_until_it_knows() -> None:
+def test_replication_to_removed_server_continues_until_it_sees_the_commit() -> None:
     rig = leading()
     rig.feed(RemoveServer(1, "c", rig.now + SOON))
     sent = rig.appends()
@@ -430,7 +430,7 @@ def test_a_removed_server_is_served_until_it_knows() -> None:
     assert set(rig.heartbeats()) == {"b"}
 
 
-def test_a_removed_server_that_fails_is_given_up() -> None:
+def test_replication_to_removed_server_stops_on_failure() -> None:
     for kind in ("appends", "heartbeats"):
         rig = leading()
         rig.feed(RemoveServer(1, "c", rig.now + SOON))
@@ -441,7 +441,7 @@ def test_a_removed_server_that_fails_is_given_up() -> None:
         assert set(rig.heartbeats()) == {"b"}
 
 
-def test_a_server_that_is_taken_in_again_stays() -> None:
+def test_re_added_server_keeps_replicating() -> None:
     rig = leading()
     rig.feed(RemoveServer(1, "c", rig.now + SOON))
     rig.yes(*rig.appends()["b"])
@@ -451,29 +451,29 @@ def test_a_server_that_is_taken_in_again_stays() -> None:
     assert set(rig.heartbeats()) == {"b", "c"}
 
 
-def test_a_new_address_replaces_the_old() -> None:
+def test_new_address_replaces_the_old() -> None:
     rig = leading()
     rig.feed(AddServer(1, Server("c", "c2"), rig.now + SOON))
     assert set(rig.appends()) == {"b", "c", "c2"}
     assert rig.node.configuration.by_id("c") == Server("c", "c2")
 
 
-def test_a_leader_that_removes_itself_leads_until_that_is_committed() -> None:
+def test_leader_removing_itself_steps_down_after_commit() -> None:
     rig = leading()
     rig.feed(RemoveServer(1, "a", rig.now + SOON))
     assert rig.state() is State.LEADER
     assert rig.node.stats(rig.now).num_peers == 0
     sent = rig.appends()
     rig.yes(*sent["b"])
-    assert rig.node.commit_index == 2  # b alone is no majority of b and c.
+    assert rig.node.commit_index == 2  # b alone is not a majority of b and c.
     rig.yes(*sent["c"])
     assert outcomes(rig) == [ProposalDone(1, 3)]
     assert rig.state() is State.FOLLOWER
-    # The last word to those who follow: it is committed.
+    # Before stepping down, the leader sends the commit index to its followers.
     assert [e.request for e in rig.of(Send)]
 
 
-# --- bootstrap and the end ------------------------------------------------------------------------
+# --- bootstrap and shutdown -----------------------------------------------------------------------
 
 
 def test_bootstrap_writes_the_first_configuration_in_term_one() -> None:
@@ -489,7 +489,7 @@ def test_bootstrap_writes_the_first_configuration_in_term_one() -> None:
     assert outcomes(rig) == failed("bootstrap only works on new clusters", 2)
 
 
-def test_bootstrap_needs_a_sensible_configuration() -> None:
+def test_bootstrap_rejects_invalid_configuration() -> None:
     rig = Rig("")
     rig.feed(Bootstrap(1, servers("bc")))
     assert outcomes(rig) == failed("the configuration does not include this server ('a')")
@@ -498,7 +498,7 @@ def test_bootstrap_needs_a_sensible_configuration() -> None:
 
 
 @pytest.mark.parametrize("last", [Shutdown(), StorageFailed("no space left on device")])
-def test_the_end_fails_what_waits_and_answers_nobody(last: RaftInput) -> None:
+def test_shutdown_fails_pending_operations_and_ignores_requests(last: RaftInput) -> None:
     rig = leading()
     propose(rig, 1)
     rig.feed(ReadIndex(2, rig.now + SOON))
@@ -525,14 +525,14 @@ def test_the_end_fails_what_waits_and_answers_nobody(last: RaftInput) -> None:
     assert outcomes(rig) == failed("raft is already shutdown")
 
 
-def test_what_was_not_written_when_storage_failed_never_is() -> None:
+def test_storage_failure_discards_pending_writes() -> None:
     rig = leading()
     rig.feed(Propose(1, b"", rig.now + SOON), StorageFailed("broken"))
     assert [type(e).__name__ for e in rig.effects if "Persist" in type(e).__name__] == []
     assert failed("storage failed: broken", unknown=True)[0] in outcomes(rig)
 
 
-def test_leader_timers_that_come_late_do_nothing() -> None:
+def test_stale_leader_timers_are_ignored() -> None:
     rig = leading()
     rig.ask(AppendEntries(5, "b"))
     for timer in (HeartbeatTick(), LeaseCheck(), CommitTick(), RetryReplication("b")):

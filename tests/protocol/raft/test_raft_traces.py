@@ -1,8 +1,7 @@
-"""Scripts of inputs with the node's whole recorded reaction, in tests/traces/raft.
+"""Golden traces of inputs and effects, stored in tests/traces/raft.
 
-Each line that begins with `>` is an input, the lines under it are the effects. After a wanted
-change run with SWIMNOMAD_RECORD_TRACES=1, read the difference, and commit only what you can
-explain.
+Lines that start with `>` are inputs, followed by their effects. After an intended change, run with
+SWIMNOMAD_RECORD_TRACES=1 and review the diff before committing it.
 """
 
 from __future__ import annotations
@@ -62,20 +61,20 @@ PATIENCE = 30.0
 
 
 class Player:
-    """A node, and the requests that it waits for."""
+    """A node and its outstanding requests."""
 
     def __init__(self, names: str, terms: list[int]) -> None:
         self.rig = Rig(names, *terms, snapshot_threshold=3, trailing_entries=0)
         self.waiting: dict[str, list[Send]] = {}
 
-    def obey(self, command: str) -> list[Effect]:
-        effects = self._obey(command.split())
+    def execute(self, command: str) -> list[Effect]:
+        effects = self._execute(command.split())
         for effect in effects:
             if isinstance(effect, Send):
                 self.waiting.setdefault(effect.to, []).append(effect)
         return effects
 
-    def _obey(self, words: list[str]) -> list[Effect]:
+    def _execute(self, words: list[str]) -> list[Effect]:
         rig = self.rig
         deadline = rig.now + PATIENCE
         match words:
@@ -86,10 +85,10 @@ class Player:
                 return rig.effects
             case ["yes", peer, kind]:
                 sent = self._take(peer, kind)
-                return rig.answer(sent.number, yes_to(sent.request))
+                return rig.answer(sent.number, success_reply(sent.request))
             case ["no", peer, kind, *rest]:
                 sent = self._take(peer, kind)
-                return rig.answer(sent.number, no_to(sent.request, *map(int, rest)))
+                return rig.answer(sent.number, rejection_reply(sent.request, *map(int, rest)))
             case ["lose", peer, kind]:
                 return rig.fail(self._take(peer, kind).number, Failure.LOST)
             case ["propose", operation, data]:
@@ -108,7 +107,7 @@ class Player:
             case ["transfer", operation, name]:
                 return rig.feed(TransferLeadership(int(operation), name))
             case ["taken", place, names]:
-                index, term = place_of(place)
+                index, term = parse_position(place)
                 return rig.feed(SnapshotTaken(Snapshot(index, term, servers(names), 1, 8)))
             case ["received", ticket]:
                 return rig.feed(SnapshotReceived(Ticket(int(ticket))))
@@ -121,7 +120,7 @@ class Player:
             if kind_of(sent.request) == kind:
                 self.waiting[peer].remove(sent)
                 return sent
-        raise AssertionError(f"{peer} was asked no {kind}")
+        raise AssertionError(f"no {kind} was sent to {peer}")
 
 
 def kind_of(request: Request) -> str:
@@ -136,8 +135,8 @@ def kind_of(request: Request) -> str:
     }[type(request)]
 
 
-def place_of(word: str) -> tuple[int, int]:
-    """`7/2` is index 7 of term 2."""
+def parse_position(word: str) -> tuple[int, int]:
+    """Parse `7/2` as index 7, term 2."""
     index, term = word.split("/")
     return int(index), int(term)
 
@@ -147,16 +146,16 @@ def request_of(words: list[str]) -> Request:
         case ["heartbeat", leader, "term", term]:
             return AppendEntries(int(term), leader)
         case ["append", leader, "term", term, "after", previous, "commit", commit, *entries]:
-            new = tuple(LogEntry(*place_of(word)) for word in entries)
-            return AppendEntries(int(term), leader, *place_of(previous), new, int(commit))
+            new = tuple(LogEntry(*parse_position(word)) for word in entries)
+            return AppendEntries(int(term), leader, *parse_position(previous), new, int(commit))
         case ["vote", candidate, "term", term, "last", last]:
-            return RequestVote(int(term), candidate, *place_of(last))
+            return RequestVote(int(term), candidate, *parse_position(last))
         case ["vote", candidate, "term", term, "last", last, "transfer"]:
-            return RequestVote(int(term), candidate, *place_of(last), is_transfer=True)
+            return RequestVote(int(term), candidate, *parse_position(last), is_transfer=True)
         case ["pre-vote", candidate, "term", term, "last", last]:
-            return PreVote(int(term), candidate, *place_of(last))
+            return PreVote(int(term), candidate, *parse_position(last))
         case ["snapshot", leader, "term", term, "at", last, "of", names]:
-            snapshot = Snapshot(*place_of(last), servers(names), 1, 8)
+            snapshot = Snapshot(*parse_position(last), servers(names), 1, 8)
             return InstallSnapshot(int(term), leader, snapshot)
         case ["stand"]:
             return TimeoutNow()
@@ -164,7 +163,7 @@ def request_of(words: list[str]) -> Request:
             raise AssertionError(f"unknown request: {words}")
 
 
-def yes_to(request: Request) -> Reply:
+def success_reply(request: Request) -> Reply:
     match request:
         case AppendEntries(term, _, previous, _, entries):
             return AppendEntriesReply(term, previous + len(entries or ()), True)
@@ -178,7 +177,7 @@ def yes_to(request: Request) -> Reply:
             return TimeoutNowReply()
 
 
-def no_to(request: Request, number: int = 0) -> Reply:
+def rejection_reply(request: Request, number: int = 0) -> Reply:
     """`number` is the last index of a follower, or a voter's term."""
     match request:
         case AppendEntries(term):
@@ -244,7 +243,7 @@ def effect_text(rig: Rig, effect: Effect) -> str:
 
 
 def play(script: str) -> str:
-    """The script again, with the reactions that its commands really draw."""
+    """Run the script and return it with the actual effects."""
     player: Player | None = None
     lines: list[str] = []
     for line in script.splitlines():
@@ -257,16 +256,16 @@ def play(script: str) -> str:
         elif line.startswith("> "):
             assert player is not None, "a script begins with `> node NAMES TERMS`"
             lines.append(line)
-            lines += ["  " + effect_text(player.rig, e) for e in player.obey(line[2:])]
+            lines += ["  " + effect_text(player.rig, e) for e in player.execute(line[2:])]
     return "\n".join(lines) + "\n"
 
 
-def test_there_are_traces() -> None:
+def test_trace_files_exist() -> None:
     assert TRACES
 
 
 @pytest.mark.parametrize("path", TRACES, ids=lambda path: path.stem)
-def test_reaction_is_as_recorded(path: Path) -> None:
+def test_effects_match_recorded_trace(path: Path) -> None:
     recorded = path.read_text()
     played = play(recorded)
     if IS_RECORDING:

@@ -1,4 +1,4 @@
-"""Settings, servers, the log in memory, and the driver's mistakes."""
+"""Raft settings, configurations, the in-memory log, and API misuse by the driver."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from swimnomad.protocol.raft.timers import Timer
 from tests.protocol.raft.raft_support import Rig, entry, leading, servers
 
 
-def test_timings_are_nomads_times_the_multiplier() -> None:
+def test_timings_scale_nomad_defaults_by_multiplier() -> None:
     settings: dict[str, Any] = timings(5)
     config = RaftConfig(id="a", address="a", **settings)
     assert config.heartbeat_timeout == 5.0
@@ -46,13 +46,13 @@ def test_timings_are_nomads_times_the_multiplier() -> None:
         ("commit_interval", float("nan")),
     ],
 )
-def test_wrong_settings_are_named(field: str, value: Any) -> None:
+def test_invalid_setting_error_names_the_setting(field: str, value: Any) -> None:
     settings: dict[str, Any] = {"id": "a", "address": "a", field: value}
     with pytest.raises(UsageError, match=field):
         RaftConfig(**settings).validate()
 
 
-def test_configurations_show_as_nomad_shows_them() -> None:
+def test_configuration_is_formatted_like_nomad() -> None:
     assert str(servers("")) == "[]"
     known = Configuration((Server("n1", "10.0.0.1:4647"), Server("b", "b", Suffrage.NONVOTER)))
     assert str(known) == (
@@ -60,7 +60,7 @@ def test_configurations_show_as_nomad_shows_them() -> None:
     )
 
 
-def test_quorums() -> None:
+def test_quorum_size() -> None:
     assert [servers("abcde"[:size]).quorum for size in range(1, 6)] == [1, 2, 2, 3, 3]
     assert servers("ab", "c").quorum == 2
     assert not servers("ab", "c").is_voter("c")
@@ -81,12 +81,14 @@ def test_quorums() -> None:
         (servers("abcdef"), "servers, got 6"),
     ],
 )
-def test_impossible_configurations(configuration: Configuration, problem: str | None) -> None:
+def test_invalid_configurations_are_detected(
+    configuration: Configuration, problem: str | None
+) -> None:
     found = problem_of(configuration, servers_max=5)
     assert found is None if problem is None else problem in str(found)
 
 
-def test_a_log_in_memory_goes_on_behind_what_was_compacted() -> None:
+def test_memory_log_appends_after_compaction() -> None:
     log = MemoryLog([entry(1, 1), entry(2, 1), entry(3, 2)])
     log.compact(2)
     log.compact(1)
@@ -98,7 +100,7 @@ def test_a_log_in_memory_goes_on_behind_what_was_compacted() -> None:
     assert (log.first_index, log.last_index) == (10, 9)
 
 
-def test_the_driver_is_told_of_its_mistakes() -> None:
+def test_driver_misuse_raises_usage_error() -> None:
     node = RaftNode(RaftConfig(id="a", address="a"), random.Random(1))
     with pytest.raises(UsageError, match="has not been started"):
         node.handle(Shutdown(), 0.0)
@@ -109,7 +111,7 @@ def test_the_driver_is_told_of_its_mistakes() -> None:
         node.handle(TimerFired(Timer()), 0.0)
 
 
-def test_a_node_shows_itself() -> None:
+def test_node_exposes_its_state_and_stats() -> None:
     rig = Rig()
     stats = rig.node.stats(rig.now)
     assert stats.last_contact is None

@@ -14,7 +14,7 @@ from tests.protocol.raft.raft_support import Rig, leading
 
 
 def propose(rig: Rig, count: int = 1, data: bytes = b"x") -> None:
-    """Writes that arrive together."""
+    """Propose a batch of writes."""
     rig.feed(*(Propose(1000 + n, data, rig.now + 1e3) for n in range(count)))
 
 
@@ -22,7 +22,7 @@ def no(rig: Rig, number: int, last_index: int, *, at_once: bool = True) -> None:
     rig.answer(number, AppendEntriesReply(rig.node.term, last_index, False, at_once))
 
 
-def test_a_write_goes_to_everybody_while_it_is_written_here() -> None:
+def test_leader_replicates_in_parallel_with_its_own_write() -> None:
     rig = leading()
     propose(rig)
     kinds = [type(effect) for effect in rig.effects if not isinstance(effect, SetTimer)]
@@ -32,23 +32,23 @@ def test_a_write_goes_to_everybody_while_it_is_written_here() -> None:
     assert [entry.index for entry in request.entries or ()] == [3]
 
 
-def test_a_majority_commits_behind_the_writing() -> None:
+def test_majority_commits_after_leader_persists() -> None:
     rig = leading()
     propose(rig)
     rig.yes(*rig.appends()["b"])
     assert rig.applied() == [3]
 
 
-def test_entries_of_older_terms_are_committed_with_the_first_of_the_own() -> None:
+def test_old_term_entries_commit_with_first_entry_of_current_term() -> None:
     rig = Rig("abc", 1, 1)
     rig.become_leader()
     no(rig, rig.first["b"][0], 1)
     rig.answer(rig.appends()["b"][0], AppendEntriesReply(2, 3, True))
-    # Entries 2 to 4 went in one message: all are there.
+    # Entries 2 to 4 were sent in one request.
     assert rig.applied() == [1, 2, 3, 4]
 
 
-def test_old_entries_alone_are_not_committed_by_counting() -> None:
+def test_old_term_entries_are_not_committed_without_current_term_entry() -> None:
     rig = Rig("abc", 1, 1, append_entries_max=1)
     rig.become_leader()
     no(rig, rig.first["b"][0], 2)
@@ -57,7 +57,7 @@ def test_old_entries_alone_are_not_committed_by_counting() -> None:
     assert rig.node.commit_index == 0
 
 
-def test_many_writes_share_messages_and_one_writing() -> None:
+def test_proposals_are_batched_into_requests_and_one_disk_write() -> None:
     rig = leading()
     propose(rig, 150)
     assert [len(e.entries) for e in rig.of(PersistEntries)] == [150]
@@ -69,7 +69,7 @@ def test_many_writes_share_messages_and_one_writing() -> None:
     assert sizes == [64, 64, 22]
 
 
-def test_messages_keep_to_a_size_but_take_one_entry_always() -> None:
+def test_append_respects_size_limit_but_sends_at_least_one_entry() -> None:
     rig = leading(append_bytes_max=500)
     propose(rig, 4, bytes(150))
     assert len(rig.appends()["b"][1].entries or ()) == 2
@@ -77,7 +77,7 @@ def test_messages_keep_to_a_size_but_take_one_entry_always() -> None:
     assert len(rig.appends()["b"][1].entries or ()) == 1
 
 
-def test_no_more_than_a_window_is_in_flight() -> None:
+def test_appends_in_flight_are_limited_to_the_window() -> None:
     rig = leading(append_entries_max=2, appends_in_flight_max=3)
     propose(rig, 20)
     numbers = [(e.number, e.request) for e in rig.of(Send) if e.to == "b"]
@@ -88,7 +88,7 @@ def test_no_more_than_a_window_is_in_flight() -> None:
     assert len([e for e in rig.of(Send) if e.to == "b"]) == 1
 
 
-def test_who_says_no_is_asked_where_it_says_but_in_any_case_before() -> None:
+def test_rejection_moves_next_index_back_using_the_hint() -> None:
     rig = Rig("abc", *[1] * 20, append_entries_max=4)
     rig.become_leader()
     no(rig, rig.first["b"][0], 12)
@@ -105,7 +105,7 @@ def test_who_says_no_is_asked_where_it_says_but_in_any_case_before() -> None:
     assert RetryReplication("b") in rig.timers
 
 
-def test_a_no_without_reason_is_waited_for() -> None:
+def test_rejection_without_retry_flag_backs_off() -> None:
     rig = Rig("abc", 1, 1)
     rig.become_leader()
     no(rig, rig.first["b"][0], 1, at_once=False)
@@ -114,14 +114,14 @@ def test_a_no_without_reason_is_waited_for() -> None:
     assert rig.appends()["b"][1].previous_index == 1
 
 
-def test_a_gap_in_the_stream_goes_back_to_probing() -> None:
+def test_log_gap_returns_to_probe_mode() -> None:
     rig = leading(append_entries_max=1)
     propose(rig, 3)
     sends = [(e.number, e.request) for e in rig.of(Send) if e.to == "b"]
     no(rig, sends[1][0], 2)
     (number, request) = rig.appends()["b"]
     assert request.previous_index == 2
-    # The others are not waited for, but a yes is welcome.
+    # The other requests are abandoned, but a late success still counts.
     no(rig, sends[2][0], 2)
     assert not rig.appends()
     rig.yes(*sends[0])  # type: ignore[arg-type]
@@ -130,7 +130,7 @@ def test_a_gap_in_the_stream_goes_back_to_probing() -> None:
     assert not rig.events(PeerForgot)
 
 
-def test_an_overtaken_no_is_no_news() -> None:
+def test_stale_rejection_is_ignored() -> None:
     rig = leading(append_entries_max=1)
     propose(rig, 2)
     sends = [(e.number, e.request) for e in rig.of(Send) if e.to == "b"]
@@ -139,7 +139,7 @@ def test_an_overtaken_no_is_no_news() -> None:
     assert not rig.appends()
 
 
-def test_failures_are_tried_again_after_growing_pauses() -> None:
+def test_failures_are_retried_with_exponential_backoff() -> None:
     rig = leading()
     propose(rig)
     number, _ = rig.appends()["b"]
@@ -157,7 +157,7 @@ def test_failures_are_tried_again_after_growing_pauses() -> None:
     assert rig.events(PeerRecovered) == [PeerRecovered("b")]
 
 
-def test_an_answered_heartbeat_ends_the_pause() -> None:
+def test_heartbeat_reply_ends_backoff() -> None:
     rig = leading()
     propose(rig)
     rig.fail(rig.appends()["b"][0])
@@ -167,7 +167,7 @@ def test_an_answered_heartbeat_ends_the_pause() -> None:
     assert RetryReplication("b") not in rig.timers
 
 
-def test_a_message_without_answer_holds_nothing_up_for_long() -> None:
+def test_unanswered_append_does_not_stall_replication() -> None:
     rig = leading()
     propose(rig)
     lost, _ = rig.appends()["b"]
@@ -181,21 +181,21 @@ def test_a_message_without_answer_holds_nothing_up_for_long() -> None:
         if "b" in again:
             break
     assert again["b"][1].previous_index == 2
-    # The old one was answered after all.
+    # The reply to the old request arrives late.
     rig.answer(lost, AppendEntriesReply(2, 3, True))
     assert rig.node.commit_index == 3
     rig.fail(again["b"][0])
     assert not rig.events(PeerFailed)
 
 
-def test_a_refusal_is_a_failure() -> None:
+def test_refusal_counts_as_peer_failure() -> None:
     rig = leading()
     propose(rig)
     rig.answer(rig.appends()["b"][0], Refusal("operation not supported"))
     assert rig.events(PeerFailed) == [PeerFailed("b", "operation not supported")]
 
 
-def test_a_follower_with_an_emptied_disk_is_sent_all_anew() -> None:
+def test_wiped_follower_is_sent_the_whole_log_again() -> None:
     rig = leading()
     rig.now += 5.0
     rig.fire(HeartbeatTick)
@@ -220,7 +220,7 @@ def test_unanswered_heartbeats_are_limited() -> None:
     assert rig.node.term == 9
 
 
-def test_a_heartbeat_that_fails_or_is_refused_is_no_contact_with_the_log() -> None:
+def test_failed_heartbeat_does_not_affect_replication() -> None:
     rig = leading()
     rig.fire(HeartbeatTick)
     beats = rig.heartbeats()
@@ -229,7 +229,7 @@ def test_a_heartbeat_that_fails_or_is_refused_is_no_contact_with_the_log() -> No
     assert rig.effects == []
 
 
-def test_followers_hear_of_a_commit_soon_and_until_they_say_so() -> None:
+def test_commit_index_is_resent_until_followers_acknowledge_it() -> None:
     rig = leading()
     propose(rig)
     both = rig.appends()
@@ -248,7 +248,7 @@ def test_followers_hear_of_a_commit_soon_and_until_they_say_so() -> None:
     assert CommitTick() not in rig.timers
 
 
-def test_a_late_yes_ends_the_pause() -> None:
+def test_late_success_ends_backoff() -> None:
     rig = leading(append_entries_max=1)
     propose(rig, 2)
     first, second = [(e.number, e.request) for e in rig.of(Send) if e.to == "b"]
@@ -259,7 +259,7 @@ def test_a_late_yes_ends_the_pause() -> None:
     assert rig.appends()["b"][1].previous_index == 3
 
 
-def test_failed_and_late_ones_beyond_a_window_are_forgotten() -> None:
+def test_obsolete_requests_beyond_the_window_are_dropped() -> None:
     rig = leading(append_entries_max=1, appends_in_flight_max=2)
     propose(rig, 2)
     for _ in range(5):
@@ -270,7 +270,7 @@ def test_failed_and_late_ones_beyond_a_window_are_forgotten() -> None:
 
 
 @pytest.mark.parametrize("count", [1, 5])
-def test_a_log_in_memory_gives_at_least_one_entry(count: int) -> None:
+def test_memory_log_returns_at_least_one_entry(count: int) -> None:
     rig = leading()
     propose(rig, count, bytes(100))
     log = rig.node.log

@@ -55,16 +55,16 @@ def follower_at(index: int, **settings: Any) -> Rig:
     return rig
 
 
-# --- taking ---------------------------------------------------------------------------------------
+# --- taking snapshots -----------------------------------------------------------------------------
 
 
-def test_a_snapshot_is_asked_for_when_the_log_has_grown() -> None:
+def test_snapshot_is_taken_at_log_threshold() -> None:
     rig = follower_at(7, snapshot_threshold=7, trailing_entries=2)
     rig.fire(SnapshotTick)
     (taking,) = rig.of(TakeSnapshot)
     assert taking.snapshot == Snapshot(7, 1, servers("abc"), 1)
     rig.fire(SnapshotTick)
-    assert not rig.of(TakeSnapshot)  # One at a time.
+    assert not rig.of(TakeSnapshot)  # Only one snapshot is taken at a time.
     rig.feed(SnapshotTaken(snapshot(7, 1)))
     assert rig.of(PersistCompaction) == [PersistCompaction(7)]
     assert (rig.node.log.first_index, rig.node.log.last_index) == (8, 10)
@@ -74,7 +74,7 @@ def test_a_snapshot_is_asked_for_when_the_log_has_grown() -> None:
     assert not rig.of(TakeSnapshot)
 
 
-def test_a_restored_state_does_not_stay_in_the_log() -> None:
+def test_restore_entry_is_compacted_from_the_log() -> None:
     rig = follower_at(10, snapshot_threshold=1000, trailing_entries=1000)
     rig.fire(SnapshotTick)
     assert not rig.of(TakeSnapshot)
@@ -89,7 +89,7 @@ def test_a_restored_state_does_not_stay_in_the_log() -> None:
     assert not rig.of(TakeSnapshot)
 
 
-def test_some_entries_stay_behind_a_snapshot() -> None:
+def test_compaction_keeps_trailing_entries() -> None:
     rig = follower_at(9, snapshot_threshold=5, trailing_entries=6)
     rig.fire(SnapshotTick)
     rig.feed(SnapshotTaken(snapshot(9, 1)))
@@ -100,7 +100,7 @@ def test_some_entries_stay_behind_a_snapshot() -> None:
     assert rig.effects == []
 
 
-def test_a_snapshot_that_failed_is_asked_for_again() -> None:
+def test_failed_snapshot_is_retried() -> None:
     rig = follower_at(9, snapshot_threshold=5)
     rig.fire(SnapshotTick)
     rig.feed(SnapshotFailed("no space left"))
@@ -108,7 +108,7 @@ def test_a_snapshot_that_failed_is_asked_for_again() -> None:
     assert rig.of(TakeSnapshot)
 
 
-def test_a_snapshot_nobody_asked_for_is_the_drivers_mistake() -> None:
+def test_unrequested_snapshot_raises_usage_error() -> None:
     rig = follower_at(3)
     with pytest.raises(UsageError, match="no snapshot was requested"):
         rig.feed(SnapshotTaken(snapshot(4, 1)))
@@ -117,7 +117,7 @@ def test_a_snapshot_nobody_asked_for_is_the_drivers_mistake() -> None:
     assert rig.node.stats(rig.now).last_snapshot_index == 3
 
 
-def test_the_configuration_in_a_snapshot_is_the_one_committed_there() -> None:
+def test_snapshot_has_configuration_committed_at_its_index() -> None:
     rig = follower_at(10, snapshot_threshold=5)
     rig.append("b", 1, (10, 1), configuration_entry(11, 1, "abcd"))
     rig.fire(SnapshotTick)
@@ -128,7 +128,7 @@ def test_the_configuration_in_a_snapshot_is_the_one_committed_there() -> None:
 
 
 def compacted_leader() -> Rig:
-    """A leader whose log begins behind its snapshot at 7, and a follower c without anything."""
+    """Return a leader whose log is compacted up to index 7, with an empty follower c."""
     rig = Rig("abc", entries=[entry(8, 1), entry(9, 1)], snapshot=snapshot(7, 1), term=1)
     rig.become_leader()
     rig.settle("b")
@@ -136,7 +136,7 @@ def compacted_leader() -> Rig:
     return rig
 
 
-def test_a_follower_too_far_behind_is_sent_the_snapshot() -> None:
+def test_follower_too_far_behind_is_sent_the_snapshot() -> None:
     rig = compacted_leader()
     number, request = rig.sent(InstallSnapshot)["c"]
     assert request == InstallSnapshot(2, "a", snapshot(7, 1))
@@ -146,7 +146,7 @@ def test_a_follower_too_far_behind_is_sent_the_snapshot() -> None:
     assert rig.appends()["c"][1].previous_index == 7
 
 
-def test_a_snapshot_that_is_not_taken_is_tried_again() -> None:
+def test_rejected_snapshot_is_resent() -> None:
     rig = compacted_leader()
     number, _ = rig.sent(InstallSnapshot)["c"]
     rig.answer(number, InstallSnapshotReply(2, False))
@@ -158,7 +158,7 @@ def test_a_snapshot_that_is_not_taken_is_tried_again() -> None:
     rig.answer(rig.first["c"][0], AppendEntriesReply(2, 0, True))
 
 
-def test_a_late_yes_does_not_disturb_a_snapshot_on_its_way() -> None:
+def test_late_append_reply_does_not_interrupt_snapshot_transfer() -> None:
     rig = Rig("abc", *[1] * 9, snapshot_threshold=5, trailing_entries=2)
     rig.become_leader()
     rig.settle("b")
@@ -185,7 +185,7 @@ def test_a_late_yes_does_not_disturb_a_snapshot_on_its_way() -> None:
 # --- receiving ------------------------------------------------------------------------------------
 
 
-def test_a_snapshot_is_taken_over_when_its_contents_have_come() -> None:
+def test_snapshot_is_installed_once_its_data_arrives() -> None:
     rig = Rig("")
     assert rig.ask(InstallSnapshot(3, "b", snapshot())) is None
     assert rig.of(ReceiveSnapshot) == [ReceiveSnapshot(Ticket(1), snapshot())]
@@ -199,7 +199,7 @@ def test_a_snapshot_is_taken_over_when_its_contents_have_come() -> None:
     assert rig.append("b", 3, (5, 2), entry(6, 3)) == AppendEntriesReply(3, 6, True)
 
 
-def test_a_log_that_contradicts_a_snapshot_is_thrown_away() -> None:
+def test_log_conflicting_with_snapshot_is_discarded() -> None:
     rig = follower_at(2)
     rig.ask(InstallSnapshot(3, "b", snapshot(5, 2)))
     rig.feed(SnapshotReceived(Ticket(2)))
@@ -208,7 +208,7 @@ def test_a_log_that_contradicts_a_snapshot_is_thrown_away() -> None:
     assert (rig.node.log.first_index, rig.node.log.last_index) == (6, 5)
 
 
-def test_a_log_that_leads_up_to_a_snapshot_keeps_what_is_behind() -> None:
+def test_matching_log_keeps_entries_after_snapshot() -> None:
     rig = follower_at(2, trailing_entries=7)
     rig.ask(InstallSnapshot(3, "b", snapshot(5, 1, "ab")))
     rig.feed(SnapshotReceived(Ticket(2)))
@@ -219,12 +219,12 @@ def test_a_log_that_leads_up_to_a_snapshot_keeps_what_is_behind() -> None:
     assert rig.node.configuration == servers("ab")
 
 
-def test_what_is_committed_already_is_not_received() -> None:
+def test_snapshot_of_committed_entries_is_skipped() -> None:
     rig = follower_at(7)
     assert rig.ask(InstallSnapshot(1, "b", snapshot(5, 1))) == InstallSnapshotReply(1, True)
 
 
-def test_a_request_that_no_longer_stands_is_discarded() -> None:
+def test_obsolete_snapshot_request_is_discarded() -> None:
     rig = follower_at(2)
     rig.ask(InstallSnapshot(1, "b", snapshot(5, 1)))
     rig.append("b", 1, (10, 1), commit=8)
@@ -241,7 +241,7 @@ def test_a_request_that_no_longer_stands_is_discarded() -> None:
     assert rig.effects == []
 
 
-def test_a_newer_snapshot_takes_the_place_of_the_one_on_its_way() -> None:
+def test_newer_snapshot_replaces_transfer_in_progress() -> None:
     rig = Rig("")
     rig.ask(InstallSnapshot(3, "b", snapshot()))
     rig.ask(InstallSnapshot(3, "b", snapshot(6)))
@@ -256,7 +256,7 @@ def test_a_newer_snapshot_takes_the_place_of_the_one_on_its_way() -> None:
     assert rig.of(Answer)[0].reply == InstallSnapshotReply(3, False)
 
 
-def test_a_write_that_a_snapshot_passes_over_may_have_happened() -> None:
+def test_write_covered_by_installed_snapshot_is_indeterminate() -> None:
     rig = leading()
     rig.feed(Propose(1, b"", rig.now + 9.0))
     rig.ask(InstallSnapshot(3, "b", snapshot(5, 3)))
@@ -280,7 +280,7 @@ def test_a_write_that_a_snapshot_passes_over_may_have_happened() -> None:
         (InstallSnapshot(1, "c", snapshot(5, 1)), "b is the leader in term 1"),
     ],
 )
-def test_impossible_snapshots_are_refused(request_: InstallSnapshot, reason: str) -> None:
+def test_invalid_snapshots_are_rejected(request_: InstallSnapshot, reason: str) -> None:
     rig = follower_at(3)
     reply = rig.ask(request_)
     assert isinstance(reply, Refusal)
@@ -289,16 +289,16 @@ def test_impossible_snapshots_are_refused(request_: InstallSnapshot, reason: str
     assert rig.node.leader == "b"
 
 
-def test_an_older_leaders_snapshot_is_refused_with_the_term() -> None:
+def test_stale_term_snapshot_is_rejected_with_current_term() -> None:
     rig = Rig(term=8)
     assert rig.ask(InstallSnapshot(3, "b", snapshot())) == InstallSnapshotReply(8, False)
     assert rig.events(RequestRefused)
 
 
-# --- starting -------------------------------------------------------------------------------------
+# --- startup --------------------------------------------------------------------------------------
 
 
-def test_a_node_starts_from_its_snapshot() -> None:
+def test_node_starts_from_its_snapshot() -> None:
     rig = Rig(entries=[entry(6, 2), configuration_entry(7, 2, "ab")], snapshot=snapshot())
     assert rig.node.commit_index == 5
     assert rig.node.configuration == servers("ab")
@@ -308,7 +308,7 @@ def test_a_node_starts_from_its_snapshot() -> None:
     assert rig.node.stats(rig.now).last_log_term == 2
 
 
-def test_a_crash_while_a_snapshot_was_taken_over_is_cleared_up() -> None:
+def test_startup_recovers_from_crash_during_snapshot_install() -> None:
     behind = Rig(entries=log_of("abc", 1, 1), snapshot=snapshot(), term=2)
     assert behind.of(PersistCompaction) == [PersistCompaction(5)]
     assert (behind.node.log.first_index, behind.node.log.last_index) == (6, 5)
@@ -326,7 +326,7 @@ def test_a_crash_while_a_snapshot_was_taken_over_is_cleared_up() -> None:
         ([], snapshot(5, 9), 3, "the log or snapshot has a later one"),
     ],
 )
-def test_a_node_does_not_start_on_half_a_log(
+def test_startup_rejects_gap_between_snapshot_and_log(
     entries: list[object], held: Snapshot | None, term: int, reason: str
 ) -> None:
     with pytest.raises(UsageError, match=reason):

@@ -1,7 +1,7 @@
-"""A small virtual-time network of Serf nodes: a heap, latency, loss, kills and partitions.
+"""A small virtual-time network of Serf nodes, with latency, loss, kills and partitions.
 
-Simple on purpose: every link is alike, streams lose nothing unless they are cut, and everything
-that happens follows from the seed.
+All links are identical, streams are reliable unless partitioned, and runs are deterministic for a
+seed.
 """
 
 from __future__ import annotations
@@ -79,7 +79,7 @@ def serf_config(
     gossip: dict[str, object] | None = None,
     **settings: object,
 ) -> SerfConfig:
-    """A configuration by name, with short Serf intervals unless told otherwise.
+    """Return a node's configuration, with short Serf intervals by default.
 
     `gossip` overrides settings of the gossip layer.
     """
@@ -90,7 +90,7 @@ def serf_config(
 
 
 class Host:
-    """One node on the network, with its timers, its streams and what it announced."""
+    """One node on the network, with its timers, streams and emitted events."""
 
     def __init__(self, net: Net, node: SerfNode, address: Address) -> None:
         self.net = net
@@ -108,7 +108,7 @@ class Host:
         return self.node.name
 
     def feed(self, incoming: SerfInput) -> None:
-        """Give the node an input and carry out what it asks for."""
+        """Deliver an input to the node and execute its effects."""
         if self.is_up:
             for effect in self.node.handle(incoming, self.net.now):
                 self._carry_out(effect)
@@ -168,19 +168,19 @@ class Host:
         return self._command(lambda op: SendUserEvent(op, name, payload, coalesce))
 
     def query(self, name: str, payload: bytes = b"", **settings: object) -> QueryFinished:
-        """Ask, and let the time pass that this takes."""
+        """Send a query and run until it finishes."""
         operation = self._command(
             lambda op: SendQuery(op, name, payload, **settings)  # type: ignore[arg-type]
         )
         return self._outcome(QueryFinished, operation)
 
     def change_keys(self, action: KeyAction, key: bytes = b"") -> KeysFinished:
-        """Have every node change its keys, and wait for the outcome."""
+        """Run a key operation on all nodes and return its outcome."""
         operation = self._command(lambda op: ChangeKeys(op, action, key))
         return self._outcome(KeysFinished, operation)
 
     def answer(self, query: QueryReceived, payload: bytes) -> str:
-        """Answer as the application; return what went wrong."""
+        """Respond to a query as the application; return the error, if any."""
         operation = self._command(lambda op: AnswerQuery(op, query.ltime, query.id, payload))
         return self._outcome(AnswerFinished, operation).error
 
@@ -197,7 +197,7 @@ class Host:
         return operation
 
     def kill(self) -> None:
-        """Stop without a word, as kill -9 would."""
+        """Stop the node abruptly, like kill -9."""
         self.is_up = False
         self.timers.clear()
         for connection in self.streams.values():
@@ -208,7 +208,7 @@ class Host:
         self.feed(Shutdown())
         self.kill()
 
-    # -- what tests look at
+    # -- inspection
 
     def status(self, name: str) -> str:
         member = self.node.members.get(name)
@@ -230,7 +230,7 @@ class Host:
 
 
 class Connection:
-    """A TCP connection: two ends, bytes in order, cut by partitions without a word."""
+    """A TCP connection that delivers bytes in order and is silently cut by partitions."""
 
     def __init__(self, net: Net, ends: tuple[tuple[Host, Stream], tuple[Host, Stream]]) -> None:
         self._net = net
@@ -243,7 +243,7 @@ class Connection:
         self._pass_on(closer, StreamEnded)
 
     def _pass_on(self, sender: Host, make: Callable[[Stream], SerfInput]) -> None:
-        # A node may connect to itself: then its own outbound stream is the other end.
+        # A node may connect to itself, in which case both ends are on the same host.
         (dialer, out), (listener, inbound) = self._ends
         receiver, stream = (listener, inbound) if sender is dialer else (dialer, out)
         self._net.later(lambda: self._deliver(sender, receiver, stream, make(stream)))
@@ -270,7 +270,7 @@ class Net:
         self._addresses = itertools.count(1)
         self._starts = itertools.count()
 
-    # -- building
+    # -- setup
 
     def add(
         self,
@@ -282,7 +282,7 @@ class Net:
         keyring: Keyring | None = None,
         keep_keys: KeepKeys | None = None,
     ) -> Host:
-        """A started node; at the address of a killed one it takes that one's place."""
+        """Add a started node, replacing a killed one at the same address."""
         if address is None:
             number = next(self._addresses)
             address = Address(f"10.0.{number // 250}.{number % 250 + 1}", 7946)
@@ -307,7 +307,7 @@ class Net:
         key: bytes | None = None,
         **settings: object,
     ) -> list[Host]:
-        """Nodes a, b, c, … that have joined the first and see each other; encrypted with a key."""
+        """Return a converged cluster of nodes a, b, c, …, encrypted if a key is given."""
         hosts = [
             self.add(
                 serf_config(chr(ord("a") + i), profile, gossip=gossip, **settings),
@@ -323,7 +323,7 @@ class Net:
     # -- faults
 
     def partition(self, *sides: Iterable[Host]) -> None:
-        """Only hosts of one side reach each other; those not named form a side of their own."""
+        """Partition the network. Hosts that are not listed form one more side."""
         self._sides = {host.address: i for i, side in enumerate(sides, 1) for host in side}
 
     def heal(self) -> None:
@@ -349,7 +349,7 @@ class Net:
         def arrive() -> None:
             listener = self.hosts.get(to)
             if listener is not None and not self.connected(dialer, listener):
-                return  # The packets vanish; the dialer's own deadline ends it.
+                return  # The packets are lost, so the dialer times out.
             if listener is None or not listener.is_up:
                 self.later(lambda: dialer.feed(StreamFailed(out, "connection refused")))
                 return
@@ -370,7 +370,7 @@ class Net:
         self.at(self.now + self.latency, action)
 
     def run(self, seconds: float) -> None:
-        """Let so much time pass."""
+        """Advance virtual time."""
         self._run_to(self.now + seconds, lambda: False)
 
     def until(self, condition: Callable[[], bool], within: float = 60.0) -> float:

@@ -1,4 +1,4 @@
-"""A Serf node that begins in the middle of the life of a pool, and rests while nothing happens."""
+"""A Serf node that starts in a converged cluster and suspends its idle ticks."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ from tests.protocol.serf.helpers import serf_config
 
 
 def pool() -> list[SerfNode]:
-    """Three nodes that have just begun converged."""
+    """Return three nodes that started converged."""
     nodes = [
         SerfNode(serf_config(name, tags={"role": name}), random.Random(name)) for name in "abc"
     ]
@@ -46,7 +46,7 @@ def gossip_ticks(effects: list[Effect]) -> list[float]:
     ]
 
 
-def test_everybody_is_a_member_with_tags_and_the_same_records() -> None:
+def test_converged_nodes_share_member_records_and_tags() -> None:
     first, second, _ = pool()
     assert list(first.members) == ["a", "b", "c"]
     assert first.members["b"].tags == {"role": "b"}
@@ -57,7 +57,7 @@ def test_everybody_is_a_member_with_tags_and_the_same_records() -> None:
     assert first.stats()["member_time"] == "2"
 
 
-def test_a_refused_roster_leaves_the_members_as_they_were() -> None:
+def test_rejected_roster_leaves_members_unchanged() -> None:
     node = SerfNode(serf_config("a"), random.Random(1))
     node.handle(Start(Address("10.0.0.1", 7946)), 0.0)
     with pytest.raises(UsageError, match="does not include"):
@@ -65,7 +65,7 @@ def test_a_refused_roster_leaves_the_members_as_they_were() -> None:
     assert list(node.members) == ["a"]
 
 
-def test_an_event_to_tell_wakes_a_node_at_rest() -> None:
+def test_user_event_resumes_suspended_ticks() -> None:
     node = SerfNode(serf_config("a"), random.Random(1))
     (tick,) = gossip_ticks(node.handle(Start(Address("10.0.0.1", 7946)), 0.0))
     node.handle(Converge(Roster((KnownNode("a", b"\x0a\0\0\x01", 7946, b"", bytes(6)),))), 0.0)

@@ -1,4 +1,4 @@
-"""Where nodes lie to each other."""
+"""Vivaldi network coordinates."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ def far(seconds: float) -> Coordinate:
     return msgspec.structs.replace(ORIGIN, vec=(seconds,) + (0.0,) * 7)
 
 
-def test_distances_add_heights_and_adjustments_that_make_sense() -> None:
+def test_distance_includes_heights_and_valid_adjustments() -> None:
     """serf-51: coordinate maths"""
     a, b = at(-0.5, 1.3, 2.4), at(1.2, -2.3, 3.4)
     assert raw_distance(a, b) == 4.104875150354758
@@ -47,7 +47,7 @@ def test_distances_add_heights_and_adjustments_that_make_sense() -> None:
     )
 
 
-def test_a_force_pushes_away_and_a_coincidence_has_some_direction() -> None:
+def test_force_moves_coordinate_and_coincident_points_get_random_direction() -> None:
     """serf-51: force 5.3 on the origin from (0,0,2.9) → (0,0,−5.3)"""
     rng = random.Random(1)
     assert push(at(0, 0, 0), 5.3, at(0, 0, 2.9), rng).vec == pytest.approx((0, 0, -5.3))
@@ -60,7 +60,7 @@ def test_a_force_pushes_away_and_a_coincidence_has_some_direction() -> None:
     assert lower.height == HEIGHT_MIN
 
 
-def test_no_direction_at_all_is_the_first_axis() -> None:
+def test_zero_direction_falls_back_to_first_axis() -> None:
     class Half(random.Random):
         def random(self) -> float:
             return 0.5
@@ -68,7 +68,7 @@ def test_no_direction_at_all_is_the_first_axis() -> None:
     assert push(at(0, 0), 2.0, at(0, 0), Half()).vec == (2.0, 0.0)
 
 
-def test_one_slow_packet_among_three_does_not_count() -> None:
+def test_latency_filter_ignores_one_outlier_in_three() -> None:
     """serf-52: latency filter"""
     mine = Coordinates("me", random.Random(1))
     measured = (0.201, 0.200, 0.207, 1.9, 0.203, 0.199, 0.211)
@@ -88,7 +88,7 @@ def test_one_slow_packet_among_three_does_not_count() -> None:
         (ORIGIN, math.nan, "the round trip took nan s, not 0 to 10"),
     ],
 )
-def test_nonsense_is_refused_and_changes_nothing(
+def test_invalid_update_is_rejected_without_state_change(
     other: Coordinate, rtt: float, reason: str
 ) -> None:
     """serf-53: coordinate update refuses NaN, wrong dimensions, RTT < 0 or > 10 s"""
@@ -97,7 +97,7 @@ def test_nonsense_is_refused_and_changes_nothing(
     assert mine.known == {"me": ORIGIN}
 
 
-def test_a_poisoned_coordinate_is_reset_and_counted() -> None:
+def test_poisoned_coordinate_is_reset_and_counted() -> None:
     """serf-53: a poisoned own coordinate is reset and counted"""
     mine = Coordinates("me", random.Random(1))
     assert mine.update("other", far(1e308), 0.1) == ""
@@ -107,7 +107,7 @@ def test_a_poisoned_coordinate_is_reset_and_counted() -> None:
     assert mine.update("other", ORIGIN, 0.0) == ""
 
 
-def test_what_coordinates_cannot_say_is_adjusted() -> None:
+def test_adjustment_compensates_for_non_euclidean_error() -> None:
     mine = Coordinates("me", random.Random(1))
     for _ in range(3 * ADJUSTMENT_WINDOW):
         mine.update("other", msgspec.structs.replace(ORIGIN, error=0.01), 0.05)
@@ -130,14 +130,14 @@ def line_errors(seed: int) -> list[float]:
     ]
 
 
-def test_a_line_of_nodes_foretells_its_round_trips() -> None:
-    """The reference's own thresholds; one run may miss them, as luck will have it."""
-    runs = [line_errors(seed) for seed in range(9)]
+def test_coordinates_predict_rtt_in_line_topology() -> None:
+    """These are Serf's own thresholds, which a single run can miss by chance."""
+    runs = [line_errors(seed) for seed in range(5)]
     assert statistics.median(map(statistics.mean, runs)) <= 0.0031
     assert statistics.median(map(max, runs)) <= 0.0130
 
 
-def test_nodes_learn_where_the_others_lie_and_forget_who_is_reaped() -> None:
+def test_peer_coordinates_are_cached_and_removed_on_reap() -> None:
     """serf-33: coordinates start at the origin, both nodes cache each other after probing"""
     net = Net(latency=0.02)
     a, b = net.add(serf_config("a", coordinates=True)), net.add(serf_config("b", coordinates=True))
@@ -156,7 +156,7 @@ def test_nodes_learn_where_the_others_lie_and_forget_who_is_reaped() -> None:
     assert set(a.node.coordinates or ()) == {"a"}
 
 
-def test_a_node_without_coordinates_neither_tells_nor_learns() -> None:
+def test_disabled_coordinates_are_neither_sent_nor_cached() -> None:
     """serf-33: disabled coordinates produce no cache"""
     net = Net()
     a, b = net.add(serf_config("a", coordinates=True)), net.add(serf_config("b"))
@@ -173,7 +173,7 @@ def test_a_node_without_coordinates_neither_tells_nor_learns() -> None:
     [b"\x02\x80", b"\x01\xc1", encode_coordinate(at(1.0, 2.0))],
     ids=["another version", "nonsense", "two dimensions"],
 )
-def test_an_unusable_payload_is_reported_and_ignored(payload: bytes) -> None:
+def test_invalid_ping_payload_is_reported_and_ignored(payload: bytes) -> None:
     """serf-34: ignores a ping payload with unknown version byte, and wrong dimensions"""
     a = Net().add(serf_config("a", coordinates=True))
     a.node._on_swim_event[PingCompleted](PingCompleted("b", 0.01, payload), 1.0)

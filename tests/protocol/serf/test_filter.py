@@ -1,4 +1,4 @@
-"""Who may become a member: well-formedness first, then the application's say."""
+"""Member admission: validation first, then the application's filter."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ def node(
 
 
 class Recorder:
-    """Refuses members named `bad`; remembers what it was asked about."""
+    """A filter that rejects members named `bad` and records its calls."""
 
     def __init__(self) -> None:
         self.asked: list[list[Member]] = []
@@ -39,7 +39,7 @@ def test_without_a_filter_well_formed_nodes_are_accepted() -> None:
     assert control.refuse_merge([node(), node("other")], [0, 3]) == ""
 
 
-def test_malformed_nodes_are_refused_with_or_without_a_filter() -> None:
+def test_malformed_nodes_are_rejected_with_or_without_a_filter() -> None:
     for member_filter in (None, Recorder()):
         control = AdmissionControl(member_filter, validate_names=False)
         for bad, words in (
@@ -50,7 +50,7 @@ def test_malformed_nodes_are_refused_with_or_without_a_filter() -> None:
             assert words in control.refuse_alive(bad)
             assert words in control.refuse_merge([node(), bad], [0, 0])
         if member_filter is not None:
-            assert member_filter.asked == [], "the filter sees only members that make sense"
+            assert member_filter.asked == [], "the filter sees only valid members"
 
 
 def test_names_are_validated_on_request() -> None:
@@ -63,7 +63,7 @@ def test_names_are_validated_on_request() -> None:
     assert AdmissionControl(None, validate_names=False).refuse_alive(node("a b")) == ""
 
 
-def test_a_filter_sees_members_with_their_tags_and_decides() -> None:
+def test_filter_receives_members_with_tags_and_can_reject_them() -> None:
     recorder = Recorder()
     control = AdmissionControl(recorder, validate_names=False)
     assert control.refuse_alive(node(meta=b"\xff\x81\xa1a\xa1b")) == ""
@@ -72,7 +72,7 @@ def test_a_filter_sees_members_with_their_tags_and_decides() -> None:
     assert control.refuse_alive(node("bad")) == "bad is not welcome"
 
 
-def test_a_filter_sees_who_has_left_in_a_join_exchange() -> None:
+def test_filter_receives_left_members_during_join() -> None:
     recorder = Recorder()
     control = AdmissionControl(recorder, validate_names=False)
     assert control.refuse_merge([node("a"), node("b"), node("c"), node("d")], [0, 1, 2, 3]) == ""
@@ -81,12 +81,12 @@ def test_a_filter_sees_who_has_left_in_a_join_exchange() -> None:
     assert control.refuse_merge([node("a"), node("bad")], [0, 0]) == "bad is not welcome"
 
 
-def test_with_a_filter_an_alive_node_must_announce_its_versions() -> None:
+def test_filter_requires_alive_nodes_to_have_versions() -> None:
     control = AdmissionControl(Recorder(), validate_names=False)
     assert "no protocol versions" in control.refuse_alive(node(versions=b"\1\5\2"))
 
 
-def test_what_a_fixed_filter_has_accepted_counts_only_for_its_class_and_that_very_node() -> None:
+def test_cached_filter_result_is_specific_to_filter_class_and_node() -> None:
     class Fixed(Recorder):
         is_fixed = True
 

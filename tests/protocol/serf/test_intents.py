@@ -1,4 +1,4 @@
-"""Intents about names nobody has introduced yet."""
+"""Buffered intents for unknown members."""
 
 from __future__ import annotations
 
@@ -24,10 +24,10 @@ def test_intents_are_looked_up_by_name_and_kind() -> None:
     buffer.upsert("a", JOIN, 5, now=0.0)
     assert buffer.find("b") is None
     assert buffer.find("a")[:2] == (JOIN, 5)
-    assert buffer.find("a")[:2] == (JOIN, 5), "looking does not consume"
+    assert buffer.find("a")[:2] == (JOIN, 5), "a lookup does not remove the intent"
 
 
-def test_intents_expire_by_their_arrival_not_by_their_lamport_time() -> None:
+def test_intents_expire_by_arrival_time_not_lamport_time() -> None:
     """serf-17: expiry by wall time."""
     buffer = IntentBuffer(limit=10)
     buffer.upsert("old", JOIN, 1000, now=0.0)
@@ -39,14 +39,14 @@ def test_intents_expire_by_their_arrival_not_by_their_lamport_time() -> None:
     assert len(buffer) == 1
 
 
-def test_a_newer_intent_renews_the_time_of_arrival() -> None:
+def test_newer_intent_refreshes_arrival_time() -> None:
     buffer = IntentBuffer(limit=10)
     buffer.upsert("a", JOIN, 1, now=0.0)
     buffer.upsert("a", JOIN, 2, now=90.0)
     assert buffer.reap(now=150.0, timeout=100.0) == 0
 
 
-def test_a_flood_of_names_stops_at_the_limit_and_known_names_still_renew() -> None:
+def test_intent_buffer_is_bounded_but_known_names_still_update() -> None:
     buffer = IntentBuffer(limit=3)
     stored = [buffer.upsert(f"n{i}", JOIN, 1, now=0.0) for i in range(5)]
     assert stored == [True, True, True, False, False]

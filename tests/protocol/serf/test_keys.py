@@ -1,4 +1,4 @@
-"""Gossip keys, changed in a whole pool."""
+"""Cluster-wide gossip key operations."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ def text(key: bytes) -> str:
     return base64.b64encode(key).decode()
 
 
-def test_a_key_is_rotated_in_the_whole_pool() -> None:
+def test_key_is_rotated_in_the_whole_pool() -> None:
     """serf-47: install/use/remove/list keys work cluster-wide."""
     net = Net()
     a, b, c = hosts = net.pool(3, key=OLD)
@@ -44,18 +44,18 @@ def test_a_key_is_rotated_in_the_whole_pool() -> None:
     assert c.change_keys(USE, NEW).error == ""
     assert a.change_keys(LIST).primary_keys == {text(NEW): 3}
     assert a.change_keys(REMOVE, OLD).error == ""
-    assert a.change_keys(REMOVE, OLD).error == ""  # Gone already.
+    assert a.change_keys(REMOVE, OLD).error == ""  # Already removed.
     assert b.change_keys(LIST).keys == {text(NEW): 3}
     net.run(5)
     assert all(set(host.statuses().values()) == {"alive"} for host in hosts)
 
 
-def test_a_key_change_ends_once_everybody_has_answered() -> None:
+def test_key_operation_finishes_once_all_nodes_respond() -> None:
     net = Net()
     a, *_ = net.pool(3, key=OLD)
     begin = net.now
     a.change_keys(LIST)
-    assert net.now - begin < 1.0  # Its time would be 1.6 s.
+    assert net.now - begin < 1.0  # The query timeout would be 1.6 s.
 
 
 @pytest.mark.parametrize(
@@ -67,7 +67,7 @@ def test_a_key_change_ends_once_everybody_has_answered() -> None:
         (INSTALL, b"", "key size must be 16, 24 or 32 bytes"),
     ],
 )
-def test_what_no_node_can_do_is_a_failure_of_all(
+def test_invalid_key_operation_fails_on_every_node(
     action: KeyAction, key: bytes, message: str
 ) -> None:
     a, _ = Net().pool(2, key=OLD)
@@ -84,20 +84,20 @@ def test_what_no_node_can_do_is_a_failure_of_all(
         (INSTALL, "No keyring to modify (encryption not enabled)"),
     ],
 )
-def test_a_pool_without_encryption_has_no_keys_to_change(action: KeyAction, message: str) -> None:
+def test_key_operations_fail_without_encryption(action: KeyAction, message: str) -> None:
     a, _ = Net().pool(2)
     outcome = a.change_keys(action, NEW)
     assert outcome.error == "2/2 nodes reported failure"
     assert set(outcome.messages.values()) == {message}
 
 
-def test_a_protocol_without_queries_cannot_change_keys() -> None:
+def test_protocol_without_queries_cannot_change_keys() -> None:
     a = Net().add(serf_config("a", protocol_version=3), keyring=Keyring(primary=OLD))
     outcome = a.change_keys(INSTALL, NEW)
     assert (outcome.error, outcome.may_have_happened) == ("Feature not supported", False)
 
 
-def test_a_node_that_does_not_answer_is_missed() -> None:
+def test_unresponsive_node_is_reported_as_missing() -> None:
     net = Net()
     a, b = net.pool(2, key=OLD)
     b.kill()
@@ -106,7 +106,7 @@ def test_a_node_that_does_not_answer_is_missed() -> None:
     assert outcome.may_have_happened
 
 
-def test_keys_are_kept_whenever_a_query_has_changed_them() -> None:
+def test_keyring_is_persisted_after_each_change() -> None:
     """serf-30: install adds a key and keeps the primary first; use moves it; remove deletes."""
     kept: list[tuple[bytes, ...]] = []
     problem = ""
@@ -129,8 +129,8 @@ def test_keys_are_kept_whenever_a_query_has_changed_them() -> None:
     ]
 
 
-def test_a_member_says_itself_why_it_lists_no_keys() -> None:
-    """Its log is where an operator looks: answers of Nomad's agents only count the refusals."""
+def test_member_logs_why_it_cannot_list_keys() -> None:
+    """Operators need the log, because Nomad's responses only count the failures."""
     a = Net().add(serf_config("a"))
     a.change_keys(LIST)
     reasons = [event.error for event in a.announced(KeyQueryAnswered)]
@@ -140,14 +140,14 @@ def test_a_member_says_itself_why_it_lists_no_keys() -> None:
 @pytest.mark.parametrize(
     ("count", "shown"), [(1, 1), (18, 18), (50, 18)], ids=["one", "all that fit", "too many"]
 )
-def test_a_list_of_keys_is_cut_to_what_an_answer_can_hold(count: int, shown: int) -> None:
+def test_key_list_is_truncated_to_response_size_limit(count: int, shown: int) -> None:
     """serf-46: truncates key lists to fit the response limit: 18 of 50 keys of 32 bytes."""
     keys = [text(bytes((number,)) * 32) for number in range(count)]
 
     def fits(payload: bytes) -> bool:
         return len(encode_serf(QueryResponse(0, 0, "", 0, payload))) <= 1024
 
-    # The reference's own test knows no primary key.
+    # Serf's own test has no primary key.
     response = decode_serf_untrusted(list_keys(keys, "", 1024, fits))
     assert isinstance(response, KeyResponse)
     assert response.keys == tuple(keys[:shown])
@@ -155,7 +155,7 @@ def test_a_list_of_keys_is_cut_to_what_an_answer_can_hold(count: int, shown: int
     assert response.message == (cut if shown < count else "")
 
 
-def test_whoever_asks_for_too_many_keys_learns_that_there_are_more() -> None:
+def test_truncated_key_list_is_reported_to_caller() -> None:
     keys = [bytes((number,)) * 32 for number in range(50)]
     a = Net().add(serf_config("a"), keyring=Keyring(keys, primary=keys[0]))
     outcome = a.change_keys(LIST)
@@ -164,7 +164,7 @@ def test_whoever_asks_for_too_many_keys_learns_that_there_are_more() -> None:
     assert "showing first 17 of 50 keys" in outcome.messages["a"]
 
 
-def test_a_key_query_of_a_real_agent_gets_the_answer_of_a_real_agent() -> None:
+def test_recorded_key_query_gets_recorded_response() -> None:
     vectors = {vector["name"]: vector for vector in load("gossip-udp")}
     query = vectors["keyring/encrypted.has-crc.serf-query(_serf_list-keys){key-request}/2"]
     answer = vectors["keyring/encrypted.serf-query-response{key-response}/3"]
@@ -181,7 +181,7 @@ def test_a_key_query_of_a_real_agent_gets_the_answer_of_a_real_agent() -> None:
 
 
 @pytest.mark.parametrize("payload", [None, b"", b"\x07", b"\x07\xc1", b"\x00\x80", b"\xff"])
-def test_a_key_query_without_a_key_fails_and_harms_nobody(payload: bytes | None) -> None:
+def test_key_query_without_key_fails_cleanly(payload: bytes | None) -> None:
     node = SerfNode(serf_config("n"), random.Random(1), keyring=Keyring(primary=OLD))
     node.handle(Start(Address("127.0.0.1", 7946)), 0.0)
     query = USER + encode_serf(query_of("_serf_install-key", payload=payload))
@@ -199,7 +199,7 @@ def test_a_key_query_without_a_key_fails_and_harms_nobody(payload: bytes | None)
         (b"\x08\xc1", "Failed to decode key query response"),
     ],
 )
-def test_answers_that_make_no_sense_count_as_failures(payload: bytes, message: str) -> None:
+def test_invalid_responses_count_as_failures(payload: bytes, message: str) -> None:
     net = Net()
     a, b = net.pool(2)
     send = net.send_datagram
@@ -213,5 +213,5 @@ def test_answers_that_make_no_sense_count_as_failures(payload: bytes, message: s
 
     net.send_datagram = send_nonsense  # type: ignore[method-assign]
     outcome = a.change_keys(LIST)
-    assert outcome.failures == 2  # The own answer says that there are no keys.
+    assert outcome.failures == 2  # The local node also fails, because it has no keys.
     assert message in outcome.messages["b"]

@@ -1,4 +1,4 @@
-"""Lamport clocks: the recorded table, and what the reference gets wrong."""
+"""Lamport clocks: the recorded script, and overflow, which Serf does not handle."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ def test_clock_follows_the_recorded_script() -> None:
     assert len(table["decoded"]) >= 10
 
 
-def test_clock_stops_at_the_largest_time_instead_of_going_back_to_zero() -> None:
+def test_clock_saturates_instead_of_wrapping() -> None:
     clock = LamportClock()
     clock.witness(LTIME_MAX)
     assert clock.time == LTIME_MAX

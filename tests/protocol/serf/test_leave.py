@@ -1,4 +1,4 @@
-"""The leave sequence as data."""
+"""The state machine of a graceful leave."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from swimnomad.protocol.serf.leave import (
 )
 
 
-def test_a_leave_goes_through_its_phases_in_order() -> None:
+def test_leave_goes_through_its_phases_in_order() -> None:
     leaving = Leaving(1)
     assert leaving.phase is LeavePhase.INTENT
     phases = [leaving.advance() for _ in range(3)]
@@ -19,14 +19,14 @@ def test_a_leave_goes_through_its_phases_in_order() -> None:
     assert leaving.heard
 
 
-def test_one_broadcast_that_was_not_out_in_time_is_remembered() -> None:
+def test_leave_records_a_broadcast_timeout() -> None:
     leaving = Leaving(1)
     leaving.advance(heard=False)
     leaving.advance(heard=True)
     assert not leaving.heard
 
 
-def test_a_ticket_can_be_closed_once() -> None:
+def test_leave_ticket_closes_only_once() -> None:
     waits = BroadcastWaits()
     first, second = waits.open(LeaveIntentOut()), waits.open(ForceLeaveOut(9))
     assert first != second

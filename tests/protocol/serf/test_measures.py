@@ -1,4 +1,4 @@
-"""What a Serf node counts and measures."""
+"""Serf metrics."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ def pair(net: Net) -> tuple[Host, Host]:
     return a, b
 
 
-def test_events_and_queries_are_counted_altogether_and_by_name() -> None:
+def test_events_and_queries_are_counted_in_total_and_by_name() -> None:
     net = Net()
     a, b = pair(net)
     for name in ("deploy", "deploy", "reload"):
@@ -30,7 +30,7 @@ def test_events_and_queries_are_counted_altogether_and_by_name() -> None:
     assert "query_acks" not in b.node.counters
 
 
-def test_names_that_anybody_may_make_up_do_not_fill_the_table() -> None:
+def test_per_name_counters_are_bounded() -> None:
     a = Net().add(serf_config("a"))
     a.user_event("x" * (COUNTED_NAME_MAX + 1))
     for number in range(2 * COUNTERS_MAX):
@@ -39,14 +39,14 @@ def test_names_that_anybody_may_make_up_do_not_fill_the_table() -> None:
     assert len(a.node.counters) == COUNTERS_MAX
 
 
-def test_messages_and_the_way_of_the_own_coordinate_are_measured() -> None:
+def test_message_sizes_and_coordinate_adjustments_are_sampled() -> None:
     net = Net()
     a, _ = pair(net)
     samples: defaultdict[str, list[float]] = defaultdict(list)
     a.node.tell_samples(lambda name, value: samples[name].append(value))
     a.user_event("deploy", b"payload")
     net.run(40.0)
-    assert 13 < min(samples["serf.msgs.sent"]) < 100  # name, payload, and what is around them
+    assert 13 < min(samples["serf.msgs.sent"]) < 100  # name, payload and encoding overhead
     assert samples["serf.msgs.received"]
     assert max(samples["serf.coordinate.adjustment-ms"]) < 100
     assert min(samples["memberlist.probeNode"]) > 0

@@ -1,4 +1,4 @@
-"""The member table and its side lists."""
+"""The member table and its failed and left lists."""
 
 from __future__ import annotations
 
@@ -20,13 +20,13 @@ def member(name: str, status: Status = Status.ALIVE, ltime: int = 0) -> Member:
     )
 
 
-def test_statuses_have_the_names_of_the_reference() -> None:
+def test_status_names_match_serf() -> None:
     """serf-18: status names."""
     assert [status.text for status in Status] == ["none", "alive", "leaving", "left", "failed"]
     assert [int(status) for status in Status] == [0, 1, 2, 3, 4]
 
 
-def test_a_member_stands_in_the_side_list_of_its_status_only() -> None:
+def test_member_is_only_in_the_list_for_its_status() -> None:
     table = SerfMemberTable()
     for status in (Status.ALIVE, Status.FAILED, Status.LEFT, Status.FAILED, Status.LEAVING):
         table.store(member("a", status))
@@ -35,7 +35,7 @@ def test_a_member_stands_in_the_side_list_of_its_status_only() -> None:
     assert len(table) == 1
 
 
-def test_members_keep_the_order_of_their_appearance() -> None:
+def test_members_keep_insertion_order() -> None:
     table = SerfMemberTable()
     for name in "cab":
         table.store(member(name))
@@ -43,12 +43,12 @@ def test_members_keep_the_order_of_their_appearance() -> None:
     assert list(table.members) == ["c", "a", "b"]
 
 
-def test_the_view_of_members_cannot_be_written() -> None:
+def test_member_view_is_read_only() -> None:
     with pytest.raises(TypeError):
         SerfMemberTable().members["a"] = member("a")  # type: ignore[index]  # that is the test
 
 
-def test_erasing_forgets_the_record_and_its_side_list_entry() -> None:
+def test_erase_removes_record_and_status_list_entry() -> None:
     table = SerfMemberTable()
     table.store(member("a", Status.LEFT))
     erased = table.erase("a")
@@ -58,7 +58,7 @@ def test_erasing_forgets_the_record_and_its_side_list_entry() -> None:
     assert table.erase("a") is None
 
 
-def test_the_version_moves_with_what_a_state_exchange_shows() -> None:
+def test_version_changes_when_push_pull_state_changes() -> None:
     table = SerfMemberTable()
     before = table.version
     stored = table.store(member("a", ltime=3))
@@ -70,7 +70,7 @@ def test_the_version_moves_with_what_a_state_exchange_shows() -> None:
     assert table.status_ltimes() == {"a": 3}
 
 
-def test_the_longest_gone_is_given_up_first_and_the_living_never() -> None:
+def test_eviction_picks_longest_departed_member_and_never_a_live_one() -> None:
     table = SerfMemberTable()
     table.store(member("alive"))
     assert table.oldest_gone() is None
@@ -81,7 +81,7 @@ def test_the_longest_gone_is_given_up_first_and_the_living_never() -> None:
     assert table.oldest_gone() == "left-1"
 
 
-def test_other_alive_members_are_told_from_the_node_itself() -> None:
+def test_other_alive_members_excludes_local_node() -> None:
     table = SerfMemberTable()
     table.store(member("me"))
     table.store(member("gone", Status.FAILED))

@@ -1,4 +1,4 @@
-"""The rules that move members from status to status."""
+"""Member status transitions."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ def node(
 
 
 class Bench:
-    """A membership with node `me` in it, and short ways to get members into a status."""
+    """A membership with local node `me`, and helpers that put members into a given status."""
 
     def __init__(
         self,
@@ -52,7 +52,7 @@ class Bench:
         return self.m.table.members[name].status_ltime
 
     def bring(self, name: str, status: Status, now: float = 0.0) -> None:
-        """A member in that status, its status ltime 5 unless it is alive or failed."""
+        """Add a member with this status. Its status ltime is 5 unless it is alive or failed."""
         self.m.on_node_joined(node(name), now)
         if status in (Status.LEAVING, Status.LEFT):
             self.m.on_leave_intent(name, 5, now)
@@ -61,7 +61,7 @@ class Bench:
         assert self.status(name) is status
 
 
-def test_a_new_node_is_alive_with_its_tags_and_status_time_zero() -> None:
+def test_new_node_is_alive_with_its_tags_and_status_time_zero() -> None:
     bench = Bench()
     (event,) = bench.m.on_node_joined(node(meta=b"\xff\x81\xa1a\xa1b"), 1.0)
     assert isinstance(event, MemberJoined)
@@ -72,7 +72,7 @@ def test_a_new_node_is_alive_with_its_tags_and_status_time_zero() -> None:
     assert member.versions == VERSIONS
 
 
-def test_a_node_that_joins_finds_its_buffered_join_intent() -> None:
+def test_joining_node_applies_buffered_join_intent() -> None:
     """serf-39: a buffered join: alive with that ltime."""
     bench = Bench()
     assert bench.m.on_join_intent("b", 7, 0.0) == PASS_ON
@@ -80,7 +80,7 @@ def test_a_node_that_joins_finds_its_buffered_join_intent() -> None:
     assert (bench.status("b"), bench.ltime("b")) == (Status.ALIVE, 7)
 
 
-def test_a_node_that_joins_finds_its_buffered_leave_intent() -> None:
+def test_joining_node_applies_buffered_leave_intent() -> None:
     """serf-39: a later leave: leaving with that ltime."""
     bench = Bench()
     bench.m.on_join_intent("b", 7, 0.0)
@@ -90,7 +90,7 @@ def test_a_node_that_joins_finds_its_buffered_leave_intent() -> None:
 
 
 @pytest.mark.parametrize("status", [Status.FAILED, Status.LEFT])
-def test_a_member_that_comes_back_keeps_its_status_time(status: Status) -> None:
+def test_member_that_comes_back_keeps_its_status_time(status: Status) -> None:
     bench = Bench()
     bench.bring("b", status)
     before = bench.ltime("b")
@@ -102,7 +102,7 @@ def test_a_member_that_comes_back_keeps_its_status_time(status: Status) -> None:
     assert (bench.m.table.failed_count, bench.m.table.left_count) == (0, 0)
 
 
-def test_a_return_soon_after_a_failure_is_a_flap() -> None:
+def test_rejoin_soon_after_failure_counts_as_flap() -> None:
     bench = Bench(flap_timeout=60.0)
     for status, back, flaps in (
         (Status.FAILED, 59.0, 1),
@@ -124,7 +124,7 @@ def test_a_return_soon_after_a_failure_is_a_flap() -> None:
         (Status.FAILED, Status.FAILED, None),
     ],
 )
-def test_whether_a_node_that_is_gone_failed_or_left_depends_on_the_intent(
+def test_departed_node_is_failed_or_left_depending_on_intent(
     before: Status, after: Status, kind: type | None
 ) -> None:
     bench = Bench()
@@ -135,14 +135,14 @@ def test_whether_a_node_that_is_gone_failed_or_left_depends_on_the_intent(
     assert bench.m.table.members["b"].leave_time == (9.0 if kind else 0.0)
 
 
-def test_an_unknown_node_that_is_gone_or_updated_means_nothing() -> None:
+def test_departure_or_update_of_unknown_node_is_ignored() -> None:
     bench = Bench()
     assert bench.m.on_node_left(node("x"), 0.0) is None
     assert bench.m.on_node_updated(node("x")) is None
     assert list(bench.m.table.members) == ["me"]
 
 
-def test_an_update_replaces_tags_port_and_versions() -> None:
+def test_update_replaces_tags_port_and_versions() -> None:
     bench = Bench()
     bench.bring("b", Status.LEAVING)
     event = bench.m.on_node_updated(
@@ -154,7 +154,7 @@ def test_an_update_replaces_tags_port_and_versions() -> None:
     assert (event.member.status, event.member.status_ltime) == (Status.LEAVING, 5)
 
 
-def test_a_newer_join_intent_moves_status_time_and_clock_and_ends_leaving() -> None:
+def test_newer_join_intent_advances_status_time_and_cancels_leaving() -> None:
     """serf-37: newer updates status ltime and clock (ltime+1), turns leaving into alive."""
     bench = Bench()
     bench.bring("b", Status.LEAVING)
@@ -162,7 +162,7 @@ def test_a_newer_join_intent_moves_status_time_and_clock_and_ends_leaving() -> N
     assert (bench.status("b"), bench.ltime("b"), bench.clock.time) == (Status.ALIVE, 20, 21)
 
 
-def test_an_older_or_equal_join_intent_is_dropped() -> None:
+def test_older_or_equal_join_intent_is_dropped() -> None:
     """serf-37: older is dropped."""
     bench = Bench()
     bench.bring("b", Status.LEAVING)
@@ -172,7 +172,7 @@ def test_an_older_or_equal_join_intent_is_dropped() -> None:
     assert bench.m.on_join_intent("b", 6, 1.0) == IGNORE
 
 
-def test_a_join_intent_about_an_unknown_name_is_passed_on_once() -> None:
+def test_join_intent_for_unknown_node_is_rebroadcast_once() -> None:
     """serf-37: unknown name is buffered, second copy not rebroadcast."""
     bench = Bench()
     assert bench.m.on_join_intent("x", 20, 1.0) == PASS_ON
@@ -182,14 +182,14 @@ def test_a_join_intent_about_an_unknown_name_is_passed_on_once() -> None:
 
 
 @pytest.mark.parametrize("status", [Status.FAILED, Status.LEFT])
-def test_a_join_intent_revives_nobody_who_is_gone(status: Status) -> None:
+def test_join_intent_does_not_revive_departed_member(status: Status) -> None:
     bench = Bench()
     bench.bring("b", status)
     assert bench.m.on_join_intent("b", 20, 1.0) == PASS_ON
     assert (bench.status("b"), bench.ltime("b")) == (status, 20)
 
 
-def test_a_newer_leave_intent_turns_alive_into_leaving() -> None:
+def test_newer_leave_intent_turns_alive_into_leaving() -> None:
     """serf-38: newer turns alive into leaving and advances the clock; older is dropped."""
     bench = Bench()
     bench.bring("b", Status.ALIVE)
@@ -200,7 +200,7 @@ def test_a_newer_leave_intent_turns_alive_into_leaving() -> None:
     assert bench.ltime("b") == 30
 
 
-def test_a_leave_intent_about_an_unknown_name_is_buffered_once() -> None:
+def test_leave_intent_about_an_unknown_name_is_buffered_once() -> None:
     """serf-38: unknown is buffered once."""
     bench = Bench()
     assert bench.m.on_leave_intent("x", 30, 1.0) == PASS_ON
@@ -208,7 +208,7 @@ def test_a_leave_intent_about_an_unknown_name_is_buffered_once() -> None:
     assert bench.m.intents.find("x")[:2] == (IntentKind.LEAVE, 30)
 
 
-def test_a_leave_intent_makes_a_failed_member_left_since_it_failed() -> None:
+def test_leave_intent_turns_failed_into_left_and_keeps_departure_time() -> None:
     bench = Bench()
     bench.bring("b", Status.FAILED, now=3.0)
     verdict = bench.m.on_leave_intent("b", 30, 10.0)
@@ -221,10 +221,10 @@ def test_a_leave_intent_makes_a_failed_member_left_since_it_failed() -> None:
 
 
 @pytest.mark.parametrize("status", [Status.LEAVING, Status.LEFT])
-def test_a_second_different_leave_intent_is_passed_on_once_and_changes_no_status(
+def test_second_leave_intent_is_rebroadcast_once_without_status_change(
     status: Status,
 ) -> None:
-    """serf-4: the status time moves even if the status stays, so the leave dies out."""
+    """serf-4: the status time advances even if the status is unchanged, which ends the gossip."""
     bench = Bench()
     bench.bring("b", status)
     assert bench.m.on_leave_intent("b", 6, 1.0) == PASS_ON
@@ -232,7 +232,7 @@ def test_a_second_different_leave_intent_is_passed_on_once_and_changes_no_status
     assert (bench.status("b"), bench.ltime("b")) == (status, 6)
 
 
-def test_a_leave_intent_about_the_node_itself_is_contradicted_while_it_is_alive() -> None:
+def test_live_node_refutes_leave_intent_about_itself() -> None:
     bench = Bench()
     assert bench.m.on_leave_intent("me", 9, 1.0, is_alive=True) == IntentDecision(refute=True)
     assert (bench.status("me"), bench.ltime("me"), bench.clock.time) == (Status.ALIVE, 0, 10)
@@ -240,7 +240,7 @@ def test_a_leave_intent_about_the_node_itself_is_contradicted_while_it_is_alive(
     assert bench.status("me") is Status.LEAVING
 
 
-def test_a_leave_as_old_as_the_nodes_own_join_is_contradicted_and_an_older_one_is_not() -> None:
+def test_leave_at_own_join_time_is_refuted_but_older_leave_is_not() -> None:
     bench = Bench()
     bench.m.on_join_intent("me", 5, 0.0)
     assert bench.m.on_leave_intent("me", 5, 1.0, is_alive=True) == IntentDecision(refute=True)
@@ -248,19 +248,19 @@ def test_a_leave_as_old_as_the_nodes_own_join_is_contradicted_and_an_older_one_i
 
 
 @pytest.mark.parametrize("status", [Status.ALIVE, Status.FAILED, Status.LEAVING, Status.LEFT])
-def test_a_leave_intent_with_prune_asks_for_it_in_every_status(status: Status) -> None:
+def test_leave_intent_with_prune_requests_pruning_in_every_status(status: Status) -> None:
     bench = Bench()
     bench.bring("b", status)
     assert bench.m.on_leave_intent("b", 30, 1.0, prune=True).prune
 
 
-def test_the_own_record_is_never_pruned() -> None:
+def test_own_record_is_never_pruned() -> None:
     bench = Bench()
     assert not bench.m.on_leave_intent("me", 9, 1.0, prune=True).prune
 
 
 @pytest.mark.parametrize("status", [Status.FAILED, Status.LEAVING, Status.LEFT])
-def test_pruning_erases_a_member_that_is_gone_or_going(status: Status) -> None:
+def test_prune_erases_departed_or_leaving_member(status: Status) -> None:
     """serf-11: prune removes a failed, a leaving and a left node."""
     bench = Bench()
     bench.bring("b", status)
@@ -270,7 +270,7 @@ def test_pruning_erases_a_member_that_is_gone_or_going(status: Status) -> None:
     assert "b" not in bench.m.table.members
 
 
-def test_pruning_spares_who_has_turned_out_to_be_alive() -> None:
+def test_prune_skips_member_that_is_alive_again() -> None:
     bench = Bench()
     bench.bring("b", Status.ALIVE)
     assert bench.m.prune("b") is None
@@ -278,7 +278,7 @@ def test_pruning_spares_who_has_turned_out_to_be_alive() -> None:
     assert bench.status("b") is Status.ALIVE
 
 
-def test_a_member_pruned_while_it_was_there_comes_back_with_its_contradiction() -> None:
+def test_pruned_live_member_returns_when_it_refutes() -> None:
     bench = Bench()
     bench.bring("b", Status.LEAVING)
     bench.m.prune("b")
@@ -293,13 +293,13 @@ def test_a_member_pruned_while_it_was_there_comes_back_with_its_contradiction() 
     assert not bench.m.ghosts
 
 
-def test_a_contradiction_as_old_as_the_leave_brings_a_pruned_member_back() -> None:
-    """A member contradicts the leave it heard; a later one may carry the time of its answer."""
+def test_refutation_at_same_time_as_leave_restores_pruned_member() -> None:
+    """A later leave may have the same Lamport time as the member's refutation."""
     bench = Bench()
     bench.bring("b", Status.LEAVING)
     bench.m.prune("b")
     assert bench.m.on_join_intent("b", 5, 1.0, is_implied=True).event is None
-    assert "b" not in bench.m.table.members, "a push/pull lists those who leave, too"
+    assert "b" not in bench.m.table.members, "a push/pull also lists leaving members"
     verdict = bench.m.on_join_intent("b", 5, 1.0)
     assert verdict.rebroadcast
     assert isinstance(verdict.event, MemberJoined)
@@ -308,7 +308,7 @@ def test_a_contradiction_as_old_as_the_leave_brings_a_pruned_member_back() -> No
 
 
 @pytest.mark.parametrize("fate", ["gone", "back"])
-def test_a_pruned_member_that_the_gossip_layer_speaks_of_again_is_no_ghost(fate: str) -> None:
+def test_pruned_member_is_no_ghost_after_gossip_layer_update(fate: str) -> None:
     bench = Bench()
     bench.bring("b", Status.LEAVING)
     bench.m.prune("b")
@@ -320,7 +320,7 @@ def test_a_pruned_member_that_the_gossip_layer_speaks_of_again_is_no_ghost(fate:
     assert ("b" in bench.m.table.members) is (fate == "back")
 
 
-def test_a_join_of_the_same_time_as_a_leave_ends_leaving_but_not_if_it_is_only_implied() -> None:
+def test_explicit_join_wins_tie_with_leave_but_implied_join_does_not() -> None:
     bench = Bench()
     bench.bring("b", Status.LEAVING)
     assert bench.m.on_join_intent("b", 5, 1.0, is_implied=True) == IGNORE
@@ -331,7 +331,7 @@ def test_a_join_of_the_same_time_as_a_leave_ends_leaving_but_not_if_it_is_only_i
 
 
 @pytest.mark.parametrize("is_pruned", [False, True])
-def test_who_leaves_by_a_leave_of_a_time_is_found_by_it(is_pruned: bool) -> None:
+def test_leaving_members_are_found_by_leave_time(is_pruned: bool) -> None:
     bench = Bench()
     bench.bring("b", Status.LEAVING)
     if is_pruned:
@@ -345,7 +345,7 @@ def test_who_leaves_by_a_leave_of_a_time_is_found_by_it(is_pruned: bool) -> None
     assert bench.m.find_tied("c", bench.ltime("c")) is None
 
 
-def test_upstream_lets_ties_stand_and_prunes_whoever_is_there_for_good() -> None:
+def test_upstream_ignores_ties_and_prunes_live_members_permanently() -> None:
     bench = Bench(compat="upstream")
     bench.bring("b", Status.LEAVING)
     assert bench.m.on_join_intent("b", 5, 1.0) == IGNORE
@@ -382,7 +382,7 @@ def test_reaping_removes_old_buffered_intents_of_both_kinds() -> None:
     assert len(bench.m.intents) == 1
 
 
-def test_the_application_may_set_the_limit_for_each_member() -> None:
+def test_application_can_override_reap_timeout_per_member() -> None:
     """serf-36: the per-member timeout hook can force an early reap, in both lists."""
     bench = Bench(reconnect_timeout=10.0, tombstone_timeout=20.0)
     bench.bring("f", Status.FAILED)
@@ -399,7 +399,7 @@ def test_the_application_may_set_the_limit_for_each_member() -> None:
     assert limits == [("f", 10.0), ("l", 20.0), ("kept", 20.0)]
 
 
-def test_the_own_record_is_reaped_only_after_its_own_leave_and_remembered() -> None:
+def test_local_record_is_reaped_only_after_leave_and_remains_accessible() -> None:
     bench = Bench(tombstone_timeout=1.0)
     assert bench.m.reap(100.0, None) == []
     bench.m.on_leave_intent("me", 9, 0.0)
@@ -410,7 +410,7 @@ def test_the_own_record_is_reaped_only_after_its_own_leave_and_remembered() -> N
     assert event.member.status is Status.LEFT
 
 
-def test_a_full_table_gives_up_the_longest_gone_for_a_newcomer() -> None:
+def test_full_table_evicts_longest_departed_member() -> None:
     bench = Bench(nodes_max=3)
     bench.bring("gone", Status.FAILED)
     bench.bring("b", Status.ALIVE)
@@ -418,5 +418,5 @@ def test_a_full_table_gives_up_the_longest_gone_for_a_newcomer() -> None:
     assert isinstance(reaped, MemberReaped)
     assert reaped.member.name == "gone"
     assert isinstance(joined, MemberJoined)
-    # Nobody is left to give up: the gossip layer is the one that bounds the living.
+    # No departed member is left to evict; the gossip layer limits the live ones.
     assert [type(e) for e in bench.m.on_node_joined(node("d"), 1.0)] == [MemberJoined]

@@ -1,4 +1,4 @@
-"""What callers ask of a node: user events, tags, joins, and what they are told."""
+"""Serf commands and their outcomes: user events, tags, joins and shutdown."""
 
 from __future__ import annotations
 
@@ -53,11 +53,11 @@ def test_user_events_reach_the_others_with_name_and_payload_in_order() -> None:
     assert a.announced(UserEventFinished) == [UserEventFinished(i) for i in (1, 2, 3)]
 
 
-def test_user_events_above_the_limit_are_refused() -> None:
+def test_user_events_above_the_limit_are_rejected() -> None:
     """serf-7: refuses user events above the limit: "user event exceeds"."""
     a = Net().add(serf_config("a"))
     a.user_event("n", bytes(512))
-    a.user_event("n", bytes(511))  # Its parts fit; with everything around them they do not.
+    a.user_event("n", bytes(511))  # Name and payload fit, but the encoded message does not.
     a.user_event("n", bytes(400))
     errors = [event.error for event in a.announced(UserEventFinished)]
     assert errors[0] == ("user event exceeds the limit of 512 bytes: its name and payload has 513")
@@ -68,7 +68,7 @@ def test_user_events_above_the_limit_are_refused() -> None:
     assert a.node.stats()["event_time"] == "2"
 
 
-def test_the_limit_can_be_raised_to_what_the_reference_bears() -> None:
+def test_user_event_limit_can_be_raised_to_serf_maximum() -> None:
     net = Net()
     a = net.add(serf_config("a", user_event_bytes_max=9216))
     b = net.add(serf_config("b"))
@@ -78,7 +78,7 @@ def test_the_limit_can_be_raised_to_what_the_reference_bears() -> None:
     net.until(lambda: received(b) == [("n", bytes(9000))])
 
 
-def test_a_name_that_is_no_text_is_refused() -> None:
+def test_invalid_unicode_event_name_is_rejected() -> None:
     a = Net().add(serf_config("a"))
     a.user_event("\ud800")
     a.force_leave("\ud800")
@@ -89,7 +89,7 @@ def test_a_name_that_is_no_text_is_refused() -> None:
         assert not outcome.may_have_happened
 
 
-def test_a_join_delivers_old_events_once_unless_told_not_to() -> None:
+def test_join_replays_old_events_once_unless_ignore_old_is_set() -> None:
     """serf-20: ignoreOld delivers none of the older events; without it once each."""
     net = Net()
     a = net.add(serf_config("a"))
@@ -99,7 +99,7 @@ def test_a_join_delivers_old_events_once_unless_told_not_to() -> None:
     forgetful.join(a, ignore_old=True)
     curious.join(a)
     net.until(lambda: len(forgetful.node.members) == len(curious.node.members) == 3)
-    net.run(20.0)  # A periodic push/pull brings the old events once more.
+    net.run(20.0)  # A periodic push/pull sends the old events again.
     assert received(forgetful) == []
     assert received(curious) == [("one", b""), ("two", b"")]
     a.user_event("three")
@@ -123,7 +123,7 @@ def test_tag_changes_reach_all_nodes_as_one_update() -> None:
 
 
 @pytest.mark.parametrize(("version", "shown"), [(2, {"role": "db"}), (3, {"role": "db", "x": "y"})])
-def test_the_own_record_carries_the_own_tags(version: int, shown: dict[str, str]) -> None:
+def test_local_member_has_local_tags(version: int, shown: dict[str, str]) -> None:
     """serf-29: own tags before and after a change, status alive."""
     a = Net().add(serf_config("a", tags={"role": "web"}, protocol_version=version))
     member = a.node.local_member
@@ -144,7 +144,7 @@ def test_overlong_tags_change_nothing() -> None:
     assert a.node.local_member.tags == {"role": "web"}
 
 
-def test_tags_that_nobody_heard_of_in_time_are_in_effect_all_the_same() -> None:
+def test_tags_take_effect_despite_broadcast_timeout() -> None:
     net = Net()
     a, _b = net.pool(2, gossip={"gossip_interval": 0.0, "probe_interval": 0.0})
     operation = a.set_tags(role="web")
@@ -155,7 +155,7 @@ def test_tags_that_nobody_heard_of_in_time_are_in_effect_all_the_same() -> None:
     assert a.node.local_member.tags == {"role": "web"}
 
 
-def test_a_node_that_leaves_keeps_its_tags() -> None:
+def test_node_that_leaves_keeps_its_tags() -> None:
     a = Net().add(serf_config("a"))
     a.leave()
     a.set_tags(role="web")
@@ -165,7 +165,7 @@ def test_a_node_that_leaves_keeps_its_tags() -> None:
 # -- joins, force-leaves
 
 
-def test_joins_wait_for_each_other() -> None:
+def test_concurrent_joins_are_serialized() -> None:
     net = Net()
     a, b, c = (net.add(serf_config(name)) for name in "abc")
     first, second = a.join(b), a.join(c)
@@ -174,7 +174,7 @@ def test_joins_wait_for_each_other() -> None:
     assert [event.joined for event in a.announced(JoinFinished)] == [1, 1]
 
 
-def test_too_many_waiting_joins_are_refused() -> None:
+def test_too_many_waiting_joins_are_rejected() -> None:
     net = Net()
     a, b = net.add(serf_config("a", waits_max=1)), net.add(serf_config("b"))
     for _ in range(3):
@@ -184,7 +184,7 @@ def test_too_many_waiting_joins_are_refused() -> None:
     assert refused.failures == ((JoinTarget(b.address, "b"), "too many joins are waiting"),)
 
 
-def test_a_join_with_nobody_there_fails_and_tells_why() -> None:
+def test_join_of_unreachable_address_fails_with_reason() -> None:
     net = Net()
     a = net.add(serf_config("a"))
     a.feed(Join(1, (JoinTarget(Address("10.9.9.9", 7946)),)))
@@ -192,10 +192,10 @@ def test_a_join_with_nobody_there_fails_and_tells_why() -> None:
     (outcome,) = a.announced(JoinFinished)
     assert outcome.joined == 0
     assert "refused" in outcome.failures[0][1]
-    assert a.node.stats()["intent_queue"] == "0", "a join that failed is not announced"
+    assert a.node.stats()["intent_queue"] == "0", "a failed join is not broadcast"
 
 
-def test_a_leave_refuses_the_joins_that_wait() -> None:
+def test_leave_fails_queued_joins() -> None:
     net = Net()
     a, b = net.add(serf_config("a")), net.add(serf_config("b"))
     a.join(b)
@@ -205,7 +205,7 @@ def test_a_leave_refuses_the_joins_that_wait() -> None:
     assert [event.joined for event in a.announced(JoinFinished)] == [1, 0]
 
 
-def test_too_many_waiting_force_leaves_are_refused() -> None:
+def test_too_many_waiting_force_leaves_are_rejected() -> None:
     net = Net()
     a, _, _ = net.pool(3, waits_max=1)
     a.force_leave("x")
@@ -215,7 +215,7 @@ def test_too_many_waiting_force_leaves_are_refused() -> None:
     assert "too many" in refused.error
 
 
-def test_a_force_leave_that_nobody_could_hear_says_so() -> None:
+def test_force_leave_reports_broadcast_timeout() -> None:
     net = Net()
     a, _ = net.pool(2, gossip={"gossip_interval": 0.0, "probe_interval": 0.0})
     a.force_leave("x")
@@ -225,7 +225,7 @@ def test_a_force_leave_that_nobody_could_hear_says_so() -> None:
     assert outcome.may_have_happened
 
 
-def test_a_broadcast_that_gets_out_after_its_timeout_changes_nothing() -> None:
+def test_broadcast_finishing_after_timeout_is_ignored() -> None:
     net = Net()
     a, _b = net.pool(2, broadcast_timeout=0.01)
     a.force_leave("x")
@@ -248,7 +248,7 @@ class Bouncer:
 
 
 @pytest.mark.parametrize("refuser", ["a", "b"])
-def test_a_refusing_filter_on_either_side_prevents_the_join(refuser: str) -> None:
+def test_rejecting_filter_on_either_side_prevents_the_join(refuser: str) -> None:
     """serf-32: prevents the join and is invoked on both sides."""
     net = Net()
     filters = {
@@ -270,7 +270,7 @@ def test_a_refusing_filter_on_either_side_prevents_the_join(refuser: str) -> Non
 # -- stats
 
 
-def test_the_stats_of_a_fresh_node_are_those_of_the_reference() -> None:
+def test_initial_stats_match_serf() -> None:
     """serf-31: the statistics of a fresh node have Serf's names and values."""
     assert Net().add(serf_config("a")).node.stats() == {
         "members": "1",
@@ -287,7 +287,7 @@ def test_the_stats_of_a_fresh_node_are_those_of_the_reference() -> None:
     }
 
 
-def test_the_stats_count_failed_and_left_members_and_tell_of_encryption() -> None:
+def test_stats_count_failed_and_left_members_and_show_encryption() -> None:
     net = Net()
     a, b, c = net.pool(3)
     b.kill()
@@ -301,10 +301,10 @@ def test_the_stats_count_failed_and_left_members_and_tell_of_encryption() -> Non
         assert node.stats()["encrypted"] == encrypted
 
 
-# -- the edges of a life
+# -- startup and shutdown
 
 
-def test_before_its_start_a_node_knows_only_its_name_and_tags() -> None:
+def test_unstarted_node_has_only_name_and_tags() -> None:
     node = SerfNode(serf_config("a", tags={"role": "web"}), random.Random(1))
     member = node.local_member
     assert (member.name, member.tags, member.status) == ("a", {"role": "web"}, Status.NONE)
@@ -313,14 +313,14 @@ def test_before_its_start_a_node_knows_only_its_name_and_tags() -> None:
         node.handle(Join(1, ()), 0.0)
 
 
-def test_a_bad_configuration_is_refused_at_once() -> None:
+def test_bad_configuration_is_rejected_immediately() -> None:
     """serf-1: refuses version 6 at start."""
     config = msgspec.structs.replace(serf_config("a"), protocol_version=6)
     with pytest.raises(UsageError, match="version 6"):
         SerfNode(config, random.Random(1))
 
 
-def test_a_shutdown_reports_what_was_under_way_and_disarms_every_timer() -> None:
+def test_shutdown_reports_pending_operations_and_cancels_timers() -> None:
     net = Net()
     a, _b, _ = net.pool(3)
     force_leave, leave = a.force_leave("x"), a.leave()
@@ -333,7 +333,7 @@ def test_a_shutdown_reports_what_was_under_way_and_disarms_every_timer() -> None
     assert {timer for timer in a.timers if isinstance(timer, SerfTimer)} <= cancelled
 
 
-def test_after_a_shutdown_every_command_is_told_so_and_nothing_else_has_an_effect() -> None:
+def test_commands_fail_and_other_inputs_are_ignored_after_shutdown() -> None:
     net = Net()
     a, b = net.pool(2)
     a.node.handle(Shutdown(), net.now)
@@ -352,7 +352,7 @@ def test_after_a_shutdown_every_command_is_told_so_and_nothing_else_has_an_effec
     assert a.node.handle(Shutdown(), net.now) == []
 
 
-def test_a_shutdown_in_the_middle_of_a_gossip_leave_ends_it_once() -> None:
+def test_shutdown_during_gossip_leave_finishes_leave_once() -> None:
     net = Net()
     a, _ = net.pool(2)
     operation = a.leave()
@@ -362,11 +362,11 @@ def test_a_shutdown_in_the_middle_of_a_gossip_leave_ends_it_once() -> None:
     assert outcomes == [LeaveFinished(operation, heard=False)]
 
 
-def test_a_second_start_and_a_foreign_timer_are_usage_errors() -> None:
+def test_second_start_and_unknown_timer_raise_usage_error() -> None:
     a = Net().add(serf_config("a"))
 
     class Foreign(SerfTimer, frozen=True):
-        """A timer that nobody set."""
+        """A timer type unknown to the node."""
 
     with pytest.raises(UsageError, match="already started"):
         a.node.handle(Start(a.address), 0.0)
@@ -374,12 +374,12 @@ def test_a_second_start_and_a_foreign_timer_are_usage_errors() -> None:
         a.node.handle(TimerFired(Foreign()), 0.0)
 
 
-def test_a_prune_that_comes_late_finds_nobody() -> None:
+def test_late_prune_timer_is_ignored() -> None:
     a = Net().add(serf_config("a"))
     assert a.node.handle(TimerFired(PruneDue("gone")), 0.0) == []
 
 
-def test_intervals_of_zero_arm_nothing() -> None:
+def test_zero_intervals_set_no_timers() -> None:
     a = Net().add(
         serf_config("a", reap_interval=0.0, reconnect_interval=0.0, queue_check_interval=0.0)
     )

@@ -1,4 +1,4 @@
-"""One node and what the wire brings it: Serf messages in datagrams, states in push/pulls."""
+"""Handling of Serf messages in packets and of Serf state in push/pulls."""
 
 from __future__ import annotations
 
@@ -50,7 +50,7 @@ VERSIONS = bytes((1, 5, 2, 2, 5, 5))
 
 @pytest.fixture
 def host() -> Host:
-    """A lone node `me` at time 0 that probes nobody: the others here do not exist."""
+    """Return a single node `me` at time 0, with probing disabled because its peers are fake."""
     return Net().add(serf_config("me", gossip={"probe_interval": 0.0}))
 
 
@@ -94,7 +94,7 @@ def exchange(host: Host, state: MemberState, *, is_join: bool = False) -> Member
 # -- intents
 
 
-def test_a_repeated_join_intent_is_skipped_until_its_member_is_erased(host: Host) -> None:
+def test_repeated_join_intent_is_skipped_until_its_member_is_erased(host: Host) -> None:
     introduce(host, "x")
     for _ in range(3):
         deliver(host, JoinIntent(20, "x"))
@@ -115,7 +115,7 @@ def test_repeated_join_intents_are_counted_in_the_metrics(host: Host) -> None:
     assert samples.count("serf.msgs.received") == 3
 
 
-def test_an_intent_about_a_stranger_is_passed_on_once(host: Host) -> None:
+def test_intent_for_unknown_node_is_rebroadcast_once(host: Host) -> None:
     """serf-37: unknown name is buffered, second copy not rebroadcast."""
     for _ in range(2):
         deliver(host, JoinIntent(20, "x"))
@@ -126,7 +126,7 @@ def test_an_intent_about_a_stranger_is_passed_on_once(host: Host) -> None:
     assert queued(host, "intent") == 2
 
 
-def test_a_node_finds_the_leave_that_ran_ahead_of_it(host: Host) -> None:
+def test_joining_node_applies_earlier_leave_intent(host: Host) -> None:
     """serf-39: a node join consumes a buffered intent."""
     deliver(host, LeaveIntent(9, "x"))
     introduce(host, "x")
@@ -135,7 +135,7 @@ def test_a_node_finds_the_leave_that_ran_ahead_of_it(host: Host) -> None:
     assert host.kinds("x") == ["MemberJoined", "MemberLeft"]
 
 
-def test_a_leave_about_the_node_itself_is_answered_with_a_newer_join(host: Host) -> None:
+def test_leave_intent_about_self_is_refuted_with_newer_join(host: Host) -> None:
     deliver(host, LeaveIntent(9, "me"))
     assert host.status("me") == "alive"
     assert queued(host, "intent") == 1, "the join, and not the leave"
@@ -145,7 +145,7 @@ def test_a_leave_about_the_node_itself_is_answered_with_a_newer_join(host: Host)
     assert queued(host, "intent") == 1
 
 
-def test_pruning_a_failed_member_erases_it_at_once(host: Host) -> None:
+def test_pruning_a_failed_member_erases_it_immediately(host: Host) -> None:
     """serf-11: force-leave with prune removes a failed node."""
     introduce(host, "x")
     bury(host, "x")
@@ -154,7 +154,7 @@ def test_pruning_a_failed_member_erases_it_at_once(host: Host) -> None:
     assert host.status("x") == "unknown"
 
 
-def test_pruning_a_left_member_erases_it_at_once(host: Host) -> None:
+def test_pruning_a_left_member_erases_it_immediately(host: Host) -> None:
     """serf-11: force-leave with prune removes a left node."""
     introduce(host, "x")
     deliver(host, LeaveIntent(9, "x"))
@@ -174,7 +174,7 @@ def test_pruning_a_leaving_member_waits_without_blocking_anything(host: Host) ->
     assert host.net.until(lambda: host.status("x") == "unknown") <= 0.11
 
 
-def test_a_pruned_member_that_refutes_too_late_is_back(host: Host) -> None:
+def test_pruned_member_returns_after_late_refutation(host: Host) -> None:
     introduce(host, "x")
     deliver(host, LeaveIntent(9, "x", prune=True))
     host.net.run(7.0)
@@ -184,7 +184,7 @@ def test_a_pruned_member_that_refutes_too_late_is_back(host: Host) -> None:
     assert host.status("x") == "alive"
 
 
-def test_a_member_that_refutes_meanwhile_is_not_pruned(host: Host) -> None:
+def test_member_that_refutes_meanwhile_is_not_pruned(host: Host) -> None:
     introduce(host, "x")
     deliver(host, LeaveIntent(9, "x", prune=True))
     deliver(host, JoinIntent(10, "x"))
@@ -195,7 +195,7 @@ def test_a_member_that_refutes_meanwhile_is_not_pruned(host: Host) -> None:
 # -- user events and queries
 
 
-def test_user_events_are_announced_once_and_passed_on(host: Host) -> None:
+def test_user_events_are_emitted_once_and_rebroadcast(host: Host) -> None:
     """serf-41: several events with one ltime; exact repeats dropped."""
     for payload in (b"x", b"x", b"y", b""):
         deliver(host, UserEvent(3, "deploy", payload, coalesce=True))
@@ -206,7 +206,7 @@ def test_user_events_are_announced_once_and_passed_on(host: Host) -> None:
     assert host.node.stats()["event_time"] == "4"
 
 
-def test_events_older_than_the_buffer_are_dropped_with_a_word(host: Host) -> None:
+def test_events_older_than_buffer_are_dropped_and_reported(host: Host) -> None:
     """serf-41: drops events older than the buffer."""
     deliver(host, UserEvent(1000, "new", b""))
     deliver(host, UserEvent(488, "old", b""))
@@ -231,7 +231,7 @@ def query(ltime: int, number: int, flags: int = 0) -> Query:
     )
 
 
-def test_queries_are_passed_on_once_and_not_answered(host: Host) -> None:
+def test_queries_are_rebroadcast_once_without_automatic_reply(host: Host) -> None:
     """serf-41: query repeats are recognised by ltime+ID."""
     for ltime, number in ((5, 1), (5, 1), (5, 2), (6, 1)):
         deliver(host, query(ltime, number, QueryFlag.ACK))
@@ -240,13 +240,13 @@ def test_queries_are_passed_on_once_and_not_answered(host: Host) -> None:
     assert host.announced(MessageDropped) == []
 
 
-def test_a_query_that_asks_for_it_is_not_passed_on(host: Host) -> None:
+def test_query_with_no_broadcast_flag_is_not_rebroadcast(host: Host) -> None:
     deliver(host, query(5, 1, QueryFlag.NO_BROADCAST))
     assert queued(host, "query") == 0
     assert host.node.stats()["query_time"] == "6"
 
 
-def test_queries_older_than_the_buffer_are_dropped_with_a_word(host: Host) -> None:
+def test_queries_older_than_buffer_are_dropped_and_reported(host: Host) -> None:
     """serf-41: drops queries older than the buffer."""
     deliver(host, query(1000, 1))
     deliver(host, query(10, 1))
@@ -254,13 +254,13 @@ def test_queries_older_than_the_buffer_are_dropped_with_a_word(host: Host) -> No
     assert "older than the query buffer" in host.announced(MessageDropped)[0].reason
 
 
-def test_what_is_passed_on_is_what_was_received_byte_for_byte(host: Host) -> None:
-    # Keys in another order than ours, one of them unknown, an integer wider than needed.
+def test_rebroadcast_preserves_original_bytes(host: Host) -> None:
+    # Different key order, one unknown key, and an integer wider than necessary.
     odd = bytes.fromhex("0184a44e6f6465a178a54c54696d65cd0007a6467574757265c3a153c0")
     introduce(host, "peer")
     deliver(host, odd)
     sent: list[bytes] = []
-    for timer in list(host.timers):  # The gossip tick is among them.
+    for timer in list(host.timers):  # This includes the gossip tick.
         effects = host.node.handle(TimerFired(timer), 1.0)
         sent += [effect.data for effect in effects if isinstance(effect, SendDatagram)]
     assert any(odd in data for data in sent)
@@ -269,7 +269,7 @@ def test_what_is_passed_on_is_what_was_received_byte_for_byte(host: Host) -> Non
 # -- relays
 
 
-def test_a_relay_is_unwrapped_and_its_inside_sent_on_unseen(host: Host) -> None:
+def test_relay_forwards_inner_message_without_decoding_it(host: Host) -> None:
     """serf-48: header, then the inner bytes, forwarded verbatim to DestAddr."""
     inner = b"\x05anything, even what nobody understands"
     relay = encode_serf(Relay(b"\x0a\0\0\x07", 4648, "py1", inner))
@@ -278,7 +278,7 @@ def test_a_relay_is_unwrapped_and_its_inside_sent_on_unseen(host: Host) -> None:
     assert sent == SendDatagram(Address("10.0.0.7", 4648), b"\x08" + inner)
 
 
-def test_the_recorded_relay_is_understood(host: Host) -> None:
+def test_recorded_relay_is_decoded(host: Host) -> None:
     """serf-48: the recorded message of the reference."""
     recorded = bytes.fromhex(
         "080982a8446573744164647283a24950a47f00001fa4506f7274cd1f0aa45a6f6e65a0a8446573744e61"
@@ -291,7 +291,7 @@ def test_the_recorded_relay_is_understood(host: Host) -> None:
     assert sent.data == b"\x08" + recorded[recorded.index(b"\xa3py1") + 4 :]
 
 
-def test_a_relay_to_the_node_itself_comes_back_to_it(host: Host) -> None:
+def test_relay_to_self_is_delivered_locally(host: Host) -> None:
     inner = encode_serf(UserEvent(3, "round trip", b""))
     deliver(host, Relay(b"\x0a\0\0\2", 7946, "me", inner))
     host.net.run(0.1)
@@ -308,12 +308,12 @@ def test_a_relay_to_the_node_itself_comes_back_to_it(host: Host) -> None:
     ],
     ids=["no address", "odd address", "no port", "nothing inside"],
 )
-def test_a_relay_to_nowhere_is_dropped(host: Host, relay: Relay) -> None:
+def test_relay_with_invalid_destination_is_dropped(host: Host, relay: Relay) -> None:
     deliver(host, relay)
     assert "relay" in host.announced(MessageDropped)[0].reason
 
 
-# -- what is of no use
+# -- invalid messages
 
 
 @pytest.mark.parametrize(
@@ -339,9 +339,7 @@ def test_a_relay_to_nowhere_is_dropped(host: Host, relay: Relay) -> None:
         "a state outside of a push/pull",
     ],
 )
-def test_a_message_of_no_use_is_dropped_with_a_word(
-    host: Host, message: SerfMessage | bytes
-) -> None:
+def test_invalid_message_is_dropped_and_reported(host: Host, message: SerfMessage | bytes) -> None:
     deliver(host, message)
     assert len(host.announced(MessageDropped)) == 1
     assert [queued(host, queue) for queue in ("intent", "query", "event")] == [0, 0, 0]
@@ -350,8 +348,8 @@ def test_a_message_of_no_use_is_dropped_with_a_word(
 # -- push/pull
 
 
-def test_a_merged_state_sets_clocks_intents_and_events(host: Host) -> None:
-    """serf-44: the state of the checklist, step by step."""
+def test_merged_state_sets_clocks_intents_and_events(host: Host) -> None:
+    """serf-44: merge the example state of the conformance rule."""
     slot = EventSlot(45, (BufferedEvent("deploy", b"v1"),))
     state = MemberState(
         ltime=42,
@@ -375,20 +373,20 @@ def test_a_merged_state_sets_clocks_intents_and_events(host: Host) -> None:
     assert (members["foo"].status, members["foo"].status_ltime) == (Status.LEAVING, 16)
 
 
-def test_what_a_state_implies_is_not_passed_on(host: Host) -> None:
+def test_intents_implied_by_merged_state_are_not_rebroadcast(host: Host) -> None:
     slot = EventSlot(45, (BufferedEvent("deploy", b"v1"),))
     exchange(host, MemberState(42, {"test": 20, "foo": 15}, ("foo",), 50, (slot,), 100))
     assert [queued(host, queue) for queue in ("intent", "query", "event")] == [0, 0, 0]
 
 
-def test_the_own_state_lists_the_own_status_and_the_full_buffer(host: Host) -> None:
+def test_local_state_has_local_status_and_full_event_buffer(host: Host) -> None:
     """serf-43: EventBuffer slots."""
     state = exchange(host, MemberState(0))
     assert len(state.events) == 512
     assert "me" in state.status_ltimes
 
 
-def test_a_state_that_lists_a_failed_member_as_left_makes_it_left(host: Host) -> None:
+def test_merged_state_turns_failed_member_into_left(host: Host) -> None:
     introduce(host, "x")
     bury(host, "x")
     exchange(host, MemberState(1, {"x": 3}, ("x",)))
@@ -396,24 +394,24 @@ def test_a_state_that_lists_a_failed_member_as_left_makes_it_left(host: Host) ->
     assert host.announced(MemberLeft)[0].forced
 
 
-def test_a_state_that_lists_the_node_itself_as_left_is_contradicted(host: Host) -> None:
+def test_state_listing_local_node_as_left_is_refuted(host: Host) -> None:
     exchange(host, MemberState(5, {"me": 4}, ("me",)))
     assert host.status("me") == "alive"
     assert queued(host, "intent") == 1
     assert host.node.local_member.status_ltime > 5
 
 
-def test_a_status_time_about_the_node_that_it_never_announced_is_answered_with_a_join(
+def test_unknown_status_time_for_local_node_is_refuted_with_join(
     host: Host,
 ) -> None:
     exchange(host, MemberState(5, {"me": 4}))
     assert queued(host, "intent") == 1
     assert host.node.local_member.status_ltime == 6
     exchange(host, MemberState(5, {"me": 6}))
-    assert queued(host, "intent") == 1, "that is what the node says itself"
+    assert queued(host, "intent") == 1, "the node announced this itself"
 
 
-def test_upstream_contradicts_with_the_present_time_and_only_what_was_said_to_it() -> None:
+def test_upstream_refutes_only_explicit_leave_using_current_clock() -> None:
     host = Net().add(serf_config("me", gossip={"compat": "upstream"}))
     exchange(host, MemberState(5, {"me": 4}))
     assert queued(host, "intent") == 0
@@ -422,9 +420,7 @@ def test_upstream_contradicts_with_the_present_time_and_only_what_was_said_to_it
 
 
 @pytest.mark.parametrize("state", [b"\x02\xc1", b"\x03\x80", b"\x01\x82"])
-def test_a_state_of_no_use_is_dropped_and_the_nodes_are_merged_all_the_same(
-    host: Host, state: bytes
-) -> None:
+def test_invalid_serf_state_is_dropped_but_nodes_are_still_merged(host: Host, state: bytes) -> None:
     codec = StreamCodec(StreamSettings(), Keyring(), lambda: bytes(12))
     record = NodeRecord("peer", 1, b"\x0a\x09\x09\x09", 7946, b"\xff\x80", VERSIONS, 0)
     stream = Stream(True, 1)
@@ -437,7 +433,7 @@ def test_a_state_of_no_use_is_dropped_and_the_nodes_are_merged_all_the_same(
 # -- floods
 
 
-def test_a_flood_of_invented_names_stops_at_the_limit() -> None:
+def test_intents_for_unknown_names_are_bounded() -> None:
     host = Net().add(serf_config("me", intents_max=50, queue_check_interval=1.0))
     rng = random.Random(1)
     for i in range(200):
@@ -445,7 +441,7 @@ def test_a_flood_of_invented_names_stops_at_the_limit() -> None:
     assert queued(host, "intent") == 50
 
 
-def test_a_long_queue_is_cut_at_the_next_check() -> None:
+def test_overlong_queue_is_pruned_at_next_check() -> None:
     host = Net().add(serf_config("me", queue_depth_max=10, queue_check_interval=5.0))
     for i in range(30):
         deliver(host, UserEvent(1, f"event-{i}", b""))

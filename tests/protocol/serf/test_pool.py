@@ -1,4 +1,4 @@
-"""A few nodes on a virtual network: members come, leave, fail, return and are forgotten."""
+"""Integration tests of Serf clusters: join, leave, failure, rejoin and reaping."""
 
 from __future__ import annotations
 
@@ -30,14 +30,14 @@ def leave(host: Host) -> None:
     )
 
 
-def test_a_join_shows_each_the_other_as_alive() -> None:
+def test_joined_nodes_see_each_other_as_alive() -> None:
     _, a, b = two()
     assert a.statuses() == b.statuses() == {"a": "alive", "b": "alive"}
     assert b.announced(JoinFinished) == [JoinFinished(1, joined=1, failures=())]
     assert a.kinds("b") == b.kinds("a") == ["MemberJoined"]
 
 
-def test_a_join_leaves_the_newcomer_with_a_status_time_and_moves_the_clock_beyond() -> None:
+def test_join_sets_status_time_and_advances_clock() -> None:
     """serf-40: status ltime 1 for the newcomer and a clock beyond it; a leave advances it."""
     net, a, b = two()
     net.until(lambda: a.node.members["b"].status_ltime == 1)
@@ -47,7 +47,7 @@ def test_a_join_leaves_the_newcomer_with_a_status_time_and_moves_the_clock_beyon
     assert int(a.node.stats()["member_time"]) > before
 
 
-def test_a_node_that_dies_is_seen_failed_and_then_forgotten() -> None:
+def test_killed_node_is_marked_failed_then_reaped() -> None:
     """serf-2: member-join, then member-failed, then member-reap."""
     net, a, b = two(reconnect_timeout=0.0)
     b.kill()
@@ -55,7 +55,7 @@ def test_a_node_that_dies_is_seen_failed_and_then_forgotten() -> None:
     assert a.kinds("b") == ["MemberJoined", "MemberFailed", "MemberReaped"]
 
 
-def test_a_node_that_says_goodbye_is_seen_left() -> None:
+def test_graceful_leave_is_marked_left() -> None:
     """serf-3: member-join then member-leave; the status becomes left."""
     net, a, b = two()
     leave(b)
@@ -66,7 +66,7 @@ def test_a_node_that_says_goodbye_is_seen_left() -> None:
     assert b.announced(LeaveFinished)[-1].heard
 
 
-def test_two_leaves_with_a_rejoin_that_some_missed_settle_on_left_and_die_out() -> None:
+def test_leave_rejoin_leave_converges_to_left_and_queues_drain() -> None:
     """serf-4: all settle on left and every intent queue drains to 0."""
     net = Net()
     a, b, c = net.pool(3)
@@ -85,14 +85,14 @@ def test_two_leaves_with_a_rejoin_that_some_missed_settle_on_left_and_die_out() 
     assert [host.node.stats()["intent_queue"] for host in (a, b, again)] == ["0", "0", "0"]
 
 
-def test_a_failed_node_that_is_force_left_shows_left_everywhere() -> None:
+def test_force_leave_marks_failed_node_left_everywhere() -> None:
     """serf-5: join, failed, leave when a failed node is force-left."""
     net = Net()
     a, b, c = net.pool(3)
     c.kill()
     net.until(lambda: all_see([a, b], "c", Status.FAILED))
     operation = a.force_leave("c")
-    assert a.status("c") == "left", "at once where it was asked for"
+    assert a.status("c") == "left", "immediately on the requesting node"
     net.until(lambda: b.status("c") == "left")
     net.until(lambda: bool(a.announced(ForceLeaveFinished)))
     assert a.announced(ForceLeaveFinished) == [ForceLeaveFinished(operation)]
@@ -100,7 +100,7 @@ def test_a_failed_node_that_is_force_left_shows_left_everywhere() -> None:
     assert all(host.announced(MemberLeft)[0].forced for host in (a, b))
 
 
-def test_a_force_leave_of_an_unknown_name_succeeds() -> None:
+def test_force_leave_of_an_unknown_name_succeeds() -> None:
     """serf-14: of an unknown name succeeds."""
     net, a, b = two()
     operation = a.force_leave("nobody")
@@ -109,7 +109,7 @@ def test_a_force_leave_of_an_unknown_name_succeeds() -> None:
     assert a.statuses() == b.statuses() == {"a": "alive", "b": "alive"}
 
 
-def test_a_force_leave_of_a_node_that_is_there_does_not_last() -> None:
+def test_force_leave_of_live_node_is_refuted() -> None:
     net = Net()
     a, b, c = net.pool(3)
     a.force_leave("c")
@@ -119,8 +119,8 @@ def test_a_force_leave_of_a_node_that_is_there_does_not_last() -> None:
     assert all_see([a, b, c], "c", Status.ALIVE)
 
 
-def test_the_only_other_member_is_leaving_where_it_was_force_left_until_they_exchange() -> None:
-    # With nobody else alive the intent is not broadcast: the other hears of it by push/pull only.
+def test_force_left_sole_peer_stays_leaving_until_push_pull() -> None:
+    # With no other live member, the intent is not broadcast and spreads only by push/pull.
     net, a, b = two()
     net.run(2.0)
     operation = a.force_leave("b")
@@ -130,7 +130,7 @@ def test_the_only_other_member_is_leaving_where_it_was_force_left_until_they_exc
     net.until(lambda: a.status("b") == "alive")
 
 
-def test_a_node_that_force_leaves_itself_stays() -> None:
+def test_force_leave_of_self_is_refuted() -> None:
     net, a, b = two()
     operation = a.force_leave("a")
     assert a.announced(ForceLeaveFinished) == [ForceLeaveFinished(operation)]
@@ -139,7 +139,7 @@ def test_a_node_that_force_leaves_itself_stays() -> None:
 
 
 @pytest.mark.parametrize("fate", ["failed", "left"])
-def test_force_leave_with_prune_erases_who_is_gone_everywhere(fate: str) -> None:
+def test_force_leave_with_prune_erases_departed_node_everywhere(fate: str) -> None:
     """serf-11: removes a failed and a left node from all members."""
     net = Net()
     a, b, c = net.pool(3)
@@ -167,24 +167,24 @@ def test_force_leave_with_prune_erases_a_leaving_node_everywhere() -> None:
     assert a.statuses() == b.statuses() == {"a": "alive", "b": "alive"}
 
 
-def test_a_live_node_that_was_pruned_and_never_heard_of_it_is_back_after_a_push_pull() -> None:
-    """With nobody else alive the leave is not even sent: only the exchange of states tells."""
+def test_unknowingly_pruned_live_node_returns_after_push_pull() -> None:
+    """With no other live member, the leave is not broadcast and spreads only by push/pull."""
     net, a, b = two(gossip={"push_pull_interval": 30.0})
-    net.until(lambda: a.node.members["b"].status_ltime == 1)  # Its join intent is there.
+    net.until(lambda: a.node.members["b"].status_ltime == 1)  # Its join intent has arrived.
     a.force_leave("b", prune=True)
     net.until(lambda: a.status("b") == "unknown", within=10.0)
-    assert b.kinds("b") == ["MemberJoined"], "it has heard nothing"
+    assert b.kinds("b") == ["MemberJoined"], "nothing was received"
     net.until(lambda: a.status("b") == "alive", within=60.0)
     assert all_see([a, b], "b", Status.ALIVE)
     assert not a.node._context.membership.ghosts
 
 
 @pytest.mark.parametrize("prune", [False, True])
-def test_a_leave_that_has_the_time_of_the_join_it_never_met_is_contradicted(prune: bool) -> None:
-    """An exchange of states shows no difference, so the member itself is asked."""
+def test_leave_with_same_time_as_missed_join_is_refuted(prune: bool) -> None:
+    """A push/pull shows no difference, so the member is contacted directly."""
     net = Net()
     a, b = net.add(serf_config("a")), net.add(serf_config("b"))
-    net.loss = 1.0  # Of datagrams: neither the join intent nor the leave intent arrives.
+    net.loss = 1.0  # Drop all UDP packets, so that neither the join nor the leave intent arrives.
     b.join(a)
     net.run(1.0)
     a.force_leave("b", prune=prune)
@@ -199,8 +199,8 @@ def test_a_leave_that_has_the_time_of_the_join_it_never_met_is_contradicted(prun
 
 
 @pytest.mark.parametrize("prune", [False, True])
-def test_a_real_agent_that_never_heard_that_it_was_forced_out_is_back(prune: bool) -> None:
-    """Serf takes over a status time in silence, and then contradicts newer leaves only."""
+def test_upstream_agent_that_missed_its_force_leave_returns(prune: bool) -> None:
+    """Serf silently adopts a status time, and then refutes only newer leaves."""
     net = Net()
     a = net.add(serf_config("a"))
     real = net.add(serf_config("real", gossip={"compat": "upstream"}))
@@ -214,7 +214,7 @@ def test_a_real_agent_that_never_heard_that_it_was_forced_out_is_back(prune: boo
     assert all_see([a, real], "real", Status.ALIVE)
 
 
-def test_a_leave_and_some_reap_intervals_leave_one_member_on_both_sides() -> None:
+def test_left_member_is_reaped_on_both_sides() -> None:
     """serf-9: one member on both sides."""
     _net, a, b = two(tombstone_timeout=0.0, reconnect_timeout=0.0)
     leave(b)
@@ -223,7 +223,7 @@ def test_a_leave_and_some_reap_intervals_leave_one_member_on_both_sides() -> Non
     assert b.node.local_member.status is Status.LEFT, "the node still knows its own record"
 
 
-def test_a_node_that_leaves_and_returns_with_another_role_is_shown_with_it() -> None:
+def test_rejoined_node_shows_its_new_role() -> None:
     """serf-10: shown with the new role."""
     net = Net()
     a = net.add(serf_config("a"))
@@ -240,7 +240,7 @@ def test_a_node_that_leaves_and_returns_with_another_role_is_shown_with_it() -> 
 
 
 @pytest.mark.parametrize("port", [7946, 7947])
-def test_a_failed_node_that_returns_is_found_again(port: int) -> None:
+def test_restarted_failed_node_is_reconnected(port: int) -> None:
     """serf-12: join, failed, join; the same with two nodes on one IP address."""
     net = Net()
     a = net.add(serf_config("a"), address=Address("10.0.0.1", 7946))
@@ -257,7 +257,7 @@ def test_a_failed_node_that_returns_is_found_again(port: int) -> None:
     assert a.node.flap_count == 1
 
 
-def test_a_fast_restart_with_other_tags_and_a_lower_protocol_is_an_update() -> None:
+def test_fast_restart_with_other_tags_and_a_lower_protocol_is_an_update() -> None:
     """serf-13: join then update, with new tags and new DelegateCur."""
     net = Net()
     a = net.add(serf_config("a"))
@@ -272,7 +272,7 @@ def test_a_fast_restart_with_other_tags_and_a_lower_protocol_is_an_update() -> N
     assert a.node.members["b"].versions == bytes((1, 5, 2, 2, 5, 3))
 
 
-def test_a_node_goes_from_alive_to_left_to_shut_down_and_repeats_are_harmless() -> None:
+def test_lifecycle_states_and_idempotent_leave_and_shutdown() -> None:
     """serf-15: life-cycle states; leave and shutdown are idempotent."""
     net, _a, b = two()
     seen = [b.node.lifecycle]
@@ -290,7 +290,7 @@ def test_a_node_goes_from_alive_to_left_to_shut_down_and_repeats_are_harmless() 
     assert [lifecycle.text for lifecycle in Lifecycle] == ["alive", "leaving", "left", "shutdown"]
 
 
-def test_a_node_that_left_and_was_shut_down_can_join_again() -> None:
+def test_node_that_left_and_was_shut_down_can_join_again() -> None:
     """serf-19: both see two alive members."""
     net, a, b = two()
     leave(b)
@@ -300,21 +300,21 @@ def test_a_node_that_left_and_was_shut_down_can_join_again() -> None:
     net.until(lambda: a.statuses() == again.statuses() == {"a": "alive", "b": "alive"})
 
 
-def test_a_lone_node_leaves_at_once_but_for_the_propagation_delay() -> None:
+def test_single_node_leave_waits_only_for_propagation_delay() -> None:
     net = Net()
     a = net.add(serf_config("a"))
     a.leave()
     assert net.until(lambda: a.node.lifecycle is Lifecycle.LEFT) == pytest.approx(1.0)
 
 
-def test_a_leave_that_nobody_can_hear_ends_all_the_same() -> None:
+def test_leave_finishes_when_peers_are_unreachable() -> None:
     net, a, _b = two(gossip={"gossip_interval": 0.0, "probe_interval": 0.0})
     operation = a.leave()
     assert net.until(lambda: a.node.lifecycle is Lifecycle.LEFT) == pytest.approx(11.0)
     assert a.announced(LeaveFinished) == [LeaveFinished(operation, heard=False)]
 
 
-def test_the_leave_intent_is_out_before_the_gossip_layer_says_goodbye() -> None:
+def test_leave_intent_is_sent_before_gossip_layer_leaves() -> None:
     net, a, b = two(gossip={"push_pull_interval": 0.0})
     b.leave()
     net.until(lambda: a.status("b") == "leaving")
@@ -322,7 +322,7 @@ def test_the_leave_intent_is_out_before_the_gossip_layer_says_goodbye() -> None:
     assert a.kinds("b") == ["MemberJoined", "MemberLeft"]
 
 
-def test_a_node_that_has_left_neither_joins_nor_calls_anybody_back() -> None:
+def test_left_node_neither_joins_nor_reconnects() -> None:
     net, a, b = two(gossip={"push_pull_interval": 0.0})
     leave(b)
     operation = b.join(a)
@@ -336,7 +336,7 @@ def test_a_node_that_has_left_neither_joins_nor_calls_anybody_back() -> None:
     assert b.node.members["a"].status in (Status.ALIVE, Status.FAILED)
 
 
-def test_two_nodes_that_claim_one_name_are_reported_and_the_second_refused() -> None:
+def test_name_conflict_is_reported_and_second_node_rejected() -> None:
     net = Net()
     a, b, _c = net.pool(3)
     impostor = net.add(serf_config("b"))
@@ -349,8 +349,8 @@ def test_two_nodes_that_claim_one_name_are_reported_and_the_second_refused() -> 
     assert b.node.lifecycle is impostor.node.lifecycle is Lifecycle.ALIVE
 
 
-def test_the_others_vote_on_a_name_that_two_claim() -> None:
-    """serf-28: who is unknown to the third shuts down, without leaving; the other two stay."""
+def test_name_conflict_is_resolved_by_majority_vote() -> None:
+    """serf-28: the node that loses the vote shuts down without leaving; the other two stay."""
     net = Net()
     a, b, c = net.pool(3, name_conflict_vote=True)
     impostor = net.add(serf_config("b", name_conflict_vote=True))
@@ -362,7 +362,7 @@ def test_the_others_vote_on_a_name_that_two_claim() -> None:
     assert all_see([a, b, c], "b", Status.ALIVE)
 
 
-def test_who_is_known_by_a_name_keeps_it() -> None:
+def test_established_node_wins_name_conflict() -> None:
     net = Net()
     a, b, c = net.pool(3, name_conflict_vote=True)
     impostor = net.add(serf_config("b"))
@@ -373,7 +373,7 @@ def test_who_is_known_by_a_name_keeps_it() -> None:
     assert all_see([a, c], "b", Status.ALIVE)
 
 
-def test_who_hears_no_answer_about_its_name_gives_way() -> None:
+def test_node_shuts_down_if_conflict_query_gets_no_response() -> None:
     net = Net()
     a, b = net.add(serf_config("a", name_conflict_vote=True)), net.add(serf_config("a"))
     b.join(a)
@@ -381,7 +381,7 @@ def test_who_hears_no_answer_about_its_name_gives_way() -> None:
     assert a.announced(NameVoteFinished) == [NameVoteFinished(0, 0, is_lost=True)]
 
 
-def test_the_application_can_have_a_member_forgotten_early() -> None:
+def test_application_can_reap_a_member_early() -> None:
     """serf-36: the per-member timeout hook can force an early reap."""
     net = Net()
     a = net.add(

@@ -1,4 +1,4 @@
-"""The Serf part of a push/pull, out and in."""
+"""Encoding and merging of Serf's push/pull state."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ class Bench:
         self.writer = StateWriter(self.clocks, self.table, self.ghosts, self.events)
 
 
-def test_the_state_carries_clocks_status_times_left_members_and_the_whole_buffer() -> None:
+def test_state_carries_clocks_status_times_left_members_and_the_whole_buffer() -> None:
     """serf-43: clocks, all status ltimes, left members and the full event buffer."""
     bench = Bench()
     bench.clocks.member.witness(10)
@@ -59,11 +59,11 @@ def test_the_state_carries_clocks_status_times_left_members_and_the_whole_buffer
     assert sum(slot is not None for slot in state.events) == 1
 
 
-def test_the_state_of_an_idle_node_has_512_empty_slots() -> None:
+def test_state_of_an_idle_node_has_512_empty_slots() -> None:
     assert b"\xdc\x02\x00" + b"\xc0" * 512 in Bench().writer.write()
 
 
-def test_the_state_shows_who_was_pruned_although_it_is_there() -> None:
+def test_state_includes_pruned_live_members() -> None:
     bench = Bench()
     bench.table.store(member("a", Status.ALIVE, 4))
     bench.ghosts["b"] = member("b", Status.LEAVING, 8)
@@ -72,7 +72,7 @@ def test_the_state_shows_who_was_pruned_although_it_is_there() -> None:
     assert state.left_members == ()
 
 
-def test_an_unchanged_state_is_not_encoded_again() -> None:
+def test_unchanged_state_is_not_encoded_again() -> None:
     bench = Bench()
     written = bench.writer.write()
     assert bench.writer.write() is written
@@ -97,12 +97,12 @@ def test_an_unchanged_state_is_not_encoded_again() -> None:
     [b"", b"\x02", b"\x02\xc1", b"\x63\x80", encode_serf(JoinIntent(1, "a"))],
     ids=["empty", "no body", "no MessagePack", "unknown type", "another message"],
 )
-def test_anything_but_a_state_is_malformed(data: bytes) -> None:
+def test_other_message_types_are_rejected_as_state(data: bytes) -> None:
     with pytest.raises(MalformedMessage):
         read_state_untrusted(data)
 
 
-def test_clocks_move_to_the_senders_and_never_back() -> None:
+def test_clocks_advance_to_remote_values_and_never_decrease() -> None:
     clocks = Clocks()
     witness_clocks(MemberState(42, event_ltime=50, query_ltime=100), clocks)
     assert (clocks.member.time, clocks.event.time, clocks.query.time) == (42, 50, 100)
@@ -110,7 +110,7 @@ def test_clocks_move_to_the_senders_and_never_back() -> None:
     assert (clocks.member.time, clocks.event.time, clocks.query.time) == (42, 50, 100)
 
 
-def test_those_who_left_come_before_the_others() -> None:
+def test_left_members_are_merged_first() -> None:
     state = MemberState(1, {"a": 3, "gone": 5, "b": 4}, left_members=("gone", "unlisted", "gone"))
     assert list(implied_intents(state, SerfMemberTable())) == [
         LeaveIntent(6, "gone"),
@@ -120,12 +120,12 @@ def test_those_who_left_come_before_the_others() -> None:
     ]
 
 
-def test_a_leave_at_the_end_of_time_still_fits_the_wire() -> None:
+def test_leave_at_maximum_lamport_time_is_encodable() -> None:
     state = MemberState(1, {"gone": LTIME_MAX}, left_members=("gone",))
     assert list(implied_intents(state, SerfMemberTable())) == [LeaveIntent(LTIME_MAX, "gone")]
 
 
-def test_buffered_events_come_in_the_order_of_the_ring_and_cannot_be_coalesced() -> None:
+def test_buffered_events_are_replayed_in_ring_order_without_coalescing() -> None:
     events = (None, EventSlot(9, (BufferedEvent("a", b"1"), BufferedEvent("b"))), None)
     assert list(buffered_events(MemberState(1, events=events))) == [
         UserEvent(9, "a", b"1", coalesce=False),
@@ -133,7 +133,7 @@ def test_buffered_events_come_in_the_order_of_the_ring_and_cannot_be_coalesced()
     ]
 
 
-def test_joins_that_the_table_has_seen_are_left_out() -> None:
+def test_already_known_joins_are_skipped() -> None:
     table = SerfMemberTable()
     for name, status in (("same", Status.ALIVE), ("newer", Status.ALIVE), ("tie", Status.LEAVING)):
         table.store(member(name, status, 4))

@@ -1,4 +1,4 @@
-"""Whom a query is for."""
+"""Query filters by node name and tag."""
 
 from __future__ import annotations
 
@@ -17,11 +17,11 @@ def is_for(*filters: NodeFilter | TagFilter) -> bool:
     return passes([encode_filter(one) for one in filters], "n1", TAGS)
 
 
-def test_a_query_without_filters_is_for_everybody() -> None:
+def test_query_without_filters_matches_all_nodes() -> None:
     assert is_for()
 
 
-def test_a_node_filter_names_whom_it_is_for() -> None:
+def test_node_filter_matches_listed_names() -> None:
     assert is_for(NodeFilter(("n0", "n1")))
     assert not is_for(NodeFilter(("n10",)))
 
@@ -30,11 +30,11 @@ def test_a_node_filter_names_whom_it_is_for() -> None:
     ("expression", "matches"),
     [("e", True), ("^e", False), ("^w.b$", True), (r"\Aweb\z", True), ("(?i)WEB", True)],
 )
-def test_an_expression_may_match_anywhere_in_a_tag(expression: str, matches: bool) -> None:
+def test_expression_may_match_anywhere_in_a_tag(expression: str, matches: bool) -> None:
     assert is_for(TagFilter("role", expression)) is matches
 
 
-def test_a_missing_tag_reads_as_empty() -> None:
+def test_missing_tag_reads_as_empty() -> None:
     assert is_for(TagFilter("build", "^$"))
     assert not is_for(TagFilter("build", "."))
 
@@ -45,23 +45,23 @@ def test_all_filters_must_match() -> None:
 
 
 @pytest.mark.parametrize("data", [None, b"", b"\x00", b"\x02\x90", b"\x00\xc1"])
-def test_what_cannot_be_understood_matches_nobody(data: bytes | None) -> None:
+def test_malformed_filter_matches_no_node(data: bytes | None) -> None:
     assert not passes([data], "n1", TAGS)
 
 
 @pytest.mark.parametrize("expression", ["(", "(?=web)", "web" * EXPRESSION_BYTES_MAX])
-def test_an_invalid_expression_matches_nobody_and_is_explained(expression: str) -> None:
+def test_invalid_regex_matches_no_node_and_reports_error(expression: str) -> None:
     assert why_invalid(expression)
     assert not is_for(TagFilter("role", expression))
 
 
-def test_a_hostile_expression_takes_no_time() -> None:
+def test_pathological_regex_does_not_backtrack() -> None:
     begin = time.process_time()
     tags = {"role": "a" * 400}
     assert not passes([encode_filter(TagFilter("role", "(a*)*(a|a)*$b"))], "n1", tags)
     assert time.process_time() - begin < 5
 
 
-def test_a_tag_that_is_not_utf_8_can_be_matched() -> None:
+def test_tag_that_is_not_utf_8_can_be_matched() -> None:
     tags = {"role": b"w\xffb".decode("utf-8", "surrogateescape")}
     assert passes([encode_filter(TagFilter("role", "^w.b$"))], "n1", tags)

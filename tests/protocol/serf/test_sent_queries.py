@@ -1,4 +1,4 @@
-"""Queries from question to answer, through a small pool."""
+"""Queries and their responses in a small cluster."""
 
 from __future__ import annotations
 
@@ -34,23 +34,23 @@ from swimnomad.protocol.wire.serf_messages import decode_serf_untrusted, encode_
 from tests.protocol.serf.helpers import Host, Net, serf_config
 
 USER = b"\x08"
-"""Type of an application's message in the gossip layer."""
+"""Gossip-layer type byte of a user message."""
 
 
 def read_user_message(data: bytes) -> SerfMessage:
-    """The Serf message of a datagram that holds nothing else."""
+    """Decode the only Serf message in a packet."""
     return decode_serf_untrusted(data[data.index(USER) + 1 :])
 
 
 def answer_all(hosts: Sequence[Host], name: str) -> None:
-    """Let each host that has heard a query answer it with its own name."""
+    """Have each host that received a query respond with its name."""
     for host in hosts:
         for query in host.announced(QueryReceived):
             if query.name == name:
                 assert host.answer(query, host.name.encode()) == ""
 
 
-def test_a_query_yields_acks_from_all_nodes_and_the_responses() -> None:
+def test_query_yields_acks_from_all_nodes_and_the_responses() -> None:
     """serf-24: a query with acks in a two-node pool yields two acks and the response."""
     net = Net()
     a, b = net.pool(2)
@@ -63,7 +63,7 @@ def test_a_query_yields_acks_from_all_nodes_and_the_responses() -> None:
     assert sorted(replies, key=str) == [("a", None), ("b", None), ("b", b"b")]
 
 
-def test_a_filtered_query_with_a_relay_yields_one_ack_and_one_answer() -> None:
+def test_filtered_query_with_a_relay_yields_one_ack_and_one_answer() -> None:
     """serf-25: filtered to one node with relay factor 1 it yields one ack and one response."""
     net = Net()
     a, b, c = net.pool(3)
@@ -74,7 +74,7 @@ def test_a_filtered_query_with_a_relay_yields_one_ack_and_one_answer() -> None:
     assert not c.announced(QueryReceived)
 
 
-def test_replies_find_their_way_through_others_when_the_straight_one_is_cut() -> None:
+def test_responses_are_relayed_when_direct_path_is_blocked() -> None:
     net = Net(7)
     a, b, c = net.pool(3, gossip={"indirect_checks": 0})
     straight: list[bytes] = []
@@ -114,13 +114,13 @@ def test_repeated_replies_are_delivered_once() -> None:
     replies = {name: count for name, count in a.node.counters.items() if name.startswith("query_")}
     assert replies == {
         "query_acks": 2,
-        "query_duplicate_acks": 3,  # b itself has acknowledged, too
+        "query_duplicate_acks": 3,  # includes b's own ack
         "query_responses": 1,
         "query_duplicate_responses": 5,
     }
 
 
-def test_a_query_above_the_limit_is_refused_and_the_limit_can_be_raised() -> None:
+def test_query_above_the_limit_is_rejected_and_the_limit_can_be_raised() -> None:
     """serf-27: refuses queries above QuerySizeLimit, accepts them when it is raised."""
     net = Net()
     a = net.add(serf_config("a"))
@@ -142,30 +142,30 @@ def test_a_query_above_the_limit_is_refused_and_the_limit_can_be_raised() -> Non
         ({"name": "q", "filters": (TagFilter("role", "("),)}, "tag 'role' is not valid: missing )"),
     ],
 )
-def test_a_query_that_makes_no_sense_is_refused(settings: dict[str, object], error: str) -> None:
+def test_invalid_query_is_rejected(settings: dict[str, object], error: str) -> None:
     a = Net().add(serf_config("a"))
     outcome = a.query(**settings)  # type: ignore[arg-type]  # settings vary
     assert error in outcome.error
     assert not outcome.may_have_happened
 
 
-def test_the_protocol_before_queries_knows_none() -> None:
+def test_old_protocol_version_rejects_queries() -> None:
     a = Net().add(serf_config("a", protocol_version=3))
     assert a.query("load").error == "Feature not supported"
 
 
-def test_a_query_lasts_as_long_as_gossip_needs_in_a_pool_of_this_size() -> None:
+def test_default_query_timeout_scales_with_cluster_size() -> None:
     net = Net()
     a, *_ = net.pool(10, "lan")
     begin = net.now
     a.query("load")
-    # 0.2 s × 16 × two digits of 11, as the reference reckons.
+    # Serf's formula: 0.2 s × 16 × ceil(log10(11)).
     assert net.now - begin == pytest.approx(6.4)
     a.query("load", timeout=0.5)
     assert net.now - begin == pytest.approx(6.9)
 
 
-def test_an_answer_is_sent_once_and_in_time() -> None:
+def test_response_is_allowed_once_and_only_before_deadline() -> None:
     net = Net()
     a, b = net.pool(2)
     a.query("load", timeout=1.0)
@@ -179,7 +179,7 @@ def test_an_answer_is_sent_once_and_in_time() -> None:
     assert "has been answered" in b.answer(b.announced(QueryReceived)[2], b"2")
 
 
-def test_queries_that_nobody_answers_make_room() -> None:
+def test_unanswered_queries_are_evicted() -> None:
     net = Net()
     a = net.add(serf_config("a", waits_max=2 * UNANSWERED_MAX))
     for _ in range(UNANSWERED_MAX + 1):
@@ -189,14 +189,14 @@ def test_queries_that_nobody_answers_make_room() -> None:
     assert a.answer(second, b"") == a.answer(last, b"") == ""
 
 
-def test_too_many_queries_at_once_are_refused() -> None:
+def test_concurrent_queries_are_limited() -> None:
     net = Net()
     a = net.add(serf_config("a", waits_max=1))
     a.feed(SendQuery(1, "load", timeout=10.0))
     assert a.query("load").error == "too many queries wait for their answers"
 
 
-def test_a_node_that_is_shut_down_reports_what_it_has_and_refuses_more() -> None:
+def test_shutdown_finishes_open_queries_and_rejects_new_ones() -> None:
     net = Net()
     a = net.add(serf_config("a"))
     a.feed(SendQuery(99, "load", wants_acks=True, timeout=10.0))
@@ -210,11 +210,11 @@ def test_a_node_that_is_shut_down_reports_what_it_has_and_refuses_more() -> None
     assert a.change_keys(KeyAction.LIST).error == error
 
 
-# -- what others ask
+# -- incoming queries
 
 
 class Asker:
-    """A node that has been asked something by hand, and what it sent back."""
+    """A node that is sent handcrafted queries, with its replies."""
 
     def __init__(self) -> None:
         self.node = SerfNode(serf_config("n1"), random.Random(1))
@@ -248,8 +248,8 @@ def query_of(name: str, **changes: object) -> Query:
     return Query(**(fields | changes))  # type: ignore[arg-type]  # fields vary
 
 
-def test_ordinary_queries_reach_the_application_and_a_ping_is_swallowed() -> None:
-    """serf-45: passes ordinary queries through, swallows `_serf_ping`."""
+def test_user_queries_reach_application_but_internal_ping_does_not() -> None:
+    """serf-45: delivers user queries to the application, but not `_serf_ping`."""
     asked = Asker()
     sent, events = asked.ask(query_of("load", payload=b"x"))
     assert not sent
@@ -259,7 +259,7 @@ def test_ordinary_queries_reach_the_application_and_a_ping_is_swallowed() -> Non
     assert not events
 
 
-def test_a_node_says_whom_it_knows_by_a_name_but_not_about_itself() -> None:
+def test_conflict_query_is_answered_except_about_self() -> None:
     """serf-45: does not answer `_serf_conflict` about itself."""
     asked = Asker()
     assert asked.ask(query_of("_serf_conflict", payload=b"n1")) == ([], [])
@@ -268,7 +268,7 @@ def test_a_node_says_whom_it_knows_by_a_name_but_not_about_itself() -> None:
     assert decode_serf_untrusted(reply.payload or b"") == ConflictResponse(None)
 
 
-def test_a_node_tells_where_a_contested_name_lives() -> None:
+def test_conflict_response_has_the_members_address() -> None:
     net = Net()
     a, b = net.pool(2)
     outcome = a.node.members["b"]
@@ -289,20 +289,20 @@ def test_a_node_tells_where_a_contested_name_lives() -> None:
     [{"ip": None}, {"ip": b"abc"}, {"port": 0}],
     ids=["no address", "half an address", "no port"],
 )
-def test_a_query_without_a_way_back_is_reported(changes: dict[str, object]) -> None:
+def test_query_without_return_address_is_reported(changes: dict[str, object]) -> None:
     sent, events = Asker().ask(query_of("load", flags=QueryFlag.ACK, **changes))
     assert not sent
     assert MessageDropped("query 'load' names no address to answer to") in events
 
 
-def test_an_unknown_internal_query_is_reported() -> None:
+def test_unknown_internal_query_is_reported() -> None:
     assert Asker().ask(query_of("_serf_dance")) == (
         [],
         [MessageDropped("the internal query '_serf_dance' is unknown")],
     )
 
 
-def test_a_relay_that_would_be_too_large_is_left_out() -> None:
+def test_oversized_relay_is_skipped() -> None:
     net = Net()
     a, b = net.pool(2)
 
@@ -322,7 +322,7 @@ def test_a_relay_that_would_be_too_large_is_left_out() -> None:
     assert not [data for data in sent if USER + b"\x09" in data]
 
 
-def test_a_query_that_shall_not_spread_does_not() -> None:
+def test_no_broadcast_query_is_not_rebroadcast() -> None:
     asked = Asker()
     asked.ask(query_of("load", flags=QueryFlag.NO_BROADCAST))
     assert asked.node.stats()["query_queue"] == "0"
@@ -330,7 +330,7 @@ def test_a_query_that_shall_not_spread_does_not() -> None:
     assert asked.node.stats()["query_queue"] == "1"
 
 
-def test_a_reply_to_no_query_of_ours_is_reported() -> None:
+def test_response_to_unknown_query_is_reported() -> None:
     asked = Asker()
     reply = USER + encode_serf(QueryResponse(1, 2, "n9"))
     (effect,) = asked.node.handle(DatagramReceived(reply, Address("127.0.0.2", 7946)), 1.0)
@@ -338,7 +338,7 @@ def test_a_reply_to_no_query_of_ours_is_reported() -> None:
     assert effect.event == MessageDropped("a reply of 'n9' to a query that is over or not ours")
 
 
-def test_a_relay_needs_more_members_than_it_wants() -> None:
+def test_relay_is_skipped_with_too_few_members() -> None:
     net = Net()
     a, b = net.pool(2)
     query = encode_serf(

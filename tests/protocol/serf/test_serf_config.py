@@ -1,4 +1,4 @@
-"""What a configuration must fulfil before a node starts."""
+"""Validation of the Serf configuration."""
 
 from __future__ import annotations
 
@@ -21,38 +21,38 @@ def test_protocol_versions_2_to_5_are_accepted(version: int) -> None:
 
 
 @pytest.mark.parametrize("version", [-1, 0, 1, 6])
-def test_other_protocol_versions_are_refused(version: int) -> None:
+def test_other_protocol_versions_are_rejected(version: int) -> None:
     """serf-1: refuses 6."""
     with pytest.raises(UsageError, match=f"version {version} is not supported: .* 2 to 5"):
         config(protocol_version=version).validate()
 
 
 @pytest.mark.parametrize("field", NOT_NEGATIVE)
-def test_no_limit_or_duration_is_negative(field: str) -> None:
+def test_negative_limits_and_durations_are_rejected(field: str) -> None:
     with pytest.raises(UsageError, match=field):
         config(**{field: -1}).validate()
 
 
-def test_a_duration_is_a_number() -> None:
+def test_nan_duration_is_rejected() -> None:
     with pytest.raises(UsageError, match="flap_timeout"):
         config(flap_timeout=float("nan")).validate()
 
 
 @pytest.mark.parametrize("field", POSITIVE)
-def test_rings_have_at_least_one_slot(field: str) -> None:
+def test_buffer_sizes_must_be_positive(field: str) -> None:
     with pytest.raises(UsageError, match=field):
         config(**{field: 0}).validate()
     config(**{field: 1}).validate()
 
 
-def test_the_limit_for_user_events_has_a_limit_itself() -> None:
+def test_user_event_size_limit_has_a_maximum() -> None:
     config(user_event_bytes_max=9216).validate()
     with pytest.raises(UsageError, match="user_event_bytes_max must be at most 9216"):
         config(user_event_bytes_max=9217).validate()
 
 
 @pytest.mark.parametrize("name", ["space here", "under_score", "ümlaut", "x" * 129])
-def test_invalid_node_names_are_refused_where_validation_is_on(name: str) -> None:
+def test_invalid_node_names_are_rejected_where_validation_is_on(name: str) -> None:
     """serf-35: refuses invalid node names when validation is on (bad characters, > 128)."""
     config(name).validate()
     with pytest.raises(UsageError, match="node name"):
@@ -64,12 +64,12 @@ def test_good_node_names_pass_validation() -> None:
     config("x" * 128, validate_node_names=True).validate()
 
 
-def test_a_name_that_is_no_text_is_refused() -> None:
+def test_invalid_unicode_node_name_is_rejected() -> None:
     with pytest.raises(UsageError, match="not valid Unicode"):
         config("\ud800").validate()
 
 
-def test_overlong_tags_and_bad_gossip_settings_are_refused() -> None:
+def test_overlong_tags_and_bad_gossip_settings_are_rejected() -> None:
     with pytest.raises(UsageError, match="tags"):
         config(tags={"a": "x" * 600}).validate()
     with pytest.raises(UsageError, match="probe_timeout"):

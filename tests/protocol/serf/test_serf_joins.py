@@ -1,4 +1,4 @@
-"""Whom the reconnector picks, and how often."""
+"""Target selection and rate of reconnect attempts."""
 
 from __future__ import annotations
 
@@ -25,19 +25,19 @@ def picks(members: SerfMemberTable, rounds: int) -> list[str]:
     return [member.name for member in found if member is not None]
 
 
-def test_without_failed_members_nobody_is_contacted() -> None:
+def test_no_reconnect_without_failed_members() -> None:
     assert picks(table(alive=3, left=3), 100) == []
 
 
-def test_attempts_follow_the_share_of_failed_to_present_members() -> None:
+def test_reconnect_probability_is_ratio_of_failed_to_alive_members() -> None:
     attempts = picks(table(alive=9, leaving=1, failed=2, left=50), 2000)
     assert 300 < len(attempts) < 500, "2 of 10: about every fifth round"
     assert set(attempts) == {"failed-0", "failed-1"}
 
 
-def test_with_more_failed_than_present_members_every_round_tries_one() -> None:
+def test_reconnect_runs_every_round_if_most_members_failed() -> None:
     assert len(picks(table(alive=1, failed=3), 50)) == 50
 
 
-def test_nobody_present_counts_as_one() -> None:
+def test_zero_alive_members_counts_as_one() -> None:
     assert len(picks(table(failed=1), 50)) == 50

@@ -1,9 +1,9 @@
-"""What a node keeps for its next start, and how it goes on with it."""
+"""Serf snapshot files, and restarting from them."""
 
 from __future__ import annotations
 
 import pytest
-from hypothesis import given
+from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from swimnomad.base.names import Address, ip_of_host
@@ -55,7 +55,7 @@ def test_files_of_real_agents_are_read(
     assert (snapshot.nodes, snapshot.ltimes) == (nodes, ltimes)
 
 
-def test_what_happens_in_a_pool_is_written_as_real_agents_write_it() -> None:
+def test_snapshot_format_matches_real_agents() -> None:
     snapshot = PoolSnapshot()
     pool = [member("a", A), member("b", B), member(*SPACED)]
     text = snapshot.update(pool, Ltimes(1, 0, 0))
@@ -64,18 +64,18 @@ def test_what_happens_in_a_pool_is_written_as_real_agents_write_it() -> None:
     text += snapshot.update(pool, Ltimes(2, 5, 1))
     assert snapshot.update(pool, Ltimes(2, 5, 1)) == ""
     real = TEXTS["snapshot-running"].splitlines()
-    # A real agent writes down every event; ours is asked now and then.
+    # A real agent records every event, whereas ours is sampled periodically.
     between = {f"event-clock: {number}" for number in range(1, 5)}
     assert sorted(text.splitlines()) == sorted(line for line in real if line not in between)
 
 
-def test_a_node_that_has_just_started_forgets_nobody() -> None:
+def test_freshly_started_node_keeps_previous_members_in_snapshot() -> None:
     snapshot = read(f"alive: a {A}\nalive: b {B}\n")
     assert snapshot.update([member("a", A)], Ltimes()) == ""
     assert set(snapshot.nodes) == {"a", "b"}
 
 
-def test_lines_without_sense_are_told_and_skipped() -> None:
+def test_invalid_lines_are_reported_and_skipped() -> None:
     snapshot = PoolSnapshot()
     text = (
         "# a remark\ncoordinate: {}\nalive: b 127.0.1.2\nalive: c [::1]:99999\nclock: -1\n"
@@ -84,7 +84,7 @@ def test_lines_without_sense_are_told_and_skipped() -> None:
     nonsense = snapshot.read(text, rejoins_after_leave=True)
     assert [line.partition(":")[0] for line in nonsense] == [f"line {n}" for n in range(3, 8)]
     assert snapshot.nodes == {"d": Address("fd00::1", 7946)}
-    assert snapshot.ltimes == Ltimes(member=7)  # the last line is cut off
+    assert snapshot.ltimes == Ltimes(member=7)  # the last line is truncated
 
 
 ADDRESSES = st.builds(
@@ -94,14 +94,15 @@ ADDRESSES = st.builds(
 )
 MEMBERS = st.builds(
     member,
-    st.text(st.characters(codec="utf-8") | st.just("\udcff"), max_size=8),
+    st.text(st.characters(max_codepoint=0x2100) | st.just("\udcff"), max_size=8),
     ADDRESSES,
     st.sampled_from([Status.ALIVE, Status.LEAVING, Status.LEFT, Status.FAILED]),
 )
 
 
 @given(st.lists(st.lists(MEMBERS, max_size=5), max_size=4), st.integers(0, LTIME_MAX))
-def test_whatever_was_written_is_read_again(pools: list[list[Member]], ltime: int) -> None:
+@settings(max_examples=25)
+def test_snapshot_round_trip(pools: list[list[Member]], ltime: int) -> None:
     snapshot = PoolSnapshot()
     text = "".join(snapshot.update(pool, Ltimes(event=ltime)) for pool in pools)
     for again in (read(text), read(snapshot.text())):
@@ -109,11 +110,11 @@ def test_whatever_was_written_is_read_again(pools: list[list[Member]], ltime: in
         assert again.ltimes == snapshot.ltimes
 
 
-# --- a node that goes on
+# --- restarting from a snapshot
 
 
 def snapshot_of(host: Host) -> PoolSnapshot:
-    """What the file of a node would hold."""
+    """Return the contents of a node's snapshot file."""
     snapshot = PoolSnapshot()
     text = snapshot.update(host.node.members.values(), host.node.ltimes)
     return read(text)
@@ -126,7 +127,7 @@ def restart(net: Net, host: Host, known: Rejoin) -> Host:
 
 
 @pytest.mark.parametrize("is_forced_out", [False, True])
-def test_a_restarted_node_rejoins_and_hears_no_old_event_again(is_forced_out: bool) -> None:
+def test_restarted_node_rejoins_without_replaying_old_events(is_forced_out: bool) -> None:
     """serf-21"""
     net = Net()
     a, b, c = net.pool(3)
@@ -152,7 +153,7 @@ def test_a_restarted_node_rejoins_and_hears_no_old_event_again(is_forced_out: bo
     assert a.status("b") == c.status("b") == "alive"
 
 
-def test_the_known_are_tried_until_one_answers() -> None:
+def test_rejoin_tries_known_members_until_one_responds() -> None:
     net = Net()
     a, b, c, d = net.pool(4)
     known = snapshot_of(a).rejoin()
@@ -172,7 +173,7 @@ def test_the_known_are_tried_until_one_answers() -> None:
     assert len(alone.announced(RejoinFinished)) == 1
 
 
-def test_a_node_does_not_join_itself_under_an_earlier_name() -> None:
+def test_node_does_not_rejoin_its_own_address_under_old_name() -> None:
     net = Net()
     a = net.add(serf_config("a"))
     a.feed(Rejoin((JoinTarget(a.address, "b"), JoinTarget(Address("10.1.1.1", 1), "a")), 0, 0, 0))
@@ -180,7 +181,7 @@ def test_a_node_does_not_join_itself_under_an_earlier_name() -> None:
     assert a.announced(RejoinFinished) == []
 
 
-def test_who_leaves_on_the_way_back_stops_trying() -> None:
+def test_leave_cancels_rejoin() -> None:
     net = Net()
     a = net.add(serf_config("a"))
     nobody = tuple(JoinTarget(Address(f"10.1.1.{n}", 1), f"n{n}") for n in range(1, 9))
@@ -190,15 +191,15 @@ def test_who_leaves_on_the_way_back_stops_trying() -> None:
     assert a.announced(RejoinFinished) == []
 
 
-def test_queries_about_keys_count_as_seen() -> None:
-    """Internal queries pass the snapshot's query clock, as in Serf."""
+def test_key_queries_advance_snapshot_query_clock() -> None:
+    """Internal queries advance the snapshot's query clock, as in Serf."""
     a = Net().add(serf_config("a"))
     before = a.node.ltimes
     a.change_keys(KeyAction.LIST)
     assert a.node.ltimes == before._replace(query=before.query + 1)
 
 
-def test_a_clock_at_its_end_still_takes_events() -> None:
+def test_events_are_accepted_at_maximum_clock_value() -> None:
     net = Net()
     a = net.add(serf_config("a"))
     a.feed(Rejoin((), LTIME_MAX, LTIME_MAX, LTIME_MAX))

@@ -1,4 +1,4 @@
-"""Tags as metadata: forms of the protocol versions, the size limit."""
+"""Encoding of tags as metadata, by protocol version, and the size limit."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from swimnomad.errors import UsageError
 from swimnomad.protocol.serf.tags import meta_of_tags, tags_of_meta
 
 
-def test_protocol_2_announces_the_bare_role() -> None:
+def test_protocol_2_encodes_only_the_role() -> None:
     """serf-42: protocol 2: raw role."""
     assert meta_of_tags({"role": "web", "dc": "eu"}, 2) == b"web"
     assert meta_of_tags({}, 2) == b""
@@ -17,7 +17,7 @@ def test_protocol_2_announces_the_bare_role() -> None:
 
 
 @pytest.mark.parametrize("version", [3, 4, 5])
-def test_later_protocols_announce_a_map_behind_a_magic_byte(version: int) -> None:
+def test_later_protocols_encode_magic_byte_and_map(version: int) -> None:
     """serf-42: protocol >= 3: ff-prefixed map."""
     meta = meta_of_tags({"foo": "bar", "role": "x"}, version)
     assert meta == bytes.fromhex("ff82a3666f6fa3626172a4726f6c65a178")
@@ -35,7 +35,7 @@ def test_overlong_tags_are_an_error() -> None:
         meta_of_tags({"role": "x" * 513}, 2)
 
 
-def test_tags_that_are_no_text_are_an_error_unless_they_stand_for_bytes() -> None:
+def test_invalid_unicode_tags_are_rejected_except_surrogate_escapes() -> None:
     with pytest.raises(UsageError, match="not text"):
         meta_of_tags({"t": "\ud800"}, 4)
     with pytest.raises(UsageError, match="not text"):
@@ -43,6 +43,6 @@ def test_tags_that_are_no_text_are_an_error_unless_they_stand_for_bytes() -> Non
     assert tags_of_meta(meta_of_tags({"t": "\udcff"}, 4)) == {"t": "\udcff"}
 
 
-def test_what_can_be_read_of_damaged_metadata_counts() -> None:
+def test_damaged_metadata_is_decoded_as_far_as_possible() -> None:
     assert tags_of_meta(b"\xff\x82\xa1a\xa1b\xa1") == {"a": "b"}
     assert tags_of_meta(b"\xff") == {}

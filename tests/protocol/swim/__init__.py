@@ -1,1 +1,1 @@
-"""Tests of swim."""
+"""Tests of the SWIM protocol core."""

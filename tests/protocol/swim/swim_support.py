@@ -1,4 +1,4 @@
-"""One node under test: builders with good defaults, and its effects read back as messages."""
+"""Test harness for a single SWIM node: builders, and effects decoded into messages."""
 
 from __future__ import annotations
 
@@ -84,7 +84,7 @@ def record(
 
 
 class Rig:
-    """A started node, its clock, and what it did with the last input and since the start."""
+    """A started node with its clock, the effects of the last input, and its history."""
 
     def __init__(
         self,
@@ -108,10 +108,10 @@ class Rig:
         )
         self.feed(Start(OWN, incarnation))
 
-    # --- feeding ----------------------------------------------------------------------------------
+    # --- inputs -----------------------------------------------------------------------------------
 
     def feed(self, incoming: SwimInput) -> list[Effect]:
-        """Give one input; keep its effects and the timers they arm."""
+        """Deliver one input, recording its effects and timers."""
         self.effects = self.node.handle(incoming, self.now)
         for effect in self.effects:
             if isinstance(effect, SetTimer):
@@ -121,7 +121,7 @@ class Rig:
         return self.effects
 
     def hear(self, *messages: PacketMessage, source: Address = PEER) -> list[Effect]:
-        """Give one datagram with these messages."""
+        """Deliver one packet with these messages."""
         parts = [encode(message) for message in messages]
         data = parts[0] if len(parts) == 1 else make_compound(parts)
         return self.feed(DatagramReceived(data, source))
@@ -133,7 +133,7 @@ class Rig:
         return self.feed(TimerFired(timer))
 
     def at_of(self, kind: type[Timer]) -> float:
-        """When the only timer of a kind is due, in seconds from now."""
+        """Return the seconds until the only timer of this kind is due."""
         (at,) = [at for timer, at in self.timers.items() if isinstance(timer, kind)]
         return at - self.now
 
@@ -141,55 +141,55 @@ class Rig:
         return any(isinstance(timer, kind) for timer in self.timers)
 
     def accept(self, number: int = 1, peer: Address = PEER) -> Stream:
-        """A peer connects."""
+        """Accept an inbound stream."""
         stream = Stream(inbound=True, number=number)
         self.feed(StreamOpened(stream, peer))
         return stream
 
     def request(self, message: StreamMessage, number: int = 1) -> list[Effect]:
-        """A peer connects and writes a message."""
+        """Accept an inbound stream and deliver a request on it."""
         stream = self.accept(number)
         return self.feed(StreamReceived(stream, self._frames.pack(message, True)))
 
     def reply(self, stream: Stream, message: StreamMessage) -> list[Effect]:
-        """The peer we dialed answers."""
+        """Deliver the reply of the dialed peer."""
         return self.feed(StreamReceived(stream, self._frames.pack(message, False)))
 
     def merge(self, *records: NodeRecord, is_join: bool = False, number: int = 1) -> list[Effect]:
-        """A peer makes a push/pull with these records."""
+        """Deliver a push/pull with these records."""
         return self.request(PushPull(is_join, tuple(records)), number)
 
-    # --- reading back -----------------------------------------------------------------------------
+    # --- effects ----------------------------------------------------------------------------------
 
     def of(self, kind: type[F]) -> list[F]:
-        """The last effects of one kind."""
+        """Return the effects of this type from the last input."""
         return [effect for effect in self.effects if isinstance(effect, kind)]
 
     def events(self, kind: type[E]) -> list[E]:
-        """The last events of one kind."""
+        """Return the events of this type from the last input."""
         return [e.event for e in self.of(Emit) if isinstance(e.event, kind)]
 
     def messages_in(self, data: bytes) -> list[PacketMessage]:
         return [decode_untrusted(raw) for raw in self._packets.unpack_untrusted(data).messages]
 
     def sent(self) -> list[tuple[Address, list[PacketMessage]]]:
-        """The last datagrams: to whom and what."""
+        """Return the last packets sent, as (destination, messages)."""
         return [(e.to, self.messages_in(e.data)) for e in self.of(SendDatagram)]
 
     def sent_first(self) -> list[tuple[Address, PacketMessage]]:
-        """The last datagrams without what was piggybacked."""
+        """Return the last packets sent, without piggybacked messages."""
         return [(to, messages[0]) for to, messages in self.sent()]
 
     def written(self) -> list[StreamMessage]:
-        """What was last written to inbound streams."""
+        """Return the messages last written to inbound streams."""
         return [self._read(effect.data, True) for effect in self.of(WriteStream)]
 
     def dialed(self) -> list[tuple[Address, StreamMessage]]:
-        """Whom we last dialed, with what."""
+        """Return the last dialed addresses with their requests."""
         return [(e.to, self._read(e.data, False)) for e in self.of(OpenStream)]
 
     def opened(self) -> Stream:
-        """The one stream last dialed."""
+        """Return the only stream opened by the last input."""
         (effect,) = self.of(OpenStream)
         return effect.stream
 
@@ -202,11 +202,11 @@ class Rig:
         return message
 
     def queued(self) -> list[PacketMessage]:
-        """The broadcasts waiting. Counts as sending each of them once."""
+        """Return the queued broadcasts. This counts as one transmission of each."""
         return [decode_untrusted(raw) for raw in self.node._context.queue.fetch(0, 1 << 30, 1000)]
 
     def drain(self) -> None:
-        """Forget the broadcasts waiting."""
+        """Discard the queued broadcasts."""
         self.node._context.queue.prune(0)
 
     def entry(self, name: str) -> NodeEntry:
@@ -220,7 +220,7 @@ class Rig:
 
 
 def rig_with(*others: str, **settings: Any) -> Rig:
-    """A node that knows others: b at .2, c at .3, …, with nothing left to gossip."""
+    """Return a node with peers b at .2, c at .3, …, and an empty broadcast queue."""
     rig = Rig(**settings)
     for number, name in enumerate(others, 2):
         rig.hear(alive(name, host=host(number)))
@@ -229,7 +229,7 @@ def rig_with(*others: str, **settings: Any) -> Rig:
 
 
 class Hooks(NoDelegate):
-    """A delegate whose answers are plain attributes."""
+    """A delegate whose return values are set through attributes."""
 
     def __init__(self) -> None:
         self.payloads: list[bytes] = []

@@ -1,4 +1,4 @@
-"""The tables of formulas and scripts recorded from the reference."""
+"""Formula tables and scripts recorded from memberlist."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ def table(name: str) -> list[dict[str, int]]:
 
 
 def scripts(prefix: str) -> list[Any]:
-    """What was recorded under each name that begins with `prefix`."""
+    """Return the recorded scripts whose names start with `prefix`."""
     found = [v["decoded"] for name, v in sorted(_formulas().items()) if name.startswith(prefix)]
     assert found
     return found

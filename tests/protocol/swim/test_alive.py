@@ -1,4 +1,4 @@
-"""Alive claims, as a node hears them."""
+"""Handling of alive messages."""
 
 from __future__ import annotations
 
@@ -18,8 +18,8 @@ from swimnomad.protocol.wire.messages import Alive, Dead, NodeState, Suspect
 from tests.protocol.swim.swim_support import OTHER, OWN, PEER, Hooks, Rig, alive, rig_with
 
 
-def test_new_alive_adds_the_node_and_is_passed_on_once() -> None:
-    """gossip-31: a new alive adds the node, announces a join, queues one broadcast."""
+def test_new_alive_adds_node_and_is_rebroadcast_once() -> None:
+    """gossip-31: a new alive adds the node, emits a join event and queues one broadcast."""
     rig = rig_with()
     rig.hear(alive("b", 3, meta=b"m"))
     entry = rig.entry("b")
@@ -42,7 +42,7 @@ def test_older_or_equal_alive_does_nothing(incarnation: int) -> None:
     assert rig.queued() == []
 
 
-def test_higher_alive_ends_a_suspicion_without_a_join() -> None:
+def test_newer_alive_ends_suspicion_without_join_event() -> None:
     """gossip-31: a higher incarnation resets suspect to alive without join event."""
     rig = rig_with("b", "c")
     rig.hear(Suspect("b", 1, "c"))
@@ -57,8 +57,8 @@ def test_higher_alive_ends_a_suspicion_without_a_join() -> None:
     assert rig.events(NodeUpdated) == []
 
 
-def test_higher_alive_of_an_alive_node_keeps_its_time_of_change() -> None:
-    """gossip-31: the time of change stays if the node was alive already."""
+def test_newer_alive_keeps_state_change_time_of_alive_node() -> None:
+    """gossip-31: the state change time is kept if the node was already alive."""
     rig = rig_with("b")
     changed = rig.entry("b").state_change
     rig.now += 1
@@ -70,7 +70,7 @@ def test_higher_alive_of_an_alive_node_keeps_its_time_of_change() -> None:
 
 
 def test_changed_metadata_is_an_update() -> None:
-    """gossip-32: changed metadata with a higher incarnation is announced as an update."""
+    """gossip-32: changed metadata with a higher incarnation emits an update event."""
     rig = rig_with("b")
     rig.hear(alive("b", 2, meta=b"new"))
     assert [event.meta for event in rig.events(NodeUpdated)] == [b"new"]
@@ -80,7 +80,7 @@ def test_changed_metadata_is_an_update() -> None:
     assert len(rig.events(NodeRecovered)) == 1
 
 
-def test_changed_versions_alone_are_no_event() -> None:
+def test_version_change_alone_emits_no_event() -> None:
     rig = rig_with("b")
     versions = bytes((1, 5, 2, 2, 5, 4))
     rig.hear(alive("b", 2, versions=versions))
@@ -100,7 +100,7 @@ def test_changed_versions_alone_are_no_event() -> None:
         b"\1\5\2",
     ],
 )
-def test_impossible_versions_are_never_stored(versions: bytes | None) -> None:
+def test_invalid_versions_are_never_stored(versions: bytes | None) -> None:
     """gossip-30: an alive whose version vector starts 0,0,0 is ignored."""
     rig = rig_with("c")
     rig.hear(alive("b", versions=versions))
@@ -120,7 +120,7 @@ def test_impossible_versions_are_never_stored(versions: bytes | None) -> None:
         (alive("b", meta=b"m" * 513), "metadata of 513 bytes"),
     ],
 )
-def test_unusable_alive_is_dropped_and_says_why(claim: Alive, reason: str) -> None:
+def test_invalid_alive_is_dropped_with_reason(claim: Alive, reason: str) -> None:
     rig = rig_with()
     rig.hear(claim)
     assert rig.node.node_count == 1
@@ -129,7 +129,7 @@ def test_unusable_alive_is_dropped_and_says_why(claim: Alive, reason: str) -> No
     assert rig.node.counters["dropped.alive"] == 1
 
 
-def test_claims_pass_on_address_metadata_and_versions_unchanged() -> None:
+def test_rebroadcast_preserves_address_metadata_and_versions() -> None:
     mapped = bytes(10) + b"\xff\xff" + bytes((10, 0, 0, 2))
     claim = Alive("b", 1, mapped, 7946, b"\xff\x80", bytes((1, 5, 2, 2, 5, 4)))
     rig = rig_with()
@@ -139,13 +139,13 @@ def test_claims_pass_on_address_metadata_and_versions_unchanged() -> None:
     assert rig.entry("b").address == PEER
 
 
-def test_received_empty_metadata_is_passed_on_as_nil() -> None:
+def test_empty_metadata_is_rebroadcast_as_nil() -> None:
     rig = rig_with()
     rig.hear(alive("b", meta=b""))
     assert rig.queued() == [alive("b", meta=None)]
 
 
-def test_port_zero_means_our_own_port() -> None:
+def test_port_zero_defaults_to_local_port() -> None:
     rig = rig_with()
     rig.hear(alive("b", port=0))
     assert rig.entry("b").port == OWN.port
@@ -157,8 +157,8 @@ def test_protocol_one_ignores_ports() -> None:
     assert rig.entry("b").port == OWN.port
 
 
-def test_other_address_for_a_live_name_is_a_conflict() -> None:
-    """gossip-34: a conflicting address changes nothing and is announced."""
+def test_different_address_for_live_member_is_a_conflict() -> None:
+    """gossip-34: a conflicting address changes nothing and emits a conflict event."""
     rig = rig_with("b")
     rig.hear(alive("b", 9, host=OTHER.host, meta=b"x"))
     assert rig.entry("b").address == PEER
@@ -171,14 +171,14 @@ def test_other_address_for_a_live_name_is_a_conflict() -> None:
     assert len(rig.events(NameConflictSeen)) == 1
 
 
-def test_four_and_sixteen_bytes_of_one_address_are_a_conflict() -> None:
+def test_ipv4_and_ipv4_mapped_address_conflict() -> None:
     rig = rig_with("b")
     mapped = bytes(10) + b"\xff\xff" + bytes((10, 0, 0, 2))
     rig.hear(Alive("b", 2, mapped, 7946, None, VERSIONS_PLAIN))
     assert len(rig.events(NameConflictSeen)) == 1
 
 
-def test_name_that_left_may_come_from_another_address() -> None:
+def test_left_node_may_rejoin_from_another_address() -> None:
     """gossip-34: the same name is accepted at a new address after it left."""
     rig = rig_with("b")
     rig.hear(Dead("b", 1, "b"))
@@ -187,7 +187,7 @@ def test_name_that_left_may_come_from_another_address() -> None:
     assert [event.name for event in rig.events(NodeJoined)] == ["b"]
 
 
-def test_dead_name_may_be_reclaimed_only_after_its_time() -> None:
+def test_dead_name_is_reclaimable_only_after_reclaim_time() -> None:
     """gossip-34: accepted at a new address once dead longer than dead_node_reclaim_time."""
     rig = rig_with("b", dead_node_reclaim_time=10.0)
     rig.hear(Dead("b", 1, "c"))
@@ -208,7 +208,7 @@ def test_dead_name_is_never_reclaimed_by_default() -> None:
     assert len(rig.events(NameConflictSeen)) == 1
 
 
-def test_full_table_takes_no_more_names() -> None:
+def test_full_table_rejects_new_members() -> None:
     rig = rig_with("b", nodes_max=2)
     rig.hear(alive("c", host="10.0.0.3"))
     assert rig.node.node_count == 2
@@ -231,8 +231,8 @@ def test_nodes_outside_the_allowed_networks_never_appear() -> None:
     assert rig.entry("b").state is NodeState.LEFT
 
 
-def test_refusing_hook_keeps_a_node_out() -> None:
-    """gossip-46: a refusing alive hook keeps the peer out."""
+def test_alive_hook_can_reject_a_node() -> None:
+    """gossip-46: the alive hook can reject a peer."""
     hooks = Hooks()
     hooks.alive_refusal = lambda node: "no b here" if node.name == "b" else ""
     rig = Rig(delegate=hooks)

@@ -4,7 +4,7 @@ from swimnomad.protocol.swim.awareness import Awareness
 from tests.protocol.swim.swim_vectors import scripts
 
 
-def test_score_follows_the_reference_for_every_recorded_delta() -> None:
+def test_score_follows_upstream_for_every_recorded_delta() -> None:
     for script in scripts("awareness/"):
         awareness = Awareness(script["max"])
         for delta, score, scaled_ns in zip(
@@ -17,7 +17,7 @@ def test_score_follows_the_reference_for_every_recorded_delta() -> None:
 
 
 def test_score_is_clamped_and_scales_a_timeout() -> None:
-    """gossip-27: scores after a row of deltas, and one second scaled by them."""
+    """gossip-27: scores after a sequence of deltas, and the scaled timeout for each."""
     awareness = Awareness(8)
     deltas = (0, -1, -10, 1, -1, 10, -1, -1, -1, -1, -1, -1, -1, -1)
     scores = []

@@ -12,12 +12,12 @@ from tests.protocol.swim.swim_vectors import scripts, table
 ITEMS_MAX = 1000
 
 
-def test_retransmit_limit_equals_the_reference_in_every_row() -> None:
+def test_retransmit_limit_equals_upstream_in_every_row() -> None:
     for row in table("retransmit-limit"):
         assert retransmit_limit(row["mult"], row["nodes"]) == row["limit"], row
 
 
-def test_retransmit_limit_of_small_and_hundred_nodes() -> None:
+def test_retransmit_limit_by_cluster_size() -> None:
     """gossip-41: mult 3 gives 0, 3 and 6 for 0, 1 and 99 nodes."""
     assert [retransmit_limit(3, nodes) for nodes in (0, 1, 99)] == [0, 3, 6]
 
@@ -36,13 +36,13 @@ def test_queue_follows_every_recorded_script(script: dict[str, Any]) -> None:
             assert [names[message] for message in taken] == step["result"], number
         else:
             queue.prune(step["retain"])
-        # The reference announces several at once in no certain order.
+        # memberlist reports simultaneously finished broadcasts in no fixed order.
         assert sorted(map(str, queue.take_finished())) == sorted(step.get("finished", [])), number
         assert len(queue) == step["queued_after"], number
 
 
-def test_budget_overhead_limit_and_prune() -> None:
-    """gossip-40: replacing, order, four or three messages of 18 bytes, yields 3,3,2,0, prune."""
+def test_queue_respects_size_budget_retransmit_limit_and_pruning() -> None:
+    """gossip-40: replacement, order, size budget, retransmit limit and pruning."""
     for overhead, count in ((2, 4), (3, 3)):
         queue = TransmitLimitedQueue(3, ITEMS_MAX)
         for number in range(4):
@@ -60,8 +60,8 @@ def test_budget_overhead_limit_and_prune() -> None:
     assert len(queue) == 2
 
 
-def test_same_name_replaces_whatever_was_sent_so_far() -> None:
-    """gossip-40: same-name replaces."""
+def test_broadcast_with_same_name_replaces_the_queued_one() -> None:
+    """gossip-40: a broadcast replaces one with the same name."""
     queue = TransmitLimitedQueue(4, ITEMS_MAX)
     queue.queue(b"old", name="n", notify="old")
     assert queue.fetch(2, 100, 1) == [b"old"]
@@ -69,7 +69,7 @@ def test_same_name_replaces_whatever_was_sent_so_far() -> None:
     assert queue.take_finished() == ["old"]
     assert [queue.fetch(2, 100, 1) for _ in range(5)] == [[b"new"]] * 4 + [[]]
     assert queue.take_finished() == ["new"]
-    # The name is free again, and so is a finished item's.
+    # The name can be reused, as can that of a finished broadcast.
     queue.queue(b"third", name="n")
     assert len(queue) == 1
 
@@ -92,7 +92,7 @@ def test_queue_has_a_maximum_and_drops_the_most_transmitted() -> None:
     assert queue.take_finished() == ["sent once"]
 
 
-def test_shrinking_pool_finishes_items_that_were_sent_often_enough() -> None:
+def test_shrinking_cluster_finishes_broadcasts_over_the_new_limit() -> None:
     queue = TransmitLimitedQueue(4, ITEMS_MAX)
     queue.queue(b"a", notify="a")
     for _ in range(6):
@@ -103,7 +103,7 @@ def test_shrinking_pool_finishes_items_that_were_sent_often_enough() -> None:
 
 
 class ModelQueue:
-    """The order of `broadcasts` done the slow and obvious way: sort everything, each time."""
+    """A reference model of the queue that sorts all broadcasts on every fetch."""
 
     def __init__(self, multiplier: int) -> None:
         self.multiplier = multiplier

@@ -1,4 +1,4 @@
-"""Beginning in the middle of the life of a pool."""
+"""Starting a node as a member of an already converged cluster."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ def known(name: str, number: int) -> KnownNode:
 
 
 def roster(size: int) -> Roster:
-    """a, b, c … at their addresses."""
+    """Return a roster of nodes a, b, c, …"""
     return Roster(tuple(known(chr(96 + number), number) for number in range(1, size + 1)))
 
 
@@ -30,7 +30,7 @@ def converged(size: int = 5, seed: str = "rig", **settings: Any) -> Rig:
     return rig
 
 
-def test_a_converged_node_knows_everybody_alive_and_says_nothing() -> None:
+def test_converged_node_has_all_members_alive_and_no_broadcasts() -> None:
     rig = converged(5)
     assert sorted(entry.name for entry in rig.node.table) == ["a", "b", "c", "d", "e"]
     assert {entry.state for entry in rig.node.table} == {NodeState.ALIVE}
@@ -44,7 +44,7 @@ def test_a_converged_node_knows_everybody_alive_and_says_nothing() -> None:
     assert rig.has_timer(GossipTick)
 
 
-def test_nodes_that_share_a_roster_share_no_state_and_no_order() -> None:
+def test_nodes_sharing_a_roster_have_independent_state_and_order() -> None:
     shared = roster(9)
     first, second = Rig(seed="1"), Rig(seed="2")
     first.feed(Converge(shared))
@@ -55,9 +55,9 @@ def test_nodes_that_share_a_roster_share_no_state_and_no_order() -> None:
     assert (first.entry("c").incarnation, second.entry("c").incarnation) == (9, 3)
 
 
-def test_the_first_exchange_comes_at_any_time_of_an_interval_and_is_made() -> None:
+def test_first_push_pull_is_at_a_random_time_within_the_interval() -> None:
     waits = [converged(100, seed=f"{n}").at_of(PushPullTick) for n in range(40)]
-    interval = 30.0 * 3  # stretched for a hundred nodes
+    interval = 30.0 * 3  # scaled for 100 nodes
     assert all(0 <= wait < interval for wait in waits)
     assert min(waits) < 0.2 * interval
     assert max(waits) > 0.8 * interval
@@ -66,17 +66,17 @@ def test_the_first_exchange_comes_at_any_time_of_an_interval_and_is_made() -> No
     assert len(rig.dialed()) == 1
 
 
-def test_exchanges_that_are_off_stay_off() -> None:
+def test_disabled_push_pull_stays_disabled() -> None:
     assert not converged(5, push_pull_interval=0.0).has_timer(PushPullTick)
 
 
-def test_who_knows_others_already_cannot_begin_converged() -> None:
+def test_converge_is_rejected_if_node_already_has_peers() -> None:
     rig = converged(3)
     with pytest.raises(UsageError, match="already knows other members"):
         rig.feed(Converge(roster(3)))
 
 
-def test_a_roster_names_the_node_itself_and_nobody_twice() -> None:
+def test_roster_must_include_self_and_have_no_duplicates() -> None:
     rig = Rig(name="stranger")
     with pytest.raises(UsageError, match="does not include the local node 'stranger'"):
         rig.feed(Converge(roster(3)))

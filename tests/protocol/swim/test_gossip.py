@@ -1,4 +1,4 @@
-"""The gossip tick and what goes into a datagram."""
+"""Gossip ticks and packet contents."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from tests.protocol.swim.swim_support import OTHER, PEER, Hooks, Rig, alive, hos
 
 
 def gossiping(*others: str, **settings: object) -> Rig:
-    """A node that knows others and has one broadcast, about z, to gossip."""
+    """Return a node with peers and one queued broadcast about z."""
     rig = rig_with(*others, **settings)
     rig.hear(alive("z", host="10.0.0.99"))
     rig.node.table.set_state(rig.entry("z"), NodeState.LEFT, rig.now)
@@ -31,13 +31,13 @@ def test_tick_gossips_to_a_few_members() -> None:
     assert [messages for _, messages in rig.sent()] == [[alive("z", host="10.0.0.99")]] * 3
 
 
-def test_nothing_to_say_sends_nothing() -> None:
+def test_empty_queue_sends_no_gossip() -> None:
     rig = rig_with("b")
     rig.fire(GossipTick)
     assert rig.sent() == []
 
 
-def test_left_members_get_no_gossip_and_the_dead_only_for_a_time() -> None:
+def test_gossip_skips_left_members_and_long_dead_members() -> None:
     """gossip-39: gossip reaches dead nodes only within gossip_to_the_dead_time."""
     rig = gossiping("b", "c", "d")
     rig.node.table.set_state(rig.entry("b"), NodeState.DEAD, rig.now)
@@ -62,7 +62,7 @@ def test_gossip_to_a_node_with_protocol_five_has_a_checksum() -> None:
     assert with_crc.data[5:] == without.data
 
 
-def test_budget_counts_label_and_encryption() -> None:
+def test_packet_budget_includes_label_and_encryption() -> None:
     for label, spare in (("", 0), ("pool", 6)):
         rig = Rig(packet_bytes_max=400, gossip_nodes=1, label=label)
         rig.node._membership.apply_alive(alive("b"), PEER)
@@ -71,7 +71,7 @@ def test_budget_counts_label_and_encryption() -> None:
             rig.node._context.queue.queue(bytes((8, *[number] * 15)))
         rig.fire(GossipTick)
         (effect,) = rig.of(SendDatagram)
-        # 400 bytes hold a header of 2 and parts of 2 + 16 each; a checksum of 5 is not counted.
+        # 400 bytes fit a 2-byte header and parts of 2 + 16 bytes; the checksum is not counted.
         assert len(effect.data) == 2 + 18 * ((398 - spare) // 18) + 5 + spare
     rig = Rig(packet_bytes_max=400, gossip_nodes=1, keyring=Keyring(primary=bytes(16)))
     rig.node._membership.apply_alive(alive("b"), PEER)
@@ -83,7 +83,7 @@ def test_budget_counts_label_and_encryption() -> None:
     assert len(effect.data) == 2 + 18 * ((398 - 29) // 18) + 5 + 29
 
 
-def test_membership_goes_before_the_application() -> None:
+def test_membership_broadcasts_precede_user_broadcasts() -> None:
     hooks = Hooks()
     rig = gossiping("b", delegate=hooks, gossip_nodes=1)
     hooks.limits.clear()
@@ -96,7 +96,7 @@ def test_membership_goes_before_the_application() -> None:
     assert limit == 1400 - 2 - (len(rig.node._context.queue.fetch(0, 1400, 9)[0]) + 2)
 
 
-def test_full_datagram_does_not_ask_the_application() -> None:
+def test_full_packet_skips_user_broadcasts() -> None:
     hooks = Hooks()
     rig = rig_with("b", delegate=hooks, gossip_nodes=1)
     rig.node._context.queue.queue(b"\x08" + bytes(1400 - 2 - 2 - 3 - 1))
@@ -105,7 +105,7 @@ def test_full_datagram_does_not_ask_the_application() -> None:
     assert hooks.limits == []
 
 
-def test_crowd_of_tiny_messages_is_split_at_127_parts() -> None:
+def test_compound_is_split_at_127_parts() -> None:
     hooks = Hooks()
     rig = rig_with("b", delegate=hooks, gossip_nodes=1)
     hooks.payloads = [bytes((n,)) for n in range(200)]
@@ -122,7 +122,7 @@ def test_gossip_can_be_turned_off() -> None:
     assert not Rig(gossip_nodes=0).has_timer(GossipTick)
 
 
-def test_broadcast_is_sent_as_often_as_the_limit_says() -> None:
+def test_broadcast_is_sent_up_to_retransmit_limit() -> None:
     rig = rig_with("b")
     rig.hear(alive("c", host=OTHER.host))
     sent = 0
@@ -132,10 +132,10 @@ def test_broadcast_is_sent_as_often_as_the_limit_says() -> None:
     assert sent == 4
 
 
-# --- messages of the application ------------------------------------------------------------------
+# --- user messages --------------------------------------------------------------------------------
 
 
-def test_user_message_is_one_datagram_of_its_own() -> None:
+def test_user_message_is_sent_in_its_own_packet() -> None:
     rig = gossiping("b")
     rig.feed(SendUserMessage(PEER, b"hello"))
     (effect,) = rig.of(SendDatagram)
@@ -147,7 +147,7 @@ def test_user_message_is_one_datagram_of_its_own() -> None:
         rig.feed(SendUserMessage(PEER, b""))
 
 
-def test_user_messages_are_announced_with_their_source() -> None:
+def test_user_message_event_includes_source() -> None:
     rig = rig_with()
     source = Address("10.9.9.9", 9)
     rig.hear(UserMessage(b"x"), UserMessage(b"y"), UserMessage(b"z"), source=source)
@@ -159,7 +159,7 @@ def test_user_messages_are_announced_with_their_source() -> None:
     assert rig.node.counters["dropped.message"] == 1
 
 
-def test_suspicion_is_gossiped_under_the_name_of_the_accused() -> None:
+def test_suspect_broadcast_is_keyed_by_suspected_node() -> None:
     rig = rig_with("b", "c")
     rig.hear(alive("b", 2))
     rig.hear(Suspect("b", 2, "c"))
@@ -167,12 +167,12 @@ def test_suspicion_is_gossiped_under_the_name_of_the_accused() -> None:
 
 
 def first_type(data: bytes) -> int:
-    """Type byte below a checksum header."""
+    """Return the type byte after the checksum header."""
     return data[5] if data[0] == MessageType.HAS_CRC else data[0]
 
 
 def compressing(**settings: object) -> Rig:
-    """A node with plenty to gossip, which shrinks when compressed."""
+    """Return a node with many compressible broadcasts."""
     rig = gossiping(*"bcdef", compression=True, **settings)
     for number in range(8):
         rig.hear(alive(f"member-{number}", host=f"10.0.1.{number}"))
@@ -184,7 +184,7 @@ def sent_types(rig: Rig) -> set[int]:
     return {first_type(effect.data) for effect in rig.of(SendDatagram)}
 
 
-def test_a_node_that_lags_behind_its_ticks_sends_plain_until_it_has_caught_up() -> None:
+def test_lagging_node_skips_compression_until_it_catches_up() -> None:
     rig = compressing()
     rig.fire(GossipTick)
     assert sent_types(rig) == {MessageType.COMPRESS}
@@ -195,7 +195,7 @@ def test_a_node_that_lags_behind_its_ticks_sends_plain_until_it_has_caught_up() 
     assert sent_types(rig) == {MessageType.COMPRESS}
 
 
-def test_a_late_node_sends_plain_streams() -> None:
+def test_lagging_node_sends_uncompressed_streams() -> None:
     rig = compressing()
     rig.now += 1.0
     rig.fire(GossipTick)
@@ -204,7 +204,7 @@ def test_a_late_node_sends_plain_streams() -> None:
     assert opened.data[0] == MessageType.PUSH_PULL
 
 
-def test_a_node_told_to_compress_when_late_does_so() -> None:
+def test_lagging_node_compresses_if_configured_to() -> None:
     rig = compressing(compress_when_late=True)
     rig.now += 1.0
     rig.fire(GossipTick)

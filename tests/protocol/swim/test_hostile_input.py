@@ -1,4 +1,4 @@
-"""Bytes that no peer should send: dropped, counted, announced, and never raised."""
+"""Malformed input is dropped, counted and reported, and never raises."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ from tests.protocol.swim.swim_support import OWN, PEER, Rig, alive, rig_with
         (b"\x09\x80", "message"),
     ],
 )
-def test_useless_datagram_is_counted_and_announced(data: bytes, kind: str) -> None:
+def test_malformed_packet_is_counted_and_reported(data: bytes, kind: str) -> None:
     """gossip-18: an empty or broken command is dropped without a crash."""
     rig = rig_with()
     rig.feed(DatagramReceived(data, PEER))
@@ -44,14 +44,14 @@ def test_useless_datagram_is_counted_and_announced(data: bytes, kind: str) -> No
 
 
 def test_corrupted_checksum_drops_the_datagram() -> None:
-    """gossip-15: a datagram with a corrupted checksum is dropped and announced."""
+    """gossip-15: a packet with a corrupted checksum is dropped and reported."""
     rig = rig_with()
     data = bytes.fromhex("0cd99326630082a44e6f6465a26e31a55365714e6f2a")
     rig.feed(DatagramReceived(data, PEER))
     assert len(rig.events(InputDropped)) == 1
 
 
-def test_rest_of_a_compound_is_processed_around_a_bad_part() -> None:
+def test_invalid_compound_part_does_not_affect_other_parts() -> None:
     rig = rig_with()
     good = encode(Ping(1, ""))
     parts = [good, b"\x0c\x00", good]
@@ -61,7 +61,7 @@ def test_rest_of_a_compound_is_processed_around_a_bad_part() -> None:
     assert len(rig.events(InputDropped)) == 2
 
 
-def test_reason_does_not_grow_with_what_was_sent() -> None:
+def test_drop_reason_length_is_bounded() -> None:
     rig = rig_with()
     rig.hear(Ping(1, "x" * 10_000))
     assert [len(event.reason) for event in rig.events(InputDropped)] == [REASON_CHARS_MAX]
@@ -75,7 +75,7 @@ def test_undecryptable_datagram_is_dropped() -> None:
 
 
 @pytest.mark.parametrize("guard", [{"keyring": Keyring((), bytes(16))}, {"label": "ours"}])
-def test_a_plain_ping_that_this_process_has_written_passes_no_key_and_no_label(guard) -> None:
+def test_cached_plaintext_ping_does_not_bypass_key_or_label_check(guard) -> None:
     ping = DatagramReceived(encode(Ping(1, "a", bytes((10, 0, 0, 2)), 7946, "b")), PEER)
     guarded, plain = Rig(**guard), Rig()
     guarded.feed(ping)
@@ -84,7 +84,7 @@ def test_a_plain_ping_that_this_process_has_written_passes_no_key_and_no_label(g
     assert [messages[0] for _, messages in plain.sent()] == [Ack(1)]
 
 
-def test_name_that_is_not_unicode_travels_unchanged() -> None:
+def test_non_utf8_name_is_preserved() -> None:
     rig = rig_with()
     name = b"\xff\xfe".decode(errors="surrogateescape")
     rig.hear(alive(name))

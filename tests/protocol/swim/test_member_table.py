@@ -1,4 +1,4 @@
-"""The table itself, random selection, and the ticker: the small parts."""
+"""The member table, random member selection and the ticker."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ def full(count: int, seed: int = 1) -> MemberTable:
     return table
 
 
-def test_new_entries_stand_at_random_places() -> None:
+def test_new_entries_are_inserted_at_random_positions() -> None:
     orders = {tuple(e.name for e in full(5, seed)) for seed in range(20)}
     assert len(orders) > 5
     table = full(5)
@@ -49,7 +49,7 @@ def test_live_count_follows_every_change_of_state() -> None:
         assert first.state_change == 9.0
 
 
-def test_compaction_forgets_what_is_gone_for_long() -> None:
+def test_compaction_removes_long_dead_members() -> None:
     table = full(2)
     table.insert(entry("old dead", NodeState.DEAD, 0.0))
     table.insert(entry("old left", NodeState.LEFT, 0.0))
@@ -61,7 +61,7 @@ def test_compaction_forgets_what_is_gone_for_long() -> None:
     assert table.live_count == 2
 
 
-def test_address_follows_a_move() -> None:
+def test_address_lookup_follows_address_change() -> None:
     node = entry("n")
     address = node.address
     node.move(node.ip, node.port)
@@ -89,7 +89,7 @@ def test_selection_in_a_small_table_finds_all() -> None:
         assert len(select_random(table, 3, lambda e: e.name > "n2", rng)) == 2
 
 
-def test_the_only_helper_of_three_members_is_never_missed() -> None:
+def test_selection_always_finds_sole_relay_in_three_node_cluster() -> None:
     """gossip-43: memberlist pull request 350."""
     table, rng = full(3), random.Random(7)
     for _ in range(500):
@@ -111,7 +111,7 @@ def test_selection_is_uniform() -> None:
     assert max(counts.values()) < 1.25 * min(counts.values())
 
 
-def test_ticker_skips_what_was_missed() -> None:
+def test_ticker_skips_missed_ticks() -> None:
     ticker = Ticker(10.0, 2.0)
     assert ticker.due == 10.0
     assert ticker.advance(10.0) == 12.0

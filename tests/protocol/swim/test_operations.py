@@ -67,7 +67,7 @@ def fresh(**settings: object) -> SwimNode:
 # --- start ----------------------------------------------------------------------------------------
 
 
-def test_start_announces_ourselves_at_the_advertised_address() -> None:
+def test_start_adds_self_at_advertised_address() -> None:
     """gossip-51: the advertised address and port appear in our own member entry."""
     node = fresh(meta=b"m")
     advertised = Address("203.0.113.7", 4648)
@@ -97,7 +97,7 @@ def test_first_alive_carries_incarnation_one_and_is_queued() -> None:
         (Start(Address("here", 1)), "not an IP address"),
     ],
 )
-def test_impossible_start_is_refused(start: Start, reason: str) -> None:
+def test_invalid_start_is_rejected(start: Start, reason: str) -> None:
     node = fresh()
     with pytest.raises(UsageError, match=reason):
         node.handle(start, 0.0)
@@ -106,7 +106,7 @@ def test_impossible_start_is_refused(start: Start, reason: str) -> None:
         node.handle(Start(OWN), 0.0)
 
 
-def test_start_is_refused_if_our_own_delegate_refuses_us() -> None:
+def test_start_fails_if_delegate_rejects_local_node() -> None:
     hooks = Hooks()
     hooks.alive_refusal = lambda node: f"never {node.name}"
     node = SwimNode(SwimConfig(name="a"), random.Random(1), delegate=hooks)
@@ -127,13 +127,13 @@ FACTS: list[SwimInput] = [
 
 
 @pytest.mark.parametrize("command", [*COMMANDS, Join(1, TARGETS)])
-def test_commands_before_the_start_are_refused(command: SwimInput) -> None:
+def test_commands_before_the_start_are_rejected(command: SwimInput) -> None:
     with pytest.raises(UsageError, match="not started"):
         fresh().handle(command, 0.0)
 
 
 @pytest.mark.parametrize("fact", FACTS)
-def test_what_happens_before_the_start_is_ignored(fact: SwimInput) -> None:
+def test_inputs_before_start_are_ignored(fact: SwimInput) -> None:
     assert fresh().handle(fact, 0.0) == []
 
 
@@ -145,8 +145,8 @@ def join_answer(*names: str) -> PushPull:
     return PushPull(True, tuple(nodes))
 
 
-def test_join_tries_each_target_in_order_also_after_a_success() -> None:
-    """gossip-45: a join counts its successes and tells its failures."""
+def test_join_tries_every_target_in_order() -> None:
+    """gossip-45: a join counts its successes and reports its failures."""
     rig = Rig()
     rig.feed(Join(7, TARGETS))
     ((to, message),) = rig.dialed()
@@ -173,14 +173,14 @@ def test_join_of_a_silent_listener_times_out() -> None:
     assert rig.events(JoinFinished) == [JoinFinished(7, 0, ((TARGETS[0], "i/o timeout"),))]
 
 
-def test_a_join_without_addresses_returns_at_once() -> None:
+def test_join_without_addresses_returns_immediately() -> None:
     """gossip-45: an empty list joins nobody without error."""
     rig = Rig()
     rig.feed(Join(7, ()))
     assert rig.events(JoinFinished) == [JoinFinished(7, 0, ())]
 
 
-def test_join_fails_if_the_merge_is_refused_on_our_side() -> None:
+def test_join_fails_if_local_merge_hook_rejects_it() -> None:
     """gossip-46: a refusing merge hook on the joining side prevents the join."""
     hooks = Hooks()
     hooks.merge_refusal = "wrong region"
@@ -191,7 +191,7 @@ def test_join_fails_if_the_merge_is_refused_on_our_side() -> None:
     assert rig.node.node_count == 1
 
 
-def test_join_succeeds_although_the_alive_hook_keeps_the_peer_out() -> None:
+def test_join_succeeds_even_if_alive_hook_rejects_peer() -> None:
     """gossip-46: a refusing alive hook lets the join succeed but keeps the peer out."""
     hooks = Hooks()
     hooks.alive_refusal = lambda node: "" if node.name == "a" else "strangers"
@@ -202,7 +202,7 @@ def test_join_succeeds_although_the_alive_hook_keeps_the_peer_out() -> None:
     assert rig.node.node_count == 1
 
 
-def test_members_learned_by_a_join_are_announced_before_its_end() -> None:
+def test_member_events_precede_join_completion() -> None:
     rig = Rig()
     rig.feed(Join(7, TARGETS[:1]))
     rig.reply(rig.opened(), join_answer("b", "c"))
@@ -213,7 +213,7 @@ def test_members_learned_by_a_join_are_announced_before_its_end() -> None:
 # --- leave ----------------------------------------------------------------------------------------
 
 
-def test_leave_is_heard_once_its_broadcast_was_sent_often_enough() -> None:
+def test_leave_completes_when_broadcast_finishes() -> None:
     rig = rig_with("b")
     rig.feed(Leave(3))
     assert rig.own.state is NodeState.LEFT
@@ -228,7 +228,7 @@ def test_leave_is_heard_once_its_broadcast_was_sent_often_enough() -> None:
     assert not rig.has_timer(OperationDeadline)
 
 
-def test_leave_that_nobody_hears_in_time_says_so() -> None:
+def test_leave_reports_broadcast_timeout() -> None:
     rig = rig_with("b", gossip_interval=0.0)
     rig.feed(Leave(3))
     assert rig.at_of(OperationDeadline) == 5.0
@@ -237,24 +237,24 @@ def test_leave_that_nobody_hears_in_time_says_so() -> None:
     assert rig.feed(TimerFired(OperationDeadline(3))) == []
 
 
-def test_leave_without_a_limit_waits_for_ever() -> None:
+def test_leave_without_timeout_waits_indefinitely() -> None:
     rig = rig_with("b", gossip_interval=0.0, leave_timeout=0.0)
     rig.feed(Leave(3))
     assert not rig.has_timer(OperationDeadline)
 
 
-def test_lonely_node_leaves_at_once() -> None:
+def test_single_node_leaves_immediately() -> None:
     rig = Rig()
     rig.feed(Leave(3))
     assert rig.events(LeaveFinished) == [LeaveFinished(3, True)]
-    # Its broadcast may go out to a late comer; nobody waits for it.
+    # The broadcast may still reach a later member, but the leave does not wait for it.
     rig.hear(alive("b"))
     for _ in range(5):
         rig.fire(GossipTick)
         assert rig.events(LeaveFinished) == []
 
 
-def test_leaving_twice_is_done_at_once() -> None:
+def test_second_leave_completes_immediately() -> None:
     rig = rig_with("b")
     rig.feed(Leave(3))
     rig.feed(Leave(4))
@@ -273,7 +273,7 @@ def test_node_that_left_still_answers_probes() -> None:
 # --- metadata -------------------------------------------------------------------------------------
 
 
-def test_update_raises_the_incarnation_and_is_announced() -> None:
+def test_update_increments_incarnation_and_emits_event() -> None:
     rig = rig_with("b", meta=b"old")
     rig.feed(UpdateMeta(5, b"new"))
     assert (rig.own.incarnation, rig.own.meta) == (2, b"new")
@@ -286,7 +286,7 @@ def test_update_raises_the_incarnation_and_is_announced() -> None:
     assert rig.events(UpdateFinished) == [UpdateFinished(5, True)]
 
 
-def test_update_with_equal_metadata_is_no_event() -> None:
+def test_update_with_unchanged_metadata_emits_no_event() -> None:
     rig = Rig(meta=b"same")
     rig.feed(UpdateMeta(5, b"same"))
     assert rig.own.incarnation == 2
@@ -294,7 +294,7 @@ def test_update_with_equal_metadata_is_no_event() -> None:
     assert rig.events(UpdateFinished) == [UpdateFinished(5, True)]
 
 
-def test_update_that_nobody_hears_in_time_is_in_effect_all_the_same() -> None:
+def test_update_takes_effect_despite_broadcast_timeout() -> None:
     rig = rig_with("b", gossip_interval=0.0)
     rig.feed(UpdateMeta(5, b"new"))
     rig.fire(OperationDeadline)
@@ -302,7 +302,7 @@ def test_update_that_nobody_hears_in_time_is_in_effect_all_the_same() -> None:
     assert rig.own.meta == b"new"
 
 
-def test_impossible_updates_are_refused_and_change_nothing() -> None:
+def test_invalid_updates_are_rejected_without_state_change() -> None:
     rig = rig_with("b")
     with pytest.raises(UsageError, match="512 bytes, got 513"):
         rig.feed(UpdateMeta(5, bytes(513)))
@@ -316,7 +316,7 @@ def test_impossible_updates_are_refused_and_change_nothing() -> None:
     assert rig.own.meta == b""
 
 
-def test_refutation_speaks_with_updated_metadata() -> None:
+def test_refutation_carries_updated_metadata() -> None:
     rig = rig_with("b")
     rig.feed(UpdateMeta(5, b"new"))
     rig.hear(Dead("a", 2, "b"))
@@ -324,21 +324,21 @@ def test_refutation_speaks_with_updated_metadata() -> None:
     assert isinstance(claim, Alive)
     assert (claim.incarnation, claim.meta) == (3, b"new")
     assert len(rig.events(SelfRefuted)) == 1
-    # The older word was replaced by one that says as much.
+    # The refutation replaced the update's broadcast and carries the same metadata.
     assert rig.events(UpdateFinished) == [UpdateFinished(5, True)]
 
 
 # --- shutdown -------------------------------------------------------------------------------------
 
 
-def test_shutdown_closes_all_and_reports_what_was_under_way() -> None:
+def test_shutdown_closes_streams_and_reports_pending_operations() -> None:
     rig = rig_with("b")
     rig.feed(Join(1, TARGETS))
     outbound = rig.opened()
     inbound = rig.accept(1)
     rig.feed(UpdateMeta(2, b"new"))
     rig.feed(Leave(3))
-    # The word of the update is replaced by that of the leave: nobody needs it any more.
+    # The leave broadcast supersedes the update's broadcast.
     assert rig.events(UpdateFinished) == [UpdateFinished(2, True)]
     rig.feed(Shutdown())
     assert rig.closed() == [outbound, inbound]
@@ -349,7 +349,7 @@ def test_shutdown_closes_all_and_reports_what_was_under_way() -> None:
     assert rig.timers == {}
 
 
-def test_nothing_comes_out_after_a_shutdown() -> None:
+def test_no_effects_after_shutdown() -> None:
     rig = rig_with("b")
     rig.feed(Shutdown())
     assert {type(effect) for effect in rig.effects} == {CancelTimer}
@@ -373,6 +373,6 @@ def test_shutdown_before_the_start_is_final() -> None:
         node.handle(Start(OWN), 0.0)
 
 
-def test_foreign_timer_is_our_own_mistake() -> None:
+def test_unknown_timer_raises() -> None:
     with pytest.raises(UsageError, match=r"unknown .* timer"):
         Rig().feed(TimerFired(Timer()))

@@ -1,4 +1,4 @@
-"""Answering pings, and probing for others."""
+"""Replies to pings and indirect ping requests."""
 
 from __future__ import annotations
 
@@ -31,14 +31,14 @@ def indirect(wants_nack: bool = True, **fields: object) -> IndirectPing:
     return IndirectPing(**values | fields)  # type: ignore[arg-type]  # fields by name
 
 
-def test_compound_of_three_pings_draws_three_acks() -> None:
-    """gossip-1: three pings in a compound draw three acks of their sequence number."""
+def test_compound_of_three_pings_gets_three_acks() -> None:
+    """gossip-1: three pings in a compound get three acks with matching sequence numbers."""
     rig = rig_with()
     rig.hear(*[Ping(42, "")] * 3)
     assert rig.sent() == [(PEER, [Ack(42)])] * 3
 
 
-def test_a_ping_without_a_name_is_answered_but_not_one_for_another_node() -> None:
+def test_ping_is_answered_only_if_target_name_is_empty_or_matches() -> None:
     """gossip-2: an empty node name is answered, a different one is not."""
     rig = rig_with()
     rig.hear(Ping(1, ""))
@@ -70,7 +70,7 @@ def test_ack_goes_to_the_stated_source_if_there_is_one(
     assert rig.sent() == [(to, [Ack(5)])]
 
 
-def test_ack_carries_what_the_delegate_has_to_say() -> None:
+def test_ack_carries_delegate_payload() -> None:
     hooks = Hooks()
     hooks.ack = b"payload"
     rig = rig_with(delegate=hooks)
@@ -78,7 +78,7 @@ def test_ack_carries_what_the_delegate_has_to_say() -> None:
     assert rig.sent() == [(PEER, [Ack(5, b"payload")])]
 
 
-def test_queued_broadcast_rides_behind_the_ack() -> None:
+def test_queued_broadcast_is_piggybacked_on_ack() -> None:
     """gossip-8: the primary message first, one queued broadcast second."""
     rig = rig_with()
     rig.hear(alive("c", host=OTHER.host))
@@ -86,7 +86,7 @@ def test_queued_broadcast_rides_behind_the_ack() -> None:
     assert rig.sent() == [(PEER, [Ack(5), alive("c", host=OTHER.host)])]
 
 
-def test_pings_and_acks_go_without_checksum() -> None:
+def test_pings_and_acks_have_no_checksum() -> None:
     """gossip-14: no checksum for a destination that is not known by name."""
     rig = rig_with("b")
     rig.hear(Ping(5, ""))
@@ -104,7 +104,7 @@ def test_success_of_an_indirect_ping_is_relayed_without_payload() -> None:
     assert not rig.has_timer(RelayTimeout)
 
 
-def test_unanswered_indirect_ping_draws_a_nack_after_the_probe_timeout() -> None:
+def test_unanswered_indirect_ping_sends_nack_after_probe_timeout() -> None:
     """gossip-5: a nack ProbeTimeout later, none after a success."""
     rig = rig_with()
     rig.hear(indirect())
@@ -112,7 +112,7 @@ def test_unanswered_indirect_ping_draws_a_nack_after_the_probe_timeout() -> None
     rig.fire(RelayTimeout)
     assert rig.sent() == [(PEER, [Nack(70)])]
     assert not rig.has_timer(RelayTimeout)
-    # The handler is gone: a late ack is nobody's.
+    # The ack handler was removed, so a late ack is ignored.
     assert rig.hear(Ack(1), source=OTHER) == []
     rig.hear(indirect())
     rig.hear(Ack(2), source=OTHER)
@@ -120,14 +120,14 @@ def test_unanswered_indirect_ping_draws_a_nack_after_the_probe_timeout() -> None
 
 
 def test_no_nack_if_none_was_asked_for() -> None:
-    """gossip-5: a nack is for those who asked."""
+    """gossip-5: a nack is sent only on request."""
     rig = rig_with()
     rig.hear(indirect(wants_nack=False))
     rig.fire(RelayTimeout)
     assert rig.effects == []
 
 
-def test_early_nack_still_leaves_time_for_a_late_ack() -> None:
+def test_ack_is_still_relayed_after_early_nack() -> None:
     rig = rig_with(nack_fraction=0.8)
     rig.hear(indirect())
     assert rig.at_of(RelayTimeout) == pytest.approx(0.4)
@@ -142,14 +142,14 @@ def test_early_nack_still_leaves_time_for_a_late_ack() -> None:
     assert rig.effects == []
 
 
-def test_requester_without_identity_is_answered_at_its_source() -> None:
+def test_requester_without_source_fields_is_answered_at_packet_source() -> None:
     rig = rig_with()
     rig.hear(indirect(source_ip=None, source_port=0), source=Address("10.0.0.9", 5))
     rig.fire(RelayTimeout)
     assert rig.sent() == [(Address("10.0.0.9", 5), [Nack(70)])]
 
 
-def test_indirect_ping_without_port_means_ours() -> None:
+def test_indirect_ping_without_port_uses_local_port() -> None:
     rig = rig_with()
     rig.hear(indirect(target_port=0))
     assert rig.sent_first()[0][0] == Address(OTHER.host, OWN.port)
@@ -158,14 +158,14 @@ def test_indirect_ping_without_port_means_ours() -> None:
 @pytest.mark.parametrize(
     "request_", [indirect(target_ip=None), indirect(target_ip=b"\1"), indirect(node="x" * 1025)]
 )
-def test_unusable_indirect_ping_is_dropped(request_: IndirectPing) -> None:
+def test_invalid_indirect_ping_is_dropped(request_: IndirectPing) -> None:
     rig = rig_with()
     rig.hear(request_)
     assert rig.sent() == []
     assert [event.kind for event in rig.events(InputDropped)] == ["indirect-ping"]
 
 
-def test_indirect_pings_under_way_are_limited() -> None:
+def test_concurrent_indirect_pings_are_limited() -> None:
     rig = rig_with(relays_max=1)
     rig.hear(indirect(), indirect())
     assert len(rig.sent()) == 1

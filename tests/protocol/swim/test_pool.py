@@ -1,4 +1,4 @@
-"""Whole pools on a fake link: what the parts do together."""
+"""Integration tests of SWIM clusters on a simulated network."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ KEY_1, KEY_2 = bytes(16), bytes(range(32))
 
 
 def outcome(net: Net, name: str) -> JoinFinished:
-    """How the first join of a node ended."""
+    """Return the outcome of a node's first join."""
     net.run_until(lambda: bool(net[name].announced(JoinFinished)), 30.0)
     return net[name].announced(JoinFinished)[0]
 
@@ -44,7 +44,7 @@ def test_joined_nodes_all_know_each_other() -> None:
     assert outcome(net, "n2").joined == 1
 
 
-def test_advertised_address_is_what_others_see() -> None:
+def test_peers_see_the_advertised_address() -> None:
     """gossip-51: the advertised address and port reach the others."""
     net = Net()
     net.add("n1")
@@ -54,14 +54,14 @@ def test_advertised_address_is_what_others_see() -> None:
     assert net["n1"].entry("n2").address == Address("10.7.7.7", 4648)
 
 
-def test_join_of_ourselves_succeeds() -> None:
+def test_joining_self_succeeds() -> None:
     net = Net()
     net.add("n1")
     net.join("n1", "n1")
     assert outcome(net, "n1").joined == 1
 
 
-def test_joining_a_silent_listener_times_out_and_a_second_target_still_counts() -> None:
+def test_join_succeeds_via_second_target_after_first_times_out() -> None:
     """gossip-45: a silent listener fails within tcp_timeout, another target still counts."""
     net = Net()
     for name in ("n1", "n2", "n3"):
@@ -75,7 +75,7 @@ def test_joining_a_silent_listener_times_out_and_a_second_target_still_counts() 
     assert 3.0 <= net.now - started < 3.1
 
 
-def test_crashed_node_is_found_dead_by_all() -> None:
+def test_crashed_node_is_marked_dead_by_all_peers() -> None:
     """gossip-49: shutdown without leave is detected as a failure."""
     net = Net()
     net.pool(8)
@@ -99,14 +99,14 @@ def test_node_that_leaves_is_seen_as_left_not_dead() -> None:
         assert host.node.live_count == 5
 
 
-def test_metadata_reaches_everybody() -> None:
+def test_metadata_reaches_all_nodes() -> None:
     net = Net()
     net.pool(6)
     net["n3"].feed(UpdateMeta(1, b"new"))
     net.run_until(lambda: all(host.entry("n3").meta == b"new" for host in net), 5.0)
 
 
-def test_partition_is_declared_and_heals() -> None:
+def test_partition_is_detected_and_heals() -> None:
     net = Net()
     net.pool(6, push_pull_interval=10.0)
     net.partition("n1", "n2")
@@ -116,7 +116,7 @@ def test_partition_is_declared_and_heals() -> None:
     net.run_until(lambda: all(all_see(net, name, NodeState.ALIVE) for name in net.hosts), 120.0)
 
 
-def test_heavy_loss_kills_nobody_while_streams_work() -> None:
+def test_tcp_fallback_prevents_false_positives_under_heavy_loss() -> None:
     net = Net(seed=3)
     net.pool(10)
     net.loss = 0.2
@@ -129,7 +129,7 @@ def test_heavy_loss_kills_nobody_while_streams_work() -> None:
 
 
 @pytest.mark.parametrize("label", ["", "pool"])
-def test_pool_with_keys_lives(label: str) -> None:
+def test_encrypted_cluster_forms(label: str) -> None:
     """gossip-17: the identical label joins, with and without encryption."""
     net = Net()
     for name in ("n1", "n2", "n3"):
@@ -175,8 +175,8 @@ def test_encryption_can_be_rolled_out_in_three_steps() -> None:
 
 
 @pytest.mark.parametrize("labels", [("a", "b"), ("a", ""), ("", "a")])
-def test_different_labels_never_meet(labels: tuple[str, str]) -> None:
-    """gossip-17: another label joins nothing."""
+def test_nodes_with_different_labels_cannot_join(labels: tuple[str, str]) -> None:
+    """gossip-17: a join with a different label fails."""
     net = Net()
     net.add("n1", label=labels[0])
     net.add("n2", label=labels[1])
@@ -203,10 +203,10 @@ def test_protocol_versions_can_be_mixed(ours: int, theirs: int) -> None:
         assert not host.announced(ExchangeFailed)
 
 
-# --- the application ------------------------------------------------------------------------------
+# --- user data ------------------------------------------------------------------------------------
 
 
-def test_application_broadcasts_states_and_messages_all_arrive() -> None:
+def test_user_broadcasts_state_and_messages_are_delivered() -> None:
     """gossip-50: 256 broadcasts, both user states, direct messages exactly once."""
     hooks = {name: Hooks() for name in ("n1", "n2")}
     net = Net()
@@ -228,7 +228,7 @@ def test_application_broadcasts_states_and_messages_all_arrive() -> None:
     assert (message.payload, message.by_stream) == (b"direct", False)
 
 
-def test_refusing_merge_hook_on_either_side_prevents_the_join() -> None:
+def test_rejecting_merge_hook_on_either_side_prevents_the_join() -> None:
     """gossip-46: a refusing merge hook on either side prevents the join."""
     for refusing in ("n1", "n2"):
         hooks = Hooks()
@@ -242,8 +242,8 @@ def test_refusing_merge_hook_on_either_side_prevents_the_join() -> None:
         assert net[refusing].node.node_count == 1
 
 
-def test_node_outside_the_networks_sees_the_pool_but_is_not_seen() -> None:
-    """gossip-47: an outsider may see the pool, nobody sees the outsider."""
+def test_node_outside_allowed_networks_sees_cluster_but_is_not_admitted() -> None:
+    """gossip-47: a node outside the allowed networks may see the cluster, but is not admitted."""
     net = Net()
     net.add("n1", cidrs_allowed=("10.0.0.0/24",))
     net.add("n2", cidrs_allowed=("10.0.0.0/24",))

@@ -40,7 +40,7 @@ OWN_IP = ip_of_host(OWN.host)
 
 
 def probing(*others: str, **settings: object) -> tuple[Rig, Ping]:
-    """A node that has just sent the ping of a round."""
+    """Return a node that has just sent a probe's ping."""
     rig = rig_with(*(others or ("b",)), **settings)
     rig.fire(ProbeTick)
     (_, messages) = rig.sent()[0]
@@ -49,7 +49,7 @@ def probing(*others: str, **settings: object) -> tuple[Rig, Ping]:
     return rig, ping
 
 
-def test_first_ping_has_sequence_one_and_our_identity() -> None:
+def test_first_ping_has_sequence_one_and_source_fields() -> None:
     rig, ping = probing()
     assert rig.sent_first() == [(PEER, Ping(1, "b", OWN_IP, OWN.port, "a"))]
     assert ping.sequence == 1
@@ -80,8 +80,8 @@ def test_ack_payload_of_the_delegate_reaches_the_prober() -> None:
     assert completed.rtt == pytest.approx(0.02)
 
 
-def test_unreachable_node_is_suspect_after_one_probe_with_help_asked() -> None:
-    """gossip-22: suspect after one probe, and helpers were asked."""
+def test_unreachable_node_is_suspected_after_indirect_probes() -> None:
+    """gossip-22: the node is suspect after one probe, including indirect pings."""
     rig, ping = probing(*"bcdef")
     target = ping.node
     rig.fire(ProbeTimeout)
@@ -108,7 +108,7 @@ def test_unreachable_node_is_suspect_after_one_probe_with_help_asked() -> None:
     assert rig.node.counters["probe.failed"] == 1
 
 
-def test_ack_through_a_helper_saves_the_target_without_rtt() -> None:
+def test_indirect_ack_completes_probe_without_rtt() -> None:
     rig, ping = probing(*"bcde")
     rig.fire(ProbeTimeout)
     rig.hear(Ack(ping.sequence))
@@ -119,7 +119,7 @@ def test_ack_through_a_helper_saves_the_target_without_rtt() -> None:
 
 
 @pytest.mark.parametrize("state", [NodeState.SUSPECT, NodeState.DEAD, NodeState.LEFT])
-def test_helpers_are_alive_members_only(state: NodeState) -> None:
+def test_indirect_probes_use_alive_members_only(state: NodeState) -> None:
     rig, ping = probing("b", "c")
     helper = "c" if ping.node == "b" else "b"
     rig.node.table.set_state(rig.entry(helper), state, rig.now)
@@ -127,10 +127,10 @@ def test_helpers_are_alive_members_only(state: NodeState) -> None:
     assert rig.sent() == []
 
 
-# --- the stream ping ------------------------------------------------------------------------------
+# --- TCP fallback ping ----------------------------------------------------------------------------
 
 
-def test_stream_ping_alone_keeps_a_node_alive() -> None:
+def test_tcp_ping_alone_keeps_node_alive() -> None:
     """gossip-23: a node stays alive if only the stream ping gets through."""
     rig, ping = probing()
     rig.fire(ProbeTimeout)
@@ -160,7 +160,7 @@ def test_no_stream_ping_to_an_old_protocol() -> None:
 
 
 @pytest.mark.parametrize("answer", [Ack(77), UserMessage(b"x"), Ping(1, "b")])
-def test_wrong_answer_to_a_stream_ping_is_no_contact(answer: StreamMessage) -> None:
+def test_wrong_tcp_ping_reply_fails_the_probe(answer: StreamMessage) -> None:
     """gossip-6: an unequal sequence number or another type is a failure."""
     rig, _ = probing()
     rig.fire(ProbeTimeout)
@@ -169,8 +169,8 @@ def test_wrong_answer_to_a_stream_ping_is_no_contact(answer: StreamMessage) -> N
     assert rig.entry("b").state is NodeState.SUSPECT
 
 
-def test_refused_stream_is_no_contact_and_no_error() -> None:
-    """gossip-6: a refused connection is no contact, without error."""
+def test_refused_tcp_ping_fails_without_error() -> None:
+    """gossip-6: a refused connection is a failed ping, not an error."""
     rig, _ = probing()
     rig.fire(ProbeTimeout)
     assert rig.feed(StreamFailed(rig.opened(), "connection refused"))[1:] == []
@@ -179,7 +179,7 @@ def test_refused_stream_is_no_contact_and_no_error() -> None:
     assert rig.events(InputDropped) == []
 
 
-def test_stream_that_ends_early_is_no_contact() -> None:
+def test_tcp_ping_closed_early_fails_the_probe() -> None:
     rig, _ = probing()
     rig.fire(ProbeTimeout)
     stream = rig.opened()
@@ -203,8 +203,8 @@ def test_silent_stream_is_closed_at_the_deadline_of_the_probe() -> None:
 # --- awareness ------------------------------------------------------------------------------------
 
 
-def test_without_helpers_a_failed_probe_costs_one() -> None:
-    """gossip-28: without expected nacks a failed probe adds 1, a good one takes 1."""
+def test_failed_probe_without_relays_adds_one_to_health_score() -> None:
+    """gossip-28: without expected nacks, a failed probe adds 1 and a successful one subtracts 1."""
     rig, _ = probing()
     rig.fire(ProbeDeadline)
     assert rig.events(HealthChanged) == [HealthChanged(1)]
@@ -218,7 +218,7 @@ def test_without_helpers_a_failed_probe_costs_one() -> None:
 
 
 @pytest.mark.parametrize(("nacks", "score"), [(3, 0), (2, 1), (0, 3), (5, 0)])
-def test_missing_nacks_cost_one_each(nacks: int, score: int) -> None:
+def test_each_missing_nack_adds_one_to_health_score(nacks: int, score: int) -> None:
     """gossip-28: all nacks leave the score unchanged, each missing one adds 1."""
     rig, ping = probing(*"bcdef")
     rig.fire(ProbeTimeout)
@@ -229,7 +229,7 @@ def test_missing_nacks_cost_one_each(nacks: int, score: int) -> None:
     assert rig.node.health_score == score
 
 
-def test_helpers_without_nacks_cost_one_together() -> None:
+def test_relays_without_nack_support_add_one_in_total() -> None:
     """gossip-28: helpers without nack support add 1."""
     rig, _ = probing(*"bcde")
     for entry in rig.node.table:
@@ -260,7 +260,7 @@ def test_degraded_node_waits_longer_before_it_suspects() -> None:
     assert rig.node.counters["degraded.probe"] == 1
 
 
-def test_local_health_switches() -> None:
+def test_local_health_settings_control_probe_scaling() -> None:
     rig = degraded(lha_probe=False)
     rig.fire(ProbeTick)
     assert rig.at_of(ProbeDeadline) == 1.0
@@ -269,18 +269,18 @@ def test_local_health_switches() -> None:
     assert rig.at_of(ProbeTimeout) == 1.5
 
 
-def test_timeout_past_the_interval_never_asks_helpers() -> None:
+def test_probe_timeout_beyond_interval_skips_indirect_pings() -> None:
     rig, _ = probing(*"bcd", probe_timeout=1.0)
     assert not rig.has_timer(ProbeTimeout)
     rig.fire(ProbeDeadline)
     assert rig.node.health_score == 1
 
 
-# --- the buddy rule -------------------------------------------------------------------------------
+# --- buddy system ---------------------------------------------------------------------------------
 
 
-def test_ping_of_a_suspect_brings_the_suspicion_along() -> None:
-    """gossip-29: ping and suspicion together; the accused queues exactly one alive."""
+def test_ping_to_suspect_includes_the_suspect_message() -> None:
+    """gossip-29: ping and suspect are sent together; the suspect queues exactly one alive."""
     rig = rig_with("b")
     rig.hear(Suspect("b", 1, "c"))
     rig.fire(ProbeTick)
@@ -309,20 +309,20 @@ def test_buddy_rule_can_be_turned_off() -> None:
 # --- ticks and targets ----------------------------------------------------------------------------
 
 
-def test_round_blocks_the_ticker_and_one_missed_tick_is_remembered() -> None:
+def test_probe_in_progress_defers_one_missed_tick() -> None:
     rig = degraded("b", "c", "d")
     rig.fire(ProbeTick)
     for _ in range(2):
         rig.fire(ProbeTick)
         assert rig.sent() == []
     rig.fire(ProbeDeadline)
-    # The remembered tick starts the next round at once.
+    # The deferred tick starts the next probe immediately.
     assert [type(m) for _, m in rig.sent_first()] == [Ping]
     rig.hear(Ack(2))
     assert rig.sent() == []
 
 
-def test_late_tick_does_not_bunch() -> None:
+def test_late_tick_does_not_cause_a_burst() -> None:
     rig, ping = probing()
     rig.hear(Ack(ping.sequence))
     rig.now += 7.25
@@ -330,7 +330,7 @@ def test_late_tick_does_not_bunch() -> None:
     assert 0 < rig.at_of(ProbeTick) <= 1.0
 
 
-def test_each_member_is_probed_once_in_a_pass_and_the_dead_never() -> None:
+def test_each_live_member_is_probed_once_per_pass() -> None:
     rig = rig_with(*"bcdefgh")
     rig.node.table.set_state(rig.entry("g"), NodeState.DEAD, rig.now)
     rig.node.table.set_state(rig.entry("h"), NodeState.LEFT, rig.now)
@@ -345,7 +345,7 @@ def test_each_member_is_probed_once_in_a_pass_and_the_dead_never() -> None:
         assert sorted(probed) == list("bcdef")
 
 
-def test_lonely_node_probes_nobody() -> None:
+def test_single_node_sends_no_probes() -> None:
     rig = Rig()
     rig.fire(ProbeTick)
     assert rig.sent() == []
@@ -354,7 +354,7 @@ def test_lonely_node_probes_nobody() -> None:
     assert rig.sent() == []
 
 
-def test_random_targets_repeat_before_a_pass_is_over() -> None:
+def test_random_target_selection_can_repeat_within_a_pass() -> None:
     rig = rig_with(*"bcdef", round_robin=False)
     probed = []
     for _ in range(30):
@@ -367,7 +367,7 @@ def test_random_targets_repeat_before_a_pass_is_over() -> None:
     assert any(len(set(probed[i : i + 5])) < 5 for i in range(0, 30, 5))
 
 
-def test_wrap_of_the_index_forgets_the_long_dead_and_keeps_the_recent() -> None:
+def test_probe_index_wraparound_removes_only_long_dead_members() -> None:
     """gossip-39: compaction keeps recently dead or left entries and removes older ones."""
     for state in (NodeState.DEAD, NodeState.LEFT):
         rig = rig_with("b", "c", "d")
@@ -382,7 +382,7 @@ def test_wrap_of_the_index_forgets_the_long_dead_and_keeps_the_recent() -> None:
         assert rig.node.counters["forgotten"] == 1
 
 
-def test_target_that_refutes_meanwhile_is_not_suspected() -> None:
+def test_target_that_refutes_during_probe_is_not_suspected() -> None:
     rig, _ = probing()
     rig.fire(ProbeTimeout)
     rig.hear(alive("b", 2))

@@ -45,7 +45,7 @@ from tests.protocol.swim.swim_vectors import table
 # --- schedule -------------------------------------------------------------------------------------
 
 
-def test_interval_equals_the_reference_in_every_row() -> None:
+def test_interval_equals_upstream_in_every_row() -> None:
     for row in table("push-pull-scale"):
         found = push_pull_interval(row["interval_ns"] / 1e9, row["nodes"])
         assert round(found * 1e9) == row["scaled_ns"], row
@@ -57,7 +57,7 @@ def test_interval_grows_with_the_pool() -> None:
         assert push_pull_interval(30.0, nodes) == 30.0 * factor
 
 
-def test_first_exchange_comes_after_a_random_delay_and_one_interval() -> None:
+def test_first_push_pull_is_after_random_delay_plus_one_interval() -> None:
     rig = rig_with("b")
     assert 0 <= rig.at_of(PushPullTick) < 30.0
     rig.fire(PushPullTick)
@@ -90,7 +90,7 @@ def exchanging(**settings: object) -> Rig:
     return rig
 
 
-def test_failed_periodic_exchange_is_announced() -> None:
+def test_failed_periodic_push_pull_is_reported() -> None:
     rig = exchanging()
     rig.feed(StreamFailed(rig.opened(), "connection refused"))
     assert rig.events(ExchangeFailed) == [ExchangeFailed(PEER, "connection refused")]
@@ -111,7 +111,7 @@ def test_answer_to_a_periodic_exchange_is_merged() -> None:
         (Ack(1), "the answer to a push/pull is none"),
     ],
 )
-def test_other_answers_to_an_exchange_fail_it(answer: Ack | ErrorReply, reason: str) -> None:
+def test_unexpected_reply_fails_push_pull(answer: Ack | ErrorReply, reason: str) -> None:
     rig = exchanging()
     rig.reply(rig.opened(), answer)
     assert rig.events(ExchangeFailed) == [ExchangeFailed(PEER, reason)]
@@ -141,7 +141,7 @@ def test_own_table_is_sent_before_the_received_one_is_merged() -> None:
     assert not rig.has_timer(StreamDeadline)
 
 
-def test_empty_metadata_of_others_is_sent_as_nil_and_our_own_as_empty() -> None:
+def test_empty_metadata_is_nil_for_peers_and_empty_for_local_node() -> None:
     rig = rig_with("b")
     rig.merge()
     (answer,) = rig.written()
@@ -160,7 +160,7 @@ def test_push_pull_without_nodes_or_state_is_accepted() -> None:
 # --- merging --------------------------------------------------------------------------------------
 
 
-def test_merge_takes_each_state_at_its_worth() -> None:
+def test_merge_applies_each_remote_state() -> None:
     """gossip-37: alive adds and updates, suspect and dead become suspect, left becomes left."""
     rig = rig_with("b", "c", "d", "e")
     rig.merge(
@@ -189,13 +189,13 @@ def test_merge_takes_each_state_at_its_worth() -> None:
     assert by_name["e"] == Dead("e", 1, "e")
 
 
-def test_record_without_port_gets_ours() -> None:
+def test_record_without_port_uses_local_port() -> None:
     rig = rig_with()
     rig.merge(record("b", port=0))
     assert rig.entry("b").port == OWN.port
 
 
-def test_merge_hook_is_asked_about_joins_only_and_may_refuse() -> None:
+def test_merge_hook_runs_only_on_join_and_can_reject() -> None:
     """gossip-46: a refusing merge hook prevents the join."""
     hooks = Hooks()
     hooks.merge_refusal = "not you"
@@ -237,18 +237,22 @@ Vector = tuple[int, ...]
     ("ours", "theirs", "fits"),
     [
         ([(1, 5, 2)], [(1, 5, 2)], True),
-        ([(1, 5, 2)], [(1, 7, 2)], True),  # understands more
+        ([(1, 5, 2)], [(1, 7, 2)], True),  # wider supported range
         ([(1, 5, 4)], [(3, 7, 5)], True),  # overlapping
-        ([(1, 5, 2)], [(3, 7, 5)], False),  # we speak below their minimum
-        ([(1, 5, 4)], [(3, 7, 6)], False),  # they speak above our maximum
-        ([(1, 5, 4), (1, 5, 5)], [(1, 4, 4)], False),  # one of ours is beyond one of theirs
+        ([(1, 5, 2)], [(3, 7, 5)], False),  # our version is below their minimum
+        ([(1, 5, 4)], [(3, 7, 6)], False),  # their version is above our maximum
+        (
+            [(1, 5, 4), (1, 5, 5)],
+            [(1, 4, 4)],
+            False,
+        ),  # one local node is above a remote node's maximum
         ([(1, 5, 4)], [(2, 5, 4), (4, 6, 6)], False),  # transitively outside
     ],
 )
-def test_versions_must_be_understood_by_all(
+def test_protocol_versions_must_be_supported_by_all_nodes(
     ours: list[Vector], theirs: list[Vector], fits: bool
 ) -> None:
-    """gossip-38: overlapping ranges pass both ways, a speaker outside fails; D bytes too."""
+    """gossip-38: overlapping ranges pass, a version outside fails; delegate versions too."""
     plain = (1, 5, 2)
     for is_protocol in (True, False):
         local = [(f"l{n}", v + plain if is_protocol else plain + v) for n, v in enumerate(ours)]
@@ -260,7 +264,7 @@ def test_versions_must_be_understood_by_all(
             assert (problem == "") is fits
 
 
-def test_dead_nodes_must_speak_our_versions_but_set_no_range() -> None:
+def test_dead_nodes_are_version_checked_but_do_not_narrow_the_range() -> None:
     local = [entry("a", (1, 5, 2, 0, 0, 0))]
     assert not find_version_conflict([versioned("b", (2, 2, 2, 0, 0, 0), 2)], local)
     problem = find_version_conflict([versioned("b", (1, 7, 6, 0, 0, 0), 2)], local)
@@ -269,24 +273,24 @@ def test_dead_nodes_must_speak_our_versions_but_set_no_range() -> None:
     assert problem == "node 'd' speaks application version 9, the others understand 0 to 0"
 
 
-def test_record_without_versions_counts_as_speaking_zero() -> None:
+def test_record_without_versions_counts_as_version_zero() -> None:
     local = [entry("a", (1, 5, 2, 0, 0, 0))]
     assert "'b' speaks protocol version 0" in find_version_conflict(
         [record("b", versions=None)], local
     )
 
 
-def test_conflicting_versions_refuse_the_whole_merge() -> None:
+def test_conflicting_versions_reject_the_whole_merge() -> None:
     rig = rig_with()
     rig.merge(record("b"), versioned("c", (1, 9, 9, 0, 0, 0)))
     assert rig.node.node_count == 1
     (failure,) = rig.events(ExchangeFailed)
     assert "'c' speaks protocol version 9" in failure.reason
-    # Our own state was sent all the same.
+    # The local state was still sent.
     assert len(rig.written()) == 1
 
 
-def test_merged_claims_are_judged_like_all_others() -> None:
+def test_merged_states_follow_the_same_rules_as_gossip() -> None:
     rig = rig_with("b", "c")
     rig.hear(Suspect("b", 1, "c"))
     rig.merge(record("b", 1), record("c", 0, NodeState.DEAD, host=OTHER.host))

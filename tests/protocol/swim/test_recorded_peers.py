@@ -1,4 +1,4 @@
-"""What real Serf agents and memberlist nodes wrote, fed to a whole node."""
+"""Recorded traffic of real Serf and memberlist nodes, replayed into a node."""
 
 from __future__ import annotations
 
@@ -19,8 +19,8 @@ from swimnomad.protocol.wire.messages import Alive
 from tests.protocol.swim.swim_support import PEER, Rig
 
 VECTORS = Path(__file__).resolve().parents[2] / "vectors"
-USELESS = ("empty user message", "0 version bytes instead of 6 (alive of 'novsn')")
-"""What the recorded nodes sent and we drop on purpose; pings name nodes that we are not."""
+EXPECTED_DROPS = ("empty user message", "0 version bytes instead of 6 (alive of 'novsn')")
+"""Expected drop reasons. Recorded pings are addressed to other node names."""
 
 
 @cache
@@ -39,12 +39,12 @@ def rig_for(vector: dict[str, Any], **settings: Any) -> Rig:
 
 
 @pytest.mark.parametrize("scenario", sorted(recorded("gossip-udp.json")))
-def test_every_recorded_datagram_is_understood(scenario: str) -> None:
+def test_every_recorded_packet_is_decoded(scenario: str) -> None:
     for vector in recorded("gossip-udp.json")[scenario]:
         rig = rig_for(vector)
         rig.feed(DatagramReceived(bytes.fromhex(vector["hex"]), PEER))
         for event in rig.events(InputDropped):
-            assert event.kind == "ping" or event.reason in USELESS, (vector["name"], event)
+            assert event.kind == "ping" or event.reason in EXPECTED_DROPS, (vector["name"], event)
 
 
 @pytest.mark.parametrize("scenario", sorted(recorded("gossip-tcp.json")))
@@ -61,13 +61,13 @@ def test_every_recorded_request_is_served(scenario: str) -> None:
         if "push-pull" in vector["name"]:
             served += 1
             assert len(rig.of(WriteStream)) == 1, vector["name"]
-            # Members of the library speak no application protocol and do not go with ours.
+            # Plain memberlist nodes have no delegate protocol version, so the merge fails.
             assert scenario.startswith("library") or not rig.events(ExchangeFailed)
             assert scenario.startswith("library") or rig.events(NodeJoined)
     assert served
 
 
-def test_recorded_alive_is_passed_on_byte_for_byte() -> None:
+def test_recorded_alive_is_rebroadcast_byte_for_byte() -> None:
     passed_on = 0
     for vectors in recorded("gossip-udp.json").values():
         for vector in vectors:
@@ -78,7 +78,7 @@ def test_recorded_alive_is_passed_on_byte_for_byte() -> None:
             for message in queue.fetch(0, 1 << 20, 9):
                 if message[0] != 4:
                     continue
-                # An empty metadata field is passed on as nil, all else as it came.
+                # Empty metadata is rebroadcast as nil; all other fields are unchanged.
                 originals = [message, message.replace(b"\xa4Meta\xc0", b"\xa4Meta\xa0")]
                 raw = _plain(rig, bytes.fromhex(vector["hex"]))
                 assert any(original in raw for original in originals), vector["name"]
@@ -90,7 +90,7 @@ def _plain(rig: Rig, data: bytes) -> list[bytes]:
     return list(rig.node._packets.unpack_untrusted(data).messages)
 
 
-def test_recorded_names_join() -> None:
+def test_recorded_nodes_become_members() -> None:
     (vector, *_) = [v for v in recorded("gossip-udp.json")["plain"] if "alive" in v["name"]]
     rig = rig_for(vector)
     rig.feed(DatagramReceived(bytes.fromhex(vector["hex"]), PEER))

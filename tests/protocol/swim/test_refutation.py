@@ -1,4 +1,4 @@
-"""Claims about the node itself."""
+"""Refutation of messages about the local node."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ def own_alive(incarnation: int, **fields: object) -> Alive:
         (own_alive(1, versions=bytes((1, 5, 2, 1, 1, 1))), "alive", "a"),
     ],
 )
-def test_wrong_claim_about_ourselves_is_refuted_once(
+def test_false_claim_about_self_is_refuted_once(
     claim: Alive | Suspect | Dead, word: str, accuser: str
 ) -> None:
     """gossip-33: stays alive with its own metadata, one alive queued, score up by one."""
@@ -47,7 +47,7 @@ def test_wrong_claim_about_ourselves_is_refuted_once(
     assert rig.node.health_score == 1
 
 
-def test_refutation_outbids_any_incarnation() -> None:
+def test_refutation_exceeds_any_claimed_incarnation() -> None:
     rig = rig_with("b")
     rig.hear(Suspect("a", 41, "b"))
     assert rig.own.incarnation == 42
@@ -63,14 +63,14 @@ def test_echo_of_our_own_alive_is_ignored() -> None:
     assert rig.hear(own_alive(1, meta=b"old")) == []
 
 
-def test_refutation_replaces_an_older_word_of_ourselves_in_the_queue() -> None:
+def test_refutation_replaces_queued_broadcast_about_self() -> None:
     rig = Rig()
     rig.hear(Suspect("a", 1, "b"))
-    # Our own empty metadata is written as empty, not as nil.
+    # The local node's empty metadata is encoded as empty, not as nil.
     assert rig.queued() == [own_alive(2, meta=b"")]
 
 
-def test_another_node_under_our_name_is_a_conflict() -> None:
+def test_another_node_with_local_name_is_a_conflict() -> None:
     rig = rig_with("b")
     rig.hear(alive("a", 7, host=OTHER.host))
     (conflict,) = rig.events(NameConflictSeen)
@@ -78,17 +78,17 @@ def test_another_node_under_our_name_is_a_conflict() -> None:
     assert rig.own.incarnation == 1
 
 
-def test_unusable_versions_under_our_name_are_outbid() -> None:
+def test_wrong_versions_for_local_node_are_refuted() -> None:
     rig = rig_with("b")
     rig.hear(own_alive(5, versions=b""))
     assert rig.own.incarnation == 6
-    # Nobody stores a vector of zeros, so nobody needs to be told.
+    # Peers ignore an all-zero version vector, so it needs no refutation.
     rig.hear(own_alive(9, versions=bytes(6)))
     assert rig.own.incarnation == 6
     assert [event.kind for event in rig.events(InputDropped)] == ["alive"]
 
 
-def test_highest_incarnation_cannot_be_outbid() -> None:
+def test_maximum_incarnation_cannot_be_refuted() -> None:
     rig = rig_with("b")
     rig.hear(Suspect("a", MAX, "b"))
     assert rig.own.incarnation == 1
@@ -97,7 +97,7 @@ def test_highest_incarnation_cannot_be_outbid() -> None:
     assert rig.own.incarnation == MAX
 
 
-def test_incarnation_wraps_as_in_memberlist_if_asked_to() -> None:
+def test_incarnation_wraps_like_memberlist_if_configured() -> None:
     rig = rig_with("b", compat="upstream")
     rig.hear(Suspect("a", MAX, "b"))
     assert rig.own.incarnation == 0

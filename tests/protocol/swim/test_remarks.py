@@ -1,4 +1,4 @@
-"""What a node remarks on: listeners hear it, and no effect changes."""
+"""Remarks: diagnostic notifications that reach listeners without changing any effect."""
 
 from __future__ import annotations
 
@@ -26,18 +26,18 @@ from tests.protocol.swim.swim_support import PEER, alive, rig_with
 KEY = bytes(16)
 
 
-def test_a_member_that_answers_over_tcp_alone_is_remarked_on() -> None:
+def test_member_reachable_only_over_tcp_is_reported() -> None:
     rig, remarks = rig_with("b"), list[Remark]()
     rig.node.tell_remarks(remarks.append)
     rig.fire(ProbeTick)
     rig.fire(ProbeTimeout)
     rig.reply(rig.opened(), Ack(1))
-    assert remarks == [DirectPingTimedOut("b")]  # the datagram may still arrive
+    assert remarks == [DirectPingTimedOut("b")]  # the UDP ack may still arrive
     rig.fire(ProbeDeadline)
     assert remarks[1:] == [StreamOnlyContact("b", PEER)]
 
 
-def test_a_member_that_answers_a_datagram_is_not() -> None:
+def test_member_reachable_over_udp_is_not_reported() -> None:
     rig, remarks = rig_with("b"), list[Remark]()
     rig.node.tell_remarks(remarks.append)
     rig.fire(ProbeTick)
@@ -58,7 +58,7 @@ def test_a_member_that_answers_a_datagram_is_not() -> None:
         ("fe80::1", None, False),
     ],
 )
-def test_a_public_address_without_a_key_is_remarked_on_once(
+def test_public_address_without_encryption_is_reported_once(
     host: str, key: bytes | None, is_exposed: bool
 ) -> None:
     keyring = Keyring([key], primary=key) if key else None
@@ -69,7 +69,7 @@ def test_a_public_address_without_a_key_is_remarked_on_once(
     assert remarks == [PublicWithoutKey(Address(host, 4648))] * is_exposed
 
 
-def test_dropped_broadcasts_are_counted_and_remarked_on_at_the_next_check() -> None:
+def test_dropped_broadcasts_are_counted_and_reported_at_next_check() -> None:
     rig, remarks = rig_with(*"bcdef", broadcasts_max=2), list[Remark]()
     rig.node.tell_remarks(remarks.append)
     dropped = rig.node.counters.get("queue.dropped", 0)
@@ -86,7 +86,7 @@ def test_dropped_broadcasts_are_counted_and_remarked_on_at_the_next_check() -> N
         ([Dead("b", 1, "b")], "left"),
     ],
 )
-def test_the_end_of_a_suspicion_is_remarked_on_with_the_time_that_was_left(
+def test_end_of_suspicion_is_reported_with_remaining_time(
     claims: list[PacketMessage], outcome: str
 ) -> None:
     rig, remarks = rig_with("b", "c", "d", "e"), list[Remark]()
@@ -104,7 +104,7 @@ def test_the_end_of_a_suspicion_is_remarked_on_with_the_time_that_was_left(
     assert ended.reserve <= ended.left
 
 
-def test_a_suspicion_that_ran_out_had_no_time_left() -> None:
+def test_expired_suspicion_reports_no_remaining_time() -> None:
     rig, remarks = rig_with("b", "c"), list[Remark]()
     rig.node.tell_remarks(remarks.append)
     rig.hear(Suspect("b", 1, "c"))

@@ -1,4 +1,4 @@
-"""Gossip ticks that have nothing to send may be slept through."""
+"""Idle gossip ticks can be suspended."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ INTERVAL = 0.2
 
 
 def resting(delegate: Hooks | None = None) -> Rig:
-    """A node that has slept through its last tick."""
+    """Return a node whose gossip tick is suspended."""
     rig = rig_with("b", "c", delegate=delegate)
     rig.feed(LetTicksRest(True))
     rig.fire(GossipTick)
@@ -21,14 +21,14 @@ def resting(delegate: Hooks | None = None) -> Rig:
     return rig
 
 
-def test_a_node_does_not_rest_unless_it_may() -> None:
+def test_ticks_are_not_suspended_unless_enabled() -> None:
     rig = rig_with("b", "c")
     rig.fire(GossipTick)
     assert not rig.node.is_resting
     assert rig.has_timer(GossipTick)
 
 
-def test_a_claim_wakes_it_for_the_very_tick_it_would_have_had() -> None:
+def test_new_broadcast_resumes_ticks_in_phase() -> None:
     waker, restless = rig_with("b", "c"), rig_with("b", "c")
     waker.feed(LetTicksRest(True))
     waker.fire(GossipTick)
@@ -55,7 +55,7 @@ def test_push_pull_ticks_keep_the_suspended_tick_current_without_moving_its_phas
     assert kept.timers[GossipTick()] == neglected.timers[GossipTick()]
 
 
-def test_a_message_of_the_application_wakes_it_at_the_next_input() -> None:
+def test_user_broadcast_resumes_ticks_at_next_input() -> None:
     hooks = Hooks()
     rig = resting(hooks)
     hooks.payloads.append(b"news")
@@ -64,7 +64,7 @@ def test_a_message_of_the_application_wakes_it_at_the_next_input() -> None:
     assert not rig.node.is_resting
 
 
-def test_it_wakes_when_ticks_may_rest_no_more() -> None:
+def test_ticks_resume_when_suspension_is_disabled() -> None:
     rig = resting()
     rig.now += 10 * INTERVAL
     rig.feed(LetTicksRest(False))
@@ -75,7 +75,7 @@ def test_it_wakes_when_ticks_may_rest_no_more() -> None:
     assert rig.has_timer(GossipTick)
 
 
-def test_a_late_tick_is_followed_by_another() -> None:
+def test_late_tick_is_followed_by_another() -> None:
     rig = rig_with("b", "c", compression=True)
     rig.feed(LetTicksRest(True))
     rig.now = rig.timers[GossipTick()] + INTERVAL
@@ -85,7 +85,7 @@ def test_a_late_tick_is_followed_by_another() -> None:
     assert rig.node.is_resting
 
 
-def test_a_shutdown_ends_the_rest_for_good() -> None:
+def test_shutdown_never_resumes_suspended_ticks() -> None:
     rig = resting()
     rig.feed(Shutdown())
     assert not rig.node.is_resting

@@ -1,4 +1,4 @@
-"""Where we differ from memberlist on purpose: our rule, and theirs under compat `upstream`."""
+"""Deliberate differences from memberlist, and its behaviour under compat `upstream`."""
 
 from __future__ import annotations
 
@@ -12,11 +12,11 @@ from swimnomad.protocol.wire.messages import Dead, NodeState, Suspect
 from tests.helpers import Net, address_of
 from tests.protocol.swim.swim_support import OTHER, PEER, Rig, alive, record, rig_with
 
-# --- a claim that is not newer never revives ------------------------------------------------------
+# --- stale alive messages -------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize("incarnation", [4, 5])
-def test_stale_alive_from_a_new_address_revives_nobody(incarnation: int) -> None:
+def test_stale_alive_from_new_address_does_not_revive_member(incarnation: int) -> None:
     rig = rig_with("b")
     rig.hear(Dead("b", 5, "b"))
     rig.drain()
@@ -24,14 +24,14 @@ def test_stale_alive_from_a_new_address_revives_nobody(incarnation: int) -> None
     assert rig.entry("b").state is NodeState.LEFT
     assert rig.entry("b").incarnation == 5
     assert rig.events(NodeJoined) == []
-    # It is told what we remember, where it now lives, and can refute.
+    # The stored state is sent to the new address, so that the node can refute it.
     assert rig.sent() == [(OTHER, [Dead("b", 5, "b")])]
     rig.hear(alive("b", 6, host=OTHER.host))
     assert rig.entry("b").state is NodeState.ALIVE
     assert rig.entry("b").address == OTHER
 
 
-def test_upstream_revives_by_a_stale_alive_from_a_new_address() -> None:
+def test_upstream_revives_member_on_stale_alive_from_new_address() -> None:
     rig = rig_with("b", compat="upstream")
     rig.hear(Dead("b", 5, "b"))
     rig.hear(alive("b", 2, host=OTHER.host))
@@ -48,7 +48,7 @@ def test_upstream_keeps_a_dead_placeholder_for_incarnation_zero() -> None:
     assert rig.events(NodeJoined) == []
 
 
-# --- a restarted member learns what the pool remembers --------------------------------------------
+# --- reminders for restarted members --------------------------------------------------------------
 
 
 @pytest.mark.parametrize(
@@ -59,7 +59,7 @@ def test_upstream_keeps_a_dead_placeholder_for_incarnation_zero() -> None:
         (Suspect("b", 5, "c"), Suspect("b", 5, "a")),
     ],
 )
-def test_maker_of_a_stale_alive_is_told_what_we_remember(
+def test_sender_of_stale_alive_is_sent_its_stored_state(
     memory: Dead | Suspect, answer: Dead | Suspect
 ) -> None:
     rig = rig_with("b", "c")
@@ -70,35 +70,35 @@ def test_maker_of_a_stale_alive_is_told_what_we_remember(
     assert rig.node.counters["reminders"] == 1
 
 
-def test_one_datagram_draws_one_reminder() -> None:
+def test_one_packet_triggers_at_most_one_reminder() -> None:
     rig = rig_with("b", "c")
     rig.hear(Dead("b", 5, "a"), Dead("c", 5, "a"))
     rig.hear(alive("b", 1), alive("c", 1, host=OTHER.host))
     assert rig.sent_first() == [(PEER, Dead("b", 5, "a"))]
-    # A push/pull draws none: its answer holds all we remember.
+    # A push/pull needs no reminder, because its reply has the full state.
     rig.merge(record("b", 1))
     assert rig.sent() == []
 
 
-def test_stale_alive_of_a_member_in_good_standing_draws_nothing() -> None:
+def test_stale_alive_of_live_member_triggers_no_reminder() -> None:
     rig = rig_with("b")
     rig.hear(alive("b", 5))
     assert rig.hear(alive("b", 1)) == []
 
 
-def test_upstream_leaves_the_restarted_member_without_a_word() -> None:
+def test_upstream_sends_no_reminder_to_restarted_member() -> None:
     rig = rig_with("b", compat="upstream")
     rig.hear(Dead("b", 5, "c"))
     assert rig.hear(alive("b", 1)) == []
 
 
 def restart_unnoticed(compat: str) -> Net:
-    """n3 dies, and comes back knowing one member; nobody exchanges whole states any more."""
+    """Kill n3 and restart it with one known member, with push/pull disabled."""
     net = Net()
     net.pool(4, compat=compat, push_pull_interval=0.0)
     net["n3"].crash()
     net.run_until(lambda: all(h.entry("n3").state is NodeState.DEAD for h in net), 30.0)
-    net.run(10.0)  # The news of its death is old now: nobody gossips it any more.
+    net.run(10.0)  # Wait until the dead message is no longer gossiped.
     reborn = net.add(
         "n3", address=address_of(3), compat=compat, push_pull_interval=0.0, probe_interval=0.0
     )
@@ -123,7 +123,7 @@ def test_upstream_restarted_member_stays_dead_by_gossip_alone() -> None:
     assert net["n3"].node.own.incarnation == 1
 
 
-# --- hearsay is no testimony ----------------------------------------------------------------------
+# --- suspicions learned from push/pull ------------------------------------------------------------
 
 
 def crowd(compat: str) -> Rig:
@@ -131,7 +131,7 @@ def crowd(compat: str) -> Rig:
 
 
 @pytest.mark.parametrize("state", [NodeState.SUSPECT, NodeState.DEAD])
-def test_merged_suspicion_is_hearsay_and_confirms_nothing(state: NodeState) -> None:
+def test_merged_suspicion_is_not_a_confirmation(state: NodeState) -> None:
     rig = crowd("safe")
     rig.hear(Suspect("b", 1, "c"))
     rig.drain()
@@ -139,17 +139,17 @@ def test_merged_suspicion_is_hearsay_and_confirms_nothing(state: NodeState) -> N
     rig.merge(record("b", 1, state))
     assert rig.at_of(SuspicionTimeout) == before
     assert rig.queued() == []
-    # Our own probe is testimony, and counts as ours.
+    # A failed local probe does count as a confirmation.
     rig.hear(Suspect("b", 1, "a"))
     assert rig.at_of(SuspicionTimeout) < before
 
 
 @pytest.mark.parametrize("state", [NodeState.SUSPECT, NodeState.DEAD])
-def test_merged_suspicion_of_an_alive_member_still_suspects_it(state: NodeState) -> None:
+def test_merged_suspicion_marks_alive_member_suspect(state: NodeState) -> None:
     rig = crowd("safe")
     rig.merge(record("b", 1, state))
     assert rig.entry("b").state is NodeState.SUSPECT
-    # Signed with the name of the accused, so that whoever hears it from many hears one thing.
+    # The sender field is the suspect's own name, so that many copies count only once.
     assert rig.queued() == [Suspect("b", 1, "b")]
     longest = rig.at_of(SuspicionTimeout)
     rig.hear(Suspect("b", 1, "b"))
@@ -159,7 +159,7 @@ def test_merged_suspicion_of_an_alive_member_still_suspects_it(state: NodeState)
     assert rig.at_of(SuspicionTimeout) < longest
 
 
-def test_upstream_signs_a_merged_suspicion_itself() -> None:
+def test_upstream_attributes_merged_suspicion_to_local_node() -> None:
     rig = crowd("upstream")
     rig.merge(record("b", 1, NodeState.SUSPECT))
     assert rig.queued() == [Suspect("b", 1, "a")]

@@ -1,4 +1,4 @@
-"""What a node sends, counted by kind of message."""
+"""Counters of sent messages by type."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ def counts():
     return SentCounts()
 
 
-def test_nothing_is_counted_unless_somebody_asks() -> None:
+def test_counting_is_off_by_default() -> None:
     rig = rig_with("b")
     rig.fire(ProbeTick)
     assert not [name for name in rig.node.counters if name.startswith("sent.")]
@@ -30,7 +30,12 @@ def test_each_kind_is_counted_with_its_bytes(counts) -> None:
     rig = rig_with("b", "c", "d")
     rig.node.count_kinds(counts)
     total = 0
-    for kind in (ProbeTick, ProbeTimeout, PushPullTick, PushPullTick):  # the first waits
+    for kind in (
+        ProbeTick,
+        ProbeTimeout,
+        PushPullTick,
+        PushPullTick,
+    ):  # the first push/pull tick only staggers the start
         rig.fire(kind)
         total += sum(len(one.data) for one in (*rig.of(SendDatagram), *rig.of(OpenStream)))
     rig.feed(SendUserMessage(PEER, b"hello", "b"))
@@ -38,7 +43,7 @@ def test_each_kind_is_counted_with_its_bytes(counts) -> None:
     found = counts.kinds()
     assert (rig.node.counters["sent.ping"], rig.node.counters["sent.ping.bytes"]) == found["ping"]
     assert {kind: messages for kind, (messages, _) in found.items()} == {
-        "ping": 2,  # the second over TCP, beside the indirect ones
+        "ping": 2,  # the second is the TCP fallback ping
         "indirect-ping": 2,
         "push-pull": 1,
         "user": 1,
@@ -47,7 +52,7 @@ def test_each_kind_is_counted_with_its_bytes(counts) -> None:
 
 
 @pytest.mark.parametrize("size", [40, 1400])
-def test_the_messages_in_a_datagram_share_its_bytes(counts, size: int) -> None:
+def test_packet_bytes_are_split_among_its_messages(counts, size: int) -> None:
     parts = [
         encode(Ping(1, "b")),
         encode(Suspect("c", 1, "a")),
@@ -68,7 +73,7 @@ def test_the_messages_in_a_datagram_share_its_bytes(counts, size: int) -> None:
     assert sum(size for _, size in found.values()) == size + 9
 
 
-def test_shared_bytes_go_by_length_and_none_is_lost_however_many_datagrams_wait(counts) -> None:
+def test_packet_bytes_are_split_by_length_without_loss(counts) -> None:
     parts = [b"\x00" + bytes(29), b"\x03" + bytes(9)]  # a ping three times as long as a suspicion
     for _ in range(1000):
         counts.add_datagram(make_compound(parts), 48, parts)
@@ -76,7 +81,7 @@ def test_shared_bytes_go_by_length_and_none_is_lost_however_many_datagrams_wait(
     assert counts.kinds() == {}
 
 
-def test_what_is_no_message_is_refused(counts) -> None:
+def test_unknown_message_kind_is_rejected(counts) -> None:
     for wrong in (b"", b"\x0e", b"\xff"):
         with pytest.raises(IndexError):
             counts.add_datagram(wrong, 1, None)

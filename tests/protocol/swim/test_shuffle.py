@@ -1,4 +1,4 @@
-"""Journals depend on every draw, so the quick shuffle must be the library's."""
+"""Journals depend on every random number, so the fast shuffle must match `random.shuffle`."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ import random
 from swimnomad.protocol.swim.shuffle import shuffle
 
 
-def test_order_and_draws_are_those_of_the_library():
+def test_shuffle_matches_stdlib_order_and_rng_state():
     ours, theirs = random.Random(1), random.Random(1)
     for size in (*range(140), 1023, 1024, 1025, 70_000):
         found, expected = list(range(size)), list(range(size))

@@ -1,4 +1,4 @@
-"""The life of streams: requests, refusals, limits and deadlines."""
+"""TCP streams: requests, errors, limits and deadlines."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ def test_stream_ping_is_answered_and_the_stream_closed() -> None:
     assert not rig.has_timer(StreamDeadline)
 
 
-def test_stream_ping_for_another_is_closed_without_answer() -> None:
+def test_stream_ping_for_another_node_is_closed_without_reply() -> None:
     rig = rig_with()
     rig.request(Ping(9, "b"))
     assert rig.of(WriteStream) == []
@@ -48,7 +48,7 @@ def test_stream_ping_for_another_is_closed_without_answer() -> None:
     assert [event.kind for event in rig.events(InputDropped)] == ["ping"]
 
 
-def test_user_message_on_a_stream_is_announced_without_answer() -> None:
+def test_user_message_on_stream_emits_event_without_reply() -> None:
     rig = rig_with()
     rig.request(UserMessage(b"x" * 5000))
     assert rig.events(UserMessageReceived) == [UserMessageReceived(b"x" * 5000, PEER, True)]
@@ -57,7 +57,7 @@ def test_user_message_on_a_stream_is_announced_without_answer() -> None:
 
 
 @pytest.mark.parametrize("data", [b"\x0d\x80", b"\x02\x80", b"\x63", b"\x06\x00"])
-def test_what_is_no_request_closes_the_stream_in_silence(data: bytes) -> None:
+def test_invalid_request_closes_stream_without_reply(data: bytes) -> None:
     rig = rig_with()
     stream = rig.accept()
     rig.feed(StreamReceived(stream, data))
@@ -67,7 +67,7 @@ def test_what_is_no_request_closes_the_stream_in_silence(data: bytes) -> None:
 
 
 @pytest.mark.parametrize("data", [b"\x0a\x00\x00\x00\x2e", b"\x09\xc1", b"\x09\x00"])
-def test_what_cannot_be_unwrapped_is_told_so(data: bytes) -> None:
+def test_undecodable_stream_gets_error_reply(data: bytes) -> None:
     rig = rig_with()
     stream = rig.accept()
     rig.feed(StreamReceived(stream, data))
@@ -77,7 +77,7 @@ def test_what_cannot_be_unwrapped_is_told_so(data: bytes) -> None:
     assert rig.feed(StreamReceived(stream, b"more")) == []
 
 
-def test_plain_stream_is_refused_where_encryption_is_required() -> None:
+def test_plain_stream_is_rejected_where_encryption_is_required() -> None:
     rig = rig_with(keyring=Keyring(primary=bytes(16)))
     stream = rig.accept()
     rig.feed(StreamReceived(stream, STATE))
@@ -94,17 +94,17 @@ def test_plain_stream_is_refused_where_encryption_is_required() -> None:
         "0881aa557365724d73674c656ece01c9c380",
     ],
 )
-def test_huge_announcements_close_the_stream(head: str) -> None:
+def test_oversized_length_headers_close_the_stream(head: str) -> None:
     """gossip-21: 10,000,000 nodes, 30,000,000 bytes of state or of message: closed."""
     rig = rig_with()
     stream = rig.accept()
-    # What is over a limit is refused as soon as it is announced, or where it would begin.
+    # Oversized data is rejected as soon as its length is known, or where it would start.
     rig.feed(StreamReceived(stream, bytes.fromhex(head)))
     assert rig.closed() == [stream]
     assert rig.of(WriteStream) == []
 
 
-def test_request_in_pieces_is_served_once_it_is_whole() -> None:
+def test_fragmented_request_is_served_once_complete() -> None:
     rig = rig_with()
     stream = rig.accept()
     for byte in STATE[:-1]:
@@ -119,14 +119,14 @@ def test_silent_peer_is_closed_at_the_deadline() -> None:
     stream = rig.accept()
     assert rig.at_of(StreamDeadline) == 10.0
     rig.feed(StreamReceived(stream, STATE[:5]))
-    # A peer that dribbles gets no more time for it.
+    # Sending data slowly does not extend the deadline.
     assert rig.at_of(StreamDeadline) == 10.0
     rig.fire(StreamDeadline)
     assert rig.closed() == [stream]
     assert rig.node.counters["dropped.timeout"] == 1
 
 
-def test_knock_at_the_port_is_no_news() -> None:
+def test_connection_without_data_is_not_reported() -> None:
     rig = rig_with()
     stream = rig.accept(1)
     rig.feed(StreamEnded(stream))
@@ -138,7 +138,7 @@ def test_knock_at_the_port_is_no_news() -> None:
     assert rig.events(InputDropped) == []
 
 
-def test_request_that_breaks_off_is_dropped() -> None:
+def test_truncated_request_is_dropped() -> None:
     rig = rig_with()
     stream = rig.accept(1)
     rig.feed(StreamReceived(stream, STATE[:5]))
@@ -172,7 +172,7 @@ def test_inbound_streams_are_limited() -> None:
     assert rig.feed(StreamReceived(third, STATE))
 
 
-def test_exchanges_under_way_are_limited_but_pings_are_served() -> None:
+def test_concurrent_push_pulls_are_limited_but_pings_are_served() -> None:
     rig = rig_with(inflight_push_pulls_max=1)
     first, second = rig.accept(1), rig.accept(2)
     rig.feed(StreamReceived(first, STATE[:9]))
@@ -198,7 +198,7 @@ def joining(*targets: Address) -> Rig:
     return rig
 
 
-def test_deadline_of_a_request_is_renewed_once_when_the_answer_begins() -> None:
+def test_request_deadline_is_extended_once_when_reply_starts() -> None:
     rig = joining(PEER)
     stream = rig.opened()
     answer = CODEC.pack(PushPull(True, (record("b"),)), False)
@@ -216,7 +216,7 @@ def test_deadline_of_a_request_is_renewed_once_when_the_answer_begins() -> None:
 
 
 @pytest.mark.parametrize("data", [b"\x0a\x00\x00\x00\x2e", b"\x06\x00", b"\x08\x80"])
-def test_unusable_answer_fails_the_exchange_without_a_word_to_the_peer(data: bytes) -> None:
+def test_invalid_reply_fails_push_pull_without_error_message(data: bytes) -> None:
     rig = joining(PEER)
     stream = rig.opened()
     rig.feed(StreamReceived(stream, data))
@@ -227,7 +227,7 @@ def test_unusable_answer_fails_the_exchange_without_a_word_to_the_peer(data: byt
     assert finished.failures[0][0] == JoinTarget(PEER)
 
 
-def test_stream_numbers_are_not_used_again() -> None:
+def test_stream_numbers_are_not_reused() -> None:
     rig = joining(PEER, OTHER)
     first = rig.opened()
     rig.feed(StreamFailed(first, "refused"))

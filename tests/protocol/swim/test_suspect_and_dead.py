@@ -1,4 +1,4 @@
-"""Accusations and deaths, as a node hears them."""
+"""Handling of suspect and dead messages."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ def test_unknown_or_old_suspicion_is_ignored() -> None:
     assert rig.queued() == []
 
 
-def test_first_suspicion_marks_the_node_and_is_passed_on_once() -> None:
+def test_first_suspicion_marks_node_and_is_rebroadcast_once() -> None:
     """gossip-35: state, time stamp and one broadcast; a second identical one changes nothing."""
     rig = rig_with("b", "c")
     rig.now += 5
@@ -65,7 +65,7 @@ def test_expiry_with_too_few_confirmations_is_counted() -> None:
     assert rig.node.counters["degraded.timeout"] == 1
 
 
-def test_confirmations_shorten_the_deadline_and_are_passed_on() -> None:
+def test_confirmations_shorten_deadline_and_are_rebroadcast() -> None:
     rig = crowd()
     rig.hear(Suspect("b", 1, "c"))
     rig.drain()
@@ -83,7 +83,7 @@ def test_confirmations_shorten_the_deadline_and_are_passed_on() -> None:
     assert rig.hear(Suspect("b", 1, "f")) == []
 
 
-def test_late_confirmation_fires_at_once_and_only_once() -> None:
+def test_late_confirmation_fires_immediately_and_only_once() -> None:
     """gossip-26: a confirmation that leaves no time fires at once, and only once."""
     rig = crowd()
     rig.hear(Suspect("b", 1, "c"))
@@ -102,7 +102,7 @@ def test_refuted_suspicion_does_not_fire() -> None:
     rig.hear(Suspect("b", 1, "c"))
     rig.hear(alive("b", 2))
     assert rig.of(CancelTimer) == [CancelTimer(SuspicionTimeout("b", 1))]
-    # A driver may have it on the way already.
+    # The driver may already have queued the timer.
     assert rig.feed(TimerFired(SuspicionTimeout("b", 1))) == []
     rig.hear(Suspect("b", 2, "c"))
     assert rig.feed(TimerFired(SuspicionTimeout("b", 1))) == []
@@ -110,7 +110,7 @@ def test_refuted_suspicion_does_not_fire() -> None:
     assert rig.entry("b").state is NodeState.SUSPECT
 
 
-def test_unknown_or_old_death_is_ignored() -> None:
+def test_unknown_or_stale_dead_message_is_ignored() -> None:
     """gossip-36: the death of an unknown node or of an old incarnation is ignored."""
     rig = rig_with()
     assert rig.hear(Dead("b", 1, "c")) == []
@@ -123,7 +123,7 @@ def test_unknown_or_old_death_is_ignored() -> None:
 @pytest.mark.parametrize(
     ("accuser", "state"), [("b", NodeState.LEFT), ("c", NodeState.DEAD), ("a", NodeState.DEAD)]
 )
-def test_death_by_its_own_word_is_a_departure(accuser: str, state: NodeState) -> None:
+def test_dead_message_from_node_itself_means_left(accuser: str, state: NodeState) -> None:
     """gossip-36: From=Node means left, anything else dead."""
     rig = rig_with("b")
     rig.now += 1
@@ -136,7 +136,7 @@ def test_death_by_its_own_word_is_a_departure(accuser: str, state: NodeState) ->
 
 
 @pytest.mark.parametrize("second", ["b", "c"])
-def test_second_death_is_ignored(second: str) -> None:
+def test_duplicate_dead_message_is_ignored(second: str) -> None:
     """gossip-36: a second dead is ignored without event."""
     rig = rig_with("b")
     rig.hear(Dead("b", 1, "c"))
@@ -157,7 +157,7 @@ def test_replayed_alive_does_not_revive() -> None:
     assert not [m for m in rig.queued() if isinstance(m, Alive)]
 
 
-def test_death_ends_a_suspicion() -> None:
+def test_dead_message_ends_suspicion() -> None:
     rig = rig_with("b", "c")
     rig.hear(Suspect("b", 1, "c"))
     rig.hear(Dead("b", 1, "c"))
@@ -165,7 +165,7 @@ def test_death_ends_a_suspicion() -> None:
     assert rig.hear(Suspect("b", 1, "c")) == []
 
 
-def test_suspicion_switches_reach_the_node() -> None:
+def test_suspicion_settings_are_applied() -> None:
     rig = crowd(lha_suspicion=False)
     rig.hear(Suspect("b", 1, "c"))
     assert rig.at_of(SuspicionTimeout) == 4.0

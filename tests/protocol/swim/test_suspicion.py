@@ -21,13 +21,13 @@ def build(nodes: int = 100, accuser: str | None = "a", **settings: Any) -> Suspi
     return Suspicion(config, nodes, accuser, 0.0)
 
 
-def test_shortest_timeout_equals_the_reference_in_every_row() -> None:
+def test_shortest_timeout_equals_upstream_in_every_row() -> None:
     for row in table("suspicion-timeout"):
         found = suspicion_timeout_min(row["nodes"], row["probe_interval_ns"] / 1e9, row["mult"])
         assert round(found * 1e9) == row["timeout_ns"], row
 
 
-def test_remaining_time_equals_the_reference_in_every_row() -> None:
+def test_remaining_time_equals_upstream_in_every_row() -> None:
     for row in table("remaining-suspicion"):
         found = remaining_suspicion(
             row["confirmations"],
@@ -61,7 +61,7 @@ def test_published_timeouts_of_the_profiles(
     assert found * config.suspicion_max_timeout_mult == pytest.approx(longest)
 
 
-def test_negative_sizes_are_refused() -> None:
+def test_negative_sizes_are_rejected() -> None:
     with pytest.raises(UsageError, match="must not be negative"):
         suspicion_timeout_min(-1, 1.0, 4)
     with pytest.raises(UsageError, match="must not be negative"):
@@ -78,15 +78,15 @@ def test_timeouts_by_pool_size_and_confirmations() -> None:
     for nodes, timeout in ((2, 0.5), (3, 0.5), (4, 0.5), (5, 1.0), (6, 1.0)):
         assert build(nodes, **settings).deadline == timeout
     suspicion = build(6, **settings)
-    # With k = 3 a fourth accuser finds the suspicion at its shortest already.
+    # With k = 3, the timeout is already at its minimum before a fourth confirmation.
     for accuser, timeout in (("b", 0.75), ("c", 0.604), ("d", 0.5), ("e", 0.5)):
         suspicion.confirm(accuser)
-        # 603.76 ms is cut to whole milliseconds; the checklist rounds it.
+        # 603.76 ms is truncated to whole milliseconds; the conformance rule rounds it.
         assert suspicion.deadline == pytest.approx(timeout, abs=0.0015)
 
 
 def test_remaining_time_of_the_worked_example() -> None:
-    """gossip-25: k=3 from 30 s down to 2 s; first accuser and repeats are no news."""
+    """gossip-25: k=3, from 30 s down to 2 s; the first accuser and repeats do not count."""
     for confirmations, elapsed, remaining in ((0, 0, 30), (1, 2, 14), (2, 3, 4.810), (3, 4, -2)):
         found = remaining_suspicion(confirmations, 3, elapsed, 2, 30)
         assert found == pytest.approx(remaining)
@@ -103,7 +103,7 @@ def test_remaining_time_of_the_worked_example() -> None:
     assert suspicion.deadline < before
 
 
-def test_in_a_small_pool_the_minimum_is_used_and_nothing_confirms() -> None:
+def test_small_cluster_uses_minimum_timeout_without_confirmations() -> None:
     """gossip-25: with k=0 the minimum is used and no confirmation is new."""
     suspicion = build(3)
     assert suspicion.deadline == 4.0
@@ -111,7 +111,7 @@ def test_in_a_small_pool_the_minimum_is_used_and_nothing_confirms() -> None:
     assert not suspicion.is_degraded
 
 
-def test_hearsay_has_no_accuser_and_its_first_named_one_does_not_confirm() -> None:
+def test_first_accuser_after_merged_suspicion_is_not_a_confirmation() -> None:
     suspicion = build(100, accuser=None)
     longest = suspicion.deadline
     assert not suspicion.confirm(None)
@@ -121,7 +121,7 @@ def test_hearsay_has_no_accuser_and_its_first_named_one_does_not_confirm() -> No
     assert suspicion.deadline < longest
 
 
-def test_lifeguard_switches_set_confirmations_and_minimum() -> None:
+def test_lifeguard_settings_control_confirmations_and_minimum_timeout() -> None:
     config = SwimConfig(name="n", suspicion_mult=6)
     assert confirmations_needed(config, 100) == 4
     assert confirmations_needed(SwimConfig(name="n", suspicion_mult=1), 100) == 0

@@ -1,4 +1,4 @@
-"""Addresses as people write them, and lists of networks."""
+"""Parsing of addresses and CIDR allow lists."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ from tests.protocol.swim.swim_vectors import scripts
         ("rack/2/host:65535", ("rack/2", "host", 65_535)),
     ],
 )
-def test_address_is_taken_apart(text: str, expected: tuple[str, str, int]) -> None:
+def test_address_is_parsed(text: str, expected: tuple[str, str, int]) -> None:
     """gossip-44: name/ip:port, bare IP, bracketed IPv6, host names with default port."""
     assert split_address(text, 7946) == expected
 
@@ -46,13 +46,13 @@ def test_address_is_taken_apart(text: str, expected: tuple[str, str, int]) -> No
         "[]:1",
     ],
 )
-def test_impossible_address_is_refused(text: str) -> None:
+def test_invalid_address_is_rejected(text: str) -> None:
     """gossip-44: an empty node name before the slash is an error."""
     with pytest.raises(UsageError, match="address"):
         split_address(text, 7946)
 
 
-def test_default_port_is_added_as_the_reference_does() -> None:
+def test_default_port_is_added_like_memberlist() -> None:
     (rows,) = scripts("address-port")
     for row in rows:
         try:
@@ -64,7 +64,7 @@ def test_default_port_is_added_as_the_reference_does() -> None:
     assert split_address("1.2.3.4", 7946)[2] == 7946
 
 
-def test_networks_decide_by_address() -> None:
+def test_allowed_networks_match_by_address() -> None:
     networks = AllowedNetworks(("10.0.0.0/8", "fd00::/8"))
     assert networks.allow_ip(bytes((10, 1, 2, 3)))
     assert not networks.allow_ip(bytes((11, 1, 2, 3)))
@@ -74,13 +74,13 @@ def test_networks_decide_by_address() -> None:
 
 
 @pytest.mark.parametrize("cidrs", [None, ()])
-def test_no_list_allows_everything(cidrs: tuple[str, ...] | None) -> None:
+def test_empty_allow_list_allows_all_addresses(cidrs: tuple[str, ...] | None) -> None:
     networks = AllowedNetworks(cidrs)
     assert networks.allow_ip(bytes(4))
     assert networks.allow_host("192.0.2.1")
 
 
-def test_memory_of_answers_is_bounded() -> None:
+def test_allow_list_cache_is_bounded() -> None:
     networks = AllowedNetworks(("10.0.0.0/8",))
     for number in range(_CACHE_MAX + 10):
         networks.allow_host(f"10.0.{number // 256}.{number % 256}")

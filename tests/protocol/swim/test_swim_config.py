@@ -37,7 +37,7 @@ def of_profile(profile: str, **settings: Any) -> SwimConfig:
 
 
 @pytest.mark.parametrize("profile", ["lan", "local", "wan", "nomad"])
-def test_profiles_have_the_defaults_of_the_reference(profile: str) -> None:
+def test_profiles_match_memberlist_defaults(profile: str) -> None:
     (defaults,) = scripts(f"defaults/memberlist-{'wan' if profile == 'nomad' else profile}")
     config = of_profile(profile)
     for field, go_name in GO_NAMES.items():
@@ -53,7 +53,7 @@ def test_every_profile_is_valid(profile: str) -> None:
     of_profile(profile).validate()
 
 
-def test_paper_profile_departs_as_published() -> None:
+def test_paper_profile_matches_published_settings() -> None:
     config = of_profile("paper")
     assert config.suspicion_mult == 5
     assert config.suspicion_max_timeout_mult == 6
@@ -71,7 +71,7 @@ def test_scale_multiplies_every_duration_and_nothing_else() -> None:
         assert after == (pytest.approx(before * 0.1) if field in DURATIONS else before), field
 
 
-def test_unknown_profile_and_impossible_scale_are_refused() -> None:
+def test_unknown_profile_and_invalid_scale_are_rejected() -> None:
     with pytest.raises(UsageError, match="expected one of lan, wan"):
         profile_settings("moon")
     for scale in (0.0, -1.0, math.nan):
@@ -117,7 +117,7 @@ def test_unknown_profile_and_impossible_scale_are_refused() -> None:
         ("compat", "best"),
     ],
 )
-def test_impossible_setting_is_refused_by_name(field: str, value: object) -> None:
+def test_invalid_setting_error_names_the_setting(field: str, value: object) -> None:
     settings: dict[str, Any] = {"name": "n", field: value}
     with pytest.raises(UsageError, match=field):
         SwimConfig(**settings).validate()
@@ -135,5 +135,5 @@ def test_impossible_setting_is_refused_by_name(field: str, value: object) -> Non
         {"suspicion_confirmations": 0, "suspicion_min_fixed": 0.0},
     ],
 )
-def test_possible_settings_are_taken(settings: dict[str, Any]) -> None:
+def test_valid_settings_are_accepted(settings: dict[str, Any]) -> None:
     SwimConfig(**({"name": "n"} | settings)).validate()

@@ -1,8 +1,7 @@
-"""Scripts of inputs with the node's whole recorded reaction, in tests/traces/swim.
+"""Golden traces of inputs and effects, stored in tests/traces/swim.
 
-Each line that begins with `>` is an input, the lines under it are the effects. After a wanted
-change run with SWIMNOMAD_RECORD_TRACES=1, read the difference, and commit only what you can
-explain.
+Lines that start with `>` are inputs, followed by their effects. After an intended change, run with
+SWIMNOMAD_RECORD_TRACES=1 and review the diff before committing it.
 """
 
 from __future__ import annotations
@@ -64,8 +63,8 @@ def message_of(words: list[str]) -> PacketMessage:
             raise AssertionError(f"unknown message: {words}")
 
 
-def obey(rig: Rig, command: str) -> list[Effect]:
-    """Carry out one line of a script."""
+def execute(rig: Rig, command: str) -> list[Effect]:
+    """Execute one line of a script."""
     verb, *words = command.split()
     match verb:
         case "hear":
@@ -132,7 +131,7 @@ def effect_text(rig: Rig, effect: Effect) -> str:
 
 
 def play(script: str) -> str:
-    """The script again, with the reactions that its commands really draw."""
+    """Run the script and return it with the actual effects."""
     rig = Rig(name="a", seed="trace")
     lines: list[str] = []
     for line in script.splitlines():
@@ -140,16 +139,16 @@ def play(script: str) -> str:
             lines.append(line)
         elif line.startswith("> "):
             lines.append(line)
-            lines += ["  " + effect_text(rig, effect) for effect in obey(rig, line[2:])]
+            lines += ["  " + effect_text(rig, effect) for effect in execute(rig, line[2:])]
     return "\n".join(lines) + "\n"
 
 
-def test_there_are_traces() -> None:
+def test_trace_files_exist() -> None:
     assert TRACES
 
 
 @pytest.mark.parametrize("path", TRACES, ids=lambda path: path.stem)
-def test_reaction_is_as_recorded(path: Path) -> None:
+def test_effects_match_recorded_trace(path: Path) -> None:
     recorded = path.read_text()
     played = play(recorded)
     if IS_RECORDING:

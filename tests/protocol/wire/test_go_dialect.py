@@ -77,7 +77,7 @@ REPLY = Record(
 )
 
 
-def read(kind: Kind, data: bytes) -> Any:  # whatever the kind gives
+def read(kind: Kind, data: bytes) -> Any:  # the type depends on `kind`
     return kind.read(load_untrusted(data))
 
 
@@ -108,12 +108,12 @@ def test_signed_integers_keep_their_sign_bit(number: int, written: str) -> None:
     assert read(INT, pack(number)) == number  # any width and form that fits
 
 
-def test_unsigned_ones_do_not() -> None:
+def test_unsigned_integers_use_unsigned_encoding() -> None:
     assert pack(400).hex() == "cd0190"
     assert pack_any(400).hex() == "cd0190"
 
 
-def test_integers_that_do_not_fit_are_refused() -> None:
+def test_integers_that_do_not_fit_are_rejected() -> None:
     with pytest.raises(MalformedMessage, match="integer"):
         read(INT, pack(2**63))
 
@@ -136,7 +136,7 @@ def test_times_are_fifteen_raw_bytes() -> None:
     assert read(TIME, b"\xc0") == NO_TIME
     recorded = bytes.fromhex("af010000000ee295fe982481511b0000")
     time = read(TIME, recorded)
-    assert time.offset == 0  # a zone of its own, other than UTC
+    assert time.offset == 0  # a local time zone, not UTC
     assert TIME.pack(time) == recorded
     epoch = GoTime.from_unix(0.0)
     assert epoch == GoTime(UNIX_EPOCH, 0)
@@ -154,12 +154,12 @@ def test_times_are_fifteen_raw_bytes() -> None:
         pack(7),
     ],
 )
-def test_other_times_are_refused(data: bytes) -> None:
+def test_invalid_times_are_rejected(data: bytes) -> None:
     with pytest.raises(MalformedMessage):
         read(TIME, data)
 
 
-def test_records_nest() -> None:
+def test_nested_records_round_trip() -> None:
     reply = Reply(
         members=(Member("a", 4648, {"x": "1"}), Member("b")),
         leader=Member("a"),
@@ -180,7 +180,7 @@ def test_records_nest() -> None:
 
 def test_nil_and_empty_differ_and_empty_may_be_left_out() -> None:
     data = REPLY.encode(Reply())
-    assert data[:1] == b"\x87"  # no Note
+    assert data[:1] == b"\x87"  # Note is omitted
     assert pack("Members") + b"\xc0" in data
     assert pack("Leader") + b"\xc0" in data
     assert pack("Members") + b"\x90" in REPLY.encode(Reply(members=()))
@@ -215,12 +215,12 @@ def test_reading_is_lenient() -> None:
         {"Extra": msgpack.ExtType(5, b"x")},
     ],
 )
-def test_what_does_not_fit_is_refused(record: dict[str, object]) -> None:
+def test_mismatched_types_are_rejected(record: dict[str, object]) -> None:
     with pytest.raises(MalformedMessage):
         REPLY.decode_untrusted(msgpack.packb(record))
 
 
-def test_values_of_any_type() -> None:
+def test_untyped_values_round_trip() -> None:
     value = {"a": [1, -5, 2.5, None, False, {"b": "c"}], "raw\udcff": "\udcfe"}
     assert read(ANY, pack_any(value)) == value
     assert pack_any((b"x", Signed(200))).hex() == "92a178d100c8"
@@ -236,7 +236,7 @@ def test_values_of_any_type() -> None:
         read(ANY, b"\x91" * 5000 + b"\xc0")
 
 
-def test_pointers() -> None:
+def test_pointer_fields_round_trip() -> None:
     for kind, value in ((INT, 400), (BYTES, b"x"), (BOOL, False), (list_of(TEXT), ("a",))):
         pointer = optional(kind)
         assert pointer.pack is not None
@@ -246,7 +246,7 @@ def test_pointers() -> None:
 
 
 @pytest.mark.parametrize("count", [0, 15, 16, 31, 65_535, 65_536])
-def test_long_lists_and_maps(count: int) -> None:
+def test_long_lists_and_maps_round_trip(count: int) -> None:
     entries = {str(number): number for number in range(count)}
     assert pack_any(entries) == pack(entries)
     assert pack_any(list(entries)) == pack(list(entries))
@@ -255,7 +255,7 @@ def test_long_lists_and_maps(count: int) -> None:
     assert read(kind, kind.pack(list(entries))) == tuple(entries)
 
 
-def test_fields_of_the_gossip_dialect_fit_in() -> None:
+def test_gossip_dialect_fields_can_be_embedded() -> None:
     written = Kind(lambda value: value, lambda value: f"<{value}>".encode())
     schema = Record(Member, "Name Port Tags", *fields(written))
     assert schema.encode(Member("a")) == b"\x83" + pack("Name") + pack("<a>") + bytes.fromhex(

@@ -1,4 +1,4 @@
-"""The encoder in C gives the bytes of the one in Python."""
+"""The C encoder produces the same bytes as the Python encoder."""
 
 from __future__ import annotations
 
@@ -13,8 +13,8 @@ pytestmark = pytest.mark.needs("compiler")
 
 
 def messages():
-    # No pair of bytes occurs twice, so each byte takes a code: these sizes end at each change of
-    # width and at each clear.
+    # No byte pair repeats, so each byte takes one code. These sizes end at each change of code
+    # width and at each table clear.
     unique = bytes(i * step & 255 for step in range(1, 256, 2) for i in range(256))
     for edge in (3, 255, 767, 1791, 3838, 3838 + 255, 7676):
         yield from (unique[:size] for size in range(edge - 3, edge + 4))
@@ -24,13 +24,13 @@ def messages():
             yield bytes(rng.choices(range(letters), k=size))
 
 
-def test_streams_and_datagrams_are_the_same(monkeypatch):
+def test_c_and_python_encoders_produce_identical_output(monkeypatch):
     assert lzw.native_compress is not None, "`python scripts/compile_core.py` builds it"
     in_c = [(lzw.compress(one), wrap_if_shorter(one)) for one in messages()]
     monkeypatch.setattr(lzw, "native_compress", None)
     assert [(lzw.compress(one), wrap_if_shorter(one)) for one in messages()] == in_c
 
 
-def test_only_bytes_are_taken():
+def test_c_encoder_accepts_only_bytes():
     with pytest.raises(TypeError, match="expected bytes"):
         lzw.native_compress("text")

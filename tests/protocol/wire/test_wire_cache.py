@@ -1,4 +1,4 @@
-"""What is remembered of recent work changes nothing but the time it takes."""
+"""Encoding caches affect only speed, never results."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ def default_limits(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @pytest.mark.parametrize(("size", "kept"), [(10, 256), (1000, 99), (50_000, cache.COUNT_MAX)])
-def test_keep_in_flight_raises_the_entry_limit_within_a_byte_budget(size: int, kept: int) -> None:
+def test_keep_in_flight_raises_entry_limit_within_byte_budget(size: int, kept: int) -> None:
     cache.keep_in_flight(100_000)
     recent: Cache[int] = Cache()
     keys = [number.to_bytes(size) for number in range(300)]
@@ -37,7 +37,7 @@ def test_keep_in_flight_raises_the_entry_limit_within_a_byte_budget(size: int, k
     assert [key for key in keys if recent.get(key)] == keys[-kept:]
 
 
-def test_the_last_few_are_remembered_and_use_keeps_them() -> None:
+def test_cache_evicts_least_recently_used_entry() -> None:
     recent: Cache[int] = Cache()
     for number in range(cache.COUNT_MAX):
         recent.put(b"%d" % number, number)
@@ -47,7 +47,7 @@ def test_the_last_few_are_remembered_and_use_keeps_them() -> None:
     assert (recent.get(b"0"), recent.get(b"new")) == (0, 99)
 
 
-def test_what_is_remembered_twice_takes_one_place() -> None:
+def test_duplicate_key_takes_one_entry() -> None:
     recent: Cache[int] = Cache()
     recent.put(b"first", 1)
     for _ in range(2 * cache.COUNT_MAX):
@@ -55,7 +55,7 @@ def test_what_is_remembered_twice_takes_one_place() -> None:
     assert recent.get(b"first") == 1
 
 
-def test_long_writings_are_not_remembered() -> None:
+def test_large_messages_are_not_cached() -> None:
     recent: Cache[int] = Cache()
     long = bytes(cache.BYTES_MAX + 1)
     recent.put(long, 1)
@@ -63,11 +63,11 @@ def test_long_writings_are_not_remembered() -> None:
 
 
 @pytest.mark.parametrize("nodes", [1, 40])
-def test_a_push_pull_that_was_just_written_is_read_as_from_a_stranger(nodes: int) -> None:
+def test_cached_push_pull_decodes_like_an_uncached_one(nodes: int) -> None:
     message = PushPull(False, (RECORD,) * nodes, b"state")
     data = codec().pack(message, dialer=True)
     at_once = codec().reader(dialer=False).feed(data)
-    for number in range(cache.COUNT_MAX):  # crowd it out of the cache
+    for number in range(cache.COUNT_MAX):  # evict it from the cache
         codec().pack(PushPull(False, (RECORD,) * (50 + number)), dialer=True)
     anew = codec().reader(dialer=False).feed(data)
     assert at_once == anew == message
@@ -77,13 +77,13 @@ def test_a_push_pull_that_was_just_written_is_read_as_from_a_stranger(nodes: int
 @pytest.mark.parametrize(
     "limits", [{"nodes_max": 2}, {"user_state_bytes_max": 4}, {"total_bytes_max": 60}]
 )
-def test_limits_hold_for_what_is_remembered_too(limits: dict[str, int]) -> None:
+def test_limits_apply_to_cached_messages(limits: dict[str, int]) -> None:
     data = codec().pack(PushPull(False, (RECORD,) * 3, b"state"), dialer=True)
     with pytest.raises(MalformedMessage):
         codec(**limits).reader(dialer=False).feed(data)
 
 
-def test_the_limit_of_expansion_holds_for_what_is_remembered_too() -> None:
+def test_decompression_limit_applies_to_cached_messages() -> None:
     message = b"x" * 5000
     body = wrap(message)[1:]
     assert unwrap_untrusted(body, 5000) == message

@@ -1,4 +1,4 @@
-"""Packet forms of the messages: the published examples, the dispatcher, lenient details."""
+"""Message encoding: published examples, dispatch by type, and lenient decoding."""
 
 from __future__ import annotations
 
@@ -44,12 +44,12 @@ EXAMPLES: list[tuple[PacketMessage, str]] = [
 
 
 @pytest.mark.parametrize(("message", "wire"), EXAMPLES)
-def test_the_published_examples_hold_both_ways(message: PacketMessage, wire: str) -> None:
+def test_published_examples_encode_and_decode(message: PacketMessage, wire: str) -> None:
     assert encode(message).hex() == wire
     assert decode_untrusted(bytes.fromhex(wire)) == message
 
 
-def test_the_published_node_record_holds_both_ways() -> None:
+def test_published_node_record_encodes_and_decodes() -> None:
     record = NodeRecord(
         "n1", 1, bytes((127, 0, 0, 21)), 7946, b"\xff\x80", bytes((1, 5, 2, 2, 5, 5)), 0
     )
@@ -66,53 +66,53 @@ def test_empty_and_nil_bytes_stay_different() -> None:
         assert decode_untrusted(encode(Ack(1, payload))) == Ack(1, payload)
 
 
-def test_an_empty_source_is_left_out() -> None:
+def test_empty_source_is_left_out() -> None:
     ping = IndirectPing(1, "t", LOOPBACK, 1, True, b"", 0, "")
     assert b"Source" not in encode(ping)
     assert decode_untrusted(encode(ping)) == IndirectPing(1, "t", LOOPBACK, 1, True)
 
 
-def test_an_unknown_state_of_a_record_is_kept() -> None:
+def test_unknown_state_of_a_record_is_kept() -> None:
     record = NodeRecord("n", 1, LOOPBACK, 1, None, None, 77)
     assert NODE_RECORD.decode_untrusted(NODE_RECORD.encode(record)) == record
 
 
-def test_bytes_behind_the_body_are_ignored() -> None:
+def test_trailing_bytes_are_ignored() -> None:
     for message, _ in EXAMPLES:
         if not isinstance(message, UserMessage):
             assert decode_untrusted(encode(message) + b"junk") == message
 
 
-def test_an_empty_message_is_refused() -> None:
+def test_empty_message_is_rejected() -> None:
     """gossip-18."""
     with pytest.raises(MalformedMessage, match="empty"):
         decode_untrusted(b"")
 
 
 @pytest.mark.parametrize("number", [6, 7, 9, 10, 12, 13, 14, 200, 244, 255])
-def test_types_that_do_not_belong_into_a_packet_are_refused(number: int) -> None:
+def test_non_packet_message_types_are_rejected(number: int) -> None:
     with pytest.raises(MalformedMessage, match=f"type {number} "):
         decode_untrusted(bytes((number,)) + b"\x80")
 
 
-def test_a_type_byte_alone_is_refused() -> None:
+def test_type_byte_alone_is_rejected() -> None:
     for number in (0, 1, 2, 3, 4, 5, 11):
         with pytest.raises(MalformedMessage, match="unexpected EOF"):
             decode_untrusted(bytes((number,)))
 
 
-def test_claims_too_long_to_be_remembered_decode_all_the_same() -> None:
+def test_claims_too_long_to_cache_still_decode() -> None:
     claim = Alive("n" * 2000, 1, LOOPBACK, 1, None, None)
     assert decode_untrusted(encode(claim)) == claim
 
 
-def test_a_refused_claim_is_refused_again() -> None:
+def test_invalid_claim_is_rejected_on_every_decode() -> None:
     for _ in range(2):
         with pytest.raises(MalformedMessage):
             decode_untrusted(b"\x04\x81\xa4Port\xff")
 
 
-def test_pings_and_acks_are_written_as_their_schemas_say() -> None:
+def test_ping_and_ack_fast_paths_match_their_schemas() -> None:
     numbers = (0, 127, 128, 255, 256, 65_535, 65_536, 2**32 - 1)
     sources = ((b"\x0a\x00\x00\x01", 4648, "me"), (None, 0, ""), (b"", 1, "me"), (b"\x01", 0, "ä"))
     for number, source in product(numbers, sources):
@@ -123,7 +123,7 @@ def test_pings_and_acks_are_written_as_their_schemas_say() -> None:
             assert encode(ack) == b"\x02" + ACK.encode(ack)
 
 
-def test_what_was_just_written_reads_as_the_bytes_do() -> None:
+def test_cached_decode_matches_uncached_decode() -> None:
     for message in (Ping(7, "you", b"", 1, "me"), Ping(7, "you", b"1234", 1, "me"), Ack(7)):
         data = encode(message)
         first, second = decode_untrusted(data), decode_untrusted(data)

@@ -1,4 +1,4 @@
-"""The MessagePack dialect: what is written, what is taken, and what hostile input may not do."""
+"""The MessagePack dialect: encoding, lenient decoding, and limits on hostile input."""
 
 from __future__ import annotations
 
@@ -77,7 +77,7 @@ def field(body: bytes) -> bytes:
 
 
 def test_keys_are_written_in_ascending_byte_order() -> None:
-    """gossip 3.1: LTime stands before LeftMembers."""
+    """gossip 3.1: LTime sorts before LeftMembers."""
     schema = Schema(
         lambda *values: values,
         "LeftMembers LTime",
@@ -89,7 +89,7 @@ def test_keys_are_written_in_ascending_byte_order() -> None:
 
 
 @pytest.mark.parametrize("record", [ZERO, FULL], ids=["zero", "full"])
-def test_a_record_with_every_kind_of_field_survives_the_round_trip(record: Record) -> None:
+def test_record_with_every_kind_of_field_survives_the_round_trip(record: Record) -> None:
     assert RECORD.decode_untrusted(RECORD.encode(record)) == record
 
 
@@ -100,7 +100,7 @@ def test_nil_for_any_field_is_its_zero_value() -> None:
     assert RECORD.decode_untrusted(b"\xc0") == ZERO
 
 
-def test_a_record_may_be_an_array_in_declaration_order() -> None:
+def test_record_may_be_an_array_in_declaration_order() -> None:
     array = [True, -5, 1.5, "żółć", b"\x00\xff", ["a", "b"], {"n": 7}, [1], [2]]
     assert RECORD.decode_untrusted(msgpack.packb(array)) == FULL
     assert RECORD.decode_untrusted(b"\x90") == ZERO
@@ -110,7 +110,7 @@ def test_a_record_may_be_an_array_in_declaration_order() -> None:
 @pytest.mark.parametrize(
     "body", [b"\x05", b"\xa1a", b"\xc3", b"\xcb" + bytes(8), b"\xd4\x01a"], ids=bytes.hex
 )
-def test_nothing_else_is_a_record(body: bytes) -> None:
+def test_other_types_are_rejected_as_records(body: bytes) -> None:
     with pytest.raises(MalformedMessage, match="expected a record"):
         RECORD.decode_untrusted(body)
 
@@ -128,7 +128,7 @@ def test_integers_may_have_any_width(number: bytes) -> None:
     "number", [b"\xd0\x07", b"\xd1\0\x07", b"\xd2\0\0\0\x07", b"\xd3" + b"\0" * 7 + b"\x07"]
 )
 def test_positive_integers_may_be_written_as_signed_ones(number: bytes) -> None:
-    """gossip 3.3: codecs 1.1.5 and 2.x do."""
+    """gossip 3.3: codecs 1.1.5 and 2.x encode them this way."""
     assert one_field(U16).decode_untrusted(field(number)) == (7,)
 
 
@@ -138,7 +138,7 @@ def test_positive_integers_may_be_written_as_signed_ones(number: bytes) -> None:
     [b"\xcf" + b"\xff" * 8, b"\xcb" + bytes(8), b"\xa11", b"\xc3", b"\x90", b"\x80"],
     ids=["too large", "float", "text", "bool", "list", "map"],
 )
-def test_what_does_not_fit_an_integer_is_refused(kind: Kind, body: bytes) -> None:
+def test_invalid_integer_values_are_rejected(kind: Kind, body: bytes) -> None:
     with pytest.raises(MalformedMessage, match="integer"):
         one_field(kind).decode_untrusted(field(body))
 
@@ -152,7 +152,7 @@ def test_booleans_may_be_zero_or_one() -> None:
             schema.decode_untrusted(field(body))
 
 
-def test_floats_may_be_short_or_integers() -> None:
+def test_floats_may_be_float32_or_integers() -> None:
     schema = one_field(FLOAT)
     assert schema.decode_untrusted(field(b"\xca" + struct.pack(">f", 0.5))) == (0.5,)
     assert schema.decode_untrusted(field(b"\x03")) == (3.0,)
@@ -181,14 +181,14 @@ def test_text_and_bytes_may_be_raw_str_or_bin(body: bytes) -> None:
 
 
 @pytest.mark.parametrize("body", [b"\x05", b"\xc3", b"\x91\x01", b"\x80", b"\xd4\x01a"])
-def test_what_is_no_text_or_bytes_is_refused(body: bytes) -> None:
+def test_other_types_are_rejected_as_text_or_bytes(body: bytes) -> None:
     with pytest.raises(MalformedMessage, match="text"):
         one_field(TEXT).decode_untrusted(field(body))
     with pytest.raises(MalformedMessage, match="bytes"):
         one_field(BYTES).decode_untrusted(field(body))
 
 
-def test_lists_and_maps_are_refused_when_they_are_something_else() -> None:
+def test_other_types_are_rejected_as_lists_or_maps() -> None:
     with pytest.raises(MalformedMessage, match="list"):
         one_field(list_of(TEXT)).decode_untrusted(field(b"\x80"))
     with pytest.raises(MalformedMessage, match="map"):
@@ -231,7 +231,7 @@ SKIPPED = {
 
 
 @pytest.mark.parametrize("value", SKIPPED.values(), ids=SKIPPED)
-def test_an_unknown_key_is_skipped_whatever_its_value(value: bytes) -> None:
+def test_unknown_key_is_skipped_whatever_its_value(value: bytes) -> None:
     record = b"\x82\xa1Z" + value + b"\xa1X\x07"
     assert INNER.decode_untrusted(record) == Inner(7)
     assert INNER.decode_untrusted(record + b"trailing") == Inner(7)
@@ -240,35 +240,35 @@ def test_an_unknown_key_is_skipped_whatever_its_value(value: bytes) -> None:
 @pytest.mark.parametrize(
     "key", [b"\x05", b"\xc0", b"\x91\x01", b"\x80", b"\xd4\x01a", b"\xcb" + bytes(8)]
 )
-def test_a_key_that_is_no_text_is_an_unknown_key(key: bytes) -> None:
+def test_non_string_key_is_skipped(key: bytes) -> None:
     assert INNER.decode_untrusted(b"\x82" + key + b"\x01\xa1X\x07") == Inner(7)
 
 
 @pytest.mark.parametrize("value", SKIPPED.values(), ids=SKIPPED)
-def test_a_known_field_with_such_a_value_is_refused(value: bytes) -> None:
+def test_known_field_with_unsupported_value_is_rejected(value: bytes) -> None:
     with pytest.raises(MalformedMessage):
         INNER.decode_untrusted(b"\x81\xa1X" + value)
 
 
 @pytest.mark.parametrize("cut", range(len(RECORD.encode(FULL))))
-def test_a_record_that_is_cut_off_is_refused(cut: int) -> None:
+def test_truncated_record_is_rejected(cut: int) -> None:
     with pytest.raises(MalformedMessage, match="unexpected EOF"):
         RECORD.decode_untrusted(RECORD.encode(FULL)[:cut])
 
 
-def test_the_byte_c1_is_refused_anywhere() -> None:
+def test_byte_c1_is_rejected_anywhere() -> None:
     for data in (b"\xc1", b"\x81\xa1Z\xc1", b"\x91\x91\xc1"):
         with pytest.raises(MalformedMessage, match="0xc1"):
             load_untrusted(data)
 
 
-def test_lengths_beyond_the_data_take_no_memory() -> None:
+def test_lengths_beyond_the_data_allocate_no_memory() -> None:
     for data in (b"\xdd\xff\xff\xff\xff", b"\xdf\xff\xff\xff\xff", b"\xdb\xff\xff\xff\xff"):
         with pytest.raises(MalformedMessage, match="unexpected EOF"):
             load_untrusted(data * 200)
 
 
-def test_a_record_of_too_many_objects_is_refused() -> None:
+def test_record_of_too_many_objects_is_rejected() -> None:
     size = OBJECTS_MAX + 8
     with pytest.raises(MalformedMessage, match="objects"):
         load_untrusted(b"\xdd" + size.to_bytes(4, "big") + b"\x80" * size)
@@ -276,7 +276,7 @@ def test_a_record_of_too_many_objects_is_refused() -> None:
     assert load_untrusted(long_text) == b"a" * size
 
 
-def test_scanning_in_pieces_walks_over_the_same_bytes() -> None:
+def test_incremental_scan_matches_single_scan() -> None:
     data = (
         RECORD.encode(FULL) + SKIPPED["ext 16"] + SKIPPED["map 32"] + b"\xda\x01\x00" + bytes(256)
     )
@@ -287,7 +287,7 @@ def test_scanning_in_pieces_walks_over_the_same_bytes() -> None:
     assert (position, pending) == (end, 0)
 
 
-def test_scanning_stops_behind_the_object() -> None:
+def test_scan_stops_at_end_of_object() -> None:
     assert scan_untrusted(b"\x92\x01\x02\x03", 0, 1) == (3, 0)
 
 
@@ -313,7 +313,7 @@ def test_both_parsers_agree_on_numbers() -> None:
         assert parse_untrusted(msgpack.packb(number)) == number
 
 
-def test_the_readable_pairs_of_a_damaged_map_are_found() -> None:
+def test_readable_pairs_of_a_damaged_map_are_found() -> None:
     whole = b"\x82\xa1a\xa1b\xa1c\xa1d"
     assert list(parse_partial_untrusted(whole)) == [(b"a", b"b"), (b"c", b"d")]
     assert list(parse_partial_untrusted(whole[:-1])) == [(b"a", b"b")]
@@ -326,12 +326,12 @@ def test_the_readable_pairs_of_a_damaged_map_are_found() -> None:
         assert list(parse_partial_untrusted(nothing)) == []
 
 
-def test_long_lists_are_read_whole_or_not_at_all() -> None:
+def test_long_lists_are_decoded_completely_or_rejected() -> None:
     data = b"\xdc\xff\xff" + b"\x01" * 65_535
     assert load_untrusted(data) == [1] * 65_535
     with pytest.raises(MalformedMessage, match="EOF"):
         load_untrusted(data[:-1])
-    odd = b"\x92" + data + b"\xd4\x05\x00"  # an extension behind it
+    odd = b"\x92" + data + b"\xd4\x05\x00"  # followed by an extension type
     assert isinstance(load_untrusted(odd), list)
     deep = b"\x91" * 2000 + b"\xc0"  # too deep for the C parser
     assert isinstance(load_untrusted(deep), list)

@@ -1,4 +1,4 @@
-"""Keyring, envelopes, labels, checksums, compounds: what the recorded vectors do not show."""
+"""Keyring, encryption, labels, checksums and compounds: cases beyond the recorded vectors."""
 
 from __future__ import annotations
 
@@ -29,12 +29,12 @@ PLAIN = bytes.fromhex(
 # --- keyring --------------------------------------------------------------------------------------
 
 
-def test_an_empty_ring_means_that_encryption_is_off() -> None:
+def test_empty_keyring_disables_encryption() -> None:
     ring = Keyring()
     assert (ring.keys, ring.primary, ring.enabled) == ((), None, False)
 
 
-def test_the_primary_comes_first_and_no_key_twice() -> None:
+def test_primary_key_is_first_and_keys_are_unique() -> None:
     """gossip-11."""
     ring = Keyring([KEY_1, KEY_2, KEY_1], primary=KEY_2)
     assert ring.keys == (KEY_2, KEY_1)
@@ -42,7 +42,7 @@ def test_the_primary_comes_first_and_no_key_twice() -> None:
     assert ring.enabled
 
 
-def test_the_first_key_of_an_empty_ring_becomes_the_primary() -> None:
+def test_first_key_in_keyring_becomes_primary() -> None:
     """gossip-11."""
     ring = Keyring()
     ring.add(KEY_1)
@@ -61,7 +61,7 @@ def test_using_a_key_moves_it_to_the_front() -> None:
     assert ring.keys == (KEY_3, KEY_1, KEY_2)
 
 
-def test_the_primary_cannot_be_removed_but_any_other_key_can() -> None:
+def test_primary_cannot_be_removed_but_any_other_key_can() -> None:
     """gossip-11."""
     ring = Keyring([KEY_2], primary=KEY_1)
     with pytest.raises(KeyringError, match=r"^Removing the primary key is not allowed$"):
@@ -72,7 +72,7 @@ def test_the_primary_cannot_be_removed_but_any_other_key_can() -> None:
     assert list(ring.keys) == [KEY_1]
 
 
-def test_wrong_keys_are_refused() -> None:
+def test_invalid_keys_are_rejected() -> None:
     """gossip-11."""
     with pytest.raises(KeyringError, match="primary"):
         Keyring([KEY_1])
@@ -104,14 +104,14 @@ def test_wrong_keys_are_refused() -> None:
         ),
     ],
 )
-def test_the_published_envelopes_hold(version: int, aad: bytes, envelope: str) -> None:
+def test_published_envelopes_match(version: int, aad: bytes, envelope: str) -> None:
     key, plain = bytes(range(16)), bytes.fromhex("0082a44e6f6465a26e31a55365714e6f2a")
     assert seal(key, NONCE, plain, aad, version).hex() == envelope
     assert open_untrusted([key], bytes.fromhex(envelope), aad) == plain
 
 
 @pytest.mark.parametrize("version", [0, 1])
-def test_any_key_of_the_ring_opens_until_it_is_removed(version: int) -> None:
+def test_any_key_in_keyring_decrypts_until_removed(version: int) -> None:
     """gossip-10."""
     ring = Keyring([KEY_2, KEY_3], primary=KEY_1)
     envelope = seal(KEY_3, NONCE, PLAIN, b"aad", version)
@@ -121,7 +121,7 @@ def test_any_key_of_the_ring_opens_until_it_is_removed(version: int) -> None:
         open_untrusted(ring.keys, envelope, b"aad")
 
 
-def test_no_envelope_is_longer_than_announced() -> None:
+def test_envelope_never_exceeds_declared_overhead() -> None:
     for version, overhead in OVERHEAD_BYTES.items():
         lengths = [len(seal(KEY_1, NONCE, bytes(n), b"", version)) - n for n in range(40)]
         assert max(lengths) == overhead
@@ -134,17 +134,17 @@ def sealed_padding(padding: bytes) -> bytes:
 
 
 @pytest.mark.parametrize("padding", [b"\0", b"\x11", b"\xff", b"\x01\x02", b"\x03\x02\x03"])
-def test_wrong_padding_is_refused(padding: bytes) -> None:
+def test_wrong_padding_is_rejected(padding: bytes) -> None:
     with pytest.raises(MalformedMessage, match="padding"):
         open_untrusted([KEY_1], sealed_padding(padding))
 
 
-def test_right_padding_is_taken_off() -> None:
+def test_valid_padding_is_stripped() -> None:
     assert open_untrusted([KEY_1], sealed_padding(b"\x02\x02")) == bytes(14)
     assert open_untrusted([KEY_1], sealed_padding(b"\x10" * 16)) == b""
 
 
-def test_the_library_is_imported_by_the_first_key_only() -> None:
+def test_crypto_library_is_imported_lazily() -> None:
     program = (
         "import sys\n"
         "from swimnomad.protocol.wire.packets import PacketCodec, PacketSettings\n"
@@ -162,32 +162,32 @@ def test_the_library_is_imported_by_the_first_key_only() -> None:
 
 
 @pytest.mark.parametrize("size", [1, 31, 255])
-def test_labels_are_put_on_and_taken_off(size: int) -> None:
+def test_label_header_round_trip(size: int) -> None:
     """gossip-16."""
     label = label_bytes("l" * size)
     assert strip_label_untrusted(label_header(label) + b"rest") == (label, b"rest")
 
 
-def test_no_label_has_no_header() -> None:
+def test_empty_label_adds_no_header() -> None:
     assert label_header(b"") == b""
     for data in (b"", b"rest"):
         assert strip_label_untrusted(data) == (b"", data)
 
 
-def test_a_label_of_256_bytes_is_refused() -> None:
+def test_label_of_256_bytes_is_rejected() -> None:
     """gossip-16."""
     with pytest.raises(UsageError, match="at most 255 bytes, got 256"):
         label_bytes("ż" * 128)
 
 
 @pytest.mark.parametrize("data", [b"\xf4", b"\xf4\x00", b"\xf4\x00rest", b"\xf4\x03ab"])
-def test_label_headers_that_are_empty_or_cut_off_are_refused(data: bytes) -> None:
+def test_empty_or_truncated_label_headers_are_rejected(data: bytes) -> None:
     """gossip-16."""
     with pytest.raises(MalformedMessage, match="label header"):
         strip_label_untrusted(data)
 
 
-def test_only_the_same_label_passes() -> None:
+def test_only_matching_label_is_accepted() -> None:
     """gossip-17."""
     check_label_untrusted(b"pool", b"pool", skip_check=False)
     check_label_untrusted(b"", b"", skip_check=False)
@@ -202,7 +202,7 @@ def test_only_the_same_label_passes() -> None:
 # --- checksums and compounds ----------------------------------------------------------------------
 
 
-def test_a_checksum_takes_five_bytes() -> None:
+def test_checksum_takes_five_bytes() -> None:
     """gossip-14: the published example, and a wrong one is refused (gossip-15)."""
     message = bytes.fromhex("0082a44e6f6465a26e31a55365714e6f2a")
     data = add_crc(message)
@@ -216,11 +216,11 @@ def test_a_checksum_takes_five_bytes() -> None:
 
 
 @pytest.mark.parametrize("data", [b"", b"\x0c", b"\x0c\0\0\0", b"\x02rest"])
-def test_without_a_whole_header_nothing_is_checked(data: bytes) -> None:
+def test_incomplete_checksum_header_is_not_checked(data: bytes) -> None:
     assert strip_crc_untrusted(data) == data
 
 
-def test_the_published_compound_holds() -> None:
+def test_published_compound_matches() -> None:
     ping = bytes.fromhex("0082a44e6f6465a26e31a55365714e6f2a")
     compound = make_compound([ping, ping])
     assert compound.hex() == "070200110011" + 2 * ping.hex()
@@ -228,11 +228,11 @@ def test_the_published_compound_holds() -> None:
 
 
 @pytest.mark.parametrize("parts", [[], [b""], [b"a", b""], [b"a"] * 128, [bytes(65_536)]])
-def test_compounds_that_somebody_could_not_read_are_never_made(parts: list[bytes]) -> None:
+def test_compounds_beyond_format_limits_are_not_encoded(parts: list[bytes]) -> None:
     with pytest.raises(UsageError, match="compound"):
         make_compound(parts)
 
 
-def test_the_largest_compound_is_read_back() -> None:
+def test_largest_compound_is_read_back() -> None:
     parts = [bytes((number,)) * 65_535 for number in range(127)]
     assert split_compound_untrusted(make_compound(parts)) == (parts, 0)

@@ -1,4 +1,4 @@
-"""Streams: frames in every combination, cut anywhere, answered or closed, and their limits."""
+"""Stream framing: all layer combinations, fragmentation, errors and limits."""
 
 from __future__ import annotations
 
@@ -47,7 +47,7 @@ PLAIN = StreamSettings(compression=False)
 
 
 def read(streams: StreamCodec, data: bytes, dialer: bool, size: int) -> StreamMessage | None:
-    """Feed pieces of `size` bytes; nothing but the last one may complete the message."""
+    """Feed chunks of `size` bytes; only the last may complete the message."""
     reader = streams.reader(dialer)
     assert reader.is_empty
     message = None
@@ -63,7 +63,7 @@ def read(streams: StreamCodec, data: bytes, dialer: bool, size: int) -> StreamMe
     ("compression", "label", "key", "version"),
     list(product((False, True), ("", "pool"), (None, KEY), (0, 1))),
 )
-def test_every_combination_of_frames_survives_any_cut(
+def test_all_frame_combinations_decode_at_any_chunk_size(
     compression: bool, label: str, key: bytes | None, version: int
 ) -> None:
     """gossip-9, 40.17."""
@@ -90,7 +90,7 @@ def test_every_combination_of_frames_survives_any_cut(
         ),
     ],
 )
-def test_the_published_frames_hold(label: str, frame: str) -> None:
+def test_published_frames_match(label: str, frame: str) -> None:
     settings = StreamSettings(compression=False, label=label)
     streams = StreamCodec(settings, Keyring(primary=KEY), lambda: bytes(range(12)))
     assert streams.pack(Ping(42, "n1"), dialer=True).hex() == frame
@@ -112,7 +112,7 @@ def test_streams_are_compressed_even_if_that_makes_them_longer() -> None:
     assert len(data) > len(encode_stream(message))
 
 
-def test_bytes_behind_the_message_are_ignored() -> None:
+def test_trailing_bytes_are_ignored() -> None:
     reader = codec(PLAIN).reader(dialer=True)
     assert reader.feed(encode_stream(Ack(1)) + b"junk") == Ack(1)
     assert reader.feed(b"more") is None
@@ -124,10 +124,10 @@ def test_without_outgoing_verification_nothing_is_encrypted() -> None:
     assert streams.pack(Ack(1), dialer=False) == encode_stream(Ack(1))
 
 
-# --- ends -----------------------------------------------------------------------------------------
+# --- end of stream --------------------------------------------------------------------------------
 
 
-def test_the_end_before_the_first_byte_is_clean() -> None:
+def test_eof_before_first_byte_is_clean() -> None:
     reader = codec().reader(dialer=False)
     assert reader.feed(b"") is None
     assert reader.is_empty
@@ -135,7 +135,7 @@ def test_the_end_before_the_first_byte_is_clean() -> None:
         reader.finish()
 
 
-def test_the_end_in_the_middle_is_not() -> None:
+def test_eof_inside_message_is_an_error() -> None:
     for settings, key in ((PLAIN, None), (StreamSettings(), None), (PLAIN, KEY)):
         streams = codec(settings, key)
         data = streams.pack(REQUESTS[1], dialer=True)
@@ -147,11 +147,11 @@ def test_the_end_in_the_middle_is_not() -> None:
                 reader.finish()
 
 
-# --- what is answered -----------------------------------------------------------------------------
+# --- errors that get a reply ----------------------------------------------------------------------
 
 
 def failure(streams: StreamCodec, data: bytes, dialer: bool = False) -> MalformedMessage:
-    """Why `data` is refused; afterwards the reader takes no notice of anything."""
+    """Return the failure for `data`, and check that the reader then ignores further input."""
     reader = streams.reader(dialer)
     with pytest.raises(MalformedMessage) as caught:
         reader.feed(data)
@@ -208,20 +208,20 @@ UNWRAP_FAILURES = {
 
 
 @pytest.mark.parametrize(("key", "data", "text"), UNWRAP_FAILURES.values(), ids=UNWRAP_FAILURES)
-def test_what_cannot_be_unwrapped_is_answered(key: bytes | None, data: bytes, text: str) -> None:
-    """gossip-12: the texts are those of the reference."""
+def test_undecodable_frame_gets_error_reply(key: bytes | None, data: bytes, text: str) -> None:
+    """gossip-12: the error messages match memberlist's."""
     error = failure(codec(key=key), data)
     assert isinstance(error, UnwrapFailed)
     assert str(error) == text
 
 
-def test_refusals_come_with_the_first_byte_where_they_can() -> None:
+def test_errors_are_detected_at_first_byte_where_possible() -> None:
     assert isinstance(failure(codec(), b"\x0a"), UnwrapFailed)
     assert isinstance(failure(codec(key=KEY), b"\x00"), UnwrapFailed)
 
 
-def test_without_incoming_verification_plain_streams_pass_but_frames_must_open() -> None:
-    """gossip-13: the streams of it."""
+def test_without_verify_incoming_plaintext_passes_but_ciphertext_must_decrypt() -> None:
+    """gossip-13: encryption rollout on streams."""
     streams = codec(StreamSettings(verify_incoming=False), KEY)
     plain = codec().pack(REQUESTS[0], dialer=True)
     assert read(streams, plain, False, 1) == REQUESTS[0]
@@ -229,7 +229,7 @@ def test_without_incoming_verification_plain_streams_pass_but_frames_must_open()
     assert isinstance(failure(streams, frame(b"\x00\x80", bytes(16))), UnwrapFailed)
 
 
-# --- what is closed in silence --------------------------------------------------------------------
+# --- errors that close without a reply ------------------------------------------------------------
 
 
 def push_pull(nodes: object, state: object, rest: bytes = b"") -> bytes:
@@ -258,20 +258,20 @@ VIOLATIONS = {
 
 
 @pytest.mark.parametrize("data", VIOLATIONS.values(), ids=VIOLATIONS)
-def test_violations_close_in_silence(data: bytes) -> None:
-    """gossip-21: too many nodes, too much state, too long messages among them."""
+def test_protocol_violations_close_without_reply(data: bytes) -> None:
+    """gossip-21: includes too many nodes, oversized state and oversized messages."""
     assert not isinstance(failure(codec(), data), UnwrapFailed)
 
 
 @pytest.mark.parametrize("data", [b"\x00\x80", b"\x08\x80", b"\xf4\x04pool"])
-def test_an_answer_is_no_request_and_has_no_label(data: bytes) -> None:
-    """The answering side writes no label header, so none is looked for."""
+def test_reply_has_no_label_header(data: bytes) -> None:
+    """The responder writes no label header, so the reader does not expect one."""
     settings = StreamSettings(label="pool")
     assert not isinstance(failure(codec(settings), data, dialer=True), UnwrapFailed)
 
 
 @pytest.mark.parametrize(("ours", "theirs"), [("", "pool"), ("pool", ""), ("pool", "Pool")])
-def test_another_label_is_another_pool(ours: str, theirs: str) -> None:
+def test_different_label_is_rejected(ours: str, theirs: str) -> None:
     """gossip-17."""
     for key in (None, KEY):
         data = codec(StreamSettings(label=theirs), key).pack(REQUESTS[0], dialer=True)
@@ -279,14 +279,14 @@ def test_another_label_is_another_pool(ours: str, theirs: str) -> None:
         assert not isinstance(error, UnwrapFailed)
 
 
-def test_behind_a_proxy_the_label_is_only_authenticated() -> None:
+def test_skipped_label_check_still_authenticates_label() -> None:
     behind = codec(StreamSettings(label="pool", skip_inbound_label_check=True), KEY)
     data = codec(StreamSettings(label="pool"), KEY).pack(REQUESTS[0], dialer=True)
     assert "unexpected label" in str(failure(behind, data))
     assert read(behind, data[6:], False, 1) == REQUESTS[0]
 
 
-def test_limits_are_those_of_the_settings() -> None:
+def test_limits_come_from_settings() -> None:
     message = PushPull(True, NODES, b"state")
     data = encode_stream(message)
     fitting = StreamSettings(nodes_max=5, user_state_bytes_max=5, total_bytes_max=len(data))
@@ -305,7 +305,7 @@ def test_limits_are_those_of_the_settings() -> None:
 
 
 def test_reading_byte_by_byte_takes_linear_time() -> None:
-    """A record that is never whole is looked at once, however small the pieces."""
+    """An incomplete record is scanned only once, however small the chunks."""
 
     class Counting(bytearray):
         looked_at = 0
@@ -322,7 +322,7 @@ def test_reading_byte_by_byte_takes_linear_time() -> None:
     assert Counting.looked_at < 10_000
 
 
-def test_impossible_settings_are_refused() -> None:
+def test_invalid_settings_are_rejected() -> None:
     with pytest.raises(UsageError, match="encryption version must be 0 or 1, got 2"):
         codec(StreamSettings(encryption_version=2))
     with pytest.raises(UsageError, match="at most 255 bytes"):

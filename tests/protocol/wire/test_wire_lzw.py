@@ -1,4 +1,4 @@
-"""LZW beyond the recorded streams: clears, full tables, limits, and the estimates before it."""
+"""LZW cases beyond the recorded streams: clears, full tables, limits and size estimates."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ def bits(*codes: tuple[int, int]) -> bytes:
     return number.to_bytes((shift + 7) // 8, "little")
 
 
-def test_the_published_streams_hold() -> None:
+def test_published_streams_match() -> None:
     for data, stream in (
         (b"", "000302"),
         (b"testing", "00e9949943278d9b330101"),
@@ -42,7 +42,7 @@ def test_the_published_streams_hold() -> None:
 
 
 @pytest.mark.parametrize("size", [3837, 3838, 3839, 7676, 7677])
-def test_the_table_is_cleared_in_time(size: int) -> None:
+def test_table_is_cleared_when_full(size: int) -> None:
     """A table is full after 3838 codes; the last code of the data may be the one that fills it."""
     data = bytes(i * step & 255 for step in range(1, 256, 2) for i in range(256))[:size]
     stream = lzw.compress(data)
@@ -50,8 +50,8 @@ def test_the_table_is_cleared_in_time(size: int) -> None:
     assert lzw.compress_within(data, len(stream)) == stream
 
 
-def test_a_sender_may_leave_a_full_table_uncleared() -> None:
-    """The reference reads on with the table as it is; entry 4095 can be used, too."""
+def test_sender_may_leave_a_full_table_uncleared() -> None:
+    """Go's decoder continues with the full table, including entry 4095."""
     codes = [(256, 9), (0, 9)]
     width, table = 9, 258
     while table < 4096:
@@ -63,17 +63,17 @@ def test_a_sender_may_leave_a_full_table_uncleared() -> None:
     assert data == b"\0" * (1 + (4096 - 258) + 1 + 2 + 2)
 
 
-def test_a_code_that_names_the_entry_being_made_repeats_the_last() -> None:
+def test_code_referring_to_the_pending_entry_is_decoded() -> None:
     assert lzw.decompress_untrusted(bits((256, 9), (97, 9), (258, 9), (257, 9)), 9) == b"aaa"
 
 
 @pytest.mark.parametrize("codes", [[(258, 9)], [(97, 9), (259, 9)], [(97, 9), (256, 9), (258, 9)]])
-def test_a_code_ahead_of_the_table_is_refused(codes: list[tuple[int, int]]) -> None:
+def test_code_ahead_of_the_table_is_rejected(codes: list[tuple[int, int]]) -> None:
     with pytest.raises(MalformedMessage, match="lzw: invalid code"):
         lzw.decompress_untrusted(bits((256, 9), *codes, (257, 9)), 100)
 
 
-def test_expansion_stops_at_the_limit() -> None:
+def test_decompression_stops_at_the_limit() -> None:
     """gossip-20: 20 MiB and a byte pass, more than 40 MiB do not."""
     accepted = bytes(20 * MIB + 1)
     assert unwrap_untrusted(wrap(accepted)[1:], 40 * MIB) == accepted
@@ -83,19 +83,19 @@ def test_expansion_stops_at_the_limit() -> None:
         lzw.decompress_untrusted(stream, 999)
 
 
-def test_an_unknown_algorithm_is_refused() -> None:
+def test_unknown_algorithm_is_rejected() -> None:
     with pytest.raises(MalformedMessage, match=r"^Cannot decompress unknown algorithm 1$"):
         unwrap_untrusted(b"\x82\xa4Algo\x01\xa3Buf\xa0", MIB)
 
 
-def test_a_compress_message_without_a_stream_is_refused() -> None:
+def test_compress_message_without_a_stream_is_rejected() -> None:
     with pytest.raises(MalformedMessage, match="unexpected EOF"):
         unwrap_untrusted(b"\x80", MIB)
 
 
 @pytest.mark.parametrize("size", [10, 16_384, 16_385, 200_000])
-def test_what_was_just_expanded_is_expanded_the_same_again(size: int) -> None:
-    """Also with another limit, and beyond the size up to which results are remembered."""
+def test_cached_decompression_gives_same_result(size: int) -> None:
+    """This also applies with a different limit, and above the cache's size limit."""
     data = bytes(size)
     body = wrap(data)[1:]
     for _ in range(3):
@@ -105,13 +105,13 @@ def test_what_was_just_expanded_is_expanded_the_same_again(size: int) -> None:
             unwrap_untrusted(body, size - 1)
 
 
-def test_damage_is_found_again() -> None:
+def test_corrupt_data_is_rejected_on_every_decode() -> None:
     for _ in range(2):
         with pytest.raises(MalformedMessage, match="lzw: invalid code"):
             unwrap_untrusted(b"\x82\xa4Algo\x00\xa3Buf\xa2\xff\xff", MIB)
 
 
-def test_what_was_just_compressed_is_compressed_the_same_again() -> None:
+def test_cached_compression_gives_same_result() -> None:
     rng = random.Random(3)
     for message in (b"ab" * 300, rng.randbytes(300), b"ab" * 3000):
         wrapped = wrap(message)
@@ -128,14 +128,14 @@ def ping(sequence: int, node: str = "server-2.global", source: str = "server-1.g
 
 
 def known_codes(message: bytes) -> int:
-    """What is known without compressing the message."""
+    """Return the code count that is predicted without compressing the message."""
     written = known_probes[message]
     tail = ping_tail(written.source_ip, written.source_port, written.source_node)
     return estimate.ping_codes(ping_head(written.node), written.sequence, tail)
 
 
 def count_codes(message: bytes) -> int:
-    """LZW as in the textbook, for few codes."""
+    """Count codes with textbook LZW; for short inputs only."""
     table: set[bytes] = set()
     current, codes = b"", 1
     for place in range(len(message)):
@@ -149,23 +149,23 @@ def count_codes(message: bytes) -> int:
 
 
 @pytest.mark.parametrize("sequence", [0, 1, 127, 128, 255, 256, 65_535, 70_000, 0xFEDC_BA98])
-def test_the_number_of_codes_of_a_ping_is_known_without_compressing_it(sequence: int) -> None:
+def test_ping_code_count_is_predicted_without_compressing(sequence: int) -> None:
     message = ping(sequence)
     assert known_codes(message) == count_codes(message)
 
 
-def test_names_that_repeat_what_stands_around_them_are_counted_exactly() -> None:
+def test_code_count_is_exact_for_names_that_repeat_surrounding_bytes() -> None:
     names = ("node-1", "Node.Source", "SourceSourceAddr", "1111111", "web-17.eu", "ä")
     for node, source in product(names, names):
         message = ping(0xF1F2F3, node, source)
         assert known_codes(message) == count_codes(message)
 
 
-def test_a_ping_whose_number_occurs_elsewhere_is_not_counted() -> None:
-    assert known_codes(ping(0x64)) == 0  # "od" stands in "Node", too
+def test_no_code_count_if_sequence_number_repeats_other_bytes() -> None:
+    assert known_codes(ping(0x64)) == 0  # "od" also occurs in "Node"
     assert known_codes(ping(2**32 - 1)) == 0
 
 
-def test_names_that_are_too_different_are_not_kept(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_dissimilar_names_are_not_cached(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(estimate, "_PIECES_MAX", 0)
     assert known_codes(ping(0xF1F2F3, "a name that no other test has")) == 0

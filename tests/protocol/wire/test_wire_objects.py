@@ -1,4 +1,4 @@
-"""A stream of bytes is cut into whole MessagePack objects, wherever it was cut before."""
+"""Splitting a byte stream into MessagePack objects, regardless of chunk boundaries."""
 
 from __future__ import annotations
 
@@ -14,14 +14,14 @@ RAW = msgpack.packb(bytes(5000))
 SAMPLES = [SMALL, b"\x80", LONG, RAW, b"\xc0", LONG, SMALL]
 
 
-def test_all_at_once() -> None:
+def test_splits_objects_from_one_chunk() -> None:
     splitter = ObjectSplitter()
     assert splitter.receive(b"".join(SAMPLES)) == SAMPLES
     assert splitter.buffered_bytes == 0
 
 
 @pytest.mark.parametrize("size", [1, 2, 3, 7, 64, 100, 1000, 4096])
-def test_in_pieces(size: int) -> None:
+def test_splits_objects_from_small_chunks(size: int) -> None:
     splitter = ObjectSplitter()
     data = b"".join(SAMPLES)
     found = []
@@ -32,14 +32,14 @@ def test_in_pieces(size: int) -> None:
 
 
 @pytest.mark.parametrize("cut", range(len(SMALL) + 2))
-def test_cut_once(cut: int) -> None:
+def test_splits_at_any_chunk_boundary(cut: int) -> None:
     data = SMALL + b"\x80" + SMALL
     splitter = ObjectSplitter()
     assert splitter.receive(data[:cut]) + splitter.receive(data[cut:]) == [SMALL, b"\x80", SMALL]
 
 
 @pytest.mark.parametrize("data", [b"\xc1", b"\x93\x01\xc1", b"\x81\xa1a\x91\xc1"])
-def test_what_is_no_object(data: bytes) -> None:
+def test_invalid_bytes_are_rejected(data: bytes) -> None:
     with pytest.raises(MalformedMessage):
         ObjectSplitter().receive(data)
     splitter = ObjectSplitter()
@@ -51,12 +51,12 @@ def test_what_is_no_object(data: bytes) -> None:
     assert splitter.buffered_bytes == 0
 
 
-def test_garbage_behind_many_parts() -> None:
+def test_garbage_after_many_elements_is_rejected() -> None:
     with pytest.raises(MalformedMessage, match="not MessagePack"):
         ObjectSplitter().receive(b"\xdc\x01\x00" + b"\x01" * 100 + b"\xc1")
 
 
-def test_too_long_is_refused_before_it_has_come() -> None:
+def test_oversized_object_is_rejected_from_its_header() -> None:
     splitter = ObjectSplitter(1000)
     assert splitter.receive(b"\xda" + (997).to_bytes(2, "big") + bytes(997))
     with pytest.raises(MalformedMessage, match="1000"):
@@ -65,7 +65,7 @@ def test_too_long_is_refused_before_it_has_come() -> None:
         ObjectSplitter(1000).receive(b"\xdb\xff\xff\xff\xff")
 
 
-def test_too_long_of_many_parts() -> None:
+def test_oversized_object_of_many_elements_is_rejected() -> None:
     splitter = ObjectSplitter(1000)
     assert splitter.receive(b"\xdd\xff\xff\xff\xff") == []
     for _ in range(995):
@@ -74,7 +74,7 @@ def test_too_long_of_many_parts() -> None:
         splitter.receive(b"\x01")
 
 
-def test_garbage_does_not_take_away_what_was_whole() -> None:
+def test_complete_objects_before_garbage_are_returned() -> None:
     splitter = ObjectSplitter()
     assert splitter.receive(SMALL + b"\xc1") == [SMALL]
     assert splitter.is_broken
@@ -84,7 +84,7 @@ def test_garbage_does_not_take_away_what_was_whole() -> None:
 
 
 @pytest.mark.parametrize("first", [SMALL, LONG])
-def test_only_the_first(first: bytes) -> None:
+def test_receive_first_returns_first_object_and_remainder(first: bytes) -> None:
     rest = b"\xc1 no object at all"
     assert ObjectSplitter().receive_first(first + rest) == (first, rest)
     splitter = ObjectSplitter()
@@ -97,14 +97,14 @@ def test_only_the_first(first: bytes) -> None:
     assert splitter.receive_first(SMALL) == (SMALL, b"")
 
 
-def test_nesting_has_an_end() -> None:
+def test_nesting_depth_is_limited() -> None:
     splitter = ObjectSplitter()
     with pytest.raises(MalformedMessage):
         splitter.receive(b"\x91" * 100_000)
 
 
 @pytest.mark.parametrize("size", [65_536, 1_000_003])
-def test_objects_of_several_megabytes(size: int) -> None:
+def test_splits_objects_of_several_megabytes(size: int) -> None:
     huge = msgpack.packb([bytes([number % 256]) * 1000 for number in range(3000)])
     samples = [SMALL, huge, huge, LONG, SMALL, huge]
     data, splitter, found = b"".join(samples), ObjectSplitter(len(huge)), []

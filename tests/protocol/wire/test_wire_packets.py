@@ -1,4 +1,4 @@
-"""Whole datagrams: layers in every combination, nesting, limits, what is lost or raised."""
+"""UDP packets: all layer combinations, nesting, limits and errors."""
 
 from __future__ import annotations
 
@@ -58,7 +58,7 @@ def test_compression_is_used_only_when_it_makes_the_datagram_shorter() -> None:
     assert codec(PacketSettings(compression=False)).pack(LONG) == LONG
 
 
-def test_the_overhead_is_that_of_label_and_envelope() -> None:
+def test_overhead_equals_label_plus_envelope() -> None:
     """gossip 11.2."""
     ring = Keyring()
     packets = PacketCodec(PacketSettings(label="blah"), ring, bytes)
@@ -70,7 +70,7 @@ def test_the_overhead_is_that_of_label_and_envelope() -> None:
     assert codec().overhead == 0
 
 
-def test_the_published_datagrams_hold() -> None:
+def test_published_packets_match() -> None:
     message = bytes.fromhex("0082a44e6f6465a26e31a55365714e6f2a")
     ring = Keyring(primary=bytes(range(16)))
     packets = PacketCodec(PacketSettings(label="blah"), ring, lambda: bytes(range(12)))
@@ -82,7 +82,7 @@ def test_the_published_datagrams_hold() -> None:
     assert packets.unpack_untrusted(bytes.fromhex(wire)) == Packet((message,))
 
 
-def test_a_removed_key_opens_no_more() -> None:
+def test_removed_key_no_longer_decrypts() -> None:
     """gossip-10."""
     ring = Keyring([OTHER_KEY], primary=KEY)
     sealed = codec(key=OTHER_KEY).pack(PING)
@@ -93,8 +93,8 @@ def test_a_removed_key_opens_no_more() -> None:
         packets.unpack_untrusted(sealed)
 
 
-def test_neighbouring_steps_of_the_encryption_roll_out_understand_each_other() -> None:
-    """gossip-13: the datagrams of it."""
+def test_adjacent_encryption_rollout_steps_interoperate() -> None:
+    """gossip-13: encryption rollout on packets."""
     steps = [
         codec(),
         codec(PacketSettings(verify_incoming=False, verify_outgoing=False), KEY),
@@ -111,7 +111,7 @@ def test_neighbouring_steps_of_the_encryption_roll_out_understand_each_other() -
 @pytest.mark.parametrize(
     ("ours", "theirs"), [("", "pool"), ("pool", ""), ("pool", "Pool"), ("pool", "pools")]
 )
-def test_another_label_is_another_pool(ours: str, theirs: str) -> None:
+def test_different_label_is_rejected(ours: str, theirs: str) -> None:
     """gossip-17."""
     for key in (None, KEY):
         data = codec(PacketSettings(label=theirs), key).pack(PING)
@@ -119,7 +119,7 @@ def test_another_label_is_another_pool(ours: str, theirs: str) -> None:
             codec(PacketSettings(label=ours), key).unpack_untrusted(data)
 
 
-def test_behind_a_proxy_the_label_is_only_authenticated() -> None:
+def test_skipped_label_check_still_authenticates_label() -> None:
     behind = codec(PacketSettings(label="pool", skip_inbound_label_check=True), KEY)
     labelled = codec(PacketSettings(label="pool"), KEY).pack(PING)
     with pytest.raises(MalformedMessage, match="unexpected label"):
@@ -141,7 +141,7 @@ def test_nesting_has_a_limit() -> None:
     assert found == Packet((NACK,), ("nested more than 8 deep",))
 
 
-def test_what_can_be_saved_of_a_compound_is() -> None:
+def test_valid_parts_of_damaged_compound_are_recovered() -> None:
     """gossip-18, 40.19."""
     bad = b"\x09\x80"
     data = b"\x07\x05" + bytes((0, len(NACK), 0, 0, 0, len(bad), 0, len(PING), 0, 9))
@@ -154,12 +154,12 @@ def test_what_can_be_saved_of_a_compound_is() -> None:
     )
 
 
-def test_a_compound_without_its_table_is_a_problem() -> None:
+def test_compound_without_length_table_is_reported() -> None:
     assert codec().unpack_untrusted(b"\x07").problems == ("missing compound length byte",)
     assert codec().unpack_untrusted(b"\x07\x02\x00").problems == ("truncated len slice",)
 
 
-def test_all_parts_of_a_datagram_share_one_limit_of_expansion() -> None:
+def test_all_parts_of_a_packet_share_one_decompression_limit() -> None:
     settings = PacketSettings(decompressed_bytes_max=1000)
     part = wrap(b"\x08" + bytes(599))
     found = codec(settings).unpack_untrusted(make_compound([part, part, NACK]))
@@ -167,7 +167,7 @@ def test_all_parts_of_a_datagram_share_one_limit_of_expansion() -> None:
     assert found.problems == ("expands to more than 400 bytes",)
 
 
-def test_the_number_of_messages_has_a_limit() -> None:
+def test_number_of_messages_has_a_limit() -> None:
     settings = PacketSettings(messages_max=10)
     assert len(codec(settings).unpack_untrusted(make_compound([NACK] * 10)).messages) == 10
     inner = make_compound([NACK] * 6)
@@ -175,17 +175,17 @@ def test_the_number_of_messages_has_a_limit() -> None:
     assert found == Packet((NACK,) * 10, ("more than 10 messages in a datagram",))
 
 
-def test_a_checksum_counts_at_the_outermost_layer_only() -> None:
+def test_checksum_counts_at_the_outermost_layer_only() -> None:
     """gossip-15."""
     assert codec().unpack_untrusted(add_crc(PING)) == Packet((PING,))
-    # Deeper it is a message of a type that does not belong there.
+    # In an inner layer, a checksum is an unexpected message type.
     assert codec().unpack_untrusted(make_compound([add_crc(PING)])) == Packet((add_crc(PING),))
     assert codec().unpack_untrusted(b"\x0c\x00") == Packet((b"\x0c\x00",))
     with pytest.raises(MalformedMessage, match="CRC"):
         codec().unpack_untrusted(add_crc(PING)[:-1])
 
 
-def test_nothing_inside_the_layers_is_refused() -> None:
+def test_empty_payload_inside_layers_is_rejected() -> None:
     """gossip-18."""
     with pytest.raises(MalformedMessage, match="empty datagram"):
         codec().unpack_untrusted(b"")
@@ -197,12 +197,12 @@ def test_nothing_inside_the_layers_is_refused() -> None:
         codec().unpack_untrusted(b"\xf4")
 
 
-def test_an_empty_message_is_never_sent() -> None:
+def test_empty_message_is_never_sent() -> None:
     with pytest.raises(AssertionError):
         codec().pack(b"")
 
 
-def test_impossible_settings_are_refused() -> None:
+def test_invalid_settings_are_rejected() -> None:
     with pytest.raises(UsageError, match="encryption version must be 0 or 1, got 2"):
         codec(PacketSettings(encryption_version=2))
     with pytest.raises(UsageError, match="at most 255 bytes"):

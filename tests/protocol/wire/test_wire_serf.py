@@ -1,4 +1,4 @@
-"""Serf bodies, tags and coordinates: published examples, nil, and what is refused."""
+"""Serf messages, tags and coordinates: published examples, nil values and invalid input."""
 
 from __future__ import annotations
 
@@ -109,8 +109,8 @@ OTHERS: list[SerfMessage] = [
 
 
 @pytest.mark.parametrize(("message", "wire"), EXAMPLES)
-def test_the_published_examples_hold_both_ways(message: SerfMessage, wire: str) -> None:
-    """serf-48: a relay keeps address, name and the very bytes of its message."""
+def test_published_examples_encode_and_decode(message: SerfMessage, wire: str) -> None:
+    """serf-48: a relay preserves the address, the name and the exact bytes of its message."""
     assert encode_serf(message).hex() == wire
     assert decode_serf_untrusted(bytes.fromhex(wire)) == message
 
@@ -120,7 +120,7 @@ def test_every_body_survives_the_round_trip(message: SerfMessage) -> None:
     assert decode_serf_untrusted(encode_serf(message)) == message
 
 
-def test_an_idle_agent_sends_512_empty_slots() -> None:
+def test_idle_agent_sends_512_empty_slots() -> None:
     state = MemberState(1, {"n1": 1}, events=(None,) * 512)
     data = encode_serf(state)
     assert b"\xa6Events\xdc\x02\x00" + b"\xc0" * 512 in data
@@ -128,11 +128,11 @@ def test_an_idle_agent_sends_512_empty_slots() -> None:
 
 
 @pytest.mark.parametrize("events", [b"\xc0", b"\x90"])
-def test_a_state_without_events_is_read(events: bytes) -> None:
+def test_state_without_events_is_read(events: bytes) -> None:
     assert decode_serf_untrusted(b"\x02\x81\xa6Events" + events) == MemberState(0)
 
 
-def test_events_nil_and_empty_read_alike() -> None:
+def test_nil_and_empty_events_decode_equally() -> None:
     for events in (b"\xc0", b"\x90"):
         slot = b"\x81\xa6Events" + events
         state = decode_serf_untrusted(b"\x02\x81\xa6Events\x91" + slot)
@@ -158,7 +158,7 @@ def test_unknown_keys_of_a_relay_header_do_not_shift_its_message() -> None:
     ],
     ids=bytes.hex,
 )
-def test_what_is_no_serf_message_is_refused(data: bytes) -> None:
+def test_invalid_serf_message_is_rejected(data: bytes) -> None:
     with pytest.raises(MalformedMessage):
         decode_serf_untrusted(data)
 
@@ -167,12 +167,12 @@ def test_what_is_no_serf_message_is_refused(data: bytes) -> None:
 
 
 @pytest.mark.parametrize("data", [None, b"", b"\x02\x80", b"\x00", b"\x00\x80", b"\x01\xa0"])
-def test_what_is_no_filter_is_refused(data: bytes | None) -> None:
+def test_invalid_filter_is_rejected(data: bytes | None) -> None:
     with pytest.raises(MalformedMessage):
         decode_filter_untrusted(data)
 
 
-def test_a_filter_of_no_names_is_read() -> None:
+def test_empty_node_filter_is_decoded() -> None:
     assert decode_filter_untrusted(b"\x00\xc0") == NodeFilter(())
     assert decode_filter_untrusted(b"\x01\x80") == TagFilter("", "")
 
@@ -180,7 +180,7 @@ def test_a_filter_of_no_names_is_read() -> None:
 # --- tags -----------------------------------------------------------------------------------------
 
 
-def test_the_published_tags_hold() -> None:
+def test_published_tags_match() -> None:
     """serf-42."""
     assert encode_tags({"foo": "bar", "role": "x"}).hex() == "ff82a3666f6fa3626172a4726f6c65a178"
     assert encode_tags({}) == b"\xff\x80"
@@ -207,7 +207,9 @@ def test_the_published_tags_hold() -> None:
         (b"\xff\xdf\xff\xff\xff\xff\xa1a\xa1b", {"a": "b"}),
     ],
 )
-def test_tags_are_read_as_far_as_they_can_be(meta: bytes | None, tags: dict[str, str]) -> None:
+def test_damaged_tags_are_decoded_as_far_as_possible(
+    meta: bytes | None, tags: dict[str, str]
+) -> None:
     assert decode_tags(meta) == tags
 
 
@@ -220,7 +222,7 @@ def test_tags_that_are_not_utf8_survive() -> None:
 # --- coordinates ----------------------------------------------------------------------------------
 
 
-def test_the_coordinate_of_a_fresh_node_has_130_bytes() -> None:
+def test_coordinate_of_a_fresh_node_has_130_bytes() -> None:
     """serf 34: the published payload."""
     coordinate = CoordinatePayload((0.0,) * 8, error=1.5, adjustment=0.0, height=1e-5)
     payload = encode_coordinate(coordinate)
@@ -229,12 +231,12 @@ def test_the_coordinate_of_a_fresh_node_has_130_bytes() -> None:
     assert decode_coordinate_untrusted(payload) == coordinate
 
 
-def test_a_coordinate_without_dimensions_is_read() -> None:
+def test_coordinate_without_dimensions_is_read() -> None:
     assert decode_coordinate_untrusted(b"\x01\x80") == CoordinatePayload((), 0.0, 0.0, 0.0)
 
 
 @pytest.mark.parametrize("payload", [b"", b"\x02\x80", b"\x01", b"\x01\x81\xa3Vec\x05"])
-def test_other_ack_payloads_are_refused(payload: bytes) -> None:
+def test_invalid_ack_payloads_are_rejected(payload: bytes) -> None:
     """serf-34: an unknown version byte."""
     with pytest.raises(MalformedMessage):
         decode_coordinate_untrusted(payload)

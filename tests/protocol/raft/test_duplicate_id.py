@@ -1,4 +1,4 @@
-"""A server whose id belongs to another one that runs: it takes no part until that one has ended."""
+"""A server with a duplicate ID does not participate until the other server has stopped."""
 
 from __future__ import annotations
 
@@ -40,13 +40,13 @@ REQUESTS = (
 
 
 def kept(rig: Rig) -> tuple[Mark, ...]:
-    """The marks that are written now."""
+    """Return the marks persisted by the last input."""
     (effect,) = rig.of(Remember)
     return effect.marks
 
 
 @pytest.mark.parametrize("request_", REQUESTS, ids=lambda request: type(request).__name__)
-def test_it_neither_votes_nor_follows(request_: Request) -> None:
+def test_suspended_server_neither_votes_nor_follows(request_: Request) -> None:
     rig = Rig("abc", 1)
     rig.feed(StandAside(WHY))
     assert isinstance(rig.ask(request_, "b"), Refusal)
@@ -54,7 +54,7 @@ def test_it_neither_votes_nor_follows(request_: Request) -> None:
     assert (rig.node.term, rig.node.voted_for, rig.node.log.last_index) == (1, None, 2)
 
 
-def test_it_does_not_stand() -> None:
+def test_suspended_server_does_not_campaign() -> None:
     rig = Rig("a", 1)
     rig.feed(StandAside(WHY))
     for _ in range(3):
@@ -65,7 +65,7 @@ def test_it_does_not_stand() -> None:
     assert rig.state() is State.LEADER
 
 
-def test_a_leader_gives_up_the_lead_and_a_candidate_its_votes() -> None:
+def test_suspension_makes_leader_and_candidate_step_down() -> None:
     rig = leading("abc", 1)
     rig.feed(StandAside(WHY))
     assert rig.events(LostLeadership) == [LostLeadership(2, WHY)]
@@ -77,15 +77,15 @@ def test_a_leader_gives_up_the_lead_and_a_candidate_its_votes() -> None:
     assert rig.state() is State.FOLLOWER
 
 
-def test_it_begins_no_region() -> None:
+def test_suspended_server_does_not_bootstrap() -> None:
     rig = Rig("")
     rig.feed(StandAside(WHY))
     rig.feed(Bootstrap(1, servers("a")))
     assert rig.events(OperationFailed) == [OperationFailed(1, WHY, False)]
 
 
-def test_the_copy_of_a_log_does_not_count_as_whole_before_a_leader_has_sent_the_rest() -> None:
-    """Not even after a restart, and though nobody remembers that anything is missing."""
+def test_copied_log_is_distrusted_until_server_catches_up() -> None:
+    """This also applies after a restart, even if no mark shows missing entries."""
     rig = Rig("a", 1)
     rig.feed(StandAside(WHY, is_copy=True))
     marks = kept(rig)
@@ -104,7 +104,7 @@ def test_the_copy_of_a_log_does_not_count_as_whole_before_a_leader_has_sent_the_
     assert kept(rig) == ()
 
 
-def test_others_are_not_told_that_a_log_is_a_copy() -> None:
+def test_copied_log_mark_is_not_sent_to_peers() -> None:
     rig = Rig("abc", 1)
     rig.feed(StandAside(WHY, is_copy=True))
     rig = Rig("abc", 1, marks=kept(rig), forgets=False)

@@ -50,6 +50,10 @@ if TYPE_CHECKING:
 POLL = 0.1
 
 
+def _to_nanoseconds(time: float) -> float:
+    return round(time, 9)
+
+
 class StepFailed(Exception):
     """A step failed, which ends the run."""
 
@@ -77,7 +81,8 @@ class Runner:
         self._tell = facts.on_progress
         self._observer = facts.observer
         rng = random.Random(f"{seed}/scenario")
-        self._agenda = Agenda()
+        self._snap = _to_nanoseconds if scenario.exact_timing else float
+        self._agenda = Agenda(self._snap)
         self._context = StepContext(scenario.cluster, backend, facts, self._agenda, rng)
         self._origin = scenario.settle
         """The origin for the times in the scenario file."""
@@ -111,11 +116,10 @@ class Runner:
                 for number, step in enumerate(scenario.steps, 1):
                     await self.do(step, f"step {number}", str(number))
                 await self.wait_until(self._origin + scenario.duration)
-                while self._agenda.next_time < math.inf:
+                while self._agenda.next_time < math.inf and not scenario.exact_timing:
                     await self.wait_until(self._agenda.next_time)
-                    await (
-                        self._do_agenda()
-                    )  # An overdue entry does not make `wait_until` run the agenda.
+                    # An overdue entry does not make `wait_until` run the agenda.
+                    await self._do_agenda()
                 if scenario.waits_for_effects:
                     await self._wait_for_effects()
             except StepFailed:
@@ -176,6 +180,7 @@ class Runner:
         checks = await self._checker.before_step(step, place)
         start = self._backend.now
         hit: tuple[str, ...] = ()
+        is_reported = True
         try:
             if isinstance(step.args, RepeatStep):
                 hit = await self._repeat(step, step.args, label, place)
@@ -189,8 +194,12 @@ class Runner:
             for pending in checks:
                 pending.check = None
             self._fail_step(title, "the step succeeds", str(error))
+        except GeneratorExit:  # The run ended during this background step.
+            is_reported = not self._scenario.exact_timing  # A script lists only finished steps.
+            raise
         finally:
-            self._tell_step(step, place, start, hit)
+            if is_reported:
+                self._tell_step(step, place, start, hit)
         return hit
 
     async def act(self, step: TimedStep, place: str) -> tuple[str, ...]:
@@ -408,9 +417,11 @@ class Runner:
         due = self._checker.next_deadline(), max(self._agenda.next_time, backend.now)
         if self._is_idle():
             pause = POLL if self._checker.needs_polling() else DURATION_MAX
-            await backend.wait_while(self._is_idle, min(limit, backend.now + pause, *due))
+            await backend.wait_while(
+                self._is_idle, self._snap(min(limit, backend.now + pause, *due))
+            )
         else:
-            await backend.wait_until(min(limit, backend.now + POLL, *due))
+            await backend.wait_until(self._snap(min(limit, backend.now + POLL, *due)))
         await self._do_agenda()
         await self._checker.judge()
 

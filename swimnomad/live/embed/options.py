@@ -77,9 +77,9 @@ def checked_strings(name: str, value: object) -> tuple[str, ...]:
 
 def checked_key(key: object) -> bytes:
     """Decode a gossip key given as base64 text or raw bytes, or raise `KeyringError`."""
-    # Base64 from a file or `b64encode` is bytes too, and 24 of them would pass for a raw key.
+    # Base64 from a file or `b64encode` is bytes too, and 24 or 32 would pass for a raw key.
     if isinstance(key, bytes) and re.fullmatch(
-        rb"[A-Za-z0-9+/]{22}==\s*|[A-Za-z0-9+/]{43}=\s*", key
+        rb"[A-Za-z0-9+/]{22}(==|[A-Za-z0-9+/]{10}|[A-Za-z0-9+/]{21}=)\s*", key
     ):
         key = key.decode()
     if isinstance(key, str):

@@ -9,6 +9,7 @@ from typing import NamedTuple
 from swimnomad.base.names import Address, address_of
 from swimnomad.base.platforms import IS_WINDOWS
 from swimnomad.errors import UsageError, error_text
+from swimnomad.live.gossip.forking import close_on_fork
 
 SOCKET_BUFFER_BYTES = 2 * 1024 * 1024
 BACKLOG = 512
@@ -68,6 +69,7 @@ class _PortTaken(UsageError):
 def _bind(kind: socket.SocketKind, wanted: Address) -> socket.socket:
     protocol = "tcp" if kind == socket.SOCK_STREAM else "udp"
     sock = socket.socket(family_of(wanted.host), kind)
+    close_on_fork(sock)
     try:
         sock.setblocking(False)
         if kind == socket.SOCK_STREAM and not IS_WINDOWS:

@@ -259,7 +259,7 @@ class _Parser:
             if key not in parts:
                 self._is_complete = False
                 self._knows_nodes &= key in TOP_KEYS and key != "cluster"
-        parts["skip_idle"] = parts.pop("skip-idle", False)
+        parts = {key.replace("-", "_"): value for key, value in parts.items()}
         defaults = {"description": "", "cluster": ScenarioCluster(), "network": NetworkSpec()}
         return Scenario(**{**defaults, "duration": 0.0, "steps": (), "expect": (), **parts})
 
@@ -290,7 +290,8 @@ class _Parser:
             return self._readable(node, key, self.step)
         if key == "expect":
             return self._readable(node, key, self._expectation)
-        kinds = {"name": str, "description": str, "duration": Duration, "skip-idle": bool}
+        kinds = {"name": str, "description": str, "duration": Duration}
+        kinds |= {"skip-idle": bool, "exact-timing": bool}
         return self._reader.read(node, kinds[key], key)
 
     def _readable(

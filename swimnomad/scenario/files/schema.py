@@ -93,6 +93,7 @@ def scenario_schema() -> Json:
                 "network": {"anyOf": [_struct(NetworkSpec), _FILE, _NOTHING]},
                 "duration": _ref("duration"),
                 "skip-idle": _kind(bool),
+                "exact-timing": _kind(bool),
                 "steps": {
                     "anyOf": [{"type": "array", "items": _ref("step")}, _ref("step"), _NOTHING]
                 },

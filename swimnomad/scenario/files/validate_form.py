@@ -20,7 +20,17 @@ from swimnomad.scenario.spec.problem import fields_of, standard_key
 from swimnomad.scenario.spec.units import is_duration
 from swimnomad.scenario.steps import STEPS
 
-TOP_KEYS = ("name", "description", "cluster", "network", "duration", "skip-idle", "steps", "expect")
+TOP_KEYS = (
+    "name",
+    "description",
+    "cluster",
+    "network",
+    "duration",
+    "skip-idle",
+    "exact-timing",
+    "steps",
+    "expect",
+)
 STEP_KEYS = ("at", "after", "timeout", "id", "background")
 """The keys that may appear next to the name of a step."""
 EXPECT_KEYS = ("at", "within", "of", "always")

@@ -53,6 +53,8 @@ def to_yaml(scenario: Scenario, comment: str = "") -> str:
         document["duration"] = write_duration(scenario.duration)
     if scenario.skip_idle:
         document["skip-idle"] = True
+    if scenario.exact_timing:
+        document["exact-timing"] = True
     if scenario.steps:
         document["steps"] = [_step(step) for step in scenario.steps]
     if scenario.expect:

@@ -19,9 +19,14 @@ class Entry(NamedTuple):
 
 
 class Agenda:
-    """A queue of actions, ordered by their time since the start of the run."""
+    """A queue of actions, ordered by their time since the start of the run.
 
-    def __init__(self) -> None:
+    Args:
+        snap: Rounds the time of each action.
+    """
+
+    def __init__(self, snap: Callable[[float], float] = float) -> None:
+        self._snap = snap
         self._heap: list[tuple[float, int, Entry]] = []
         self._sequence = 0
 
@@ -40,7 +45,7 @@ class Agenda:
             disturbs: Whether the cluster may need time to converge again afterwards.
         """
         self._sequence += 1
-        heappush(self._heap, (time, self._sequence, Entry(step, action, disturbs)))
+        heappush(self._heap, (self._snap(time), self._sequence, Entry(step, action, disturbs)))
 
     def clear(self) -> None:
         self._heap.clear()

@@ -314,6 +314,9 @@ class Scenario(Setup, frozen=True):
     Scenario files cannot set this; `compare` does."""
     skip_idle: bool = False
     """Whether the simulator skips the time in which nothing can change."""
+    exact_timing: bool = False
+    """Whether the run ends without waiting for faults to expire, and waits end on whole
+    nanoseconds. Rounding errors then cannot reorder simultaneous actions."""
 
     @property
     def waits_for_effects(self) -> bool:
@@ -322,7 +325,7 @@ class Scenario(Setup, frozen=True):
         Otherwise a scenario with no checks, or one that counts flaps, would end too early.
         """
         counts_flaps = any(one.word == "flaps" for one in self.expect)
-        return not self.duration and (counts_flaps or not self.expect)
+        return not (self.duration or self.exact_timing) and (counts_flaps or not self.expect)
 
 
 class Survey:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Literal, TypeAlias, TypedDict
 
@@ -17,6 +18,7 @@ EventKind: TypeAlias = Literal[
     "refutation",
     "health",
     "leader",
+    "user-event",
     "operation",
     "check",
     "error",
@@ -37,6 +39,7 @@ class EventRecord(TypedDict):
     | `refutation` | `node` refuted a claim about itself | the claim | incarnation | accuser |
     | `health` | the health score of `node` changed | | score | |
     | `leader` | `node` became leader; None: there is none | | term | region |
+    | `user-event` | `node` received a user event | | | its name |
     | `operation` | a client called the server `node` | `ok`, `failed`, `indeterminate` | latency in seconds | `read`, `write` |
     | `check` | a check ended | `passed`, `failed` | | what was measured |
     | `error` | `node` reported an error | | | message |
@@ -51,8 +54,11 @@ class EventRecord(TypedDict):
     detail: str | None
 
 
-def event_records(lines: Iterable[record.RecordLine]) -> list[EventRecord]:
-    """Return the events in a record's lines, in chronological order."""
+def event_records(
+    lines: Iterable[record.RecordLine],
+    deliveries: Mapping[str, Mapping[str, list[float]]] | None = None,
+) -> list[EventRecord]:
+    """Return the events in a record's lines and `Facts.deliveries`, in chronological order."""
     names: dict[int, str] = {}
     events: list[EventRecord] = []
     for line in lines:
@@ -60,6 +66,21 @@ def event_records(lines: Iterable[record.RecordLine]) -> list[EventRecord]:
             names[line.number] = line.name
         else:
             events.extend(_events(line, names))
+    # Round to milliseconds exactly as records do, so that no delivery precedes its step.
+    events += [
+        EventRecord(
+            time=math.floor(time * 1e3 + 0.5) / 1e3,
+            kind="user-event",
+            node=node,
+            member=None,
+            status=None,
+            value=None,
+            detail=name,
+        )
+        for name, by_node in (deliveries or {}).items()
+        for node, times in by_node.items()
+        for time in times
+    ]
     # Steps and operations are written when they end, with the time at which they started.
     return sorted(events, key=lambda event: event["time"])
 

@@ -12,6 +12,7 @@ import operator
 import os
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
+from copy import copy
 from pathlib import Path
 from time import perf_counter  # noqa: TID251 - measures the run; nothing in it depends on this
 from typing import Literal, NamedTuple, Unpack, get_args
@@ -142,7 +143,7 @@ class Simulation(StepMethods[StepResult]):
         section = given({"nodes": nodes, **cluster_section(cluster)})
         with files_read() as self._inputs:
             top = {"name": name, "cluster": section, "network": network, "skip-idle": skip_idle}
-            setup = parse(given(top))
+            setup = replace(parse(given(top)), exact_timing=True)
         validate(setup)
         self._script = Script(setup)
         self._wall_seconds = 0.0
@@ -305,7 +306,8 @@ class Simulation(StepMethods[StepResult]):
             if kind not in known:
                 expected = choices(str(kind), known)
                 raise UsageError(f"unknown kind {kind!r}; expected one of {expected}")
-        events = event_records(self._current().lines)
+        playback = self._current()
+        events = event_records(playback.lines, playback.facts.deliveries)
         return [event for event in events if event["kind"] in kinds] if kinds else events
 
     def logs(self) -> dict[str, str]:
@@ -326,8 +328,7 @@ class Simulation(StepMethods[StepResult]):
     def scenario(self) -> str:
         """Return the calls so far as the text of a scenario file.
 
-        With the same seed, the file gives the same events, though simultaneous ones may be in
-        another order. If a fault with a duration is still active, the file runs until it has ended.
+        With the same seed, the file gives the same events and ends at the current time.
         """
         comment = f"Saved from Python. To replay: swimnomad run FILE --seed {self._seed}"
         return to_yaml(self._script.finished(), comment)
@@ -352,6 +353,7 @@ class Simulation(StepMethods[StepResult]):
         (step,) = self._parse("steps", spec).steps
         step = replace(step, id=step.id or f"step-{len(steps) + 1}")
         self._validate(step)
+        before = copy(script)
         if isinstance(step.after, Condition):
             self._wait_for(step.after, step.timeout)
         elif step.at is not None or step.after:
@@ -361,6 +363,7 @@ class Simulation(StepMethods[StepResult]):
         with self._advancing() as playback:
             nodes = playback.do(step, len(steps) + 1)
             if nodes is None and playback.now == script.now:
+                self._script = before  # Undo the wait for the step as well.
                 raise UsageError(f"{python_name(step.word)}: {playback.failures[-1].measured}")
             script.add_step(step, playback.now)
         self._raise_failures()

@@ -188,8 +188,8 @@ def pool_problems(cluster: ScenarioCluster, programs: Sequence[Program], on: str
             if program.definition and not program.definition.clients_gossip:
                 yield Problem("cluster.servers", no_clients(program.title))
             elif "clients" not in program.features:
-                text = "clients need --on sim, or --on hosts with --program consul"
-                yield Problem("cluster.servers", text)
+                text = f"clients of {program.title} are not supported on {on}"
+                yield Problem("cluster.servers", f"{text}; use sim, or hosts with Consul")
     yield from setting_name_problems(programs, cluster.overrides, "cluster.overrides")
     for product in products:
         is_follower = OWN_AGENT.definition in products and product is not OWN_AGENT.definition

@@ -53,7 +53,7 @@ def assert_saved_file_replays(sim, seed, directory):
     record = directory / "record.jsonl"
     scenario = load_scenario(directory / "saved.yaml")
     result = run_scenario(scenario, seed, watched_by=Recorder(record), has_journal=False)
-    assert event_records(read_record(record).lines) == sim.events()
+    assert event_records(read_record(str(record)).lines) == sim.events()
     assert result.cluster_seconds == pytest.approx(sim.now, abs=1e-6)
     assert result.flaps == sim.result().flaps
 

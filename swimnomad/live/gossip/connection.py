@@ -22,6 +22,7 @@ from swimnomad.base.names import Address, Stream, Value, address_of
 from swimnomad.errors import error_text
 from swimnomad.live.gossip.bind import family_of
 from swimnomad.live.gossip.counters import EndpointCounters
+from swimnomad.live.gossip.forking import close_on_fork
 from swimnomad.live.runtime.inbox import Inbox
 from swimnomad.protocol.swim.inputs import StreamEnded, StreamFailed, StreamOpened, StreamReceived
 
@@ -218,6 +219,7 @@ def open_towards(to: Address, source: str | None) -> socket.socket:
         sock = socket.socket(family_of(to.host), socket.SOCK_STREAM)
     except OSError as error:
         raise _DialError(f"dial tcp {to}: socket: {error_text(error)}") from None
+    close_on_fork(sock)
     sock.setblocking(False)
     if source is not None:
         try:

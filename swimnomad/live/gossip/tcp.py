@@ -12,6 +12,7 @@ from swimnomad.base.names import Address, Stream, address_of
 from swimnomad.errors import error_text
 from swimnomad.live.gossip.connection import Connection, StreamLimits
 from swimnomad.live.gossip.counters import EndpointCounters
+from swimnomad.live.gossip.forking import close_on_fork
 from swimnomad.live.gossip.trouble import AcceptFailed, StreamRefused
 from swimnomad.live.runtime.inbox import Inbox
 from swimnomad.protocol.swim.remarks import NoteRemark
@@ -108,6 +109,7 @@ class StreamTable:
                     await trio.sleep(pause)
                     break
                 pause = 0.0
+                close_on_fork(sock)
                 self._accept(sock, address_of(peer), nursery)
 
     def _accept(self, sock: socket.socket, peer: Address, nursery: trio.Nursery) -> None:

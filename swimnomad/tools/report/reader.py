@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import codecs
+import os
 from pathlib import Path
 
 from swimnomad.base.texts import decode_text
@@ -12,13 +13,13 @@ from swimnomad.tools.report.record import Ending, RecordLine, RunRecord, decode_
 RECORD_BYTES_MAX = 512 * 1024 * 1024
 
 
-def read_record(path: Path) -> RunRecord:
+def read_record(path: str | os.PathLike[str]) -> RunRecord:
     """Read a record file, ignoring an incomplete last line.
 
     Raises:
         UsageError: If the record is invalid. The message names the file and any offending line.
     """
-    numbered = enumerate(read_record_bytes(path).splitlines(), 1)
+    numbered = enumerate(read_record_bytes(Path(path)).splitlines(), 1)
     rows = [(number, row) for number, row in numbered if row.strip()]
     if not rows:
         raise UsageError(f"{path}: expected a run record, got an empty file")

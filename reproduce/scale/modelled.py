@@ -34,8 +34,8 @@ def run_modelled(trial: Trial, seed: int) -> Figures:
 
     def listen(changes: ViewChanges) -> None:
         is_crashed, is_dead = changes.subjects == CRASHED, changes.after == DEAD
-        for first, is_meant in ((heard, is_crashed), (verdicts, is_crashed & is_dead)):
-            observers, times = select(is_meant, changes.observers, changes.times)
+        for first, is_selected in ((heard, is_crashed), (verdicts, is_crashed & is_dead)):
+            observers, times = select(is_selected, changes.observers, changes.times)
             np.minimum.at(first, observers, times)
         counts = (changes.observers >= len(FAULTY)) & (changes.times <= trial.end)
         np.add.at(false_verdicts, changes.subjects[is_dead & ~is_crashed & counts], 1)

@@ -118,7 +118,7 @@ class Meter:
         self._counted: dict[str, float] = {}
         self._raft = RaftTransitions()
         if core is not None:
-            core.serf.tell_samples(self._note_sample)
+            core.serf.set_sample_listener(self._note_sample)
         host = services.readings().host
         if settings.get("telemetry.use_node_name"):
             host = config.name

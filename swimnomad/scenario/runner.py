@@ -78,7 +78,7 @@ class Runner:
         self._facts = facts
         self._seed = seed
         self._is_endless = is_endless
-        self._tell = facts.on_progress
+        self._progress = facts.on_progress
         self._observer = facts.observer
         rng = random.Random(f"{seed}/scenario")
         self._snap = _to_nanoseconds if scenario.exact_timing else float
@@ -138,7 +138,7 @@ class Runner:
         """
         scenario, backend = self._scenario, self._backend
         names = scenario.cluster.node_regions
-        self._tell(f"starting {len(names)} nodes")
+        self._progress(f"starting {len(names)} nodes")
         labels = {name: scenario.cluster.label_of(name) for name in names}
         self._facts.labels.update({name: label for name, label in labels.items() if label})
         self._facts.regions.update(names)
@@ -164,10 +164,10 @@ class Runner:
         await self.wait_for(step, label)
         if not step.background:
             return await self.carry_out(step, label, place)
-        self._backend.start_soon(partial(self._carry_out_beside, step, label, place))
+        self._backend.start_soon(partial(self._run_in_background, step, label, place))
         return ()
 
-    async def _carry_out_beside(self, step: TimedStep, label: str, place: str) -> None:
+    async def _run_in_background(self, step: TimedStep, label: str, place: str) -> None:
         """Execute a background step."""
         with suppress(StepFailed):  # Already recorded as a failure.
             await self.carry_out(step, label, place)
@@ -175,7 +175,7 @@ class Runner:
     async def carry_out(self, step: TimedStep, label: str, place: str) -> tuple[str, ...]:
         """Execute a step that is due, and start its checks; see `do`."""
         title = f"{label} ({step.word})"
-        self._tell(title)
+        self._progress(title)
         self._observer(StepStarted(self._backend.now, step.word))
         checks = await self._checker.before_step(step, place)
         start = self._backend.now
@@ -199,7 +199,7 @@ class Runner:
             raise
         finally:
             if is_reported:
-                self._tell_step(step, place, start, hit)
+                self._report_step(step, place, start, hit)
         return hit
 
     async def act(self, step: TimedStep, place: str) -> tuple[str, ...]:
@@ -213,7 +213,7 @@ class Runner:
         self._observer(StepStarted(start, step.word))
         hit = await self._inject(step, place)
         self._calm_since = self._backend.now
-        self._tell_step(step, place, start, hit)
+        self._report_step(step, place, start, hit)
         return hit
 
     def summary(self) -> tuple[str, ...]:
@@ -265,7 +265,7 @@ class Runner:
             start = self._backend.now
             # Skip a round in which another step has killed or paused the target.
             with suppress(UsageError):
-                self._tell_step(step, place, start, await self._execute(step, place))
+                self._report_step(step, place, start, await self._execute(step, place))
             self._recur(step, place, due, remaining - 1)
 
         if remaining > 0:
@@ -306,7 +306,7 @@ class Runner:
             context.acting = ""
         return hit
 
-    def _tell_step(self, step: TimedStep, place: str, start: float, hit: tuple[str, ...]) -> None:
+    def _report_step(self, step: TimedStep, place: str, start: float, hit: tuple[str, ...]) -> None:
         """Report a step to the observer, along with any faults that it ended."""
         if self._observer is ignore:
             return
@@ -316,9 +316,9 @@ class Runner:
         if step.args.ENDED_BY == "heal" and name not in self._context.lasting.steps_in_force():
             end = start  # It left nothing to heal, as a clock jump does.
         self._observer(StepDone(start, name, step.word, step.text(hit), hit, end))
-        self._tell_faults()
+        self._report_faults()
 
-    def _tell_faults(self) -> None:
+    def _report_faults(self) -> None:
         """Report to the observer which faults have ended and which nodes are isolated."""
         lasting, now = self._context.lasting, self._backend.now
         in_force = lasting.steps_in_force()
@@ -375,7 +375,7 @@ class Runner:
         """Wait until a step is due; see `do`."""
         label = f"{label} ({step.word})"
         if waiting := step.waiting(label):
-            self._tell(waiting)
+            self._progress(waiting)
         match step.after:
             case None:
                 if step.at is not None:
@@ -438,7 +438,7 @@ class Runner:
             if entry.disturbs:
                 self._calm_since = self._backend.now
                 if self._observer is not ignore:
-                    self._tell_faults()
+                    self._report_faults()
 
     def _node_count(self) -> int:
         return len(self._facts.lives) - len(self._facts.successors)
@@ -458,7 +458,7 @@ class Runner:
         """Wait for all timed checks to finish, then finalize the rest."""
         self._agenda.clear()
         if undecided := self._checker.undecided():
-            self._tell(f"waiting for checks: {', '.join(dict.fromkeys(undecided))}")
+            self._progress(f"waiting for checks: {', '.join(dict.fromkeys(undecided))}")
         while self._checker.undecided():
             await self._pause(POLL)
         await self._checker.finish(self._calm_since)

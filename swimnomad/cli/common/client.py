@@ -55,7 +55,7 @@ class AgentAnswer(NamedTuple):
         try:
             return read_answer(self.content, kind)
         except msgspec.DecodeError as error:
-            raise self._misunderstood(str(error)) from None
+            raise self._unexpected_response(str(error)) from None
 
     def text(self) -> str:
         """Return the JSON body indented by four spaces, or `{}` if the body is empty.
@@ -66,9 +66,9 @@ class AgentAnswer(NamedTuple):
         try:
             return escape_json(msgspec.json.format(self.content or b"{}", indent=4).decode())
         except (msgspec.DecodeError, UnicodeDecodeError) as error:
-            raise self._misunderstood(str(error)) from None
+            raise self._unexpected_response(str(error)) from None
 
-    def _misunderstood(self, why: str) -> SwimnomadError:
+    def _unexpected_response(self, why: str) -> SwimnomadError:
         text = f"{self.origin}: unexpected response ({why}); is this the address of an agent?"
         failed = OperationError(text, may_have_happened=True)
         return failed if self.is_write else ReadFailed(text)

@@ -179,10 +179,10 @@ class LiveConsensus(Consensus):
             if due > now:
                 continue
             if now - due > LATE:
-                await self._let_others_read()
+                await self._drain_input()
             self._time.fire_due(INPUTS_PER_TURN)
 
-    async def _let_others_read(self) -> None:
+    async def _drain_input(self) -> None:
         """Process the input that arrived during a pause before any timer fires."""
         quiet = 0
         for _ in range(CATCH_UP_TURNS):

@@ -43,13 +43,13 @@ async def retry_join(
         return True
     log(Level.INFO, MODULE, "starting retry join", servers=" ".join(addresses))
     attempts = 0
-    has_said_alone = False
+    has_logged_alone = False
     while True:
         report = await join(addresses)
         if not report.error and is_alone():
-            if not has_said_alone:
+            if not has_logged_alone:
                 log(Level.INFO, MODULE, ALONE)
-            has_said_alone = True
+            has_logged_alone = True
             await trio.sleep(joining.retry_interval)
             continue
         if not report.error:

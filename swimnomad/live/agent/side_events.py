@@ -26,7 +26,7 @@ def publish_suspicions(swim: SwimNode, gossip: EventHub, note: Callable[[Value],
         if isinstance(remark, SuspicionEnded):
             gossip.publish(SuspicionOver(remark))
 
-    swim.tell_remarks(listen)
+    swim.set_remark_listener(listen)
 
 
 def publish_leaders(raft: EventHub, gossip: EventHub) -> None:

@@ -107,7 +107,7 @@ class EventLog:
         """Start logging the events and diagnostics of an endpoint and its core."""
         endpoint.hub.listen(self.note)
         endpoint.note_remark = self.note
-        swim.tell_remarks(self.note)
+        swim.set_remark_listener(self.note)
 
     def note(self, event: Value) -> None:
         """Log an event or a diagnostic, if it has a log line."""

@@ -48,10 +48,10 @@ class RaftEventLog:
         self._causes: dict[tuple[str, object], float] = {}
         self._writers: dict[type[Event], Callable[[Any], None]] = {
             ElectionStarted: self._election,
-            ElectionAborted: lambda event: self._say_cause(
+            ElectionAborted: lambda event: self._log_cause(
                 Level.WARN, f"{event.reason}, aborting election"
             ),
-            VoteFailed: lambda event: self._say_cause(
+            VoteFailed: lambda event: self._log_cause(
                 Level.ERROR,
                 "failed to make requestVote RPC",
                 target=event.voter,
@@ -66,16 +66,16 @@ class RaftEventLog:
                 event.sender, f"{event.request}: {event.reason}"
             ),
             ReplyRefused: lambda event: self._refused(event.sender, f"a reply: {event.reason}"),
-            StateReplaced: lambda event: self._say(
+            StateReplaced: lambda event: self._log_line(
                 Level.INFO, "restored user snapshot", index=event.index
             ),
-            PeerFailed: lambda event: self._say(
+            PeerFailed: lambda event: self._log_line(
                 Level.ERROR, "failed to appendEntries to", peer=event.address, error=event.reason
             ),
-            PeerRecovered: lambda event: self._say(
+            PeerRecovered: lambda event: self._log_line(
                 Level.INFO, "pipelining replication", peer=event.address
             ),
-            EntriesLost: lambda event: self._say(
+            EntriesLost: lambda event: self._log_line(
                 Level.WARN,
                 "this server has lost entries that it acknowledged: until a leader restores them,"
                 " it will not start an election, and it votes only for a server that has them and"
@@ -83,10 +83,10 @@ class RaftEventLog:
                 acknowledged=event.acknowledged_index,
                 last_index=event.last_index,
             ),
-            CaughtUp: lambda event: self._say(
+            CaughtUp: lambda event: self._log_line(
                 Level.INFO, "lost entries restored, resuming normal voting", index=event.index
             ),
-            PeerForgot: lambda event: self._say(
+            PeerForgot: lambda event: self._log_line(
                 Level.ERROR,
                 "a server has lost entries that it acknowledged; was its disk wiped?",
                 peer=event.address,
@@ -100,10 +100,10 @@ class RaftEventLog:
         if writer is not None:
             writer(event)
 
-    def _say(self, level: Level, text: str, **pairs: object) -> None:
+    def _log_line(self, level: Level, text: str, **pairs: object) -> None:
         self._write(level, MODULE, text, **pairs)
 
-    def _say_cause(self, level: Level, text: str, **pairs: object) -> None:
+    def _log_cause(self, level: Level, text: str, **pairs: object) -> None:
         """Log why elections are failing, repeating it only every `REMINDER` seconds."""
         key, now = (text, pairs.get("target")), self._now()
         said = self._causes.get(key)
@@ -112,31 +112,31 @@ class RaftEventLog:
         if said is None and len(self._causes) >= CAUSES_MAX:
             self._causes.clear()
         self._causes[key] = now
-        self._say(level, text, **pairs)
+        self._log_line(level, text, **pairs)
 
     def _election(self, event: ElectionStarted) -> None:
         if event.is_pre_vote:
-            self._say(Level.DEBUG, "starting pre-vote", term=event.term)
+            self._log_line(Level.DEBUG, "starting pre-vote", term=event.term)
         else:
-            self._say(Level.INFO, "entering candidate state", term=event.term)
+            self._log_line(Level.INFO, "entering candidate state", term=event.term)
 
     def _became_leader(self, event: BecameLeader) -> None:
-        self._say(Level.INFO, "election won", term=event.term)
+        self._log_line(Level.INFO, "election won", term=event.term)
         self._write(Level.INFO, NOMAD, "cluster leadership acquired")
 
     def _lost_leadership(self, event: LostLeadership) -> None:
-        self._say(Level.INFO, "entering follower state", term=event.term, reason=event.reason)
+        self._log_line(Level.INFO, "entering follower state", term=event.term, reason=event.reason)
         self._write(Level.INFO, NOMAD, "cluster leadership lost")
 
     def _leader(self, event: LeaderChanged) -> None:
         if event.leader is None:
-            self._say(Level.WARN, "no known leader", term=event.term)
+            self._log_line(Level.WARN, "no known leader", term=event.term)
         else:
             self._causes.clear()
-            self._say(Level.INFO, "following a leader", leader=event.leader, term=event.term)
+            self._log_line(Level.INFO, "following a leader", leader=event.leader, term=event.term)
 
     def _vote_denied(self, event: VoteDenied) -> None:
-        self._say(
+        self._log_line(
             Level.DEBUG,
             "rejecting vote request",
             candidate=event.candidate,
@@ -146,9 +146,9 @@ class RaftEventLog:
 
     def _configuration(self, event: ConfigurationChanged) -> None:
         text = "configuration is committed" if event.is_committed else "updating configuration"
-        self._say(Level.INFO, text, servers=event.configuration, index=event.index)
+        self._log_line(Level.INFO, text, servers=event.configuration, index=event.index)
 
     def _refused(self, sender: str, reason: str) -> None:
         line = self._hostile.note(sender, reason, self._now())
         if line is not None:
-            self._say(Level.WARN, line)
+            self._log_line(Level.WARN, line)

@@ -58,7 +58,7 @@ def _own_address(server: Server, view: Moment) -> Step | None:
     """Update the leader's own entry if it restarted at a new address."""
     for peer in view.peers:
         if peer.id == server.id and peer.address != server.address:
-            return _make_way(server, peer, view) or _moved(server, peer)
+            return _remove_address_conflict(server, peer, view) or _moved(server, peer)
     return None
 
 
@@ -89,7 +89,7 @@ def _addition(server: Server, view: Moment, former: Address | None) -> Step | Lo
         if by_uuid and (peer.id, peer.address) == (wanted.id, wanted.address):
             return None
         if by_uuid and peer.id == server.id and not _has_duplicate_id(server, view):
-            return _make_way(server, peer, view) or _moved(server, peer)
+            return _remove_address_conflict(server, peer, view) or _moved(server, peer)
         # Only one of ID and address matches. Keeping both entries would count the server twice.
         return _duplicate(peer)
     return Step("add", wanted, Log("info", f"adding server to Raft: {_shown(wanted)}"))
@@ -114,7 +114,7 @@ def _moved(server: Server, peer: RaftPeer) -> Step:
     return Step("add", changed, Log("info", text))
 
 
-def _make_way(server: Server, peer: RaftPeer, view: Moment) -> Step | None:
+def _remove_address_conflict(server: Server, peer: RaftPeer, view: Moment) -> Step | None:
     """Remove any other peer that is still listed at this server's new address."""
     for other in view.peers:
         if other.address == server.address and other.id != peer.id:

@@ -245,10 +245,10 @@ class JobReads:
         )
 
     async def _allocations(
-        self, request: Read[AllocsFound], is_meant: Callable[[Allocation], bool]
+        self, request: Read[AllocsFound], predicate: Callable[[Allocation], bool]
     ) -> AllocsFound:
         def look(work: WorkView) -> Incremental[tuple[AllocStub, ...]]:
-            return (yield from _stubs((yield from work.scan(Allocation, is_meant))))
+            return (yield from _stubs((yield from work.scan(Allocation, predicate))))
 
         return await self._read(request, Allocation, look)
 

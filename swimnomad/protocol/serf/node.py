@@ -289,10 +289,12 @@ class SerfNode:
         """Counters for events, queries and replies, in total and per name."""
         return MappingProxyType(self._context.counters)
 
-    def tell_samples(self, note_sample: NoteSample) -> None:
+    def set_sample_listener(self, note_sample: NoteSample) -> None:
         """Register a callback for metric samples from the Serf and gossip layers."""
         self._context.note_sample = self._context.queues.note_sample = note_sample
-        self.swim.tell_samples(note_sample)
+        self.swim.set_sample_listener(note_sample)
+
+    tell_samples = set_sample_listener
 
     def stats(self) -> dict[str, str]:
         """Return statistics for operators, formatted as strings."""

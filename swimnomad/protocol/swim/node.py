@@ -253,16 +253,18 @@ class SwimNode:
             counters |= counters_of(context.sent)
         return MappingProxyType(counters)
 
-    def tell_samples(self, note_sample: NoteSample) -> None:
+    def set_sample_listener(self, note_sample: NoteSample) -> None:
         """Register a callback for metric samples, which are in milliseconds or bytes.
 
         The callback runs while an input is being handled. It must not raise or call the node.
         """
         self._context.note_sample = note_sample
 
-    def tell_remarks(self, note_remark: NoteRemark) -> None:
+    def set_remark_listener(self, note_remark: NoteRemark) -> None:
         """Register a callback for diagnostics. It runs while an input is being handled."""
         self._context.note_remark = note_remark
+
+    tell_remarks = set_remark_listener
 
     def count_kinds(self, counts: SentCounts | None = None) -> None:
         """Start counting sent messages by kind. Several nodes may share `counts`."""

@@ -88,7 +88,7 @@ class DetectedCheck(CheckKind, tag="detected"):
             gave_up = [one for one in outage.observers if views[one].get(subject) == "failed"]
             self._before.update((one, subject) for one in gave_up)
 
-    def _meant(self) -> list[Outage]:
+    def _selected(self) -> list[Outage]:
         return [one for one in self._outages.values() if not self.of or one.subject in self._of]
 
     def _observers(self) -> list[tuple[Outage, str]]:
@@ -103,7 +103,7 @@ class DetectedCheck(CheckKind, tag="detected"):
         }
         return [
             (outage, observer)
-            for outage in self._meant()
+            for outage in self._selected()
             for observer in outage.observers
             if facts.lives[observer] == "running"
             and (exits.get(observer, -math.inf) <= outage.time or self._knows(outage, observer))
@@ -114,7 +114,7 @@ class DetectedCheck(CheckKind, tag="detected"):
         return observer in outage.reported or (observer, outage.subject) in self._before
 
     def _times(self) -> list[tuple[Outage, float]]:
-        return [(one, seconds) for one in self._meant() for seconds in one.reported.values()]
+        return [(one, seconds) for one in self._selected() for seconds in one.reported.values()]
 
     async def judge(self) -> Judgement:
         observers = self._observers()
@@ -132,7 +132,7 @@ class DetectedCheck(CheckKind, tag="detected"):
             return grouped(missing, "{} did not mark {} failed{}")
         if not times:
             return ALREADY_FAILED if observers else NO_OBSERVER
-        subjects = [one.subject for one in self._meant()]
+        subjects = [one.subject for one in self._selected()]
         peers = len({who for _, who in observers})
         return detected_text(peers, some_names(subjects), max(times))
 

@@ -169,13 +169,13 @@ class StatusCheck(CheckKind, tag="status"):
         of, by = TargetNodes(self.of, facts), TargetNodes(self.by, facts)
 
         def wanted(observer: str, subject: str) -> frozenset[str] | None:
-            is_meant = (
+            is_selected = (
                 subject in of
                 and observer in by
                 and observer != subject
                 and facts.lives.get(observer) == "running"
             )
-            return allowed if is_meant else None
+            return allowed if is_selected else None
 
         follows_steps = of.follows_steps or by.follows_steps
         self._watch = facts.watch(wanted, scene.start, of.__contains__, follows_steps=follows_steps)

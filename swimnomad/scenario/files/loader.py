@@ -140,9 +140,9 @@ def read_step(text: str, before: Scenario, on: str) -> TimedStep:
         step = _Parser(reader).step(node, "")
     if step.at is not None or step.after is not None:
         raise ConfigError("this step runs immediately, so it cannot have `at` or `after`")
-    story = msgspec.structs.replace(before, steps=(*before.steps, step))
+    extended = msgspec.structs.replace(before, steps=(*before.steps, step))
     place = f"steps[{len(before.steps)}]."
-    for problem in problems(story, on):
+    for problem in problems(extended, on):
         if problem.key.startswith(place):
             raise ConfigError(f"{problem.key.removeprefix(place)}: {problem.text}")
     return step

@@ -92,14 +92,14 @@ def why_unknown(kind: str, word: str, known: Mapping[str, Word]) -> str:
 def why_not_one(kind: str, found: Nodes, known: Mapping[str, Word], beside: Sequence[str]) -> str:
     """Return the error for a mapping that has no step or check name, or several."""
     words = [name for name in found if name not in beside]
-    meant = [word for word in words if word in known]
-    if len(meant) != 1 or len(words) == 1:
-        rows = " (start each one with its own `-`)" if len(meant) > 1 else ""
+    recognized = [word for word in words if word in known]
+    if len(recognized) != 1 or len(words) == 1:
+        rows = " (start each one with its own `-`)" if len(recognized) > 1 else ""
         return (
             f"expected one {kind}{rows}, got {', '.join(words) or 'none'}; "
             f"the {kind}s are {', '.join(known)}"
         )
-    (word,) = meant
+    (word,) = recognized
     strays = [name for name in words if name != word]
     fields = _fields(known[word])
     first = found[word]

@@ -139,8 +139,8 @@ def named(targets: Sequence[str], facts: Facts, everyone: str = "all nodes") -> 
     """Return targets as part of a sentence, with the names of the nodes if there are few."""
     if tuple(targets) == ("*",):
         return everyone
-    meant = TargetNodes(targets, facts)
-    names = [name for name in facts.lives if name in meant]
+    selected = TargetNodes(targets, facts)
+    names = [name for name in facts.lives if name in selected]
     return some_names(names) if names else ", ".join(map(_named, targets))
 
 

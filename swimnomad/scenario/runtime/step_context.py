@@ -125,11 +125,11 @@ class StepContext:
                 continue
             names: dict[str, None] = {}
             for target in targets:
-                names.update(dict.fromkeys(await self._found_out(target)))
+                names.update(dict.fromkeys(await self._resolve_target(target)))
             changes[field] = next(iter(names)) if isinstance(found, str) else tuple(names)
         return msgspec.structs.replace(args, **changes)
 
-    async def _found_out(self, target: str) -> Sequence[str]:
+    async def _resolve_target(self, target: str) -> Sequence[str]:
         """Resolve `leader` or `of STEP` to node names; return any other target unchanged."""
         facts = self.facts
         if (step := of_step(target)) is not None:

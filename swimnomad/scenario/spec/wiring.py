@@ -83,11 +83,13 @@ def link_fields(
 ) -> Iterator[tuple[Way, dict[str, object]]]:
     """Yield the configured fields of each link, including those inherited from wider rules."""
     names = places_of(network, names)
-    said = _said(network, names)
-    for way in sorted(said, key=lambda way: (way.source in names) + (way.target in names)):
+    fields_by_direction = _fields_by_direction(network, names)
+    for way in sorted(
+        fields_by_direction, key=lambda way: (way.source in names) + (way.target in names)
+    ):
         fields = given_of(network)
         for wider in _wider(way, names):
-            fields.update(said.get(wider, {}))
+            fields.update(fields_by_direction.get(wider, {}))
         yield way, fields
 
 
@@ -250,13 +252,15 @@ def _contradictions(network: NetworkSpec, names: Mapping[str, str]) -> Problems:
                     return
 
 
-def _said(network: NetworkSpec, names: Mapping[str, str]) -> dict[Way, dict[str, object]]:
-    said: dict[Way, dict[str, object]] = {}
+def _fields_by_direction(
+    network: NetworkSpec, names: Mapping[str, str]
+) -> dict[Way, dict[str, object]]:
+    fields_by_direction: dict[Way, dict[str, object]] = {}
     for rule in network.links:
         given = given_of(rule)
         for way in _ways(rule, names) if given else ():
-            said.setdefault(way, {}).update(given)
-    return said
+            fields_by_direction.setdefault(way, {}).update(given)
+    return fields_by_direction
 
 
 def _ways(rule: LinkSpec, names: Mapping[str, str]) -> Iterator[Way]:
@@ -281,12 +285,12 @@ def _places(
 
 def nodes_at(texts: Sequence[str], names: Mapping[str, str]) -> tuple[str, ...]:
     """Return the nodes that region names, node names and globs select."""
-    meant = [
+    selected = [
         name
         for name, region in names.items()
         if any(text == region or matching(text, (name,)) for text in texts)
     ]
-    return tuple(meant)
+    return tuple(selected)
 
 
 def _wider(way: Way, names: Mapping[str, str]) -> Iterator[Way]:

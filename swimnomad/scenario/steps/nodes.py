@@ -254,10 +254,10 @@ class ChurnStep(StepKind, frozen=True, tag="churn"):
     async def _depart(self, run: StepContext, title: str) -> None:
         running = run.facts.running
         try:
-            meant = Names((await run.settled(self)).target, run.facts.places)
+            selected = Names((await run.settled(self)).target, run.facts.places)
         except UsageError:  # There is no leader at the moment.
             return
-        candidates = [name for name in running if name in meant]
+        candidates = [name for name in running if name in selected]
         if not candidates or len(running) < 2:
             return
         name = run.rng.choice(candidates)

@@ -67,7 +67,7 @@ class NodeDetails(Value, frozen=True):
     log: list[tuple[float, str]] = msgspec.field(default_factory=list)
 
 
-def look_into(sim: SimBackend, name: str, life: str, record: RecordView) -> NodeDetails:
+def inspect_node(sim: SimBackend, name: str, life: str, record: RecordView) -> NodeDetails:
     """Return the details of a simulated node, read from its protocol core.
 
     Raises:

@@ -80,7 +80,7 @@ class LessonProgress:
         """Advance to the next step if its condition is met; return True if so."""
         self._checked = stage.now
         step, since = self.next_step, self.checkpoints[-1].completed
-        if step is None or since is None or not _has_come(step.until, stage, since):
+        if step is None or since is None or not _is_due(step.until, stage, since):
             return False
         self._reach(stage)
         return True
@@ -121,7 +121,7 @@ class LessonProgress:
         )
 
 
-def _has_come(moment: KeyMoment, stage: SimStage, since: float) -> bool:
+def _is_due(moment: KeyMoment, stage: SimStage, since: float) -> bool:
     if stage.now < max(moment.time, since + moment.after):
         return False
     lives = stage.facts.lives

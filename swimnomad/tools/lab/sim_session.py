@@ -16,7 +16,7 @@ from swimnomad.scenario.files.loader import read_overrides
 from swimnomad.scenario.runtime.backend import run_to_end
 from swimnomad.scenario.runtime.kinds import Scenario
 from swimnomad.scenario.runtime.result import detection_of
-from swimnomad.tools.lab.details import NodeDetails, RecordView, look_into
+from swimnomad.tools.lab.details import NodeDetails, RecordView, inspect_node
 from swimnomad.tools.lab.lesson_progress import LessonProgress
 from swimnomad.tools.lab.lessons import Lesson
 from swimnomad.tools.lab.session import TICK, Json, LabSession
@@ -127,7 +127,7 @@ class SimSession(LabSession):
         if name not in stage.facts.lives:
             raise UsageError(f"unknown node {name!r}")
         record = RecordView(stage.lines, stage.record.numbers)
-        return look_into(stage.sim, name, stage.facts.lives[name], record)
+        return inspect_node(stage.sim, name, stage.facts.lives[name], record)
 
     # --- time -------------------------------------------------------------------------------------
 
@@ -273,12 +273,12 @@ class SimSession(LabSession):
         stage = await _make(scenario, seed)
         stage.coming = [action.again() for action in actions]
 
-        def tell() -> None:
+        def report_progress() -> None:
             self.progress = stage.now / until if until else 0.0
             self.tick()
 
         try:
-            await _reach(stage, until, tell)
+            await _reach(stage, until, report_progress)
         finally:
             self.progress = None
         return stage

@@ -151,7 +151,7 @@ class Stage:
             self._next_step = number
             action = Action(self.now, step, place, is_planned=True)
             self._add(action)
-            carry_out = partial(self._carry_out_planned, action, label)
+            carry_out = partial(self._run_planned, action, label)
             if step.background:
                 self.backend.start_soon(carry_out)
             else:
@@ -159,7 +159,7 @@ class Stage:
         while True:
             await runner.wait_until(math.inf)
 
-    async def _carry_out_planned(self, action: Action, label: str) -> None:
+    async def _run_planned(self, action: Action, label: str) -> None:
         try:
             hit = await self.runner.carry_out(action.step, label, action.place)
             action.text = action.step.text(hit)

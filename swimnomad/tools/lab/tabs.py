@@ -63,7 +63,7 @@ class Tab:
             self._speed, self._states, self._changes, self._failures = {}, {}, -1, 0
             yield _encode(session.describe_world())
         yield from self._new_lines()
-        yield from self._tell_packets()
+        yield from self._packet_messages()
         states = session.describe_partitions(), session.describe_summary()
         for state in (*states, session.describe_lesson()):
             if state != self._states.get(state["type"]):
@@ -94,7 +94,7 @@ class Tab:
             yield head % (self._session.world, _encode(now)) + listed + b"]}"
             is_first = False
 
-    def _tell_packets(self) -> Iterator[bytes]:
+    def _packet_messages(self) -> Iterator[bytes]:
         session = self._session
         count = min(session.packet_count - self._packets, len(session.packets))
         self._packets = session.packet_count

@@ -77,7 +77,7 @@ class _Status(StatusCheck, tag="status"):
 
         # Not a method: the watch should end with this check, so it must not refer back to it.
         def pairs() -> tuple[Mask, Mask]:
-            return nodes.meant(by) & _running(scene), nodes.meant(of)
+            return nodes.selected(by) & _running(scene), nodes.selected(of)
 
         self._pairs = pairs
         self._views = _facts(scene).watch(lambda: Wanted.seen_as(*pairs(), seen))
@@ -135,8 +135,11 @@ class _Detected(DetectedCheck, tag="detected"):
 
     def _parts(self) -> list[tuple[ModelOutage, Mask, Mask]]:
         """Return each outage with its selected subjects and its running observers."""
-        meant, running = _facts(self.scene).nodes.meant(self.of or ("*",)), _running(self.scene)
-        return [(one, its & meant, one.observers & running) for one, its in self._followed]
+        selected, running = (
+            _facts(self.scene).nodes.selected(self.of or ("*",)),
+            _running(self.scene),
+        )
+        return [(one, its & selected, one.observers & running) for one, its in self._followed]
 
     def _first_missing(self) -> tuple[int, Mask] | None:
         missing = (one.reports.first_missing(*pairs) for one, *pairs in self._parts())
@@ -173,25 +176,25 @@ class _Dissemination(DisseminationCheck, tag="dissemination"):
         if self.seen != "left":  # The model has no graceful leave.
             _facts(scene).listeners.append(self._take)
 
-    def _meant(self) -> Mask:
-        return _facts(self.scene).nodes.meant((self.of,))
+    def _selected(self) -> Mask:
+        return _facts(self.scene).nodes.selected((self.of,))
 
     def _take(self, reports: ReportBatch) -> None:
         is_wanted = reports.is_failed == (self.seen == "failed")
-        self._reports.add(reports, is_wanted & self._meant()[reports.subjects])
+        self._reports.add(reports, is_wanted & self._selected()[reports.subjects])
 
     async def judge(self) -> Judgement:
-        missing = self._reports.first_missing(self._meant(), _running(self.scene))
-        if missing or not (times := self._reports.of(self._meant())):
+        missing = self._reports.first_missing(self._selected(), _running(self.scene))
+        if missing or not (times := self._reports.of(self._selected())):
             return Judgement(False)
         holds = all(np.ptp(one) <= self.max for one in times)
         return Judgement(holds, since=max(float(one.max()) for one in times))
 
     def measured(self) -> str:
-        if missing := self._reports.first_missing(self._meant(), _running(self.scene)):
+        if missing := self._reports.first_missing(self._selected(), _running(self.scene)):
             return _missing_reports(missing, self.scene, self.seen)
-        spreads = [float(np.ptp(one)) for one in self._reports.of(self._meant())]
-        nodes = _facts(self.scene).nodes.some(where(self._meant()))
+        spreads = [float(np.ptp(one)) for one in self._reports.of(self._selected())]
+        nodes = _facts(self.scene).nodes.some(where(self._selected()))
         return self.spread_text(nodes, max(spreads)) if spreads else NO_OBSERVER
 
 

@@ -28,7 +28,7 @@ class NodeNumbers:
         self._globs = {"*": self.all_nodes}
         self._steps: dict[str, tuple[tuple[str, ...], Mask]] = {}
 
-    def meant(self, targets: Sequence[str]) -> Mask:
+    def selected(self, targets: Sequence[str]) -> Mask:
         """Return the nodes that names, globs and `of ID` targets currently match."""
         found = ~self.all_nodes
         for target in targets:

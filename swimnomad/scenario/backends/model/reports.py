@@ -28,9 +28,9 @@ class FirstReports:
         self.times: dict[int, Times] = {}
         """Arrays of times indexed by observer, keyed by subject."""
 
-    def add(self, reports: ReportBatch, is_meant: Mask) -> None:
-        """Record the rows of a batch that `is_meant` selects."""
-        times, observers, subjects, _ = select(is_meant, *reports)
+    def add(self, reports: ReportBatch, is_selected: Mask) -> None:
+        """Record the rows of a batch that `is_selected` selects."""
+        times, observers, subjects, _ = select(is_selected, *reports)
         for subject in np.unique(subjects).tolist():
             if subject not in self.times:
                 self.times[subject] = self._never.copy()
@@ -76,8 +76,8 @@ class ModelOutage:
 
     def listen(self, reports: ReportBatch) -> None:
         """Record the failure events that belong to this outage."""
-        is_meant = self.is_silent[reports.subjects] & self.observers[reports.observers]
-        self.reports.add(reports, is_meant & reports.is_failed)
+        is_selected = self.is_silent[reports.subjects] & self.observers[reports.observers]
+        self.reports.add(reports, is_selected & reports.is_failed)
 
 
 class Wanted(NamedTuple):

@@ -40,7 +40,7 @@ class ModelStalls:
         self._ends = [facts.nodes.all_nodes] * 2
         if spec.between:
             places = np.array(list(places_of(network, regions).values()))
-            self._ends = [(places == end) | facts.nodes.meant((end,)) for end in spec.between]
+            self._ends = [(places == end) | facts.nodes.selected((end,)) for end in spec.between]
         self.next_time = self._rng.expovariate(1 / spec.every)
 
     def begin(self) -> None:

@@ -475,7 +475,7 @@ class SimBackend(Backend):
         def make(spec: NodeSpec, rng: random.Random) -> GossipCore:
             core = make_core(spec, rng)
             swim = core.serf.swim
-            swim.tell_remarks(partial(self._on_remark, spec.name))
+            swim.set_remark_listener(partial(self._on_remark, spec.name))
             if self._spec.definition.packets == "tcp":
                 values = self._cores.settings_of(spec.name).values
                 self._tcp_packets.start(spec.name, tcp_settings(values), swim)
@@ -515,7 +515,7 @@ class SimBackend(Backend):
         outcomes: list[Event] = []
         limit = world.now + OPERATION_TIMEOUT * self._spec.scale
         for name, operation in zip(names, operations, strict=True):
-            await self._run_until(limit, partial(self._is_under_way, operation))
+            await self._run_until(limit, partial(self._is_pending, operation))
             outcome = cluster.outcome(operation)
             if outcome is None:
                 text = f"{word} at {name} timed out after {OPERATION_TIMEOUT:g} s"
@@ -548,5 +548,5 @@ class SimBackend(Backend):
             schedule.step()
             observe(world)
 
-    def _is_under_way(self, operation: Operation) -> bool:
+    def _is_pending(self, operation: Operation) -> bool:
         return self.cluster.outcome(operation) is None

@@ -55,7 +55,7 @@ class LoggingCluster(SimCluster):
         config = serf_settings({**self.product.defaults, "coordinates": False}, SerfConfig(swim))
         key = self.keys.get(node, self.default_key)
         serf = SerfNode(config, rng, keyring=Keyring((key,), primary=key) if key else None)
-        serf.swim.tell_remarks(partial(self.logs.note, node))
+        serf.swim.set_remark_listener(partial(self.logs.note, node))
         self.logs.note_start(node, serf)
         return _Agent(serf, self.advertised.get(node))
 

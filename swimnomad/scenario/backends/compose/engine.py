@@ -19,7 +19,7 @@ T = TypeVar("T")
 IMAGE = "swimnomad"
 IMAGE_VARIABLE = "SWIMNOMAD_IMAGE"
 """Environment variable that overrides the image name, as in `docker-compose.yml`."""
-LOOK_TIMEOUT = 30.0
+QUERY_TIMEOUT = 30.0
 """Timeout in seconds for the commands that detect Docker and Compose."""
 COMMAND_TIMEOUT = 300.0
 _COMPOSE = (("docker", "compose"), ("docker-compose",))
@@ -85,12 +85,12 @@ async def undisturbed(work: Callable[[], Awaitable[T]]) -> T:
     """
     results: list[T] = []
 
-    async def do_it() -> None:
+    async def run_shielded() -> None:
         with trio.CancelScope(shield=True):
             results.append(await work())
 
     async with plain_nursery() as nursery:
-        nursery.start_soon(do_it)
+        nursery.start_soon(run_shielded)
     return results[0]
 
 
@@ -122,22 +122,22 @@ def reason_in(output: bytes) -> str:
     return (errors[:1] or lines[-1:] or ["no error output"])[0]
 
 
-def _look(*command: str) -> subprocess.CompletedProcess[bytes]:
+def _query(*command: str) -> subprocess.CompletedProcess[bytes]:
     return subprocess.run(
-        command, stdin=subprocess.DEVNULL, capture_output=True, timeout=LOOK_TIMEOUT, check=False
+        command, stdin=subprocess.DEVNULL, capture_output=True, timeout=QUERY_TIMEOUT, check=False
     )
 
 
 def _works(*command: str) -> bool:
     try:
-        return _look(*command).returncode == 0
+        return _query(*command).returncode == 0
     except (OSError, subprocess.TimeoutExpired):
         return False
 
 
 def _check_engine() -> None:
     try:
-        answer = _look("docker", "version", "--format", "{{.Server.Version}}")
+        answer = _query("docker", "version", "--format", "{{.Server.Version}}")
     except FileNotFoundError:
         raise UsageError("`docker` command not found: install Docker (Debian: docker.io)") from None
     except (OSError, subprocess.TimeoutExpired) as error:

@@ -11,8 +11,8 @@ import psutil
 import pytest
 
 import swimnomad
-from swimnomad.base.interrupts import interrupts_deferred
 from swimnomad.cli.common.interrupts import endings_as_interrupts
+from swimnomad.scenario.backends.agents.interrupts import interrupts_deferred
 
 # Like the installed program, this has no current directory on its own import path.
 PROGRAM = [sys.executable, "-P", "-c", "from swimnomad.cli import main; raise SystemExit(main())"]

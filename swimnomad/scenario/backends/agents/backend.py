@@ -19,7 +19,6 @@ import msgspec
 import trio  # noqa: TID251 - real agents run in real time
 
 from swimnomad.base.faults import Latency, LinkFault
-from swimnomad.base.interrupts import interrupts_deferred
 from swimnomad.base.names import Address
 from swimnomad.errors import OperationError, UsageError
 from swimnomad.live.agent.host_counters import BusyMeter
@@ -29,6 +28,7 @@ from swimnomad.protocol.serf.inputs import KeyAction
 from swimnomad.scenario.backends.agents.api import AgentApi
 from swimnomad.scenario.backends.agents.events import SEEN_BY_EVENT, AgentEvent
 from swimnomad.scenario.backends.agents.fleet import Fleet
+from swimnomad.scenario.backends.agents.interrupts import interrupts_deferred
 from swimnomad.scenario.backends.agents.token_calls import ask_for_tokens
 from swimnomad.scenario.backends.agents.watch import AgentsWatch
 from swimnomad.scenario.backends.shared.junk import junk

@@ -9,8 +9,8 @@ from contextlib import contextmanager
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from swimnomad.base.interrupts import interrupts_deferred
 from swimnomad.live.cluster.spec import JOURNAL
+from swimnomad.scenario.backends.agents.interrupts import interrupts_deferred
 
 logger = logging.getLogger(__name__)
 

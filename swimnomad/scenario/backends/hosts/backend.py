@@ -15,13 +15,13 @@ from pathlib import Path
 
 import trio  # noqa: TID251 - real agents run in real time
 
-from swimnomad.base.interrupts import interrupts_deferred
 from swimnomad.errors import OperationError, SwimnomadError
 from swimnomad.live.hosts import isolation
 from swimnomad.live.hosts.cpu_groups import group_folder
 from swimnomad.live.hosts.network import TOOLS
 from swimnomad.scenario.backends.agents.api import AgentApi
 from swimnomad.scenario.backends.agents.backend import run_on_fleet
+from swimnomad.scenario.backends.agents.interrupts import interrupts_deferred
 from swimnomad.scenario.backends.agents.kept_files import run_folder
 from swimnomad.scenario.backends.hosts.fleet import HostsFleet
 from swimnomad.scenario.backends.hosts.program_backend import HostsBackend

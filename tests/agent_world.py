@@ -1,6 +1,6 @@
-"""Whole agents in a simulated world: real cores and facades, no socket, no waiting.
+"""Complete agents in a simulated world, with real cores and facades but no sockets.
 
-A command to an agent, and a wait of an agent, let virtual time pass until they are over.
+Commands and waits advance virtual time until they complete.
 """
 
 from __future__ import annotations
@@ -54,12 +54,12 @@ from swimnomad.sim.world import World
 from tests.nomad.consensus_fakes import WatchedState
 
 EPOCH = 1_700_000_000.0
-"""Wall time at which every simulated world begins."""
+"""The wall-clock time at which every simulated world starts."""
 OPERATION_MAX = 60.0
-"""Virtual seconds after which a command without an outcome is a failure of the test."""
+"""Virtual seconds after which a pending command fails the test."""
 
 NAMES = {"localhost": ["127.0.0.1"], "both.test": ["127.0.0.1", "127.0.0.2"]}
-"""What the simulated resolver knows."""
+"""The records of the simulated DNS resolver."""
 
 FACTS = HostFacts(
     uname=("x86_64", "host-1", "5.10.0", "Linux", "#1 SMP"),
@@ -78,7 +78,7 @@ T = TypeVar("T")
 
 @dataclass
 class SimLog:
-    """A log that has one reader. A wait for a line lets virtual time pass."""
+    """A log with a single reader. Waiting for a line advances virtual time."""
 
     world: World
     lines: deque[bytes] = field(default_factory=deque)
@@ -87,7 +87,7 @@ class SimLog:
     as_json: bool = False
 
     async def next_text(self, wanted: int, deadline: float) -> bytes:
-        """All lines; while they are too short, time passes until the deadline."""
+        """Return all lines, advancing time until there are enough or the deadline passes."""
         await trio.lowlevel.checkpoint()
         if deadline > self.world.now:
             self.world.run_while(lambda: sum(map(len, self.lines)) < wanted, deadline)
@@ -96,7 +96,7 @@ class SimLog:
         return text
 
     def report_lost(self) -> None:
-        """Say how many lines were lost."""
+        """Return the number of lost lines."""
         if self.lost:
             self.lines.append(lost_line(self.lost))
             self.lost = 0
@@ -104,36 +104,36 @@ class SimLog:
 
 @dataclass
 class SimProfiler:
-    """Finds the same every time. A look at the process lets virtual time pass."""
+    """A profiler with fixed results. Sampling advances virtual time."""
 
     world: World
     looks: list[tuple[str, float]] = field(default_factory=list)
 
     async def cpu(self, seconds: float) -> Samples:
-        """Two places, one of them thrice as busy."""
+        """Return two stacks, one with three times the samples."""
         await self._look("cpu", seconds)
         kinds = (("samples", "count"), ("cpu", "nanoseconds"))
         stacks = {(HANDLE, RUN): (3, 30_000_000), (RUN,): (1, 10_000_000)}
         return Samples(kinds, stacks, kinds[1], 10_000_000)
 
     async def trace(self, seconds: float, *, for_go: bool = False) -> bytes:
-        """No events."""
+        """Return an empty trace."""
         await self._look("go trace" if for_go else "trace", seconds)
         return b'{"traceEvents":[]}'
 
     async def heap(self, seconds: float, *, collect: bool) -> Samples:
-        """Four objects in one place."""
+        """Return four objects from one allocation site."""
         await self._look("collected heap" if collect else "heap", seconds)
         kinds = (("inuse_objects", "count"), ("inuse_space", "bytes"))
         return Samples(kinds, {(HANDLE, RUN): (4, 256)}, ("space", "bytes"))
 
     def tasks(self) -> Sequence[Activity]:
-        """Two that wait in the same place, and one that runs."""
+        """Return two tasks that wait at the same line, and one that is running."""
         waiting = [Activity(name, "waiting", (RUN,)) for name in ("reader", "writer")]
         return [Activity("main", "running", (HANDLE, RUN)), *waiting]
 
     def threads(self) -> Sequence[Activity]:
-        """The main thread."""
+        """Return the main thread."""
         return [Activity("MainThread", "running", (HANDLE, RUN))]
 
     async def _look(self, what: str, seconds: float) -> None:
@@ -164,7 +164,7 @@ class SimServices:
     _readers: list[trio.MemorySendChannel[tuple[float, Event]]] = field(default_factory=list)
 
     def observe(self, now: float, node: str, event: Event) -> None:
-        """Take an event of the world."""
+        """Handle an event from the world."""
         if self.host is None or node != self.host.name:
             return
         operation = getattr(event, "operation", None)
@@ -174,7 +174,7 @@ class SimServices:
             reader.send_nowait((EPOCH + now, event))
 
     async def execute(self, make_command: Callable[[Operation], SerfInput]) -> Event:
-        """Give the core a command and let time pass until its outcome is known."""
+        """Send the core a command, and advance time until it completes."""
         await trio.lowlevel.checkpoint()
         assert self.host is not None
         if not self.host.is_running:
@@ -193,7 +193,7 @@ class SimServices:
         return NAMES[host]
 
     async def sleep(self, seconds: float) -> None:
-        """Let virtual time pass."""
+        """Advance virtual time."""
         await trio.lowlevel.checkpoint()
         self.slept.append(seconds)
         self.on_sleep(seconds)
@@ -204,12 +204,12 @@ class SimServices:
         return [await call() for call in calls]
 
     async def compute(self, work: Callable[[], T]) -> T:
-        """Do it at once."""
+        """Run the function immediately."""
         await trio.lowlevel.checkpoint()
         return work()
 
     async def run_sliced(self, work: Incremental[T]) -> T:
-        """Run it as a live agent does."""
+        """Run the function as a live agent does."""
         return await run_sliced(work)
 
     async def offload(self, call: Callable[[], T], subject: object, cost: int = 1) -> T:
@@ -223,12 +223,12 @@ class SimServices:
         yield self.log
 
     async def host_facts(self) -> HostFacts:
-        """The same for everyone."""
+        """Return the same value for every agent."""
         await trio.lowlevel.checkpoint()
         return FACTS
 
     async def host_reading(self, folder: str) -> HostReading:
-        """A host with one processor, which is busy for a quarter of the time."""
+        """Return a host with one CPU at 25% load."""
         await trio.lowlevel.checkpoint()
         now = self.world.now
         return HostReading(
@@ -242,16 +242,16 @@ class SimServices:
         )
 
     def readings(self) -> Readings:
-        """A process that does one thing more every virtual second."""
+        """Return process counters that grow by one every virtual second."""
         return Readings("host-1", {"runtime.num_goroutines": 7}, {"driver.turns": int(self.now())})
 
     def command_line(self) -> Sequence[str]:
-        """The same for everyone."""
+        """Return the same value for every agent."""
         return COMMAND_LINE
 
     @cached_property
     def profiler(self) -> SimProfiler:
-        """Says the same of every process."""
+        """Return the same result for every process."""
         return SimProfiler(self.world)
 
     def now(self) -> float:
@@ -263,11 +263,11 @@ class SimServices:
         return EPOCH + self.world.now
 
     def task_count(self) -> int:
-        """A number like any other."""
+        """Return an arbitrary number."""
         return 7
 
     async def events(self, *, recent: bool = False) -> AsyncGenerator[tuple[float, Event], None]:
-        """Events from now on."""
+        """Subscribe to future events."""
         sender, receiver = trio.open_memory_channel[tuple[float, Event]](1000)
         self._readers.append(sender)
         try:
@@ -278,16 +278,16 @@ class SimServices:
             self._readers.remove(sender)
 
     def end_events(self) -> None:
-        """End every stream of events, as a stopping agent does."""
+        """End all event streams, as a stopping agent does."""
         for reader in self._readers:
             reader.close()
 
     def request_stop(self, leave: bool) -> None:
-        """Note the request."""
+        """Record the request."""
         self.stop_requests.append(leave)
 
     async def begin_leave_step(self, step: LeaveStep) -> None:
-        """Nobody is told."""
+        """Do nothing."""
 
 
 @dataclass
@@ -300,7 +300,7 @@ class SimAgent:
 
     @property
     def is_running(self) -> bool:
-        """Whether it has not been killed."""
+        """Whether the agent is still running."""
         return self.services.host is None or self.services.host.is_running
 
 
@@ -312,7 +312,7 @@ _SILENT = RaftStatus(applied_index=1, settled_index=1)
 
 @dataclass
 class FakeRaft:
-    """A `Consensus` that says what a test wants, and takes no writes."""
+    """A read-only `Consensus` whose state the test sets."""
 
     leads: bool = False
     is_ready: bool = True
@@ -332,7 +332,7 @@ class FakeRaft:
     save_snapshot = restore_snapshot = _refuse
 
     def replicated(self, services: SimServices) -> Replicated:
-        """An empty state that nobody can write."""
+        """An empty, read-only state."""
         state = StateStore()
         return Replicated(
             state=state,
@@ -344,7 +344,7 @@ class FakeRaft:
 
 
 class SimPool:
-    """A pool whose calls reach other agents of the world at once, through real methods."""
+    """A connection pool that calls the real RPC methods of other agents, without delay."""
 
     def __init__(self, world: AgentWorld) -> None:
         self._world = world
@@ -392,7 +392,7 @@ class SimPool:
     async def transfer(
         self, to: Address, region: str, method: str, request: bytes
     ) -> AsyncIterator[SimTransfer]:
-        """Open a call that moves a file to the agent at that address."""
+        """Open a file transfer to the agent at that address."""
         self._world.calls.append((to, region, method))
         handler = self._methods(to).transfer(method)
         assert handler is not None
@@ -419,50 +419,50 @@ PEER = Peer(Address("127.0.0.1", 40_000))
 
 @dataclass
 class SimTransfer:
-    """One end of a call that moves a file."""
+    """One end of a file transfer."""
 
     sender: trio.MemorySendChannel[bytes]
     receiver: trio.MemoryReceiveChannel[bytes]
 
     async def receive(self) -> bytes:
-        """The next bytes; none at the end."""
+        """Return the next bytes, or none at the end."""
         try:
             return await self.receiver.receive()
         except trio.EndOfChannel:
             return b""
 
     async def send(self, data: bytes) -> None:
-        """Give them to the other end."""
+        """Send bytes to the other end."""
         await self.sender.send(data)
 
     def close(self) -> None:
-        """Both directions are over."""
+        """Close both directions."""
         self.sender.close()
         self.receiver.close()
 
 
 def transfer_pair() -> tuple[SimTransfer, SimTransfer]:
-    """Two ends of one call."""
+    """Return the two ends of one transfer."""
     there, here = trio.open_memory_channel[bytes](0), trio.open_memory_channel[bytes](0)
     return SimTransfer(there[0], here[1]), SimTransfer(here[0], there[1])
 
 
 class SimWriter:
-    """The sending end of a stream; what it was given can be read."""
+    """The sending end of a stream, which records what was sent."""
 
     def __init__(self) -> None:
         self.sender, self._receiver = trio.open_memory_channel[bytes | RpcFailed | None](0)
 
     async def send(self, payload: bytes | None) -> None:
-        """Give a piece to the reader."""
+        """Send a chunk to the reader."""
         await self.sender.send(payload)
 
     async def fail(self, code: int | None, message: str) -> None:
-        """Give an error to the reader."""
+        """Send an error to the reader."""
         await self.sender.send(RpcFailed(message, code=code))
 
     async def pieces(self) -> AsyncGenerator[bytes | None, None]:
-        """What was sent; raises what failed."""
+        """Return what was sent, or raise the error."""
         async for piece in self._receiver:
             if isinstance(piece, RpcFailed):
                 raise piece
@@ -472,8 +472,7 @@ class SimWriter:
 class AgentWorld:
     """Agents that share a network and a clock.
 
-    `calls` lists who was asked what over RPC, in order: address, region, method. `requests` are
-    their arguments.
+    `calls` has the address, region and method of each RPC, and `requests` has its arguments.
     """
 
     def __init__(self, seed: str = "agents") -> None:
@@ -489,10 +488,7 @@ class AgentWorld:
         replicated: Replicated | None = None,
         node: ClientNode | None = None,
     ) -> SimAgent:
-        """Start an agent at the gossip address of its configuration.
-
-        Nothing listens for a client-only agent.
-        """
+        """Start an agent at its configured gossip address. A client-only agent does not listen."""
         config.validate()
         faults = FaultTable() if config.gossip.allow_faults else None
         if not config.server.enabled:
@@ -525,13 +521,13 @@ class AgentWorld:
         return agents
 
     async def join(self, *agents: SimAgent) -> None:
-        """Let every agent join the first; everybody knows everybody afterwards."""
+        """Join every agent to the first, and wait until all know each other."""
         for agent in agents[1:]:
             report = await agent.agent.join([str(agents[0].agent.config.advertised("serf"))])
             assert report.joined == 1, report
         self.world.run_for(5.0)
 
     def kill(self, agent: SimAgent) -> None:
-        """End an agent without a word."""
+        """Kill an agent without notifying its peers."""
         assert agent.services.host is not None
         agent.services.host.kill()

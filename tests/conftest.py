@@ -19,7 +19,7 @@ from tests.needs import (  # noqa: F401 - pytest finds hooks by their names
 
 stay_on_loopback()
 
-# A busy machine is no failure: how long an example takes is measured by the benchmarks.
+# A busy machine must not fail a test; the benchmarks measure speed.
 settings.register_profile("swimnomad", deadline=None)
 settings.load_profile("swimnomad")
 # For `make test-properties`, which also fixes the random seed.
@@ -32,18 +32,18 @@ settings.register_profile(
     suppress_health_check=[HealthCheck.too_slow],
 )
 
-# Who runs tests in the background of a script has them ignore Ctrl-C, and so would all programs
-# that the tests start and interrupt.
+# A shell's background jobs ignore SIGINT, and so would every program that the tests start and
+# then interrupt.
 if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:
     signal.signal(signal.SIGINT, signal.default_int_handler)
 
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_collection(session: pytest.Session) -> None:
-    """Let each worker of pytest-xdist begin with other files.
+    """Make each pytest-xdist worker import a different part of the test files first.
 
-    All of them import all files. On a first run that means compiling, which takes longer than all
-    else before the first test; what one has compiled the others read from its cache.
+    Every worker imports all files. On a first run that means compiling them, so the workers share
+    that work through the bytecode cache.
     """
     worker = getattr(session.config, "workerinput", None)
     if worker is None:
@@ -53,18 +53,18 @@ def pytest_collection(session: pytest.Session) -> None:
     for argument in session.config.args:
         folder = session.config.invocation_params.dir / argument
         for path in sorted(folder.rglob("test_*.py"))[number::count]:
-            # Collecting reports what cannot be imported.
+            # Collection reports import errors later.
             with suppress(Exception, pytest.skip.Exception):
                 importlib.import_module(".".join(path.relative_to(root).with_suffix("").parts))
 
 
 @pytest.hookimpl(specname="pytest_collection_modifyitems")
 def pytest_begin_with_long_tests(items: list[pytest.Item]) -> None:
-    """No worker shall wait half a minute for a test that another one has begun last."""
+    """Run long tests first, so that no worker is left with one at the end."""
     items.sort(key=lambda item: item.get_closest_marker("long") is None)
 
 
 def pytest_collection_finish() -> None:
-    """Thousands of tests stay until the end; looking for garbage among them takes 0.2 s a time."""
+    """Freeze the collected tests, which would add 0.2 s to each garbage collection."""
     gc.freeze()
-    gc.set_threshold(50_000, 50, 100)  # what agents have
+    gc.set_threshold(50_000, 50, 100)  # The same thresholds as in agents.

@@ -1,4 +1,4 @@
-"""Go's own readers of profiles and traces."""
+"""Wrappers for Go's profile and trace tools."""
 
 from __future__ import annotations
 
@@ -8,10 +8,10 @@ from pathlib import Path
 
 
 def pprof_top(path: Path, *options: str) -> str:
-    """What `go tool pprof -top` shows of a profile.
+    """Return the output of `go tool pprof -top` for a profile.
 
     Raises:
-        CalledProcessError: It cannot read it.
+        CalledProcessError: If Go cannot read the profile.
     """
     environment = {**os.environ, "PPROF_TMPDIR": str(path.parent), "GOTOOLCHAIN": "local"}
     command = ["go", "tool", "pprof", "-top", *options, str(path)]

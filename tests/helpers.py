@@ -1,7 +1,7 @@
-"""A pool of gossip nodes joined by a fake link, in virtual time.
+"""A pool of gossip nodes on a fake network, in virtual time.
 
-The smallest driver there can be: a heap of (time, sequence, action). Datagrams and stream bytes
-arrive after `latency`, unless a rule of the link loses them. It knows nothing of the protocol.
+This is a minimal driver without protocol rules: a heap of (time, sequence, action). Packets and
+stream data arrive after `latency`, unless the link drops them.
 """
 
 from __future__ import annotations
@@ -52,12 +52,12 @@ E = TypeVar("E", bound=Event)
 
 
 def address_of(number: int, port: int = PORT) -> Address:
-    """Address of the n-th host of a net."""
+    """Return the address of the n-th host."""
     return Address(f"10.0.{number // 256}.{number % 256}", port)
 
 
 class Host:
-    """One node on the net: its core, its timers, what it announced."""
+    """One node on the network, with its core, timers and events."""
 
     def __init__(self, net: Net, node: SwimNode, address: Address) -> None:
         self.net = net
@@ -71,7 +71,7 @@ class Host:
         self._inbound = itertools.count(1)
 
     def feed(self, incoming: SwimInput) -> list[Effect]:
-        """Give an input to the core and carry out its effects."""
+        """Pass an input to the core, and execute its effects."""
         if not self.is_up:
             return []
         effects = self.node.handle(incoming, self.net.now)
@@ -84,17 +84,17 @@ class Host:
         return [event for _, event in self.events if isinstance(event, kind)]
 
     def states(self) -> dict[str, NodeState]:
-        """Whom this node sees as what."""
+        """Return this node's status for each member."""
         return {entry.name: entry.state for entry in self.node.table}
 
     def entry(self, name: str) -> NodeEntry:
-        """What this node holds about another."""
+        """Return this node's entry for another member."""
         entry = self.node.table.get(name)
         assert entry is not None, f"{name} is unknown"
         return entry
 
     def crash(self) -> None:
-        """Stop without a word: nothing comes out or goes in any more; its port is closed."""
+        """Kill the node: it stops sending and receiving, and its port is closed."""
         self.is_up = False
 
     def _carry_out(self, effect: Effect) -> None:
@@ -127,7 +127,7 @@ class Host:
             self.feed(TimerFired(timer))
 
     def connect(self, stream: Stream, other: Host) -> Stream:
-        """Open a stream of ours to a host that is up; return its name over there."""
+        """Open a stream to a running host, and return that host's name for it."""
         far = Stream(inbound=True, number=next(other._inbound))
         self._streams[stream] = (other, far)
         other._streams[far] = (self, stream)
@@ -139,8 +139,8 @@ class Net:
 
     Attributes:
         now: Virtual time in seconds.
-        blocks: Says of (from, to, transport) whether the link loses everything.
-        loss: Probability that a datagram is lost.
+        blocks: Returns whether a link (from, to, transport) drops all traffic.
+        loss: Probability that a UDP packet is lost.
     """
 
     def __init__(self, seed: int = 0, latency: float = 0.001) -> None:
@@ -158,7 +158,7 @@ class Net:
         self._numbers = itertools.count(1)
 
     def __getitem__(self, name: str) -> Host:
-        """The host of a name."""
+        """Return the host with this name."""
         return self.hosts[name]
 
     def __iter__(self) -> Iterator[Host]:
@@ -188,7 +188,7 @@ class Net:
         return host
 
     def pool(self, count: int, **settings: Any) -> list[Host]:
-        """Start n1 … and let them all join n1; they know each other at the end."""
+        """Start n1, n2 and so on, join them to n1, and wait until all know each other."""
         hosts = [self.add(f"n{number}", **settings) for number in range(1, count + 1)]
         for number, host in enumerate(hosts[1:]):
             self.join(host.node.own.name, "n1", operation=number)
@@ -196,12 +196,12 @@ class Net:
         return hosts
 
     def join(self, name: str, *targets: str, operation: int = 0) -> None:
-        """Let a node join others."""
+        """Join a node to others."""
         addresses = tuple(JoinTarget(self.hosts[target].address) for target in targets)
         self.hosts[name].feed(Join(operation, addresses))
 
     def partition(self, *names: str) -> None:
-        """Cut these hosts off from all others, in both directions."""
+        """Partition these hosts from all others, in both directions."""
         inside = {self.hosts[name].address for name in names}
         self.blocks = lambda a, b, _transport: (a.address in inside) != (b.address in inside)
 
@@ -213,11 +213,11 @@ class Net:
     # --- time -------------------------------------------------------------------------------------
 
     def at(self, when: float, action: Callable[[], Any]) -> None:
-        """Do something later."""
+        """Schedule an action."""
         heapq.heappush(self._heap, (when, next(self.tokens), action))
 
     def run(self, seconds: float) -> None:
-        """Let time pass."""
+        """Advance virtual time."""
         end = self.now + seconds
         while self._heap and self._heap[0][0] <= end:
             self.now, _, action = heapq.heappop(self._heap)
@@ -225,7 +225,7 @@ class Net:
         self.now = end
 
     def run_until(self, condition: Callable[[], bool], seconds: float) -> None:
-        """Let time pass until something is true, which it must become within `seconds`."""
+        """Advance time until a condition is true, which must happen within `seconds`."""
         end = self.now + seconds
         while not condition():
             assert self._heap, "nothing is going to happen any more"
@@ -236,7 +236,7 @@ class Net:
     # --- links ------------------------------------------------------------------------------------
 
     def send(self, source: Host, to: Address, data: bytes) -> None:
-        """Carry a datagram."""
+        """Deliver a UDP packet."""
         target = self.by_address.get(to)
         if target is None or (self.loss and self._rng.random() < self.loss):
             return
@@ -245,7 +245,7 @@ class Net:
             self.at(self.now + self.latency, lambda: target.feed(received))
 
     def dial(self, source: Host, stream: Stream, to: Address, data: bytes) -> None:
-        """Connect, or refuse, or (across a block) stay silent."""
+        """Accept or refuse a connection, or do nothing if the link is blocked."""
         target = self.by_address.get(to)
         if target is not None and self.blocks(source, target, "tcp"):
             return
@@ -260,7 +260,7 @@ class Net:
         self.carry(source, target, StreamReceived(far, data))
 
     def carry(self, source: Host, target: Host, incoming: SwimInput) -> None:
-        """Carry what happens on a stream."""
+        """Deliver a stream event."""
         if not self.blocks(source, target, "tcp"):
             self.at(self.now + self.latency, lambda: target.feed(incoming))
 

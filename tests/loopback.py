@@ -1,7 +1,7 @@
-"""Keeps tests on this machine: what they connect or send to must be on loopback.
+"""Restricts tests to loopback addresses.
 
-A test that lets a live agent dial an invented address would otherwise knock at somebody's door.
-Test hosts in network namespaces have addresses of `HOSTS`, which lead nowhere else.
+Otherwise a live agent that dials a made-up address could reach a real host. Test hosts in network
+namespaces have addresses in `HOSTS`, which have no route out.
 """
 
 import ipaddress
@@ -12,7 +12,7 @@ HOSTS = ipaddress.ip_network("10.77.0.0/16")
 
 
 def is_here(host):
-    """Whether an address is this machine's, or no address: names are looked up before."""
+    """Return whether a host is a local address or a name, which is resolved before it is used."""
     try:
         address = ipaddress.ip_address(host.partition("%")[0])
     except ValueError:
@@ -22,7 +22,7 @@ def is_here(host):
 
 
 def refuse_elsewhere(event, arguments):
-    """An audit hook."""
+    """Reject connections and packets to other machines; this is an audit hook."""
     if event in EVENTS:
         to = arguments[1]
         if isinstance(to, tuple) and not is_here(to[0]):
@@ -30,5 +30,5 @@ def refuse_elsewhere(event, arguments):
 
 
 def stay_on_loopback():
-    """From now on, for this process."""
+    """Install the audit hook for this process."""
     sys.addaudithook(refuse_elsewhere)

@@ -1,4 +1,4 @@
-"""docs/reference/metrics.md as a table, and what metrics it does not tell of."""
+"""Parses docs/reference/metrics.md, and finds the metrics that it lacks."""
 
 from __future__ import annotations
 
@@ -18,18 +18,18 @@ NODE_LABELS = {
     "node_status",
     "node_scheduling_eligibility",
 }
-"""What all metrics of client nodes have, said once above their table."""
+"""The labels common to all client node metrics, which the page lists above their table."""
 
 
 class Row(NamedTuple):
-    """A metric of the page. Its name may have a part in angle brackets that stands for any."""
+    """A documented metric. A part of its name in angle brackets is a wildcard."""
 
     name: str
     kind: str
     labels: frozenset[str]
 
     def tells_of(self, given: Row) -> bool:
-        """Whether an agent's metric is this one."""
+        """Return whether an agent's metric matches this entry."""
         pattern = re.sub(
             r"<\w+>", ".+", re.escape(self.name).replace(r"\<", "<").replace(r"\>", ">")
         )
@@ -40,7 +40,7 @@ class Row(NamedTuple):
 
 
 def page_rows() -> Iterator[Row]:
-    """Every metric of the page, names with braces written out."""
+    """Return every documented metric, with braces in names expanded."""
     for line in PAGE.read_text().splitlines():
         if not line.startswith("| `nomad."):
             continue
@@ -70,7 +70,7 @@ def given_rows(found: Iterable[Gathered]) -> set[Row]:
 
 
 def untold(found: Iterable[Gathered]) -> list[Row]:
-    """Metrics of agents that the page does not tell of, or tells something else of."""
+    """Return the agents' metrics that the page omits or describes incorrectly."""
     rows = list(page_rows())
     return sorted(
         given for given in given_rows(found) if not any(row.tells_of(given) for row in rows)

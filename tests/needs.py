@@ -1,8 +1,8 @@
-"""What tests need besides Python, make and git: `@pytest.mark.needs("serf", "namespaces")`.
+"""Test requirements besides Python, make and git: `@pytest.mark.needs("serf", "namespaces")`.
 
-Where something is missing the test is skipped, and the reason names it. `pytest --needed` runs
-exactly the tests that need something, and there what is missing is an error. A test that is too
-slow for `make test` needs "time", and runs only with `--needed`.
+A test with a missing requirement is skipped, with the reason. `pytest --needed` runs only the tests
+that have requirements, and treats a missing one as an error. A test that is too slow for
+`make test` needs "time", and runs only with `--needed`.
 """
 
 from __future__ import annotations
@@ -38,11 +38,11 @@ PROGRAMS = {
     "prometheus-alertmanager": "the Debian package prometheus-alertmanager",
     "serf": "the Debian package serf",
 }
-"""Program -> what it comes with."""
+"""How to install each program."""
 
 
 def _without_namespaces() -> str:
-    """Why this machine, or this user, can make no hosts with a network of their own."""
+    """Return why this user cannot create network namespaces here, or an empty string."""
     try:
         check_possible()
     except SwimnomadError as error:
@@ -79,12 +79,12 @@ FEATURES = {
     "tun": why_no_device,
     "engine": _without_engine,
 }
-"""What is no program -> why it is missing here; empty if it is there."""
+"""For each feature, a function that returns why it is missing, or an empty string."""
 
 
 @cache
 def why_missing(need: str) -> str:
-    """Why a test that needs this cannot run here; empty if it can."""
+    """Return why a requirement is not met, or an empty string."""
     if need in FEATURES:
         return FEATURES[need]()
     origin = PROGRAMS[need]
@@ -92,7 +92,7 @@ def why_missing(need: str) -> str:
 
 
 def needs_of(item: pytest.Item) -> list[str]:
-    """Everything that one test needs."""
+    """Return all requirements of a test."""
     return [need for mark in item.iter_markers("needs") for need in mark.args]
 
 
@@ -115,7 +115,7 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
     missing = {need: why for need in needs if need != "time" and (why := why_missing(need))}
     if not missing:
         return
-    # CI starts an engine, and says in this variable why none can run on its machine.
+    # CI sets this variable to the reason if it cannot start a Docker engine.
     if "engine" in missing and (reason := os.environ.get("SWIMNOMAD_NO_ENGINE")):
         pytest.skip(reason)
     if item.config.option.needed:

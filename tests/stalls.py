@@ -8,7 +8,7 @@ import trio
 
 
 class Stalls(trio.abc.Instrument):
-    """`longest` is the CPU time of the longest turn of the loop, so a busy machine adds nothing."""
+    """`longest` is the CPU time of the longest loop iteration, so load does not inflate it."""
 
     def __init__(self):
         self.longest = 0.0
@@ -23,7 +23,7 @@ class Stalls(trio.abc.Instrument):
 
 @contextmanager
 def measure_stalls():
-    """Measure the block, without garbage collection of what earlier tests have left behind."""
+    """Measure the block, without collecting the garbage of earlier tests."""
     gc.freeze()
     stalls = Stalls()
     trio.lowlevel.add_instrument(stalls)
@@ -36,10 +36,9 @@ def measure_stalls():
 
 
 async def longest_gil_hold(call):
-    """Run a function in a thread; return its result and its most CPU time between two turns.
+    """Run a function in a thread; return its result and its most CPU time between loop iterations.
 
-    That is the length of its longest call into C that holds the GIL, plus the time by which the
-    operating system delays the loop.
+    That is the length of its longest C call that holds the GIL, plus any scheduling delay.
     """
     results, longest = [], 0.0
 

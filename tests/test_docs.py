@@ -14,7 +14,7 @@ FENCED = re.compile(r"^```.*?^```", re.MULTILINE | re.DOTALL)
 
 
 def tracked(*patterns: str) -> list[Path]:
-    """Files of the project, also those that are not committed yet."""
+    """Return the project's files, including uncommitted ones."""
     command = ["git", "ls-files", "-z", "-co", "--exclude-standard", *patterns]
     listing = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=True)
     paths = [ROOT / name for name in listing.stdout.split("\0") if name]
@@ -22,7 +22,7 @@ def tracked(*patterns: str) -> list[Path]:
 
 
 def anchors(page: Path) -> set[str]:
-    """What headings of a page can be linked by, as GitHub makes it of their text."""
+    """Return the anchors that GitHub generates for a page's headings."""
     headings = re.findall(r"^#+ (.+)$", FENCED.sub("", page.read_text()), re.MULTILINE)
     return {re.sub(r"[^\w\- ]", "", heading.lower()).replace(" ", "-") for heading in headings}
 
@@ -38,12 +38,12 @@ def dead_links(page: Path) -> Iterator[str]:
 
 def missing_files(path: Path) -> Iterator[str]:
     for name in sorted(set(NAMED.findall(path.read_text()))):
-        # tests/conformance.md names tests by their place below tests/.
+        # tests/conformance.md gives paths relative to tests/.
         if not (ROOT / name).exists() and not (ROOT / "tests" / name).exists():
             yield f"{path.relative_to(ROOT)}: no file {name}"
 
 
-def test_links_lead_somewhere() -> None:
+def test_links_are_not_broken() -> None:
     pages = tracked("*.md")
     assert len(pages) > 10
     assert not [problem for page in pages for problem in dead_links(page)]

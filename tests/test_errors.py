@@ -1,4 +1,4 @@
-"""Errors of this package."""
+"""The package's exception classes."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from swimnomad.errors import OperationError
 
 
 @pytest.mark.parametrize("may_have_happened", [False, True])
-def test_an_error_from_another_process_still_says_whether_it_may_have_happened(may_have_happened):
+def test_pickled_error_keeps_may_have_happened(may_have_happened):
     error = OperationError("no answer", may_have_happened=may_have_happened)
     copy = pickle.loads(pickle.dumps(error))
     assert (type(copy), str(copy)) == (OperationError, "no answer")

@@ -40,7 +40,7 @@ WORDS_OF_CORES = (
     "Answer CancelTimer Emit Event ForceLeave Log OperationDeadline Propose RequestFailed"
     " Server SetTimer Shutdown Start Started Timer TimerFired"
 )
-"""Each core has its own. Journals hold most of these names, and released ones must still replay."""
+"""Class names that each core defines. Most are stored in journals, and so cannot change."""
 
 
 def test_no_two_public_classes_have_one_name() -> None:

@@ -1,10 +1,10 @@
-"""No test leaves this machine."""
+"""Tests cannot contact other machines."""
 
 import socket
 
 import pytest
 
-ELSEWHERE = ("192.0.2.1", 9)  # an address for documentation, which nobody has
+ELSEWHERE = ("192.0.2.1", 9)  # Reserved for documentation, and never assigned.
 
 
 def test_a_datagram_to_another_machine_is_not_sent():

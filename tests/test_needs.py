@@ -1,4 +1,4 @@
-"""What a test needs: where that is missing it is skipped by name, or fails if it must run."""
+"""A test with a missing requirement is skipped with the reason, or fails under `--needed`."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ def test_without():
 
 @pytest.fixture
 def run(pytester: pytest.Pytester, monkeypatch: pytest.MonkeyPatch):
-    """Run both tests where `curl` is the only program."""
+    """Run both tests with only `curl` on PATH."""
     (pytester.path / "curl").touch(mode=0o755)
     monkeypatch.setenv("PATH", str(pytester.path))
     pytester.makeini("[pytest]\nmarkers = needs: what a test needs")
@@ -38,7 +38,7 @@ def test_the_reason_of_a_skipped_test_names_what_is_missing(run) -> None:
     result.stdout.fnmatch_lines("*the program serf is missing: install the Debian package serf")
 
 
-def test_what_is_needed_must_be_there_when_only_such_tests_run(run) -> None:
+def test_missing_requirement_fails_under_needed(run) -> None:
     result = run("--needed")
     result.assert_outcomes(errors=1, deselected=1)
     result.stdout.fnmatch_lines("*the program serf is missing: install the Debian package serf")

@@ -1,7 +1,7 @@
-"""Somebody who only has pip: the wheel in a virtual environment, used outside of the checkout.
+"""The wheel, installed with pip into a virtual environment and used outside the checkout.
 
-Nothing is fetched: the wheel is built by the backend that is installed here, and the packages that
-it depends on are lent to the new environment.
+Nothing is downloaded: the wheel is built with the installed backend, and the new environment uses
+this one's dependencies.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ PIP = [sys.executable, "-m", "pip", "--disable-pip-version-check"]
 
 
 class Installed:
-    """The program in an environment of its own."""
+    """The program in its own virtual environment."""
 
     def __init__(self, home: Path) -> None:
         self.home = home
@@ -40,7 +40,7 @@ class Installed:
         self.environment = {**kept, "XDG_STATE_HOME": str(home / "state"), "NO_COLOR": "1"}
 
     def __call__(self, *words: str) -> str:
-        """What a command line prints; it must succeed."""
+        """Run a command that must succeed, and return its output."""
         done = subprocess.run(
             [self.program, *words],
             cwd=self.folder,
@@ -54,13 +54,13 @@ class Installed:
 
 
 def install(home: Path, *source: str) -> Installed:
-    """Install into a new environment, which is lent the packages of this one."""
+    """Install into a new environment that can import this one's packages."""
     environment = home / "venv"
     venv.create(environment, with_pip=False, symlinks=True)
     names = {"base": str(environment), "platbase": str(environment)}
     packages = Path(sysconfig.get_path("purelib", vars=names))
     (packages / "lent.pth").write_text(sysconfig.get_path("purelib") + "\n")
-    # The program is among what is lent, and must not count as installed.
+    # This environment has swimnomad too, which must not count as installed.
     options = ["--quiet", "--no-deps", "--no-build-isolation", "--ignore-installed"]
     python = str(environment / "bin" / "python")
     subprocess.run([*PIP, "--python", python, "install", *options, *source], check=True)
@@ -69,20 +69,22 @@ def install(home: Path, *source: str) -> Installed:
 
 @pytest.fixture(scope="module")
 def swimnomad(tmp_path_factory: pytest.TempPathFactory) -> Installed:
-    return install(tmp_path_factory.mktemp("pip"), "--no-index", str(ROOT))  # which builds a wheel
+    return install(tmp_path_factory.mktemp("pip"), "--no-index", str(ROOT))  # This builds a wheel.
 
 
+@pytest.mark.needs("time")
 def test_the_wheel_has_every_scenario_and_the_schema(swimnomad: Installed) -> None:
     listed = json.loads(swimnomad("scenarios", "--json"))
     assert [one["name"] for one in listed if one["topic"] == "bad networks"]
     assert sorted(one["name"] for one in listed) == sorted(scenario_names())
-    # The checkout must not have lent its own.
+    # The files must come from the wheel, not from the checkout.
     assert all(Path(one["path"]).is_relative_to(swimnomad.home) for one in listed)
     swimnomad("scenarios", "copy", "kill-one")
     schema = (swimnomad.folder / "scenario.schema.json").read_text()
     assert schema == (ROOT / "docs" / "scenario.schema.json").read_text()
 
 
+@pytest.mark.needs("time")
 def test_an_installed_scenario_runs_by_name_and_finds_its_trace(swimnomad: Installed) -> None:
     assert json.loads(swimnomad("run", "kill-one", "--json", "-"))["passed"]
     swimnomad("scenarios", "copy", "filling-buffer", "copied.yaml")
@@ -93,6 +95,7 @@ def test_an_installed_scenario_runs_by_name_and_finds_its_trace(swimnomad: Insta
 
 
 @pytest.mark.live
+@pytest.mark.needs("time")
 def test_an_installed_agent_shows_its_page(swimnomad: Installed) -> None:
     swimnomad("cluster", "up", "-n", "1", "--detach", "--base", "127.0.111.1")
     try:
@@ -102,12 +105,14 @@ def test_an_installed_agent_shows_its_page(swimnomad: Installed) -> None:
         swimnomad("cluster", "down")
 
 
+@pytest.mark.needs("time")
 def test_an_editable_install_reads_the_files_of_the_checkout(tmp_path: Path) -> None:
     editable = install(tmp_path, "--no-index", "--editable", str(ROOT))
     listed = json.loads(editable("scenarios", "--json"))
     assert {Path(one["path"]).is_relative_to(ROOT / "scenarios") for one in listed} == {True}
 
 
+@pytest.mark.needs("time")
 def test_the_command_that_make_installs_runs_on_all_cores(tmp_path: Path) -> None:
     environment = tmp_path / "venv"
     venv.create(environment, with_pip=False, symlinks=True)
@@ -130,14 +135,14 @@ def assert_same_journals(installed: Installed, *names: str) -> None:
         assert found == run_file(ROOT / "scenarios" / f"{name}.yaml").journal_sha256, name
 
 
-@pytest.mark.needs("compiler")
-def test_the_modules_in_c_are_built_where_that_is_possible(swimnomad: Installed) -> None:
+@pytest.mark.needs("compiler", "time")
+def test_c_modules_are_built_if_there_is_a_compiler(swimnomad: Installed) -> None:
     assert sorted(compiled_files(swimnomad)) == sorted(
         one.stem for one in ROOT.glob("swimnomad/**/*.c")
     )
 
 
-@pytest.mark.needs("compiler")
+@pytest.mark.needs("compiler", "time")
 def test_a_wheel_with_c_modules_is_tagged_for_all_later_pythons(swimnomad: Installed) -> None:
     (wheel,) = (swimnomad.home / "venv" / "lib").rglob("WHEEL")
     assert "Tag: cp311-abi3-" in wheel.read_text()
@@ -155,6 +160,7 @@ def test_plugin(request):
 
 
 @pytest.mark.parametrize("conftest", ["", 'pytest_plugins = ["swimnomad.testing.plugin"]'])
+@pytest.mark.needs("time")
 def test_pytest_loads_the_plugin_once_and_without_the_agent(swimnomad, tmp_path, conftest) -> None:
     (tmp_path / "conftest.py").write_text(conftest)
     (tmp_path / "test_plugin.py").write_text(PLUGIN_TEST)
@@ -181,6 +187,7 @@ def test_a_wheel_in_pure_python_gives_the_same_journals(tmp_path, monkeypatch, s
     assert_same_journals(installed, "kill-one")
 
 
+@pytest.mark.needs("time")
 def test_the_library_runs_from_the_wheel_and_is_marked_as_typed(swimnomad: Installed) -> None:
     code = """
 import pathlib, runpy, sys, swimnomad
@@ -197,10 +204,11 @@ runpy.run_path(sys.argv[1])
 def test_the_program_has_the_version_of_the_package_and_the_changelog():
     project = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf-8"))["project"]
     assert __version__ == project["version"]
-    assert f"\n## {__version__}\n" in (ROOT / "CHANGELOG.md").read_text(encoding="utf-8")
+    assert f"\n## {__version__} (" in (ROOT / "CHANGELOG.md").read_text(encoding="utf-8")
 
 
 @pytest.mark.live
+@pytest.mark.needs("time")
 def test_the_join_example_runs_from_the_wheel(swimnomad: Installed) -> None:
     guide = (ROOT / "docs" / "how-to" / "embed.md").read_text()
     example = re.findall(r"```python\n(.*?)```", guide, re.DOTALL)[0]

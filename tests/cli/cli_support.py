@@ -53,7 +53,9 @@ class Outcome:
         """Assert a one-line error containing `words` that does not claim an unknown outcome."""
         self.assert_one_line(*words)
         assert "outcome unknown" not in self.err
-        assert "certainly not done" not in self.err  # which would only raise doubts
+        assert (
+            "certainly not done" not in self.err
+        )  # That phrase is only for requests that may have taken effect.
 
 
 class CommandLine:
@@ -153,9 +155,9 @@ class FakeAgent:
 def fake_agent(
     replies: Mapping[str, Reply | Sequence[Reply]], context: ssl.SSLContext | None = None
 ) -> Iterator[FakeAgent]:
-    """Serve `replies` (keys as `GET /v1/agent/members`) on a loopback address of its own.
+    """Serve `replies`, keyed like `GET /v1/agent/members`, on a unique loopback address.
 
-    With a context it speaks HTTPS.
+    With a context, it serves HTTPS.
     """
     listed = {
         key: [value] if isinstance(value, Reply) else list(value) for key, value in replies.items()
@@ -175,7 +177,7 @@ def fake_agent(
             self.end_headers()
             self.wfile.write(given.body)
 
-        do_GET = do_PUT = do_DELETE = respond  # the names that http.server looks for
+        do_GET = do_PUT = do_DELETE = respond  # http.server dispatches to these names.
 
         def log_message(self, format: str, *args: object) -> None:  # noqa: A002 (its own name)
             """Suppress logging, because tests compare standard error."""

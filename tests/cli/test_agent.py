@@ -33,7 +33,7 @@ def config_of(*words: str) -> AgentConfig:
     return load_config(files, flag_settings(given), dev=dev).config
 
 
-def test_a_client_alone_looks_for_servers_and_joins_nobody() -> None:
+def test_client_only_agent_looks_for_servers_and_does_not_join() -> None:
     config = config_of(
         *("--client", "--servers", "a, b:1", "--join", "c", "--servers", "d"),
         *("--retry-join", "e", "--retry-max", "4", "--retry-interval", "2s"),
@@ -78,14 +78,14 @@ def test_every_flag_reaches_the_configuration() -> None:
     assert (config.log_level, config.log_json) == ("warn", True)
 
 
-def test_nomads_spelling_with_one_dash_means_the_same() -> None:
+def test_single_dash_flags_are_accepted() -> None:
     with_one = config_of("-server", "-node=n1", "-join", "a", "-join=b", "-dc", "dc7")
     with_two = config_of("--server", "--node", "n1", "--join", "a", "--join", "b", "--dc", "dc7")
     assert with_one == with_two
     assert with_one.server.joining.start_join == ("a", "b")
 
 
-def test_a_command_line_for_nomad_works_and_what_means_nothing_here_is_shown() -> None:
+def test_nomad_command_line_works_and_ignored_flags_are_reported() -> None:
     config = config_of(
         *("-server", "-client", "-raft-protocol=3", "-acl-enabled", "-rejoin", "-node-class=big"),
         *("-consul-auto-advertise=false", "-consul-ssl", "-consul-address", "10.0.0.1:8500"),
@@ -101,7 +101,7 @@ def test_a_command_line_for_nomad_works_and_what_means_nothing_here_is_shown() -
     assert (consul["Addr"], shown["Vault"]["Token"]) == ("10.0.0.1:8500", "<redacted>")
 
 
-def test_without_flags_the_defaults_hold() -> None:
+def test_defaults_apply_without_flags() -> None:
     assert config_of("--server") == load_config((), {"server.enabled": True}).config
     assert config_of("--server").gossip.profile == "nomad"
 
@@ -122,7 +122,7 @@ def test_flags_win_over_files_and_later_files_over_earlier(tmp_path: Path) -> No
     assert (config.datacenter, config.region, config.name) == ("one", "two", "three")
 
 
-def test_every_option_has_a_key_and_every_key_an_option() -> None:
+def test_options_and_config_keys_match() -> None:
     options = {parameter.name for parameter in command.params}
     assert options == set(KEYS) | {"files", "dev"}
 
@@ -161,7 +161,7 @@ def test_help_names_the_label(swimnomad: CommandLine) -> None:
         (["--server", "extra"], ["extra"]),
     ],
 )
-def test_bad_usage_is_one_sentence(
+def test_invalid_usage_prints_one_line(
     swimnomad: CommandLine, words: list[str], named: list[str]
 ) -> None:
     swimnomad("agent", *words).assert_usage_error(*named)
@@ -176,7 +176,7 @@ def test_bad_usage_is_one_sentence(
         ("client {\n  enabled = true\n  servrs = []\n}\n", ["servrs"]),
     ],
 )
-def test_a_bad_file_is_named_with_what_is_wrong_in_it(
+def test_invalid_config_file_is_reported_with_its_error(
     swimnomad: CommandLine, tmp_path: Path, text: str, named: list[str]
 ) -> None:
     file = tmp_path / "agent.hcl"

@@ -43,7 +43,7 @@ def lines(text: str) -> list[list[str]]:
     return [line.split() for line in text.splitlines()]
 
 
-def test_members_are_a_table_sorted_by_region_datacenter_and_name(swimnomad: CommandLine) -> None:
+def test_members_table_is_sorted_by_region_datacenter_and_name(swimnomad: CommandLine) -> None:
     with fake_agent({MEMBERS: recorded("members")}) as agent:
         outcome = swimnomad("members", "--address", agent.address)
     assert (outcome.status, outcome.err) == (0, "")
@@ -93,7 +93,7 @@ def test_members_show_the_leader_of_each_region(
     assert asked == [[("region", region), ("stale", "")] for region in "abc"]
 
 
-def test_names_of_members_cannot_drive_the_terminal(swimnomad: CommandLine) -> None:
+def test_control_characters_in_member_names_are_escaped(swimnomad: CommandLine) -> None:
     body = recorded("members").body.replace(b'"s1.global"', b'"\\u001b[2Js1"')
     with fake_agent({MEMBERS: Reply(200, body)}) as agent:
         outcome = swimnomad("members", "--address", agent.address)
@@ -101,7 +101,7 @@ def test_names_of_members_cannot_drive_the_terminal(swimnomad: CommandLine) -> N
     assert "\\x1b[2J" in outcome.out
 
 
-def test_members_as_json_are_the_agents_own_answer(swimnomad: CommandLine) -> None:
+def test_members_json_is_the_raw_response(swimnomad: CommandLine) -> None:
     with fake_agent({MEMBERS: recorded("members")}) as agent:
         outcome = swimnomad("members", "--address", agent.address, "--json")
     assert outcome.status == 0
@@ -115,7 +115,7 @@ def test_long_rows_are_not_folded_or_cut_in_a_pipe(swimnomad: CommandLine) -> No
     assert len(outcome.out.splitlines()) == 2
 
 
-def test_long_rows_are_left_to_a_narrow_terminal_as_they_are() -> None:
+def test_long_rows_are_not_wrapped_in_a_narrow_terminal() -> None:
     terminal, its_end = os.openpty()
     environment = {**os.environ, "COLUMNS": "30", "NO_COLOR": "1", "TERM": "xterm"}
     with fake_agent({MEMBERS: recorded("members"), SELF: recorded("self")}) as agent:
@@ -128,7 +128,7 @@ def test_long_rows_are_left_to_a_narrow_terminal_as_they_are() -> None:
             )
     os.close(its_end)
     shown = b""
-    with contextlib.suppress(OSError):  # how Linux tells that nobody writes any more
+    with contextlib.suppress(OSError):  # Linux reports a closed pseudo-terminal this way.
         while data := os.read(terminal, 65_536):
             shown += data
     os.close(terminal)
@@ -137,14 +137,14 @@ def test_long_rows_are_left_to_a_narrow_terminal_as_they_are() -> None:
     assert f"  latest_configuration = {voters}\r\n".encode() in shown
 
 
-def test_addresses_are_not_taken_for_pictures(swimnomad: CommandLine) -> None:
+def test_addresses_are_not_rendered_as_emoji(swimnomad: CommandLine) -> None:
     stats = {"nomad": {"leader_addr": "[fd00:a:b::1]:4647"}}
     with fake_agent({SELF: reply({"stats": stats})}) as agent:
         outcome = swimnomad("info", "--address", agent.address)
     assert outcome.out == "nomad\n  leader_addr = [fd00:a:b::1]:4647\n"
 
 
-def test_a_name_that_looks_like_markup_is_printed_as_it_is(swimnomad: CommandLine) -> None:
+def test_markup_in_a_name_is_printed_literally(swimnomad: CommandLine) -> None:
     with fake_agent({MEMBERS: members_reply(**{"[red]x[/red]": "alive"})}) as agent:
         outcome = swimnomad("members", "--address", agent.address)
     assert "[red]x[/red].global" in outcome.out
@@ -175,14 +175,14 @@ def test_address_token_and_region_come_from_the_environment(swimnomad: CommandLi
     assert request.query == [("region", "eu")]
 
 
-def test_blanks_around_a_token_are_no_part_of_it(swimnomad: CommandLine) -> None:
+def test_whitespace_around_a_token_is_stripped(swimnomad: CommandLine) -> None:
     with fake_agent({MEMBERS: recorded("members")}) as agent:
         outcome = swimnomad("members", "--token", " 698faf48 ", "--address", agent.address)
         assert (outcome.status, outcome.err) == (0, "")
         assert agent.requests[0].headers["X-Nomad-Token"] == "698faf48"
 
 
-def test_flags_win_over_the_environment_and_take_one_dash_as_nomads_do(
+def test_flags_override_the_environment_and_accept_one_dash(
     swimnomad: CommandLine,
 ) -> None:
     with fake_agent({MEMBERS: recorded("members")}) as agent:
@@ -199,14 +199,14 @@ def test_no_token_header_is_sent_without_a_token(swimnomad: CommandLine) -> None
         assert "X-Nomad-Token" not in agent.requests[0].headers
 
 
-def test_a_refused_question_is_one_sentence_with_the_agents_words(swimnomad: CommandLine) -> None:
+def test_rejected_request_prints_the_agents_error(swimnomad: CommandLine) -> None:
     with fake_agent({MEMBERS: recorded("members-denied")}) as agent:
         outcome = swimnomad("members", "--address", agent.address)
     assert (outcome.status, outcome.out) == (1, "")
     outcome.assert_one_line(agent.address, "/v1/agent/members", "403", "Permission denied")
 
 
-def test_an_agent_that_does_not_run_is_named_with_how_to_name_another(
+def test_unreachable_agent_error_suggests_the_address_flag(
     swimnomad: CommandLine,
 ) -> None:
     with socket.create_server(("127.0.77.3", 0)) as taken:
@@ -215,14 +215,14 @@ def test_an_agent_that_does_not_run_is_named_with_how_to_name_another(
         outcome = swimnomad(*words, "--address", address)
         assert (outcome.status, outcome.out) == (1, "")
         outcome.assert_one_line(address, "cannot connect", "--address", "NOMAD_ADDR")
-        assert "outcome unknown" not in outcome.err  # a question changes nothing anyway
+        assert "outcome unknown" not in outcome.err  # A read has no side effects.
     for words in (["join", "127.0.0.2"], ["leave"], ["servers", "--set", "127.0.0.2"]):
         outcome = swimnomad(*words, "--address", address)
         assert outcome.status == 1
         outcome.assert_refusal(address, "cannot connect")
 
 
-def test_a_connection_that_breaks_after_the_request_leaves_the_outcome_unknown(
+def test_broken_connection_after_the_request_is_indeterminate(
     swimnomad: CommandLine,
 ) -> None:
     import threading
@@ -244,7 +244,9 @@ def test_a_connection_that_breaks_after_the_request_leaves_the_outcome_unknown(
 
 
 @pytest.mark.parametrize("words", [["members"], ["members", "--json"], ["info"], ["health"]])
-def test_something_that_is_no_agent_is_noticed(swimnomad: CommandLine, words: list[str]) -> None:
+def test_response_from_another_kind_of_server_is_rejected(
+    swimnomad: CommandLine, words: list[str]
+) -> None:
     page = Reply(200, b"<html>hello</html>", "text/html")
     with fake_agent({MEMBERS: page, SELF: page, HEALTH: page}) as agent:
         outcome = swimnomad(*words, "--address", agent.address)
@@ -252,14 +254,14 @@ def test_something_that_is_no_agent_is_noticed(swimnomad: CommandLine, words: li
     outcome.assert_one_line(agent.address, "unexpected response")
 
 
-def test_json_of_another_shape_is_noticed_and_named(swimnomad: CommandLine) -> None:
+def test_unexpected_json_shape_is_reported(swimnomad: CommandLine) -> None:
     with fake_agent({MEMBERS: reply({"Members": [{"Name": 1}]})}) as agent:
         outcome = swimnomad("members", "--address", agent.address)
     assert outcome.status == 1
     outcome.assert_one_line("str", "$.Members[0].Name")
 
 
-def test_an_agent_of_another_version_may_lack_fields_and_have_more(swimnomad: CommandLine) -> None:
+def test_missing_and_extra_response_fields_are_tolerated(swimnomad: CommandLine) -> None:
     member = {"Name": "s1.global", "Status": "alive", "Tags": None, "Mood": "good"}
     with fake_agent({MEMBERS: reply({"Members": [member]})}) as agent:
         outcome = swimnomad("members", "--address", agent.address)
@@ -275,21 +277,21 @@ def test_join_sends_every_address_and_says_how_many_answered(swimnomad: CommandL
     assert request.query == [("address", "127.0.61.2"), ("address", "127.0.61.3:4648")]
 
 
-def test_a_join_that_half_succeeded_says_so(swimnomad: CommandLine) -> None:
+def test_partial_join_is_reported(swimnomad: CommandLine) -> None:
     with fake_agent({JOIN: recorded("join-one")}) as agent:
         outcome = swimnomad("join", "127.0.61.2", "127.0.61.99", "--address", agent.address)
     assert outcome.status == 0
     assert outcome.out == "Joined: 1 contact answered; 1 of the 2 addresses did not\n"
 
 
-def test_a_refused_join_is_certainly_not_done(swimnomad: CommandLine) -> None:
+def test_rejected_join_is_a_definite_failure(swimnomad: CommandLine) -> None:
     with fake_agent({JOIN: recorded("join-refused")}) as agent:
         outcome = swimnomad("join", "127.0.61.99", "--address", agent.address)
     assert (outcome.status, outcome.out) == (1, "")
     outcome.assert_refusal("dial tcp 127.0.61.99:4648", "refused")
 
 
-def test_a_join_that_failed_halfway_leaves_the_outcome_unknown(swimnomad: CommandLine) -> None:
+def test_interrupted_join_is_indeterminate(swimnomad: CommandLine) -> None:
     error = (
         "2 errors occurred:\n\t* Failed to join 127.0.61.98: dial tcp 127.0.61.98:4648: connect:"
         " connection refused\n\t* Failed to join 127.0.2.1: Remote state is encrypted and"
@@ -308,7 +310,7 @@ def test_a_failed_join_as_json_prints_the_answer_and_still_fails(swimnomad: Comm
     assert outcome.json() == RECORDED["join-refused"]["body"]
 
 
-def test_joining_through_a_client_agent_is_refused_as_the_agent_says(
+def test_join_through_a_client_agent_prints_its_error(
     swimnomad: CommandLine,
 ) -> None:
     with fake_agent({JOIN: recorded("join-wrong-role")}) as agent:
@@ -317,7 +319,7 @@ def test_joining_through_a_client_agent_is_refused_as_the_agent_says(
     outcome.assert_refusal("501 Invalid method")
 
 
-def test_a_web_server_that_is_no_agent_is_not_quoted(swimnomad: CommandLine) -> None:
+def test_error_page_of_another_web_server_is_not_quoted(swimnomad: CommandLine) -> None:
     page = Reply(404, b"<!DOCTYPE html>\n<h1>Not here</h1>", "text/html; charset=utf-8")
     with fake_agent({MEMBERS: page}) as agent:
         outcome = swimnomad("members", "--address", agent.address)
@@ -325,7 +327,7 @@ def test_a_web_server_that_is_no_agent_is_not_quoted(swimnomad: CommandLine) -> 
     assert "<" not in outcome.err
 
 
-def test_force_leave_looks_before_and_after(swimnomad: CommandLine) -> None:
+def test_force_leave_checks_the_status_before_and_after(swimnomad: CommandLine) -> None:
     before, after = members_reply(s1="alive", s9="failed"), members_reply(s1="alive", s9="left")
     with fake_agent({MEMBERS: [before, after], FORCE_LEAVE: recorded("force-leave")}) as agent:
         outcome = swimnomad("force-leave", "s9.global", "--address", agent.address)
@@ -334,7 +336,7 @@ def test_force_leave_looks_before_and_after(swimnomad: CommandLine) -> None:
     assert asked[1] == ("PUT", "/v1/agent/force-leave", [("node", "s9.global")])
 
 
-def test_force_leave_as_json_tells_both_statuses(swimnomad: CommandLine) -> None:
+def test_force_leave_json_has_both_statuses(swimnomad: CommandLine) -> None:
     before, after = members_reply(s9="failed"), members_reply(s9="left")
     with fake_agent({MEMBERS: [before, after], FORCE_LEAVE: recorded("force-leave")}) as agent:
         outcome = swimnomad("force-leave", "s9.global", "--json", "--address", agent.address)
@@ -342,7 +344,7 @@ def test_force_leave_as_json_tells_both_statuses(swimnomad: CommandLine) -> None
     assert outcome.json() == {"node": "s9.global", "before": "failed", "after": "left"}
 
 
-def test_force_leave_of_an_unknown_name_does_nothing_and_names_the_known(
+def test_force_leave_of_an_unknown_name_lists_the_members(
     swimnomad: CommandLine,
 ) -> None:
     with fake_agent({MEMBERS: members_reply(s1="alive", s9="failed")}) as agent:
@@ -352,7 +354,7 @@ def test_force_leave_of_an_unknown_name_does_nothing_and_names_the_known(
     outcome.assert_refusal("'s9'", "s1.global, s9.global; did you mean 's9.global'?")
 
 
-def test_force_leave_of_a_live_member_is_no_success(swimnomad: CommandLine) -> None:
+def test_force_leave_of_a_live_member_fails(swimnomad: CommandLine) -> None:
     before, after = members_reply(s1="alive", s2="alive"), members_reply(s1="alive", s2="leaving")
     with fake_agent({MEMBERS: [before, after], FORCE_LEAVE: recorded("force-leave")}) as agent:
         outcome = swimnomad("force-leave", "s2.global", "--address", agent.address)
@@ -364,7 +366,7 @@ def test_force_leave_of_a_live_member_is_no_success(swimnomad: CommandLine) -> N
     )
 
 
-def test_pruning_asks_for_it_and_expects_the_member_to_be_forgotten(
+def test_prune_expects_the_member_to_be_removed(
     swimnomad: CommandLine,
 ) -> None:
     before, gone, left = (
@@ -383,7 +385,7 @@ def test_pruning_asks_for_it_and_expects_the_member_to_be_forgotten(
     outcome.assert_one_line("s9.global is left, but the agent did not prune it")
 
 
-def test_a_denied_force_leave_is_certainly_not_done(swimnomad: CommandLine) -> None:
+def test_denied_force_leave_is_a_definite_failure(swimnomad: CommandLine) -> None:
     replies = {MEMBERS: members_reply(s9="failed"), FORCE_LEAVE: recorded("force-leave-denied")}
     with fake_agent(replies) as agent:
         outcome = swimnomad("force-leave", "s9.global", "--address", agent.address)
@@ -391,7 +393,7 @@ def test_a_denied_force_leave_is_certainly_not_done(swimnomad: CommandLine) -> N
     outcome.assert_refusal("403 Permission denied")
 
 
-def test_a_force_leave_that_timed_out_leaves_the_outcome_unknown(swimnomad: CommandLine) -> None:
+def test_force_leave_timeout_is_indeterminate(swimnomad: CommandLine) -> None:
     late = Reply(500, b"timed out broadcasting node removal", "text/plain; charset=utf-8")
     with fake_agent({MEMBERS: members_reply(s9="failed"), FORCE_LEAVE: late}) as agent:
         outcome = swimnomad("force-leave", "s9.global", "--address", agent.address)
@@ -399,7 +401,7 @@ def test_a_force_leave_that_timed_out_leaves_the_outcome_unknown(swimnomad: Comm
     outcome.assert_one_line("timed out broadcasting node removal", "outcome unknown")
 
 
-def test_leave_tells_the_agent_to_leave(swimnomad: CommandLine) -> None:
+def test_leave_sends_the_leave_request(swimnomad: CommandLine) -> None:
     with fake_agent({LEAVE: reply({"heard": True})}) as agent:
         outcome = swimnomad("leave", "--address", agent.address)
         as_json = swimnomad("leave", "--json", "--address", agent.address)
@@ -408,14 +410,14 @@ def test_leave_tells_the_agent_to_leave(swimnomad: CommandLine) -> None:
     assert as_json.json() == {"heard": True}
 
 
-def test_a_leave_that_nobody_may_have_heard_is_unknown(swimnomad: CommandLine) -> None:
+def test_unanswered_leave_is_indeterminate(swimnomad: CommandLine) -> None:
     with fake_agent({LEAVE: reply({"heard": False})}) as agent:
         outcome = swimnomad("leave", "--address", agent.address)
     assert (outcome.status, outcome.out) == (1, "")
     outcome.assert_one_line("has left", "outcome unknown")
 
 
-def test_a_real_nomad_agent_cannot_be_told_to_leave(swimnomad: CommandLine) -> None:
+def test_leave_is_unsupported_on_real_nomad(swimnomad: CommandLine) -> None:
     with fake_agent({}) as agent:
         outcome = swimnomad("leave", "--address", agent.address)
     assert outcome.status == 1
@@ -434,7 +436,7 @@ def test_info_prints_the_statistics_block_by_block(swimnomad: CommandLine) -> No
     assert as_json.json() == RECORDED["self"]["body"]
 
 
-def test_a_healthy_agent_is_status_0(swimnomad: CommandLine) -> None:
+def test_healthy_agent_exits_with_0(swimnomad: CommandLine) -> None:
     with fake_agent({HEALTH: recorded("health")}) as agent:
         outcome = swimnomad("health", "--address", agent.address)
         as_json = swimnomad("health", "--json", "--address", agent.address)
@@ -443,7 +445,7 @@ def test_a_healthy_agent_is_status_0(swimnomad: CommandLine) -> None:
     assert (as_json.status, as_json.json()) == (0, RECORDED["health"]["body"])
 
 
-def test_an_unhealthy_agent_is_status_1_with_its_reason(swimnomad: CommandLine) -> None:
+def test_unhealthy_agent_exits_with_1_and_the_reason(swimnomad: CommandLine) -> None:
     with fake_agent({HEALTH: recorded("health-sick")}) as agent:
         outcome = swimnomad("health", "--address", agent.address)
         as_json = swimnomad("health", "--json", "--address", agent.address)
@@ -460,7 +462,7 @@ def test_servers_of_a_client_agent_are_listed(swimnomad: CommandLine) -> None:
     assert outcome.out.split() == as_json.json() == RECORDED["servers"]["body"]
 
 
-def test_servers_of_a_server_agent_are_refused_as_it_says(swimnomad: CommandLine) -> None:
+def test_servers_on_a_server_agent_prints_its_error(swimnomad: CommandLine) -> None:
     replies = {
         SERVERS: recorded("servers-wrong-role"),
         SET_SERVERS: recorded("servers-set-wrong-role"),
@@ -473,7 +475,7 @@ def test_servers_of_a_server_agent_are_refused_as_it_says(swimnomad: CommandLine
     setting.assert_refusal("501 Invalid method")
 
 
-def test_setting_servers_prints_the_list_that_the_agent_has_then(swimnomad: CommandLine) -> None:
+def test_setting_servers_prints_the_new_list(swimnomad: CommandLine) -> None:
     replies = {SERVERS: reply(["127.0.61.1:4647"]), SET_SERVERS: recorded("servers-set")}
     with fake_agent(replies) as agent:
         words = ("servers", "--set", "127.0.61.1:4647", "127.0.61.99", "--address", agent.address)
@@ -485,7 +487,7 @@ def test_setting_servers_prints_the_list_that_the_agent_has_then(swimnomad: Comm
     assert (outcome.status, outcome.out) == (0, "127.0.61.1:4647\n")
 
 
-def test_servers_that_do_not_answer_are_refused_as_the_agent_says(swimnomad: CommandLine) -> None:
+def test_unreachable_servers_print_the_agents_error(swimnomad: CommandLine) -> None:
     with fake_agent({SET_SERVERS: recorded("servers-set-refused")}) as agent:
         outcome = swimnomad("servers", "--set", ":4647", "--address", agent.address)
     assert outcome.status == 1
@@ -502,7 +504,7 @@ def test_a_log_is_shown_as_text(swimnomad: CommandLine) -> None:
     assert outcome == Outcome(0, "one\n", "")
 
 
-def test_a_log_that_never_begins_is_a_refusal(swimnomad: CommandLine) -> None:
+def test_empty_log_stream_is_reported_as_denied(swimnomad: CommandLine) -> None:
     """Servers respond to an unknown token with an empty stream."""
     with fake_agent({MONITOR: Reply(200, b"", "application/json")}) as agent:
         outcome = swimnomad("monitor", "--address", agent.address)
@@ -510,7 +512,7 @@ def test_a_log_that_never_begins_is_a_refusal(swimnomad: CommandLine) -> None:
     outcome.assert_one_line(agent.address, "empty log stream", "token")
 
 
-def test_the_log_of_a_node_is_found_by_the_beginning_of_its_id(swimnomad: CommandLine) -> None:
+def test_monitor_finds_a_node_by_id_prefix(swimnomad: CommandLine) -> None:
     replies = {"GET /v1/nodes": recorded("nodes-prefix"), MONITOR: Reply(200, b"{}")}
     with fake_agent(replies) as agent:
         words = ("monitor", "--address", agent.address, "--node-id")

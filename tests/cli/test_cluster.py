@@ -44,16 +44,14 @@ def swimnomad(
         (["logs", "-n", "-1"], ["--lines", "-1"]),
     ],
 )
-def test_bad_usage_is_one_sentence(
+def test_invalid_usage_prints_one_line(
     swimnomad: CommandLine, words: list[str], named: list[str]
 ) -> None:
     swimnomad("cluster", *words).assert_usage_error(*named)
 
 
 @pytest.mark.parametrize("words", ["status", "down", "start s1", "kill s1", "logs s1"])
-def test_without_a_cluster_there_is_nothing_to_show_or_stop(
-    swimnomad: CommandLine, words: str
-) -> None:
+def test_status_and_down_report_that_no_cluster_is_up(swimnomad: CommandLine, words: str) -> None:
     outcome = swimnomad("cluster", *words.split())
     assert (outcome.status, outcome.out) == (1, "")
     outcome.assert_one_line("no cluster is up: start one with `swimnomad cluster up --detach`\n")
@@ -72,7 +70,7 @@ print(json.dumps([status, sorted({one for one in events if one.startswith(("sock
 
 
 @pytest.mark.parametrize("words", [["cluster", "up"], ["demo"]], ids=" ".join)
-def test_an_address_of_another_machine_is_refused_and_nothing_is_sent_to_it(
+def test_non_local_address_is_rejected_without_sending_to_it(
     words: list[str], tmp_path: Path
 ) -> None:
     line = json.dumps([*words, "--base", "192.0.2.7"])  # reserved for documentation
@@ -93,14 +91,14 @@ def test_an_address_of_another_machine_is_refused_and_nothing_is_sent_to_it(
     assert list(tmp_path.iterdir()) == []
 
 
-def test_a_broken_state_file_is_named(swimnomad: CommandLine, tmp_path: Path) -> None:
+def test_corrupt_state_file_is_reported(swimnomad: CommandLine, tmp_path: Path) -> None:
     state = tmp_path / "swimnomad" / "cluster" / "cluster.json"
     state.parent.mkdir(parents=True)
     state.write_text("{")
     swimnomad("cluster", "status").assert_usage_error(str(state))
 
 
-def test_a_home_that_cannot_be_written_to_is_named(
+def test_unwritable_home_directory_is_reported(
     swimnomad: CommandLine, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("XDG_STATE_HOME", "/proc/nowhere")
@@ -109,7 +107,7 @@ def test_a_home_that_cannot_be_written_to_is_named(
     outcome.assert_refusal("cannot write to the cluster state directory /proc/nowhere/swimnomad")
 
 
-def test_the_limit_in_the_help_is_that_of_the_cluster() -> None:
+def test_help_shows_the_real_node_limit() -> None:
     assert NODES_MAX == cluster.NODES_MAX
 
 

@@ -20,9 +20,9 @@ pytestmark = pytest.mark.live
 
 
 class Commands:
-    """`swimnomad cluster` with a home of its own.
+    """Runs `swimnomad cluster` with a temporary home directory.
 
-    What starts agents that stay runs as a process, everything else here, which is much quicker.
+    Commands that start agents run as processes; all others run in-process, which is faster.
     """
 
     def __init__(self, machine: Machine, here: CommandLine) -> None:
@@ -66,7 +66,7 @@ def cluster(
     machine.kill_agents()
 
 
-def test_agents_are_killed_and_come_back_as_they_were(cluster: Commands) -> None:
+def test_killed_agents_restart_with_their_settings(cluster: Commands) -> None:
     up = cluster.done("up -n 2 --clients 1 --base 127.0.121.1 --detach")
     assert "http://127.0.121.3:4646  ready" in up
     before = cluster.status()
@@ -91,7 +91,7 @@ def test_agents_are_killed_and_come_back_as_they_were(cluster: Commands) -> None
     assert "s2 is already stopped" in cluster.refused("kill s1 s2")
     assert cluster.states()["s1"] == "running"
 
-    # At the same time: none may forget what the other has started.
+    # Concurrently, so that neither command may overwrite the other's state.
     starts = [cluster.machine.running("cluster", "start", name) for name in ("s2", "c1")]
     with starts[0] as one, starts[1] as other:
         for process in (one, other):
@@ -113,7 +113,7 @@ def test_agents_are_killed_and_come_back_as_they_were(cluster: Commands) -> None
     assert cluster.machine.agents() == []
 
 
-def test_logs_are_shown_from_their_last_lines_on(cluster: Commands) -> None:
+def test_logs_start_from_the_last_lines(cluster: Commands) -> None:
     cluster.done("up -n 1 --clients 1 --base 127.0.122.1 --detach")
     [log] = (cluster.machine.home / "state").glob("**/s1/log")
     with log.open("ab") as file:
@@ -138,6 +138,7 @@ def test_logs_are_shown_from_their_last_lines_on(cluster: Commands) -> None:
         assert follower.returncode == 0
 
 
+@pytest.mark.needs("time")
 def test_clusters_run_side_by_side(cluster: Commands) -> None:
     one, other = "--base 127.0.123.1", "--base 127.0.124.1"
     cluster.done(f"up -n 2 {one} --detach")
@@ -153,7 +154,10 @@ def test_clusters_run_side_by_side(cluster: Commands) -> None:
 
     cluster.done(f"kill s1 {other}")
     assert cluster.states(other) == {"s1": "stopped"}
-    assert cluster.states() == {"s1": "running", "s2": "running"}  # the only one that is up
+    assert cluster.states() == {
+        "s1": "running",
+        "s2": "running",
+    }  # This is the only running cluster.
     assert "Started s1" in cluster.done(f"start s1 {other}")
     assert cluster.done(f"down {one}") == "Stopped 2 agents\n"
     assert cluster.states() == {"s1": "running"}
@@ -162,7 +166,7 @@ def test_clusters_run_side_by_side(cluster: Commands) -> None:
 
 
 def test_a_cluster_that_an_older_version_started_is_found(cluster: Commands) -> None:
-    """The file is as version 0.1.0 wrote it, but for the node's command and process."""
+    """The state file is from version 0.1.0, except for the node's command and process."""
     directory = cluster.machine.home / "state" / "swimnomad" / "cluster"
     data = directory / "nodes" / "s1" / "data"
     words = ["agent", "--server", "--node", "s1", "--bind", "127.0.126.1", "--data-dir", str(data)]
@@ -194,7 +198,8 @@ def test_a_cluster_that_an_older_version_started_is_found(cluster: Commands) -> 
     assert cluster.machine.agents() == []
 
 
-def test_ctrl_c_ends_what_other_commands_have_started_meanwhile(cluster: Commands) -> None:
+@pytest.mark.needs("time")
+def test_ctrl_c_also_stops_agents_that_were_restarted_meanwhile(cluster: Commands) -> None:
     with cluster.machine.running("cluster", "up", "-n", "1", "--base", "127.0.128.1") as process:
         lines_until(process, "Ctrl-C")
         cluster.done("kill s1")
@@ -206,7 +211,8 @@ def test_ctrl_c_ends_what_other_commands_have_started_meanwhile(cluster: Command
     assert cluster.machine.agents() == []
 
 
-def test_a_cluster_in_the_foreground_ends_when_another_command_takes_it_down(
+@pytest.mark.needs("time")
+def test_foreground_cluster_exits_on_cluster_down(
     cluster: Commands,
 ) -> None:
     with cluster.machine.running("cluster", "up", "-n", "1", "--base", "127.0.129.1") as process:
@@ -216,7 +222,8 @@ def test_a_cluster_in_the_foreground_ends_when_another_command_takes_it_down(
         assert (process.returncode, output) == (0, "The cluster was stopped by another command\n")
 
 
-def test_a_cluster_that_cannot_start_leaves_nothing(cluster: Commands) -> None:
+@pytest.mark.needs("time")
+def test_failed_start_leaves_no_process(cluster: Commands) -> None:
     with socket.socket() as taken:
         taken.bind(("127.0.130.2", 7373))
         taken.listen()

@@ -46,7 +46,7 @@ def scenario(tmp_path: Path, text: str) -> str:
     return str(path)
 
 
-def test_runs_that_agree_are_status_0(
+def test_matching_runs_exit_with_0(
     swimnomad: CommandLine, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def run_as_live(scenario: Scenario, seed: int, *, on: str, **_: object) -> Result:
@@ -62,7 +62,8 @@ def test_runs_that_agree_are_status_0(
 
 
 @pytest.mark.live
-def test_a_real_cluster_is_held_against_the_simulator(
+@pytest.mark.needs("time")
+def test_real_cluster_is_compared_with_the_simulator(
     swimnomad: CommandLine, tmp_path: Path
 ) -> None:
     target = tmp_path / "table.json"
@@ -78,7 +79,7 @@ def test_a_real_cluster_is_held_against_the_simulator(
     measured = {row["name"]: row["cells"]["live"] for row in table["rows"]}
     for name in ("detection, p50", "flaps", "false positives", "messages sent by a node"):
         assert measured[name]["middle"] is not None
-    # On a busy machine a real cluster does differ: its timers are late. Then that must be said.
+    # On a busy machine, real timers are late and results differ. The output must then say so.
     differing = [row["name"] for row in table["rows"] if row["cells"]["live"]["differs"]]
     said = [row.split(": ")[1] for row in rows if row.startswith("live differs: ")]
     assert said == differing
@@ -86,14 +87,14 @@ def test_a_real_cluster_is_held_against_the_simulator(
     assert (outcome.status, outcome.err) == (int(bool(differing)), "")
 
 
-def test_a_heading_that_looks_like_markup_is_shown_as_it_is(
+def test_markup_in_a_heading_is_printed_literally(
     capsys: pytest.CaptureFixture[str],
 ) -> None:
     echo_table(["a [red] [/b]"], [["cell"]])
     assert capsys.readouterr().out.splitlines()[0].rstrip() == "a [red] [/b]"
 
 
-def test_what_a_backend_cannot_do_is_said_before_anything_runs(
+def test_unsupported_backend_is_reported_before_any_run(
     swimnomad: CommandLine, tmp_path: Path
 ) -> None:
     path = scenario(tmp_path, ONLY_SIM)
@@ -114,16 +115,14 @@ def test_what_a_backend_cannot_do_is_said_before_anything_runs(
         (("--runs", "0"), "--runs"),
     ],
 )
-def test_bad_usage_is_status_2(
+def test_invalid_usage_exits_with_2(
     swimnomad: CommandLine, tmp_path: Path, words: tuple[str, ...], complaint: str
 ) -> None:
     path = scenario(tmp_path, KILLS)
     swimnomad("compare", path, *words).assert_usage_error(complaint)
 
 
-def test_a_mistake_in_the_file_is_no_matter_of_backends(
-    swimnomad: CommandLine, tmp_path: Path
-) -> None:
+def test_invalid_scenario_is_fatal_on_every_backend(swimnomad: CommandLine, tmp_path: Path) -> None:
     path = scenario(tmp_path, KILLS.replace("kill:", "kil:"))
     outcome = swimnomad("compare", path, "--where-possible")
     outcome.assert_usage_error("case.yaml:4", "unknown step")

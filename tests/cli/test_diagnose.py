@@ -31,7 +31,7 @@ def save(name, edit=lambda text: text):
         Path("logs", file).write_text(edit(text), encoding="utf-8")
 
 
-def test_the_answer_says_what_was_read_then_cause_evidence_and_advice(swimnomad):
+def test_output_has_input_summary_cause_evidence_and_advice(swimnomad):
     save("consul-deaf")
     Path("logs/n7.log").unlink()
     outcome = swimnomad("diagnose", "logs")
@@ -45,7 +45,7 @@ def test_the_answer_says_what_was_read_then_cause_evidence_and_advice(swimnomad)
         assert Path(file).read_text().splitlines()[int(number) - 1].endswith(message)
 
 
-def test_json_on_standard_output_is_all_that_is_printed(swimnomad):
+def test_json_on_stdout_suppresses_other_output(swimnomad):
     save("consul-kill")
     outcome = swimnomad("diagnose", "logs", "--json", "-", "--scenario", "a.yaml", "--report", "r")
     [finding] = json.loads(outcome.out)["findings"]
@@ -67,7 +67,7 @@ def test_a_healthy_cluster_has_no_finding_and_no_scenario(swimnomad):
 
 
 @pytest.mark.parametrize("words", [["-"], []])
-def test_standard_input(swimnomad, monkeypatch, words):
+def test_logs_are_read_from_stdin(swimnomad, monkeypatch, words):
     data = INCIDENTS["consul-udp"].texts["n1.log"].encode()
     monkeypatch.setattr("sys.stdin", io.TextIOWrapper(io.BytesIO(data)))
     [finding] = json.loads(swimnomad("diagnose", *words, "--json", "-").out)["findings"]
@@ -110,7 +110,7 @@ def test_text_from_logs_stays_text(swimnomad):
     assert json.loads(files[2])["findings"][0]["nodes"] == [HOSTILE]
 
 
-def test_output_may_go_into_the_log_directory_twice(swimnomad):
+def test_output_can_be_written_twice_into_the_log_directory(swimnomad):
     save("consul-kill")
     words = ("diagnose", "logs", "--report", "logs", "--json", "logs/result.json")
     first, second = swimnomad(*words), swimnomad(*words)
@@ -129,7 +129,7 @@ def test_output_may_go_into_the_log_directory_twice(swimnomad):
         (["logs", "--members", "9"], "--members requires --scenario"),
     ],
 )
-def test_invalid_usage(swimnomad, words, message):
+def test_invalid_usage_is_rejected(swimnomad, words, message):
     save("serf-oneway")
     outcome = swimnomad("diagnose", *words)
     assert (outcome.status, outcome.out) == (2, "")

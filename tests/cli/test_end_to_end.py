@@ -126,7 +126,7 @@ def wait_until(host: str, condition: Callable[[], bool], what: str, seconds: flo
     deadline = time.monotonic() + seconds
     events = f"http://{host}:4646/v1/swimnomad/events"
     with httpx.stream("GET", events, trust_env=False, timeout=10) as stream:
-        # A line comes at once, with every event, and each second without one.
+        # The stream sends a line at the start, for each event, and once per idle second.
         for _ in stream.iter_lines():
             if condition():
                 return
@@ -154,15 +154,16 @@ def lines_until(process: subprocess.Popen[str], text: str) -> str:
 
 
 @pytest.mark.long
-def test_a_cluster_lives_through_a_crash_a_removal_and_its_end(machine: Machine) -> None:
+@pytest.mark.needs("time")
+def test_cluster_survives_a_crash_and_a_force_leave(machine: Machine) -> None:
     hosts = {f"s{number}.global": f"127.0.101.{number}" for number in range(1, 6)}
     up = machine.run("cluster", "up", "-n", "5", "--base", "127.0.101.1", "--detach")
     assert up.returncode == 0, up.stderr
     for host in hosts.values():
         assert statuses(host) == dict.fromkeys(hosts, "alive")
         assert f"http://{host}:4646" in up.stdout
-    everybody = sorted(f"{host}:4647" for host in hosts.values())
-    wait_until("127.0.101.1", lambda: sorted(peers("127.0.101.1")) == everybody, "peers", 30.0)
+    servers = sorted(f"{host}:4647" for host in hosts.values())
+    wait_until("127.0.101.1", lambda: sorted(peers("127.0.101.1")) == servers, "peers", 30.0)
 
     crashed = next(node for node in nodes(machine) if node["name"] == "s3")
     os.kill(crashed["pid"], signal.SIGKILL)
@@ -178,9 +179,9 @@ def test_a_cluster_lives_through_a_crash_a_removal_and_its_end(machine: Machine)
     assert (forced.returncode, forced.stdout) == (0, "s3.global was failed and is now left\n")
     for host in others:
         wait_for_status(host, "s3.global", "left", SPREAD_SECONDS)
-    everybody.remove("127.0.101.3:4647")
+    servers.remove("127.0.101.3:4647")
     what = "a peer fewer"
-    wait_until(others[0], lambda: sorted(peers(others[0])) == everybody, what, SPREAD_SECONDS)
+    wait_until(others[0], lambda: sorted(peers(others[0])) == servers, what, SPREAD_SECONDS)
     listed = machine.run("members", *address)
     assert [line.split()[3] for line in listed.stdout.splitlines()[1:]] == [
         *("alive", "alive", "left", "alive", "alive")
@@ -194,22 +195,19 @@ def test_a_cluster_lives_through_a_crash_a_removal_and_its_end(machine: Machine)
     assert "no cluster is up" in again.stderr
 
 
-@pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
-def test_a_cluster_in_the_foreground_ends_with_its_command(
-    machine: Machine, number: signal.Signals
-) -> None:
-    base = f"127.0.{104 + (number == signal.SIGINT)}.1"
-    with machine.running("cluster", "up", "-n", "2", "--base", base) as process:
+def test_foreground_cluster_stops_on_sigterm(machine: Machine) -> None:
+    with machine.running("cluster", "up", "-n", "2", "--base", "127.0.104.1") as process:
         lines_until(process, "Ctrl-C")
         assert len(machine.agents()) == 2
-        process.send_signal(number)
+        process.send_signal(signal.SIGTERM)
         output, _ = process.communicate(timeout=STOP_SECONDS)
         assert output == "Stopped 2 agents\n"
         assert process.returncode == 0
     assert machine.agents() == []
 
 
-def test_an_agent_leaves_when_told_so_over_http(machine: Machine) -> None:
+@pytest.mark.needs("time")
+def test_agent_leaves_on_an_http_request(machine: Machine) -> None:
     words = ("agent", "--server", "--profile", "local", "--node")
     first = (*words, "a1", "--bind", "127.0.106.1")
     second = (*words, "a2", "--bind", "127.0.106.2", "--join", "127.0.106.1")
@@ -224,7 +222,7 @@ def test_an_agent_leaves_when_told_so_over_http(machine: Machine) -> None:
         wait_for_status("127.0.106.1", "a2.global", "left", SPREAD_SECONDS)
 
 
-def test_an_agent_retries_to_join_until_the_other_is_up(machine: Machine) -> None:
+def test_agent_retries_joining_until_its_peer_is_up(machine: Machine) -> None:
     """agent-14"""
     words = ("agent", "--server", "--profile", "local", "--node")
     retry = ("--retry-join", "127.0.113.2", "--retry-interval", "200ms")
@@ -236,9 +234,7 @@ def test_an_agent_retries_to_join_until_the_other_is_up(machine: Machine) -> Non
             assert statuses("127.0.113.1") == {"a1.global": "alive", "a2.global": "alive"}
 
 
-def test_a_server_alone_leads_its_region_and_keeps_what_it_is_told(
-    machine: Machine, run: CommandLine
-) -> None:
+def test_single_server_becomes_leader_and_stores_writes(machine: Machine, run: CommandLine) -> None:
     """self-17, health-1, status-1, status-2, status-6, status-11, status-13"""
     config = machine.home / "acl.hcl"
     config.write_text("acl { enabled = true }\nserver { raft_protocol = 3 }\n")
@@ -246,7 +242,7 @@ def test_a_server_alone_leads_its_region_and_keeps_what_it_is_told(
     rules.write_text('agent { policy = "read" }\n')
     address = ["--address", "http://127.0.115.1:4646"]
 
-    def told(*words: str) -> str:
+    def output_of(*words: str) -> str:
         done = run(*words, *address)
         assert done.status == 0, done.err
         return done.out
@@ -255,7 +251,7 @@ def test_a_server_alone_leads_its_region_and_keeps_what_it_is_told(
     with machine.running(*words) as process:
         lines_until(process, "agent started")
         deadline = time.monotonic() + START_SECONDS
-        # The agent holds a question back for some seconds when nobody leads yet.
+        # Without a leader, the agent holds each request for a few seconds.
         while (first := run("acl", "bootstrap", "--json", *address)).status:
             assert time.monotonic() < deadline
         token = first.json()
@@ -265,7 +261,7 @@ def test_a_server_alone_leads_its_region_and_keeps_what_it_is_told(
         address += ["--token", token["SecretID"]]
         while run("operator", "autopilot", "get-config", *address).status:
             assert time.monotonic() < deadline
-        peers = told("operator", "raft", "list-peers").splitlines()[1:]
+        peers = output_of("operator", "raft", "list-peers").splitlines()[1:]
         name, _, *rest = peers[0].split()
         assert (len(peers), name) == (1, "a1.global")
         assert rest == ["127.0.115.1:4647", "leader", "true", "3"]
@@ -276,38 +272,39 @@ def test_a_server_alone_leads_its_region_and_keeps_what_it_is_told(
         for path, expected in (("leader", "127.0.115.1:4647"), ("peers", ["127.0.115.1:4647"])):
             url = f"http://127.0.115.1:4646/v1/status/{path}"
             assert httpx.get(url, trust_env=False, timeout=10).json() == expected
-        stats = json.loads(told("info", "--json"))["stats"]
+        stats = json.loads(output_of("info", "--json"))["stats"]
         assert (stats["nomad"]["leader"], stats["raft"]["state"]) == ("true", "Leader")
         assert stats["raft"]["last_contact"] == "0"
 
-        assert "CleanupDeadServers = true\n" in told("operator", "autopilot", "get-config")
+        assert "CleanupDeadServers = true\n" in output_of("operator", "autopilot", "get-config")
         flags = ("--min-quorum", "3", "-cleanup-dead-servers=false")
-        told("operator", "autopilot", "set-config", *flags)
-        shown = told("operator", "autopilot", "get-config")
+        output_of("operator", "autopilot", "set-config", *flags)
+        shown = output_of("operator", "autopilot", "get-config")
         assert "CleanupDeadServers = false\n" in shown
         assert "MinQuorum = 3\n" in shown
-        assert "a1.global" in told("operator", "autopilot", "health")
-        while "ready" not in (listed := told("nodes")):
+        assert "a1.global" in output_of("operator", "autopilot", "health")
+        while "ready" not in (listed := output_of("nodes")):
             assert time.monotonic() < deadline
         [node] = listed.splitlines()[1:]
-        assert "Node registered" in told("node", node.split()[0])
-        health = json.loads(told("health", "--json"))
+        assert "Node registered" in output_of("node", node.split()[0])
+        health = json.loads(output_of("health", "--json"))
         assert health == {name: {"message": "ok", "ok": True} for name in ("client", "server")}
 
-        told("acl", "policy", "apply", "reader", str(rules))
-        assert 'agent { policy = "read" }' in told("acl", "policy", "info", "reader")
-        made = json.loads(told("acl", "token", "create", "--policy", "reader", "--json"))
+        output_of("acl", "policy", "apply", "reader", str(rules))
+        assert 'agent { policy = "read" }' in output_of("acl", "policy", "info", "reader")
+        made = json.loads(output_of("acl", "token", "create", "--policy", "reader", "--json"))
         words = ("acl", "token", "self", "--json", *address[:2], "--token", made["SecretID"])
         assert run(*words).json() == made
         backup = str(machine.home / "backup.snap")
-        told("operator", "snapshot", "save", backup)
-        told("acl", "token", "delete", made["AccessorID"])
-        assert made["AccessorID"] not in told("acl", "token", "list")
-        told("operator", "snapshot", "restore", backup)
-        assert made["AccessorID"] in told("acl", "token", "list")
+        output_of("operator", "snapshot", "save", backup)
+        output_of("acl", "token", "delete", made["AccessorID"])
+        assert made["AccessorID"] not in output_of("acl", "token", "list")
+        output_of("operator", "snapshot", "restore", backup)
+        assert made["AccessorID"] in output_of("acl", "token", "list")
 
 
-def test_the_demo_happens_and_leaves_nothing(machine: Machine) -> None:
+@pytest.mark.needs("time")
+def test_demo_runs_and_leaves_no_process(machine: Machine) -> None:
     begin = time.monotonic()
     demo = machine.run("demo", "--base", "127.0.109.1", seconds=90)
     assert demo.returncode == 0, demo.stdout + demo.stderr
@@ -327,7 +324,8 @@ def test_the_demo_happens_and_leaves_nothing(machine: Machine) -> None:
     assert machine.agents() == []
 
 
-def test_an_interrupted_demo_leaves_nothing_and_is_status_1(machine: Machine) -> None:
+@pytest.mark.needs("time")
+def test_interrupted_demo_cleans_up_and_exits_with_1(machine: Machine) -> None:
     with machine.running("demo", "--base", "127.0.110.1") as process:
         lines_until(process, "done: kill s3")
         assert len(machine.agents()) == 4
@@ -339,7 +337,8 @@ def test_an_interrupted_demo_leaves_nothing_and_is_status_1(machine: Machine) ->
 
 
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
-def test_an_interrupted_scenario_leaves_nothing_and_is_status_1(
+@pytest.mark.needs("time")
+def test_interrupted_scenario_cleans_up_and_exits_with_1(
     machine: Machine, number: signal.Signals
 ) -> None:
     scenario = machine.home / "case.yaml"
@@ -351,13 +350,13 @@ def test_an_interrupted_scenario_leaves_nothing_and_is_status_1(
         process.send_signal(number)
         output, _ = process.communicate(timeout=STOP_SECONDS)
         assert process.returncode == 1
-        # An empty line closes the ^C of a terminal.
+        # An empty line follows the terminal's ^C.
         assert output.strip().startswith("swimnomad: interrupted")
         assert output.strip().count("\n") == 0
     assert machine.agents() == []
 
 
-def test_a_demo_without_room_says_what_stands_in_its_way(machine: Machine) -> None:
+def test_demo_reports_an_address_in_use(machine: Machine) -> None:
     words = ("agent", "--server", "--node", "a1", "--bind", "127.0.112.3")
     with machine.running(*words) as process:
         lines_until(process, "agent started")

@@ -96,7 +96,7 @@ async def test_an_agent_without_fault_injection_says_how_to_start_it(
                 outcome.assert_refusal("fault injection is not allowed", "--allow-faults")
 
 
-def test_options_before_the_command_count_for_it(swimnomad: CommandLine) -> None:
+def test_group_options_apply_to_the_subcommand(swimnomad: CommandLine) -> None:
     with fake_agent({"DELETE /v1/swimnomad/faults": reply({"removed": 2})}) as agent:
         swimnomad.environment.setenv("NOMAD_ADDR", "http://127.0.77.9:1")
         outcome = swimnomad("faults", "--address", agent.address, "--json", "clear")
@@ -124,7 +124,7 @@ def test_options_before_the_command_count_for_it(swimnomad: CommandLine) -> None
         ),
     ],
 )
-def test_options_say_what_the_fault_does(
+def test_options_define_the_fault(
     swimnomad: CommandLine, words: list[str], fault: LinkFault
 ) -> None:
     replies = {SET: reply({}), MEMBERS: members_reply(s2="alive")}
@@ -134,9 +134,7 @@ def test_options_say_what_the_fault_does(
 
 
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
-def test_a_fault_may_come_from_a_file(
-    swimnomad: CommandLine, tmp_path: Path, encoding: str
-) -> None:
+def test_fault_is_read_from_a_file(swimnomad: CommandLine, tmp_path: Path, encoding: str) -> None:
     file = tmp_path / "fault.json"
     file.write_bytes(b"")
     words = ["faults", "set", "slow", "--file", str(file), "--address"]
@@ -168,7 +166,7 @@ def test_a_fault_may_come_from_a_file(
         (["cleer"], ["'cleer'", "did you mean 'clear'?"]),
     ],
 )
-def test_bad_usage_is_refused_before_an_agent_is_asked(
+def test_invalid_usage_is_rejected_before_any_request(
     swimnomad: CommandLine, words: list[str], named: list[str]
 ) -> None:
     with fake_agent({}) as agent:
@@ -177,7 +175,7 @@ def test_bad_usage_is_refused_before_an_agent_is_asked(
         assert agent.requests == []
 
 
-def test_an_unknown_member_is_answered_with_the_known(swimnomad: CommandLine) -> None:
+def test_unknown_member_error_lists_the_members(swimnomad: CommandLine) -> None:
     with fake_agent({MEMBERS: members_reply(web1="alive", web2="alive")}) as agent:
         words = ["--block", "--to", "wbe2.global", "--address", agent.address]
         outcome = swimnomad("faults", "set", "slow", *words)
@@ -197,7 +195,7 @@ def test_an_unknown_member_is_answered_with_the_known(swimnomad: CommandLine) ->
         (LinkFault(hosts=tuple(f"10.0.0.{n}" for n in range(5))), "10.0.0.2 and 2 more"),
     ],
 )
-def test_every_fault_is_shown_in_words(
+def test_every_fault_has_a_description(
     swimnomad: CommandLine, fault: LinkFault, effect: str
 ) -> None:
     body = b'{"a\\u001b[31m": %s}' % fault_to_json(fault)

@@ -33,7 +33,7 @@ def test_an_event_is_sent_with_its_payload(swimnomad: CommandLine) -> None:
         assert request.body == b"v1"
 
 
-def test_a_query_shows_who_acknowledged_and_who_answered(swimnomad: CommandLine) -> None:
+def test_query_shows_acks_and_replies(swimnomad: CommandLine) -> None:
     replies = {"acks": ["b", "a"], "answers": [{"node": "a", "payload": "MC43"}]}
     words = ("query", "load", "now", "--node", "a", "--tag", "role=^w", "--relay", "1")
     with fake_agent({QUERY: as_json(replies)}) as agent:
@@ -56,14 +56,16 @@ def test_a_query_shows_who_acknowledged_and_who_answered(swimnomad: CommandLine)
         assert swimnomad("query", "x", "--json", "--address", agent.address).json() == replies
 
 
-def test_a_query_that_nobody_hears_says_so(swimnomad: CommandLine) -> None:
+def test_query_without_replies_is_reported(swimnomad: CommandLine) -> None:
     with fake_agent({QUERY: as_json({"acks": [], "answers": []})}) as agent:
         outcome = swimnomad("query", "load", "--address", agent.address)
     assert outcome.out == "0 acknowledged, 0 answered\n"
 
 
 @pytest.mark.parametrize("timeout", ["soon", "2m"])
-def test_a_query_cannot_outlast_the_command(swimnomad: CommandLine, timeout: str) -> None:
+def test_query_timeout_cannot_exceed_the_command_timeout(
+    swimnomad: CommandLine, timeout: str
+) -> None:
     swimnomad("query", "load", "--timeout", timeout).assert_usage_error("--timeout", timeout)
 
 
@@ -80,7 +82,7 @@ def test_keys_are_listed_with_the_members_that_have_them(swimnomad: CommandLine)
 
 
 @pytest.mark.parametrize("operation", ["install", "use", "remove"])
-def test_a_key_is_changed_everywhere(swimnomad: CommandLine, operation: str) -> None:
+def test_key_change_applies_to_all_members(swimnomad: CommandLine, operation: str) -> None:
     answer = as_json({"Keys": {}, "Messages": {}, "NumNodes": 3})
     with fake_agent({f"PUT /v1/agent/keyring/{operation}": answer}) as agent:
         outcome = swimnomad("keyring", operation, KEY, "--address", agent.address)
@@ -92,7 +94,7 @@ def test_a_key_is_changed_everywhere(swimnomad: CommandLine, operation: str) -> 
     ("text", "is_certain"),
     [("3/3 nodes reported failure", True), ("1/3 nodes reported failure", False)],
 )
-def test_a_failure_says_whether_some_member_may_have_obeyed(
+def test_key_failure_says_whether_it_may_be_partial(
     swimnomad: CommandLine, text: str, is_certain: bool
 ) -> None:
     with fake_agent({INSTALL: Reply(500, text.encode(), "text/plain")}) as agent:
@@ -103,12 +105,12 @@ def test_a_failure_says_whether_some_member_may_have_obeyed(
 
 
 @pytest.mark.parametrize("key", ["", "abc", "cg8S"])
-def test_what_is_no_key_is_bad_usage(swimnomad: CommandLine, key: str) -> None:
+def test_invalid_key_is_a_usage_error(swimnomad: CommandLine, key: str) -> None:
     outcome = swimnomad("keyring", "use", key)
     outcome.assert_usage_error("KEY is not a valid gossip key", "16, 24 or 32 bytes")
 
 
-def test_keys_that_nobody_has_are_explained(swimnomad: CommandLine) -> None:
+def test_missing_keyring_is_explained(swimnomad: CommandLine) -> None:
     with fake_agent({KEYS: Reply(500, b"3/3 nodes reported failure", "text/plain")}) as agent:
         outcome = swimnomad("keyring", "list", "--address", agent.address)
     assert (outcome.status, outcome.out) == (1, "")

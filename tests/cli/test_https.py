@@ -36,13 +36,13 @@ def serving(pki: Pki, **tls: bool) -> ssl.SSLContext:
     return context
 
 
-def test_flags_name_the_authority_and_the_name(swimnomad: CommandLine, pki: Pki) -> None:
+def test_flags_set_the_ca_and_server_name(swimnomad: CommandLine, pki: Pki) -> None:
     with fake_agent(REPLIES, serving(pki)) as agent:
         line = ["members", "--address", agent.address, "-ca-cert", pki.ca]
         assert swimnomad(*line, "-tls-server-name", NAME).status == 0
 
 
-def test_the_environment_names_them_too(swimnomad: CommandLine, pki: Pki) -> None:
+def test_environment_sets_the_ca_and_server_name(swimnomad: CommandLine, pki: Pki) -> None:
     files = pki.issue(CertificateRole.CLI)
     with fake_agent(REPLIES, serving(pki, verify_https_client=True)) as agent:
         for name, value in (
@@ -57,7 +57,7 @@ def test_the_environment_names_them_too(swimnomad: CommandLine, pki: Pki) -> Non
 
 
 @pytest.mark.parametrize("value", ["1", "true"])
-def test_whoever_skips_verification_believes_anyone(
+def test_skipping_verification_accepts_any_certificate(
     swimnomad: CommandLine, pki: Pki, value: str
 ) -> None:
     with fake_agent(REPLIES, serving(pki)) as agent:
@@ -69,14 +69,14 @@ def test_whoever_skips_verification_believes_anyone(
         assert swimnomad(*line).status == 1
 
 
-def test_an_unknown_authority_is_named_with_what_to_set(swimnomad: CommandLine, pki: Pki) -> None:
+def test_unknown_ca_error_names_the_flag(swimnomad: CommandLine, pki: Pki) -> None:
     with fake_agent(REPLIES, serving(pki)) as agent:
         outcome = swimnomad("members", "--address", agent.address)
     assert outcome.status == 1
     outcome.assert_one_line(agent.address, "signed by an unknown authority", "--ca-cert")
 
 
-def test_a_wrong_name_is_named_with_what_to_set(swimnomad: CommandLine, pki: Pki) -> None:
+def test_wrong_server_name_error_names_the_flag(swimnomad: CommandLine, pki: Pki) -> None:
     with fake_agent(REPLIES, serving(pki)) as agent:
         line = ["members", "--address", agent.address, "--ca-cert", pki.ca]
         outcome = swimnomad(*line)
@@ -85,9 +85,7 @@ def test_a_wrong_name_is_named_with_what_to_set(swimnomad: CommandLine, pki: Pki
         outcome.assert_one_line("not valid for the name server.eu.nomad", "--tls-server-name")
 
 
-def test_a_certificate_that_is_wanted_is_named_with_what_to_set(
-    swimnomad: CommandLine, pki: Pki
-) -> None:
+def test_missing_client_certificate_error_names_the_flag(swimnomad: CommandLine, pki: Pki) -> None:
     with fake_agent(REPLIES, serving(pki, verify_https_client=True)) as agent:
         tls = ["--address", agent.address, "--ca-cert", pki.ca, "--tls-server-name", NAME]
         outcome = swimnomad("members", *tls)
@@ -95,7 +93,7 @@ def test_a_certificate_that_is_wanted_is_named_with_what_to_set(
         outcome.assert_one_line("requires a client certificate", "--client-cert")
         outcome = swimnomad("join", "127.0.0.1", *tls)
         assert outcome.status == 1
-        # The request may have been sent; nobody has read it.
+        # The request may have been sent, but the agent has not read it.
         outcome.assert_refusal("requires a client certificate")
         old = pki.issue(CertificateRole.CLI, validity=EXPIRED)
         shown = ["--client-cert", old.certificate, "--client-key", old.key]
@@ -105,14 +103,14 @@ def test_a_certificate_that_is_wanted_is_named_with_what_to_set(
         assert agent.requests == []
 
 
-def test_an_agent_that_speaks_http_is_named(swimnomad: CommandLine) -> None:
+def test_plain_http_agent_is_reported(swimnomad: CommandLine) -> None:
     with fake_agent(REPLIES) as agent:
         outcome = swimnomad("members", "--address", agent.address.replace("http", "https"))
     assert outcome.status == 1
     outcome.assert_one_line("the peer does not speak TLS", "http://")
 
 
-def test_files_that_cannot_be_used_are_bad_usage(
+def test_unusable_tls_files_are_usage_errors(
     swimnomad: CommandLine, pki: Pki, tmp_path: Path
 ) -> None:
     junk, gone = tmp_path / "junk.pem", str(tmp_path / "gone.pem")
@@ -133,7 +131,7 @@ def test_files_that_cannot_be_used_are_bad_usage(
         outcome.assert_usage_error(expected)
 
 
-def test_options_for_tls_mean_nothing_to_http(swimnomad: CommandLine, tmp_path: Path) -> None:
+def test_tls_options_are_ignored_for_http(swimnomad: CommandLine, tmp_path: Path) -> None:
     with fake_agent(REPLIES) as agent:
         gone = str(tmp_path / "gone.pem")
         assert swimnomad("members", "--address", agent.address, "--ca-cert", gone).status == 0

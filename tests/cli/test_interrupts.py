@@ -10,7 +10,7 @@ from swimnomad.cli.common.interrupts import endings_as_interrupts
 
 
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM, signal.SIGHUP])
-def test_a_job_in_the_background_of_a_script_can_be_ended(number: signal.Signals) -> None:
+def test_background_job_can_be_interrupted(number: signal.Signals) -> None:
     """Shells start such jobs with SIGINT ignored."""
     before = signal.signal(signal.SIGINT, signal.SIG_IGN)
     try:

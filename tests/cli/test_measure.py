@@ -29,16 +29,14 @@ def swimnomad(
     return CommandLine(capsys, monkeypatch)
 
 
-def test_a_description_goes_to_a_file_that_scenarios_can_name(
-    swimnomad: CommandLine, tmp_path: Path
-) -> None:
+def test_output_file_can_be_used_by_a_scenario(swimnomad: CommandLine, tmp_path: Path) -> None:
     assert swimnomad("measure", "--ping", "ping.txt", "-o", "office.yaml").status == 0
     text = (tmp_path / "office.yaml").read_text()
     assert text.startswith("# Measured by swimnomad.\n#\n# 6 pings to db in 1.2 s, 3 replies.\n")
     assert read_network(tmp_path / "office.yaml").loss == pytest.approx(0.3, abs=0.2)
 
 
-def test_files_may_be_saved_in_other_ways_and_come_on_standard_input(
+def test_other_encodings_and_stdin_are_accepted(
     swimnomad: CommandLine, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     assert "3 pings to 10.0.0.2" in swimnomad("measure", "--ping", "wide.txt").out
@@ -47,7 +45,7 @@ def test_files_may_be_saved_in_other_ways_and_come_on_standard_input(
     assert "3 pings to 10.0.0.2" in swimnomad("measure", "--ping", "-").out
 
 
-def test_json_has_the_network_and_where_it_is_from(swimnomad: CommandLine) -> None:
+def test_json_has_the_network_and_its_source(swimnomad: CommandLine) -> None:
     found = json.loads(swimnomad("measure", "--capture", "capture.txt", "--json").out)
     assert found["network"]["loss"] == 0.2
     assert "TCP handshakes" in found["notes"][0]
@@ -65,7 +63,7 @@ def test_json_has_the_network_and_where_it_is_from(swimnomad: CommandLine) -> No
         (("--ping", "ping.txt", "--consul-token", "secret\r"), 2, "must be printable ASCII"),
     ],
 )
-def test_bad_input_is_named(
+def test_invalid_input_is_reported(
     swimnomad: CommandLine, words: tuple[str, ...], status: int, complaint: str
 ) -> None:
     outcome = swimnomad("measure", *words)
@@ -76,7 +74,7 @@ def test_bad_input_is_named(
 
 @pytest.mark.live
 @pytest.mark.parametrize("agent", ["http://127.0.0.1:9", "127.0.0.1:9"])
-def test_an_agent_that_does_not_answer_is_named(swimnomad: CommandLine, agent: str) -> None:
+def test_unreachable_agent_is_reported(swimnomad: CommandLine, agent: str) -> None:
     outcome = swimnomad("measure", "--from", agent)
     assert outcome.status == 1
     outcome.assert_one_line("cannot query ", "127.0.0.1:9: cannot connect")

@@ -144,7 +144,7 @@ def run_with_size_limit(limit, *words):
 
 @pytest.mark.needs("time")
 @pytest.mark.parametrize("words", [(), ("--seeds", "1..2", "--jobs", "2")])
-def test_journal_that_fills_the_disk_costs_neither_result_nor_page(words):
+def test_full_disk_during_the_journal_keeps_result_and_report(words):
     Path("s.yaml").write_text(HOUR.replace("60m", "15s"))
     done = run_with_size_limit(800_000, "--json", "out.json", *words)
     assert done.returncode == 1

@@ -65,7 +65,7 @@ def swimnomad(capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatc
 
 
 @pytest.mark.usefixtures("_stops_when_followed")
-def test_what_an_agent_shows_is_written_and_the_next_step_is_said(
+def test_record_is_written_and_the_next_command_is_suggested(
     swimnomad: CommandLine, tmp_path: Path
 ) -> None:
     path = tmp_path / "record.jsonl"
@@ -91,7 +91,7 @@ def test_what_an_agent_shows_is_written_and_the_next_step_is_said(
 
 
 @pytest.mark.usefixtures("_stops_when_followed")
-def test_a_real_nomad_server_is_followed_by_its_log(swimnomad: CommandLine, tmp_path: Path) -> None:
+def test_real_nomad_server_is_recorded_from_its_log(swimnomad: CommandLine, tmp_path: Path) -> None:
     path = tmp_path / "record.jsonl"
     lines = (
         b"2026-12-22T10:00:00.000Z [INFO]  nomad: memberlist: Suspect s2.global has failed, no acks"
@@ -113,9 +113,7 @@ def test_a_real_nomad_server_is_followed_by_its_log(swimnomad: CommandLine, tmp_
     assert (refuted.node, refuted.claim, refuted.accuser) == (0, "suspect", 2)
 
 
-def test_what_is_no_agent_is_refused_before_anything_is_written(
-    swimnomad: CommandLine, tmp_path: Path
-) -> None:
+def test_non_agent_is_rejected_before_writing(swimnomad: CommandLine, tmp_path: Path) -> None:
     path = tmp_path / "record.jsonl"
     with fake_agent({}) as agent:
         outcome = swimnomad("record", "--address", agent.address, "-o", str(path))
@@ -124,7 +122,7 @@ def test_what_is_no_agent_is_refused_before_anything_is_written(
     assert not path.exists()
 
 
-def test_a_file_that_cannot_be_written_is_named(swimnomad: CommandLine, tmp_path: Path) -> None:
+def test_unwritable_file_is_reported(swimnomad: CommandLine, tmp_path: Path) -> None:
     path = tmp_path / "nowhere" / "record.jsonl"
     with fake_agent(ANSWERS) as agent:
         outcome = swimnomad("record", "--address", agent.address, "-o", str(path))

@@ -78,7 +78,7 @@ def body_of(name: str) -> Any:
 # --- nodes ----------------------------------------------------------------------------------------
 
 
-def test_nodes_are_a_table_as_nomads(site: Site) -> None:
+def test_nodes_table_matches_nomads(site: Site) -> None:
     outcome = site.ask({NODES: recorded("nodes")}, "nodes")
     assert (outcome.status, outcome.err) == (0, "")
     assert lines(outcome.out) == [
@@ -88,7 +88,7 @@ def test_nodes_are_a_table_as_nomads(site: Site) -> None:
     assert site.asked() == [("GET", "/v1/nodes", [])]
 
 
-def test_more_of_nodes_is_shown_on_demand(site: Site) -> None:
+def test_verbose_nodes_table_has_more_columns(site: Site) -> None:
     outcome = site.ask({NODES: recorded("nodes")}, "nodes", "-verbose", "-stale")
     heading, row = lines(outcome.out)
     assert heading[4:6] == ["Address", "Version"]
@@ -97,7 +97,7 @@ def test_more_of_nodes_is_shown_on_demand(site: Site) -> None:
     assert site.asked() == [("GET", "/v1/nodes", [("stale", "")])]
 
 
-def test_nodes_stand_by_datacenter_and_name(site: Site) -> None:
+def test_nodes_are_sorted_by_datacenter_and_name(site: Site) -> None:
     [one] = body_of("nodes")
     listed = [
         {**one, "Datacenter": datacenter, "Name": name}
@@ -119,7 +119,7 @@ def test_without_a_leader_nothing_is_listed(site: Site) -> None:
 
 
 @pytest.mark.parametrize("given", ["b651", "B651d", NODE_ID, NODE_ID.upper(), "dev1"])
-def test_a_node_is_found_by_its_name_its_id_or_how_that_begins(site: Site, given: str) -> None:
+def test_node_is_found_by_name_id_or_id_prefix(site: Site, given: str) -> None:
     outcome = site.ask({NODES: recorded("nodes-prefix"), NODE: recorded("node")}, "node", given)
     assert (outcome.status, outcome.err) == (0, "")
     described, _, events = outcome.out.partition("\n\n")
@@ -133,7 +133,7 @@ def test_a_node_is_found_by_its_name_its_id_or_how_that_begins(site: Site, given
     assert site.asked() == [("GET", "/v1/nodes", []), ("GET", f"/v1/node/{NODE_ID}", [])]
 
 
-def test_the_latest_event_of_a_node_stands_first(site: Site) -> None:
+def test_node_events_are_listed_newest_first(site: Site) -> None:
     events = [
         {"Timestamp": f"2026-11-23T09:3{number}:00Z", "Subsystem": "Cluster", "Message": text}
         for number, text in enumerate(("Node registered", "Node heartbeat missed"))
@@ -148,7 +148,7 @@ def test_the_latest_event_of_a_node_stands_first(site: Site) -> None:
     assert "Node Events" not in site.ask(without, "node", NODE_ID).out
 
 
-def test_a_node_as_json_is_the_agents_own_answer(site: Site) -> None:
+def test_node_json_is_the_raw_response(site: Site) -> None:
     replies = {NODES: recorded("nodes-prefix"), NODE: recorded("node")}
     assert site.ask(replies, "node", "b651", "--json").json() == body_of("node")
 
@@ -162,7 +162,7 @@ def test_node_status_lists_all_nodes_or_shows_one(site: Site) -> None:
     site.ask(replies, "node", "drain", "b651").assert_usage_error("got drain b651")
 
 
-def test_a_node_that_is_not_there_or_not_the_only_one_is_not_shown(site: Site) -> None:
+def test_unknown_or_ambiguous_node_is_an_error(site: Site) -> None:
     unknown = site.ask({NODES: recorded("nodes-prefix")}, "node", "b65f0")
     assert unknown.status == 1
     unknown.assert_one_line("no node with the name or ID prefix 'b65f0'\n")
@@ -188,7 +188,7 @@ def nodes_called(*pairs: tuple[str, str], **statuses: str) -> list[dict[str, Any
     return [{**one, "ID": ids(n), "Name": name, "Status": status} for n, (name, status) in named]
 
 
-def test_the_node_that_lives_is_shown_of_two_with_one_name(site: Site) -> None:
+def test_live_node_is_preferred_among_equal_names(site: Site) -> None:
     listed = reply(nodes_called(("c1", "down"), ("c1", "ready"), ("c2", "ready")))
     living = f"GET /v1/node/{ids(1)}"
     outcome = site.ask({NODES: listed, living: recorded("node")}, "node", "c1", "--json")
@@ -199,9 +199,7 @@ def test_the_node_that_lives_is_shown_of_two_with_one_name(site: Site) -> None:
 
 
 @pytest.mark.parametrize("status", ["ready", "down"])
-def test_several_nodes_of_one_name_are_listed_if_it_is_not_clear_which(
-    site: Site, status: str
-) -> None:
+def test_ambiguous_name_lists_the_candidates(site: Site, status: str) -> None:
     listed = nodes_called(*[("c1", status)] * 2)
     outcome = site.ask({NODES: reply(listed)}, "node", "c1")
     assert (outcome.status, outcome.out) == (1, "")
@@ -209,14 +207,14 @@ def test_several_nodes_of_one_name_are_listed_if_it_is_not_clear_which(
     outcome.assert_one_line(status)
 
 
-def test_an_id_wins_over_a_name_and_a_name_over_the_beginning_of_an_id(site: Site) -> None:
+def test_node_lookup_prefers_id_then_name_then_id_prefix(site: Site) -> None:
     listed = nodes_called((ids(1), "ready"), ("other", "ready"), ("b651", "ready"))
     for given, found in ((ids(1), ids(1)), ("b651", ids(2))):
         site.ask({NODES: reply(listed)}, "node", given)
         assert site.asked()[-1][1] == f"/v1/node/{found}"
 
 
-def test_a_long_list_of_nodes_that_can_be_meant_is_cut(site: Site) -> None:
+def test_long_candidate_list_is_truncated(site: Site) -> None:
     listed = nodes_called(*[("x\x1b[31m", "ready")] * 12)
     outcome = site.ask({NODES: reply(listed)}, "node", "b651")
     outcome.assert_one_line("('x\\x1b[31m', ready)", "and 2 more")
@@ -225,7 +223,7 @@ def test_a_long_list_of_nodes_that_can_be_meant_is_cut(site: Site) -> None:
 # --- Raft -----------------------------------------------------------------------------------------
 
 
-def test_peers_are_a_table_as_nomads(site: Site) -> None:
+def test_peers_table_matches_nomads(site: Site) -> None:
     outcome = site.ask({RAFT: recorded("raft")}, "operator", "raft", "list-peers")
     assert (outcome.status, outcome.err) == (0, "")
     assert lines(outcome.out) == [
@@ -236,7 +234,7 @@ def test_peers_are_a_table_as_nomads(site: Site) -> None:
     ]
 
 
-def test_peers_may_be_asked_of_anybody_and_as_json(site: Site) -> None:
+def test_list_peers_supports_stale_and_json(site: Site) -> None:
     words = ("operator", "raft", "list-peers", "--stale", "--json")
     assert site.ask({RAFT: recorded("raft")}, *words).json() == body_of("raft")
     assert site.asked() == [("GET", "/v1/operator/raft/configuration", [("stale", "")])]
@@ -259,7 +257,7 @@ def test_a_peer_is_removed(site: Site, flag: str, what: str, value: str) -> None
     assert site.ask({PEER: Reply(200)}, *words, "--json").json() == {}
 
 
-def test_a_peer_that_is_none_is_certainly_not_removed(site: Site) -> None:
+def test_remove_peer_rejects_unknown_peer(site: Site) -> None:
     words = ("operator", "raft", "remove-peer", "--peer-address", "127.0.60.9:4647")
     outcome = site.ask({PEER: recorded("raft-peer-unknown")}, *words)
     assert (outcome.status, outcome.out) == (1, "")
@@ -271,14 +269,14 @@ def test_a_peer_that_is_none_is_certainly_not_removed(site: Site) -> None:
 @pytest.mark.parametrize(
     ("peer", "what"), [(ACCESSOR, "id"), ("127.0.61.3:4647", "address"), ("[::1]:4647", "address")]
 )
-def test_leadership_is_handed_to_whom_the_operator_names(site: Site, peer: str, what: str) -> None:
+def test_leadership_is_transferred_to_the_named_peer(site: Site, peer: str, what: str) -> None:
     words = ("operator", "raft", "transfer-leadership", peer)
     outcome = site.ask({TRANSFER: Reply(200)}, *words)
     assert (outcome.status, outcome.out) == (0, f"Transferred leadership to {peer}\n")
     assert site.asked() == [("PUT", "/v1/operator/raft/transfer-leadership", [(what, peer)])]
 
 
-def test_leadership_is_handed_to_a_voter_that_is_alive(site: Site) -> None:
+def test_leadership_is_transferred_to_a_live_voter(site: Site) -> None:
     replies = {
         MEMBERS: members_reply(s1="alive", s2="alive", s3="failed"),
         RAFT: recorded("raft"),
@@ -297,7 +295,7 @@ def test_leadership_is_handed_to_a_voter_that_is_alive(site: Site) -> None:
 # --- autopilot ------------------------------------------------------------------------------------
 
 
-def test_what_autopilot_was_told_is_shown_as_nomads(site: Site) -> None:
+def test_autopilot_config_output_matches_nomads(site: Site) -> None:
     words = ("operator", "autopilot", "get-config")
     outcome = site.ask({AUTOPILOT: recorded("autopilot")}, *words)
     assert outcome.status == 0
@@ -315,7 +313,7 @@ def test_what_autopilot_was_told_is_shown_as_nomads(site: Site) -> None:
     assert as_json.json() == body_of("autopilot")
 
 
-def test_autopilot_is_told_only_what_changes(site: Site) -> None:
+def test_autopilot_set_config_changes_only_given_fields(site: Site) -> None:
     replies = {AUTOPILOT: recorded("autopilot"), SET_AUTOPILOT: reply(True)}
     flags = ("-cleanup-dead-servers=false", "-min-quorum", "3", "--last-contact-threshold", "1s")
     outcome = site.ask(replies, "operator", "autopilot", "set-config", *flags)
@@ -326,7 +324,7 @@ def test_autopilot_is_told_only_what_changes(site: Site) -> None:
     assert order.json() == body_of("autopilot") | changes
 
 
-def test_a_switch_alone_is_on_as_gos_flags_are(site: Site) -> None:
+def test_boolean_flag_without_a_value_is_true(site: Site) -> None:
     replies = {AUTOPILOT: recorded("autopilot"), SET_AUTOPILOT: reply(True)}
     flags = ("--enable-custom-upgrades", "--server-stabilization-time", "20s", "--json")
     outcome = site.ask(replies, "operator", "autopilot", "set-config", *flags)
@@ -335,7 +333,7 @@ def test_a_switch_alone_is_on_as_gos_flags_are(site: Site) -> None:
     assert (sent["EnableCustomUpgrades"], sent["ServerStabilizationTime"]) == (True, "20s")
 
 
-def test_a_change_that_came_second_is_not_made(site: Site) -> None:
+def test_conflicting_autopilot_update_is_rejected(site: Site) -> None:
     replies = {AUTOPILOT: recorded("autopilot"), SET_AUTOPILOT: reply(False)}
     outcome = site.ask(replies, "operator", "autopilot", "set-config", "--max-trailing-logs", "9")
     assert (outcome.status, outcome.out) == (1, "")
@@ -361,7 +359,7 @@ def region_health(*, healthy: bool) -> dict[str, object]:
     return {"FailureTolerance": 0, "Healthy": healthy, "Servers": [server, sick]}
 
 
-def test_health_of_the_servers_is_a_table_and_a_status(site: Site) -> None:
+def test_autopilot_health_prints_a_table_and_sets_the_exit_status(site: Site) -> None:
     words = ("operator", "autopilot", "health")
     outcome = site.ask({HEALTH: reply(region_health(healthy=True))}, *words)
     assert (outcome.status, outcome.err) == (0, "")
@@ -376,7 +374,7 @@ def test_health_of_the_servers_is_a_table_and_a_status(site: Site) -> None:
     sick.assert_one_line("unhealthy: s2.global")
 
 
-def test_health_needs_a_new_raft_protocol(site: Site) -> None:
+def test_autopilot_health_requires_raft_protocol_3(site: Site) -> None:
     words = ("operator", "autopilot", "health")
     outcome = site.ask({HEALTH: recorded("autopilot-health-old")}, *words)
     assert outcome.status == 1
@@ -387,7 +385,7 @@ def test_health_needs_a_new_raft_protocol(site: Site) -> None:
 # --- ACL ------------------------------------------------------------------------------------------
 
 
-def test_the_first_token_is_shown_as_nomads(site: Site) -> None:
+def test_bootstrap_token_output_matches_nomads(site: Site) -> None:
     outcome = site.ask({BOOTSTRAP: recorded("acl-bootstrap")}, "acl", "bootstrap")
     assert outcome.status == 0
     assert outcome.out.splitlines() == [
@@ -408,7 +406,7 @@ def test_the_first_token_is_shown_as_nomads(site: Site) -> None:
     off.assert_refusal("ACL support disabled")
 
 
-def test_the_help_says_how_a_token_is_given(swimnomad: CommandLine) -> None:
+def test_help_explains_how_to_pass_a_token(swimnomad: CommandLine) -> None:
     outcome = swimnomad("acl", "--help")
     assert outcome.status == 0
     assert "Pass a token with `--token` or NOMAD_TOKEN" in " ".join(outcome.out.split())
@@ -437,14 +435,14 @@ def test_a_policy_is_written_from_standard_input(
     assert site.agent.requests[0].json()["Rules"] == "node {}"
 
 
-def test_rules_are_sent_as_text_however_they_were_saved(site: Site, tmp_path: Path) -> None:
+def test_policy_rules_are_decoded_from_any_encoding(site: Site, tmp_path: Path) -> None:
     (tmp_path / "rules").write_bytes("# Zoë\rnode {}\r".encode("utf-16"))
     replies = {"PUT /v1/acl/policy/a": Reply(200)}
     assert site.ask(replies, "acl", "policy", "apply", "a", str(tmp_path / "rules")).status == 0
     assert site.agent.requests[0].json()["Rules"] == "# Zoë\nnode {}\n"
 
 
-def test_rules_that_are_no_text_are_not_sent(site: Site, tmp_path: Path) -> None:
+def test_binary_policy_rules_are_rejected(site: Site, tmp_path: Path) -> None:
     rules = tmp_path / "rules.hcl"
     rules.write_bytes(b"\xff")
     outcome = site.ask({}, "acl", "policy", "apply", "a", str(rules))
@@ -476,7 +474,7 @@ def test_policies_are_listed_shown_and_deleted(site: Site) -> None:
     assert (gone.status, gone.out) == (0, "Deleted policy x\n")
 
 
-def test_policies_as_json_are_the_agents_own_answers(site: Site) -> None:
+def test_policies_json_is_the_raw_response(site: Site) -> None:
     listed = site.ask({POLICIES: recorded("acl-policies")}, "acl", "policy", "list", "--json")
     assert listed.json() == body_of("acl-policies")
     one = {"GET /v1/acl/policy/agent-read": recorded("acl-policy")}
@@ -484,20 +482,20 @@ def test_policies_as_json_are_the_agents_own_answers(site: Site) -> None:
     assert shown.json() == body_of("acl-policy")
 
 
-def test_a_policy_that_is_not_there_is_said_so(site: Site) -> None:
+def test_unknown_policy_is_reported(site: Site) -> None:
     unknown = {"GET /v1/acl/policy/nope": recorded("acl-policy-unknown")}
     outcome = site.ask(unknown, "acl", "policy", "info", "nope")
     assert outcome.status == 1
     outcome.assert_one_line("404 ACL policy not found")
 
 
-def test_a_name_with_odd_characters_stays_one_name(site: Site) -> None:
+def test_special_characters_in_a_name_are_url_encoded(site: Site) -> None:
     with_slash = site.ask({}, "acl", "policy", "delete", "a/b?c")
     assert with_slash.status == 1
     assert site.asked() == [("DELETE", "/v1/acl/policy/a%2Fb%3Fc", [])]
 
 
-def test_a_token_is_made_with_its_policies(site: Site) -> None:
+def test_token_is_created_with_its_policies(site: Site) -> None:
     flags = ("-name", "agent-read", "-policy=agent-read", "--policy", "b", "--global")
     outcome = site.ask(
         {"PUT /v1/acl/token": recorded("acl-token")}, "acl", "token", "create", *flags
@@ -548,7 +546,7 @@ def test_a_token_is_shown_by_its_accessor_or_its_secret(site: Site) -> None:
     assert site.agent.requests[0].headers["X-Nomad-Token"] == NODE_ID
 
 
-def test_a_token_is_deleted_once(site: Site) -> None:
+def test_deleting_a_token_twice_fails(site: Site) -> None:
     words = ("acl", "token", "delete", ACCESSOR)
     outcome = site.ask({f"DELETE {TOKEN}": recorded("acl-token-deleted")}, *words)
     assert (outcome.status, outcome.out) == (0, f"Deleted token {ACCESSOR}\n")
@@ -578,7 +576,9 @@ def test_a_token_is_deleted_once(site: Site) -> None:
         ("operator nope", "expected one of autopilot, raft"),
     ],
 )
-def test_bad_usage_is_one_sentence_and_asks_nobody(site: Site, words: str, named: str) -> None:
+def test_invalid_usage_prints_one_line_and_sends_no_request(
+    site: Site, words: str, named: str
+) -> None:
     site.ask({}, *words.split()).assert_usage_error(named)
     assert site.asked() == []
 

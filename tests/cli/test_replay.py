@@ -32,7 +32,7 @@ def journal(tmp_path: Path) -> Path:
     return path
 
 
-def test_a_node_of_this_program_is_equal(swimnomad: CommandLine, journal: Path) -> None:
+def test_journal_of_this_version_replays_as_equal(swimnomad: CommandLine, journal: Path) -> None:
     outcome = swimnomad("replay", str(journal), "--node", "node-2")
     assert (outcome.status, outcome.err) == (0, "")
     assert outcome.out.startswith("node-2: equal, ")
@@ -58,9 +58,7 @@ def test_the_first_difference_is_shown_with_its_line(swimnomad: CommandLine, jou
     assert (told["equal"], told["difference"]["line"]) == (False, number + 1)
 
 
-def test_a_journal_that_was_cut_off_is_never_called_equal_without_a_word(
-    swimnomad: CommandLine, journal: Path
-) -> None:
+def test_truncated_journal_is_reported(swimnomad: CommandLine, journal: Path) -> None:
     journal.write_bytes(journal.read_bytes()[:-40])
     outcome = swimnomad("replay", str(journal), "--node", "node-2")
     assert outcome.status == 0
@@ -71,7 +69,7 @@ def test_a_journal_that_was_cut_off_is_never_called_equal_without_a_word(
     assert (told["equal"], told["cut"]) == (True, cut.strip())
 
 
-def test_a_journal_that_an_editor_saved_is_read(swimnomad: CommandLine, journal: Path) -> None:
+def test_journal_saved_by_an_editor_is_read(swimnomad: CommandLine, journal: Path) -> None:
     text = journal.read_text()
     plain = swimnomad("replay", str(journal), "--node", "node-2")
     journal.write_text(text.replace("\n", "\r\n") + "\r\n", encoding="utf-8-sig", newline="")
@@ -93,7 +91,7 @@ def test_a_journal_that_an_editor_saved_is_read(swimnomad: CommandLine, journal:
         ("{\n", "a", "line 1: invalid journal line"),
     ],
 )
-def test_what_cannot_be_replayed_is_bad_usage_and_says_why(
+def test_unreplayable_journal_is_a_usage_error_with_the_reason(
     swimnomad: CommandLine, journal: Path, text: str | None, node: str, problem: str
 ) -> None:
     if text is not None:
@@ -103,7 +101,7 @@ def test_what_cannot_be_replayed_is_bad_usage_and_says_why(
     assert f"{journal}: {problem}" in outcome.err
 
 
-def test_bytes_that_are_no_text_are_no_journal(swimnomad: CommandLine, journal: Path) -> None:
+def test_binary_file_is_rejected(swimnomad: CommandLine, journal: Path) -> None:
     journal.write_bytes(b"\xff\xfe")
     outcome = swimnomad("replay", str(journal), "--node", "a")
     assert outcome.status == 2

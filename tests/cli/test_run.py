@@ -99,7 +99,7 @@ def scenario(tmp_path: Path, text: str, name: str = "case.yaml") -> str:
     return str(path)
 
 
-def test_a_scenario_that_holds_prints_a_report_and_is_status_0(
+def test_passing_scenario_prints_its_result_and_exits_with_0(
     swimnomad: CommandLine, tmp_path: Path
 ) -> None:
     outcome = swimnomad("run", scenario(tmp_path, HOLDS))
@@ -126,15 +126,13 @@ def test_the_journal_is_rendered_only_if_its_hash_is_shown_or_stored(
     assert [one is not None for one in hashes] == [False, False, False, True]
 
 
-def test_a_name_that_looks_like_markup_is_shown_as_it_is(
-    swimnomad: CommandLine, tmp_path: Path
-) -> None:
+def test_markup_in_a_name_is_printed_literally(swimnomad: CommandLine, tmp_path: Path) -> None:
     outcome = swimnomad("run", scenario(tmp_path, f"name: 'a [red] [/b]'\n{HOLDS}"))
     assert (outcome.status, outcome.err) == (0, "")
     assert "a [red] [/b] on sim, seed 1" in outcome.out
 
 
-def test_a_check_that_fails_is_status_1_and_named(swimnomad: CommandLine, tmp_path: Path) -> None:
+def test_failed_check_is_named_and_exits_with_1(swimnomad: CommandLine, tmp_path: Path) -> None:
     outcome = swimnomad("run", scenario(tmp_path, FAILS))
     assert outcome.status == 1
     assert "FAILED" in outcome.out
@@ -171,9 +169,7 @@ def test_json_to_a_file_leaves_the_report_on_standard_output(
     assert list(json.loads(target.read_text())) == FIELDS
 
 
-def test_the_same_seed_gives_the_same_journal_and_another_another(
-    swimnomad: CommandLine, tmp_path: Path
-) -> None:
+def test_journal_depends_only_on_the_seed(swimnomad: CommandLine, tmp_path: Path) -> None:
     path = scenario(tmp_path, HOLDS)
     journals = []
     for number, seed in enumerate(("7", "7", "8")):
@@ -184,7 +180,7 @@ def test_the_same_seed_gives_the_same_journal_and_another_another(
     assert len(journals[0]) > 1000
 
 
-def test_a_report_folder_keeps_page_record_result_text_and_journal(
+def test_report_directory_has_page_record_result_text_and_journal(
     swimnomad: CommandLine, tmp_path: Path
 ) -> None:
     folder = tmp_path / "deep" / "report"
@@ -204,7 +200,7 @@ def test_a_report_folder_keeps_page_record_result_text_and_journal(
     assert "\nPASS  " in (folder / "report.txt").read_text()
 
 
-def test_a_run_that_breaks_off_still_gives_its_report(
+def test_aborted_run_still_writes_its_report(
     swimnomad: CommandLine, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async def refuse(*_: object) -> None:
@@ -218,7 +214,7 @@ def test_a_run_that_breaks_off_still_gives_its_report(
     assert '"end"' not in (folder / "record.jsonl").read_text()
 
 
-def test_seeds_are_summed_up_in_their_order(swimnomad: CommandLine, tmp_path: Path) -> None:
+def test_seeds_are_summarized_in_order(swimnomad: CommandLine, tmp_path: Path) -> None:
     folder = tmp_path / "report"
     outcome = swimnomad(
         "run", scenario(tmp_path, HOLDS), "--seeds", "3..5", "--report", str(folder)
@@ -245,7 +241,7 @@ def test_seeds_are_summed_up_in_their_order(swimnomad: CommandLine, tmp_path: Pa
         ]
 
 
-def test_of_many_runs_those_that_failed_or_were_slowest_keep_a_record_and_a_page(
+def test_failed_and_slowest_runs_keep_their_record_and_page(
     swimnomad: CommandLine, tmp_path: Path
 ) -> None:
     folder = tmp_path / "report"
@@ -299,9 +295,7 @@ def test_results_do_not_depend_on_the_number_of_processes(
     assert hashes("--jobs", "1") == hashes("--jobs", "3")
 
 
-def test_several_files_run_together_and_are_told_apart(
-    swimnomad: CommandLine, tmp_path: Path
-) -> None:
+def test_results_of_several_files_are_labelled(swimnomad: CommandLine, tmp_path: Path) -> None:
     good, bad = scenario(tmp_path, HOLDS, "good.yaml"), scenario(tmp_path, FAILS, "bad.yaml")
     folder = tmp_path / "report"
     target = tmp_path / "out.json"
@@ -326,7 +320,7 @@ def test_several_files_run_together_and_are_told_apart(
     ]
 
 
-def test_of_several_files_the_failures_come_last_and_then_the_total(
+def test_several_files_end_with_the_failures_and_the_total(
     swimnomad: CommandLine, tmp_path: Path
 ) -> None:
     texts = {"a b.yaml": FAILS, "b.yaml": HOLDS, "c.yaml": FAILS, "d.yaml": HOLDS}
@@ -361,7 +355,7 @@ def test_detection_over_many_runs_has_intervals(swimnomad: CommandLine, tmp_path
     path = scenario(tmp_path, DETECTS)
     lines = swimnomad("run", path, "--seeds", "1..8", "--jobs", "1").out.splitlines()
     median, _, p99 = lines[lines.index("detection by the median peer, over runs:") + 1 :][:3]
-    # Eight values enclose a median with 99 %, but say nothing about the upper end of a p99.
+    # Eight values bound the median with 99% confidence, but give no upper bound for the p99.
     found = re.search(r"p50 ([\d.]+) s \(([\d.]+) s to ([\d.]+) s\)", median)
     assert found
     value, low, high = map(float, found.groups())
@@ -393,7 +387,7 @@ expect:
 """
 
 
-def test_ctrl_c_shows_what_is_known_and_leaves_no_process(tmp_path: Path) -> None:
+def test_ctrl_c_prints_partial_results_and_leaves_no_process(tmp_path: Path) -> None:
     short, long = scenario(tmp_path, HOLDS, "short.yaml"), scenario(tmp_path, ENDLESS, "long.yaml")
     target = tmp_path / "out.json"
     words = [short, long, "--seeds", "1..2", "--jobs", "2", "--json", str(target)]
@@ -438,7 +432,7 @@ def test_ctrl_c_shows_what_is_known_and_leaves_no_process(tmp_path: Path) -> Non
         (["extra"], ["extra"]),
     ],
 )
-def test_bad_usage_is_one_sentence(
+def test_invalid_usage_prints_one_line(
     swimnomad: CommandLine, tmp_path: Path, words: list[str], named: list[str]
 ) -> None:
     swimnomad("run", scenario(tmp_path, HOLDS), *words).assert_usage_error(*named)
@@ -452,7 +446,7 @@ def test_bad_usage_is_one_sentence(
         (["--journal", "/dev/full"], "swimnomad: the journal /dev/full cannot be written: no sp"),
     ],
 )
-def test_a_full_disk_is_told_in_one_sentence_and_what_came_out_is_shown(
+def test_full_disk_prints_one_error_and_the_result(
     swimnomad: CommandLine, tmp_path: Path, options: list[str], complaint: str
 ) -> None:
     path = tmp_path / "holds.yaml"
@@ -464,12 +458,12 @@ def test_a_full_disk_is_told_in_one_sentence_and_what_came_out_is_shown(
     assert "pass" in found.out.lower()
 
 
-def test_a_missing_scenario_is_named(swimnomad: CommandLine) -> None:
+def test_missing_scenario_is_reported(swimnomad: CommandLine) -> None:
     swimnomad("run").assert_usage_error("SCENARIO is missing")
     swimnomad("run", "/no/such.yaml").assert_usage_error("/no/such.yaml", "No such file")
 
 
-def test_a_bad_file_is_named_with_its_line_and_leaves_no_folder(
+def test_invalid_file_is_reported_with_its_line_and_leaves_no_directory(
     swimnomad: CommandLine, tmp_path: Path
 ) -> None:
     path = scenario(tmp_path, "cluster: {nodes: 3}\nsteps:\n  - at: 1s\n    explode: node-1\n")

@@ -41,7 +41,8 @@ def swimnomad(capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatc
     "backend",
     ["live", pytest.param("hosts", marks=pytest.mark.needs("namespaces", "ip", "nft"))],
 )
-def test_a_run_shows_its_steps_and_keeps_what_agents_wrote(
+@pytest.mark.needs("time")
+def test_live_run_shows_its_steps_and_keeps_agent_files(
     swimnomad: CommandLine, tmp_path: Path, backend: str
 ) -> None:
     machine, file, folder = Machine(tmp_path), tmp_path / "restarts.yaml", tmp_path / "report"
@@ -60,7 +61,7 @@ def test_a_run_shows_its_steps_and_keeps_what_agents_wrote(
 
     names = [path.name for path in (folder / "agents").iterdir()]
     wanted = {f"node-{number}.{kind}" for number in (1, 2, 3) for kind in ("log", "journal")}
-    # The first life of node-3 has a journal if it had written anything down when it was killed.
+    # node-3's first process has a journal only if it wrote something before the kill.
     assert wanted <= set(names) <= wanted | {"node-3.journal-1"}
     log = (folder / "agents" / "node-3.log").read_text()
     assert len(re.findall("agent started", log)) == 2
@@ -94,7 +95,7 @@ def read_all(terminal: int) -> str:
     while True:
         try:
             chunk = os.read(terminal, 4096)
-        except OSError:  # as Linux tells that end
+        except OSError:  # Linux reports a closed pseudo-terminal this way.
             break
         if not chunk:
             break

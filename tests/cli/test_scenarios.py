@@ -73,7 +73,7 @@ def test_show_prints_the_file(swimnomad: CommandLine) -> None:
     )
 
 
-def test_a_copy_runs_and_has_what_editors_need(swimnomad: CommandLine, tmp_path: Path) -> None:
+def test_copy_runs_and_includes_the_schema(swimnomad: CommandLine, tmp_path: Path) -> None:
     outcome = swimnomad("scenarios", "copy", "filling-buffer")
     assert (outcome.status, outcome.err) == (0, "")
     assert sorted(str(one.relative_to(tmp_path)) for one in tmp_path.rglob("*.*")) == [
@@ -82,7 +82,7 @@ def test_a_copy_runs_and_has_what_editors_need(swimnomad: CommandLine, tmp_path:
         "traces/filling-buffer.txt",
     ]
     head, _, rest = (tmp_path / "filling-buffer.yaml").read_text().partition("\n")
-    # Editors look for a relative path from the file.
+    # Editors resolve the path relative to the file.
     named = head.removeprefix("# yaml-language-server: $schema=")
     assert json.loads((tmp_path / named).read_text()) == json.loads(schema_path().read_text())
     original = library_folder() / "filling-buffer.yaml"
@@ -92,7 +92,7 @@ def test_a_copy_runs_and_has_what_editors_need(swimnomad: CommandLine, tmp_path:
     assert shlex.split(command) == ["swimnomad", "run", "filling-buffer.yaml"]
 
 
-def test_a_copy_goes_where_it_is_wanted(swimnomad: CommandLine, tmp_path: Path) -> None:
+def test_copy_is_written_to_the_given_path(swimnomad: CommandLine, tmp_path: Path) -> None:
     assert swimnomad("scenarios", "copy", "kill-one", "new/mine.yaml").status == 0
     assert swimnomad("scenarios", "copy", "kill-one.yaml", "new").status == 0
     assert swimnomad("scenarios", "copy", "hosts/hundred-hosts").status == 0
@@ -100,7 +100,7 @@ def test_a_copy_goes_where_it_is_wanted(swimnomad: CommandLine, tmp_path: Path) 
     assert found == ["hundred-hosts.yaml", "new/kill-one.yaml", "new/mine.yaml"]
 
 
-def test_a_copy_overwrites_nothing(swimnomad: CommandLine, tmp_path: Path) -> None:
+def test_copy_never_overwrites_a_file(swimnomad: CommandLine, tmp_path: Path) -> None:
     (tmp_path / "kill-one.yaml").write_text("mine")
     swimnomad("scenarios", "copy", "kill-one").assert_usage_error("kill-one.yaml already exists")
     (tmp_path / "scenario.schema.json").write_text("{}")
@@ -118,9 +118,7 @@ def test_an_unknown_name_gets_a_suggestion(swimnomad: CommandLine) -> None:
 
 
 @pytest.mark.parametrize("path", ["scenarios/kill-one.yaml", "kill_one.yml"])
-def test_a_missing_file_is_named_with_the_scenario_that_may_be_meant(
-    swimnomad: CommandLine, path: str
-) -> None:
+def test_missing_file_suggests_a_built_in_scenario(swimnomad: CommandLine, path: str) -> None:
     swimnomad("run", path).assert_usage_error(f"{path}: No such file; did you mean 'kill-one'?")
 
 
@@ -134,12 +132,14 @@ def test_run_finds_a_scenario_by_name_unless_there_is_a_file(
     assert swimnomad("run", name, "--json", "-").json()["nodes"] == 3
 
 
-def test_a_folder_of_that_name_wins_too(swimnomad: CommandLine, tmp_path: Path) -> None:
+def test_directory_takes_precedence_over_a_built_in_name(
+    swimnomad: CommandLine, tmp_path: Path
+) -> None:
     (tmp_path / "kill-one").mkdir()
     swimnomad("run", "kill-one").assert_usage_error("kill-one: Is a directory")
 
 
-def test_the_command_that_repeats_a_run_has_the_name(
+def test_repeat_command_uses_the_built_in_name(
     swimnomad: CommandLine, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     shipped = tmp_path / "shipped"
@@ -178,12 +178,12 @@ def test_scenarios_are_completed_beside_files(
     for name in ("kill-mine.yaml", "kill.txt", ".kill.yaml"):
         (tmp_path / name).touch()
     assert completions(command, "ki") == ["kill-one", "kill-mine.yaml", "kittens/"]
-    # Where no name begins so, the shell completes files by itself.
+    # If no name has this prefix, the shell completes file names itself.
     assert completions(command, "kit") == ["file"]
     assert completions(command, "") == [*scenario_names(), "kill-mine.yaml", "kittens/"]
 
 
-def test_only_names_are_completed_where_only_names_can_stand() -> None:
+def test_arguments_that_take_only_names_complete_no_files() -> None:
     assert completions("scenarios", "copy", "two-c") == [
         "two-clusters-labels",
         "two-clusters-merge",
@@ -191,7 +191,7 @@ def test_only_names_are_completed_where_only_names_can_stand() -> None:
     assert completions("scenarios", "show", "nope") == []
 
 
-def test_a_shell_gets_its_completions_from_the_program() -> None:
+def test_shell_completion_works_through_the_program() -> None:
     """Request completions the way the generated Bash completion script does."""
     words = {"COMP_WORDS": "swimnomad run kil", "COMP_CWORD": "2"}
     done = subprocess.run(

@@ -39,7 +39,7 @@ def answer(digest: str) -> Reply:
     return Reply(200, ARCHIVE, "application/x-gzip", {"Digest": digest} if digest else {})
 
 
-def test_a_snapshot_is_saved_for_its_owner_alone(swimnomad: CommandLine, tmp_path: Path) -> None:
+def test_snapshot_is_readable_only_by_its_owner(swimnomad: CommandLine, tmp_path: Path) -> None:
     file = tmp_path / "backup.snap"
     with fake_agent({GET: answer(digest_of(ARCHIVE))}) as agent:
         words = (*GROUP, "save", "-stale", str(file), "--address", agent.address)
@@ -54,7 +54,7 @@ def test_a_snapshot_is_saved_for_its_owner_alone(swimnomad: CommandLine, tmp_pat
     assert [request.query for request in agent.requests] == [[("stale", "")], []]
 
 
-def test_without_a_name_it_is_called_as_nomad_does(
+def test_default_snapshot_name_matches_nomads(
     swimnomad: CommandLine, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.chdir(tmp_path)
@@ -74,7 +74,7 @@ def test_without_a_name_it_is_called_as_nomad_does(
         (Reply(403, b"Permission denied"), "Permission denied"),
     ],
 )
-def test_what_is_not_whole_is_not_written(
+def test_incomplete_snapshot_is_not_written(
     swimnomad: CommandLine, tmp_path: Path, given: Reply, words: str
 ) -> None:
     with fake_agent({GET: given}) as agent:
@@ -101,7 +101,7 @@ def test_a_file_is_inspected_without_an_agent(swimnomad: CommandLine, tmp_path: 
     swimnomad(*GROUP, "inspect", str(tmp_path / "x")).assert_usage_error("cannot be read")
 
 
-def test_a_file_is_restored_if_it_is_whole(swimnomad: CommandLine, tmp_path: Path) -> None:
+def test_only_an_intact_snapshot_is_restored(swimnomad: CommandLine, tmp_path: Path) -> None:
     file = tmp_path / "backup.snap"
     file.write_bytes(ARCHIVE)
     with fake_agent({PUT: Reply(200)}) as agent:
@@ -112,7 +112,7 @@ def test_a_file_is_restored_if_it_is_whole(swimnomad: CommandLine, tmp_path: Pat
     assert [request.body for request in agent.requests] == [ARCHIVE]
 
 
-def test_a_restore_that_did_not_happen_is_told_so(swimnomad: CommandLine, tmp_path: Path) -> None:
+def test_failed_restore_is_reported(swimnomad: CommandLine, tmp_path: Path) -> None:
     file = tmp_path / "backup.snap"
     file.write_bytes(ARCHIVE)
     for text, is_certain in (("the state was not replaced: x", True), ("leadership lost", False)):

@@ -25,7 +25,7 @@ def names_in(directory: Path) -> set[str]:
 CA = {"nomad-agent-ca.pem", "nomad-agent-ca-key.pem"}
 
 
-def test_from_nothing_to_agents_that_can_start(swimnomad: CommandLine, tmp_path: Path) -> None:
+def test_generated_certificates_let_agents_start(swimnomad: CommandLine, tmp_path: Path) -> None:
     out = tmp_path / "new" / "certs"
     made = swimnomad("tls", "ca", "create", "--out", str(out))
     assert (made.status, made.err) == (0, "")
@@ -47,7 +47,7 @@ def test_from_nothing_to_agents_that_can_start(swimnomad: CommandLine, tmp_path:
         assert path.stat().st_mode & 0o777 == (0o600 if secret else 0o644), path
 
 
-def test_json_says_where_and_until_when(swimnomad: CommandLine, tmp_path: Path) -> None:
+def test_json_has_the_paths_and_expiry(swimnomad: CommandLine, tmp_path: Path) -> None:
     out = str(tmp_path)
     swimnomad("tls", "ca", "create", "--out", out, "--days", "10", "--common-name", "Own")
     made = swimnomad("tls", "cert", "create", "--cli", "--out", out, "--json").json()
@@ -59,7 +59,7 @@ def test_json_says_where_and_until_when(swimnomad: CommandLine, tmp_path: Path) 
     assert certificate.not_valid_after_utc <= authority.not_valid_after_utc
 
 
-def test_an_authority_elsewhere_of_another_domain(swimnomad: CommandLine, tmp_path: Path) -> None:
+def test_ca_can_have_another_path_and_domain(swimnomad: CommandLine, tmp_path: Path) -> None:
     swimnomad("tls", "ca", "create", "--out", f"{tmp_path}/ca", "--domain", "consul")
     assert names_in(tmp_path / "ca") == {"consul-agent-ca.pem", "consul-agent-ca-key.pem"}
     line = ["tls", "cert", "create", "--server", "--domain", "consul", "--out", f"{tmp_path}/own"]
@@ -75,7 +75,9 @@ def test_an_authority_elsewhere_of_another_domain(swimnomad: CommandLine, tmp_pa
     assert names == ["server.global.consul", "localhost", "a.example"]
 
 
-def test_what_is_there_is_overwritten_only_by_force(swimnomad: CommandLine, tmp_path: Path) -> None:
+def test_existing_files_are_overwritten_only_with_force(
+    swimnomad: CommandLine, tmp_path: Path
+) -> None:
     out = ["--out", str(tmp_path)]
     assert swimnomad("tls", "ca", "create", *out).status == 0
     before = {path: path.read_bytes() for path in tmp_path.iterdir()}
@@ -90,7 +92,7 @@ def test_what_is_there_is_overwritten_only_by_force(swimnomad: CommandLine, tmp_
     assert (tmp_path / "nomad-agent-ca-key.pem").stat().st_mode & 0o777 == 0o600
 
 
-def test_a_place_that_cannot_be_written_to_is_named(swimnomad: CommandLine, tmp_path: Path) -> None:
+def test_unwritable_directory_is_reported(swimnomad: CommandLine, tmp_path: Path) -> None:
     (tmp_path / "file").write_text("x")
     outcome = swimnomad("tls", "ca", "create", "--out", f"{tmp_path}/file/under")
     assert outcome.status == 1
@@ -129,7 +131,7 @@ def test_a_certificate_without_its_key_is_not_left_behind(
         (["tls", "ca", "create", "--common-name", "x" * 65], "at most 64"),
     ],
 )
-def test_bad_usage_is_one_line_and_makes_no_file(
+def test_invalid_usage_prints_one_line_and_writes_no_file(
     swimnomad: CommandLine,
     tmp_path: Path,
     monkeypatch: pytest.MonkeyPatch,
@@ -142,7 +144,9 @@ def test_bad_usage_is_one_line_and_makes_no_file(
 
 
 @pytest.mark.parametrize("words", [["tls"], ["tls", "ca"], ["tls", "cert"]])
-def test_a_group_alone_prints_its_help(swimnomad: CommandLine, words: list[str]) -> None:
+def test_group_without_a_subcommand_prints_its_help(
+    swimnomad: CommandLine, words: list[str]
+) -> None:
     outcome = swimnomad(*words)
     assert outcome.status == 2
     assert outcome.err.startswith(f"Usage: swimnomad {' '.join(words)} ")

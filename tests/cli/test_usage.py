@@ -22,7 +22,7 @@ def swimnomad(capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatc
     return CommandLine(capsys, monkeypatch)
 
 
-def test_help_lists_every_command_with_its_line(swimnomad: CommandLine) -> None:
+def test_help_lists_every_command_with_its_summary(swimnomad: CommandLine) -> None:
     outcome = swimnomad("--help")
     assert (outcome.status, outcome.err) == (0, "")
     width = max(map(len, LINES))
@@ -31,9 +31,7 @@ def test_help_lists_every_command_with_its_line(swimnomad: CommandLine) -> None:
 
 
 @pytest.mark.parametrize("name", LINES)
-def test_help_of_each_command_begins_with_its_line_in_the_table(
-    swimnomad: CommandLine, name: str
-) -> None:
+def test_command_help_starts_with_its_summary(swimnomad: CommandLine, name: str) -> None:
     for flag in ("--help", "-h"):
         outcome = swimnomad(name, flag)
         assert (outcome.status, outcome.err) == (0, "")
@@ -43,12 +41,12 @@ def test_help_of_each_command_begins_with_its_line_in_the_table(
 
 
 @pytest.mark.parametrize("name", LINES)
-def test_a_command_is_named_as_in_the_table(name: str) -> None:
+def test_command_names_match_the_table(name: str) -> None:
     assert root.get_command(click.Context(root), name).name == name
 
 
 @pytest.mark.parametrize("flag", ["--version", "-version"])
-def test_the_version_is_the_packages(swimnomad: CommandLine, flag: str) -> None:
+def test_version_matches_the_package(swimnomad: CommandLine, flag: str) -> None:
     outcome = swimnomad(flag)
     assert (outcome.status, outcome.out) == (0, f"swimnomad {__version__}\n")
 
@@ -59,12 +57,12 @@ def test_no_command_prints_the_help_and_is_bad_usage(swimnomad: CommandLine) -> 
     assert outcome.err == swimnomad("--help").out
 
 
-def test_an_unknown_command_is_answered_with_the_known(swimnomad: CommandLine) -> None:
+def test_unknown_command_lists_the_valid_ones(swimnomad: CommandLine) -> None:
     swimnomad("membres").assert_usage_error("'membres'", *LINES, "did you mean 'members'?")
 
 
 @pytest.mark.parametrize("flag", ["--nope", "-nope", "--nope=3"])
-def test_an_unknown_option_is_answered_with_the_known(swimnomad: CommandLine, flag: str) -> None:
+def test_unknown_option_lists_the_valid_ones(swimnomad: CommandLine, flag: str) -> None:
     outcome = swimnomad("members", flag)
     outcome.assert_usage_error("swimnomad members:", flag.partition("=")[0], "--address", "--json")
 
@@ -74,18 +72,18 @@ def test_an_unknown_option_is_answered_with_the_known(swimnomad: CommandLine, fl
     [
         (["members", "--adress=http://127.0.0.1"], "--address"),
         (["members", "-jsn"], "--json"),
-        (["agent", "--node-clas", "x"], "--node-class"),  # one that no help shows
+        (["agent", "--node-clas", "x"], "--node-class"),  # A hidden option.
         (["acl", "polcy"], "policy"),
         (["monitor", "--level", "wran"], "warn"),
     ],
 )
-def test_unknown_words_are_answered_with_the_closest_known(
+def test_misspelled_words_get_a_suggestion(
     swimnomad: CommandLine, words: list[str], meant: str
 ) -> None:
     swimnomad(*words).assert_usage_error(f"; did you mean {meant!r}?")
 
 
-def test_options_that_no_help_shows_are_not_listed(swimnomad: CommandLine) -> None:
+def test_hidden_options_are_not_listed(swimnomad: CommandLine) -> None:
     outcome = swimnomad("agent", "--nope")
     outcome.assert_usage_error("--serf-port")
     assert "--consul" not in outcome.err
@@ -108,7 +106,9 @@ def test_options_that_no_help_shows_are_not_listed(swimnomad: CommandLine) -> No
         (["members", "--token", "two\nlines"], "--token: a token must be printable ASCII"),
     ],
 )
-def test_bad_usage_is_one_sentence(swimnomad: CommandLine, words: list[str], named: str) -> None:
+def test_invalid_usage_prints_one_line(
+    swimnomad: CommandLine, words: list[str], named: str
+) -> None:
     swimnomad(*words).assert_usage_error(named)
 
 
@@ -129,7 +129,7 @@ def test_bad_usage_is_one_sentence(swimnomad: CommandLine, words: list[str], nam
         "",
     ],
 )
-def test_a_bad_address_is_refused_before_anything_is_asked(
+def test_invalid_address_is_rejected_before_any_request(
     swimnomad: CommandLine, address: str
 ) -> None:
     swimnomad("members", "--address", address).assert_usage_error(
@@ -140,7 +140,7 @@ def test_a_bad_address_is_refused_before_anything_is_asked(
         swimnomad("members").assert_usage_error(repr(address))
 
 
-def test_a_word_that_is_no_text_is_bad_usage(swimnomad: CommandLine) -> None:
+def test_undecodable_argument_is_a_usage_error(swimnomad: CommandLine) -> None:
     for words in (["event", "a\udcff"], ["rtt", "a\udcff"], ["acl", "policy", "info", "a\udcff"]):
         swimnomad(*words).assert_usage_error(r"'a\udcff' is not UTF-8 text")
 
@@ -159,7 +159,7 @@ def seconds_of(*words: str) -> float:
     return min(runs)
 
 
-def test_help_answers_within_its_time_beyond_bare_python() -> None:
+def test_help_adds_little_to_pythons_startup_time() -> None:
     bare = seconds_of("-c", "pass")
     assert seconds_of("-m", "swimnomad", "--help") - bare < HELP_SECONDS_MAX
 
@@ -183,7 +183,7 @@ def test_help_imports_nothing_heavy(words: list[str]) -> None:
     assert not set(HEAVY) & set(done.stderr.split())
 
 
-def test_a_reader_that_goes_away_is_no_crash() -> None:
+def test_closed_stdout_does_not_crash() -> None:
     with subprocess.Popen(
         [sys.executable, "-m", "swimnomad", "--help"],
         stdout=subprocess.PIPE,
@@ -191,12 +191,12 @@ def test_a_reader_that_goes_away_is_no_crash() -> None:
     ) as program:
         assert program.stdout is not None
         assert program.stderr is not None
-        program.stdout.close()  # before the program has begun to write
+        program.stdout.close()  # Close it before the program starts writing.
         assert program.stderr.read() == b""
         assert program.wait(timeout=10) == 1
 
 
-def test_a_full_disk_is_no_crash() -> None:
+def test_full_disk_does_not_crash() -> None:
     with open("/dev/full", "wb") as full:
         done = subprocess.run(
             [sys.executable, "-m", "swimnomad", "keygen"],

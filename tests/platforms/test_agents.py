@@ -29,13 +29,13 @@ def test_cluster(nomad_cluster):
 """
 
 
-def test_the_fixture_on_macos(macos):
+def test_pytest_fixture_works_on_macos(macos):
     (macos.directory / "test_fixture.py").write_text(FIXTURE_TEST)
     assert "1 passed" in macos.python("-m", "pytest", "-q", "test_fixture.py")
 
 
 @pytest.mark.needs("namespaces", "ip")
-def test_a_local_cluster_on_macos(macos):
+def test_local_cluster_works_on_macos(macos):
     commands = "up --nodes 2 --detach", "kill s2", "start s2", "status", "down"
     text = macos.shell("; ".join(f"swimnomad cluster {one}" for one in commands))
     assert re.search(r"s2 .*127\.0\.0\.1:4656 .*running|s2 .*running .*127\.0\.0\.1:4656", text), (
@@ -44,7 +44,7 @@ def test_a_local_cluster_on_macos(macos):
 
 
 @pytest.mark.needs("namespaces", "ip")
-def test_the_demo_on_macos(macos):
+def test_demo_works_on_macos(macos):
     assert "Nothing is left running." in macos.shell("swimnomad demo")
 
 
@@ -79,6 +79,8 @@ def test_emulated_hosts_need_linux(machine, command):
     ],
 )
 def test_real_agents_do_not_run_on_windows(windows, command):
-    windows.environment["PATH"] = str(windows.directory)  # Without the refusal, nothing may start.
+    windows.environment["PATH"] = str(
+        windows.directory
+    )  # Nothing may start even if the platform check fails.
     (line,) = windows.swimnomad(*command.split(), status=2).splitlines()
     assert "needs Linux or macOS" in line

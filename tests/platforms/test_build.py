@@ -13,7 +13,9 @@ SCRIPT = Path(__file__).resolve().parents[2] / "scripts" / "compile_core.py"
 
 
 @pytest.mark.parametrize(("platform", "is_deferred"), [("darwin", True), ("linux", False)])
-def test_only_macos_defers_pythons_symbols(platform, is_deferred, tmp_path, monkeypatch):
+def test_undefined_python_symbols_are_allowed_only_on_macos(
+    platform, is_deferred, tmp_path, monkeypatch
+):
     script = runpy.run_path(str(SCRIPT))
     sysconfig.get_paths()  # Load the settings of the real platform first.
     monkeypatch.setenv("CC", "sh -c 'echo \"$@\"; echo second line; exit 1' cc")

@@ -38,7 +38,7 @@ print([code for code in sys.argv[1:] if not fails(code)])
 """
 
 
-def test_the_disguises_hide_what_they_should(macos, windows):
+def test_disguises_hide_the_missing_features(macos, windows):
     both = ["import os; os.sched_getaffinity", "open('/proc/self/stat')"]
     only_macos = ["import socket; socket.socket().bind(('127.0.0.2', 0))"]
     only_windows = [
@@ -62,7 +62,7 @@ def test_a_run_writes_its_files_on_windows(windows, scenario):
 
 
 @slow
-def test_runs_reports_and_replays(machine, scenario):
+def test_run_report_and_replay_work(machine, scenario):
     machine.swimnomad("run", scenario, "--report", "one", "--journal", "journal")
     machine.swimnomad("report", "one")
     machine.swimnomad("replay", "journal", "--node", "node-2")
@@ -76,7 +76,7 @@ def test_runs_reports_and_replays(machine, scenario):
 
 
 @slow
-def test_the_library(machine):
+def test_python_library_works(machine):
     code = """
 import swimnomad
 sim = swimnomad.Simulation(201, name="\\u4e16", start="converged")
@@ -89,7 +89,7 @@ print(len(swimnomad.sweep("saved.yaml", {"cluster.nodes": [2, 3]}, seeds=1, jobs
 
 
 @slow
-def test_sweep(machine, scenario):
+def test_sweep_works(machine, scenario):
     words = "--set", "cluster.nodes=3,4", "--seeds", "1..2", "--jobs", "2"
     machine.swimnomad("sweep", scenario, *words, "--csv", "table.csv", "--report", "out")
     assert (machine.directory / "table.csv").read_bytes().count(b"\n") == 3
@@ -97,14 +97,14 @@ def test_sweep(machine, scenario):
 
 
 @slow
-def test_tune(machine):
+def test_tune_works(machine):
     words = "--members", "3", "--detect-within", "20s", "--jobs", "2"
     machine.swimnomad("tune", "--product", "consul", *words, "--json", "advice.json")
     assert json.loads((machine.directory / "advice.json").read_bytes())
 
 
 @slow
-def test_measure(machine):
+def test_measure_works(machine):
     pings = TESTS / "tools" / "measure" / "inputs" / "ping-windows" / "german-cp850.txt"
     machine.swimnomad("measure", "--ping", pings, "-o", "file.yaml")
     machine.swimnomad("measure", "--ping", "-", "-o", "piped.yaml", given=pings.read_bytes())
@@ -113,7 +113,7 @@ def test_measure(machine):
 
 
 @slow
-def test_diagnose(machine, scenario):
+def test_diagnose_works(machine, scenario):
     machine.swimnomad("run", scenario, "--logs", "logs")
     words = "--report", "out", "--scenario", "incident.yaml", "--json", "findings.json"
     machine.swimnomad("diagnose", "logs", *words)
@@ -133,7 +133,7 @@ def test_wildcards_are_expanded_on_windows(windows):
 
 @slow
 @pytest.mark.live
-def test_embedded_members(machine):
+def test_embedded_members_work(machine):
     code = """
 import swimnomad
 with swimnomad.join([], name="a", bind="127.0.0.1:0") as a:
@@ -145,7 +145,7 @@ with swimnomad.join([], name="a", bind="127.0.0.1:0") as a:
 
 @slow
 @pytest.mark.live
-def test_the_simulated_lab(machine):
+def test_simulated_lab_works(machine):
     with machine.start("-m", "swimnomad", "lab", "--no-open", "--port", "0") as process:
         try:
             found = re.search(r"(http://\S+)/\?token=(\S+)", process.stdout.readline().decode())

@@ -1,4 +1,4 @@
-"""What programs and people call today, in the form of `1/surface.json`."""
+"""Today's public interface, in the form of `1/surface.json`."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ DOCS = Path(__file__).resolve().parents[2] / "docs"
 
 
 def commands() -> dict[str, list[str]]:
-    """Every flag of every command, by the words that call it."""
+    """Return the flags of every command, by the command's full name."""
     found = {}
     todo: list[tuple[str, click.Command]] = [("", root)]
     while todo:
@@ -35,7 +35,7 @@ def commands() -> dict[str, list[str]]:
 
 
 def routes() -> dict[str, list[str]]:
-    """Parameters by method and path, from the description that a check holds to the code."""
+    """Return the parameters of each route, from the generated OpenAPI document."""
     paths = json.loads((DOCS / "openapi.json").read_text())["paths"]
     return {
         f"{method.upper()} {path}": [
@@ -63,7 +63,7 @@ def scenario_words() -> set[str]:
 
 
 def python_name(dotted: str) -> dict[str, list[str]] | None:
-    """Arguments and public members of a name; None if it is gone."""
+    """Return the arguments and members of a public name, or None if it no longer exists."""
     module, _, name = dotted.rpartition(".")
     value: Any = getattr(importlib.import_module(module), name, None)
     if value is None:

@@ -83,7 +83,7 @@ async def assert_holds(http: AsyncClient, agent: LiveAgent, what: str, expected:
 
 
 @pytest.mark.live
-async def test_servers_of_the_first_release_open_whole(tmp_path: Path) -> None:
+async def test_servers_of_the_first_release_keep_all_data(tmp_path: Path) -> None:
     expected = unpack(FIRST, tmp_path)
     assert [len(expected[what]) for what in ("tokens", "policies", "nodes")] == [66, 2, 1]
     with trio.fail_after(LIMIT):
@@ -98,7 +98,7 @@ async def test_servers_of_the_first_release_open_whole(tmp_path: Path) -> None:
 
 
 @pytest.mark.live
-async def test_servers_of_the_second_release_open_whole(tmp_path: Path) -> None:
+async def test_servers_of_the_second_release_keep_all_data(tmp_path: Path) -> None:
     expected = unpack(SECOND, tmp_path)
     settings = {"server.fake_jobs": True, "server.raft_protocol": 3}
     with trio.fail_after(LIMIT):
@@ -132,7 +132,7 @@ async def assert_holds_third_release(
 
 
 @pytest.mark.live
-async def test_servers_of_the_third_release_open_whole(tmp_path: Path) -> None:
+async def test_servers_of_the_third_release_keep_all_data(tmp_path: Path) -> None:
     expected = unpack(THIRD, tmp_path)
     settings = {"server.fake_jobs": True, "server.raft_protocol": 3}
     with trio.fail_after(LIMIT):

@@ -72,7 +72,7 @@ def test_a_difference_names_the_line_and_the_release(
 
 
 @pytest.mark.parametrize(("release", "scenario"), [(SECOND, "leader-frozen"), (THIRD, "raft")])
-def test_a_record_opens_whole_and_renders(
+def test_record_is_read_completely_and_renders(
     swimnomad: CommandLine, release: Path, scenario: str
 ) -> None:
     data = gzip.decompress((release / "record.jsonl.gz").read_bytes())

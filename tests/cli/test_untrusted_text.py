@@ -79,7 +79,7 @@ def assert_harmless(text: str) -> None:
 
 
 @pytest.mark.parametrize("words", ANSWERS, ids=" ".join)
-def test_what_others_say_is_shown_and_not_obeyed(
+def test_control_characters_from_peers_are_escaped(
     words: tuple[str, ...], swimnomad: CommandLine
 ) -> None:
     path, value = ANSWERS[words]
@@ -92,7 +92,7 @@ def test_what_others_say_is_shown_and_not_obeyed(
     assert as_json.json() == value
 
 
-def test_refusals_and_logs_are_harmless_too(swimnomad: CommandLine) -> None:
+def test_errors_and_logs_are_escaped(swimnomad: CommandLine) -> None:
     log = Reply(200, json.dumps({"Data": LOG}).encode())
     with fake_agent({"GET /v1/agent/monitor": log}) as agent:
         for flags in ((), ("--json",)):

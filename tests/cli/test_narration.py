@@ -1,4 +1,4 @@
-"""Events printed while a run goes on: `run --tell`, and the scenario of `swimnomad demo`."""
+"""Events printed during a run: `run --tell`, and the scenario of `swimnomad demo`."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ def swimnomad(capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatc
 
 
 def screen(width: int = 80) -> tuple[Console, io.StringIO]:
-    """A terminal, and what is drawn on it."""
+    """A fake terminal that records its output."""
     drawn = io.StringIO()
     return Console(file=drawn, width=width, force_terminal=True, color_system=None), drawn
 
@@ -52,7 +52,7 @@ def told(swimnomad: CommandLine, *words: str) -> list[str]:
     return [line[10:] for line in outcome.out.splitlines() if line[6:10] == " s  "]
 
 
-def test_the_demo_is_told_in_virtual_time_with_every_view(swimnomad: CommandLine) -> None:
+def test_simulated_demo_narrates_every_view_change(swimnomad: CommandLine) -> None:
     lines = told(swimnomad, "demo")
     assert lines[0] == f"{DEMO.description} 5 nodes start."
     story = (
@@ -75,7 +75,7 @@ def test_the_demo_is_told_in_virtual_time_with_every_view(swimnomad: CommandLine
         assert f"{observer} sees s3: suspect -> failed" in lines
 
 
-def test_a_large_cluster_is_told_by_the_first_and_the_last_to_see_a_change(
+def test_large_cluster_narrates_only_the_first_and_last_observer(
     swimnomad: CommandLine, tmp_path: Path
 ) -> None:
     file = tmp_path / "large.yaml"
@@ -91,10 +91,10 @@ def test_a_large_cluster_is_told_by_the_first_and_the_last_to_see_a_change(
     assert sum("sees node-3 first: alive -> suspect" in line for line in lines) == 1
     assert "node-1 cannot reach most other nodes" in lines
     assert "node-1 can reach most other nodes again" in lines
-    assert (tmp_path / "report" / "record.jsonl").exists()  # both work together
+    assert (tmp_path / "report" / "record.jsonl").exists()  # The two options can be combined.
 
 
-def test_a_step_that_fails_is_not_told_as_done() -> None:
+def test_failed_step_is_not_narrated_as_done() -> None:
     console, drawn = screen()
     teller = Narrator(console)
     teller(StepStarted(1.0, "leave"))
@@ -105,12 +105,14 @@ def test_a_step_that_fails_is_not_told_as_done() -> None:
 
 
 @pytest.mark.parametrize("words", [["--seeds", "1..2"], ["--json", "-"]], ids=" ".join)
-def test_only_one_run_is_told_and_not_among_json(swimnomad: CommandLine, words: list[str]) -> None:
+def test_narration_requires_one_run_without_json_on_stdout(
+    swimnomad: CommandLine, words: list[str]
+) -> None:
     swimnomad("run", "demo", "--tell", *words).assert_usage_error("--narrate requires a single run")
 
 
 @pytest.mark.parametrize("width", [60, 80])
-def test_on_a_terminal_a_table_shows_who_sees_whom_as_what(width: int) -> None:
+def test_terminal_shows_a_live_membership_table(width: int) -> None:
     console, drawn = screen(width)
     teller = Narrator(console)
     teller(RunStarted(DEMO, "live", 1))
@@ -128,7 +130,7 @@ def test_on_a_terminal_a_table_shows_who_sees_whom_as_what(width: int) -> None:
     assert max(map(len, lines)) <= width
 
 
-def test_what_members_are_called_cannot_steer_the_terminal() -> None:
+def test_control_characters_in_member_names_are_escaped() -> None:
     console, drawn = screen()
     teller = Narrator(console)
     teller(RunStarted(DEMO, "sim", 1))
@@ -141,8 +143,8 @@ def test_what_members_are_called_cannot_steer_the_terminal() -> None:
     assert "expected: this" in drawn.getvalue()
 
 
-def test_the_demo_is_short_and_would_not_be_with_the_profile_local() -> None:
-    """Its head says so: with `local` gossip often misses one of the five."""
+def test_demo_is_short_but_not_with_the_local_profile() -> None:
+    """As the file's comment says, gossip with `local` often misses one of the five nodes."""
     local = msgspec.structs.replace(DEMO.cluster, profile="local")
     slow = msgspec.structs.replace(DEMO, cluster=local)
     times = {

@@ -1,12 +1,12 @@
-"""Kills, freezes and cuts off leaders of five server processes, and counts what is left.
+"""Kills, pauses and isolates the leaders of five server processes, and checks the results.
 
     python -m tests.live.failover --kills 10
 
-Followers are killed as well, and leave Raft: by force-leave, or as Autopilot cleans up.
+Followers are also killed, and removed from Raft by force-leave or Autopilot.
 
-Tokens are written and read over HTTP all the while, and what was seen is judged in the end
-(`recording`). Two client agents heartbeat all the while, and no server may ever take one for down.
-Prints how long everything took; the status is 1 if something did not hold.
+Tokens are written and read over HTTP throughout, and the history is checked at the end (see
+`recording`). Two client agents send heartbeats and must never be marked down. Prints the duration
+of each step; exits with status 1 if a check failed.
 """
 
 from __future__ import annotations
@@ -29,43 +29,41 @@ from tests.live.server_processes import Region, compile_agent, frozen, region_of
 SERVERS = 5
 CLIENTS = 2
 WANTED = 5.0
-"""Seconds within which there must be a leader again."""
+"""Maximum time to elect a new leader, in seconds."""
 TTL_MAX, GRACE = 20.0, 10.0
-"""Seconds that a few client nodes are given at most, and that the leader adds."""
+"""Maximum heartbeat TTL in a small cluster, and the leader's grace period, in seconds."""
 FREEZE = TTL_MAX + GRACE + 5.0
-"""Longer than any deadline that a frozen leader has in mind."""
+"""Longer than any heartbeat deadline of a paused leader."""
 BACK_BOUND = 20.0
-"""The leader may miss the gossip of who is back: it is sent twice. Then a push/pull tells, which
-come every 15 s."""
+"""A rejoin is gossiped only twice. If the leader misses it, the next push/pull is within 15 s."""
 REMOVED_BOUND = 35.0
-"""Suspicion takes 18 s if the leader misses what others say of the dead, Autopilot looks every 10,
-and a probe comes within a few."""
+"""Up to 18 s of unconfirmed suspicion, Autopilot's 10 s interval, and a few seconds for a probe."""
 _CONFIGURATION = "/v1/operator/raft/configuration?stale"
 _AUTOPILOT = "/v1/operator/autopilot/configuration"
 EXPIRED = "node TTL expired"
 
 
 class Journal:
-    """How long things took, and what did not hold."""
+    """Measured durations and failed checks."""
 
     def __init__(self) -> None:
         self.times: dict[str, list[float]] = {}
         self.problems: list[str] = []
 
     def took(self, what: str, seconds: float, wanted: float = WANTED) -> None:
-        """Something has taken so long."""
+        """Record a duration."""
         self.times.setdefault(what, []).append(seconds)
         if seconds > wanted:
             self.problems.append(f"{what} took {seconds:.2f} s")
 
     def expect(self, holds: bool, problem: str) -> None:
-        """Something must hold."""
+        """Record a failure if the condition is false."""
         if not holds:
             self.problems.append(problem)
 
 
 async def kill_leader(region: Region, journal: Journal, recording: Recording) -> None:
-    """SIGKILL for the leader; another one leads; the old one comes back with its data."""
+    """Kill the leader, wait for a new one, and restart the old one with its data."""
     leader = await region.leader()
     start = trio.current_time()
     leader.kill()
@@ -83,7 +81,7 @@ async def kill_leader(region: Region, journal: Journal, recording: Recording) ->
 async def freeze_leader(
     region: Region, journal: Journal, recording: Recording, seconds: float = FREEZE
 ) -> None:
-    """SIGSTOP for the leader, at least until there is another one; on waking it follows."""
+    """Pause the leader until another is elected; it must resume as a follower."""
     leader = await region.leader()
     start = trio.current_time()
     rest = [server for server in region.servers if server is not leader]
@@ -105,7 +103,7 @@ async def freeze_leader(
 
 
 async def freeze_all(region: Region, journal: Journal, recording: Recording) -> None:
-    """SIGSTOP for all servers, as when a machine sleeps: nobody could hear a client meanwhile."""
+    """Pause all servers, as when a machine sleeps, so that no heartbeat is received."""
     with frozen(*region.servers):
         await trio.sleep(FREEZE)
     start = trio.current_time()
@@ -117,7 +115,7 @@ async def freeze_all(region: Region, journal: Journal, recording: Recording) -> 
 async def leave_minority(
     region: Region, journal: Journal, recording: Recording, *, with_leader: bool
 ) -> None:
-    """Freeze three of five: the other two refuse writes; then all go on."""
+    """Pause three of five servers, check that the other two reject writes, then resume."""
     leader = await region.leader()
     others = [server for server in region.servers if server is not leader]
     kept = [leader, others[0]] if with_leader else others[:2]
@@ -138,7 +136,7 @@ async def leave_minority(
 
 
 async def until_peers(region: Region, count: int) -> float:
-    """Return once all that run show so many peers of Raft, with the seconds that took."""
+    """Wait until all running servers list `count` Raft peers; return the elapsed seconds."""
     running = [server for server in region.servers if server.is_running]
 
     async def all_show() -> bool:
@@ -149,7 +147,7 @@ async def until_peers(region: Region, count: int) -> float:
 
 
 async def set_clean_up(region: Region, journal: Journal, is_on: bool) -> None:
-    """Let Autopilot remove dead servers, or keep it from that."""
+    """Enable or disable Autopilot's dead server cleanup."""
     leader = await region.leader()
     settings = {**await region.look(leader, _AUTOPILOT), "CleanupDeadServers": is_on}
     status, text = await region.put(leader, _AUTOPILOT, settings)
@@ -157,7 +155,7 @@ async def set_clean_up(region: Region, journal: Journal, is_on: bool) -> None:
 
 
 async def lose_follower(region: Region, journal: Journal, *, is_forced: bool) -> None:
-    """Kill a follower for good: it is forced out, or Autopilot does so; then it comes back."""
+    """Kill a follower, wait for its removal by force-leave or Autopilot, and restart it."""
     await set_clean_up(region, journal, not is_forced)
     leader = await region.leader()
     journal.took("all five are peers", await until_peers(region, SERVERS), BACK_BOUND)
@@ -187,7 +185,7 @@ async def lose_follower(region: Region, journal: Journal, *, is_forced: bool) ->
 
 
 async def show_ready(region: Region) -> bool:
-    """Whether all servers show all clients so."""
+    """Return whether all servers report all clients as ready."""
     for server in region.servers:
         nodes = await region.look(server, "/v1/nodes?stale") or []
         if [node["Status"] for node in nodes] != ["ready"] * CLIENTS:
@@ -196,7 +194,7 @@ async def show_ready(region: Region) -> bool:
 
 
 async def judge(region: Region, journal: Journal, recording: Recording) -> None:
-    """Compare what was seen with what is there, at every server."""
+    """Check the recorded history against the state of every server."""
     journal.took("all servers hold the same", await recording.until_all_agree(), 10.0)
     journal.problems += await recording.problems()
     journal.took("all servers show all clients ready", await until(partial(show_ready, region)))
@@ -225,7 +223,7 @@ def show(journal: Journal, recording: Recording) -> None:
 
 
 async def run(kills: int, rng: random.Random, directory: Path) -> tuple[Journal, Recording]:
-    """Do it all; what came of it."""
+    """Run all steps and return the results."""
     journal = Journal()
     start = trio.current_time()
     async with region_of(SERVERS, directory, clients=CLIENTS) as region:
@@ -251,7 +249,7 @@ async def run(kills: int, rng: random.Random, directory: Path) -> tuple[Journal,
 
 
 def main() -> int:
-    """Read the arguments and run; 0 if everything held."""
+    """Parse the arguments and run; return 0 if all checks passed."""
     parser = argparse.ArgumentParser(prog="python -m tests.live.failover")
     parser.add_argument("--kills", type=int, default=10)
     parser.add_argument("--seed", type=int, default=None)

@@ -1,6 +1,6 @@
-"""Measures the links between three hosts; runs as the first process of an isolated place.
+"""Measures the links between three hosts; runs as the init process of a sandbox.
 
-`measure` starts it and returns what it found.
+`measure` starts it and returns the results.
 """
 
 from __future__ import annotations
@@ -42,7 +42,7 @@ while True:
 
 
 def measure() -> dict[str, dict[str, float]]:
-    """State of the links to what was found between host 0 and host 1 in it; see `look`."""
+    """Return the measurements between hosts 0 and 1 for each link state; see `look`."""
     root = Path(__file__).resolve().parents[2]
     with subprocess.Popen(
         isolated("tests.live.hosts_probe"), stdin=subprocess.PIPE, stdout=subprocess.PIPE, cwd=root
@@ -53,7 +53,7 @@ def measure() -> dict[str, dict[str, float]]:
 
 
 def look(count: int = 1) -> dict[str, float]:
-    """From a host: share of datagrams that came back, shortest round trip, whether TCP connects."""
+    """Measure the UDP reply rate, the minimum round-trip time and whether TCP connects."""
     trips = []
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as udp:
         udp.settimeout(ANSWER_TIME)
@@ -65,7 +65,7 @@ def look(count: int = 1) -> dict[str, float]:
                 udp.recv(100)
                 trips.append(time.monotonic() - start)
         back = len(trips) / count
-        # A busy machine delays single datagrams, so one is too few to show the delay of a link.
+        # A busy machine delays some datagrams, so one sample cannot measure the link's delay.
         with suppress(TimeoutError):
             for _ in range(FURTHER_TRIPS if back == 1 else 0):
                 start = time.monotonic()
@@ -84,20 +84,20 @@ def look(count: int = 1) -> dict[str, float]:
 
 
 def look_from(host: int, count: int = 1) -> dict[str, float]:
-    """What `look` finds on a host."""
+    """Run `look` on a host."""
     command = [*inside(host), sys.executable, "-m", "tests.live.hosts_probe", "look", str(count)]
     found: dict[str, float] = json.loads(subprocess.run(command, stdout=-1, check=True).stdout)
     return found
 
 
 def find_carrier() -> int:
-    """The process that carries slow packets."""
+    """Return the packet forwarder process."""
     (found,) = (child.pid for child in psutil.Process().children() if MODULE in child.cmdline())
     return found
 
 
 def run() -> dict[str, dict[str, float]]:
-    """Lay the wires, then set one fault after the other."""
+    """Create the links, then apply each fault in turn."""
     network = HostNetwork(3)
     zero, one = network.hosts[:2]
     echo = subprocess.Popen([*inside(1), sys.executable, "-c", ECHO], stdout=subprocess.PIPE)

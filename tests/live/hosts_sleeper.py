@@ -1,4 +1,4 @@
-"""First process of an isolated place: says that it is there, and waits for the end."""
+"""Init process of a sandbox that reports readiness and waits to be stopped."""
 
 from __future__ import annotations
 

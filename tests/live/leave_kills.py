@@ -1,17 +1,16 @@
-"""Kills a server while it leaves and while it returns, and looks where it is when it starts again.
+"""Kills a server while it leaves or rejoins, and checks its membership after a restart.
 
     python -m tests.live.leave_kills --kills 50
 
-Two servers stay; a third one, the guest, was told to stay away after it left
-(`rejoin_after_leave = false`). Of its kills some come while it leaves, after a signal or a request,
-some out of the blue, and some while it returns from such a kill. Then:
+Two servers keep running; a third, the guest, has `rejoin_after_leave = false`. It is killed during
+a leave (started by a signal or a request), without warning, or while it rejoins. The checks:
 
-- Nobody hears of a leave that is not on the guest's disk.
-- If the leave is there, the guest stays away, until it is told to join again.
-- If it is not, the guest comes back by itself.
-- The journal of each killed process replays, up to its end.
+- No node learns of a leave that is not on the guest's disk.
+- If the leave is on disk, the guest does not rejoin until it is asked to.
+- Otherwise the guest rejoins automatically.
+- The journal of each killed process replays to its end.
 
-Prints what happened how often; the status is 1 if something did not hold.
+Prints the count of each outcome; exits with status 1 if a check failed.
 """
 
 from __future__ import annotations
@@ -36,13 +35,13 @@ from swimnomad.protocol.serf.snapshot import PoolSnapshot
 from tests.live.server_processes import AgentProcess, Region, compile_agent, until
 
 LEAVE_TIME = 1.5
-"""Seconds in which a leave may be killed; left alone it takes a bit less."""
+"""Window for killing a leaving guest, in seconds; a leave takes slightly less."""
 RETURN_TIME = 2.0
-"""Likewise from the start of the process until it is back."""
+"""Window for killing a rejoining guest, in seconds from process start."""
 WATCHED = 2.0
-"""Seconds that a guest has to stay away. It would be back within a fraction of the first."""
+"""Seconds for which the guest must not rejoin. A rejoin would take under a second."""
 PATIENCE = 300.0
-"""Seconds after which something is taken to happen never, also on a machine that is very busy."""
+"""Timeout in seconds, long enough for a very busy machine."""
 GUEST = "guest.global"
 _ROLE = """
 server {{
@@ -59,28 +58,28 @@ leave_on_terminate = true
 
 
 class Wrong(Exception):
-    """Something did not hold."""
+    """A check failed."""
 
 
 class Pool:
-    """The servers that stay, and the guest."""
+    """The permanent servers and the guest."""
 
     def __init__(self, region: Region, guest: AgentProcess, rng: random.Random) -> None:
         self.region, self.guest, self.rng = region, guest, rng
         self.counts: Counter[str] = Counter()
 
     async def statuses(self, by: AgentProcess) -> dict[str, str]:
-        """Members as one server sees them; none if it does not answer."""
+        """Return one server's member statuses; empty if it does not respond."""
         found = await self.region.look(by, "/v1/agent/members")
         return {one["Name"]: one["Status"] for one in found["Members"]} if found else {}
 
     async def is_seen(self, *wanted: str) -> bool:
-        """Whether all who stay give the guest one of these statuses."""
+        """Return whether all permanent servers report the guest with one of these statuses."""
         seen = [(await self.statuses(one)).get(GUEST) for one in self.region.servers]
         return all(status in wanted for status in seen)
 
     async def is_together(self) -> bool:
-        """Whether everybody sees everybody alive, and the guest's disk knows them, too."""
+        """Return whether membership has converged and is stored in the guest's snapshot."""
         everybody = [*self.region.servers, self.guest]
         seen = [await self.statuses(one) for one in everybody]
         known = PoolSnapshot()
@@ -90,7 +89,7 @@ class Pool:
         )
 
     async def join(self) -> None:
-        """Tell the guest to join, as an operator would."""
+        """Ask the guest to join, as an operator would."""
         for one in (self.region.servers[0], self.guest):
             await until(partial(self._answers, one), PATIENCE)
         path = f"/v1/agent/join?address={self.region.servers[0].host}"
@@ -101,7 +100,7 @@ class Pool:
         return bool(await self.statuses(agent))
 
     async def kill_in_leave(self, delay: float | None) -> None:
-        """Tell the guest to leave and kill it after `delay`; None: once it has left for others."""
+        """Start a leave and kill the guest after `delay`, or if None, once others see it as left."""
         async with trio.open_nursery() as nursery:
             if self.rng.random() < 0.5:
                 self.guest.signal(signal.SIGTERM)
@@ -125,7 +124,7 @@ class Pool:
             await self.return_alone()
             return
         if not was_heard:
-            # Else these would call it back themselves, as they do with members that failed.
+            # Otherwise they would reconnect to it, as they do with failed members.
             for one in self.region.servers:
                 await self.region.put(one, f"/v1/agent/force-leave?node={GUEST}", None)
             await until(partial(self.is_seen, "left"), PATIENCE)
@@ -141,7 +140,7 @@ class Pool:
         await self.join()
 
     async def kill(self) -> None:
-        """Kill the guest out of the blue; it comes back."""
+        """Kill the guest without warning and wait for it to rejoin."""
         self.end()
         self.counts["killed out of the blue, came back"] += 1
         if self.rng.random() < 0.5:
@@ -149,7 +148,7 @@ class Pool:
         await self.return_alone()
 
     async def kill_in_return(self) -> None:
-        """Kill the guest twice, the second time while it returns."""
+        """Kill the guest twice, the second time while it rejoins."""
         self.end()
         self.guest.start()
         await trio.sleep(self.rng.uniform(0.0, RETURN_TIME))
@@ -158,7 +157,7 @@ class Pool:
         await self.return_alone()
 
     async def return_alone(self) -> None:
-        """Start the guest, which finds the others by itself."""
+        """Start the guest and wait for it to rejoin automatically."""
         self.guest.start()
         try:
             await until(self.is_together, PATIENCE)
@@ -166,19 +165,19 @@ class Pool:
             raise Wrong("the guest did not come back") from None
 
     def end(self) -> None:
-        """SIGKILL, and look into the journal."""
+        """Send SIGKILL and replay the journal."""
         self.guest.kill()
         try:
             with self.journal.open(encoding="ascii") as lines:
                 outcome = replay(lines, GUEST)
-        except (OSError, ValueError):  # killed before it had begun one
+        except (OSError, ValueError):  # killed before it created a journal
             return
         if outcome.difference is not None:
             raise Wrong(f"the guest's journal differs: {outcome.difference}")
         self.counts["journals replayed"] += 1
 
     def known_at_start(self) -> list[object]:
-        """Whom the guest tried to find when it started, by its journal."""
+        """Return the members that the guest tried to rejoin at startup, from its journal."""
         for line in self.journal.read_text().splitlines():
             if '"input":"Rejoin"' in line:
                 targets: list[object] = json.loads(line)["targets"]
@@ -187,16 +186,16 @@ class Pool:
 
     @property
     def journal(self) -> Path:
-        """The guest's."""
+        """Path of the guest's journal."""
         return self.guest.data_dir.parent / "journal"
 
     @property
     def snapshot(self) -> Path:
-        """What the guest's disk knows of the pool."""
+        """Return the guest's Serf snapshot."""
         return self.guest.data_dir / "server" / "serf" / "snapshot"
 
     def has_left(self) -> bool:
-        """Whether the guest's disk says that it left."""
+        """Return whether the guest's snapshot records a leave."""
         words = [line.partition(":")[0] for line in self.snapshot.read_text().splitlines()]
         return next((word == "leave" for word in words[::-1] if word in ("leave", "alive")), False)
 
@@ -205,7 +204,7 @@ class Pool:
 async def pool_of(
     directory: Path, rng: random.Random, *, stay: int, elects: bool
 ) -> AsyncIterator[Pool]:
-    """So many servers and the guest, who all see each other; with Raft if they are to elect."""
+    """Start `stay` servers and the guest, and wait for convergence. `elects` enables Raft."""
     block = f"127.{rng.randint(160, 249)}.{rng.randint(1, 250)}"
     names = [*(f"s{number}" for number in range(1, stay + 1)), "guest"]
     agents = []
@@ -230,7 +229,7 @@ async def pool_of(
 
 
 async def run(kills: int, rng: random.Random, directory: Path) -> Counter[str]:
-    """Do it all; how often what happened."""
+    """Run all kills and return the count of each outcome."""
     async with pool_of(directory, rng, stay=2, elects=True) as pool:
         for _ in range(kills):
             draw = rng.random()
@@ -244,7 +243,7 @@ async def run(kills: int, rng: random.Random, directory: Path) -> Counter[str]:
 
 
 def main() -> int:
-    """Read the arguments and run; 0 if everything held."""
+    """Parse the arguments and run; return 0 if all checks passed."""
     parser = argparse.ArgumentParser(prog="python -m tests.live.leave_kills")
     parser.add_argument("--kills", type=int, default=50)
     parser.add_argument("--seed", type=int, default=None)

@@ -1,4 +1,4 @@
-"""Cores and addresses for tests of the driver: no protocol, only the seam."""
+"""Fake cores and unique addresses for testing the live driver without a protocol."""
 
 from __future__ import annotations
 
@@ -32,9 +32,9 @@ def fresh_host() -> str:
 
 
 def fresh_hosts(count: int) -> str:
-    """The first of `count` neighbouring addresses as `fresh_host` gives them."""
+    """Reserve `count` consecutive loopback addresses and return the first."""
     if count > 1:
-        # Whole blocks keep neighbours from running over the end of a row.
+        # Skip ahead so that the range does not overflow the last octet.
         while next(_numbers) % 250 > 250 - count - 2:
             pass
     first = fresh_host()
@@ -74,7 +74,7 @@ class Alarm(Timer, frozen=True):
 
 
 class Toy:
-    """A core that remembers its inputs and reacts as told.
+    """A core that records its inputs and has scripted reactions.
 
     `reactions` maps the type of an input to a function of the input and the time.
     """
@@ -99,12 +99,12 @@ class Toy:
         return [one for one in self.inputs if isinstance(one, kind)]
 
     async def wait_for(self, kind: type[Any], count: int = 1) -> Any:
-        """The `count`-th input of this type; waits for it."""
+        """Wait for and return the `count`-th input of this type."""
         await self.wait_until(lambda: len(self.seen(kind)) >= count)
         return self.seen(kind)[count - 1]
 
     async def wait_until(self, condition: Callable[[], bool]) -> None:
-        """Return once the condition holds; it is looked at after every input."""
+        """Wait until the condition is true, checking after every input."""
         while not condition():
             self._changed = trio.Event()
             await self._changed.wait()
@@ -115,7 +115,7 @@ def outbound(number: int) -> Stream:
 
 
 async def until(condition: Callable[[], bool]) -> None:
-    """Return once a condition holds that nobody announces; the test's own deadline bounds it."""
+    """Poll until the condition is true. The caller sets the deadline."""
     while not condition():  # noqa: ASYNC110 - what the system counts has no event
         await trio.sleep(0.01)
 
@@ -130,11 +130,7 @@ async def open_endpoint(
     shim: FaultShim | None = None,
     journal: Witness | None = None,
 ) -> AsyncIterator[GossipEndpoint]:
-    """A core on sockets bound to `wanted` for the length of the block; see `GossipEndpoint`.
-
-    Raises:
-        UsageError: If the address cannot be had.
-    """
+    """Run a core on sockets bound to `wanted`; raise `UsageError` if binding fails."""
     endpoint = GossipEndpoint(
         core, bind_pair(wanted), first=first, limits=limits, shim=shim, journal=journal
     )
@@ -150,7 +146,7 @@ async def open_endpoint(
 async def local_processes(
     spec: ClusterSpec, directory: Path, *, timeout: float = 60.0
 ) -> AsyncIterator[LocalCluster]:
-    """A cluster for the length of the block; see `LocalCluster.up`."""
+    """Run a cluster for the duration of the block; see `LocalCluster.up`."""
     cluster = await LocalCluster.up(spec, directory, timeout=timeout)
     try:
         yield cluster

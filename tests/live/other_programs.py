@@ -1,4 +1,4 @@
-"""Servers of other programs beside ours: their RPC, and the gossip of a real Nomad server."""
+"""Fakes of other server implementations: their RPC, and the gossip of a real Nomad server."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ OF_FIRST_RELEASE = frozenset({"Status"})
 
 
 class OtherProgram:
-    """The RPC of a server that knows these services, and of methods only who its peers are."""
+    """An RPC server that has these services but implements only the peer list."""
 
     def __init__(self, services: frozenset[str]) -> None:
         self._services = services
@@ -49,7 +49,7 @@ async def other_program(services: frozenset[str]) -> AsyncIterator[Address]:
 
 @asynccontextmanager
 async def nomad_region(rpc: Address) -> AsyncIterator[tuple[str, GossipEndpoint]]:
-    """The gossip of a real Nomad server, whose RPC is at an address: where to join it."""
+    """Gossip as a Nomad server with this RPC address; yield the address to join."""
     config = server_config("real", bind_addr=rpc.host)
     config = msgspec.structs.replace(
         config, ports=msgspec.structs.replace(config.ports, rpc=rpc.port)

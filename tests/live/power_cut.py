@@ -1,15 +1,14 @@
-"""Kills a writer of the Raft log at random moments and looks whether it keeps its word.
+"""Kills a Raft log writer at random times and checks that acknowledged writes are durable.
 
     python -m tests.live.power_cut --kills 200
 
 A child process writes entries, terms, truncations, compactions and snapshots, and acknowledges each
-write once it has returned. The parent kills it (SIGKILL) at a random moment, and in every second
-round also does what a power cut does to what was not synchronised: the end of the write-ahead log
-behind the last acknowledged write is cut off at a random place or replaced by noise. Then the store
-is opened and must hold all that was acknowledged: either exactly that, or that and the one write
-that was under way. The next child goes on from there.
+write once it returns. The parent sends SIGKILL at a random time. Every second round also simulates
+a power failure: the write-ahead log after the last acknowledged write is truncated at a random
+offset or overwritten with noise. The reopened store must contain exactly the acknowledged writes,
+plus at most the one in progress. The next child continues from there.
 
-`region_power_cut` does the same to the servers of a region, with restores among the writes.
+`region_power_cut` does the same to the servers of a region, and includes restores.
 """
 
 from __future__ import annotations
@@ -41,7 +40,7 @@ WRITES_MAX = 60
 
 
 class Model:
-    """What the log should hold; both processes draw the same writes from the same seed."""
+    """Expected log contents; both processes generate the same writes from the same seed."""
 
     def __init__(self) -> None:
         self.term = 1
@@ -52,14 +51,13 @@ class Model:
         self.snapshot: Snapshot | None = None
 
     def copy(self) -> Model:
-        """The same once more."""
         other = Model()
         other.__dict__.update(self.__dict__)
         other.entries = dict(self.entries)
         return other
 
     def draw(self, rng: random.Random) -> tuple[list[Change], Snapshot | None]:
-        """The next write, and a snapshot to keep before it."""
+        """Generate the next write, and a snapshot to store before it."""
         changes: list[Change] = []
         snapshot = None
         kind = rng.random()
@@ -97,7 +95,7 @@ class Model:
         }
 
     def agrees_with(self, store: DiskStore) -> str:
-        """What is different on disk; empty if nothing is."""
+        """Describe how the disk differs from the model; empty if it does not."""
         stored = store.load()
         log = stored.log
         found = []
@@ -123,7 +121,7 @@ def keep(store: DiskStore, snapshot: Snapshot) -> None:
 
 
 def write_until_killed(directory: Path, model: Model, seed: str, acknowledge: int) -> None:
-    """The child: write, acknowledge, write, …"""
+    """Write and acknowledge in a loop (the child process)."""
     store = DiskStore(directory)
     store.load()
     rng = random.Random(seed)
@@ -138,7 +136,7 @@ def write_until_killed(directory: Path, model: Model, seed: str, acknowledge: in
 
 
 def run_child(directory: Path, model: Model, seed: str, patience: float) -> list[tuple[int, bytes]]:
-    """Kill a child after `patience` seconds of writing; what it acknowledged: WAL size and mark."""
+    """Kill a child after `patience` seconds of writing; return the acknowledged WAL size and mark."""
     reading, writing = os.pipe()
     child = os.fork()
     if not child:
@@ -150,7 +148,7 @@ def run_child(directory: Path, model: Model, seed: str, patience: float) -> list
         finally:
             os._exit(status)
     os.close(writing)
-    data = bytearray(os.read(reading, 65536))  # the first write is through: the clock starts
+    data = bytearray(os.read(reading, 65536))  # start timing after the first write
     time.sleep(patience)
     os.kill(child, signal.SIGKILL)
     while piece := os.read(reading, 65536):
@@ -166,7 +164,7 @@ def run_child(directory: Path, model: Model, seed: str, patience: float) -> list
 
 
 def tear(directory: Path, acknowledged: tuple[int, bytes], rng: random.Random) -> bool:
-    """Do to unsynchronised bytes what a power cut may do; whether there were any."""
+    """Corrupt unsynced bytes as a power failure could; return whether there were any."""
     size, mark = acknowledged
     wal = directory / f"{FILE}-wal"
     whole = wal.read_bytes() if wal.exists() else b""
@@ -175,17 +173,13 @@ def tear(directory: Path, acknowledged: tuple[int, bytes], rng: random.Random) -
     kept = rng.randint(size, len(whole))
     noise = rng.randbytes(rng.choice((0, len(whole) - kept)))
     wal.write_bytes(whole[:kept] + noise)
-    if kept < len(whole):  # the mark follows the synchronisation that did not happen
+    if kept < len(whole):  # the mark is written only after the fsync
         (directory / MARK).write_bytes(mark)
     return True
 
 
 def run_round(directory: Path, model: Model, number: int, rng: random.Random) -> tuple[Model, bool]:
-    """One kill; what the log holds after it.
-
-    Raises:
-        AssertionError: The log does not keep its word.
-    """
+    """Kill one child and return the log's contents; fail if an acknowledged write was lost."""
     seed = f"{rng.random()}"
     acknowledged = run_child(directory, model, seed, rng.uniform(0, 0.03))
     is_torn = bool(number % 2) and bool(acknowledged) and tear(directory, acknowledged[-1], rng)
@@ -210,7 +204,7 @@ def run_round(directory: Path, model: Model, number: int, rng: random.Random) ->
 
 
 def main() -> None:
-    """Run the rounds; tell how many there were."""
+    """Run the rounds and print a summary."""
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0] if __doc__ else None)
     parser.add_argument("--kills", type=int, default=200)
     parser.add_argument("--seed", type=int, default=None)

@@ -24,11 +24,11 @@ PATIENCE = 30.0
 
 
 class Refused(SwimnomadError):
-    """The fake machine does not take `bad`."""
+    """Raised by the fake state machine for the command `bad`."""
 
 
 class Machine:
-    """A state machine that keeps what it was given."""
+    """A state machine that records the applied commands."""
 
     def __init__(self) -> None:
         self.applied: list[tuple[int, bytes]] = []
@@ -72,7 +72,7 @@ class Machine:
         return [data.decode() for _, data in self.applied]
 
     async def until(self, count: int) -> list[str]:
-        """The texts, once there are so many."""
+        """Wait until `count` commands are applied, and return them."""
         with trio.fail_after(PATIENCE):
             while len(self.applied) < count:
                 await self.changed.wait()
@@ -80,7 +80,7 @@ class Machine:
 
 
 def replace(running: Machine, data: bytes, index: int) -> tuple[list[tuple[int, bytes]], int]:
-    """A saved state takes the place of another one, at an index behind all of its own."""
+    """Replace the current state with a saved one, at an index after all existing entries."""
     saved = running.read(data)
     return saved, max([index, *(at + 1 for at, _ in saved)])
 
@@ -134,7 +134,7 @@ def address_of(name: str) -> str:
 
 
 class Cluster:
-    """Servers `a`, `b`, … and memory between them."""
+    """Servers `a`, `b`, … connected in memory."""
 
     def __init__(self, nursery: trio.Nursery) -> None:
         self.nursery = nursery
@@ -177,7 +177,7 @@ class Cluster:
         return member
 
     async def isolate(self, name: str) -> None:
-        """Cut a server off from all others."""
+        """Partition a server from all others."""
         for other in self.members:
             self.cut.add(frozenset((name, other)))
         for link, stream in self._streams:
@@ -185,7 +185,7 @@ class Cluster:
                 await trio.aclose_forcefully(stream)
 
     async def leader(self, names: str | None = None) -> Member:
-        """A ready leader among some (or all), once all of them know it."""
+        """Wait until the given servers (default: all) agree on a ready leader, and return it."""
         members = [self.members[name] for name in names or self.members]
         with trio.fail_after(PATIENCE):
             while True:
@@ -204,7 +204,7 @@ def peers(names: str) -> list[RaftPeer]:
 
 @asynccontextmanager
 async def cluster(names: str = "abc", **config: Any) -> AsyncIterator[Cluster]:
-    """A bootstrapped cluster; the first server that can stand does."""
+    """Start a bootstrapped cluster in which the first eligible server runs for election."""
     async with trio.open_nursery() as nursery:
         made = Cluster(nursery)
         for name in names:

@@ -1,4 +1,4 @@
-"""A store whose writes wait, and a transport that keeps what it is given."""
+"""A store with blocking writes, and a transport that records messages."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from tests.live.raft_clusters import PATIENCE
 
 
 class SlowStore(MemoryStore):
-    """A store whose writes end when they are let."""
+    """A store whose writes block until released."""
 
     is_instant = False
 
@@ -44,7 +44,7 @@ class SlowStore(MemoryStore):
 
 
 class Recorder:
-    """A transport, and everything else that a stream tells."""
+    """A fake transport that also records the effect stream's other output."""
 
     def __init__(self) -> None:
         self.done: list[Any] = []

@@ -1,9 +1,8 @@
-"""Clients of the HTTP API that write and read tokens through any server, and record what they saw.
+"""HTTP clients that write and read tokens through any server and record the history.
 
-Some tokens are made once, each under a name of its own: in the end those that were acknowledged
-are there, none is there twice, and none of which it was said that it cannot have been made. Three
-others are renamed and read again and again by all clients: the name of each has to behave like a
-register, whoever leads and whoever is asked.
+Some tokens are created once, with unique names: at the end, acknowledged ones must exist, none may
+be duplicated, and none whose creation definitely failed may exist. Three other tokens are renamed
+and read repeatedly by all clients: each name must behave as a linearizable register.
 """
 
 from __future__ import annotations
@@ -33,18 +32,18 @@ CLIENTS = 4
 PAUSE = 0.02
 """Seconds between two requests of one client."""
 PATIENCE = 3.0
-"""Seconds that a client waits for an answer; a frozen server gives none."""
+"""Request timeout in seconds; a paused server never responds."""
 REGISTERS = 3
 FIRST = "first"
 NO_LEADER = "No cluster leader"
 NOT_REACHED = ("failed to get conn", "ConnectError", "ConnectTimeout")
-"""A write that nobody received: its text is one of these, or begins so behind a prefix."""
+"""Error messages, possibly prefixed, of writes that never reached a server."""
 BOOTSTRAP = "Bootstrap Token"
 _ADDRESS = re.compile(r"[\d.]+:\d+")
 
 
 def outcome_of(status: int, text: str) -> AccessOutcome:
-    """What an answer to a write, or the lack of one, says of it."""
+    """Classify a write by its response, or the lack of one."""
     if status == 200:
         return AccessOutcome.DONE
     if text == NO_LEADER or any(part in text for part in NOT_REACHED):
@@ -53,7 +52,7 @@ def outcome_of(status: int, text: str) -> AccessOutcome:
 
 
 class Recording:
-    """What clients did, and what came of it."""
+    """The history of client operations and their outcomes."""
 
     def __init__(self, region: Region, rng: random.Random) -> None:
         self._region = region
@@ -61,7 +60,7 @@ class Recording:
         self._registers: list[str] = []
         """Accessors of the tokens that are renamed."""
         self._accessors: dict[str, str] = {}
-        """Of the others, by name, as they were told."""
+        """Accessors of the other tokens by name, as returned on creation."""
         self.made: list[KeyAccess] = []
         self.renamed: list[KeyAccess] = []
         self.reasons: Counter[tuple[AccessOutcome, str]] = Counter()
@@ -69,12 +68,12 @@ class Recording:
 
     @property
     def acknowledged(self) -> int:
-        """Tokens of which it was said that they were made."""
+        """Return the tokens whose creation was acknowledged."""
         return len(self._accessors)
 
     @asynccontextmanager
     async def going_on(self) -> AsyncIterator[None]:
-        """Clients write and read for the length of the block."""
+        """Run the clients for the duration of the block."""
         leader = await self._region.leader()
         for _ in range(REGISTERS):
             status, text = await self._region.put_token(leader, FIRST)
@@ -109,7 +108,7 @@ class Recording:
         *,
         patience: float = PATIENCE,
     ) -> tuple[int, str]:
-        """Make a token, whose name must be new; the status, and the answer or the reason."""
+        """Create a token with a new name; return the status and the response or error."""
         with self._noting(self.made, client, "made", name) as note:
             status, text = await self._region.put_token(server, name, patience)
             note(status, text)
@@ -123,7 +122,7 @@ class Recording:
             note(*await self._region.put(server, f"/v1/acl/token/{accessor}", body, PATIENCE))
 
     async def _read(self, client: str, server: AgentProcess, accessor: str) -> None:
-        """Read a name; without an answer there is nothing to tell."""
+        """Read a token's name. Failed reads are not recorded."""
         invoked = trio.current_time()
         url = server.url(f"/v1/acl/token/{accessor}")
         try:
@@ -139,7 +138,7 @@ class Recording:
     def _noting(
         self, history: list[KeyAccess], client: str, key: str, value: str
     ) -> Iterator[Callable[[int, str], None]]:
-        """Record a write, also one that is given up in the middle."""
+        """Record a write, even if it is cancelled."""
         invoked = trio.current_time()
         access = KeyAccess(
             client, key, AccessKind.WRITE, value, invoked, None, AccessOutcome.UNKNOWN
@@ -157,7 +156,7 @@ class Recording:
         finally:
             history.append(access)
 
-    # --- what came of it --------------------------------------------------------------------------
+    # --- results ----------------------------------------------------------------------------------
 
     async def acknowledged_more(self) -> None:
         """Return once another token has been acknowledged."""
@@ -169,17 +168,17 @@ class Recording:
         await until(is_more)
 
     async def until_all_agree(self) -> float:
-        """Return once all servers hold the same tokens, with the seconds that took."""
+        """Wait until all servers have the same tokens; return the elapsed seconds."""
 
         async def all_agree() -> bool:
-            # What was under way when the clients stopped may still come.
+            # Writes that were in flight when the clients stopped may still commit.
             first, *rest = [await self._tokens(server) for server in self._region.servers]
             return bool(first) and all(other == first for other in rest)
 
         return await until(all_agree)
 
     async def problems(self) -> list[str]:
-        """What must not be, in a sentence each. Nobody may be writing any more."""
+        """Return one sentence per violation. All writers must have stopped."""
         found = await self._tokens(await self._region.leader(), "")
         made = [
             name if self._accessors.get(name, accessor) == accessor else accessor
@@ -202,6 +201,6 @@ class Recording:
         return [*problems, *map(str, judgement.counterexamples)]
 
     async def _tokens(self, server: AgentProcess, query: str = "?stale") -> list[tuple[str, str]]:
-        """Names and accessors that one server has; stale ones of a follower may be late."""
+        """Return one server's token names and accessors. A follower's stale read may lag."""
         answer = await self._region.client.get(server.url(f"/v1/acl/tokens{query}"))
         return sorted((token["Name"], token["AccessorID"]) for token in answer.json())

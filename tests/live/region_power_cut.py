@@ -1,15 +1,15 @@
-"""Kills servers of a region at random moments, and looks whether it keeps its word as a whole.
+"""Kills a region's servers at random times and checks that acknowledged writes are durable.
 
     python -m tests.live.region_power_cut --kills 200
 
-Three processes run Raft on real disks and sockets. Whoever leads writes, one entry after the other,
-saves the state now and then and puts it back. One server or all of them are killed (SIGKILL) at
-random moments, also while they take, send or receive snapshots; in half of the cases the end of the
-write-ahead log that was not synchronised is cut off or replaced by noise, as a power cut may do.
+Three processes run Raft on real disks and sockets. The leader writes entries sequentially, and
+occasionally saves and restores the state. One server or all are sent SIGKILL at random times, even
+while taking, sending or receiving snapshots. In half of the cases the unsynced end of the
+write-ahead log is truncated or overwritten with noise, to simulate a power failure.
 
-Every leader begins with noting what the state is. By the notes of the leader before it that must be
-exactly all that it was told is done, in this order, with or without the one write or restore whose
-outcome it never learned. So nothing that was acknowledged is lost, doubled or in another place.
+Every leader first records the state that it finds. This must equal the previous leader's
+acknowledged writes, in order, with or without the one write or restore whose outcome was
+indeterminate. So no acknowledged write is lost, duplicated or reordered.
 """
 
 from __future__ import annotations
@@ -62,7 +62,7 @@ def digest_of(texts: Sequence[str]) -> str:
 
 
 class Notes:
-    """What one server has written down; the system keeps it when the server is killed."""
+    """One server's record of operations, which survives when its process is killed."""
 
     def __init__(self, path: Path) -> None:
         self._file = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o600)
@@ -72,7 +72,7 @@ class Notes:
 
 
 class NotedStore(DiskStore):
-    """Notes how long the write-ahead log is whenever a write is durable."""
+    """Records the size of the write-ahead log after each durable write."""
 
     def __init__(self, directory: Path, notes: Notes) -> None:
         super().__init__(directory)
@@ -140,7 +140,7 @@ class Server:
             self._ready.set()
 
     async def _lead(self) -> None:
-        """Write until an outcome is unknown or another leads."""
+        """Write until an outcome is indeterminate or leadership is lost."""
         term = self.raft.node.term
         if not self.raft.is_ready:
             return
@@ -171,7 +171,7 @@ class Server:
                 self.notes.add("not", error)
 
 
-# --- whoever kills --------------------------------------------------------------------------------
+# --- fault injection ------------------------------------------------------------------------------
 
 
 class Region:
@@ -201,7 +201,7 @@ class Region:
             os._exit(1)
 
     def kill(self, names: Sequence[str], *, power: bool) -> None:
-        """End servers at once; `power`: their disks lose what was not synchronised."""
+        """Kill servers; with `power`, their disks also lose unsynced data."""
         for name in names:
             os.kill(self._children[name], signal.SIGKILL)
         for name in names:
@@ -221,13 +221,13 @@ class Region:
         return tear(self._place / name, (int(size), bytes.fromhex(mark)), self._rng)
 
     def run(self, kills: int) -> None:
-        """Kill so many servers; at the end all, so that another leader looks at what is there."""
+        """Perform the kills, then kill all servers so that a new leader records the final state."""
         rng = self._rng
         try:
             for name in NAMES:
                 self.start(name)
             while self.counts["kills"] < kills - len(NAMES):
-                if rng.random() < 0.8:  # else perhaps in the middle of an election
+                if rng.random() < 0.8:  # otherwise the kill may interrupt an election
                     self._wait_for_notes(rng.randint(0, 80))
                 time.sleep(0.05 * rng.random())
                 names = NAMES if rng.random() < 0.2 else rng.choice(NAMES)
@@ -242,14 +242,14 @@ class Region:
                 os.waitpid(child, 0)
 
     def _see_the_end(self) -> None:
-        """Only a new leader shows what is there."""
+        """Wait for a new leader, which records the final state."""
         self.kill(NAMES, power=True)
         for name in NAMES:
             self.start(name)
         assert self._wait_for_a_leader(seconds=60), "no leader within 60 s after the last kill"
 
     def _wait_for_a_leader(self, seconds: float) -> bool:
-        """Whether a server that runs leads, or has led and was deposed; waits for it."""
+        """Wait until a running server is or has been the leader; return whether one was found."""
         until = time.monotonic() + seconds
         while time.monotonic() < until:
             if any(self._leads(name) for name in self._children):
@@ -258,7 +258,7 @@ class Region:
         return False
 
     def _wait_for_notes(self, count: int) -> None:
-        """Let a leader do something; how fast that goes is a matter of the machine."""
+        """Wait for the leader to make progress, however slow the machine is."""
         enough = self._count_notes() + count
         until = time.monotonic() + 10
         while self._count_notes() < enough and time.monotonic() < until:
@@ -268,13 +268,13 @@ class Region:
         return sum(path.read_bytes().count(b"\n") for path in self._place.glob("*.notes"))
 
     def _leads(self, name: str) -> bool:
-        """Whether a server has led since it was started, as far as its notes tell."""
+        """Return whether a server's notes show that it has been leader since it started."""
         path = self._place / f"{name}.notes"
         notes = path.read_text() if path.exists() else ""
         return "lead " in notes[notes.rfind("end\n") + 1 :]
 
 
-# --- the judge ------------------------------------------------------------------------------------
+# --- checker --------------------------------------------------------------------------------------
 
 
 def terms_of(place: Path) -> dict[int, list[list[str]]]:
@@ -294,11 +294,7 @@ def terms_of(place: Path) -> dict[int, list[list[str]]]:
 
 
 def judge(terms: dict[int, list[list[str]]]) -> Counter[str]:
-    """Compare what each leader found with what the one before it left.
-
-    Raises:
-        AssertionError: Something was lost, doubled or moved.
-    """
+    """Assert that each leader found the state that its predecessor left."""
     counts: Counter[str] = Counter()
     possible: list[list[str]] = [[]]
     for term, ((_, _, found), *notes) in sorted(terms.items()):
@@ -330,7 +326,7 @@ def judge(terms: dict[int, list[list[str]]]) -> Counter[str]:
 
 
 def main() -> None:
-    """Run a region and judge it."""
+    """Run a region and check its history."""
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0] if __doc__ else None)
     parser.add_argument("--kills", type=int, default=200)
     parser.add_argument("--seed", type=int, default=None)

@@ -1,4 +1,4 @@
-"""A resolver of host names for tests: no question leaves the machine."""
+"""A fake DNS resolver, so that no query leaves the machine."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ BUSY = socket.gaierror(socket.EAI_AGAIN, "Temporary failure in name resolution")
 
 
 class Resolver(trio.abc.HostnameResolver):
-    """Gives the answers to a name one after the other, the last for ever; without any, none."""
+    """Returns a name's answers in turn and repeats the last; names without answers fail."""
 
     def __init__(self, **answers: Sequence[Sequence[str] | OSError]) -> None:
         self.answers = {name: list(given) for name, given in answers.items()}

@@ -24,7 +24,7 @@ class Logged:
         self.lines = lines
 
     def texts(self, module: str) -> list[str]:
-        """Lines of one module, without their time."""
+        """Return one module's log lines, without timestamps."""
         return [
             text_form(line).split("] ", 1)[1].strip()
             for line in self.lines
@@ -33,7 +33,7 @@ class Logged:
 
     @property
     def rpc(self) -> str:
-        """Where a server listens for RPC."""
+        """Return the server's RPC address."""
         return str(self.agent.config.bind("rpc"))
 
 
@@ -68,7 +68,7 @@ async def logged_agent(config: AgentConfig, level: Level = Level.DEBUG) -> Async
 
 @asynccontextmanager
 async def pool_of(configs: Sequence[AgentConfig]) -> AsyncIterator[list[Logged]]:
-    """Servers that have joined the first of them and know each other."""
+    """Start servers, join them to the first, and wait for convergence."""
     async with AsyncExitStack() as stack:
         agents: list[Logged] = []
         for config in configs:
@@ -89,7 +89,7 @@ def known_servers(one: Logged) -> int:
 
 
 async def get(one: Logged, path: str, context: ssl.SSLContext | None = None) -> httpx.Response:
-    """What the agent answers over HTTP; a held request takes five seconds."""
+    """Send a GET to the agent. A request that waits for a leader takes five seconds."""
     verify: ssl.SSLContext | bool = context if context is not None else True
     async with httpx.AsyncClient(verify=verify, timeout=20.0) as client:
         return await client.get(one.agent.http_url + path)

@@ -1,8 +1,7 @@
-"""Agents as processes of their own: started, frozen, killed, and asked over HTTP.
+"""Agent subprocesses that tests start, pause, kill and query over HTTP.
 
-Every run has addresses of its own in 127.0.0.0/8, and ends the processes that it started, whatever
-happens. Nothing is announced across processes, so everything is looked at again and again, up to a
-deadline.
+Every run uses its own addresses in 127.0.0.0/8 and always stops the processes that it started.
+Events do not cross process boundaries, so conditions are polled until a deadline.
 """
 
 from __future__ import annotations
@@ -22,9 +21,9 @@ import httpx
 import trio
 
 LOOK_EVERY = 0.02
-"""Seconds between two looks."""
+"""Polling interval in seconds."""
 LOOK_TIMEOUT = 0.5
-"""Seconds after which a look at one server is given up: it may be frozen."""
+"""Timeout of one poll in seconds; the server may be paused."""
 _AGENT = """
 name = "{name}"
 bind_addr = "{host}"
@@ -52,21 +51,21 @@ acl {{
 
 
 def _environment() -> dict[str, str]:
-    """Ours, but bytecode is kept, as it is of an installed program.
+    """Return our environment with bytecode caching enabled, as for an installed program.
 
-    Without it, to start takes twice the time, and many agents start at once here.
+    Startup takes twice as long without it, and many agents start at once here.
     """
     return {**os.environ, "PYTHONDONTWRITEBYTECODE": ""}
 
 
 def compile_agent() -> None:
-    """Keep the bytecode of all that an agent imports; for who measures how long a start takes."""
+    """Compile everything that an agent imports, so that startup time can be measured."""
     command = [sys.executable, "-c", "import swimnomad.live.agent.program"]
     subprocess.run(command, env=_environment(), check=True)
 
 
 class AgentProcess:
-    """One agent; its data survive its process."""
+    """An agent process whose data directory survives restarts."""
 
     def __init__(self, name: str, host: str, directory: Path, role: str) -> None:
         """Write its configuration; `role` is the part that makes it a server or a client."""
@@ -117,9 +116,9 @@ class AgentProcess:
 
 
 class _Body(httpx.AsyncByteStream):
-    """The body of a request.
+    """A request body.
 
-    That of httpx is a generator, which is left unfinished if the connection breaks under it.
+    httpx uses a generator, which is left unfinished if the connection breaks.
     """
 
     def __init__(self, data: bytes) -> None:
@@ -135,7 +134,7 @@ class _Body(httpx.AsyncByteStream):
 
 
 class Region:
-    """All servers, their client agents, and a way to ask them."""
+    """All servers, their client agents, and an HTTP client."""
 
     def __init__(
         self,
@@ -148,7 +147,7 @@ class Region:
         self.clients = list(clients)
 
     async def look(self, server: AgentProcess, path: str) -> Any:
-        """What one server answers just now; None if that is no good answer, or none at all."""
+        """Send a GET to one server; return None on an error or timeout."""
         with trio.move_on_after(LOOK_TIMEOUT):
             try:
                 found = await self.client.get(server.url(path))
@@ -158,7 +157,7 @@ class Region:
         return None
 
     async def leaders(self, among: Sequence[AgentProcess] | None = None) -> list[str | None]:
-        """Whom each of some servers (or all) takes for the leader; None if it does not answer."""
+        """Return the leader according to each server (default: all); None if it does not respond."""
         asked = list(among or self.servers)
         found: dict[str, str | None] = {}
 
@@ -177,11 +176,7 @@ class Region:
         other_than: AgentProcess | None = None,
         seconds: float = 30.0,
     ) -> AgentProcess:
-        """The leader, once some servers (or all) agree on it.
-
-        Raises:
-            trio.TooSlowError: They did not in time.
-        """
+        """Wait for the servers (default: all) to agree on a leader, or raise `trio.TooSlowError`."""
         asked = list(among or self.servers)
         with trio.fail_after(seconds):
             while True:
@@ -192,11 +187,7 @@ class Region:
                 await trio.sleep(LOOK_EVERY)
 
     async def without_leader(self, among: Sequence[AgentProcess], seconds: float = 30.0) -> None:
-        """Return once none of these servers knows a leader.
-
-        Raises:
-            trio.TooSlowError: Some did for too long.
-        """
+        """Wait until none of these servers has a leader, or raise `trio.TooSlowError`."""
 
         async def is_without() -> bool:
             return set(await self.leaders(among)) == {""}
@@ -206,7 +197,7 @@ class Region:
     async def put(
         self, server: AgentProcess, path: str, body: object, seconds: float = 30.0
     ) -> tuple[int, str]:
-        """Write something: the status, and the answer; 0 and the reason if there was none."""
+        """Send a PUT; return the status and response, or 0 and the error if there was no response."""
         data = json.dumps(body).encode()
         request = self.client.build_request("PUT", server.url(path), content=data, timeout=seconds)
         request.stream = _Body(data)
@@ -219,25 +210,22 @@ class Region:
     async def put_token(
         self, server: AgentProcess, name: str, seconds: float = 30.0
     ) -> tuple[int, str]:
-        """Write a token, whose accessor and secret the leader draws."""
+        """Write a token; the leader generates its accessor and secret."""
         body = {"Name": name, "Type": "management"}
         return await self.put(server, "/v1/acl/token", body, seconds)
 
 
 def client_role(hosts: Sequence[str]) -> str:
-    """What makes an agent a client of these servers."""
+    """Return the HCL that makes an agent a client of these servers."""
     return f"client {{\n  enabled = true\n  servers = {json.dumps(list(hosts))}\n}}\n"
 
 
 async def until(
     condition: Callable[[], Awaitable[bool]], seconds: float = 30.0, every: float = LOOK_EVERY
 ) -> float:
-    """Return once an awaited condition holds, with the seconds that took.
+    """Poll until the condition is true and return the elapsed seconds, or raise `trio.TooSlowError`.
 
-    Who waits for long looks less often: each look costs all agents some milliseconds.
-
-    Raises:
-        trio.TooSlowError: It did not in time.
+    Use a longer interval for long waits: each poll costs the agents a few milliseconds of CPU time.
     """
     start = trio.current_time()
     with trio.fail_after(seconds):
@@ -248,7 +236,7 @@ async def until(
 
 @contextmanager
 def frozen(*processes: AgentProcess) -> Iterator[None]:
-    """SIGSTOP for some agents, and SIGCONT at the end of the block."""
+    """Pause agents with SIGSTOP for the duration of the block."""
     try:
         for process in processes:
             process.signal(signal.SIGSTOP)
@@ -268,10 +256,10 @@ async def region_of(
     clients: int = 0,
     settings: str = "",
 ) -> AsyncIterator[Region]:
-    """So many servers that expect each other, started at once; ended afterwards.
+    """Start `count` servers that bootstrap together, and stop them after the block.
 
-    So many clients are there as well; whoever wants them starts them, best when a server leads.
-    `settings` is more HCL for the `server` block.
+    Clients are configured but not started; start them once there is a leader. `settings` is
+    additional HCL for the `server` block.
     """
     block = f"127.{random.randint(160, 249)}.{1 + os.getpid() % 250}"
     hosts = [f"{block}.{number}" for number in range(1, count + 1)]

@@ -1,4 +1,4 @@
-"""A client agent obeys the tokens of its servers, also when these are gone; on loopback sockets."""
+"""Client agents enforce their servers' ACL tokens, even during an outage (loopback sockets)."""
 
 from __future__ import annotations
 
@@ -17,18 +17,18 @@ from tests.live.rpc_clusters import client_config, server_config
 pytestmark = pytest.mark.live
 
 OBEYED = AclConfig(enabled=True, token_ttl=0.0, policy_ttl=0.0)
-"""What a client remembers is too old at once, and good for an outage only."""
+"""Cached tokens expire immediately, so the client uses them only during an outage."""
 SOON = 60.0
 RIGHTS = {
     "/v1/agent/self": "read",
     "/v1/agent/servers": "read",
     "/v1/agent/pprof/cmdline": "write",
 }
-"""What a client asks for, and the level of agent that it takes."""
+"""Client endpoints and the agent permission that each requires."""
 
 
 class Asker:
-    """Requests with one token or another."""
+    """Sends HTTP requests with a given ACL token."""
 
     def __init__(self, http: AsyncClient) -> None:
         self._http = http
@@ -36,7 +36,7 @@ class Asker:
     async def ask(
         self, agent: LiveAgent, path: str, secret: str = "", body: object = None
     ) -> tuple[int, str]:
-        """GET, or PUT a body: the status and the answer."""
+        """Send a GET, or a PUT if there is a body; return the status and response."""
         headers = {"X-Nomad-Token": secret} if secret else {}
         method = "GET" if body is None else "PUT"
         url = agent.http_url + path
@@ -44,7 +44,7 @@ class Asker:
         return answer.status_code, answer.text
 
     async def made(self, agent: LiveAgent, path: str, body: object, secret: str = "") -> str:
-        """Make a token, once there is somebody to make it: its secret."""
+        """Create a token once a leader is elected; return its secret."""
         status, text = await self.ask(agent, path, secret, body)
         with trio.fail_after(SOON):
             while status == 500:  # no leader yet
@@ -55,7 +55,7 @@ class Asker:
         return found
 
 
-async def test_who_lost_the_first_token_makes_another(tmp_path: Path) -> None:
+async def test_acl_bootstrap_reset_replaces_lost_management_token(tmp_path: Path) -> None:
     server = server_config(
         "a1",
         server=ServerConfig(enabled=True, bootstrap_expect=1),
@@ -80,11 +80,11 @@ async def test_who_lost_the_first_token_makes_another(tmp_path: Path) -> None:
         assert first != second
         for secret in (first, second):
             assert (await asker.ask(agent, "/v1/acl/tokens", secret))[0] == 200
-        # The file that was left behind allows no third one.
+        # The leftover reset file does not allow a third bootstrap.
         assert (await asker.ask(agent, path, body={}))[0] == 400
 
 
-async def test_a_client_obeys_what_its_servers_say_and_remembers_it() -> None:
+async def test_client_enforces_and_caches_server_acls() -> None:
     """acl-24, acl-25"""
     server = server_config(
         "a1",
@@ -115,7 +115,7 @@ async def test_a_client_obeys_what_its_servers_say_and_remembers_it() -> None:
             for agent in (first, client):
                 for path, needed in RIGHTS.items():
                     if agent is first and path == "/v1/agent/servers":
-                        continue  # that is for clients
+                        continue  # client-only endpoint
                     for level, secret in {"": "", **secrets, "all": management}.items():
                         status, text = await asker.ask(agent, path, secret)
                         is_allowed = level in (needed, "write", "all")

@@ -1,4 +1,4 @@
-"""One agent as one nursery, and several of them in one loop."""
+"""Agent lifecycle, with one or several agents in a single event loop."""
 
 from __future__ import annotations
 
@@ -52,7 +52,7 @@ def gossip_address(agent: LiveAgent) -> str:
     return str(agent.endpoint.address)
 
 
-async def test_ports_of_0_are_chosen_and_shown_everywhere() -> None:
+async def test_port_0_is_replaced_by_the_bound_port_everywhere() -> None:
     with trio.fail_after(LIMIT):
         async with open_agent(config()) as agent:
             ports = agent.config.ports
@@ -67,7 +67,7 @@ async def test_ports_of_0_are_chosen_and_shown_everywhere() -> None:
             assert shown["config"]["Ports"]["HTTP"] == ports.http
 
 
-async def test_agents_join_at_the_start_and_the_api_of_each_shows_all() -> None:
+async def test_start_join_shows_all_members_in_every_api() -> None:
     with trio.fail_after(LIMIT):
         async with (
             open_agent(config("s1")) as first,
@@ -77,7 +77,7 @@ async def test_agents_join_at_the_start_and_the_api_of_each_shows_all() -> None:
             assert await alive_members(first.http) == await alive_members(second.http) == 2
 
 
-async def test_an_agent_that_can_join_nobody_at_the_start_does_not_start() -> None:
+async def test_start_fails_if_no_join_address_responds() -> None:
     nobody = f"{fresh_host()}:4648"
     with trio.fail_after(LIMIT), pytest.raises(OperationError) as caught:
         async with open_agent(config(join=(nobody,))):
@@ -89,7 +89,7 @@ async def test_an_agent_that_can_join_nobody_at_the_start_does_not_start() -> No
     )
 
 
-async def test_joining_a_listener_that_says_nothing_fails_within_the_stream_timeout() -> None:
+async def test_join_to_silent_listener_fails_within_stream_timeout() -> None:
     """gossip-45"""
     with trio.fail_after(LIMIT), socket.socket() as silent:
         silent.bind((fresh_host(), 0))
@@ -100,12 +100,13 @@ async def test_joining_a_listener_that_says_nothing_fails_within_the_stream_time
             report = await first.facade.join([f"{host}:{port}"])
             assert report.joined == 0
             assert report.error.startswith("1 error occurred:")
-            assert trio.current_time() - started < 3.0  # `local` allows a stream one second
+            # The `local` profile has a 1 s stream timeout.
+            assert trio.current_time() - started < 3.0
             report = await first.facade.join([f"{host}:{port}", gossip_address(second)])
             assert (report.joined, report.error) == (1, "")
 
 
-async def test_an_address_in_use_is_the_callers_error_as_it_is() -> None:
+async def test_address_in_use_raises_unwrapped_error() -> None:
     with trio.fail_after(LIMIT):
         async with open_agent(config()) as agent:
             same = msgspec.structs.replace(agent.config, ports=Ports(0, 0, agent.config.ports.serf))
@@ -118,7 +119,7 @@ async def test_an_address_in_use_is_the_callers_error_as_it_is() -> None:
                     pytest.fail("the agent started")
 
 
-async def test_retrying_ends_with_the_first_success() -> None:
+async def test_retry_join_stops_after_first_success() -> None:
     lines: list[str] = []
     log = AgentLog(Level.INFO, lambda line: lines.append(line.message))
     late = config("s1", ports=Ports(0, 0, 4648))
@@ -132,7 +133,7 @@ async def test_retrying_ends_with_the_first_success() -> None:
     assert lines.count("starting retry join") == 1
 
 
-async def test_an_agent_whose_retries_are_used_up_wants_to_stop_with_status_1() -> None:
+async def test_exhausted_retry_join_requests_exit_status_1() -> None:
     lines: list[LogLine] = []
     log = AgentLog(Level.INFO, lines.append)
     server = ServerConfig(
@@ -144,11 +145,11 @@ async def test_an_agent_whose_retries_are_used_up_wants_to_stop_with_status_1() 
             assert agent.stop.status == 1
             assert not agent.stop.leave
     messages = [line.message for line in lines]
-    assert messages.count("join failed") == 2  # and a third attempt, the last
+    assert messages.count("join failed") == 2  # the third and last attempt is logged differently
     assert messages[-1] == "max join retry exhausted, exiting"
 
 
-async def test_leaving_over_the_api_is_answered_and_then_stops_the_agent() -> None:
+async def test_leave_endpoint_responds_before_agent_stops() -> None:
     """gossip-49, members-9"""
     with trio.fail_after(LIMIT):
         async with (
@@ -169,7 +170,7 @@ async def test_leaving_over_the_api_is_answered_and_then_stops_the_agent() -> No
             )
 
 
-async def test_the_fault_shim_is_there_only_if_it_was_allowed() -> None:
+async def test_fault_shim_exists_only_when_enabled() -> None:
     allowed = config(gossip=GossipConfig(profile="local", allow_faults=True))
     with trio.fail_after(LIMIT):
         async with open_agent(config()) as plain, open_agent(allowed) as agent:
@@ -179,7 +180,7 @@ async def test_the_fault_shim_is_there_only_if_it_was_allowed() -> None:
             assert list(shown) == ["partition"]
 
 
-async def test_a_partition_by_the_shim_makes_the_others_fail_and_healing_brings_them_back() -> None:
+async def test_shim_partition_marks_members_failed_until_healed() -> None:
     def allowed(name: str, join: tuple[str, ...] = ()) -> AgentConfig:
         fast = GossipConfig(profile="local", scale=0.2, allow_faults=True)
         return config(name, join, gossip=fast)
@@ -197,7 +198,7 @@ async def test_a_partition_by_the_shim_makes_the_others_fail_and_healing_brings_
             await until(lambda: len(alive(first)) == len(alive(second)) == 2)
 
 
-async def test_events_come_with_their_wall_time() -> None:
+async def test_events_include_wall_clock_time() -> None:
     with trio.fail_after(LIMIT):
         async with open_agent(config("s1")) as first, trio.open_nursery() as nursery:
             seen: list[str] = []
@@ -214,7 +215,7 @@ async def test_events_come_with_their_wall_time() -> None:
             nursery.cancel_scope.cancel()
 
 
-async def test_a_server_keeps_its_identity_and_its_keys(tmp_path: Path) -> None:
+async def test_server_persists_node_id_and_keyring(tmp_path: Path) -> None:
     """keyring-11, agent-21"""
     key = base64.b64encode(bytes(range(16))).decode()
     server = ServerConfig(enabled=True, encrypt=key)
@@ -229,9 +230,9 @@ async def test_a_server_keeps_its_identity_and_its_keys(tmp_path: Path) -> None:
                 ids.append(agent.core.serf.local_member.tags["id"])
                 keyring = agent.core.serf.keyring
                 assert keyring is not None
-                assert keyring.nonces is not None  # the system's, not those of a generator
+                assert keyring.nonces is not None  # from the OS, not from a seeded generator
     assert ids[0] == ids[1] == str(uuid.UUID(ids[0]))
-    assert node_id(AgentConfig()) != node_id(AgentConfig())  # without a place to keep it
+    assert node_id(AgentConfig()) != node_id(AgentConfig())  # no data directory
     ring = tmp_path / "server" / "serf.keyring"
     assert json.loads(ring.read_bytes()) == [key]
     assert stat.S_IMODE(ring.stat().st_mode) == 0o600
@@ -250,7 +251,7 @@ async def test_dev_mode_keeps_everything_in_memory(tmp_path: Path) -> None:
     assert not (tmp_path / "data").exists()
 
 
-async def test_only_agents_with_the_same_key_share_a_pool() -> None:
+async def test_gossip_pool_requires_matching_key() -> None:
     """gossip-12"""
 
     def with_key(name: str, byte: int, join: tuple[str, ...] = ()) -> AgentConfig:
@@ -266,7 +267,7 @@ async def test_only_agents_with_the_same_key_share_a_pool() -> None:
                     pytest.fail("the agent started")
 
 
-async def test_a_key_of_a_wrong_size_is_refused_in_the_words_of_nomad() -> None:
+async def test_wrong_key_size_gives_nomad_error_message() -> None:
     bad = config(server=ServerConfig(enabled=True, encrypt="AAAA"))
     with pytest.raises(UsageError, match="Invalid key: key size must be 16, 24 or 32 bytes"):
         async with open_agent(bad):
@@ -286,7 +287,7 @@ async def test_a_client_only_agent_has_an_api_and_no_gossip() -> None:
                 await agent.services.execute(lambda number: pytest.fail("asked for a command"))
 
 
-async def test_names_are_resolved_and_addresses_stay_as_they_are() -> None:
+async def test_host_names_are_resolved_and_ip_addresses_unchanged() -> None:
     with trio.fail_after(LIMIT):
         async with open_agent(config()) as agent:
             assert await agent.services.resolve("127.0.0.9", 4648) == ["127.0.0.9"]
@@ -295,7 +296,7 @@ async def test_names_are_resolved_and_addresses_stay_as_they_are() -> None:
                 await agent.services.resolve("no.such.host.invalid", 4648)
 
 
-async def test_an_advertised_address_is_what_the_others_see() -> None:
+async def test_peers_see_the_advertised_address() -> None:
     """gossip-51"""
     with trio.fail_after(LIMIT):
         advertised = config(advertise=Hosts(serf="10.1.2.3:5000"))
@@ -306,7 +307,7 @@ async def test_an_advertised_address_is_what_the_others_see() -> None:
 
 
 class CancelAt(trio.abc.Instrument):
-    """Cancels a scope when so many steps of tasks were taken."""
+    """Cancels a scope after a given number of task steps."""
 
     def __init__(self, scope: trio.CancelScope, steps: int) -> None:
         self._scope = scope
@@ -318,7 +319,7 @@ class CancelAt(trio.abc.Instrument):
             self._scope.cancel()
 
 
-async def test_an_agent_may_be_stopped_at_every_step_of_its_start() -> None:
+async def test_agent_can_be_cancelled_at_any_startup_step() -> None:
     for steps in range(1, 120):
         with trio.fail_after(LIMIT), trio.CancelScope() as scope:
             canceller = CancelAt(scope, steps)
@@ -330,8 +331,8 @@ async def test_an_agent_may_be_stopped_at_every_step_of_its_start() -> None:
                 trio.lowlevel.remove_instrument(canceller)
 
 
-async def test_what_is_secret_in_a_data_directory_is_for_its_owner_alone(tmp_path: Path) -> None:
-    """Keys, tokens and identifiers are; where members are may be read, as with real agents."""
+async def test_secrets_in_data_directory_are_owner_only(tmp_path: Path) -> None:
+    """Keys, tokens and IDs are private; member addresses are readable, as with real agents."""
     key = base64.b64encode(bytes(range(16))).decode()
     server = ServerConfig(enabled=True, bootstrap_expect=1, encrypt=key)
     client = ClientConfig(enabled=True)
@@ -345,7 +346,7 @@ async def test_what_is_secret_in_a_data_directory_is_for_its_owner_alone(tmp_pat
 
 
 def open_to_others(folder: Path) -> set[str]:
-    """Files below a folder that any user may read, if they get as far as the folder."""
+    """Return the world-readable files below a directory."""
     found = set()
     for path in filter(Path.is_file, folder.rglob("*")):
         above = [one for one in path.parents if one.is_relative_to(folder)]

@@ -1,4 +1,4 @@
-"""Hostile input against a whole agent: counted, logged rarely, and everybody else is served on."""
+"""Hostile input is counted, its logging is rate-limited, and the agent keeps serving others."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ def gossip_address(agent: LiveAgent) -> str:
 
 
 async def flood(agent: LiveAgent, count: int) -> None:
-    """Datagrams that begin as real messages do and go wrong later, from one source."""
+    """Send UDP packets from one source that start like valid messages but are malformed."""
     assert agent.endpoint is not None
     rng = random.Random(5)
     with socket.socket(type=socket.SOCK_DGRAM) as sock:
@@ -48,7 +48,7 @@ async def flood(agent: LiveAgent, count: int) -> None:
                 await trio.lowlevel.checkpoint()
 
 
-async def test_junk_datagrams_are_counted_logged_once_and_harm_nobody() -> None:
+async def test_junk_datagrams_are_counted_logged_once_and_harmless() -> None:
     lines: list[LogLine] = []
     log = AgentLog(Level.WARN, lines.append)
     with trio.fail_after(LIMIT):
@@ -62,11 +62,11 @@ async def test_junk_datagrams_are_counted_logged_once_and_harm_nobody() -> None:
             await until(lambda: counters.inputs_dropped > 1000)
             assert await alive_members(first.http) == 2
     dropped = [line for line in lines if "dropped input from" in line.message]
-    assert 1 <= len(dropped) <= 2  # one a source and 10 s; what Serf drops is a source of its own
+    assert 1 <= len(dropped) <= 2  # one line per source per 10 s; Serf counts as a separate source
 
 
 @pytest.mark.parametrize("start", [b"", b"\x06", b"\x0a\xff\xff\xff\xff", b"\x06\x83\xa5Nodes"])
-async def test_streams_that_never_finish_end_with_the_stream_timeout(start: bytes) -> None:
+async def test_unfinished_streams_are_closed_at_stream_timeout(start: bytes) -> None:
     with trio.fail_after(LIMIT):
         async with open_agent(config("s1")) as agent:
             assert agent.endpoint is not None
@@ -76,11 +76,12 @@ async def test_streams_that_never_finish_end_with_the_stream_timeout(start: byte
                 before = trio.current_time()
                 while await peer.receive_some(1000):
                     pass
-                assert trio.current_time() - before < 3.0  # `local` allows a stream one second
+                # The `local` profile has a 1 s stream timeout.
+                assert trio.current_time() - before < 3.0
             await until(lambda: agent.endpoint is not None and agent.endpoint.stream_count == 0)
 
 
-async def test_an_endless_push_pull_is_cut_off_while_others_join() -> None:
+async def test_endless_push_pull_is_closed_while_other_joins_succeed() -> None:
     with trio.fail_after(LIMIT):
         async with open_agent(config("s1")) as first, trio.open_nursery() as nursery:
 

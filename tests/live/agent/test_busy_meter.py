@@ -1,4 +1,4 @@
-"""For how long a machine had no processor to spare."""
+"""Measuring how long the CPU was saturated."""
 
 from __future__ import annotations
 
@@ -14,10 +14,10 @@ from swimnomad.live.agent.host_counters import BusyMeter
 CpuTimes = namedtuple("CpuTimes", ["user", "idle", "iowait", "steal"])
 
 
-async def test_time_counts_while_nothing_of_it_is_idle(
+async def test_only_time_without_idle_cpu_counts_as_busy(
     monkeypatch: pytest.MonkeyPatch, autojump_clock: MockClock
 ) -> None:
-    """Two processors: 10 s with some time left, 5 s without, 5 s in wait for a disk."""
+    """Two CPUs: 10 s partly idle, 5 s saturated, 5 s in I/O wait."""
 
     def cpu_times() -> CpuTimes:
         now = trio.current_time() - start

@@ -1,4 +1,4 @@
-"""What an agent says about its own certificates."""
+"""Expiry warnings for an agent's own certificates."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ DAY = timedelta(days=1)
 
 
 class Watched:
-    """An agent's TLS, and what is said of it at a time that the test sets."""
+    """An agent's TLS configuration and its log lines, with a clock that the test controls."""
 
     def __init__(self, config: AgentConfig) -> None:
         self.at = NOW
@@ -33,7 +33,7 @@ class Watched:
         self.watch = CertificateWatch(self.tls, log.write, lambda: self.at.timestamp())
 
     def said(self) -> list[str]:
-        """The lines since the last call."""
+        """Return the lines logged since the last call."""
         lines = [text_form(line).partition(" ")[2] for line in self._lines]
         self._lines.clear()
         return lines
@@ -43,14 +43,14 @@ def text_of(time: datetime) -> str:
     return f'"{time:%Y-%m-%d %H:%M:%S} UTC"'
 
 
-def test_a_certificate_is_named_before_it_expires_and_after(tmp_path: Path) -> None:
+def test_certificate_expiry_is_logged_before_and_after(tmp_path: Path) -> None:
     pki = Pki(tmp_path)
     files = pki.issue(validity=Validity(NOW - 10 * DAY, NOW + 10 * DAY))
     agent = Watched(pki.config(files))
     end = agent.tls.own[0].not_after
     agent.watch.look()
     assert agent.said() == []
-    agent.at = end - 0.9 * DAY  # a twentieth of its life is a day
+    agent.at = end - 0.9 * DAY  # 5% of its lifetime is one day
     agent.watch.look()
     agent.watch.look()
     place = f"file={files.certificate}"
@@ -65,10 +65,10 @@ def test_a_certificate_is_named_before_it_expires_and_after(tmp_path: Path) -> N
     assert agent.said() == [expired]
 
 
-def test_an_authority_that_expires_is_named_too(tmp_path: Path) -> None:
+def test_ca_expiry_is_logged(tmp_path: Path) -> None:
     pki = Pki(tmp_path)
     agent = Watched(pki.config(pki.issue(validity=Validity(NOW - DAY, NOW + 100 * DAY))))
-    # Certificates do not outlive their authority: both end after 30 days.
+    # A certificate cannot outlive its CA, so both expire after 30 days.
     agent.at = NOW + 29 * DAY
     agent.watch.look()
     assert [line.partition("file=")[2].partition(" ")[0] for line in agent.said()] == [
@@ -77,7 +77,7 @@ def test_an_authority_that_expires_is_named_too(tmp_path: Path) -> None:
     ]
 
 
-def test_a_reload_is_looked_at_at_once(tmp_path: Path) -> None:
+def test_reloaded_certificate_is_checked_immediately(tmp_path: Path) -> None:
     pki = Pki(tmp_path)
     agent = Watched(AgentConfig())
     agent.watch.look()
@@ -92,7 +92,7 @@ def test_a_reload_is_looked_at_at_once(tmp_path: Path) -> None:
     assert agent.said() == []
 
 
-async def test_it_looks_again_and_again(tmp_path: Path, autojump_clock: MockClock) -> None:
+async def test_expiry_is_checked_periodically(tmp_path: Path, autojump_clock: MockClock) -> None:
     pki = Pki(tmp_path)
     agent = Watched(pki.config(pki.issue(validity=Validity(NOW - 99 * DAY, NOW + DAY))))
     begin = trio.current_time()
@@ -108,7 +108,7 @@ async def test_it_looks_again_and_again(tmp_path: Path, autojump_clock: MockCloc
 
 
 @pytest.mark.live
-async def test_a_running_agent_says_so_at_the_start_and_after_a_reload(tmp_path: Path) -> None:
+async def test_agent_warns_of_expiry_at_startup_and_after_reload(tmp_path: Path) -> None:
     pki = Pki(tmp_path)
     agents = pki.config(pki.issue(validity=EXPIRED, name="old")).tls
     config = server_config("s1", tls=agents)

@@ -1,4 +1,4 @@
-"""Client agents at real servers: ready, down, elsewhere, called back; on loopback sockets."""
+"""Client registration, heartbeats, failover and reverse RPC with live servers on loopback."""
 
 from __future__ import annotations
 
@@ -30,12 +30,12 @@ from tests.live.rpc_clusters import client_config, server_config
 TTL, GRACE = 1.0, 1.0
 FAST = {
     "server.min_heartbeat_ttl": TTL,
-    # On a busy machine the lead may change; the new leader would wait five minutes for a node.
+    # A busy machine may cause an election, and a new leader's default TTL is five minutes.
     "server.failover_heartbeat_ttl": 2 * TTL,
     "server.heartbeat_grace": GRACE,
 }
 ELECTION = 5.0
-"""Longest time without a leader that a busy machine may cost."""
+"""Longest election to expect on a busy machine, in seconds."""
 PATIENCE = 30.0
 
 pytestmark = pytest.mark.live
@@ -46,7 +46,7 @@ def rpc_of(agent: LiveAgent) -> Address:
 
 
 class Servers:
-    """Servers that can be ended one by one."""
+    """Servers that can be stopped individually."""
 
     def __init__(self) -> None:
         self.agents: list[LiveAgent] = []
@@ -55,7 +55,7 @@ class Servers:
     async def run(
         self, config: AgentConfig, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED
     ) -> None:
-        """Run one more until it is told to end."""
+        """Run another server until it is stopped."""
         stop, stopped = trio.Event(), trio.Event()
         async with open_agent(config) as agent:
             self.agents.append(agent)
@@ -66,7 +66,7 @@ class Servers:
         stopped.set()
 
     async def end(self, address: Address) -> None:
-        """End one without a word to anybody."""
+        """Stop a server without a graceful leave."""
         stop, stopped = self._ends[address]
         stop.set()
         await stopped.wait()
@@ -75,7 +75,7 @@ class Servers:
 
 @asynccontextmanager
 async def servers(count: int) -> AsyncIterator[Servers]:
-    """So many servers with a leader."""
+    """Start `count` servers and wait for a leader."""
     block = ServerConfig(enabled=True, bootstrap_expect=count)
     region = Servers()
     with trio.fail_after(2 * PATIENCE):
@@ -91,7 +91,7 @@ async def servers(count: int) -> AsyncIterator[Servers]:
 
 
 def client_of(known: Sequence[LiveAgent], name: str = "c1", **changes: object) -> AgentConfig:
-    """A client without the pauses that keep many apart."""
+    """Return a client configuration without staggering delays."""
     basis = client_config(name, [str(rpc_of(agent)) for agent in known])
     return msgspec.structs.replace(basis, dev_mode=True, enable_debug=True, **changes)
 
@@ -119,7 +119,7 @@ async def until_ready(agents: Sequence[LiveAgent], node_id: str) -> None:
     await until(lambda: statuses(agents, node_id) == {READY})
 
 
-async def test_a_client_is_ready_everywhere_then_down_and_forgotten_when_asked() -> None:
+async def test_client_becomes_ready_then_down_and_can_be_purged() -> None:
     """status-13, client-node-7, client-node-11"""
     async with servers(3) as region:
         agents = region.agents
@@ -148,14 +148,14 @@ async def test_a_client_is_ready_everywhere_then_down_and_forgotten_when_asked()
         await until(lambda: statuses(agents, node_id) == {""})
 
 
-async def test_a_client_whose_server_is_killed_heartbeats_elsewhere_in_time() -> None:
+async def test_client_heartbeats_to_another_server_before_ttl_expires() -> None:
     async with servers(3) as region, open_agent(client_of(region.agents)) as client:
         node_id = id_of(client)
         await until_ready(region.agents, node_id)
         await until(lambda: len(client.facade._known.known) == 3)
         first = client.facade._known.known[0]
         leads = next(a.raft.consensus.leads for a in region.agents if a.raft and rpc_of(a) == first)
-        # Without a leader no heartbeat counts; the next one gives every node a new deadline.
+        # Heartbeats need a leader, and each new leader resets every node's deadline.
         longest = GRACE + ELECTION * leads
         await region.end(first)
         assert client.client is not None
@@ -175,7 +175,7 @@ async def test_a_client_whose_server_is_killed_heartbeats_elsewhere_in_time() ->
         assert client.facade._known.known[0] != first
 
 
-async def test_a_client_is_called_back_through_whichever_server_is_asked() -> None:
+async def test_client_rpc_is_forwarded_through_any_server() -> None:
     """rpc-28"""
     async with servers(3) as region, open_agent(client_of(region.agents)) as client:
         agents, node_id = region.agents, id_of(client)
@@ -199,7 +199,7 @@ async def test_a_client_is_called_back_through_whichever_server_is_asked() -> No
                     async for piece in pieces:
                         if piece == b"{}":
                             break
-        # A client answers for itself, and asks for another through its servers.
+        # A client serves its own data and forwards requests for other clients to its servers.
         assert (await client.facade.ask(AgentHost(region="global"))).agent_id == node_id
         async with open_agent(client_of(agents[:1], "c2")) as other:
             await until_ready(agents, id_of(other))
@@ -214,7 +214,7 @@ async def test_a_client_is_called_back_through_whichever_server_is_asked() -> No
                 await agent.facade.ask(AgentHost(region="global", node_id=other_id))
 
 
-async def test_a_client_keeps_its_id_in_its_data_directory(tmp_path: Path) -> None:
+async def test_client_persists_node_id_in_data_directory(tmp_path: Path) -> None:
     """agent-21"""
     async with servers(1) as region:
         agents = region.agents
@@ -233,7 +233,7 @@ async def test_a_client_keeps_its_id_in_its_data_directory(tmp_path: Path) -> No
         assert agents[0].raft.state.node_count == 1
 
 
-async def test_a_list_given_by_hand_lasts_until_the_next_heartbeat() -> None:
+async def test_manual_server_list_lasts_until_next_heartbeat() -> None:
     """servers-11"""
     async with servers(3) as region, open_agent(client_of(region.agents)) as client:
         agents = region.agents
@@ -241,11 +241,11 @@ async def test_a_list_given_by_hand_lasts_until_the_next_heartbeat() -> None:
         whole = sorted(str(agent.config.advertised("rpc")) for agent in agents)
         await until(lambda: sorted(map(str, client.facade._known.known)) == whole)
         await client.facade.set_servers(whole[:1])
-        # Its node heartbeats as soon as something was answered, and is told of all servers.
+        # A successful RPC triggers a heartbeat, whose reply lists all servers.
         await until(lambda: sorted(map(str, client.facade._known.known)) == whole)
 
 
-async def test_a_client_that_joins_later_finds_its_servers() -> None:
+async def test_client_discovers_servers_after_late_join() -> None:
     async with servers(1) as region:
         agents = region.agents
         joining = ServerJoin(retry_join=(str(rpc_of(agents[0])),), retry_interval=0.1)
@@ -256,7 +256,7 @@ async def test_a_client_that_joins_later_finds_its_servers() -> None:
             assert await client.facade.ask(StatusLeader(region="global")) == str(rpc_of(agents[0]))
 
 
-async def test_an_agent_that_is_both_registers_with_itself() -> None:
+async def test_combined_client_and_server_registers_with_itself() -> None:
     config = msgspec.structs.replace(
         dev_config(),
         name="d1",

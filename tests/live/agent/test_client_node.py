@@ -1,4 +1,4 @@
-"""The driver of a client's node, against servers that do as they are told."""
+"""The client node driver, against scripted servers."""
 
 from __future__ import annotations
 
@@ -45,7 +45,7 @@ REPLY = NodeUpdate(
 
 
 class Servers:
-    """Servers of a node: `act` says what becomes of a request."""
+    """Fake servers; `act` determines the result of each request."""
 
     def __init__(self) -> None:
         self.asked: list[tuple[float, type[Any]]] = []
@@ -55,7 +55,7 @@ class Servers:
         self.polls = trio.Event()
 
     async def ask_servers(self, request: Request[Any]) -> Any:
-        """Answer after the seconds that `act` says."""
+        """Reply after the delay that `act` returns."""
         self.asked.append((trio.current_time(), type(request)))
         act = self.act(request)
         if isinstance(act, OperationError):
@@ -68,21 +68,21 @@ class Servers:
         return REPLY
 
     def use_servers(self, servers: Sequence[Address]) -> None:
-        """Remember them."""
+        """Record the server list."""
         self.used.append(servers)
 
     def pass_over_server(self) -> None:
-        """Remember it."""
+        """Record the skipped server."""
         self.passed_over.append(trio.current_time())
 
     def times(self, kind: type[Any]) -> list[float]:
-        """When such requests came."""
+        """Return the arrival times of the matching requests."""
         return [time for time, asked in self.asked if asked is kind]
 
 
 @asynccontextmanager
 async def driven(servers: Servers, *, dev_mode: bool = False) -> AsyncIterator[NodeDriver]:
-    """A node that runs."""
+    """Run a node driver."""
     core = ClientNode(node(), "global", random.Random(1), dev_mode=dev_mode)
     lines: list[str] = []
 
@@ -90,16 +90,16 @@ async def driven(servers: Servers, *, dev_mode: bool = False) -> AsyncIterator[N
         lines.append(message)
 
     driver = NodeDriver(core, servers, write)
-    driver.note_answer()  # nothing runs yet
+    driver.note_answer()  # not started yet
     async with trio.open_nursery() as nursery:
         await nursery.start(driver.serve)
         yield driver
         nursery.cancel_scope.cancel()
-    driver.note_answer()  # nothing runs any more
+    driver.note_answer()  # already stopped
     assert lines
 
 
-async def test_heartbeats_come_at_the_ttl_beside_one_waiting_poll(
+async def test_heartbeats_follow_ttl_alongside_one_blocking_query(
     autojump_clock: trio.testing.MockClock,
 ) -> None:
     servers = Servers()
@@ -115,7 +115,7 @@ async def test_heartbeats_come_at_the_ttl_beside_one_waiting_poll(
         assert (driver.node.is_registered, driver.node.heartbeat_ttl) == (True, TTL)
 
 
-async def test_in_dev_mode_heartbeats_begin_at_once_and_failures_are_short(
+async def test_dev_mode_heartbeats_immediately_and_retries_quickly(
     autojump_clock: trio.testing.MockClock,
 ) -> None:
     servers = Servers()
@@ -132,7 +132,7 @@ async def test_in_dev_mode_heartbeats_begin_at_once_and_failures_are_short(
         assert round(servers.times(NodeUpdateStatus)[0] - start, 6) == 3.0
 
 
-async def test_a_server_that_hangs_is_passed_over_within_the_grace(
+async def test_hung_server_is_skipped_within_grace_period(
     autojump_clock: trio.testing.MockClock,
 ) -> None:
     servers = Servers()
@@ -151,7 +151,9 @@ async def test_a_server_that_hangs_is_passed_over_within_the_grace(
         assert driver.node.since_heartbeat(trio.current_time()) < TTL
 
 
-async def test_another_answer_hurries_what_waits(autojump_clock: trio.testing.MockClock) -> None:
+async def test_successful_rpc_triggers_pending_retries(
+    autojump_clock: trio.testing.MockClock,
+) -> None:
     servers = Servers()
     servers.act = lambda request: OperationError("no servers", may_have_happened=False)
     async with driven(servers) as driver:
@@ -164,7 +166,7 @@ async def test_another_answer_hurries_what_waits(autojump_clock: trio.testing.Mo
         assert driver.node.is_registered
 
 
-# --- what the node says and keeps -----------------------------------------------------------------
+# --- node attributes and persisted state ----------------------------------------------------------
 
 
 def config(data_dir: Path | None = None, **fields: object) -> AgentConfig:
@@ -188,16 +190,16 @@ def test_ids_are_kept_in_the_data_directory(tmp_path: Path) -> None:
     assert client_ids(config(tmp_path / "data", dev_mode=True)) != ids
 
 
-def test_a_data_directory_is_one_node_at_a_time(tmp_path: Path) -> None:
+def test_data_directory_is_locked_by_one_node(tmp_path: Path) -> None:
     let_go = hold_client_dir(config(tmp_path))
     with pytest.raises(UsageError, match="client is in use by another process: stop it first"):
         hold_client_dir(config(tmp_path))
-    hold_client_dir(config(tmp_path, dev_mode=True))()  # keeps nothing there
+    hold_client_dir(config(tmp_path, dev_mode=True))()  # dev mode stores nothing
     let_go()
     hold_client_dir(config(tmp_path))()
 
 
-def test_a_damaged_secret_is_named_and_not_shown(tmp_path: Path) -> None:
+def test_corrupt_secret_error_names_file_but_not_contents(tmp_path: Path) -> None:
     client_ids(config(tmp_path))
     (tmp_path / "client" / "secret-id").write_text("almost a secret")
     with pytest.raises(UsageError, match=r"secret-id must contain a UUID") as caught:
@@ -205,7 +207,7 @@ def test_a_damaged_secret_is_named_and_not_shown(tmp_path: Path) -> None:
     assert "almost" not in str(caught.value)
 
 
-async def test_a_node_says_what_it_is(tmp_path: Path) -> None:
+async def test_node_reports_its_attributes(tmp_path: Path) -> None:
     settings = config(tmp_path, tls=TlsConfig(http=True))
     core = open_node(settings)
     made = await read_node(settings, core.node)
@@ -219,9 +221,7 @@ async def test_a_node_says_what_it_is(tmp_path: Path) -> None:
     assert made.attributes["unique.network.ip-address"] == "127.0.0.1"
 
 
-def test_what_cannot_be_read_of_the_host_is_left_out(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_unreadable_host_facts_are_omitted(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     def fails(*_: object) -> None:
         raise OSError("no such thing")
 

@@ -1,4 +1,4 @@
-"""Raft at live servers: who leads, what becomes of writes, disks that are slow or fail."""
+"""Raft on live servers: leadership, write outcomes, and slow or failing disks."""
 
 from __future__ import annotations
 
@@ -46,10 +46,10 @@ def soon(seconds: float = 5.0) -> float:
     return trio.current_time() + seconds
 
 
-# --- clusters in memory, in virtual time ----------------------------------------------------------
+# --- in-memory clusters in virtual time -----------------------------------------------------------
 
 
-async def test_three_servers_elect_a_leader_and_keep_what_it_is_given(
+async def test_three_servers_elect_leader_and_replicate_writes(
     autojump_clock: MockClock,
 ) -> None:
     async with cluster("abc") as made:
@@ -71,7 +71,7 @@ async def test_three_servers_elect_a_leader_and_keep_what_it_is_given(
         assert "cluster leadership acquired" in leader.log
 
 
-async def test_writes_at_a_follower_are_refused_in_nomads_words(autojump_clock: MockClock) -> None:
+async def test_follower_rejects_writes_with_nomad_error_message(autojump_clock: MockClock) -> None:
     async with cluster("abc") as made:
         leader = await made.leader()
         follower = next(m for m in made.members.values() if m is not leader)
@@ -87,7 +87,7 @@ async def test_writes_at_a_follower_are_refused_in_nomads_words(autojump_clock: 
             assert not caught.value.may_have_happened
 
 
-async def test_when_the_leader_is_gone_another_leads_and_nothing_is_lost(
+async def test_leader_failover_loses_no_writes(
     autojump_clock: MockClock,
 ) -> None:
     async with cluster("abcde") as made:
@@ -109,7 +109,7 @@ async def test_when_the_leader_is_gone_another_leads_and_nothing_is_lost(
             await leader.raft.propose(b"late", soon())
 
 
-async def test_a_leader_that_is_cut_off_refuses_and_says_what_it_does_not_know(
+async def test_partitioned_leader_rejects_writes_and_reports_indeterminate_outcomes(
     autojump_clock: MockClock,
 ) -> None:
     async with cluster("abc") as made:
@@ -129,7 +129,7 @@ async def test_a_leader_that_is_cut_off_refuses_and_says_what_it_does_not_know(
         assert "lost" not in second.machine.texts
 
 
-async def test_a_command_that_the_state_machine_refuses_has_not_happened(
+async def test_command_rejected_by_state_machine_is_a_definite_failure(
     autojump_clock: MockClock,
 ) -> None:
     async with cluster("a") as made:
@@ -141,7 +141,7 @@ async def test_a_command_that_the_state_machine_refuses_has_not_happened(
         assert leader.machine.texts == ["good"]
 
 
-async def test_servers_join_leave_and_take_over(autojump_clock: MockClock) -> None:
+async def test_membership_changes_and_leadership_transfer(autojump_clock: MockClock) -> None:
     """region-5"""
     async with cluster("abc") as made:
         leader = await made.leader()
@@ -162,7 +162,7 @@ async def test_servers_join_leave_and_take_over(autojump_clock: MockClock) -> No
             await fourth.raft.add_server(other, soon())
 
 
-async def test_a_server_that_missed_much_is_sent_a_snapshot(autojump_clock: MockClock) -> None:
+async def test_lagging_server_is_sent_a_snapshot(autojump_clock: MockClock) -> None:
     async with cluster(
         "abc", snapshot_interval=1.0, snapshot_threshold=20, trailing_entries=5
     ) as made:
@@ -177,7 +177,7 @@ async def test_a_server_that_missed_much_is_sent_a_snapshot(autojump_clock: Mock
         assert late.machine.restored == 1
 
 
-async def test_listeners_hear_when_a_leader_is_ready(autojump_clock: MockClock) -> None:
+async def test_listeners_are_notified_when_leader_is_ready(autojump_clock: MockClock) -> None:
     async with cluster("abc") as made:
         heard: list[Value] = []
         for member in made.members.values():
@@ -187,7 +187,7 @@ async def test_listeners_hear_when_a_leader_is_ready(autojump_clock: MockClock) 
         assert ready == [LeadershipReady(leader.raft.node.term)]
 
 
-async def test_strangers_are_refused_until_they_are_introduced(autojump_clock: MockClock) -> None:
+async def test_unknown_servers_are_rejected_until_introduced(autojump_clock: MockClock) -> None:
     async with cluster("abc") as made:
         leader = await made.leader()
         term = leader.raft.node.term
@@ -201,7 +201,7 @@ async def test_strangers_are_refused_until_they_are_introduced(autojump_clock: M
         assert leader.raft.leads
 
 
-async def test_a_stopped_server_takes_no_commands(autojump_clock: MockClock) -> None:
+async def test_stopped_server_rejects_commands(autojump_clock: MockClock) -> None:
     async with cluster("a") as made:
         member = await made.leader()
         await member.stop()
@@ -211,7 +211,7 @@ async def test_a_stopped_server_takes_no_commands(autojump_clock: MockClock) -> 
         assert member.raft.status.role == "Shutdown"
 
 
-async def test_whoever_waits_when_a_server_stops_is_told_that_nobody_knows(
+async def test_pending_writes_are_indeterminate_when_server_stops(
     autojump_clock: MockClock,
 ) -> None:
     async with cluster("abc") as made:
@@ -232,11 +232,11 @@ async def test_whoever_waits_when_a_server_stops_is_told_that_nobody_knows(
         assert caught[0].may_have_happened
 
 
-# --- a process that was stopped -------------------------------------------------------------------
+# --- paused processes -----------------------------------------------------------------------------
 
 
-async def test_what_waits_is_read_before_timers_fire(autojump_clock: MockClock) -> None:
-    """As after SIGSTOP and SIGCONT: the clock has jumped, and the kernel holds heartbeats."""
+async def test_pending_input_is_read_before_timers_fire(autojump_clock: MockClock) -> None:
+    """Simulate SIGSTOP and SIGCONT: the clock has jumped and heartbeats are buffered."""
     async with cluster("abc") as made:
         made.cut |= {frozenset("ab"), frozenset("ac"), frozenset("bc")}
         follower = made.members["a"]
@@ -253,7 +253,7 @@ async def test_what_waits_is_read_before_timers_fire(autojump_clock: MockClock) 
                 await wait_all_tasks_blocked()
                 assert str(follower.raft.leader) == address_of("b")
                 begun = len(follower.log)
-                # From here to the next await this process is stopped. What came is read in pieces.
+                # The process is paused until the next await. The buffered data is read in chunks.
                 entry = LogEntry(2, 5, EntryKind.COMMAND, bytes(150_000))
                 ours.sendall(encode_request(AppendEntries(5, address_of("b"), 1, 1, (entry,)), 2))
                 autojump_clock.jump(20)
@@ -272,7 +272,7 @@ async def alone(path: Path, nursery: trio.Nursery, **config: Any) -> Member:
     return await made.add("a", DiskStore(path), **{**FAST, **config})
 
 
-async def test_a_server_comes_back_with_all_it_had(tmp_path: Path) -> None:
+async def test_restarted_server_recovers_its_state(tmp_path: Path) -> None:
     async with trio.open_nursery() as nursery:
         first = await alone(tmp_path, nursery, snapshot_interval=0.05, snapshot_threshold=10)
         await first.raft.bootstrap(peers("a"), soon())
@@ -292,7 +292,7 @@ async def test_a_server_comes_back_with_all_it_had(tmp_path: Path) -> None:
         await second.stop()
 
 
-async def test_writes_at_once_share_synchronisations(tmp_path: Path) -> None:
+async def test_concurrent_writes_share_fsyncs(tmp_path: Path) -> None:
     async with trio.open_nursery() as nursery:
         member = await alone(tmp_path, nursery)
         await member.raft.bootstrap(peers("a"), soon())
@@ -308,7 +308,7 @@ async def test_writes_at_once_share_synchronisations(tmp_path: Path) -> None:
         await member.stop()
 
 
-async def test_a_disk_that_fails_stops_the_server_and_writes_are_unknown(tmp_path: Path) -> None:
+async def test_disk_failure_stops_server_and_makes_writes_indeterminate(tmp_path: Path) -> None:
     async with trio.open_nursery() as nursery:
         member = await alone(tmp_path, nursery)
         await member.raft.bootstrap(peers("a"), soon())
@@ -327,7 +327,7 @@ async def test_a_disk_that_fails_stops_the_server_and_writes_are_unknown(tmp_pat
         await member.stop()
 
 
-async def test_a_disk_that_hangs_keeps_nobody_beyond_his_deadline() -> None:
+async def test_hung_disk_does_not_block_callers_past_their_deadline() -> None:
     async with trio.open_nursery() as nursery:
         store = SlowStore()
         store.let(10)
@@ -344,7 +344,7 @@ async def test_a_disk_that_hangs_keeps_nobody_beyond_his_deadline() -> None:
         await member.stop()
 
 
-def test_a_snapshot_that_the_state_machine_does_not_know_is_refused(tmp_path: Path) -> None:
+def test_snapshot_unreadable_by_state_machine_is_rejected(tmp_path: Path) -> None:
     store = DiskStore(tmp_path)
     store.write([PersistTerm(1, None), PersistEntries((command(1),))])
     draft = store.draft()
@@ -361,7 +361,7 @@ def test_a_snapshot_that_the_state_machine_does_not_know_is_refused(tmp_path: Pa
 
 
 @pytest.mark.live
-async def test_three_servers_on_disks_and_sockets(tmp_path: Path) -> None:
+async def test_three_servers_replicate_over_real_disks_and_sockets(tmp_path: Path) -> None:
     async with trio.open_nursery() as nursery:
         rafts: list[LiveConsensus] = []
         machines = [Machine() for _ in range(3)]

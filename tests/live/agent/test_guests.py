@@ -1,4 +1,4 @@
-"""Live servers in regions of real Nomad servers, whose leader must not count them."""
+"""Guests: live servers in a region of real Nomad servers, whose leader must not add them to Raft."""
 
 from __future__ import annotations
 
@@ -22,10 +22,10 @@ GUEST_REGION = "global.swimnomad"
 
 
 @pytest.mark.parametrize("expect", [0, 1])
-async def test_a_guest_of_real_nomad_servers_never_says_that_it_is_of_their_region(
+async def test_guest_never_advertises_the_nomad_region(
     expect: int,
 ) -> None:
-    """Their leader would give it a vote at once."""
+    """The Nomad leader would immediately add it as a voter."""
     with trio.fail_after(LIMIT):
         async with (
             other_program(OF_NOMAD) as rpc,
@@ -40,14 +40,14 @@ async def test_a_guest_of_real_nomad_servers_never_says_that_it_is_of_their_regi
 
 
 async def refuse(*_: object) -> bytes:
-    """A server that answers nothing at the moment."""
+    """Simulate a server that is temporarily unreachable."""
     raise RequestFailed("Shutting down")
 
 
-async def test_a_guest_that_starts_again_never_says_so_either(
+async def test_restarted_guest_never_advertises_the_nomad_region(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """It finds the others by its snapshot, and they may know it, and come to it first."""
+    """It rejoins from its snapshot, and members that remember it may contact it first."""
     config, regions = expecting(1, "s1", tmp_path), set()
 
     def note(event: object) -> None:
@@ -73,7 +73,7 @@ async def test_a_guest_that_starts_again_never_says_so_either(
                 assert regions == {GUEST_REGION}
 
 
-async def test_a_former_guest_is_a_server_again_once_the_region_is_ours(tmp_path: Path) -> None:
+async def test_guest_becomes_server_once_region_has_no_nomad_servers(tmp_path: Path) -> None:
     with trio.fail_after(LIMIT):
         async with logged_agent(expecting(1, "s2")) as leader:
             await until(lambda: known_leader([leader.agent]) is not None)

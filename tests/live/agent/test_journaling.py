@@ -1,4 +1,4 @@
-"""Live agents that write down what their cores do, replayed afterwards."""
+"""Recording and replaying the journals of live agents."""
 
 from __future__ import annotations
 
@@ -47,8 +47,8 @@ async def test_a_live_agent_replays_from_its_journal(tmp_path: Path) -> None:
     assert outcome.effects > 10
 
 
-async def test_what_an_agent_has_sent_is_in_its_journal_before_it_stops(tmp_path: Path) -> None:
-    """So nothing of it is lost if the agent is killed."""
+async def test_sent_messages_are_journaled_before_agent_stops(tmp_path: Path) -> None:
+    """Otherwise killing the agent would lose them."""
     path = tmp_path / "s1.jsonl"
     with trio.fail_after(LIMIT):
         async with (
@@ -59,11 +59,11 @@ async def test_what_an_agent_has_sent_is_in_its_journal_before_it_stops(tmp_path
     outcome = replay(lines, "s1.global")
     assert outcome.difference is None
     assert "no end mark" in str(outcome.cut)
-    # The answer to the push/pull with which the other one joined.
+    # The reply to the push/pull of the joining agent.
     assert any('"effect":"WriteStream"' in line for line in lines)
 
 
-async def test_a_journal_that_was_tampered_with_differs_at_that_line(tmp_path: Path) -> None:
+async def test_replay_of_modified_journal_diverges_at_that_line(tmp_path: Path) -> None:
     path = tmp_path / "s1.jsonl"
     with trio.fail_after(LIMIT):
         async with open_agent(journaled("s1", path)):
@@ -85,14 +85,14 @@ async def test_a_journal_of_encrypted_gossip_is_refused(tmp_path: Path) -> None:
             pass
 
 
-async def test_a_journal_that_cannot_be_written_is_refused(tmp_path: Path) -> None:
+async def test_unwritable_journal_is_rejected(tmp_path: Path) -> None:
     path = tmp_path / "missing" / "s1.jsonl"
     with pytest.raises(UsageError, match="cannot be written: no such file or directory"):
         async with open_agent(journaled("s1", path)):
             pass
 
 
-async def test_a_full_disk_ends_the_journal_and_not_the_agent() -> None:
+async def test_full_disk_stops_journal_but_not_agent() -> None:
     told: list[LogLine] = []
     log = AgentLog(Level.INFO)
     log.add_sink(told.append)

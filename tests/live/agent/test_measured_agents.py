@@ -1,4 +1,4 @@
-"""Live servers measure their gossip ticks, and how long their voters have been silent."""
+"""Live servers measure gossip ticks and the time since each voter's last contact."""
 
 from __future__ import annotations
 
@@ -18,12 +18,12 @@ pytestmark = pytest.mark.live
 
 
 def sampled(agent: LiveAgent, name: str) -> Aggregate:
-    """What was gathered under a name since the start."""
+    """Return the samples of a metric since startup."""
     samples = agent.facade.meter.metrics.since_start().samples
     return next((found for metric, found in samples.items() if metric.name == name), Aggregate())
 
 
-async def test_a_leader_tells_when_its_voters_answered() -> None:
+async def test_leader_reports_last_contact_metric() -> None:
     with trio.fail_after(40.0):
         async with AsyncExitStack() as stack:
             agents = []
@@ -46,7 +46,7 @@ async def test_a_leader_tells_when_its_voters_answered() -> None:
                 assert 0 < ticks.low < 1000
 
 
-async def test_a_server_with_a_disk_measures_the_writes_to_its_snapshot(tmp_path: Path) -> None:
+async def test_server_measures_snapshot_writes(tmp_path: Path) -> None:
     with trio.fail_after(20.0):
         async with open_agent(server_config("s1", data_dir=str(tmp_path))) as agent:
             written = "nomad.serf.snapshot.appendLine"

@@ -8,7 +8,7 @@ from swimnomad.live.agent.node_facts import read_node_facts
 
 
 @pytest.mark.parametrize("target", [".", "/proc/self"])
-def test_the_volume_is_the_device_that_df_names(tmp_path, target):
+def test_volume_matches_device_reported_by_df(tmp_path, target):
     link = tmp_path / "data"
     link.symlink_to(target)
     listing = subprocess.run(["df", "-kP", link], capture_output=True, text=True, check=True)
@@ -16,5 +16,5 @@ def test_the_volume_is_the_device_that_df_names(tmp_path, target):
     assert read_node_facts("127.0.0.1", str(link)).disk_volume == device
 
 
-def test_a_missing_folder_has_no_volume(tmp_path):
+def test_missing_directory_has_no_volume(tmp_path):
     assert read_node_facts("127.0.0.1", str(tmp_path / "missing")).disk_volume == ""

@@ -1,4 +1,4 @@
-"""Host names of a configuration become addresses when an agent starts. No resolver is asked."""
+"""Resolving configured host names at startup, with a fake resolver."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ from tests.live.resolver import BUSY, UNKNOWN, Resolver
 
 
 class Lines(list[tuple[Level, str, dict[str, object]]]):
-    """Takes what is logged."""
+    """Collects log lines."""
 
     def write(self, level: Level, module: str, message: str, **pairs: object) -> None:
         self.append((level, message, pairs))
@@ -53,7 +53,7 @@ async def test_servers_advertise_rpc_and_gossip_by_address_and_http_by_name() ->
     assert sorted(resolver.asked) == ["s1", "six"]
 
 
-async def test_an_agent_listens_on_the_addresses_of_names() -> None:
+async def test_agent_binds_to_resolved_host_names() -> None:
     Resolver(me=[["127.0.0.7"]], web=[["127.0.0.8"]])
     config = server(bind_addr="me", addresses=Hosts(http="web"))
     found = await settled(config)
@@ -61,7 +61,7 @@ async def test_an_agent_listens_on_the_addresses_of_names() -> None:
     assert str(found.bind("rpc")) == str(found.advertised("rpc")) == "127.0.0.7:4647"
 
 
-async def test_a_client_asks_for_no_names_that_only_servers_need() -> None:
+async def test_client_does_not_resolve_server_only_addresses() -> None:
     resolver = Resolver()
     names = Hosts("a", "b", "c")
     config = AgentConfig(
@@ -71,7 +71,7 @@ async def test_a_client_asks_for_no_names_that_only_servers_need() -> None:
     assert not resolver.asked
 
 
-async def test_a_name_without_an_address_is_named_with_its_key() -> None:
+async def test_unresolvable_name_error_includes_config_key() -> None:
     Resolver(nope=[UNKNOWN])
     with pytest.raises(UsageError) as caught:
         await settled(server(advertise=Hosts(rpc="nope:99")))
@@ -81,7 +81,7 @@ async def test_a_name_without_an_address_is_named_with_its_key() -> None:
         await settled(server(bind_addr="nope"))
 
 
-async def test_a_resolver_that_is_not_ready_is_asked_again(autojump_clock: MockClock) -> None:
+async def test_temporary_resolver_failure_is_retried(autojump_clock: MockClock) -> None:
     resolver = Resolver(s1=[BUSY, BUSY, ["10.0.0.1"]])
     found = await settled(server(advertise=Hosts(serf="s1")))
     assert found.advertised("serf").host == "10.0.0.1"
@@ -92,7 +92,7 @@ async def test_a_resolver_that_is_not_ready_is_asked_again(autojump_clock: MockC
     ("answers", "reason"),
     [([], "no answer within 10 s"), ([BUSY], "Temporary failure in name resolution")],
 )
-async def test_a_start_does_not_wait_for_a_resolver_for_ever(
+async def test_name_resolution_at_startup_times_out(
     answers: Sequence[OSError], reason: str, autojump_clock: MockClock
 ) -> None:
     Resolver(s1=answers, s2=[["10.0.0.2"]])
@@ -102,7 +102,7 @@ async def test_a_start_does_not_wait_for_a_resolver_for_ever(
     assert trio.current_time() - begin == pytest.approx(LOOKUP_SECONDS_MAX)
 
 
-async def test_a_name_that_leads_others_to_themselves_is_warned_of() -> None:
+async def test_advertised_name_resolving_to_loopback_logs_warning() -> None:
     Resolver(debian=[["127.0.1.1"]])
     lines = Lines()
     advertise = Hosts(serf="debian")
@@ -113,7 +113,7 @@ async def test_a_name_that_leads_others_to_themselves_is_warned_of() -> None:
     assert not lines.warnings
 
 
-async def test_a_new_address_of_an_advertised_name_is_told_once(
+async def test_address_change_of_advertised_name_is_logged_once(
     autojump_clock: MockClock, nursery: trio.Nursery
 ) -> None:
     both, turned, new = ["10.0.0.1", "10.0.0.2"], ["10.0.0.2", "10.0.0.1"], ["10.0.0.3"]
@@ -130,7 +130,7 @@ async def test_a_new_address_of_an_advertised_name_is_told_once(
     assert lines.warnings == [(CHANGED, told)]
 
 
-async def test_an_agent_on_all_interfaces_keeps_the_address_that_it_advertises_first(
+async def test_agent_bound_to_all_interfaces_keeps_first_advertised_address(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     found = iter(["10.0.0.1", "172.17.0.1"])

@@ -1,4 +1,4 @@
-"""Who becomes a peer of live servers: strangers, other programs, copied disks, new addresses."""
+"""Raft peer admission: unknown servers, other programs, copied disks and changed addresses."""
 
 from __future__ import annotations
 
@@ -30,13 +30,13 @@ LIMIT = 30.0
 
 
 def by_id(name: str, expect: int = 0, data_dir: Path | None = None) -> AgentConfig:
-    """A server that speaks version 3 of Raft's protocol."""
+    """Return a server configuration with Raft protocol version 3."""
     server = ServerConfig(enabled=True, bootstrap_expect=expect, raft_protocol=3)
     return msgspec.structs.replace(expecting(expect, name, data_dir), server=server)
 
 
 def announce(to: Logged, name: str, at: Address) -> None:
-    """Tell an agent, from outside, of a server whose RPC is at an address."""
+    """Announce a server with the given RPC address to an agent through gossip."""
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as sender:
         datagram = announcement(name, "global", at._replace(port=4648), at.port)
         sender.sendto(datagram, to.agent.config.bind("serf"))
@@ -50,7 +50,7 @@ def copied(one: Logged) -> list[str]:
     return [text for text in one.texts("nomad") if "has the same node ID as this server" in text]
 
 
-async def test_programs_are_told_apart_by_what_they_answer() -> None:
+async def test_server_implementation_is_detected_from_rpc_replies() -> None:
     with trio.fail_after(LIMIT):
         async with logged_agent(expecting(0, "s1")) as own, trio.open_nursery() as nursery:
             pool = Pool()
@@ -66,7 +66,7 @@ async def test_programs_are_told_apart_by_what_they_answer() -> None:
             nursery.cancel_scope.cancel()
 
 
-async def test_strangers_take_no_leader_away_and_older_servers_of_ours_are_peers() -> None:
+async def test_foreign_servers_do_not_disrupt_leader_and_older_versions_become_peers() -> None:
     with trio.fail_after(LIMIT):
         async with (
             logged_agent(by_id("s1", 1)) as leader,
@@ -86,7 +86,7 @@ async def test_strangers_take_no_leader_away_and_older_servers_of_ours_are_peers
             await until(lambda: peers_of(agent) == {agent.config.bind("rpc"), released})
 
 
-async def test_a_copied_disk_does_not_take_the_place_of_the_original(tmp_path: Path) -> None:
+async def test_copied_disk_does_not_replace_original_server(tmp_path: Path) -> None:
     with trio.fail_after(LIMIT):
         first, second = by_id("s1", 1, tmp_path), by_id("s2", 0, tmp_path)
         async with logged_agent(first) as leader, logged_agent(second) as original:
@@ -107,8 +107,8 @@ async def test_a_copied_disk_does_not_take_the_place_of_the_original(tmp_path: P
                 assert peers_of(leader.agent) == peers
 
 
-async def test_a_copy_of_a_servers_whole_disk_takes_no_part_beside_it(tmp_path: Path) -> None:
-    """It would elect itself: by its copy of the log it is the only voter."""
+async def test_cloned_server_stays_out_of_raft_while_original_runs(tmp_path: Path) -> None:
+    """It would elect itself, because its copy of the log lists it as the only voter."""
     with trio.fail_after(LIMIT):
         config = by_id("s1", 1, tmp_path)
         async with logged_agent(config) as one:
@@ -127,10 +127,10 @@ async def test_a_copy_of_a_servers_whole_disk_takes_no_part_beside_it(tmp_path: 
                 assert not copy.agent.stop.is_requested
 
 
-async def test_a_copy_gives_up_the_lead_when_it_joins_an_original_that_has_moved_since(
+async def test_clone_steps_down_when_joining_original_at_new_address(
     tmp_path: Path,
 ) -> None:
-    """Both lead by then, each by its log the only voter; who joins is the copy."""
+    """Both are leaders and sole voters by then; the one that joins is the clone."""
     with trio.fail_after(LIMIT):
         async with logged_agent(by_id("s1", 1, tmp_path)) as one:
             await until(lambda: known_leader([one.agent]) is not None)
@@ -147,7 +147,7 @@ async def test_a_copy_gives_up_the_lead_when_it_joins_an_original_that_has_moved
             assert known_leader([original.agent]) == original.agent.config.bind("rpc")
 
 
-async def test_an_only_server_at_a_new_address_corrects_its_entry(tmp_path: Path) -> None:
+async def test_single_server_updates_its_raft_address_after_moving(tmp_path: Path) -> None:
     with trio.fail_after(LIMIT):
         for name in ("before", "after"):
             config = msgspec.structs.replace(by_id("s1", 1, tmp_path), bind_addr=fresh_host())

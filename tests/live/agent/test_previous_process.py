@@ -1,4 +1,4 @@
-"""A server that is started while its earlier process still runs waits for the end of that."""
+"""A restarted server waits for its previous process to exit."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ sys.stdin.read()
 
 @pytest.fixture
 def before(tmp_path: Path) -> Iterator[subprocess.Popen[bytes]]:
-    """A process that uses the Raft log of s1."""
+    """Start a process that has s1's Raft log open."""
     command = [sys.executable, "-c", HOLD, str(raft_directory(str(tmp_path / "s1")))]
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
         assert process.stdout is not None
@@ -40,7 +40,7 @@ def before(tmp_path: Path) -> Iterator[subprocess.Popen[bytes]]:
 
 
 @pytest.mark.live
-async def test_a_restart_waits_for_the_process_before(
+async def test_restart_waits_for_previous_process(
     tmp_path: Path, before: subprocess.Popen[bytes]
 ) -> None:
     told: list[str] = []

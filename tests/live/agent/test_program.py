@@ -1,4 +1,4 @@
-"""An agent as a program: what it prints, how it takes signals, how it ends."""
+"""The agent process: output, signal handling and exit status."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ LIMIT = 30.0
 
 
 class Program:
-    """A running `swimnomad agent` and what it has printed so far."""
+    """A running `swimnomad agent` and its output so far."""
 
     def __init__(self, process: trio.Process, host: str) -> None:
         self._process = process
@@ -46,14 +46,13 @@ class Program:
             self.output += bytes(chunk).decode()
 
     async def status(self) -> int:
-        """Its exit status; waits for the end and collects what it prints until then."""
+        """Wait for the exit, collecting the remaining output; return the exit status."""
         assert self._process.stdout is not None
         async for chunk in self._process.stdout:
             self.output += bytes(chunk).decode()
         return await self._process.wait()
 
     def signal(self, number: signal.Signals) -> None:
-        """Send a signal."""
         self._process.send_signal(number)
 
 

@@ -1,4 +1,4 @@
-"""Queries and gossip keys of real agents."""
+"""Queries and keyring operations on live agents."""
 
 from __future__ import annotations
 
@@ -47,7 +47,7 @@ async def all_know(*agents: LiveAgent) -> None:
     await until(each_knows_all)
 
 
-async def test_keys_change_while_agents_run_and_stay_changed(tmp_path: Path) -> None:
+async def test_key_rotation_persists_across_restart(tmp_path: Path) -> None:
     """keyring-11, serf-30"""
     lines: list[LogLine] = []
     log = AgentLog(Level.INFO, lines.append)
@@ -63,14 +63,14 @@ async def test_keys_change_while_agents_run_and_stay_changed(tmp_path: Path) -> 
                 await two.facade.change_keys(KeyAction.USE, new)
                 assert kept(tmp_path, "s1") == json.dumps([NEW, OLD], indent=2)
                 await one.facade.change_keys(KeyAction.REMOVE, base64.b64decode(OLD))
-            # Its configuration still names the old key, which nobody has any more.
+            # Its configuration still has the old key, which all nodes have removed.
             async with open_agent(config("s2", tmp_path, str(one.endpoint.address))) as two:
                 found = await two.facade.change_keys(KeyAction.LIST)
                 assert found.keys == found.primary_keys == {NEW: 2}
     assert any("serf: Received use-key query" in line.message for line in lines)
 
 
-async def test_an_agent_answers_a_query_that_it_was_told_of(tmp_path: Path) -> None:
+async def test_agent_responds_to_received_query(tmp_path: Path) -> None:
     outcomes: list[QueryFinished] = []
 
     async def answer(agent: LiveAgent, *, task_status: trio.TaskStatus[None]) -> None:
@@ -101,5 +101,5 @@ async def test_an_agent_answers_a_query_that_it_was_told_of(tmp_path: Path) -> N
     assert outcomes[0].answers == (("s2.global", b"0.7"),)
 
 
-def test_keys_that_cannot_be_written_are_reported(tmp_path: Path) -> None:
+def test_keyring_write_failure_is_reported(tmp_path: Path) -> None:
     assert "cannot write" in keep_keys(tmp_path / "missing" / "serf.keyring", [bytes(16)])

@@ -1,4 +1,4 @@
-"""Server agents that bootstrap, elect, take others in and come back, on loopback sockets."""
+"""Server agents on loopback: bootstrap, election, peer changes and restart."""
 
 from __future__ import annotations
 
@@ -46,7 +46,7 @@ def expecting(count: int, name: str, data_dir: Path | None = None) -> AgentConfi
 
 @asynccontextmanager
 async def region_of(configs: Sequence[AgentConfig]) -> AsyncIterator[list[LiveAgent]]:
-    """Agents that know each other."""
+    """Start agents and join them."""
     async with AsyncExitStack() as stack:
         agents: list[LiveAgent] = []
         for config in configs:
@@ -56,7 +56,7 @@ async def region_of(configs: Sequence[AgentConfig]) -> AsyncIterator[list[LiveAg
 
 
 def known_leader(agents: Sequence[LiveAgent]) -> Address | None:
-    """The leader that all of these know, itself ready."""
+    """Wait until all agents agree on a ready leader, and return it."""
     leaders = {agent.raft.consensus.leader for agent in agents if agent.raft}
     leader = leaders.pop()
     is_ready = any(agent.raft and agent.raft.consensus.is_ready for agent in agents)
@@ -75,7 +75,7 @@ async def write_policy(agent: LiveAgent, name: str) -> None:
 
 
 def peers_of(agent: LiveAgent) -> set[Address]:
-    """Whom the agent's Raft counts."""
+    """Return the peers in the agent's Raft configuration."""
     assert agent.raft is not None
     return {peer.address for peer in agent.raft.consensus.configuration}
 
@@ -86,7 +86,7 @@ def policies_of(agent: LiveAgent) -> list[str]:
 
 
 @pytest.mark.live
-async def test_three_servers_that_expect_each_other_elect_a_leader() -> None:
+async def test_three_servers_with_bootstrap_expect_elect_a_leader() -> None:
     """region-4"""
     configs = [expecting(3, name) for name in ("s1", "s2", "s3")]
     async with region_of(configs) as agents:
@@ -112,7 +112,7 @@ async def test_three_servers_that_expect_each_other_elect_a_leader() -> None:
 
 
 @pytest.mark.live
-async def test_faults_cut_a_leader_off_from_raft_and_rpc_as_well() -> None:
+async def test_link_fault_also_blocks_raft_and_rpc() -> None:
     gossip = GossipConfig(profile="local", allow_faults=True)
     configs = [
         msgspec.structs.replace(expecting(3, name), gossip=gossip) for name in ("s1", "s2", "s3")
@@ -122,7 +122,7 @@ async def test_faults_cut_a_leader_off_from_raft_and_rpc_as_well() -> None:
         old = at(agents, known_leader(agents))
         rest = [agent for agent in agents if agent is not old]
         assert old.services.faults is not None
-        # At one side only: connections that the others have opened must be held, too.
+        # Set the fault on one side only: it must also block inbound connections.
         old.services.faults.set_fault("cut", LinkFault(blocked=True))
         await until(lambda: known_leader(rest) not in (None, old.config.advertised("rpc")))
         await until(lambda: known_leader([old]) is None)
@@ -135,19 +135,19 @@ async def test_faults_cut_a_leader_off_from_raft_and_rpc_as_well() -> None:
 
 
 @pytest.mark.live
-async def test_a_server_alone_leads_itself_and_keeps_what_it_was_given(tmp_path: Path) -> None:
+async def test_single_server_elects_itself_and_persists_writes(tmp_path: Path) -> None:
     config = expecting(1, "s1", tmp_path)
     for names in (["one"], ["one", "two"]):
         async with open_agent(config) as agent:
             await until(lambda agent=agent: known_leader([agent]) is not None)  # type: ignore[misc]
             await write_policy(agent, names[-1])
             assert policies_of(agent) == sorted(names)
-            # The address is part of what Raft keeps.
+            # Raft stores the address, so reuse the ports.
             config = msgspec.structs.replace(config, ports=agent.config.ports)
 
 
 @pytest.mark.live
-async def test_what_is_advertised_to_clients_is_not_where_raft_is_spoken() -> None:
+async def test_raft_address_is_independent_of_advertised_rpc_address() -> None:
     config = msgspec.structs.replace(expecting(1, "s1"), advertise=Hosts(rpc="192.0.2.7"))
     async with open_agent(config) as agent:
         await until(lambda: known_leader([agent]) is not None)
@@ -170,7 +170,7 @@ async def test_a_server_that_joins_later_becomes_a_peer() -> None:
 
 
 @pytest.mark.live
-async def test_a_new_server_listens_to_a_leader_of_which_gossip_has_not_told_it() -> None:
+async def test_new_server_accepts_leader_not_yet_seen_in_gossip() -> None:
     async with open_agent(expecting(1, "s1")) as first, open_agent(expecting(0, "s2")) as second:
         await until(lambda: known_leader([first]) is not None)
         assert first.raft is not None
@@ -181,14 +181,14 @@ async def test_a_new_server_listens_to_a_leader_of_which_gossip_has_not_told_it(
 
 
 @pytest.mark.live
-async def test_a_new_server_does_not_listen_to_the_leader_of_another_region() -> None:
+async def test_new_server_rejects_leader_of_another_region() -> None:
     other = msgspec.structs.replace(expecting(0, "s2"), region="eu")
     async with open_agent(expecting(1, "s1")) as first, logged_agent(other) as second:
         assert first.raft is not None
         assert second.agent.raft is not None
         assert (await second.agent.facade.join([str(first.config.bind("serf"))])).joined == 1
         await until(lambda: known_leader([first]) is not None)
-        # As if a server of the first region had had this address.
+        # Simulate a server of the first region that previously had this address.
         address = second.agent.config.advertised("rpc")
         peer = RaftPeer(str(address), address, is_voter=False)
         await first.raft.consensus.add_server(peer, trio.current_time() + 5)
@@ -199,14 +199,14 @@ async def test_a_new_server_does_not_listen_to_the_leader_of_another_region() ->
 
 
 @pytest.mark.live
-async def test_a_failed_server_that_is_forced_out_is_no_peer_any_more() -> None:
+async def test_force_leave_removes_failed_server_from_raft() -> None:
     """force-leave-4"""
     async with region_of([expecting(3, name) for name in ("s1", "s2")]) as agents:
         first, second = agents
         async with open_agent(expecting(3, "s3")) as third:
             await third.facade.join([str(first.config.bind("serf"))])
             await until(lambda: known_leader([*agents, third]) is not None)
-            # Who dies before all have heard of it is never failed to the others.
+            # A node that never saw the server join would never mark it failed.
             await until(lambda: all(len(one.core.serf.members) == 3 for one in agents if one.core))
         await until(lambda: known_leader(agents) is not None)
         leader = at(agents, known_leader(agents))
@@ -221,7 +221,7 @@ async def test_a_failed_server_that_is_forced_out_is_no_peer_any_more() -> None:
 
 
 @pytest.mark.live
-async def test_a_leader_that_leaves_has_handed_over_and_is_no_peer_any_more(tmp_path: Path) -> None:
+async def test_leaving_leader_transfers_leadership_and_is_removed_from_raft(tmp_path: Path) -> None:
     """region-18"""
     async with region_of([expecting(3, f"s{number}", tmp_path) for number in (1, 2, 3)]) as agents:
         await until(lambda: known_leader(agents) is not None)
@@ -229,7 +229,7 @@ async def test_a_leader_that_leaves_has_handed_over_and_is_no_peer_any_more(tmp_
         await write_policy(leader, "readers")
         others = [agent for agent in agents if agent is not leader]
         assert await leader.facade.leave()
-        # Whoever may stop now leads no more, and is counted by nobody, itself included.
+        # After the leave it is neither the leader nor in any Raft configuration, even its own.
         wanted = {agent.config.advertised("rpc") for agent in others}
         await until(lambda: all(peers_of(agent) == wanted for agent in agents))
         await until(lambda: known_leader(others) is not None)
@@ -241,7 +241,7 @@ async def test_a_leader_that_leaves_has_handed_over_and_is_no_peer_any_more(tmp_
 
 
 @pytest.mark.live
-async def test_a_damaged_log_keeps_a_server_from_starting(tmp_path: Path) -> None:
+async def test_corrupt_log_prevents_startup(tmp_path: Path) -> None:
     config = expecting(1, "s1", tmp_path)
     async with open_agent(config) as agent:
         await until(lambda: known_leader([agent]) is not None)
@@ -254,7 +254,7 @@ async def test_a_damaged_log_keeps_a_server_from_starting(tmp_path: Path) -> Non
 
 
 @pytest.mark.live
-async def test_a_disk_that_fails_stops_the_agent(tmp_path: Path) -> None:
+async def test_disk_failure_stops_the_agent(tmp_path: Path) -> None:
     async with open_agent(expecting(1, "s1", tmp_path)) as agent:
         await until(lambda: known_leader([agent]) is not None)
         assert agent.raft is not None
@@ -270,7 +270,7 @@ async def test_a_disk_that_fails_stops_the_agent(tmp_path: Path) -> None:
 
 
 @pytest.mark.live
-async def test_a_client_of_the_region_has_no_part_in_raft(tmp_path: Path) -> None:
+async def test_client_agent_does_not_run_raft(tmp_path: Path) -> None:
     pki = Pki(tmp_path)
     server_files = pki.issue(name="s1")
     tls = pki.config(server_files, verify_server_hostname=True).tls
@@ -294,7 +294,7 @@ async def test_a_client_of_the_region_has_no_part_in_raft(tmp_path: Path) -> Non
         assert [text for text in server.texts("nomad.rpc") if "Raft connection refused" in text]
 
 
-def test_settings_come_from_the_configuration() -> None:
+def test_raft_settings_come_from_the_configuration() -> None:
     config = server_config("s1", foreign={"server.raft_multiplier": 5})
     config = msgspec.structs.replace(config, ports=msgspec.structs.replace(config.ports, rpc=4647))
     address = str(config.advertised("rpc"))

@@ -1,4 +1,4 @@
-"""Joining by a name that stands for several servers, as in Kubernetes and behind Consul."""
+"""Joining by a DNS name that resolves to several servers, as in Kubernetes or Consul."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ pytestmark = pytest.mark.live
 
 
 class Names(trio.abc.HostnameResolver):
-    """A resolver that knows one name, whose addresses change; the system answers for the rest."""
+    """A resolver with one name whose addresses change; other names go to the system resolver."""
 
     def __init__(self, hosts: Sequence[str] = ()) -> None:
         self.hosts = hosts
@@ -49,7 +49,7 @@ class Names(trio.abc.HostnameResolver):
 
 
 @pytest.mark.long
-async def test_a_name_is_looked_up_anew_until_others_than_the_agent_itself_answer() -> None:
+async def test_name_is_resolved_again_until_another_agent_responds() -> None:
     lines: list[str] = []
     log = AgentLog(Level.INFO, lambda line: lines.append(line.message))
     names = Names()
@@ -61,7 +61,7 @@ async def test_a_name_is_looked_up_anew_until_others_than_the_agent_itself_answe
     with trio.fail_after(LIMIT):
         async with open_agent(config("s1", server=server, ports=ports), log) as agent:
             await until(lambda: "join failed" in lines)
-            names.hosts = [agent.config.bind_addr]  # whoever starts first finds itself
+            names.hosts = [agent.config.bind_addr]  # the first agent to start resolves only itself
             await until(lambda: ALONE in lines)
             asked = names.asked
             await until(lambda: names.asked > asked + 2)
@@ -70,13 +70,13 @@ async def test_a_name_is_looked_up_anew_until_others_than_the_agent_itself_answe
                 open_agent(config("s2", ports=ports)) as second,
                 open_agent(config("s3", ports=ports)) as third,
             ):
-                # Neither of them joins anybody: the name leads to both.
+                # Neither has a join address; the name resolves to both.
                 names.hosts = [one.config.bind_addr for one in (agent, second, third)]
                 await until(lambda: len(alive(second)) == len(alive(third)) == 3)
                 await until(lambda: "retry join completed" in lines)
 
 
-async def test_keys_to_a_cloud_are_neither_tried_nor_logged() -> None:
+async def test_cloud_auto_join_credentials_are_neither_used_nor_logged() -> None:
     lines: list[object] = []
     tried: list[object] = []
 

@@ -1,4 +1,4 @@
-"""What the facade is given by a live agent: its log, its host, calls side by side."""
+"""Services that a live agent gives the facade: log monitors, host data and concurrent calls."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ def services_with(log: AgentLog) -> LiveServices:
     return LiveServices(None, None, StopSwitch(), log=log)
 
 
-async def test_a_reader_hears_its_own_level() -> None:
+async def test_monitor_receives_lines_at_its_own_level() -> None:
     """monitor-26"""
     printed: list[str] = []
     log = AgentLog(Level.WARN, lambda line: printed.append(line.message))
@@ -36,7 +36,7 @@ async def test_a_reader_hears_its_own_level() -> None:
     assert printed == ["coarse"]
 
 
-async def test_lines_may_be_json() -> None:
+async def test_monitor_supports_json_lines() -> None:
     """monitor-9"""
     log = AgentLog()
     with services_with(log).log_lines("info", as_json=True) as lines:
@@ -46,7 +46,7 @@ async def test_lines_may_be_json() -> None:
         assert part in line
 
 
-async def test_a_wait_for_a_line_has_an_end(autojump_clock: trio.testing.MockClock) -> None:
+async def test_waiting_for_a_log_line_times_out(autojump_clock: trio.testing.MockClock) -> None:
     log = AgentLog()
     with services_with(log).log_lines("info", as_json=False) as lines:
         assert await lines.next_text(1, trio.current_time() + 5.0) == b""
@@ -61,7 +61,7 @@ async def test_a_wait_for_a_line_has_an_end(autojump_clock: trio.testing.MockClo
             assert trio.current_time() < 7.0
 
 
-async def test_a_reader_sleeps_until_there_is_enough_to_read(
+async def test_monitor_waits_until_enough_data_is_buffered(
     autojump_clock: trio.testing.MockClock,
 ) -> None:
     log = AgentLog()
@@ -81,7 +81,7 @@ async def test_a_reader_sleeps_until_there_is_enough_to_read(
             assert trio.current_time() - begin == pytest.approx(0.55)
 
 
-async def test_a_slow_reader_loses_lines_and_is_told() -> None:
+async def test_slow_monitor_is_notified_of_dropped_lines() -> None:
     """monitor-24"""
     log = AgentLog()
     with services_with(log).log_lines("info", as_json=False) as lines:
@@ -91,7 +91,7 @@ async def test_a_slow_reader_loses_lines_and_is_told() -> None:
         lines.report_lost()
         heard = [await lines.next_text(1, trio.current_time()) for _ in range(LINES_MAX)]
         assert await lines.next_text(1, trio.current_time()) == b""
-        # The report took the place of one more line.
+        # The warning displaced one more line.
         assert heard[-1] == b"[WARN] Monitor dropped 11 logs during monitor request\n"
         assert heard[0].endswith(b"line 1\n")
         log.write(Level.INFO, "nomad", "again")
@@ -99,7 +99,7 @@ async def test_a_slow_reader_loses_lines_and_is_told() -> None:
         assert (await lines.next_text(1, trio.current_time())).endswith(b"again\n")
 
 
-async def test_who_stops_reading_costs_nothing() -> None:
+async def test_closed_monitor_is_unsubscribed() -> None:
     log = AgentLog()
     with services_with(log).log_lines("info", as_json=False) as lines:
         pass
@@ -107,7 +107,7 @@ async def test_who_stops_reading_costs_nothing() -> None:
     assert await lines.next_text(1, trio.current_time()) == b""
 
 
-async def test_the_host_is_the_one_we_run_on(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_host_data_describes_this_machine(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("SWIMNOMAD_TEST_TOKEN", "s3cret")
     facts = await services_with(AgentLog()).host_facts()
     assert facts.uname[1] == os.uname().nodename
@@ -124,11 +124,11 @@ async def test_the_host_is_the_one_we_run_on(monkeypatch: pytest.MonkeyPatch) ->
     assert "tmpfs" in SKIPPED_FILE_SYSTEMS
 
 
-def test_the_command_line_is_that_of_this_process() -> None:
+def test_command_line_matches_this_process() -> None:
     assert "python" in services_with(AgentLog()).command_line()[0]
 
 
-async def test_calls_are_made_side_by_side(autojump_clock: trio.testing.MockClock) -> None:
+async def test_calls_run_concurrently(autojump_clock: trio.testing.MockClock) -> None:
     async def answer(number: int) -> int:
         await trio.sleep(10.0 - number)
         return number
@@ -139,7 +139,7 @@ async def test_calls_are_made_side_by_side(autojump_clock: trio.testing.MockCloc
     assert trio.current_time() - before == 10.0
 
 
-async def test_a_call_that_fails_fails_as_itself() -> None:
+async def test_failed_concurrent_call_raises_unwrapped_error() -> None:
     async def fail() -> None:
         await trio.lowlevel.checkpoint()
         raise UsageError("no")

@@ -1,4 +1,4 @@
-"""What an agent's event stream tells beyond the events of its gossip core."""
+"""Events that an agent publishes in addition to those of its gossip core."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ def heard_by(hub: EventHub) -> list[Event]:
     return heard
 
 
-def test_the_end_of_a_suspicion_is_told() -> None:
+def test_end_of_suspicion_is_published() -> None:
     swim, hub, remarks = SwimNode(SwimConfig(name="a"), random.Random(1)), EventHub(), list[Value]()
     heard = heard_by(hub)
     publish_suspicions(swim, hub, remarks.append)
@@ -50,10 +50,10 @@ def test_the_end_of_a_suspicion_is_told() -> None:
         "confirmations": 0,
         "outcome": "refuted",
     }
-    assert len(remarks) == 1  # the log still hears of it
+    assert len(remarks) == 1  # it is still logged
 
 
-def test_a_change_of_the_leader_is_told_and_nothing_else_of_raft() -> None:
+def test_leader_change_is_the_only_raft_event_published() -> None:
     raft, gossip = EventHub(), EventHub()
     heard = heard_by(gossip)
     publish_leaders(raft, gossip)

@@ -14,7 +14,7 @@ from swimnomad.nomad.state.tables import Table
 POLICY = encode_command(UpsertPolicies((Policy(name="readers", rules='node { policy = "read" }'),)))
 
 
-async def test_a_write_wakes_those_who_wait_for_its_table(autojump_clock: MockClock) -> None:
+async def test_write_wakes_waiters_of_its_table(autojump_clock: MockClock) -> None:
     state = StateStore()
     watch = StateWatch(state)
     woken: list[str] = []
@@ -36,7 +36,7 @@ async def test_a_write_wakes_those_who_wait_for_its_table(autojump_clock: MockCl
     assert watch.waiting_count == 0
 
 
-async def test_what_was_written_already_is_not_waited_for(autojump_clock: MockClock) -> None:
+async def test_wait_returns_immediately_for_past_index(autojump_clock: MockClock) -> None:
     state = StateStore()
     watch = StateWatch(state)
     state.apply(5, POLICY)
@@ -48,7 +48,7 @@ async def test_what_was_written_already_is_not_waited_for(autojump_clock: MockCl
     assert trio.current_time() - start > 6
 
 
-async def test_a_restored_state_wakes_everybody(autojump_clock: MockClock) -> None:
+async def test_restore_wakes_all_waiters(autojump_clock: MockClock) -> None:
     other = StateStore()
     other.apply(5, POLICY)
     other.apply(6, encode_command(DeletePolicies(("readers",))))

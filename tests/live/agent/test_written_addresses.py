@@ -1,4 +1,4 @@
-"""Agents start with addresses as people write them in files for Nomad."""
+"""Agents accept the address formats found in Nomad configuration files."""
 
 from __future__ import annotations
 
@@ -51,7 +51,9 @@ LO = 'GetAllInterfaces | include \\"name\\" \\"^lo$\\" | exclude \\"type\\" \\"I
         ),
     ],
 )
-async def test_an_agent_starts(addresses: str, advertised: list[str], tmp_path: Path) -> None:
+async def test_agent_starts_with_each_address_format(
+    addresses: str, advertised: list[str], tmp_path: Path
+) -> None:
     Resolver(**{"s1.test": [["127.0.93.35"]], "s2.test": [["127.0.93.36"]]})
     file = tmp_path / "agent.hcl"
     ports = "ports { http = 0 rpc = 0 serf = 0 }"

@@ -1,4 +1,4 @@
-"""Two regions on loopback sockets that share policies and global tokens."""
+"""Two regions on loopback that replicate ACL policies and global tokens."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ def leader_config(name: str, region: str, replication_token: str = "") -> AgentC
 
 
 async def put(agent: LiveAgent, path: str, body: object, secret: str) -> Any:
-    """What the agent answers; nothing if that is empty."""
+    """Send a PUT and return the response body, if any."""
     async with httpx.AsyncClient(trust_env=False, timeout=20.0) as client:
         headers = {"X-Nomad-Token": secret} if secret else {}
         answer = await client.put(agent.http_url + path, json=body, headers=headers)
@@ -44,7 +44,7 @@ async def delete(agent: LiveAgent, path: str, secret: str) -> None:
     assert answer.status_code == 200, answer.text
 
 
-async def test_what_is_written_in_one_region_holds_in_both() -> None:
+async def test_policies_and_global_tokens_replicate_between_regions() -> None:
     with trio.fail_after(PATIENCE):
         async with open_agent(leader_config("g1", "global")) as first:
             assert first.raft is not None

@@ -1,4 +1,4 @@
-"""Clusters of real processes; each test ends every process it started."""
+"""Clusters of real processes; each test stops every process that it starts."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ def spec(count: int = 3, **changes: object) -> ClusterSpec:
 
 
 def agents_of(cluster: LocalCluster) -> list[int]:
-    """Process numbers of everything that was started in a cluster's directory."""
+    """Return the PIDs of all processes started in a cluster's directory."""
     marker = str(cluster.directory)
     return [
         process.pid
@@ -48,7 +48,7 @@ def _command_of(process: psutil.Process) -> list[str]:
         return []
 
 
-async def test_a_cluster_comes_up_every_agent_sees_all_and_goes_down_without_a_trace(
+async def test_cluster_converges_and_down_leaves_no_processes(
     tmp_path: Path,
 ) -> None:
     with trio.fail_after(LIMIT):
@@ -66,17 +66,17 @@ async def test_a_cluster_comes_up_every_agent_sees_all_and_goes_down_without_a_t
         LocalCluster.find(tmp_path)
 
 
-async def test_the_last_to_come_are_known_to_all_long_before_the_next_push_pull(
+async def test_cluster_up_converges_without_periodic_push_pull(
     tmp_path: Path,
 ) -> None:
     config = tmp_path / "slow.json"
-    config.write_text('{"gossip": {"scale": 60}}')  # a quarter of an hour between two of them
+    config.write_text('{"gossip": {"scale": 60}}')  # push/pull every 15 minutes
     with trio.fail_after(LIMIT):
         async with local_processes(spec(7, flags=("--config", str(config))), tmp_path) as cluster:
             assert [one.alive_seen for one in await cluster.status()] == [7] * 7
 
 
-async def test_a_node_is_killed_and_comes_back_is_paused_and_resumed_and_leaves(
+async def test_kill_restart_pause_resume_and_leave(
     tmp_path: Path,
 ) -> None:
     with trio.fail_after(LIMIT):
@@ -96,11 +96,11 @@ async def test_a_node_is_killed_and_comes_back_is_paused_and_resumed_and_leaves(
             await until(lambda: psutil.Process(pid.pid).status() == psutil.STATUS_STOPPED)
             cluster.resume("s2")
             assert cluster.condition("s2") == "running"
-            await cluster.leave("s2")  # it stops by itself
+            await cluster.leave("s2")  # the process exits on its own
             assert cluster.condition("s2") == "stopped"
 
 
-async def test_another_command_finds_the_cluster_and_takes_it_down(tmp_path: Path) -> None:
+async def test_second_command_finds_and_stops_the_cluster(tmp_path: Path) -> None:
     with trio.fail_after(LIMIT):
         cluster = await LocalCluster.up(spec(1), tmp_path)
         try:
@@ -108,14 +108,14 @@ async def test_another_command_finds_the_cluster_and_takes_it_down(tmp_path: Pat
                 await LocalCluster.up(spec(1), tmp_path)
             found = LocalCluster.find(tmp_path)
             assert (await found.status())[0].alive_seen == 1
-            # A child of ours stays a corpse until we look: the mark tells it from the living.
+            # Our child stays a zombie until it is reaped, and must not count as running.
             await found.down()
             assert not agents_of(cluster)
         finally:
             await cluster.down()
 
 
-async def test_a_port_in_use_is_named_before_anything_starts(tmp_path: Path) -> None:
+async def test_port_in_use_is_reported_before_any_agent_starts(tmp_path: Path) -> None:
     wanted = spec(2)
     with socket.socket() as taken:
         taken.bind((plan_places(wanted.base, 2)[1].host, 4646))
@@ -127,7 +127,7 @@ async def test_a_port_in_use_is_named_before_anything_starts(tmp_path: Path) -> 
     assert os.listdir(tmp_path) == []
 
 
-async def test_an_agent_that_does_not_start_takes_the_others_down_and_says_why(
+async def test_agent_startup_failure_stops_cluster_and_reports_cause(
     tmp_path: Path,
 ) -> None:
     bad = spec(2, flags=("--encrypt", "AAAA"))
@@ -138,14 +138,14 @@ async def test_an_agent_that_does_not_start_takes_the_others_down_and_says_why(
     assert mark_is_gone(tmp_path)
 
 
-async def test_a_start_that_is_cancelled_leaves_no_process(tmp_path: Path) -> None:
+async def test_cancelled_startup_leaves_no_process(tmp_path: Path) -> None:
     with trio.fail_after(LIMIT), trio.move_on_after(0.2):
         await LocalCluster.up(spec(2), tmp_path)
     assert mark_is_gone(tmp_path)
 
 
 async def sees(cluster: LocalCluster, name: str, count: int) -> None:
-    """Return once a node sees so many members alive; the test's own deadline bounds it."""
+    """Wait until a node sees `count` live members. The caller sets the deadline."""
     http = cluster.nodes[name].place.http
     while await alive_members(http) != count:  # noqa: ASYNC110 - another process has no event
         await trio.sleep(0.05)
@@ -155,13 +155,13 @@ def mark_is_gone(directory: Path) -> bool:
     return agents_of(LocalCluster(directory, "local", {})) == []
 
 
-async def test_an_unknown_node_is_named_with_those_there_are(tmp_path: Path) -> None:
+async def test_unknown_node_error_lists_valid_names(tmp_path: Path) -> None:
     cluster = LocalCluster._plan(spec(2), tmp_path)
     with pytest.raises(UsageError, match="unknown node 's9': expected one of s1, s2"):
         await cluster.kill("s9")
 
 
-async def test_a_process_that_took_over_a_number_is_never_signalled(tmp_path: Path) -> None:
+async def test_process_with_reused_pid_is_never_signalled(tmp_path: Path) -> None:
     sleeper = OwnProcess.spawn(["sleep", "60"], tmp_path / "log")
     try:
         stranger = OwnProcess(ProcessMark(sleeper.mark.pid, "another start"))
@@ -173,7 +173,7 @@ async def test_a_process_that_took_over_a_number_is_never_signalled(tmp_path: Pa
     assert mark_of(sleeper.mark.pid) is None
 
 
-async def test_a_process_that_ignores_us_is_killed_and_a_paused_one_resumed(tmp_path: Path) -> None:
+async def test_end_kills_process_ignoring_sigterm_and_resumes_paused_one(tmp_path: Path) -> None:
     stubborn = OwnProcess.spawn(["sh", "-c", "trap '' TERM; echo up; sleep 60"], tmp_path / "log")
     await until(lambda: (tmp_path / "log").read_bytes() == b"up\n")
     paused = OwnProcess.spawn(["sleep", "60"], tmp_path / "other")
@@ -185,7 +185,7 @@ async def test_a_process_that_ignores_us_is_killed_and_a_paused_one_resumed(tmp_
     assert stubborn.exit_status == -signal.SIGKILL
 
 
-def test_without_loopback_neighbours_the_ports_are_shifted() -> None:
+def test_ports_are_offset_when_only_one_loopback_address_exists() -> None:
     host = "127.0.0.1" if os.uname().sysname != "Linux" else "::1"
     assert plan_places(host, 3) == [
         AgentAddresses(host, Ports(4646, 4647, 4648)),
@@ -194,7 +194,7 @@ def test_without_loopback_neighbours_the_ports_are_shifted() -> None:
     ]
 
 
-def test_a_base_that_is_no_address_is_refused() -> None:
+def test_base_must_be_an_ip_address() -> None:
     with pytest.raises(UsageError, match="must be an IP address, got 'localhost'"):
         plan_places("localhost", 3)
 
@@ -203,17 +203,17 @@ def test_a_base_that_is_no_address_is_refused() -> None:
     ("base", "why"),
     [
         ("192.0.2.7", "192.0.2.7 is not an address of this machine"),
-        ("2001:db8::7", "2001:db8::7"),  # the reason depends on whether there is any IPv6
+        ("2001:db8::7", "2001:db8::7"),  # the message depends on whether IPv6 is available
         ("224.0.0.1", "224.0.0.1 is a multicast or broadcast address"),
         ("255.255.255.255", "255.255.255.255 is a multicast or broadcast address"),
     ],
 )
-def test_a_base_that_is_not_ours_is_refused(base: str, why: str) -> None:
+def test_non_local_base_address_is_rejected(base: str, why: str) -> None:
     with pytest.raises(UsageError, match=why):
         plan_places(base, 3)
 
 
-def test_state_is_kept_where_the_desktop_rules_say(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_state_directory_follows_xdg_specification(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("XDG_STATE_HOME", "/var/x")
     assert state_home() == Path("/var/x/swimnomad")
     monkeypatch.delenv("XDG_STATE_HOME")

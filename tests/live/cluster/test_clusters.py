@@ -1,4 +1,4 @@
-"""Which directory remembers which cluster; nothing is started here."""
+"""Finding clusters by their state directories. No process is started."""
 
 from __future__ import annotations
 
@@ -24,21 +24,21 @@ def home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 
 
 def remember_stopped(directory: Path, base: str) -> None:
-    """Leave what a cluster leaves whose agents have all ended, as by a restart of the machine."""
+    """Write the state of a cluster whose agents have all exited, as after a reboot."""
     nodes = tuple(plan_nodes(ClusterSpec(3, base=base), directory / "nodes").values())
     write_state(directory, ClusterState(STATE_VERSION, "local", nodes))
 
 
-def test_a_cluster_that_has_ended_is_in_nobodys_way(home: Path) -> None:
+def test_stopped_cluster_is_ignored_when_another_is_running(home: Path) -> None:
     remember_stopped(home / "cluster", A)
     assert clusters.base_of(clusters.find()) == A
     reserved = clusters._reserve(ClusterSpec(2, base=B))
     assert reserved == home / "clusters" / B
-    assert clusters.base_of(clusters.find()) == B  # whose owner is this process
+    assert clusters.base_of(clusters.find()) == B  # owned by this process
     assert clusters.base_of(clusters.find(A)) == A
 
 
-def test_a_new_cluster_takes_the_addresses_of_one_that_has_ended(home: Path) -> None:
+def test_new_cluster_reuses_addresses_of_stopped_one(home: Path) -> None:
     remember_stopped(home / "clusters" / A, A)
     remember_stopped(home / "clusters" / B, B)
     assert clusters._reserve(ClusterSpec(2, base="127.0.131.3")) == home / "cluster"
@@ -46,7 +46,7 @@ def test_a_new_cluster_takes_the_addresses_of_one_that_has_ended(home: Path) -> 
     assert read_state(home / "clusters" / B) is not None
 
 
-def test_with_several_that_have_ended_one_must_be_named(home: Path) -> None:
+def test_several_stopped_clusters_require_a_name(home: Path) -> None:
     remember_stopped(home / "cluster", B)
     remember_stopped(home / "clusters" / A, A)
     with pytest.raises(ClusterRefusal) as caught:
@@ -55,7 +55,7 @@ def test_with_several_that_have_ended_one_must_be_named(home: Path) -> None:
     assert str(caught.value) == f"there are 2 clusters, at {listed}: select one with --base"
 
 
-def test_a_cluster_that_is_just_starting_keeps_its_addresses() -> None:
+def test_starting_cluster_keeps_its_addresses() -> None:
     clusters._reserve(ClusterSpec(2, base=A))
     with pytest.raises(
         ClusterRefusal, match=r"127\.0\.131\.2 overlaps .* with --base 127\.0\.1\.1"
@@ -71,13 +71,13 @@ def test_a_cluster_that_is_just_starting_keeps_its_addresses() -> None:
         ({"clients": 1}, "client nodes require Raft leader election to be enabled"),
     ],
 )
-def test_what_cannot_be_a_cluster_is_refused(changes: dict, why: str, home: Path) -> None:
+def test_invalid_cluster_spec_is_rejected(changes: dict, why: str, home: Path) -> None:
     with pytest.raises(UsageError, match=why):
         clusters._reserve(ClusterSpec(**{"count": 2, "base": A, **changes}))
     assert not home.exists()
 
 
-def test_clients_follow_the_servers(tmp_path: Path) -> None:
+def test_clients_are_planned_after_servers(tmp_path: Path) -> None:
     nodes = plan_nodes(ClusterSpec(2, base=A, elects=True, clients=2), tmp_path)
     assert {name: node.place.host for name, node in nodes.items()} == {
         "s1": A,

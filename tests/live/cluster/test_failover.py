@@ -1,4 +1,4 @@
-"""The small version of `failover`: three server processes lose a leader twice."""
+"""A short run of `failover`: three server processes lose their leader twice."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from tests.live.server_processes import region_of
 
 
 @pytest.mark.live
-async def test_what_clients_see_of_a_killed_and_a_frozen_leader_is_linearizable(
+async def test_history_is_linearizable_when_leader_is_killed_or_paused(
     tmp_path: Path,
 ) -> None:
     async with region_of(3, tmp_path) as region:
@@ -25,7 +25,7 @@ async def test_what_clients_see_of_a_killed_and_a_frozen_leader_is_linearizable(
             await freeze_leader(region, Journal(), recording, 0.0)
         await recording.until_all_agree()
         assert await recording.problems() == []
-        # What must not be would be noticed.
+        # Verify that the checker detects a lost write and a stale read.
         now = trio.current_time()
         recording.made.append(KeyAccess("liar", "made", AccessKind.WRITE, "never made", now, now))
         key = recording.renamed[0].key

@@ -1,4 +1,4 @@
-"""The small version of `leave_kills`: one server stays, the guest is killed twice."""
+"""A short run of `leave_kills`: one permanent server, and a guest that is killed twice."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from tests.live.leave_kills import pool_of
 pytestmark = pytest.mark.live
 
 
-async def test_who_was_killed_stays_away_if_told_to_leave_and_comes_back_if_not(
+async def test_killed_server_rejoins_unless_it_was_leaving(
     tmp_path: Path,
 ) -> None:
     async with pool_of(tmp_path, random.Random(1), stay=1, elects=False) as pool:

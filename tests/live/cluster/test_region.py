@@ -1,4 +1,4 @@
-"""A region over HTTP: who leads, what is written and kept, and who still takes part."""
+"""A region through the HTTP API: leadership, durability and Raft membership."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ FOREIGN = {
 
 
 class Place:
-    """One server of a region: it may be stopped, and comes back with its data and address."""
+    """A server that can be stopped and restarted with the same data and address."""
 
     def __init__(self, config: AgentConfig) -> None:
         self.config = config
@@ -62,13 +62,13 @@ class Place:
             self._stopped.set()
 
     async def stop(self) -> None:
-        """Stop without a word to the others."""
+        """Stop without a graceful leave."""
         self._stop.set()
         await self._stopped.wait()
 
 
 class Region:
-    """Servers, and a way to ask them over HTTP."""
+    """Servers and an HTTP client for them."""
 
     def __init__(
         self, places: Sequence[Place], client: httpx.AsyncClient, nursery: trio.Nursery
@@ -81,7 +81,7 @@ class Region:
         return [place for place in self.places if place.agent is not None]
 
     async def start(self, place: Place) -> None:
-        """Start a server; it joins those that run."""
+        """Start a server and join it to the running ones."""
         others = self.running
         await self._nursery.start(place.run)
         if others:
@@ -97,7 +97,7 @@ class Region:
         return await self._client.put(place.running.http_url + path, json=body)
 
     async def leader(self) -> Place:
-        """The leader, once all that run name the same, and it is one of them."""
+        """Wait until all running servers agree on a running leader, and return it."""
         while True:
             named = {await self.get(place, "/v1/status/leader?stale") for place in self.running}
             for place in self.running:
@@ -113,7 +113,7 @@ class Region:
         return sorted(token["Name"] for token in await self.get(place, "/v1/acl/tokens?stale"))
 
     async def until_tokens(self, names: list[str]) -> None:
-        """Return once all that run have these tokens."""
+        """Wait until all running servers have these tokens."""
 
         async def all_have() -> bool:
             return all([await self.tokens(place) == names for place in self.running])
@@ -121,12 +121,12 @@ class Region:
         await until(all_have)
 
     async def peers(self, place: Place) -> set[str]:
-        """Raft's addresses, as a server shows them without asking the leader."""
+        """Return a server's Raft peer addresses from a stale read."""
         found = await self.get(place, "/v1/operator/raft/configuration?stale")
-        return {server["Address"] for server in found["Servers"] or ()}  # none yet
+        return {server["Address"] for server in found["Servers"] or ()}  # null before bootstrap
 
     async def until_peers(self, expected: Sequence[Place]) -> None:
-        """Return once all that run show these peers."""
+        """Wait until all running servers list these peers."""
         wanted = {place.rpc for place in expected}
 
         async def all_show() -> bool:
@@ -137,7 +137,7 @@ class Region:
 
 @asynccontextmanager
 async def region(data_dir: Path) -> AsyncIterator[Region]:
-    """Three servers that expect each other."""
+    """Start three servers with `bootstrap_expect = 3`."""
     places = [
         Place(
             server_config(
@@ -164,7 +164,7 @@ async def region(data_dir: Path) -> AsyncIterator[Region]:
 
 
 @pytest.mark.live
-async def test_what_is_written_anywhere_outlives_its_leader_and_every_process(
+async def test_writes_survive_leader_loss_and_full_restart(
     tmp_path: Path,
 ) -> None:
     async with region(tmp_path) as found:
@@ -190,7 +190,7 @@ async def test_what_is_written_anywhere_outlives_its_leader_and_every_process(
 
 
 @pytest.mark.live
-async def test_one_of_three_refuses_writes(tmp_path: Path) -> None:
+async def test_minority_rejects_writes(tmp_path: Path) -> None:
     async with region(tmp_path) as found:
         leader = await found.leader()
         for place in found.places:
@@ -212,7 +212,7 @@ async def test_one_of_three_refuses_writes(tmp_path: Path) -> None:
 
 
 class Watch:
-    """What two servers hold of the third, change by change: looked at after every single input."""
+    """Records each change in two servers' view of the third, checking after every input."""
 
     def __init__(self, watchers: Sequence[Place]) -> None:
         self.changes: dict[str, list[str]] = {}
@@ -239,7 +239,7 @@ class Watch:
         setattr(core, "handle", handle_and_note)  # noqa: B010 - a method, as mypy sees it
 
     async def until(self, status: str) -> None:
-        """Return once both hold it so."""
+        """Wait until both servers have this view."""
 
         async def is_held() -> bool:
             return all(changes[-1:] == [status] for changes in self.changes.values())
@@ -248,7 +248,7 @@ class Watch:
 
 
 async def force_live_server_out(found: Region) -> None:
-    """Force s3 out, which it contradicts; what shows in between was too short to be recorded."""
+    """Force-leave the live s3, which refutes it. The recording missed the intermediate state."""
 
     def claims() -> set[tuple[Status, int]]:
         cores = [place.running.core for place in found.running]
@@ -266,7 +266,7 @@ async def force_live_server_out(found: Region) -> None:
 
 
 @pytest.mark.live
-async def test_a_server_comes_and_goes_as_recorded_and_raft_goes_with_it(tmp_path: Path) -> None:
+async def test_member_transitions_match_recording_and_update_raft_peers(tmp_path: Path) -> None:
     """members-8, members-9"""
     (run,) = json.loads(VECTORS.read_text())["runs"]
     async with region(tmp_path) as found:

@@ -1,4 +1,4 @@
-"""A region whose servers are killed keeps its word; and whoever judges that notices if not."""
+"""A region loses no acknowledged write when servers are killed, and the checker detects losses."""
 
 from __future__ import annotations
 
@@ -15,8 +15,8 @@ def notes(*lines: str) -> list[list[str]]:
     return [line.split() for line in lines]
 
 
-def test_killed_servers_lose_no_write_and_restore_everywhere_or_nowhere(tmp_path: Path) -> None:
-    """The long run: python -m tests.live.region_power_cut --kills 200"""
+def test_killed_servers_lose_no_write_and_restore_atomically(tmp_path: Path) -> None:
+    """For the long run: python -m tests.live.region_power_cut --kills 200"""
     command = [sys.executable, "-m", "tests.live.region_power_cut", "--kills", "9"]
     done = subprocess.run(
         [*command, "--directory", tmp_path], capture_output=True, text=True, check=False
@@ -25,20 +25,20 @@ def test_killed_servers_lose_no_write_and_restore_everywhere_or_nowhere(tmp_path
     assert "none was lost or doubled" in done.stdout
 
 
-def test_a_write_whose_outcome_is_unknown_may_be_there_or_not() -> None:
+def test_checker_accepts_either_outcome_of_indeterminate_write() -> None:
     first = notes(f"lead 1 {digest_of([])}", "write a", "done", "saved", "write b")
     for found in (["a"], ["a", "b"]):
         assert judge({1: first, 2: notes(f"lead 2 {digest_of(found)}")})["writes"] == 1
 
 
 @pytest.mark.parametrize("found", [[], ["b"], ["b", "a"], ["a", "b", "b"], ["a", "b", "c"]])
-def test_anything_else_is_noticed(found: list[str]) -> None:
+def test_checker_detects_inconsistent_history(found: list[str]) -> None:
     first = notes(f"lead 1 {digest_of([])}", "write a", "done", "write c", "not", "write b", "done")
     with pytest.raises(AssertionError, match="the leader of term 2 finds"):
         judge({1: first, 2: notes(f"lead 2 {digest_of(found)}")})
 
 
-def test_what_a_restore_replaced_does_not_come_back() -> None:
+def test_checker_detects_state_that_reappears_after_restore() -> None:
     first = notes(
         f"lead 1 {digest_of([])}", "write a", "done", "saved", "write b", "done", "restore", "done"
     )

@@ -1,4 +1,4 @@
-"""A region whose servers all stop and start again, on loopback sockets."""
+"""Restarting all servers of a region, on loopback sockets."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from tests.live.live_support import until
 
 
 @pytest.mark.live
-async def test_tokens_are_known_from_the_first_answer_on(tmp_path: Path) -> None:
+async def test_first_response_after_restart_recognizes_tokens(tmp_path: Path) -> None:
     configs = [
         msgspec.structs.replace(expecting(3, name, tmp_path), acl=AclConfig(enabled=True))
         for name in ("s1", "s2", "s3")
@@ -27,7 +27,7 @@ async def test_tokens_are_known_from_the_first_answer_on(tmp_path: Path) -> None
         await until(lambda: known_leader(agents) is not None)
         made = await agents[0].facade.ask(ACLBootstrap(region="global"))
         secret = made.tokens[0].secret_id
-        # The addresses are part of what Raft keeps.
+        # Raft stores the addresses, so reuse them.
         configs = [agent.config for agent in agents]
     refusals: list[str] = []
     async with region_of(configs) as agents, trio.open_nursery() as nursery:

@@ -1,4 +1,4 @@
-"""Saving the replicated state and putting it back, at live servers in virtual time."""
+"""Snapshot save and restore on live servers, in virtual time."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ async def settled(made: Cluster, texts: list[str]) -> None:
             await trio.sleep(0.01)
 
 
-async def test_a_saved_state_comes_back_on_all_servers(
+async def test_restore_reaches_all_servers(
     autojump_clock: MockClock, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(machine, "PIECE_BYTES", 4)
@@ -51,7 +51,7 @@ async def test_a_saved_state_comes_back_on_all_servers(
         assert "restored user snapshot" in leader.log
 
 
-async def test_a_server_that_was_away_gets_the_restored_state(autojump_clock: MockClock) -> None:
+async def test_partitioned_server_receives_restored_state(autojump_clock: MockClock) -> None:
     async with cluster(
         "abc", snapshot_interval=1.0, snapshot_threshold=20, trailing_entries=5
     ) as made:
@@ -70,7 +70,7 @@ async def test_a_server_that_was_away_gets_the_restored_state(autojump_clock: Mo
         assert away.machine.restored
 
 
-async def test_any_server_can_save_what_it_has_but_only_the_leader_restores(
+async def test_any_server_can_save_but_only_leader_restores(
     autojump_clock: MockClock,
 ) -> None:
     async with cluster("abc") as made:
@@ -86,7 +86,7 @@ async def test_any_server_can_save_what_it_has_but_only_the_leader_restores(
             await follower.raft.restore_snapshot(saved.data, soon())
 
 
-async def test_what_is_no_saved_state_is_refused_before_anything_is_written(
+async def test_invalid_snapshot_is_rejected_before_any_write(
     autojump_clock: MockClock,
 ) -> None:
     async with cluster("abc") as made:
@@ -98,7 +98,7 @@ async def test_what_is_no_saved_state_is_refused_before_anything_is_written(
         assert leader.raft.status.last_log_index == last
 
 
-async def test_a_restore_that_is_broken_off_changes_nothing(
+async def test_aborted_restore_changes_nothing(
     autojump_clock: MockClock, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(machine, "PIECE_BYTES", 1)
@@ -119,7 +119,7 @@ async def test_a_restore_that_is_broken_off_changes_nothing(
         assert all(member.raft.status.last_snapshot_index for member in made.members.values())
 
 
-async def test_a_restore_that_ends_too_late_keeps_nobody_from_snapshots(
+async def test_timed_out_restore_does_not_block_snapshots(
     autojump_clock: MockClock, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(machine, "PIECE_BYTES", 1)
@@ -146,7 +146,7 @@ async def test_a_restore_that_ends_too_late_keeps_nobody_from_snapshots(
         assert leader.raft.status.last_snapshot_index > 20
 
 
-async def test_a_restore_whose_caller_is_gone_is_given_up(
+async def test_restore_is_aborted_when_caller_is_cancelled(
     autojump_clock: MockClock, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(machine, "PIECE_BYTES", 1)

@@ -1,4 +1,4 @@
-"""Agents that ask each other over RPC, with real sockets: regions, clients, failover."""
+"""RPC between agents over real sockets: regions, clients and failover."""
 
 from __future__ import annotations
 
@@ -20,21 +20,21 @@ LIMIT = 40.0
 TWO_REGIONS = (("a1", "A"), ("a2", "A"), ("b1", "B"), ("b2", "B"))
 
 
-async def test_a_question_about_another_region_is_answered_there() -> None:
+async def test_request_for_another_region_is_forwarded() -> None:
     with trio.fail_after(LIMIT):
         async with pool_of([server_config(*one) for one in TWO_REGIONS]) as agents:
             first = agents[0]
             stale = await get(first, "/v1/status/peers?region=B&stale")
             assert (stale.status_code, stale.json()) == (200, [])
-            # B has no leader: it holds the question as long as Nomad does, and says so itself; what
-            # comes back from another server begins with "rpc error: ".
+            # B has no leader, so it waits for Nomad's RPC hold timeout and then fails. Forwarded
+            # errors start with "rpc error: ".
             held = await get(first, "/v1/status/peers?region=B")
             assert (held.status_code, held.text) == (500, "rpc error: No cluster leader")
             own = await get(first, "/v1/status/peers?region=A&stale")
             assert (own.status_code, own.json()) == (200, [])
 
 
-async def test_an_unknown_region_is_refused_and_members_ignore_it() -> None:
+async def test_unknown_region_is_rejected_except_by_members_endpoint() -> None:
     with trio.fail_after(LIMIT):
         async with pool_of([server_config(*one) for one in TWO_REGIONS]) as agents:
             for path in ("/v1/status/peers?region=C", "/v1/status/leader?region=C&stale"):
@@ -48,7 +48,7 @@ async def test_an_unknown_region_is_refused_and_members_ignore_it() -> None:
             assert (await get(agents[3], "/v1/regions")).json() == ["A", "B"]
 
 
-async def test_servers_of_a_region_that_has_gone_are_not_asked() -> None:
+async def test_requests_are_not_forwarded_to_departed_region() -> None:
     configs = [server_config("a1", "A"), server_config("b1", "B")]
     with trio.fail_after(LIMIT):
         async with logged_agent(configs[0]) as first:
@@ -65,7 +65,7 @@ async def test_servers_of_a_region_that_has_gone_are_not_asked() -> None:
             assert (gone.status_code, gone.text) == (500, "No path to region")
 
 
-async def test_a_client_asks_its_servers_and_gets_over_a_dead_one() -> None:
+async def test_client_fails_over_from_dead_server() -> None:
     with trio.fail_after(LIMIT):
         async with pool_of([server_config("s1"), server_config("s2")]) as servers:
             nobody = f"{fresh_host()}:4647"
@@ -79,12 +79,12 @@ async def test_a_client_asks_its_servers_and_gets_over_a_dead_one() -> None:
                 assert (await get(client, "/v1/agent/servers")).json() == [servers[0].rpc]
 
 
-async def test_a_client_without_a_server_that_answers_says_which_call_failed() -> None:
+async def test_client_without_reachable_server_names_failed_call() -> None:
     nobody = f"{fresh_host()}:4647"
     with trio.fail_after(LIMIT):
         async with logged_agent(client_config("c1", [nobody])) as client:
             failed = await get(client, "/v1/status/leader?stale")
-            while "lead thread" in failed.text:  # its node is dialling just now
+            while "lead thread" in failed.text:  # its node is still dialing
                 failed = await get(client, "/v1/status/leader?stale")
             assert failed.status_code == 500
             assert failed.text == (
@@ -92,7 +92,7 @@ async def test_a_client_without_a_server_that_answers_says_which_call_failed() -
             )
 
 
-async def test_a_server_answers_on_its_rpc_port_and_logs_a_wrong_first_byte() -> None:
+async def test_server_serves_rpc_port_and_logs_invalid_first_byte() -> None:
     with trio.fail_after(LIMIT):
         async with logged_agent(server_config("s1")) as server:
             address = server.agent.config.bind("rpc")

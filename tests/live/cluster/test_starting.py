@@ -13,7 +13,7 @@ LABELS = {"s1": "", "s2": "", "s3": "other"}
 
 
 class Agents:
-    """Agents that see only themselves until they are introduced."""
+    """Fake agents that see only themselves until they are joined."""
 
     def __init__(self, silent: tuple[str, ...] = ()) -> None:
         self.seen = {"s1": 2, "s2": 1, "s3": 1}
@@ -30,7 +30,7 @@ class Agents:
         self.seen[name] = 2
 
 
-async def test_a_complete_agent_introduces_those_of_its_label(
+async def test_converged_agent_joins_others_with_same_label(
     autojump_clock: trio.testing.MockClock,
 ):
     agents = Agents()
@@ -38,7 +38,7 @@ async def test_a_complete_agent_introduces_those_of_its_label(
     assert agents.introduced == [("s2", "s1")]
 
 
-async def test_a_time_out_names_the_agents_that_are_not_ready(
+async def test_timeout_names_agents_that_are_not_ready(
     autojump_clock: trio.testing.MockClock,
 ):
     agents = Agents(silent=("s1",))

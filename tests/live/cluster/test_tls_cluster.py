@@ -1,4 +1,4 @@
-"""A cluster whose RPC and HTTP speak mutual TLS: what works, who is refused, what the log says."""
+"""A cluster with mutual TLS on RPC and HTTP: accepted and rejected peers, and log messages."""
 
 from __future__ import annotations
 
@@ -45,23 +45,23 @@ def secured(pki: Pki, name: str, region: str = "global", **changes: object) -> A
 
 
 def user_of(pki: Pki) -> ssl.SSLContext:
-    """A user's browser that trusts the authority, whatever address the agent has."""
+    """Return an HTTP client that trusts the CA and skips host name verification."""
     context = user_context(pki.ca)
     context.check_hostname = False
     return context
 
 
 async def refusal_of(server: Logged, tls: TlsConfig) -> tuple[str, str]:
-    """What a client with this TLS is told over HTTP, and the last line of the server's RPC log."""
+    """Return the HTTP error of a client with this TLS, and the server's last RPC log line."""
     before = len(server.texts("nomad.rpc"))
     plain_http = msgspec.structs.replace(tls, http=False)
     async with logged_agent(client_config("c1", [server.rpc], plain_http)) as client:
         failed = await get(client, "/v1/status/leader?stale")
-        while "lead thread" in failed.text:  # its node is dialling just now
+        while "lead thread" in failed.text:  # its node is still dialing
             failed = await get(client, "/v1/status/leader?stale")
         assert failed.status_code == 500
         await until(lambda: len(server.texts("nomad.rpc")) > before)
-        # Not later: a dial that ends with the client is cut off, which the server logs otherwise.
+        # Read the log now: stopping the client aborts a dial, which logs a different error.
         return failed.text, server.texts("nomad.rpc")[-1]
 
 
@@ -76,7 +76,7 @@ async def test_regions_and_clients_work_over_mutual_tls(pki: Pki) -> None:
             assert (shown["EnableRPC"], shown["EnableHTTP"]) == (True, True)
 
 
-async def test_a_client_with_a_certificate_of_its_role_is_served(pki: Pki) -> None:
+async def test_client_with_client_role_certificate_is_served(pki: Pki) -> None:
     with trio.fail_after(LIMIT):
         async with logged_agent(secured(pki, "s1")) as server:
             mine = block(pki, pki.issue(CertificateRole.CLIENT), http=False)
@@ -84,14 +84,14 @@ async def test_a_client_with_a_certificate_of_its_role_is_served(pki: Pki) -> No
                 assert (await get(client, "/v1/status/leader?stale")).json() == ""
 
 
-async def test_each_refusal_has_a_line_of_its_own(pki: Pki, tmp_path: Path) -> None:
+async def test_each_tls_rejection_has_distinct_log_message(pki: Pki, tmp_path: Path) -> None:
     (tmp_path / "other").mkdir()
     stranger = Pki(tmp_path / "other", "other ca")
     lines: dict[str, str] = {}
     with trio.fail_after(LIMIT):
         async with logged_agent(secured(pki, "s1")) as server:
             foreign = stranger.issue(CertificateRole.CLIENT)
-            trusting = block(pki, foreign)  # its authority is ours, its certificate is not
+            trusting = block(pki, foreign)  # trusts our CA, but has a foreign certificate
             for why, tls in {
                 "authority": trusting,
                 "role": block(pki, pki.issue(CertificateRole.CLIENT, "elsewhere")),
@@ -112,20 +112,20 @@ def _without_port(line: str) -> str:
     return line.split("error=", 1)[1]
 
 
-async def test_a_server_of_another_name_is_not_asked(pki: Pki) -> None:
+async def test_client_rejects_server_with_wrong_name(pki: Pki) -> None:
     wrong = server_config("s1", tls=block(pki, pki.issue(CertificateRole.CLIENT, name="posing")))
     with trio.fail_after(LIMIT):
         async with logged_agent(wrong) as server:
             mine = block(pki, pki.issue(CertificateRole.CLIENT), http=False)
             async with logged_agent(client_config("c1", [server.rpc], mine)) as client:
                 failed = await get(client, "/v1/status/leader?stale")
-                while "lead thread" in failed.text:  # its node is dialling just now
+                while "lead thread" in failed.text:  # its node is still dialing
                     failed = await get(client, "/v1/status/leader?stale")
     assert failed.status_code == 500
     assert "server.global.nomad" in failed.text
 
 
-async def test_a_plain_connection_to_a_tls_port_is_refused_and_the_log_says_why(pki: Pki) -> None:
+async def test_plaintext_connection_to_tls_port_is_rejected_and_logged(pki: Pki) -> None:
     with trio.fail_after(LIMIT):
         async with logged_agent(secured(pki, "s1")) as server:
             async with logged_agent(client_config("c1", [server.rpc])) as client:
@@ -135,7 +135,7 @@ async def test_a_plain_connection_to_a_tls_port_is_refused_and_the_log_says_why(
             await until(lambda: any(one.startswith(expected) for one in server.texts("nomad.rpc")))
 
 
-async def test_tls_to_a_plain_port_is_refused_and_the_log_says_why(pki: Pki) -> None:
+async def test_tls_connection_to_plaintext_port_is_rejected_and_logged(pki: Pki) -> None:
     with trio.fail_after(LIMIT):
         async with logged_agent(server_config("s1")) as server:
             _, line = await refusal_of(server, block(pki, pki.issue(CertificateRole.CLIENT)))
@@ -144,7 +144,7 @@ async def test_tls_to_a_plain_port_is_refused_and_the_log_says_why(pki: Pki) -> 
             )
 
 
-async def test_an_upgrading_server_takes_both(pki: Pki) -> None:
+async def test_rpc_upgrade_mode_accepts_tls_and_plaintext(pki: Pki) -> None:
     with trio.fail_after(LIMIT):
         async with logged_agent(secured(pki, "s1", rpc_upgrade_mode=True)) as server:
             mine = block(pki, pki.issue(CertificateRole.CLIENT), http=False)
@@ -153,7 +153,7 @@ async def test_an_upgrading_server_takes_both(pki: Pki) -> None:
                     assert (await get(client, "/v1/status/leader?stale")).json() == ""
 
 
-async def test_a_reload_switches_to_new_files_and_keeps_the_old_when_they_are_bad(
+async def test_reload_uses_new_certificates_unless_they_are_invalid(
     pki: Pki, tmp_path: Path
 ) -> None:
     (tmp_path / "new").mkdir()

@@ -154,7 +154,7 @@ def test_a_member_that_is_its_own_seed_starts_the_pool(unused):
         assert second.address.startswith("127.0.0.1:")
 
 
-def test_a_taken_name_is_refused_without_removing_its_owner(seed):
+def test_duplicate_name_is_rejected_without_removing_existing_member(seed):
     with pytest.raises(OperationError, match=f"'seed' is used by the member at {seed.address}"):
         join("seed", seed.address).start()
     assert [one.status for one in seed.members(status=None)] == ["alive"]
@@ -174,7 +174,7 @@ def test_keys_are_rotated_and_a_wrong_key_cannot_join():
             join("c", a.address, keys=[KEY], timeout=0.3).start()
 
 
-def test_a_slow_consumer_is_told_how_many_events_it_lost():
+def test_slow_consumer_is_notified_of_lost_event_count():
     with join("slow", event_buffer=10) as member:
         for number in range(100):
             member.broadcast("tick", b"%d" % number)
@@ -207,7 +207,7 @@ def test_invalid_arguments_are_refused_before_anything_starts(options, complaint
 
 
 @pytest.mark.parametrize("key", [KEY, KEY.encode(), f"{KEY}\n".encode(), bytes(16)])
-def test_a_key_is_base64_as_text_or_bytes_or_else_raw(key):
+def test_key_may_be_base64_text_base64_bytes_or_raw_bytes(key):
     with join("a", keys=[key]) as member:
         assert member.keys == [KEY]
 
@@ -234,7 +234,7 @@ def test_failed_calls_do_not_stop_the_member(seed):
     assert wait_for(seed, BroadcastEvent, "e").payload == b"ok"
 
 
-async def test_leaving_ends_open_calls_and_the_thread():
+async def test_leave_ends_pending_calls_and_the_thread():
     async with join("a") as member:
         [thread] = [one for one in threading.enumerate() if one.name == "swimnomad gossip"][-1:]
         waiting = member._session.submit(trio.sleep_forever)
@@ -272,7 +272,7 @@ else:
 
 
 @pytest.mark.needs("time")
-def test_a_program_imports_little_may_fork_and_leaves_at_exit(seed):
+def test_program_has_few_imports_can_fork_and_leaves_at_exit(seed):
     with python(PROGRAM, seed.address) as program:
         modules = set(program.stdout.read().split())
     unwanted = {"httpx", "starlette", "hypercorn", "numpy", "click", "yaml", "re2", "asyncio"}

@@ -25,7 +25,7 @@ def test_port_0_gives_both_sockets_the_same_port() -> None:
 @pytest.mark.parametrize(
     ("kind", "protocol"), [(socket.SOCK_STREAM, "tcp"), (socket.SOCK_DGRAM, "udp")]
 )
-def test_a_port_in_use_is_named_with_address_and_protocol(
+def test_port_in_use_error_names_address_and_protocol(
     kind: socket.SocketKind, protocol: str
 ) -> None:
     with socket.socket(type=kind) as taken:
@@ -40,7 +40,7 @@ def test_a_port_in_use_is_named_with_address_and_protocol(
     )
 
 
-def test_an_address_this_host_does_not_have_is_named() -> None:
+def test_non_local_address_error_names_the_address() -> None:
     with pytest.raises(UsageError, match=r"tcp 192\.0\.2\.1:4648: bind: cannot assign requested"):
         bind_pair(Address("192.0.2.1", 4648))
 

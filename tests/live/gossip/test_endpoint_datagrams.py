@@ -31,7 +31,7 @@ def echo() -> Toy:
     return Toy({DatagramReceived: lambda one, _: [SendDatagram(one.source, one.data)]})
 
 
-async def test_the_first_input_is_start_with_the_bound_address_and_the_last_is_shutdown() -> None:
+async def test_first_input_is_start_with_bound_address_and_last_is_shutdown() -> None:
     core, wanted = Toy(), fresh_address()
     with trio.fail_after(10):
         async with open_endpoint(core, wanted) as endpoint:
@@ -40,7 +40,7 @@ async def test_the_first_input_is_start_with_the_bound_address_and_the_last_is_s
     assert core.inputs == [Start(endpoint.address), Shutdown()]
 
 
-async def test_datagrams_arrive_with_their_source_and_answers_leave_from_the_bound_port() -> None:
+async def test_datagrams_include_source_and_replies_use_bound_port() -> None:
     core = echo()
     with trio.fail_after(10):
         async with open_endpoint(core, fresh_address()) as endpoint:
@@ -65,8 +65,8 @@ async def test_empty_datagrams_are_ignored_and_large_ones_arrive_whole() -> None
     assert len(core.seen(DatagramReceived)) == 1
 
 
-async def test_a_datagram_that_cannot_be_sent_is_counted_and_remarked_on() -> None:
-    # Port 0 and a datagram above the largest size: both refused by the system itself.
+async def test_send_failure_is_counted_and_logged() -> None:
+    # The OS rejects both port 0 and an oversized datagram.
     nowhere, discard = Address("127.0.0.1", 0), Address("127.0.0.1", 9)
     core = Toy(
         {
@@ -92,7 +92,7 @@ async def test_a_datagram_that_cannot_be_sent_is_counted_and_remarked_on() -> No
             assert endpoint.counters.datagrams_out == 0
 
 
-async def test_timers_fire_in_order_never_early_and_not_when_cancelled_or_replaced() -> None:
+async def test_timers_fire_in_order_never_early_unless_cancelled_or_replaced() -> None:
     def start(_: Start, now: float) -> list[SetTimer | CancelTimer]:
         return [
             SetTimer(Alarm("late"), now + 0.05),
@@ -114,7 +114,7 @@ async def test_timers_fire_in_order_never_early_and_not_when_cancelled_or_replac
     assert all(at >= due for at, due in zip(fired, (0.02, 0.03, 0.05), strict=True))
 
 
-async def test_a_core_that_keeps_setting_timers_for_the_past_starves_nobody() -> None:
+async def test_repeatedly_overdue_timers_do_not_starve_other_tasks() -> None:
     core = echo()
     core.reactions[Start] = lambda _, now: [SetTimer(Alarm("again"), now)]
     core.reactions[TimerFired] = lambda one, now: [SetTimer(one.timer, now)]
@@ -126,8 +126,8 @@ async def test_a_core_that_keeps_setting_timers_for_the_past_starves_nobody() ->
                 assert await peer.recv(100) == b"hello"
 
 
-async def test_what_lies_in_the_socket_is_fed_before_timers_that_are_overdue() -> None:
-    """A paused process must not suspect those whose answers it has not read yet."""
+async def test_buffered_datagrams_are_handled_before_overdue_timers() -> None:
+    """A resumed process must not suspect members whose acks it has not read yet."""
     core = Toy()
     sockets = bind_pair(fresh_address())
     core.reactions[Start] = lambda _, now: [SetTimer(Alarm("overdue"), -math.inf)]
@@ -165,7 +165,7 @@ async def test_a_datagram_and_its_timer_do_not_wake_the_endpoint_task() -> None:
             turns = endpoint.counters.turns
             peer.sendto(b"ping", tuple(endpoint.address))
             await core.wait_for(TimerFired)
-            assert endpoint.counters.turns == turns + 1  # The alarm's.
+            assert endpoint.counters.turns == turns + 1  # the alarm's turn
 
 
 @pytest.mark.parametrize("failing", [DatagramReceived, TimerFired])
@@ -186,7 +186,7 @@ async def test_an_exception_in_a_core_stops_only_its_own_endpoint(failing) -> No
     assert broken.inputs[-1] == Shutdown()
 
 
-async def test_the_grid_postpones_probes_but_not_timeouts(autojump_clock) -> None:
+async def test_timer_grid_delays_probes_but_not_timeouts(autojump_clock) -> None:
     core = Toy(
         {Start: lambda _, now: [SetTimer(ProbeTick(), 10.01), SetTimer(Alarm("ack"), 10.02)]}
     )
@@ -216,7 +216,7 @@ async def test_execute_returns_the_outcome_of_its_own_command() -> None:
     assert len({one.operation for one in core.seen(Ask)}) == 3
 
 
-async def test_a_command_the_core_refuses_raises_at_its_caller_and_the_core_goes_on() -> None:
+async def test_rejected_command_raises_in_caller_and_core_continues() -> None:
     def refuse(one: Ask, _: float) -> list[Emit]:
         if not one.text:
             raise UsageError("say something")
@@ -243,7 +243,7 @@ async def test_commands_wait_while_the_inbox_is_full_and_then_all_arrive() -> No
     assert len(core.seen(Ask)) == 50
 
 
-async def test_callers_learn_that_the_endpoint_stopped_before_the_outcome_was_known() -> None:
+async def test_pending_commands_are_indeterminate_when_endpoint_stops() -> None:
     core = Toy()
     errors: list[OperationError] = []
 
@@ -261,7 +261,7 @@ async def test_callers_learn_that_the_endpoint_stopped_before_the_outcome_was_kn
     assert sorted(error.may_have_happened for error in errors) == [False, True]
 
 
-async def test_a_subscriber_that_is_too_slow_loses_the_oldest_events_and_is_told() -> None:
+async def test_slow_subscriber_loses_oldest_events_and_is_notified() -> None:
     core = Toy({Ask: lambda one, _: [*(Emit(Noted(n)) for n in range(10)), Emit(Answered(1))]})
     with trio.fail_after(10):
         async with open_endpoint(core, fresh_address()) as endpoint:
@@ -277,7 +277,7 @@ async def test_a_subscriber_that_is_too_slow_loses_the_oldest_events_and_is_told
         assert len([event async for _, event in quick]) == 11
 
 
-async def test_the_journal_holds_every_input_the_core_got() -> None:
+async def test_journal_records_every_input() -> None:
     journal: list[object] = []
     core = echo()
     with trio.fail_after(10):
@@ -294,7 +294,7 @@ class Chore(DeferrableTimer, frozen=True):
     name: str
 
 
-async def test_deferrable_timers_are_replaced_and_cancelled_as_others() -> None:
+async def test_deferrable_timers_can_be_replaced_and_cancelled() -> None:
     done = trio.Event()
 
     def on_start(_, now):

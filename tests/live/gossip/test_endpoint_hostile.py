@@ -1,4 +1,4 @@
-"""Hostile peers against a live endpoint: it serves on, and everything returns to where it was."""
+"""A live endpoint keeps serving under hostile traffic and leaks no resources."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ class Deadline(Timer, frozen=True):
 
 
 def guarded_echo(seconds: float) -> Toy:
-    """Echoes; ends each stream when the peer does, or after `seconds`, as a real core would."""
+    """Return an echo core that closes each stream at EOF or after `seconds`, like a real core."""
 
     def end(one: StreamEnded) -> list[CloseStream | CancelTimer]:
         return [CloseStream(one.stream), CancelTimer(Deadline(one.stream))]
@@ -58,14 +58,14 @@ def guarded_echo(seconds: float) -> Toy:
 
 
 def usage() -> tuple[int, int]:
-    """Open files of this process and tasks of this loop."""
+    """Return the number of open files and trio tasks."""
     tasks = trio.lowlevel.current_statistics().tasks_living
     return psutil.Process(os.getpid()).num_fds(), tasks
 
 
 @asynccontextmanager
 async def watched(core: Toy, limits: EndpointLimits) -> AsyncIterator[GossipEndpoint]:
-    """An endpoint that must be as idle after the block as it was before."""
+    """Open an endpoint, and assert after the block that it leaked nothing."""
     async with open_endpoint(core, fresh_address(), limits=limits) as endpoint:
         await assert_alive(endpoint)
         before = usage()
@@ -77,7 +77,7 @@ async def watched(core: Toy, limits: EndpointLimits) -> AsyncIterator[GossipEndp
 
 
 async def assert_alive(endpoint: GossipEndpoint) -> None:
-    """The endpoint answers a datagram among whatever else is under way."""
+    """Assert that the endpoint still replies to a datagram."""
     with trio.socket.socket(type=socket.SOCK_DGRAM) as peer:
         await peer.bind((endpoint.address.host, 0))
         while True:
@@ -87,7 +87,7 @@ async def assert_alive(endpoint: GossipEndpoint) -> None:
                 return
 
 
-async def test_a_storm_of_garbage_datagrams() -> None:
+async def test_endpoint_survives_flood_of_garbage_datagrams() -> None:
     rng = random.Random(1)
     core = guarded_echo(1)
     with trio.fail_after(30):
@@ -101,7 +101,7 @@ async def test_a_storm_of_garbage_datagrams() -> None:
                         await trio.lowlevel.checkpoint()
 
 
-async def test_half_open_streams_end_at_the_deadline_of_the_core() -> None:
+async def test_half_open_streams_are_closed_at_core_deadline() -> None:
     core = guarded_echo(0.1)
     with trio.fail_after(30):
         async with watched(core, EndpointLimits()) as endpoint:
@@ -111,7 +111,7 @@ async def test_half_open_streams_end_at_the_deadline_of_the_core() -> None:
                 await peer.aclose()
 
 
-async def test_endless_streams_do_not_stop_others_and_end_at_the_limit() -> None:
+async def test_endless_streams_are_closed_at_limit_without_blocking_others() -> None:
     limits = EndpointLimits(streams=StreamLimits(read_bytes_max=4_000_000))
     core = guarded_echo(20)
 
@@ -130,7 +130,7 @@ async def test_endless_streams_do_not_stop_others_and_end_at_the_limit() -> None
     assert all("read limit" in one.reason or "reset" in one.reason for one in failures)
 
 
-async def test_slow_senders_cost_a_task_each_and_end_at_the_deadline_of_the_core() -> None:
+async def test_slow_senders_use_one_task_each_and_are_closed_at_core_deadline() -> None:
     core = guarded_echo(0.3)
 
     async def dribble(endpoint: GossipEndpoint) -> None:
@@ -148,7 +148,7 @@ async def test_slow_senders_cost_a_task_each_and_end_at_the_deadline_of_the_core
                 tasks.start_soon(dribble, endpoint)
 
 
-async def test_a_peer_that_never_reads_its_answers() -> None:
+async def test_endpoint_survives_peer_that_never_reads() -> None:
     limits = EndpointLimits(streams=StreamLimits(linger=0.1, write_bytes_max=1_000_000))
     core = guarded_echo(0.5)
     core.reactions[StreamReceived] = lambda one, _: [WriteStream(one.stream, bytes(400_000))]
@@ -169,10 +169,10 @@ async def test_a_peer_that_never_reads_its_answers() -> None:
 
 
 @pytest.mark.needs("time")
-async def test_thousands_of_connections_a_hundred_at_a_time() -> None:
+async def test_thousands_of_connections_leak_nothing() -> None:
     core = guarded_echo(20)
     limits = EndpointLimits(streams=StreamLimits(streams_max=64))
-    total = 3_000  # more than the files that a process may usually open
+    total = 3_000  # above the usual limit on open files
     done = 0
 
     async def knock(endpoint: GossipEndpoint) -> None:
@@ -196,7 +196,7 @@ async def test_thousands_of_connections_a_hundred_at_a_time() -> None:
     assert counters.accept_errors == 0
 
 
-async def test_the_listener_recovers_when_the_system_has_no_files_left() -> None:
+async def test_listener_recovers_from_file_descriptor_exhaustion() -> None:
     import resource
 
     core = guarded_echo(20)

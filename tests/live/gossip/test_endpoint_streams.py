@@ -23,7 +23,7 @@ pytestmark = pytest.mark.live
 
 
 def echo() -> Toy:
-    """Writes back what it reads and closes when the peer ends."""
+    """Return a core that echoes data and closes at EOF."""
     return Toy(
         {
             StreamReceived: lambda one, _: [WriteStream(one.stream, one.data)],
@@ -33,7 +33,7 @@ def echo() -> Toy:
 
 
 def caller(to: Address, data: bytes = b"hello") -> Toy:
-    """Opens one stream on every command."""
+    """Return a core that opens one stream per command."""
     return Toy({Ask: lambda one, _: [OpenStream(outbound(one.operation), to, data)]})
 
 
@@ -48,7 +48,7 @@ def address_of(sock: socket.socket) -> Address:
     return Address(*sock.getsockname())
 
 
-async def test_two_endpoints_exchange_bytes_and_both_sides_end() -> None:
+async def test_two_endpoints_exchange_bytes_and_both_close() -> None:
     server = echo()
     with trio.fail_after(10):
         async with open_endpoint(server, fresh_address()) as there:
@@ -62,12 +62,13 @@ async def test_two_endpoints_exchange_bytes_and_both_sides_end() -> None:
                 await server.wait_for(StreamEnded)
                 opened = server.seen(StreamOpened)[0]
                 assert opened.stream == Stream(True, 1)
-                assert opened.peer.host == here.address.host  # loopback: agents show who they are
+                # On loopback, the source is the bound address.
+                assert opened.peer.host == here.address.host
                 tasks.cancel_scope.cancel()
             await until(lambda: not there.stream_count)
 
 
-async def test_inbound_numbers_are_never_used_again() -> None:
+async def test_inbound_stream_ids_are_never_reused() -> None:
     server = echo()
     with trio.fail_after(10):
         async with open_endpoint(server, fresh_address()) as there:
@@ -79,7 +80,7 @@ async def test_inbound_numbers_are_never_used_again() -> None:
     assert [one.stream.number for one in server.seen(StreamOpened)] == [1, 2, 3]
 
 
-async def test_a_refused_connection_is_reported_in_the_words_of_go() -> None:
+async def test_refused_connection_uses_go_error_message() -> None:
     with silent_listener() as listener:
         nobody = address_of(listener)
     client = caller(nobody)
@@ -91,7 +92,7 @@ async def test_a_refused_connection_is_reported_in_the_words_of_go() -> None:
     assert failed == StreamFailed(outbound(1), f"dial tcp {nobody}: connect: connection refused")
 
 
-async def test_an_address_that_cannot_be_reached_is_reported() -> None:
+async def test_unreachable_address_is_reported() -> None:
     client = caller(Address("255.255.255.255", 4648))
     with trio.fail_after(10):
         async with open_endpoint(client, fresh_address()) as here, trio.open_nursery() as tasks:
@@ -102,8 +103,8 @@ async def test_an_address_that_cannot_be_reached_is_reported() -> None:
     assert here.stream_count == 0
 
 
-async def test_a_stream_is_closed_while_it_still_connects() -> None:
-    """A listener with a full backlog leaves callers connecting until they give up."""
+async def test_stream_can_be_closed_while_connecting() -> None:
+    """A listener with a full backlog keeps the connection attempt pending."""
     with socket.socket() as listener:
         listener.bind((fresh_address().host, 0))
         listener.listen(0)
@@ -140,7 +141,7 @@ async def test_a_stream_is_closed_while_it_still_connects() -> None:
                 filler.close()
 
 
-async def test_what_was_written_is_out_before_a_stream_closes() -> None:
+async def test_output_is_flushed_before_stream_closes() -> None:
     answer = bytes(3_000_000)
     server = Toy(
         {
@@ -162,8 +163,8 @@ async def test_what_was_written_is_out_before_a_stream_closes() -> None:
             assert there.counters.streams_aborted == 0
 
 
-async def test_an_answer_survives_bytes_the_core_did_not_want() -> None:
-    """Closing with unread input resets a connection; the reset must not overtake the answer."""
+async def test_reply_is_delivered_despite_unread_input() -> None:
+    """Closing with unread input resets a connection; the reset must not overtake the reply."""
     server = Toy(
         {
             StreamReceived: lambda one, _: [
@@ -183,7 +184,7 @@ async def test_an_answer_survives_bytes_the_core_did_not_want() -> None:
             assert await peer.receive_some(10) == b""
 
 
-async def test_nothing_more_comes_about_a_stream_that_was_closed() -> None:
+async def test_closed_stream_produces_no_further_inputs() -> None:
     server = Toy({StreamReceived: lambda one, _: [CloseStream(one.stream)]})
     limits = EndpointLimits(streams=StreamLimits(chunk_bytes=100))
     with trio.fail_after(10):
@@ -198,7 +199,7 @@ async def test_nothing_more_comes_about_a_stream_that_was_closed() -> None:
     assert server.seen(StreamEnded) == server.seen(StreamFailed) == []
 
 
-async def test_a_peer_that_does_not_read_loses_its_connection_after_the_linger_time() -> None:
+async def test_non_reading_peer_is_disconnected_after_linger_time() -> None:
     server = Toy(
         {
             StreamReceived: lambda one, _: [
@@ -219,7 +220,7 @@ async def test_a_peer_that_does_not_read_loses_its_connection_after_the_linger_t
     assert there.counters.streams_aborted == 1
 
 
-async def test_too_much_waiting_output_breaks_the_connection() -> None:
+async def test_output_buffer_overflow_aborts_the_connection() -> None:
     server = Toy({StreamReceived: lambda one, _: [WriteStream(one.stream, bytes(1000))] * 2})
     limits = EndpointLimits(streams=StreamLimits(write_bytes_max=1500))
     with trio.fail_after(10):
@@ -233,7 +234,7 @@ async def test_too_much_waiting_output_breaks_the_connection() -> None:
     assert failed.reason.endswith(": send buffer full")
 
 
-async def test_a_peer_that_resets_is_reported_once_with_both_addresses() -> None:
+async def test_connection_reset_is_reported_once_with_both_addresses() -> None:
     server = Toy()
     with trio.fail_after(10):
         async with open_endpoint(server, fresh_address()) as there:

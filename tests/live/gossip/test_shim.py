@@ -1,4 +1,4 @@
-"""Faults between socket and core."""
+"""The fault injection shim between the socket and the core."""
 
 from __future__ import annotations
 
@@ -68,7 +68,7 @@ async def test_without_faults_everything_passes() -> None:
         assert shim.datagrams_faulted == 0
 
 
-async def test_held_datagrams_arrive_in_their_order_when_nothing_holds_them_any_more() -> None:
+async def test_held_datagrams_are_delivered_in_order_on_release() -> None:
     async with faulty_echo() as (core, shim, peer):
         shim.set_fault("stall", LinkFault(held=True))
         shim.set_fault("another", LinkFault(held=True, direction="in"))
@@ -81,7 +81,7 @@ async def test_held_datagrams_arrive_in_their_order_when_nothing_holds_them_any_
         assert [await peer.hear(), await peer.hear()] == [b"one", b"two"]
 
 
-async def test_blocked_datagrams_never_reach_the_core_and_do_again_after_healing() -> None:
+async def test_blocked_datagrams_are_dropped_until_healed() -> None:
     async with faulty_echo() as (core, shim, peer):
         shim.set_fault("partition", LinkFault(blocked=True, direction="in"))
         await peer.say(b"lost")
@@ -102,14 +102,14 @@ async def test_a_block_in_one_direction_leaves_the_other_open() -> None:
         assert await peer.hear() == b"again"
 
 
-async def test_a_fault_names_hosts() -> None:
+async def test_fault_applies_only_to_listed_hosts() -> None:
     async with faulty_echo() as (_, shim, peer):
         shim.set_fault("elsewhere", LinkFault(hosts=("10.1.2.3",), blocked=True))
         await peer.say(b"hello")
         assert await peer.hear() == b"hello"
 
 
-async def test_latency_holds_datagrams_back_and_keeps_their_bytes() -> None:
+async def test_latency_delays_datagrams_without_changing_them() -> None:
     async with faulty_echo() as (_, shim, peer):
         shim.set_fault("slow", LinkFault(latency=Latency("constant", 0.03)))
         before = trio.current_time()
@@ -118,7 +118,7 @@ async def test_latency_holds_datagrams_back_and_keeps_their_bytes() -> None:
         assert trio.current_time() - before >= 0.06
 
 
-async def test_an_earlier_delivery_overtakes_one_that_is_held_back_longer() -> None:
+async def test_datagram_with_shorter_delay_overtakes_earlier_one() -> None:
     async with faulty_echo() as (core, shim, peer):
         shim.set_fault("slow", LinkFault(latency=Latency("constant", 5.0), direction="in"))
         await peer.say(b"late")
@@ -129,7 +129,7 @@ async def test_an_earlier_delivery_overtakes_one_that_is_held_back_longer() -> N
         assert len(core.seen(DatagramReceived)) == 1
 
 
-async def test_duplicates_and_damage_happen_on_the_way() -> None:
+async def test_datagrams_can_be_duplicated_and_corrupted() -> None:
     async with faulty_echo() as (core, shim, peer):
         shim.set_fault("twice", LinkFault(duplicate=1.0, direction="in"))
         await peer.say(b"hello")
@@ -142,7 +142,7 @@ async def test_duplicates_and_damage_happen_on_the_way() -> None:
         assert len(third.data) == 5
 
 
-async def test_what_is_held_back_is_bounded() -> None:
+async def test_delay_queue_is_bounded() -> None:
     async with faulty_echo(delayed_max=10) as (_, shim, peer):
         shim.set_fault("slow", LinkFault(latency=Latency("constant", 60.0), direction="in"))
         for _ in range(30):
@@ -150,7 +150,7 @@ async def test_what_is_held_back_is_bounded() -> None:
         await until(lambda: shim.datagrams_overflowed == 20)
 
 
-async def test_a_blocked_stream_stalls_and_goes_on_after_healing() -> None:
+async def test_blocked_stream_stalls_and_resumes_after_healing() -> None:
     core, shim = echo(), FaultShim(random.Random(1))
     with trio.fail_after(20):
         async with (
@@ -186,6 +186,6 @@ async def hears_nothing(peer: trio.SocketStream) -> bool:
 
 
 async def settle(endpoint: GossipEndpoint) -> None:
-    """Return once the endpoint has accepted what is waiting and nothing else can run."""
+    """Wait until the endpoint has accepted pending connections and all tasks are blocked."""
     await until(lambda: endpoint.counters.streams_in > 0)
     await trio.testing.wait_all_tasks_blocked()

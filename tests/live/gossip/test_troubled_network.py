@@ -1,4 +1,4 @@
-"""Live agents whose datagrams get lost say so, and measure what the page on metrics tells of."""
+"""Live agents log UDP packet loss and emit the documented metrics."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from tests.metrics_page import untold
 pytestmark = pytest.mark.live
 
 
-async def test_a_member_out_of_reach_over_udp_is_named_with_its_address() -> None:
+async def test_member_unreachable_over_udp_is_logged_with_its_address() -> None:
     gossip = GossipConfig(profile="local", allow_faults=True, coordinates=True)
     both = server_config(
         "s1",

@@ -53,7 +53,7 @@ async def test_a_write_error_is_logged_once_and_lines_still_arrive(tmp_path, cap
     assert caplog.text.count("cannot write") == 1
 
 
-async def test_a_flood_does_not_hold_up_another_log(tmp_path, autojump_clock):
+async def test_flood_does_not_block_another_log(tmp_path, autojump_clock):
     seen = []
 
     async def read(name, count):

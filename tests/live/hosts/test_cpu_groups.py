@@ -1,4 +1,4 @@
-"""Control groups for processor time: what is written where, and that nothing of them stays."""
+"""CPU cgroups: the files written, and cleanup."""
 
 from __future__ import annotations
 
@@ -31,11 +31,11 @@ with group_folder() as folder:
     ("share", "quota", "period"),
     [(0.5, 50_000, 100_000), (0.01, 1000, 100_000), (0.002, 1000, 500_000), (0.001, 1000, 10**6)],
 )
-def test_small_shares_get_longer_periods(share: float, quota: int, period: int) -> None:
+def test_small_cpu_quotas_get_longer_periods(share: float, quota: int, period: int) -> None:
     assert quota_of(share) == (quota, period)
 
 
-def test_a_limit_is_written_as_version_2_wants_it(tmp_path: Path) -> None:
+def test_limit_is_written_in_cgroup_v2_format(tmp_path: Path) -> None:
     (tmp_path / "cpu.max").write_text("max 100000")
     group = CpuGroup(tmp_path)
     group.limit(0.02)
@@ -44,7 +44,7 @@ def test_a_limit_is_written_as_version_2_wants_it(tmp_path: Path) -> None:
     assert (tmp_path / "cpu.max").read_text() == "max 100000"
 
 
-def test_a_machine_without_such_groups_is_told_so(tmp_path: Path) -> None:
+def test_missing_cgroup_support_is_reported(tmp_path: Path) -> None:
     mounts = tmp_path / "mountinfo"
     mounts.write_text("30 23 0:26 / /sys/fs/cgroup/memory rw - cgroup cgroup rw,memory\n")
     with (
@@ -132,7 +132,7 @@ def test_an_ordinary_user_gets_the_subtree_that_systemd_delegates(tmp_path, monk
 
 @pytest.mark.live
 @pytest.mark.needs("cpu groups")
-def test_a_busy_process_gets_its_share_and_no_more() -> None:
+def test_busy_process_is_limited_to_its_cpu_quota() -> None:
     with group_folder() as folder, subprocess.Popen([sys.executable, "-c", BUSY]) as busy:
         try:
             group = CpuGroup(folder / "a")
@@ -143,14 +143,14 @@ def test_a_busy_process_gets_its_share_and_no_more() -> None:
             used = _processor_seconds(busy.pid) - before
         finally:
             busy.kill()
-    # A tick of the kernel's clock more or less.
+    # Allow for one kernel clock tick.
     assert used <= 0.1
     assert not folder.exists()
 
 
 @pytest.mark.live
 @pytest.mark.needs("cpu groups")
-def test_the_folder_vanishes_when_the_command_is_killed() -> None:
+def test_cgroup_is_removed_when_command_is_killed() -> None:
     with subprocess.Popen([sys.executable, "-c", BUSY]) as busy:
         command = [sys.executable, "-c", MAKER, str(busy.pid)]
         with subprocess.Popen(command, stdout=subprocess.PIPE) as maker:

@@ -1,4 +1,4 @@
-"""Hosts with real links of the kernel's, and what is said where there can be none."""
+"""Hosts with real kernel network links, and the errors where namespaces are unavailable."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ ROOT = Path(__file__).resolve().parents[3]
 
 
 @pytest.mark.needs("namespaces", "tun", "ip", "nft")
-def test_faults_of_links_are_made_for_each_direction_and_transport() -> None:
+def test_link_faults_apply_per_direction_and_transport() -> None:
     found = measure()
     for name in ("quiet", "mended", "another host beside the cut"):
         assert found[name]["back"] == 1, name
@@ -35,15 +35,15 @@ def test_faults_of_links_are_made_for_each_direction_and_transport() -> None:
     assert (found["udp blocked"]["back"], found["udp blocked"]["connects"]) == (0, True)
     assert (found["tcp blocked"]["back"], found["tcp blocked"]["connects"]) == (1, False)
     assert (found["cut"]["back"], found["cut"]["connects"]) == (0, False)
-    assert 0.35 < found["half lost"]["back"] < 0.65  # of 400: six standard deviations
+    assert 0.35 < found["half lost"]["back"] < 0.65  # six standard deviations for 400 packets
     assert 0.05 <= found["slow"]["trip"] < 0.2
-    # Else it would carry late, or lose, what a busy machine sends.
+    # At normal priority the forwarder would delay or drop packets on a busy machine.
     if os.geteuid() == 0:
         assert found["forwarder"]["policy"] == os.SCHED_RR
 
 
 @pytest.mark.needs("namespaces")
-def test_nothing_is_left_when_the_command_is_killed() -> None:
+def test_killed_command_leaves_no_processes() -> None:
     with subprocess.Popen([sys.executable, "-c", MAKER], stdout=subprocess.PIPE, cwd=ROOT) as maker:
         assert maker.stdout is not None
         sleeper = int(maker.stdout.readline())
@@ -54,7 +54,7 @@ def test_nothing_is_left_when_the_command_is_killed() -> None:
 
 
 @pytest.mark.needs("namespaces")
-def test_what_a_killed_command_left_is_found_and_ended_and_nothing_else() -> None:
+def test_cleanup_stops_only_processes_orphaned_by_killed_command() -> None:
     with (
         subprocess.Popen([sys.executable, "-c", MAKER], stdout=subprocess.PIPE, cwd=ROOT) as other,
         subprocess.Popen([sys.executable, "-c", MAKER], stdout=subprocess.PIPE, cwd=ROOT) as maker,
@@ -63,7 +63,7 @@ def test_what_a_killed_command_left_is_found_and_ended_and_nothing_else() -> Non
         assert other.stdout is not None
         left, others = int(maker.stdout.readline()), int(other.stdout.readline())
         try:
-            # A stopped process does not notice that its command is gone.
+            # A stopped process cannot notice that its parent command exited.
             os.kill(left, signal.SIGSTOP)
             wait_until(lambda: psutil.Process(left).status() == psutil.STATUS_STOPPED)
             maker.kill()
@@ -77,7 +77,7 @@ def test_what_a_killed_command_left_is_found_and_ended_and_nothing_else() -> Non
 
 
 @pytest.mark.needs("namespaces")
-def test_what_a_command_in_a_container_made_is_not_left() -> None:
+def test_processes_of_command_in_container_are_not_orphans() -> None:
     command = isolation.sandboxed(sys.executable, "-c", MAKER)
     with subprocess.Popen(command, stdout=subprocess.PIPE, cwd=ROOT) as maker:
         try:
@@ -90,7 +90,7 @@ def test_what_a_command_in_a_container_made_is_not_left() -> None:
 
 
 def wait_until(holds: Callable[[], bool]) -> None:
-    """Wait for something that other processes do."""
+    """Poll for a condition that depends on other processes."""
     deadline = time.monotonic() + 20
     while not holds():
         assert time.monotonic() < deadline
@@ -129,7 +129,7 @@ def test_forbidden_namespaces_are_explained(setting, value, remedy, tmp_path, mo
 
 
 @pytest.mark.parametrize("tool", ["unshare", "ip", "nft"])
-def test_a_missing_program_is_named(
+def test_missing_program_is_named_in_error(
     tool: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     for other in {"unshare", "mount", "ip", "nft"} - {tool}:
@@ -140,7 +140,7 @@ def test_a_missing_program_is_named(
         isolation.check_possible(("ip", "nft"))
 
 
-def test_the_first_process_says_for_whom_it_is() -> None:
+def test_init_process_identifies_its_owner() -> None:
     own = mark_of(os.getpid())
     assert own is not None
     assert isolated(SLEEPER)[-2:] == ["--isolated-for", f"{own.pid}:{own.start}"]

@@ -1,4 +1,4 @@
-"""What happens to packets between hosts, without any host: verdicts and rules of the filter."""
+"""Packet forwarding decisions and nftables rules, without real hosts."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ UDP, TCP, ICMP = 17, 6, 1
 def packet(
     payload: bytes, source: str = ONE, target: str = TWO, *, protocol: int = UDP, fragment: int = 0
 ) -> bytes:
-    """An IPv4 packet; a datagram has a checksum that is wrong for every payload."""
+    """Build an IPv4 packet. For UDP, the checksum is invalid for every payload."""
     if protocol == UDP and not fragment:
         payload = struct.pack("!HHHH", 4648, 4648, 8 + len(payload), 0xBEEF) + payload
     ends = ip_address(source).packed + ip_address(target).packed
@@ -30,14 +30,14 @@ def packet(
 
 
 def forwarder(**faults: LinkFault) -> PacketForwarder:
-    """One where host ONE has these faults."""
+    """Return a forwarder in which host ONE has these faults."""
     made = PacketForwarder(random.Random(1))
     for name, fault in faults.items():
         made.change(Change(ONE, name, fault))
     return made
 
 
-def test_a_datagram_is_read_and_put_together_again() -> None:
+def test_datagram_parsing_round_trips() -> None:
     data = packet(b"hello")
     read = parse_packet(data)
     assert read is not None
@@ -45,7 +45,7 @@ def test_a_datagram_is_read_and_put_together_again() -> None:
     assert read.with_payload(b"hello") == data
 
 
-def test_a_damaged_datagram_loses_its_checksum_so_that_the_agent_gets_to_see_it() -> None:
+def test_corrupted_datagram_has_checksum_cleared_so_that_it_is_delivered() -> None:
     read = parse_packet(packet(b"hello"))
     assert read is not None
     damaged = read.with_payload(b"hellp")
@@ -58,7 +58,7 @@ def test_a_damaged_datagram_loses_its_checksum_so_that_the_agent_gets_to_see_it(
     [packet(b"segment", protocol=TCP), packet(b"rest", fragment=0x0010)],
     ids=["a segment", "a later fragment"],
 )
-def test_what_has_no_header_of_udp_keeps_every_byte(data: bytes) -> None:
+def test_packet_without_udp_header_is_unchanged(data: bytes) -> None:
     read = parse_packet(data)
     assert read is not None
     assert read.with_payload(read.payload) == data
@@ -66,7 +66,7 @@ def test_what_has_no_header_of_udp_keeps_every_byte(data: bytes) -> None:
 
 
 @pytest.mark.parametrize("data", [b"", b"\x45", packet(b"", protocol=ICMP), b"\x60" + bytes(60)])
-def test_what_the_faults_do_not_know_passes_at_once(data: bytes) -> None:
+def test_packets_matching_no_fault_pass_immediately(data: bytes) -> None:
     assert parse_packet(data) is None
     carrying = forwarder(lost=LinkFault(burst=Burst(1.0, 0.0)))
     carrying.take(data, 5.0)
@@ -96,7 +96,7 @@ def test_delays_of_both_ends_add_up() -> None:
         (LinkFault(hosts=("10.77.0.3",)), ONE, UDP, False),
     ],
 )
-def test_a_fault_concerns_its_direction_transport_and_hosts_only(
+def test_fault_applies_only_to_its_direction_transport_and_hosts(
     fault: LinkFault, source: str, protocol: int, is_late: bool
 ) -> None:
     from msgspec.structs import replace
@@ -106,7 +106,7 @@ def test_a_fault_concerns_its_direction_transport_and_hosts_only(
     assert (carrying.take_due(0.05) == []) == is_late
 
 
-def test_held_packets_go_on_when_neither_end_holds_them() -> None:
+def test_held_packets_are_released_when_neither_end_holds_them() -> None:
     carrying = forwarder(stall=LinkFault(held=True))
     carrying.change(Change(TWO, "stall", LinkFault(held=True)))
     carrying.take(packet(b"a"), 0.0)
@@ -117,7 +117,7 @@ def test_held_packets_go_on_when_neither_end_holds_them() -> None:
         assert [data[-1:] for data in carrying.take_due(5.0)] == arrived
 
 
-def test_segments_keep_their_order_and_datagrams_may_overtake_each_other() -> None:
+def test_tcp_segments_stay_ordered_and_datagrams_may_be_reordered() -> None:
     slow_then_fast = LinkFault(latency=Latency("trace", values=(0.5, 0.1)))
     for protocol, wanted in ((TCP, [b"a", b"b"]), (UDP, [b"b", b"a"])):
         carrying = forwarder(jitter=slow_then_fast)
@@ -126,7 +126,7 @@ def test_segments_keep_their_order_and_datagrams_may_overtake_each_other() -> No
         assert [data[-1:] for data in carrying.take_due(1.0)] == wanted
 
 
-def test_segments_can_be_lost_and_wait_for_a_narrow_line() -> None:
+def test_tcp_segments_are_subject_to_loss_and_bandwidth_limit() -> None:
     lost = forwarder(lost=LinkFault(burst=Burst(1.0, 0.0)))
     lost.take(packet(b"x", protocol=TCP), 0.0)
     assert lost.next_due is None
@@ -137,7 +137,7 @@ def test_segments_can_be_lost_and_wait_for_a_narrow_line() -> None:
     assert len(narrow.take_due(2.5)) == 1
 
 
-def test_a_removed_fault_has_no_effect_and_a_replaced_one_has_the_new() -> None:
+def test_faults_can_be_removed_and_replaced() -> None:
     carrying = forwarder(slow=LinkFault(latency=Latency("constant", 9.0)))
     carrying.change(Change(ONE, "slow", LinkFault(latency=Latency("constant", 1.0))))
     carrying.take(packet(b"x"), 0.0)
@@ -147,21 +147,21 @@ def test_a_removed_fault_has_no_effect_and_a_replaced_one_has_the_new() -> None:
     assert carrying.next_due == 0.0
 
 
-def test_no_more_packets_are_held_back_than_there_is_room_for() -> None:
+def test_delayed_packet_queue_is_bounded() -> None:
     carrying = forwarder(slow=LinkFault(latency=Latency("constant", 1.0)))
     for _ in range(UNDER_WAY_MAX + 5):
         carrying.take(b"?", 0.0)
     assert len(carrying.take_due(2.0)) == UNDER_WAY_MAX
 
 
-def test_the_filter_does_what_it_can_and_leaves_the_rest_to_the_carrier() -> None:
+def test_nftables_handles_simple_faults_and_forwarder_the_rest() -> None:
     assert carriers_part(LinkFault(blocked=True, latency=Latency("constant", 1.0))) is None
     assert carriers_part(LinkFault(loss=0.1, hosts=(TWO,), transport="udp")) is None
     rest = carriers_part(LinkFault(loss=0.1, duplicate=0.2, direction="in"))
     assert rest == LinkFault(duplicate=0.2, direction="in")
 
 
-def test_the_rules_of_a_host_are_these() -> None:
+def test_nftables_rules_for_a_host() -> None:
     faults = {
         "cut": LinkFault(hosts=(TWO, "10.77.0.3"), direction="out", blocked=True),
         "loss": LinkFault(transport="udp", direction="in", loss=0.01),

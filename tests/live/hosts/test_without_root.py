@@ -49,7 +49,7 @@ def test_a_partition_is_detected(user):
 
 @pytest.mark.live
 @needs_hosts
-def test_daemons_get_their_hosts_signals_and_end_when_the_command_is_killed(user):
+def test_daemons_receive_host_signals_and_exit_when_command_is_killed(user):
     with subprocess.Popen(user.python("-c", START_DAEMONS), stdout=subprocess.PIPE) as command:
         try:
             found = json.loads(command.stdout.readline())

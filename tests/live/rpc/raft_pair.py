@@ -1,4 +1,4 @@
-"""Raft's connections in memory: one transport that asks, one that is asked."""
+"""A sending and a receiving Raft transport, connected in memory."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ YES = AppendEntriesReply(2, 1, True)
 
 
 class Inbox:
-    """Keeps inputs; `until` waits for some."""
+    """Records inputs; `until` waits for them."""
 
     def __init__(self) -> None:
         self.items: list[Any] = []
@@ -55,7 +55,7 @@ class Inbox:
 
 
 class World:
-    """A transport that asks, one that is asked, and memory between them."""
+    """A sending and a receiving transport, connected in memory."""
 
     def __init__(self, nursery: trio.Nursery, **limits: Any) -> None:
         self.nursery = nursery

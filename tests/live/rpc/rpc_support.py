@@ -31,7 +31,7 @@ from swimnomad.live.rpc.yamux.frames import (
 from swimnomad.live.rpc.yamux.session import YamuxRole
 
 PATIENCE = 20.0
-"""Real seconds after which something that should happen has not."""
+"""Timeout in wall-clock seconds."""
 LOCAL = Address("127.0.0.1", 4647)
 REMOTE = Address("127.0.0.9", 50_000)
 
@@ -45,7 +45,7 @@ class Line(NamedTuple):
 
 
 class RecordingLog:
-    """Keeps log lines."""
+    """Records log lines."""
 
     def __init__(self) -> None:
         self.lines: list[Line] = []
@@ -59,7 +59,7 @@ class RecordingLog:
 
 
 class FakeService:
-    """A few methods, and a record of what became of calls."""
+    """A service with a few methods that records the outcome of each call."""
 
     def __init__(self) -> None:
         self.calls: list[tuple[str, bytes, Peer]] = []
@@ -111,7 +111,7 @@ class FakeService:
         self.changed = trio.Event()
 
     async def until_waiting(self, count: int) -> None:
-        """Return once so many calls wait at the gate."""
+        """Wait until `count` calls are blocked at the gate."""
         while self.waiting != count:
             await self.changed.wait()
 
@@ -159,7 +159,7 @@ class FakeService:
 
 
 class ChoppingStream(trio.abc.Stream):
-    """Passes bytes on in pieces of random sizes."""
+    """Forwards bytes in chunks of random size."""
 
     def __init__(self, inner: trio.abc.Stream, rng: random.Random, most: int = 40) -> None:
         self._inner = inner
@@ -193,7 +193,7 @@ async def session_pair(
     limits: RpcLimits | None = None,
     pair: tuple[trio.abc.Stream, trio.abc.Stream] | None = None,
 ) -> AsyncIterator[Sessions]:
-    """A session in memory; at the end both sides must end by themselves."""
+    """Open an in-memory session. Both sides must finish on their own after the block."""
     one, two = memory_stream_pair() if pair is None else pair
     sessions = Sessions(
         MuxSession(one, YamuxRole.DIALLER, limits), MuxSession(two, YamuxRole.ACCEPTOR, limits)
@@ -207,7 +207,7 @@ async def session_pair(
 
 
 class Visitor:
-    """A client of an acceptor, in memory: speaks raw bytes."""
+    """An in-memory client that sends raw bytes to an acceptor."""
 
     def __init__(self, stream: trio.abc.Stream, acceptor: Acceptor) -> None:
         self.stream = stream
@@ -217,7 +217,7 @@ class Visitor:
         await self.stream.send_all(b"".join(parts))
 
     async def take(self, size: int) -> bytes:
-        """Exactly so many bytes."""
+        """Read exactly `count` bytes."""
         data = b""
         while len(data) < size:
             piece = await self.stream.receive_some(size - len(data))
@@ -237,7 +237,7 @@ class Visitor:
 
 
 class Entrance:
-    """An acceptor with a nursery: connections in memory come and go."""
+    """An acceptor and a nursery for serving in-memory connections."""
 
     def __init__(self, acceptor: Acceptor, nursery: trio.Nursery) -> None:
         self.acceptor = acceptor
@@ -248,7 +248,7 @@ class Entrance:
         remote: Address = REMOTE,
         pair: tuple[trio.abc.Stream, trio.abc.Stream] | None = None,
     ) -> Visitor:
-        """One more connection."""
+        """Open a connection."""
         theirs, ours = memory_stream_pair() if pair is None else pair
         assert self.acceptor.admits(remote)
         self.acceptor.enter(remote)
@@ -313,30 +313,30 @@ def an_answer(method: str, sequence: int = 1, body: bytes = EMPTY, error: str = 
 
 
 def syn(stream: int = 1) -> bytes:
-    """Opens a stream."""
+    """Return a frame that opens a stream."""
     return pack_header(0, WINDOW_UPDATE, SYN, stream, 0)
 
 
 def ack(stream: int = 1) -> bytes:
-    """Accepts a stream."""
+    """Return a frame that accepts a stream."""
     return pack_header(0, WINDOW_UPDATE, ACK, stream, 0)
 
 
 def fin(stream: int = 1) -> bytes:
-    """Ends one direction of a stream."""
+    """Return a frame that half-closes a stream."""
     return pack_header(0, WINDOW_UPDATE, FIN, stream, 0)
 
 
 def rst(stream: int = 1) -> bytes:
-    """Cuts a stream off."""
+    """Return a frame that resets a stream."""
     return pack_header(0, WINDOW_UPDATE, RST, stream, 0)
 
 
 def ping(value: int, flags: int = SYN) -> bytes:
-    """A keep-alive or its answer."""
+    """Return a keepalive ping or its reply."""
     return pack_header(0, PING, flags, 0, value)
 
 
 def data(payload: bytes, stream: int = 1, flags: int = 0) -> bytes:
-    """Payload on a stream."""
+    """Return a data frame."""
     return pack_header(0, DATA, flags, stream, len(payload)) + payload

@@ -1,4 +1,4 @@
-"""What the leader of another region asks that runs Nomad itself, by Go's names of the fields."""
+"""ACL replication requests from a real Nomad leader in another region, with Go field names."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from tests.nomad.state.state_support import policy, token
 MANAGER = token(1, type=MANAGEMENT, policies=(), is_global=True)
 
 
-async def test_nomad_can_copy_policies_and_global_tokens() -> None:
+async def test_nomad_can_replicate_policies_and_global_tokens() -> None:
     found = await region(acl_enabled=True, enforced=True)
     apply(found.state, UpsertTokens((MANAGER, token(2), token(3, is_global=True))))
     apply(found.state, UpsertPolicies((policy(),)))
@@ -27,7 +27,8 @@ async def test_nomad_can_copy_policies_and_global_tokens() -> None:
         asked = {"Region": "global", "AllowStale": True, "AuthToken": MANAGER.secret_id, **fields}
         arguments = msgpack.packb(asked, use_bin_type=False)
         reply = await methods.answer(method, arguments, PEER)
-        return msgpack.unpackb(reply, unicode_errors="surrogateescape")  # digests are text in Go
+        # Go encodes digests as strings.
+        return msgpack.unpackb(reply, unicode_errors="surrogateescape")
 
     listed = await ask("ACL.ListTokens", GlobalOnly=True, MinQueryIndex=0)
     accessors = [each["AccessorID"] for each in listed["Tokens"]]

@@ -1,4 +1,4 @@
-"""Peers called back over the sessions that they opened."""
+"""Reverse RPC to peers over the sessions that they opened."""
 
 from __future__ import annotations
 
@@ -46,7 +46,7 @@ class World:
 
     @property
     def link(self) -> NodeLink:
-        """The way to the client."""
+        """Return the server's link to the client."""
         link = self.links.link_of(self.peer)
         assert link is not None
         return link
@@ -85,7 +85,7 @@ async def read(link: NodeLink, request: AgentMonitor) -> list[bytes | None]:
         return [piece async for piece in pieces]
 
 
-async def test_a_client_answers_over_its_own_connection() -> None:
+async def test_client_serves_reverse_rpc_over_its_own_connection() -> None:
     async with world() as one:
         assert one.links.link_of(one.peer) is one.link
         assert (one.link.established, one.link.is_open, one.link.is_callable) == (77.0, True, True)
@@ -97,7 +97,7 @@ async def test_a_client_answers_over_its_own_connection() -> None:
         assert one.sessions.acceptor.stream_count == 0  # no stream is kept
 
 
-async def test_errors_come_as_the_client_said_them() -> None:
+async def test_client_errors_are_passed_through() -> None:
     async with world(client_methods(debug=False)) as one:
         for request in (AgentHost(), AgentProfile(kind="cmdline")):
             with pytest.raises(OperationError, match=r"^Permission denied$"):
@@ -109,13 +109,13 @@ async def test_errors_come_as_the_client_said_them() -> None:
         assert caught.value.code == 400
 
 
-async def test_the_log_of_a_client_is_streamed() -> None:
+async def test_client_log_is_streamed() -> None:
     async with world(FakeService()) as one:
         got = await read(one.link, AgentMonitor(node_id=NODE))
         assert got[:2] == [b"{}", None]
 
 
-async def test_an_answer_that_is_none_is_told() -> None:
+async def test_malformed_reply_is_reported() -> None:
     class Nonsense(FakeService):
         async def answer(self, method: str, arguments: bytes, peer: Peer) -> bytes:
             return b"\x01"
@@ -128,7 +128,7 @@ async def test_an_answer_that_is_none_is_told() -> None:
         assert caught.value.may_have_happened
 
 
-async def test_a_session_that_ends_is_forgotten() -> None:
+async def test_closed_session_is_removed() -> None:
     async with world() as one:
         link = one.link
         nodes = NodeLinks()
@@ -143,10 +143,10 @@ async def test_a_session_that_ends_is_forgotten() -> None:
         assert not link.is_open
         assert one.links.link_of(one.peer) is None
         nodes.forget(link)
-        nodes.note(NODE, link)  # its registration took longer than its connection
+        nodes.note(NODE, link)  # registration completes after the connection closed
         assert nodes.newest(NODE) is None
 
 
-async def test_a_connection_with_one_stream_is_no_link() -> None:
+async def test_non_multiplexed_connection_is_not_a_link() -> None:
     async with world() as one:
         assert one.links.link_of(Peer(REMOTE)) is None

@@ -1,4 +1,4 @@
-"""The table of methods: what it takes, what it refuses, and that both ends read what they write."""
+"""The RPC method table: accepted and rejected arguments, and codec round trips."""
 
 from __future__ import annotations
 
@@ -64,7 +64,7 @@ async def call(method: str, arguments: object, methods: AgentMethods | None = No
     return msgpack.unpackb(body)
 
 
-def test_they_are_what_the_port_serves() -> None:
+def test_agent_methods_implement_the_service_protocol() -> None:
     service: RpcService = methods_of()
     assert service.streaming("Agent.Monitor") is not None
     assert service.streaming("Status.Ping") is None
@@ -101,7 +101,7 @@ async def test_every_method_is_answered() -> None:
         ("", "rpc: service/method request ill-formed: "),
     ],
 )
-async def test_unknown_methods_end_the_conversation(method: str, words: str) -> None:
+async def test_unknown_method_closes_the_connection(method: str, words: str) -> None:
     """rpc-23"""
     with pytest.raises(UnknownMethod) as caught:
         await call(method, {})
@@ -110,9 +110,7 @@ async def test_unknown_methods_end_the_conversation(method: str, words: str) -> 
 
 @pytest.mark.parametrize("arguments", ["global", 7, True, 1.5])
 @pytest.mark.parametrize("method", ["Status.Leader", "Status.Ping"])
-async def test_arguments_that_are_no_record_end_the_conversation(
-    method: str, arguments: object
-) -> None:
+async def test_non_map_arguments_close_the_connection(method: str, arguments: object) -> None:
     with pytest.raises(BadArguments) as caught:
         await call(method, arguments)
     assert str(caught.value) == (
@@ -131,13 +129,13 @@ async def test_arguments_are_read_leniently() -> None:
     assert await call("Status.Leader", {"Region": "global", "Nope": [1, {"a": 2}]}) == leader
     assert await call("Status.Leader", {"region": "nowhere"}) == leader
     assert await call("Status.Leader", {"AllowStale": 1, "Region": None}) == leader
-    # An envelope that is not flat is not seen.
+    # Nested query options are ignored.
     nested = {"QueryOptions": {"Region": "global"}}
     with pytest.raises(RpcFailed, match=r"^missing region for target RPC$"):
         await call("Status.Version", nested)
 
 
-async def test_refusals_leave_the_conversation_usable() -> None:
+async def test_rejected_call_leaves_connection_usable() -> None:
     with pytest.raises(RpcFailed) as caught:
         await call("Agent.Host", {"Region": "global"})
     assert type(caught.value) is RpcFailed
@@ -145,7 +143,7 @@ async def test_refusals_leave_the_conversation_usable() -> None:
     assert str(caught.value) == "Permission denied"
 
 
-async def test_a_server_says_who_it_is() -> None:
+async def test_server_reports_its_identity() -> None:
     methods = methods_of()
     first = await call("Swimnomad.Identity", {}, methods)
     assert isinstance(first, dict)
@@ -165,7 +163,7 @@ async def test_a_server_says_who_it_is() -> None:
     )
 
 
-async def test_a_time_that_never_was_is_written_as_go_does() -> None:
+async def test_zero_time_is_encoded_as_in_go() -> None:
     arguments = packed({"NodeID": NOBODY})
     body = await methods_of().answer("Status.HasNodeConn", arguments, PEER)
     assert bytes.fromhex("af01000000000000000000000000ffff") in body
@@ -201,12 +199,12 @@ REPLIES: list[tuple[Any, Any]] = [
 
 
 @pytest.mark.parametrize(("kind", "reply"), REPLIES)
-def test_replies_are_read_as_they_were_written(kind: Any, reply: object) -> None:
+def test_replies_round_trip(kind: Any, reply: object) -> None:
     codec = codec_of(kind)
     assert codec.decode_untrusted(codec.encode(reply)) == reply
 
 
-def test_nil_is_nothing_wherever_it_stands() -> None:
+def test_nil_decodes_as_default_in_any_field() -> None:
     assert codec_of(NAMES).decode_untrusted(b"\xc0") == ()
     assert codec_of(Members).decode_untrusted(b"\xc0") == Members("", "", "", ())
     found = codec_of(Members).decode_untrusted(packed({"Members": [None]})).members
@@ -225,12 +223,12 @@ REQUESTS: list[Request[Any]] = [
 
 
 @pytest.mark.parametrize("request_", REQUESTS)
-def test_requests_are_read_as_they_were_written(request_: Request[Any]) -> None:
+def test_requests_round_trip(request_: Request[Any]) -> None:
     codec = OPERATIONS[type(request_)].arguments
     assert codec.decode_untrusted(codec.encode(request_)) == request_
 
 
-def test_every_operation_has_a_method_of_its_own() -> None:
+def test_every_operation_has_a_unique_method() -> None:
     assert len({operation.name for operation in OPERATIONS.values()}) == len(OPERATIONS)
     for kind, operation in OPERATIONS.items():
         assert operation.name.replace(".", "") == kind.__name__
@@ -263,7 +261,7 @@ CODECS = [
 
 
 @given(data=ANYTHING.map(packed) | st.binary(max_size=60), codec=st.sampled_from(CODECS))
-def test_whatever_comes_is_read_or_refused(data: bytes, codec: Codec[Any]) -> None:
+def test_arbitrary_input_is_decoded_or_rejected(data: bytes, codec: Codec[Any]) -> None:
     try:
         value = codec.decode_untrusted(data)
     except MalformedMessage:

@@ -1,7 +1,7 @@
-"""The calls of real agents and tools, recorded, played against our methods.
+"""Replays recorded calls of real agents and tools against our RPC methods.
 
-The answers must mean the same: same fields, same values but for names, addresses and what lies in
-the nature of another implementation. Servers whose recorded answer needs a leader have one here.
+Replies must have the same fields and values, except for names, addresses and implementation
+details. Servers whose recorded reply needs a leader have one here.
 """
 
 from __future__ import annotations
@@ -39,10 +39,10 @@ VECTORS: list[dict[str, Any]] = json.loads(
 )
 S2 = Address("127.0.61.2", 4647)
 SERVERS = ("s1", "s2", "s3", "s-leader", "s-follower", "g1", "e1", "a1", "d1", "nl1")
-"""Recorded servers that are played here; the others need TLS, Raft or a client's node."""
+"""Recorded servers that are replayed; the others need TLS, Raft or a client node."""
 
 PLAYED_AT = {"agents/Status.Peers": "nl1"}
-"""Calls that were recorded before the server had a leader, and who is in that state here."""
+"""Calls recorded before there was a leader, mapped to a leaderless server."""
 
 NOT_RECORDED = {
     "ACL.DeletePolicies",
@@ -85,7 +85,7 @@ DIFFERENT = {
     "agents/Agent.Host error": NO_NODES,
     "agents/ClientStats.Stats": "the node has no connection here",
 }
-"""Recorded exchanges whose answer is another one here, and why."""
+"""Recorded exchanges whose reply differs here, with the reason."""
 
 
 def config_of(node: str, host: str, region: str = "global", *, debug: bool = False) -> AgentConfig:
@@ -139,7 +139,7 @@ async def servers() -> dict[str, AgentMethods]:
 
 
 def arguments_of(name: str) -> bytes:
-    """What somebody asked in a recorded call."""
+    """Return the arguments of a recorded call."""
     vector = next(vector for vector in VECTORS if vector["name"] == name)
     data = bare(vector["messages"][0])[1]
     return data[take(data)[1] :]
@@ -150,7 +150,7 @@ NODES = {"global": "agents/Node.Register", "eu": "agents/Node.Register region eu
 
 
 def recorded_state(region: str) -> StateStore:
-    """The state of the recorded servers of a region, as their indexes tell of it."""
+    """Rebuild the state of a region's recorded servers from their indexes."""
     state = StateStore()
     request = METHODS["Node.Register"].arguments.decode_untrusted(arguments_of(NODES[region]))
     node = msgspec.structs.replace(request.node, computed_class=computed_class(request.node))
@@ -179,12 +179,12 @@ def replicated_at(name: str, raft: FakeRaft) -> Replicated:
 
 
 async def never(seconds: float) -> None:
-    """As much time as one likes, and nothing changes."""
+    """Return immediately instead of sleeping."""
     await trio.lowlevel.checkpoint()
 
 
 class Recorded(NamedTuple):
-    """One recorded call: at which server, its method and arguments, the error and the reply."""
+    """One recorded call: server, method, arguments, error and reply."""
 
     name: str
     server: str
@@ -195,7 +195,7 @@ class Recorded(NamedTuple):
 
 
 def recorded_calls() -> Iterator[Recorded]:
-    """Every recorded call whose method exists here, or whose answer is that it does not exist."""
+    """Yield every recorded call to a method that we implement or that Nomad also lacks."""
     for vector in VECTORS:
         name, server = vector["name"], vector.get("server")
         messages = vector.get("messages") or []
@@ -219,7 +219,7 @@ def recorded_calls() -> Iterator[Recorded]:
 CALLS = list(recorded_calls())
 
 
-def test_enough_is_recorded() -> None:
+def test_recordings_cover_the_methods() -> None:
     assert len(CALLS) >= 60
     assert {call.method for call in CALLS} & set(METHODS) == set(METHODS) - NOT_RECORDED
     names = {call.name for call in CALLS} | {stream.name for stream in STREAMS}
@@ -227,7 +227,7 @@ def test_enough_is_recorded() -> None:
 
 
 @pytest.mark.parametrize("call", CALLS, ids=lambda call: call.name)
-async def test_the_answer_means_the_same(call: Recorded) -> None:
+async def test_reply_matches_recording(call: Recorded) -> None:
     known = await servers()
     error, reply = "", None
     try:
@@ -247,8 +247,8 @@ def at_any_position(text: str) -> str:
     return re.sub(r"\[pos \d+\]", "[pos]", text)
 
 
-def comparable(method: str, body: Any) -> object:  # as it comes
-    """A reply without what is another one in another cluster."""
+def comparable(method: str, body: Any) -> object:
+    """Return a reply without its cluster-specific values."""
     change = _COMPARABLE.get(method)
     return change(body) if change else body
 
@@ -277,24 +277,24 @@ _UTC = b"\xff\xff"
 
 
 def _in_utc(time: bytes) -> bytes:
-    """A time without its zone: real servers write that of the machine."""
+    """Strip the time zone; real servers encode the machine's local zone."""
     return time[:-2] + _UTC
 
 
 def _node(body: dict[bytes, Any]) -> object:
-    """A reply with a node: times differ, and the class is a digest of our own."""
+    """Normalize a node reply: timestamps differ, and we compute the class digest differently."""
     node = body[b"Node"]
     if node is None:
         return body
     assert node[b"ComputedClass"].startswith(b"v1:")
     events = [{**event, b"Timestamp": _in_utc(event[b"Timestamp"])} for event in node[b"Events"]]
-    del events[0][b"Timestamp"]  # of the first registration, which is recorded elsewhere
+    del events[0][b"Timestamp"]  # from the first registration, which is a separate recording
     other = {b"ComputedClass": b"", b"Events": events, b"StatusUpdatedAt": 0}
     return {**body, b"Node": {**node, **other}}
 
 
 def _update(body: dict[bytes, Any]) -> object:
-    """A reply to a registration or heartbeat: TTLs are drawn, logs differ in length."""
+    """Normalize a registration or heartbeat reply: TTLs are random and log indexes differ."""
     assert 10e9 <= body[b"HeartbeatTTL"] <= 20e9
     assert body[b"Index"] == body[b"NodeModifyIndex"]
     servers = sorted(body[b"Servers"], key=lambda server: server[b"RPCAdvertiseAddr"])
@@ -308,7 +308,7 @@ def _without_index(body: dict[bytes, Any]) -> object:
 
 
 def _scheduler(body: dict[bytes, Any]) -> object:
-    """Logs differ in length."""
+    """Normalize log indexes, which differ."""
     config = body[b"SchedulerConfig"]
     assert config[b"CreateIndex"] == config[b"ModifyIndex"] == body[b"Index"]
     config = {**config, b"CreateIndex": 0, b"ModifyIndex": 0}
@@ -331,7 +331,7 @@ def _allocs(body: dict[bytes, Any]) -> object:
 _COMPARABLE: dict[str, Callable[[Any], object]] = {
     "Status.Members": _members,
     "Status.Peers": sorted,
-    "Status.HasNodeConn": sorted,  # the names of the fields: no node is connected here
+    "Status.HasNodeConn": sorted,  # compare only field names: no node is connected here
     "Agent.Profile": _profile,
     "Agent.Host": _host,
     "Node.GetNode": _node,
@@ -350,7 +350,7 @@ BY_AGENTS = [call for call in CALLS if call.name.startswith("agents/") and call.
 
 
 @pytest.mark.parametrize("call", BY_AGENTS, ids=lambda call: call.name)
-def test_what_real_agents_wrote_is_written_back(call: Recorded) -> None:
+def test_recorded_messages_round_trip(call: Recorded) -> None:
     method = METHODS[call.method]
     assert method.arguments.encode(method.arguments.decode_untrusted(call.arguments)) == (
         call.arguments
@@ -358,7 +358,7 @@ def test_what_real_agents_wrote_is_written_back(call: Recorded) -> None:
 
 
 class RecordedStream(NamedTuple):
-    """One recorded streaming call: what was sent, and the wrappers that came."""
+    """One recorded streaming call: the bytes sent and the wrappers received."""
 
     name: str
     server: str
@@ -367,7 +367,7 @@ class RecordedStream(NamedTuple):
 
 
 def recorded_streams() -> Iterator[RecordedStream]:
-    """Every recorded streaming call, but for those inside other things."""
+    """Yield every recorded streaming call that is not nested in another protocol."""
     for vector in VECTORS:
         messages = vector.get("messages") or []
         if vector.get("server") not in SERVERS or not messages or "frames" in messages[0]:
@@ -383,7 +383,7 @@ STREAMS = list(recorded_streams())
 
 
 @pytest.mark.parametrize("stream", STREAMS, ids=lambda stream: stream.name)
-async def test_streams_mean_the_same(stream: RecordedStream) -> None:
+async def test_stream_matches_recording(stream: RecordedStream) -> None:
     asked, begin = take(stream.sent)
     assert isinstance(asked, dict)
     handler = (await servers())[stream.server].streaming(asked[b"Method"].decode())
@@ -401,11 +401,11 @@ async def test_streams_mean_the_same(stream: RecordedStream) -> None:
 
 
 class Enough(Exception):
-    """As much was sent as was recorded."""
+    """Raised once as many wrappers were sent as were recorded."""
 
 
 class Recorder:
-    """A `StreamWriter` that keeps what it is given, up to a number of wrappers."""
+    """A `StreamWriter` that records a limited number of wrappers."""
 
     def __init__(self, limit: int) -> None:
         self.wrappers: list[dict[bytes, object]] = []

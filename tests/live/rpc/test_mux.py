@@ -1,4 +1,4 @@
-"""Sessions over streams of bytes in memory; time is virtual."""
+"""Multiplexed sessions over in-memory byte streams, in virtual time."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ async def take(stream: trio.abc.ReceiveStream, size: int) -> bytes:
     return received
 
 
-async def test_streams_keep_trios_rules(autojump_clock: MockClock) -> None:
+async def test_streams_pass_trio_conformance_checks(autojump_clock: MockClock) -> None:
     async with session_pair() as (dialler, acceptor):
 
         async def make() -> tuple[MuxStream, MuxStream]:
@@ -56,7 +56,7 @@ async def test_streams_keep_trios_rules(autojump_clock: MockClock) -> None:
         await check_half_closeable_stream(make, make_clogged)
 
 
-async def test_many_streams_at_once_over_a_chopped_connection() -> None:
+async def test_concurrent_streams_work_over_fragmented_connection() -> None:
     rng = random.Random(5)
     one, two = memory_stream_pair()
     pair = ChoppingStream(one, rng), ChoppingStream(two, rng)
@@ -92,7 +92,7 @@ async def test_large_data_flows_both_ways_through_windows() -> None:
         assert await take(there, len(text)) == text
 
 
-async def test_a_stalled_stream_does_not_hold_up_the_others() -> None:
+async def test_stalled_stream_does_not_block_others() -> None:
     async with session_pair() as (dialler, acceptor):
         stalled, lively = await dialler.open(), await dialler.open()
         await acceptor.accept()  # never read
@@ -108,7 +108,7 @@ async def test_a_stalled_stream_does_not_hold_up_the_others() -> None:
             nursery.cancel_scope.cancel()
 
 
-async def test_a_sender_goes_on_when_the_reader_reads() -> None:
+async def test_sender_resumes_when_receiver_reads() -> None:
     async with session_pair() as (dialler, acceptor):
         here, finished = await dialler.open(), False
 
@@ -142,7 +142,7 @@ async def test_small_frames_of_many_streams_share_a_write() -> None:
         assert counting.sends - before <= 3
 
 
-async def test_an_idle_session_stays_alive_by_pings(autojump_clock: MockClock) -> None:
+async def test_pings_keep_idle_session_alive(autojump_clock: MockClock) -> None:
     """rpc-32"""
     async with session_pair() as (dialler, acceptor):
         await trio.sleep(1000)
@@ -150,7 +150,7 @@ async def test_an_idle_session_stays_alive_by_pings(autojump_clock: MockClock) -
         assert acceptor.is_open
 
 
-async def test_a_peer_that_answers_no_ping_ends_the_session(autojump_clock: MockClock) -> None:
+async def test_unanswered_ping_closes_the_session(autojump_clock: MockClock) -> None:
     """rpc-32"""
     ours, theirs = memory_stream_pair()
     session = MuxSession(ours, YamuxRole.ACCEPTOR)
@@ -164,7 +164,7 @@ async def test_a_peer_that_answers_no_ping_ends_the_session(autojump_clock: Mock
     assert session.reason == "keepalive timeout"
 
 
-async def test_answers_to_pings_count_up(autojump_clock: MockClock) -> None:
+async def test_ping_replies_are_counted(autojump_clock: MockClock) -> None:
     ours, theirs = memory_stream_pair()
     session = MuxSession(ours, YamuxRole.DIALLER)
     async with trio.open_nursery() as nursery:
@@ -177,7 +177,7 @@ async def test_answers_to_pings_count_up(autojump_clock: MockClock) -> None:
         session.end()
 
 
-async def test_a_write_that_takes_too_long_ends_the_session(autojump_clock: MockClock) -> None:
+async def test_write_timeout_closes_the_session(autojump_clock: MockClock) -> None:
     ours, _theirs = lockstep_stream_pair()
     session = MuxSession(ours, YamuxRole.DIALLER)
     begin = trio.current_time()
@@ -190,7 +190,7 @@ async def test_a_write_that_takes_too_long_ends_the_session(autojump_clock: Mock
     assert session.reason == "connection write timeout"
 
 
-async def test_senders_wait_while_the_connection_takes_nothing() -> None:
+async def test_senders_block_while_connection_is_not_writable() -> None:
     ours, theirs = lockstep_stream_pair()
     session = MuxSession(ours, YamuxRole.DIALLER)
     async with trio.open_nursery() as nursery:
@@ -208,7 +208,7 @@ async def test_senders_wait_while_the_connection_takes_nothing() -> None:
 
 
 @pytest.mark.parametrize("how", ["peer closes", "peer breaks a rule", "we end it"])
-async def test_the_end_of_a_session_wakes_everybody(how: str, autojump_clock: MockClock) -> None:
+async def test_closing_session_wakes_all_waiters(how: str, autojump_clock: MockClock) -> None:
     ours, theirs = memory_stream_pair()
     session = MuxSession(ours, YamuxRole.DIALLER, RpcLimits())
     woken: list[str] = []
@@ -242,7 +242,7 @@ async def test_the_end_of_a_session_wakes_everybody(how: str, autojump_clock: Mo
         await streams[2].send_all(b"x")
 
 
-async def test_what_came_before_the_end_can_still_be_read() -> None:
+async def test_buffered_data_is_readable_after_session_closes() -> None:
     ours, theirs = memory_stream_pair()
     session = MuxSession(ours, YamuxRole.ACCEPTOR)
     async with trio.open_nursery() as nursery:
@@ -258,7 +258,7 @@ async def test_what_came_before_the_end_can_still_be_read() -> None:
         await three.receive_some()
 
 
-async def test_opening_waits_while_too_many_are_not_acknowledged() -> None:
+async def test_open_blocks_while_too_many_streams_are_unacknowledged() -> None:
     async with session_pair() as (dialler, acceptor):
         opened = [await dialler.open() for _ in range(256)]
         async with trio.open_nursery() as nursery:
@@ -271,7 +271,7 @@ async def test_opening_waits_while_too_many_are_not_acknowledged() -> None:
         await dialler.open()
 
 
-async def test_an_opener_learns_that_the_peer_goes_away() -> None:
+async def test_open_fails_after_peer_sends_go_away() -> None:
     async with session_pair() as (dialler, acceptor):
         for _ in range(256):
             await dialler.open()
@@ -305,7 +305,7 @@ async def test_a_reset_stream_fails_at_once_on_both_sides() -> None:
         assert await its_other.receive_some() == b"goes on"
 
 
-async def test_a_close_the_peer_does_not_answer_becomes_a_reset(autojump_clock: MockClock) -> None:
+async def test_unanswered_close_becomes_a_reset(autojump_clock: MockClock) -> None:
     async with session_pair() as (dialler, acceptor):
         here = await dialler.open()
         there = await acceptor.accept()
@@ -316,7 +316,7 @@ async def test_a_close_the_peer_does_not_answer_becomes_a_reset(autojump_clock: 
         assert dialler.stream_count == acceptor.stream_count == 0
 
 
-async def test_an_id_used_again_is_another_stream(autojump_clock: MockClock) -> None:
+async def test_reused_id_is_a_new_stream(autojump_clock: MockClock) -> None:
     ours, theirs = memory_stream_pair()
     session = MuxSession(ours, YamuxRole.ACCEPTOR)
     async with trio.open_nursery() as nursery:
@@ -331,7 +331,7 @@ async def test_an_id_used_again_is_another_stream(autojump_clock: MockClock) -> 
         await new.aclose()
         await theirs.send_all(fin() + syn() + data(b"newer"))
         newer = await session.accept()
-        await trio.sleep(11)  # past the time when the closed one would be cut off
+        await trio.sleep(11)  # past the old stream's close timeout
         assert await newer.receive_some() == b"newer"
         await newer.send_all(b"answer")
         session.end()
@@ -348,7 +348,7 @@ async def test_unread_bytes_of_all_streams_are_bounded() -> None:
     assert session.reason == "too much unread data"
 
 
-async def test_a_peer_that_pings_and_does_not_read_is_cut_off(autojump_clock: MockClock) -> None:
+async def test_peer_that_pings_without_reading_is_disconnected(autojump_clock: MockClock) -> None:
     rng = random.Random(3)
     ours, theirs = lockstep_stream_pair()
     session = MuxSession(ours, YamuxRole.ACCEPTOR)
@@ -365,7 +365,7 @@ async def test_a_peer_that_pings_and_does_not_read_is_cut_off(autojump_clock: Mo
     assert sent < 30_000
 
 
-async def test_more_streams_than_allowed_are_reset() -> None:
+async def test_streams_above_the_limit_are_reset() -> None:
     async with session_pair(RpcLimits(streams_per_session=2)) as (dialler, acceptor):
         streams = [await dialler.open() for _ in range(3)]
         with pytest.raises(trio.BrokenResourceError, match="stream reset"):
@@ -374,8 +374,8 @@ async def test_more_streams_than_allowed_are_reset() -> None:
         await acceptor.accept()
 
 
-async def test_the_order_in_which_tasks_run_does_not_matter() -> None:
-    # Everybody writes, reads and closes at once, in whatever order trio runs them.
+async def test_result_is_independent_of_task_order() -> None:
+    # All tasks write, read and close concurrently, in whatever order trio schedules them.
     rng = random.Random(11)
 
     async def talk(session: MuxSession, number: int) -> None:

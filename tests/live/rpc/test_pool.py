@@ -1,4 +1,4 @@
-"""Outgoing calls: shared sessions, kept streams, what failures say. Servers are in memory."""
+"""Outgoing RPC to in-memory servers: session sharing, stream reuse and error messages."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ TO = Address("127.0.0.2", 4647)
 
 
 class World:
-    """A pool, and what it finds when it dials."""
+    """A connection pool and the fake servers that it dials."""
 
     def __init__(self, service: FakeService) -> None:
         self.service = service
@@ -70,7 +70,7 @@ class World:
         return caught.value
 
     def by_hand(self) -> trio.abc.Stream:
-        """The next dial leads to a server that the test plays itself."""
+        """Connect the next dial to a server that the test controls directly."""
         ours, theirs = memory_stream_pair()
         self.answers = lambda _: ours
         return theirs
@@ -102,14 +102,14 @@ async def test_calls_share_one_session_and_reuse_streams() -> None:
         assert len(numbers) == 1
 
 
-async def test_other_servers_get_sessions_of_their_own() -> None:
+async def test_each_server_gets_its_own_session() -> None:
     async with world() as one:
         await one.call("Status.Ping")
         await one.pool.call(Address("127.0.0.3", 4647), "global", "Status.Ping", b"\x80")
         assert one.pool.session_count == 2
 
 
-async def test_what_goes_over_the_wire() -> None:
+async def test_call_wire_format() -> None:
     async with world() as one:
         server = one.by_hand()
         async with trio.open_nursery() as nursery:
@@ -137,7 +137,7 @@ async def test_what_goes_over_the_wire() -> None:
         ("Status.Crash", "rpc error: internal error", True, None),
     ],
 )
-async def test_errors_of_the_server(
+async def test_server_errors_are_raised(
     method: str, text: str, happened: bool, code: int | None
 ) -> None:
     async with world() as one:
@@ -159,11 +159,11 @@ async def test_errors_of_the_server(
         ("failed to reset heartbeat since server is not leader", False),
     ],
 )
-def test_which_errors_mean_that_nothing_was_done(text: str, refused: bool) -> None:
+def test_errors_are_classified_as_definite_or_indeterminate(text: str, refused: bool) -> None:
     assert was_refused(text) is refused
 
 
-async def test_a_refused_connection() -> None:
+async def test_refused_connection_fails_the_call() -> None:
     pool = Pool()
     async with trio.open_nursery() as nursery:
         await nursery.start(pool.run)
@@ -175,7 +175,7 @@ async def test_a_refused_connection() -> None:
         nursery.cancel_scope.cancel()
 
 
-async def test_a_dial_that_takes_too_long(autojump_clock: MockClock) -> None:
+async def test_dial_timeout_fails_the_call(autojump_clock: MockClock) -> None:
     async with world() as one:
         one.gate = trio.Event()
         begin = trio.current_time()
@@ -202,7 +202,7 @@ async def test_callers_share_one_dial_and_its_failure(autojump_clock: MockClock)
         assert len(one.dialled) == 1
 
 
-async def test_a_caller_that_gives_up_leaves_the_dial_to_the_others(
+async def test_cancelled_caller_does_not_abort_shared_dial(
     autojump_clock: MockClock,
 ) -> None:
     async with world() as one:
@@ -217,7 +217,7 @@ async def test_a_caller_that_gives_up_leaves_the_dial_to_the_others(
         assert len(one.dialled) == 1
 
 
-async def test_a_call_past_its_time_closes_its_stream_and_is_cancelled_there(
+async def test_timed_out_call_closes_stream_and_is_cancelled_on_server(
     autojump_clock: MockClock,
 ) -> None:
     async with world() as one:
@@ -230,7 +230,7 @@ async def test_a_call_past_its_time_closes_its_stream_and_is_cancelled_there(
         assert len(one.dialled) == 1
 
 
-async def test_a_request_that_never_left_has_not_happened(autojump_clock: MockClock) -> None:
+async def test_unsent_request_is_a_definite_failure(autojump_clock: MockClock) -> None:
     async with world() as one:
         server = one.by_hand()
         with pytest.raises(RpcFailed) as caught:
@@ -241,7 +241,7 @@ async def test_a_request_that_never_left_has_not_happened(autojump_clock: MockCl
         await server.aclose()
 
 
-async def test_a_cancelled_call_is_cancelled_there(autojump_clock: MockClock) -> None:
+async def test_cancellation_propagates_to_server(autojump_clock: MockClock) -> None:
     async with world() as one:
         async with trio.open_nursery() as nursery:
             nursery.start_soon(one.call, "Status.Wait")
@@ -251,7 +251,7 @@ async def test_a_cancelled_call_is_cancelled_there(autojump_clock: MockClock) ->
         assert one.service.cancelled == ["Status.Wait"]
 
 
-async def test_a_lost_connection_fails_its_calls_and_the_next_dials_again() -> None:
+async def test_lost_connection_fails_calls_and_next_call_redials() -> None:
     async with world() as one:
         texts: list[tuple[str, bool]] = []
 
@@ -269,7 +269,7 @@ async def test_a_lost_connection_fails_its_calls_and_the_next_dials_again() -> N
         assert len(one.dialled) == 2
 
 
-async def test_a_stream_is_opened_on_a_fresh_connection_if_the_old_one_takes_none() -> None:
+async def test_pool_redials_when_session_accepts_no_new_streams() -> None:
     async with world() as one:
         server = one.by_hand()
         async with trio.open_nursery() as nursery:
@@ -283,7 +283,7 @@ async def test_a_stream_is_opened_on_a_fresh_connection_if_the_old_one_takes_non
         await server.aclose()
 
 
-async def test_a_call_is_never_made_twice() -> None:
+async def test_call_is_never_sent_twice() -> None:
     async with world() as one:
         server = one.by_hand()
         async with trio.open_nursery() as nursery:
@@ -307,7 +307,7 @@ async def test_a_call_is_never_made_twice() -> None:
         (rst(), "rpc error: stream reset"),
     ],
 )
-async def test_a_bad_answer_fails_that_call_and_no_other(answer: bytes, text: str) -> None:
+async def test_malformed_reply_fails_only_that_call(answer: bytes, text: str) -> None:
     async with world() as one:
         server = one.by_hand()
         failures: list[RpcFailed] = []
@@ -330,7 +330,7 @@ async def test_a_bad_answer_fails_that_call_and_no_other(answer: bytes, text: st
         await server.aclose()
 
 
-async def test_a_stream_the_server_closed_meanwhile_is_not_used_again() -> None:
+async def test_stream_closed_by_server_is_not_reused() -> None:
     async with world() as one:
         server = one.by_hand()
         async with trio.open_nursery() as nursery:
@@ -358,7 +358,7 @@ async def test_an_idle_connection_is_closed_after_two_minutes(autojump_clock: Mo
         assert await one.call("Status.Ping") == b"\x80"
 
 
-async def test_a_long_call_keeps_the_connection(autojump_clock: MockClock) -> None:
+async def test_long_call_keeps_connection_open(autojump_clock: MockClock) -> None:
     async with world() as one, trio.open_nursery() as nursery:
         nursery.start_soon(one.call, "Status.Wait")
         await trio.sleep(600)
@@ -366,7 +366,7 @@ async def test_a_long_call_keeps_the_connection(autojump_clock: MockClock) -> No
         one.service.gate.set()
 
 
-async def test_no_more_idle_streams_are_kept_than_allowed() -> None:
+async def test_idle_streams_are_limited() -> None:
     async with world(RpcLimits(idle_streams=2)) as one:
         async with trio.open_nursery() as nursery:
             for _ in range(10):
@@ -379,14 +379,14 @@ async def test_no_more_idle_streams_are_kept_than_allowed() -> None:
         assert pooled.session.stream_count == 2
 
 
-async def test_streaming() -> None:
+async def test_streaming_call_yields_data() -> None:
     async with world() as one:
         async with one.pool.stream(TO, "global", "Agent.Monitor", b"\x81\xa1x\x01") as stream:
             assert [payload async for payload in stream] == [b"{}", None, b"\x81\xa1x\x01"]
         assert len(one.dialled) == 1
 
 
-async def test_streaming_errors() -> None:
+async def test_streaming_call_raises_server_errors() -> None:
     async with world() as one:
         with pytest.raises(RpcFailed) as caught:
             async with one.pool.stream(TO, "global", "Nope.Nope", b"\x80"):
@@ -400,7 +400,7 @@ async def test_streaming_errors() -> None:
         assert len(one.dialled) == 1
 
 
-async def test_leaving_a_stream_ends_it_there() -> None:
+async def test_closing_stream_ends_it_on_server() -> None:
     async with world() as one:
         async with one.pool.stream(TO, "global", "Agent.Flood", b"\x80") as stream:
             assert await anext(stream) == b"x" * 50_000
@@ -417,7 +417,7 @@ async def test_a_stream_on_a_lost_connection_fails() -> None:
             await anext(stream)
 
 
-async def test_a_streaming_call_that_is_not_accepted_in_time(autojump_clock: MockClock) -> None:
+async def test_streaming_handshake_times_out(autojump_clock: MockClock) -> None:
     async with world() as one:
         one.by_hand()
         with pytest.raises(RpcFailed, match="i/o deadline reached") as caught:
@@ -426,7 +426,7 @@ async def test_a_streaming_call_that_is_not_accepted_in_time(autojump_clock: Moc
         assert not caught.value.may_have_happened
 
 
-async def test_a_user_of_a_stream_may_raise() -> None:
+async def test_exception_in_stream_consumer_propagates() -> None:
     async with world() as one:
         with pytest.raises(KeyError):
             async with one.pool.stream(TO, "global", "Agent.Wait", b"\x80"):
@@ -434,7 +434,7 @@ async def test_a_user_of_a_stream_may_raise() -> None:
         await one.service.until_waiting(0)
 
 
-async def test_a_server_may_call_back_on_our_session() -> None:
+async def test_server_can_call_back_over_our_session() -> None:
     back = FakeService()
     async with world(back=back) as one:
         server = one.by_hand()
@@ -453,7 +453,7 @@ async def test_a_server_may_call_back_on_our_session() -> None:
     assert back.calls[0][2].address == TO
 
 
-async def test_without_a_service_calls_back_are_reset() -> None:
+async def test_reverse_calls_are_reset_without_a_service() -> None:
     async with world() as one:
         server = one.by_hand()
         async with trio.open_nursery() as nursery:
@@ -466,14 +466,14 @@ async def test_without_a_service_calls_back_are_reset() -> None:
         await server.aclose()
 
 
-async def test_a_closed_pool_says_so() -> None:
+async def test_closed_pool_rejects_calls() -> None:
     pool = Pool()
     with pytest.raises(RpcFailed, match="pool is closed") as caught:
         await pool.call(TO, "global", "Status.Ping", b"\x80")
     assert not caught.value.may_have_happened
 
 
-async def test_a_pool_that_is_closing_dials_no_more() -> None:
+async def test_closing_pool_does_not_dial() -> None:
     async def dial(to):
         if to != TO:
             raise OSError("dialled")
@@ -519,12 +519,14 @@ async def test_calls_fail_when_the_pool_is_closed() -> None:
         ("::1", "127.0.0.1", False),
     ],
 )
-def test_where_a_source_address_is_of_use(source: str, host: str, expected: bool) -> None:
+def test_source_address_is_used_only_where_applicable(
+    source: str, host: str, expected: bool
+) -> None:
     assert reaches(source, host) is expected
 
 
 @pytest.mark.live
-async def test_over_loopback_with_a_source_address() -> None:
+async def test_loopback_call_uses_source_address() -> None:
     service = FakeService()
     async with listening(service) as address, trio.open_nursery() as nursery:
         pool = Pool(source_host="127.0.0.77")
@@ -549,7 +551,7 @@ async def test_unacknowledged_streams_make_calls_wait(autojump_clock: MockClock)
             await server.aclose()
 
 
-async def test_a_caller_that_waits_for_a_stream_goes_to_a_fresh_connection() -> None:
+async def test_caller_waiting_for_stream_moves_to_new_connection() -> None:
     async with world() as one:
         server = one.by_hand()
         async with trio.open_nursery() as nursery:
@@ -582,7 +584,9 @@ async def _await(call: Coroutine[object, object, bytes]) -> None:
         (data(b"\x81\xa5Error\xa0\xc1"), "invalid response", True),
     ],
 )
-async def test_a_streaming_call_with_a_bad_answer(answer: bytes, text: str, happened: bool) -> None:
+async def test_streaming_call_fails_on_malformed_reply(
+    answer: bytes, text: str, happened: bool
+) -> None:
     async with world() as one:
         server = one.by_hand()
         failures: list[RpcFailed] = []
@@ -598,6 +602,6 @@ async def test_a_streaming_call_with_a_bad_answer(answer: bytes, text: str, happ
             await wait_all_tasks_blocked()
             await server.send_all(ack() + answer)
         assert text in failures[0].text
-        # With a reset right behind the answer the request may not have been sent.
+        # If a reset immediately follows the reply, the request may not have been sent.
         assert failures[0].may_have_happened <= happened
         await server.aclose()

@@ -1,4 +1,4 @@
-"""Raft's messages on the wire beyond what was recorded, and bytes that are none."""
+"""Raft wire format: round trips beyond the recorded messages, and malformed input."""
 
 from __future__ import annotations
 
@@ -106,7 +106,7 @@ def read_all(reader: RequestReader) -> list[Asked | SnapshotPiece]:
 
 
 @given(st.lists(REQUESTS, max_size=4), st.data())
-def test_requests_arrive_as_they_were_wherever_the_bytes_were_cut(
+def test_requests_round_trip_when_split_at_any_byte(
     requests: list[Request], data: st.DataObject
 ) -> None:
     sent = bytearray()
@@ -135,7 +135,7 @@ def test_requests_arrive_as_they_were_wherever_the_bytes_were_cut(
 
 
 @given(REQUESTS.flatmap(lambda request: st.tuples(st.just(request), REPLIES[type(request)])))
-def test_answers_arrive_as_they_were(exchange: tuple[Request, Reply]) -> None:
+def test_replies_round_trip(exchange: tuple[Request, Reply]) -> None:
     request, reply = exchange
     reader = ReplyReader()
     reader.asked(request)
@@ -145,7 +145,7 @@ def test_answers_arrive_as_they_were(exchange: tuple[Request, Reply]) -> None:
     assert reader.waiting_count == 0
 
 
-def test_answers_belong_to_requests_in_their_order() -> None:
+def test_replies_are_matched_to_requests_in_order() -> None:
     reader = ReplyReader()
     for request in (RequestVote(2, A, 1, 1), AppendEntries(2, A), TimeoutNow()):
         reader.asked(request)
@@ -155,18 +155,18 @@ def test_answers_belong_to_requests_in_their_order() -> None:
         reader.receive(encode_reply(TimeoutNowReply(), 2))
 
 
-def test_a_heartbeat_is_told_from_a_question_about_the_log() -> None:
+def test_heartbeat_is_distinguished_from_empty_append_entries() -> None:
     heartbeat = AppendEntries(3, A)
     question = AppendEntries(3, A, 0, 0, ())
     assert b"\xa7Entries\xc0" in encode_request(heartbeat, 2)
     assert b"\xa7Entries\x90" in encode_request(question, 2)
-    # A list that is nil where the indexes are not 0 is the empty one.
+    # With non-zero indexes, nil entries mean an empty list.
     odd = encode_request(AppendEntries(3, A, 5, 2, (), 4), 2).replace(b"s\x90", b"s\xc0")
     asked = decode_request_untrusted(RequestType.APPEND_ENTRIES, odd[1:])
     assert asked.request == AppendEntries(3, A, 5, 2, (), 4)
 
 
-def test_a_server_of_protocol_2_bootstraps_in_the_form_of_the_first_protocol() -> None:
+def test_protocol_2_bootstraps_with_legacy_peer_format() -> None:
     named = Configuration((Server(A, A), Server(B, B)))
     first = LogEntry(1, 1, EntryKind.CONFIGURATION, b"", named)
     old = encode_request(AppendEntries(2, A, 0, 0, (first,)), 2)
@@ -176,13 +176,13 @@ def test_a_server_of_protocol_2_bootstraps_in_the_form_of_the_first_protocol() -
     nonvoter = Configuration((Server(A, A), Server(B, B, Suffrage.NONVOTER)))
     entry = LogEntry(1, 1, EntryKind.CONFIGURATION, b"", nonvoter)
     new = encode_request(AppendEntries(2, A, 0, 0, (entry,)), 2)
-    assert b"\xa4Type\x05" in new  # the old form would lose who votes
+    assert b"\xa4Type\x05" in new  # the legacy format cannot store suffrage
     for sent, sent_entry in ((old, first), (new, entry)):
         asked = decode_request_untrusted(RequestType.APPEND_ENTRIES, sent[1:])
         assert asked.request == AppendEntries(2, A, 0, 0, (sent_entry,))
 
 
-def test_a_snapshot_of_the_first_version_names_its_peers() -> None:
+def test_version_0_snapshot_lists_its_peers() -> None:
     record = {
         "ProtocolVersion": 2,
         "SnapshotVersion": 0,
@@ -202,7 +202,7 @@ def test_a_snapshot_of_the_first_version_names_its_peers() -> None:
     (0, 2, False), (1, 2, True), (2, 2, True), (3, 2, True), (4, 2, False), (1, 3, False),
     (2, 3, True),
 ])  # fmt: skip
-def test_versions_from_one_below_ours_to_3_are_spoken(
+def test_supported_protocol_versions_range_from_previous_to_3(
     protocol: int, own: int, is_fine: bool
 ) -> None:
     assert protocol_refusal(protocol, own) == (None if is_fine else Refusal(WRONG_PROTOCOL))
@@ -250,7 +250,7 @@ def entry_of(**changed: Any) -> dict[str, Any]:
         b"",
     ],
 )
-def test_entries_that_make_no_sense_are_malformed(body: bytes) -> None:
+def test_invalid_entries_are_rejected(body: bytes) -> None:
     with pytest.raises(MalformedMessage):
         decode_request_untrusted(RequestType.APPEND_ENTRIES, body)
 
@@ -283,7 +283,7 @@ def snapshot_of(**changed: Any) -> bytes:
         snapshot_of(SnapshotVersion=0, Peers=pack_any({"a": 1})),
     ],
 )
-def test_snapshots_that_make_no_sense_are_malformed(body: bytes) -> None:
+def test_invalid_snapshots_are_rejected(body: bytes) -> None:
     decode_request_untrusted(RequestType.INSTALL_SNAPSHOT, snapshot_of())
     with pytest.raises(MalformedMessage):
         decode_request_untrusted(RequestType.INSTALL_SNAPSHOT, body)
@@ -299,12 +299,12 @@ def test_snapshots_that_make_no_sense_are_malformed(body: bytes) -> None:
         (b"\xa0", pack_any({"Success": 2})),
     ],
 )
-def test_answers_that_make_no_sense_are_malformed(error: bytes, body: bytes) -> None:
+def test_invalid_replies_are_rejected(error: bytes, body: bytes) -> None:
     with pytest.raises(MalformedMessage):
         decode_reply_untrusted(AppendEntries(1, A), error, body)
 
 
-def test_what_a_peer_says_of_an_error_is_text_of_bounded_length() -> None:
+def test_peer_error_text_is_bounded() -> None:
     reply = decode_reply_untrusted(TimeoutNow(), pack_any(b"\xff" * 5000), b"\xc0")
     assert isinstance(reply, Refusal)
     assert len(reply.text) == 1024
@@ -312,7 +312,7 @@ def test_what_a_peer_says_of_an_error_is_text_of_bounded_length() -> None:
     assert len(encode_reply(Refusal("x" * 5000), 2)) < 1100
 
 
-def test_a_message_is_cut_off_when_it_is_too_long_and_not_when_it_is_whole() -> None:
+def test_oversized_message_is_rejected_before_it_is_complete() -> None:
     limits = RaftWireLimits(message_bytes_max=1000)
     reader = RequestReader(limits)
     reader.receive(b"\x00\x81\xa4Data\xdb\x7f\xff\xff\xff")
@@ -322,7 +322,7 @@ def test_a_message_is_cut_off_when_it_is_too_long_and_not_when_it_is_whole() -> 
         decode_request_untrusted(RequestType.TIMEOUT_NOW, bytes(1001), limits)
 
 
-def test_a_message_of_very_many_parts_is_cut_off_early() -> None:
+def test_message_with_too_many_elements_is_rejected_early() -> None:
     reader = RequestReader(RaftWireLimits(entries_max=10, servers_max=1))
     reader.receive(b"\x00\xdd\x7f\xff\xff\xff" + bytes(100_000))
     with pytest.raises(MalformedMessage, match="more than"):
@@ -331,7 +331,7 @@ def test_a_message_of_very_many_parts_is_cut_off_early() -> None:
 
 @settings(max_examples=300)
 @given(st.binary(max_size=60), st.sampled_from(RequestType), st.data())
-def test_arbitrary_bytes_are_malformed_or_a_message(
+def test_arbitrary_bytes_are_decoded_or_rejected(
     junk: bytes, kind: RequestType, data: st.DataObject
 ) -> None:
     reader = RequestReader()
@@ -353,9 +353,7 @@ def test_arbitrary_bytes_are_malformed_or_a_message(
 
 @settings(max_examples=200)
 @given(REQUESTS, st.data())
-def test_damaged_messages_are_malformed_or_another_message(
-    request: Request, data: st.DataObject
-) -> None:
+def test_corrupted_messages_are_decoded_or_rejected(request: Request, data: st.DataObject) -> None:
     sent = bytearray(encode_request(request, 2))
     for _ in range(data.draw(st.integers(1, 3))):
         sent[data.draw(st.integers(0, len(sent) - 1))] = data.draw(st.integers(0, 255))

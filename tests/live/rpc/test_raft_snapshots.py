@@ -1,4 +1,4 @@
-"""Snapshots on Raft's connections: sent, not wanted, not kept, broken off, slow."""
+"""Snapshot transfer over Raft connections: success, rejection, storage errors and timeouts."""
 
 from __future__ import annotations
 
@@ -45,7 +45,7 @@ def contents_of(data: bytes) -> Callable[[], AsyncGenerator[bytes, None]]:
     return pieces
 
 
-async def test_a_snapshot_travels_behind_its_request() -> None:
+async def test_snapshot_data_follows_its_request() -> None:
     async with world() as made:
         made.transport.send(B, SNAPSHOT, 1, contents_of(CONTENTS))
         (item,) = await made.other_inbox.until(1)
@@ -62,7 +62,7 @@ async def test_a_snapshot_travels_behind_its_request() -> None:
         assert len(made.connections) == 1
 
 
-async def test_a_snapshot_that_nobody_wants_is_read_and_thrown_away() -> None:
+async def test_unwanted_snapshot_is_read_and_discarded() -> None:
     async with world() as made:
         made.transport.send(B, SNAPSHOT, 1, contents_of(CONTENTS))
         (item,) = await made.other_inbox.until(1)
@@ -71,7 +71,7 @@ async def test_a_snapshot_that_nobody_wants_is_read_and_thrown_away() -> None:
         assert len(made.other_inbox.items) == 1
 
 
-async def test_a_snapshot_that_cannot_be_kept_is_reported_and_the_connection_lives() -> None:
+async def test_snapshot_storage_failure_is_reported_and_connection_stays_open() -> None:
     async with world() as made:
         made.transport.send(B, SNAPSHOT, 1, contents_of(CONTENTS))
         (item,) = await made.other_inbox.until(1)
@@ -83,7 +83,7 @@ async def test_a_snapshot_that_cannot_be_kept_is_reported_and_the_connection_liv
         assert await made.inbox.until(1) == [ReplyReceived(1, InstallSnapshotReply(2, False))]
 
 
-async def test_a_snapshot_that_breaks_off_is_reported_on_both_sides() -> None:
+async def test_interrupted_snapshot_is_reported_on_both_sides() -> None:
     async with world() as made:
 
         async def pieces() -> AsyncGenerator[bytes, None]:
@@ -100,14 +100,14 @@ async def test_a_snapshot_that_breaks_off_is_reported_on_both_sides() -> None:
         assert isinstance((await made.other_inbox.until(2))[1], SnapshotNotReceived)
 
 
-async def test_contents_asked_for_when_the_connection_is_gone_do_not_come() -> None:
+async def test_reading_snapshot_after_disconnect_fails() -> None:
     async with world() as made:
         made.other.receive(Ticket(77), Sink())
         (failed,) = made.other_inbox.items
         assert isinstance(failed, SnapshotNotReceived)
 
 
-async def test_a_snapshot_may_take_longer_than_a_call(autojump_clock: MockClock) -> None:
+async def test_snapshot_transfer_may_exceed_call_timeout(autojump_clock: MockClock) -> None:
     async with world() as made:
 
         async def slowly() -> AsyncGenerator[bytes, None]:

@@ -1,4 +1,4 @@
-"""Raft's connections: which request goes over which, what becomes of it, what is refused."""
+"""The Raft transport: connection selection, request outcomes and rejected input."""
 
 from __future__ import annotations
 
@@ -57,7 +57,7 @@ EXCHANGES = [
 
 
 @pytest.mark.parametrize(("request_", "reply"), EXCHANGES)
-async def test_a_request_arrives_and_its_answer_comes_back(request_: Any, reply: Any) -> None:
+async def test_request_and_reply_are_delivered(request_: Any, reply: Any) -> None:
     async with world() as made:
         made.send(request_, 7)
         (received,) = await made.other_inbox.until(1)
@@ -69,7 +69,7 @@ async def test_a_request_arrives_and_its_answer_comes_back(request_: Any, reply:
         assert made.other.unanswered_bytes == 0
 
 
-async def test_entries_heartbeats_and_votes_have_connections_of_their_own() -> None:
+async def test_entries_heartbeats_and_votes_use_separate_connections() -> None:
     async with world() as made:
         for number, request in enumerate((QUESTION, HEARTBEAT, VOTE, ENTRY, HEARTBEAT, VOTE)):
             made.send(request, number)
@@ -81,13 +81,13 @@ async def test_entries_heartbeats_and_votes_have_connections_of_their_own() -> N
         assert made.transport.connection_count == 4
 
 
-async def test_requests_follow_one_another_without_waiting_and_answers_keep_their_order() -> None:
+async def test_requests_are_pipelined_and_replies_stay_in_order() -> None:
     async with world() as made:
         for number in range(5):
             made.send(AppendEntries(2, A, number, 1, ()), number)
         received = await made.other_inbox.until(5)
         assert [item.request.previous_index for item in received] == [0, 1, 2, 3, 4]
-        for item in reversed(received):  # answered in another order
+        for item in reversed(received):  # reply out of order
             index = item.request.previous_index
             made.other.answer(item.ticket, AppendEntriesReply(2, index, True))
         replies = await made.inbox.until(5)
@@ -97,7 +97,7 @@ async def test_requests_follow_one_another_without_waiting_and_answers_keep_thei
         assert len(made.connections) == 1
 
 
-async def test_idle_connections_are_used_again_and_three_are_kept() -> None:
+async def test_up_to_three_idle_connections_are_reused() -> None:
     async with world() as made:
         for number in range(5):
             made.send(VOTE, number)
@@ -128,7 +128,7 @@ async def test_a_server_that_does_not_listen_is_unreachable() -> None:
 
 
 @pytest.mark.parametrize("to", ["nowhere", "127.0.0.1:x", "127.0.0.1:0", ":4647", "[::1]:99999"])
-async def test_what_is_no_address_is_unreachable(to: str) -> None:
+async def test_invalid_address_is_unreachable(to: str) -> None:
     async with world() as made:
         made.send(VOTE, 1, to)
         (failed,) = await made.inbox.until(1)
@@ -136,13 +136,13 @@ async def test_what_is_no_address_is_unreachable(to: str) -> None:
         assert to in failed.reason
 
 
-async def test_a_transport_that_does_not_run_reaches_nobody() -> None:
+async def test_stopped_transport_reports_unreachable() -> None:
     inbox = Inbox()
     RaftTransport(inbox).send(B, VOTE, 1)
     assert [item.failure for item in inbox.items] == [Failure.UNREACHABLE]
 
 
-async def test_what_was_written_to_a_connection_that_broke_may_have_arrived() -> None:
+async def test_request_on_broken_connection_is_indeterminate() -> None:
     async with world() as made:
 
         async def hang_up(stream: trio.abc.Stream) -> None:
@@ -155,7 +155,7 @@ async def test_what_was_written_to_a_connection_that_broke_may_have_arrived() ->
         assert failed.reason == f"connection to {B}: EOF"
 
 
-async def test_a_server_that_hangs_up_twice_on_a_pre_vote_does_not_know_it() -> None:
+async def test_two_disconnects_on_pre_vote_mean_it_is_unsupported() -> None:
     async with world() as made:
 
         async def as_nomad_1_0_4(stream: trio.abc.Stream) -> None:
@@ -171,11 +171,11 @@ async def test_a_server_that_hangs_up_twice_on_a_pre_vote_does_not_know_it() -> 
         assert (await made.inbox.until(2))[1] == RequestFailed(
             2, Failure.UNSUPPORTED, f"connection to {B}: EOF"
         )
-        # One that was idle says nothing; two fresh ones do.
+        # A disconnect on an idle connection proves nothing; it takes two new connections.
         assert len(made.connections) == 3
 
 
-async def test_a_server_that_stops_during_a_pre_vote_is_not_taken_for_an_old_one() -> None:
+async def test_server_stopping_during_pre_vote_is_not_marked_unsupported() -> None:
     async with world() as made:
 
         async def die(stream: trio.abc.Stream) -> None:
@@ -188,7 +188,7 @@ async def test_a_server_that_stops_during_a_pre_vote_is_not_taken_for_an_old_one
         assert failed.failure is Failure.UNREACHABLE
 
 
-async def test_an_answer_that_does_not_come_in_time_ends_the_connection(
+async def test_reply_timeout_closes_the_connection(
     autojump_clock: MockClock,
 ) -> None:
     async with world() as made:
@@ -202,7 +202,7 @@ async def test_an_answer_that_does_not_come_in_time_ends_the_connection(
         assert "i/o timeout" in failures[0].reason
 
 
-async def test_an_idle_connection_is_closed_after_a_while(autojump_clock: MockClock) -> None:
+async def test_idle_connection_times_out(autojump_clock: MockClock) -> None:
     async with world() as made:
         made.send(HEARTBEAT, 1)
         (item,) = await made.other_inbox.until(1)
@@ -215,7 +215,7 @@ async def test_an_idle_connection_is_closed_after_a_while(autojump_clock: MockCl
         assert len(made.inbox.items) == 1
 
 
-async def test_the_oldest_request_is_given_up_when_too_many_wait() -> None:
+async def test_oldest_request_is_dropped_when_queue_is_full() -> None:
     async with world(waiting_max=2) as made:
         for number in range(4):
             made.send(HEARTBEAT, number)
@@ -226,7 +226,7 @@ async def test_the_oldest_request_is_given_up_when_too_many_wait() -> None:
         await made.other_inbox.until(2)
 
 
-async def test_an_answer_that_makes_no_sense_ends_the_connection() -> None:
+async def test_malformed_reply_closes_the_connection() -> None:
     async with world() as made:
 
         async def babble(stream: trio.abc.Stream) -> None:
@@ -241,11 +241,11 @@ async def test_an_answer_that_makes_no_sense_ends_the_connection() -> None:
         assert "invalid response: expected a record" in failed.reason
 
 
-# --- the side that is asked -----------------------------------------------------------------------
+# --- receiving side -------------------------------------------------------------------------------
 
 
 class Guest:
-    """Bytes to a transport, without one at the other end."""
+    """Sends raw bytes to a transport."""
 
     def __init__(self, made: World, stream: trio.abc.Stream) -> None:
         self.made = made
@@ -271,7 +271,7 @@ async def guest_of(made: World) -> Guest:
 
 
 @pytest.mark.parametrize("junk", [b"\x07\x80", b"\x00\xc1\xc1", b"GET / HTTP/1.1\r\n\r\n"])
-async def test_bytes_that_make_no_sense_end_the_connection_and_are_logged(junk: bytes) -> None:
+async def test_malformed_request_closes_connection_and_is_logged(junk: bytes) -> None:
     async with world() as made:
         guest = await guest_of(made)
         await guest.stream.send_all(junk)
@@ -282,7 +282,7 @@ async def test_bytes_that_make_no_sense_end_the_connection_and_are_logged(junk: 
         assert made.other.unanswered_bytes == 0
 
 
-async def test_a_version_we_do_not_speak_is_refused_and_the_node_not_asked() -> None:
+async def test_unsupported_version_is_rejected_before_reaching_node() -> None:
     async with world() as made:
         guest = await guest_of(made)
         await guest.stream.send_all(encode_request(VOTE, 9) + encode_request(VOTE, 3))
@@ -297,7 +297,7 @@ async def test_a_version_we_do_not_speak_is_refused_and_the_node_not_asked() -> 
         assert found == expected
 
 
-async def test_a_peer_that_does_not_wait_for_answers_has_to_after_a_while() -> None:
+async def test_pipelining_peer_gets_backpressure() -> None:
     async with world(in_flight_max=4) as made:
         guest = await guest_of(made)
         made.nursery.start_soon(guest.stream.send_all, encode_request(HEARTBEAT, 2) * 20)
@@ -308,7 +308,7 @@ async def test_a_peer_that_does_not_wait_for_answers_has_to_after_a_while() -> N
         assert len(made.other_inbox.items) == 5
 
 
-async def test_a_peer_that_holds_too_many_bytes_is_cut_off() -> None:
+async def test_peer_exceeding_buffer_limit_is_disconnected() -> None:
     async with world(unanswered_bytes_max=5000) as made:
         guest = await guest_of(made)
         await guest.stream.send_all(encode_request(ENTRY, 2) * 6)
@@ -317,10 +317,10 @@ async def test_a_peer_that_holds_too_many_bytes_is_cut_off() -> None:
         assert made.other.unanswered_bytes == 0
         assert made.other.ticket_count == 0
         for item in made.other_inbox.requests():
-            made.other.answer(item.ticket, YES)  # nobody is there to hear it
+            made.other.answer(item.ticket, YES)  # the connection is already closed
 
 
-async def test_a_peer_that_stops_within_a_request_is_cut_off(autojump_clock: MockClock) -> None:
+async def test_peer_stalling_mid_request_is_disconnected(autojump_clock: MockClock) -> None:
     async with world(stall_timeout=15.0) as made:
         guest = await guest_of(made)
         await guest.stream.send_all(encode_request(VOTE, 2)[:-1])
@@ -329,7 +329,7 @@ async def test_a_peer_that_stops_within_a_request_is_cut_off(autojump_clock: Moc
         assert trio.current_time() - start == pytest.approx(15.0)
 
 
-async def test_a_message_longer_than_allowed_is_cut_off() -> None:
+async def test_oversized_message_closes_the_connection() -> None:
     async with world(wire=RaftWireLimits(message_bytes_max=500)) as made:
         guest = await guest_of(made)
         await guest.stream.send_all(encode_request(ENTRY, 2))
@@ -363,7 +363,7 @@ class TlsWorld:
         return ours
 
 
-async def test_raft_goes_through_tls(tmp_path: Path) -> None:
+async def test_raft_works_over_tls(tmp_path: Path) -> None:
     pki = Pki(tmp_path)
     tls = AgentTls(pki.config(pki.issue(), verify_server_hostname=True))
     made = TlsWorld(tls, tls)
@@ -376,7 +376,7 @@ async def test_raft_goes_through_tls(tmp_path: Path) -> None:
         made.nursery.cancel_scope.cancel()
 
 
-async def test_whoever_has_no_certificate_speaks_no_raft(tmp_path: Path) -> None:
+async def test_raft_requires_client_certificate(tmp_path: Path) -> None:
     pki = Pki(tmp_path)
     tls = AgentTls(pki.config(pki.issue(), verify_server_hostname=True))
     made = TlsWorld(tls, None)
@@ -393,7 +393,7 @@ async def test_whoever_has_no_certificate_speaks_no_raft(tmp_path: Path) -> None
 
 
 @pytest.mark.live
-async def test_raft_shares_the_port_with_calls() -> None:
+async def test_raft_shares_the_rpc_port() -> None:
     inbox, other_inbox = Inbox(), Inbox()
     transport = RaftTransport(inbox, source_host="127.81.0.1")
     other = RaftTransport(other_inbox)

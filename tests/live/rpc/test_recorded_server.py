@@ -1,7 +1,7 @@
-"""What a real server answered to bytes of ours, played against our acceptor.
+"""Replays exchanges with a real server against our acceptor.
 
-The methods are played by a service that gives the recorded answers; so this is about connection
-types, conversations, frames and closings.
+A fake service returns the recorded replies, so these tests cover only connection types, framing and
+close behaviour.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ _CLOSED = {"closed by the server": True, "reset": True, "left open by the server
 
 
 def recorded() -> list[Vector]:
-    """The exchanges about connections, without Raft and TLS servers."""
+    """Return the connection-level exchanges, except those with Raft or TLS."""
     return [
         vector
         for vector in load("nomad-rpc")
@@ -40,20 +40,20 @@ def recorded() -> list[Vector]:
 
 
 def parts(vector: Vector) -> list[tuple[bool, bytes]]:
-    """Who sent what, in order."""
+    """Return each message and its sender, in order."""
     return [
         (is_from_client(message), bytes.fromhex(message["hex"])) for message in vector["messages"]
     ]
 
 
 def is_multiplexed(vector: Vector) -> bool:
-    """Whether the recording is of a session."""
+    """Return whether the recording uses yamux."""
     first = next((data for ours, data in parts(vector) if ours), b"")
     return first[:1] in (b"\x03", b"\x06")
 
 
 class Player:
-    """Gives the answers of one recording, whatever is asked."""
+    """Returns the replies of one recording, regardless of the request."""
 
     def __init__(self, vector: Vector) -> None:
         self._said = b"".join(data for ours, data in parts(vector) if not ours)
@@ -96,7 +96,7 @@ class Player:
 
 
 def streams_of(data: bytes) -> dict[int, tuple[list[Frame], bytes]]:
-    """By stream: its frames without data, and all its data."""
+    """Return the control frames and the data of each stream."""
     found: dict[int, tuple[list[Frame], bytes]] = {}
     for frame in frames_of(data):
         others, payload = found.setdefault(frame.header.stream, ([], b""))
@@ -111,7 +111,7 @@ def streams_of(data: bytes) -> dict[int, tuple[list[Frame], bytes]]:
 @pytest.mark.parametrize(
     "vector", recorded(), ids=lambda vector: vector["name"].removeprefix(_OUR_PART)
 )
-async def test_recorded_exchange(vector: Vector, autojump_clock: MockClock) -> None:
+async def test_exchange_matches_recording(vector: Vector, autojump_clock: MockClock) -> None:
     """rpc-1, rpc-2, rpc-3"""
     async with entrance(Acceptor(RpcServer(Player(vector)))) as gate:
         visitor = gate.visit()
@@ -138,14 +138,14 @@ async def test_recorded_exchange(vector: Vector, autojump_clock: MockClock) -> N
     if is_multiplexed(vector):
         got, wanted = streams_of(bytes(received)), streams_of(expected)
         if is_closed:
-            # Whether the last frames get out before the end is a matter of luck over there.
+            # The real server may close the connection before it sends the last frames.
             for found in (got, wanted):
                 found.pop(0, None)
                 for number in [n for n in found if not found[n][1]]:
                     del found[number]
         assert got == wanted
     elif b"msgpack decode error" in expected:
-        # Positions and details are the decoder's own.
+        # Positions and details depend on the decoder.
         begin = expected.index(b"msgpack decode error")
         assert received[3 : begin - 3] == expected[3 : begin - 3]
     else:
@@ -154,7 +154,7 @@ async def test_recorded_exchange(vector: Vector, autojump_clock: MockClock) -> N
         assert is_closed is _CLOSED[vector["connection_after"]]
 
 
-def test_the_recordings_are_the_ones_meant() -> None:
+def test_expected_recordings_are_selected() -> None:
     names = {vector["name"].removeprefix(_OUR_PART) for vector in recorded()}
     assert {"yamux window exceeded", "multiplex v2 two streams", "pipelined"} <= names
     assert len(names) > 80

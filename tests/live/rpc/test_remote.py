@@ -1,4 +1,4 @@
-"""Requests as calls through a pool."""
+"""Sending typed requests as RPC calls through a pool."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ THERE = Address("127.0.0.9", 4647)
 
 
 class FakePool:
-    """Answers every call alike."""
+    """Returns the same reply to every call."""
 
     def __init__(self, body: bytes = b"\xc0", error: RpcFailed | None = None) -> None:
         self.body, self.error = body, error
@@ -56,12 +56,12 @@ class FakePool:
             yield piece
 
 
-def test_the_pool_is_one() -> None:
+def test_pool_implements_the_caller_protocol() -> None:
     caller: Caller = Pool()
     assert PoolRemote(caller)
 
 
-async def test_a_request_becomes_a_call() -> None:
+async def test_request_is_encoded_as_rpc_call() -> None:
     pool = FakePool(b"\x92\xa2eu\xa6global")
     assert await PoolRemote(pool).ask(THERE, "eu", RegionList(region="eu")) == ("eu", "global")
     ((to, region, method, arguments),) = pool.asked
@@ -69,14 +69,14 @@ async def test_a_request_becomes_a_call() -> None:
     assert b"\xa6Region\xa2eu" in arguments
 
 
-async def test_a_refusal_is_passed_on() -> None:
+async def test_server_error_is_propagated() -> None:
     error = RpcFailed("rpc error: No cluster leader")
     with pytest.raises(RpcFailed) as caught:
         await PoolRemote(FakePool(error=error)).ask(THERE, "eu", StatusLeader())
     assert caught.value is error
 
 
-async def test_a_reply_of_another_kind_is_a_failure_of_the_call() -> None:
+async def test_reply_of_wrong_type_fails_the_call() -> None:
     with pytest.raises(RpcFailed) as caught:
         await PoolRemote(FakePool(b"\x07")).ask(THERE, "eu", StatusLeader())
     assert str(caught.value) == (
@@ -85,7 +85,7 @@ async def test_a_reply_of_another_kind_is_a_failure_of_the_call() -> None:
     assert caught.value.may_have_happened
 
 
-async def test_a_stream_brings_pieces() -> None:
+async def test_stream_yields_chunks() -> None:
     pool = FakePool()
     pool.pieces = [b"{}", None, b"x"]
     async with PoolRemote(pool).stream(THERE, "eu", AgentMonitor(level="debug")) as pieces:
@@ -95,7 +95,7 @@ async def test_a_stream_brings_pieces() -> None:
     assert b"\xa8LogLevel\xa5debug" in request
 
 
-async def test_a_stream_that_cannot_be_had_has_a_number() -> None:
+async def test_failure_to_open_stream_has_status_code() -> None:
     for error, code in (
         (RpcFailed("rpc error: failed to get conn: x"), 500),
         (RpcFailed("RPC Error:: 404,No path to node"), 404),
@@ -106,7 +106,7 @@ async def test_a_stream_that_cannot_be_had_has_a_number() -> None:
         assert (caught.value.code, str(caught.value)) == (code, error.text)
 
 
-async def test_an_error_in_the_stream_keeps_what_number_it_has() -> None:
+async def test_stream_error_keeps_its_status_code() -> None:
     for error in (RpcFailed("ACL token not found"), RpcFailed("Permission denied", code=403)):
         pool = FakePool()
         pool.pieces = [b"{}", error]
@@ -117,7 +117,7 @@ async def test_an_error_in_the_stream_keeps_what_number_it_has() -> None:
         assert (caught.value.code, str(caught.value)) == (error.code, error.text)
 
 
-async def test_an_error_of_the_block_is_not_taken_for_one_of_the_stream() -> None:
+async def test_consumer_exception_is_not_treated_as_stream_error() -> None:
     error = RpcFailed("the reader is gone")
     with pytest.raises(RpcFailed) as caught:
         async with PoolRemote(FakePool()).stream(THERE, "eu", AgentMonitor()):

@@ -1,4 +1,4 @@
-"""Requests and responses: the bytes of the specification, and what peers may do wrong."""
+"""RPC requests and responses: the specified wire format, and malformed input."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ NO_PATH = bytes.fromhex(
 )
 
 
-def test_ping() -> None:
+def test_ping_wire_format() -> None:
     server = ServerCalls()
     (call,) = server.receive(PING)
     assert call == CallReceived(1, "Status.Ping", b"\x80", len(PING) - 1)
@@ -30,7 +30,7 @@ def test_ping() -> None:
     assert not server.is_broken
 
 
-def test_error_reply() -> None:
+def test_error_reply_wire_format() -> None:
     server, client = ServerCalls(), ClientCalls()
     request = client.request(8, "Status.Leader", bytes.fromhex("81a6526567696f6ea76e6f7768657265"))
     assert not client.is_idle
@@ -41,7 +41,7 @@ def test_error_reply() -> None:
     assert client.is_idle
 
 
-def test_long_error_texts_take_two_bytes_of_length() -> None:
+def test_long_error_text_uses_two_byte_length() -> None:
     server = ServerCalls()
     answer = server.refuse(CallReceived(2, "Nope.Nope", b"\x80"), unknown_method("Nope.Nope", ()))
     assert (
@@ -57,7 +57,7 @@ def test_an_error_is_never_empty() -> None:
     assert reply.error
 
 
-def test_bad_arguments_name_the_place_in_the_conversation() -> None:
+def test_bad_arguments_error_includes_stream_position() -> None:
     server = ServerCalls()
     server.receive(PING)
     (call,) = server.receive(PING)
@@ -66,7 +66,7 @@ def test_bad_arguments_name_the_place_in_the_conversation() -> None:
 
 
 @pytest.mark.parametrize("cut", range(len(PING) + len(PING_ANSWER)))
-def test_cut_anywhere(cut: int) -> None:
+def test_input_may_be_split_at_any_byte(cut: int) -> None:
     server, client = ServerCalls(), ClientCalls()
     data = PING * 2
     calls = server.receive(data[:cut]) + server.receive(data[cut:])
@@ -85,7 +85,7 @@ def test_pipelined_requests_keep_their_order() -> None:
     assert [reply.sequence for reply in client.receive(answers)] == [5, 3, 2**64 - 1]
 
 
-def test_a_half_request_is_not_idle() -> None:
+def test_reader_with_partial_request_is_not_idle() -> None:
     server = ServerCalls()
     server.receive(PING[:-1])
     assert not server.is_idle
@@ -102,12 +102,12 @@ def test_a_half_request_is_not_idle() -> None:
         b"\x07",
     ],
 )
-def test_a_header_that_does_not_decode(header: bytes) -> None:
+def test_undecodable_header_is_rejected(header: bytes) -> None:
     with pytest.raises(MalformedMessage):
         ServerCalls().receive(header)
 
 
-def test_an_answer_that_was_not_asked_for() -> None:
+def test_unsolicited_reply_is_rejected() -> None:
     with pytest.raises(MalformedMessage, match="unexpected response"):
         ClientCalls().receive(PING_ANSWER)
     client = ClientCalls()
@@ -116,7 +116,7 @@ def test_an_answer_that_was_not_asked_for() -> None:
         client.receive(PING_ANSWER)
 
 
-def test_limits() -> None:
+def test_message_limits_are_enforced() -> None:
     with pytest.raises(MalformedMessage):
         ServerCalls(100).receive(PING[:-1] + b"\xda\x00\xff")
     client = ClientCalls()
@@ -127,7 +127,7 @@ def test_limits() -> None:
 
 
 @pytest.mark.parametrize("garbage", [b"\xc1", b"\xa1x", b"\x81\xa3Seq\xff\x80"])
-def test_garbage_behind_a_request_does_not_take_it_away(garbage: bytes) -> None:
+def test_request_is_delivered_despite_trailing_garbage(garbage: bytes) -> None:
     server = ServerCalls()
     assert len(server.receive(PING + garbage)) == 1
     assert server.is_broken
@@ -143,7 +143,7 @@ def test_garbage_behind_a_request_does_not_take_it_away(garbage: bytes) -> None:
         client.receive(b"")
 
 
-def test_garbage_behind_a_header_is_told_at_once() -> None:
+def test_garbage_after_header_is_reported_immediately() -> None:
     client = ClientCalls()
     client.request(1, "Status.Ping")
     with pytest.raises(MalformedMessage):

@@ -1,4 +1,4 @@
-"""The texts of errors: what is read out of them, and what relays make of them."""
+"""RPC error messages: parsing, and the prefixes added by forwarding."""
 
 from __future__ import annotations
 
@@ -20,12 +20,12 @@ from swimnomad.live.rpc.failures import (
 )
 
 
-def test_coded_form() -> None:
+def test_coded_error_format() -> None:
     text = coded(404, NO_PATH_TO_NODE)
     assert text == "RPC Error:: 404,No path to node"
     assert parse_coded(text) == (404, NO_PATH_TO_NODE)
     nested = coded(500, text)
-    assert parse_coded(nested) == (500, text)  # the outer one counts
+    assert parse_coded(nested) == (500, text)  # the outer code wins
     assert RpcFailed(nested).code == 500
 
 
@@ -42,7 +42,7 @@ def test_coded_form() -> None:
         "RPC Error:: " + "9" * 5000 + ",x",
     ],
 )
-def test_what_is_not_coded(text: str) -> None:
+def test_uncoded_errors_are_not_parsed(text: str) -> None:
     assert parse_coded(text) is None
     assert RpcFailed(text).code is None
 
@@ -52,20 +52,20 @@ def test_each_hop_adds_a_prefix_unless_coded() -> None:
     assert relayed(coded(400, "x")) == "RPC Error:: 400,x"
 
 
-def test_texts_of_the_callers_side() -> None:
+def test_client_side_error_messages() -> None:
     refused = "dial tcp 127.0.0.9:4647: connect: connection refused"
     assert no_connection(refused) == f"rpc error: failed to get conn: {refused}"
     assert no_stream("session shutdown") == "rpc error: failed to start stream: session shutdown"
 
 
-def test_texts_with_names() -> None:
+def test_error_messages_include_names() -> None:
     assert unknown_streaming_method("Nope") == 'Unknown rpc method: "Nope"'
     assert quoted('a"\\\n\x01\x7fé\u200b\U000e0001\udcff') == (
         '"a\\"\\\\\\n\\x01\\x7fé\\u200b\\U000e0001\\xff"'
     )
 
 
-def test_unknown_methods() -> None:
+def test_unknown_method_error_messages() -> None:
     services = {"Status", "A.B"}
     for method, text in {
         "Nope.X": "rpc: can't find service Nope.X",
@@ -80,7 +80,7 @@ def test_unknown_methods() -> None:
         assert not failure.may_have_happened
 
 
-def test_bad_arguments_tell_where() -> None:
+def test_bad_arguments_error_includes_position() -> None:
     detail = "only encoded map or array can be decoded into a struct"
     failure = BadArguments(detail)
     assert failure.text == f"msgpack decode error [pos 1]: {detail}"
@@ -88,7 +88,7 @@ def test_bad_arguments_tell_where() -> None:
     assert failure.ends_conversation
 
 
-def test_a_lost_stream_leaves_the_outcome_open() -> None:
+def test_lost_stream_is_indeterminate() -> None:
     assert StreamClosed().may_have_happened
     assert RpcFailed("Unknown log level", code=400).code == 400
     assert not RpcFailed("x").ends_conversation

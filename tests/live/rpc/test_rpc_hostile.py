@@ -1,4 +1,4 @@
-"""Peers that break every rule, on real sockets: they end, others go on, nothing is left behind."""
+"""Misbehaving peers on real sockets are disconnected, affect no other peer and leak nothing."""
 
 from __future__ import annotations
 
@@ -42,33 +42,33 @@ from tests.live.rpc.rpc_support import (
 pytestmark = pytest.mark.live
 
 ROUNDS = 12
-"""How often each attack is made in each way."""
+"""Repetitions of each combination of attack and ending."""
 WORKERS = 60
 SOURCES = 40
-"""Addresses the hostile clients call from; each holds a few connections at a time."""
+"""Number of source addresses; each has a few connections open at a time."""
 
 _CALL = b"\x01" + a_request("Status.Wait")
 ATTACKS: tuple[bytes, ...] = (
-    b"",  # says nothing
+    b"",  # sends nothing
     b"\x07",  # wrong first byte
-    b"\x02vote",  # Raft without Raft
-    b"\x04\x16\x03\x01\x00\x05",  # TLS without TLS
+    b"\x02vote",  # Raft type byte, invalid payload
+    b"\x04\x16\x03\x01\x00\x05",  # TLS on a plaintext server
     b"GET / HTTP/1.1\r\n\r\n",
-    b"\x01",  # says nothing more
+    b"\x01",  # only the type byte
     b"\x01\x82\xa3Seq",  # half a header
     b"\x01" + a_request("Status.Ping")[:-1],
-    b"\x01\xc1\xc1\xc1",  # no MessagePack
-    b"\x01\xa1x\x80",  # a text for a header
+    b"\x01\xc1\xc1\xc1",  # invalid MessagePack
+    b"\x01\xa1x\x80",  # a string instead of a header
     b"\x01\xdf\xff\xff\xff\xff",  # a map of four billion entries
-    b"\x01" + a_request("Status.Echo", 1, b"\xdb\xff\xff\xff\xff"),  # four gigabytes to come
-    b"\x01" + b"\x91" * 5000,  # deep
+    b"\x01" + a_request("Status.Echo", 1, b"\xdb\xff\xff\xff\xff"),  # announces 4 GB
+    b"\x01" + b"\x91" * 5000,  # deep nesting
     b"\x01" + a_request("Nope.Nope"),
     b"\x01" + a_request("Status.Bad"),
-    b"\x01" + a_request("Status.Ping") * 50,  # answers that nobody reads
-    _CALL,  # leaves in the middle of a call
+    b"\x01" + a_request("Status.Ping") * 50,  # never reads the replies
+    _CALL,  # disconnects during a call
     b"\x05",
-    b"\x05\x81\xa6Method\xadAgent.Monitor",  # no request behind
-    b"\x05\x81\xa6Method\xabAgent.Flood\x80",  # a stream that nobody reads
+    b"\x05\x81\xa6Method\xadAgent.Monitor",  # header without a request
+    b"\x05\x81\xa6Method\xabAgent.Flood\x80",  # never reads the stream
     b"\x05\x81\xa6Method\xa9Nope.Nope",
     b"\x05\xc1",
     b"\x03" + data(a_request("Nope.Nope"), 1, SYN),
@@ -79,7 +79,7 @@ ATTACKS: tuple[bytes, ...] = (
     b"\x06" + syn() + syn(),
     b"\x06" + syn() + fin(),
     b"\x06" + syn() + rst(),
-    b"\x06" + syn(),  # a stream without its byte
+    b"\x06" + syn(),  # a stream without a type byte
     b"\x06" + data(b"\x09", 1, SYN),
     b"\x06" + syn() + pack_header(0, 0, 0, 1, 262_145),  # more than the window
     b"\x06" + syn() + pack_header(0, 0, 0, 1, 0xFFFF_FFFF),
@@ -91,13 +91,13 @@ ATTACKS: tuple[bytes, ...] = (
     b"\x06" + ping(1) * 300,
     b"\x06" + data(b"\x05\x81\xa6Method\xabAgent.Flood\x80", 1, SYN),
     b"\x06" + pack_header(0, GO_AWAY, 0, 0, 1),
-    b"\x06" + pack_header(0, 2, ACK, 0, 99),  # an answer to no ping
+    b"\x06" + pack_header(0, 2, ACK, 0, 99),  # unsolicited ping reply
     b"\x06" + data(b"nobody's", 99),
 )
 
 
 def task_count() -> int:
-    """Tasks that trio runs."""
+    """Return the number of trio tasks."""
     root = trio.lowlevel.current_root_task()
     assert root is not None
     waiting, count = [root], 0
@@ -109,14 +109,14 @@ def task_count() -> int:
 
 
 def held() -> Counter[str]:
-    """What might be left behind."""
+    """Count the resources that could leak."""
     gc.collect()
     found: Counter[str] = Counter()
     for thing in gc.get_objects():
         match thing:
             case MuxSession() | PlainLine():
                 found[type(thing).__name__] += 1
-            case MuxStream():  # a loop's variable may keep the last one it saw
+            case MuxStream():  # a loop variable may still reference the last one
                 found["streams"] += not thing._closed
                 found["chunks"] += len(thing._chunks)
             case socket.socket():
@@ -129,13 +129,13 @@ def held() -> Counter[str]:
 
 
 ENDS = ("close", "reset", "half-close")
-"""How a hostile connection is left."""
+"""Ways to end a hostile connection."""
 
 
 async def attack(
     to: Address, source: str, message: bytes, end: str, rng: random.Random | None
 ) -> None:
-    """One hostile connection; `rng` says where its message is cut in two, None: nowhere."""
+    """Make one hostile connection. If given, `rng` picks where to split the message."""
     with trio.socket.socket() as sock:
         sock.setsockopt(socket.IPPROTO_IP, 24, 1)  # IP_BIND_ADDRESS_NO_PORT
         await sock.bind((source, 0))
@@ -153,7 +153,7 @@ async def attack(
                 sock.shutdown(socket.SHUT_WR)
                 await sock.recv(1000)
         except OSError:
-            pass  # The server was quicker.
+            pass  # The server closed first.
 
 
 @asynccontextmanager
@@ -168,7 +168,7 @@ async def open_acceptor(acceptor: Acceptor) -> AsyncIterator[Address]:
             nursery.cancel_scope.cancel()
 
 
-async def test_thousands_of_hostile_connections_leave_nothing_behind() -> None:
+async def test_hostile_connections_leak_no_resources() -> None:
     service = FakeService()
     acceptor = Acceptor(RpcServer(service, RpcLimits(departure_grace=0.2)))
     rng = random.Random(4647)
@@ -202,8 +202,8 @@ async def test_thousands_of_hostile_connections_leave_nothing_behind() -> None:
             while acceptor.open_count > 1:
                 await wait_all_tasks_blocked(0.02)
             await call()
-            service.calls.clear()  # which know their sessions
-            # Only the good client is still there, on its first connection.
+            service.calls.clear()  # they reference their sessions
+            # Only the well-behaved client remains, on its original connection.
             after = held()
             assert after == before, {key: (before[key], after[key]) for key in after}
         assert pool.session_count == 1
@@ -214,7 +214,7 @@ async def test_thousands_of_hostile_connections_leave_nothing_behind() -> None:
         nursery.cancel_scope.cancel()
 
 
-async def test_one_connection_more_than_allowed_is_closed_without_a_byte() -> None:
+async def test_connection_above_per_client_limit_is_closed_silently() -> None:
     """rpc-6"""
     log = RecordingLog()
     limits = RpcLimits(connections_per_client=3)
@@ -228,7 +228,7 @@ async def test_one_connection_more_than_allowed_is_closed_without_a_byte() -> No
         (line,) = log.lines
         assert line.message == "rejecting client for exceeding maximum RPC connections"
         assert line.pairs["limit"] == 3
-        # Another address has places of its own, and a place is free again after a close.
+        # The limit is per address, and closing a connection frees a slot.
         async with await trio.open_tcp_stream(*address, local_address="127.0.0.5") as other:
             await other.send_all(b"\x01" + a_request("Status.Ping"))
             assert await other.receive_some()
@@ -241,7 +241,7 @@ async def test_one_connection_more_than_allowed_is_closed_without_a_byte() -> No
             await stream.aclose()
 
 
-async def test_streaming_connections_leave_places_for_others() -> None:
+async def test_streaming_connections_leave_slots_for_other_calls() -> None:
     """rpc-7"""
     log = RecordingLog()
     limits = RpcLimits(connections_per_client=22)
@@ -269,7 +269,7 @@ async def test_streaming_connections_leave_places_for_others() -> None:
         (RpcLimits(connections_max=2), "rejecting client: too many RPC connections"),
     ],
 )
-async def test_limits_over_all_clients(limits: RpcLimits, text: str) -> None:
+async def test_global_connection_limits_are_enforced(limits: RpcLimits, text: str) -> None:
     log = RecordingLog()
     async with listening(FakeService(), limits, log) as address:
         streams = [
@@ -282,7 +282,7 @@ async def test_limits_over_all_clients(limits: RpcLimits, text: str) -> None:
             await stream.aclose()
 
 
-async def test_a_silent_client_is_closed() -> None:
+async def test_silent_client_is_disconnected() -> None:
     """rpc-5"""
     async with listening(FakeService(), RpcLimits(handshake_timeout=0.05)) as address:
         stream = await trio.open_tcp_stream(*address)
@@ -290,10 +290,10 @@ async def test_a_silent_client_is_closed() -> None:
         await stream.aclose()
 
 
-async def test_a_peer_that_never_reads_does_not_hold_up_others() -> None:
+async def test_peer_that_never_reads_does_not_block_others() -> None:
     service = FakeService()
     async with listening(service) as address, trio.open_nursery() as nursery:
-        # One stream with answers that nobody reads, many megabytes of them, on each connection.
+        # Each connection has one stream with many megabytes of unread replies.
         greedy = []
         text = b"\xdb\x00\x03\x00\x00" + bytes(196_608)
         for _ in range(5):
@@ -316,7 +316,7 @@ async def test_a_peer_that_never_reads_does_not_hold_up_others() -> None:
             stream.socket.close()
 
 
-async def test_one_bad_stream_leaves_the_rest_of_its_session() -> None:
+async def test_bad_stream_does_not_affect_its_session() -> None:
     service = FakeService()
     async with listening(service) as address, trio.open_nursery() as nursery:
         connection = await trio.open_tcp_stream(*address)
@@ -337,7 +337,7 @@ async def test_one_bad_stream_leaves_the_rest_of_its_session() -> None:
         nursery.cancel_scope.cancel()
 
 
-async def test_a_listener_closes_everything_when_it_ends() -> None:
+async def test_stopping_listener_closes_all_connections() -> None:
     service = FakeService()
     async with trio.open_nursery() as nursery:
         address = await nursery.start(serve_rpc, Address("127.0.0.1", 0), service)
@@ -355,7 +355,9 @@ async def test_a_listener_closes_everything_when_it_ends() -> None:
         await stream.aclose()
 
 
-async def test_accept_pauses_when_files_run_out(autojump_clock: trio.testing.MockClock) -> None:
+async def test_accept_backs_off_when_out_of_file_descriptors(
+    autojump_clock: trio.testing.MockClock,
+) -> None:
     log = RecordingLog()
     acceptor = Acceptor(RpcServer(FakeService(), log=log))
 

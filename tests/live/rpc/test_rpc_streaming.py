@@ -27,7 +27,7 @@ REQUEST = b"\x81\xa8LogLevel\xa4INFO"
 FAILURE = bytes.fromhex("82a54572726f7282a4436f6465d10190a74d657373616765a178a75061796c6f6164c0")
 
 
-def test_bytes_of_the_specification() -> None:
+def test_wire_format_matches_specification() -> None:
     assert ClientHandshake().header("Agent.Monitor") == HEADER
     assert ServerHandshake().accept() == YES
     assert encode_wrapper(StreamPayload(b"{}")) == HEARTBEAT
@@ -39,7 +39,7 @@ def test_bytes_of_the_specification() -> None:
 
 
 @pytest.mark.parametrize("cut", range(len(HEADER) + len(REQUEST) + 1))
-def test_a_callee_takes_header_and_request_however_they_come(cut: int) -> None:
+def test_callee_accepts_header_and_request_in_any_chunks(cut: int) -> None:
     callee = ServerHandshake()
     data = HEADER + REQUEST
     assert callee.receive(data[:cut]) + callee.receive(data[cut:]) == [
@@ -49,25 +49,25 @@ def test_a_callee_takes_header_and_request_however_they_come(cut: int) -> None:
     assert callee.receive(b"anything") == []
 
 
-def test_what_comes_with_the_request_is_ignored() -> None:
+def test_bytes_after_request_are_ignored() -> None:
     assert len(ServerHandshake().receive(HEADER + REQUEST + REQUEST)) == 2
     assert len(ServerHandshake().receive(HEADER + REQUEST + b"\xc1")) == 2
 
 
-def test_garbage_behind_a_header_does_not_take_it_away() -> None:
+def test_header_is_delivered_despite_trailing_garbage() -> None:
     callee = ServerHandshake()
     assert callee.receive(HEADER + b"\xc1") == [MethodAsked("Agent.Monitor")]
     with pytest.raises(MalformedMessage):
         callee.receive(b"")
 
 
-def test_a_long_wrapper_may_come_with_the_answer() -> None:
+def test_large_wrapper_may_arrive_with_handshake_reply() -> None:
     wrapper = encode_wrapper(StreamPayload(bytes(2 * HANDSHAKE_BYTES_MAX)))
     assert ClientHandshake().receive(YES + wrapper) == HandshakeAnswered("", wrapper)
 
 
 @pytest.mark.parametrize("cut", range(len(YES) + 1))
-def test_a_caller_passes_on_what_follows_the_answer(cut: int) -> None:
+def test_caller_forwards_bytes_after_handshake_reply(cut: int) -> None:
     caller = ClientHandshake()
     data = YES + HEARTBEAT[:5]
     answers = [answer for part in (data[:cut], data[cut:]) if (answer := caller.receive(part))]
@@ -78,7 +78,7 @@ def test_a_caller_passes_on_what_follows_the_answer(cut: int) -> None:
         assert answers == [HandshakeAnswered("", HEARTBEAT[:5])]
 
 
-def test_refusal() -> None:
+def test_handshake_rejection_is_reported() -> None:
     text = unknown_streaming_method("Nope.Nope")
     refusal = ServerHandshake().refuse(text)
     assert ClientHandshake().receive(refusal) == HandshakeAnswered(
@@ -99,11 +99,11 @@ def test_refusal() -> None:
         StreamFailure(500, 'RPC Error:: 404,Unknown node "x"'),
     ],
 )
-def test_wrappers_come_back(wrapper: StreamPayload | StreamFailure) -> None:
+def test_wrappers_round_trip(wrapper: StreamPayload | StreamFailure) -> None:
     assert WrapperReader().receive(encode_wrapper(wrapper)) == [wrapper]
 
 
-def test_a_failure_is_the_last() -> None:
+def test_error_wrapper_ends_the_stream() -> None:
     reader = WrapperReader()
     assert reader.receive(FAILURE + HEARTBEAT) == [StreamFailure(400, "x")]
     assert reader.receive(HEARTBEAT) == []
@@ -114,7 +114,7 @@ def test_a_failure_is_the_last() -> None:
             reader.receive(b"")
 
 
-def test_what_is_malformed() -> None:
+def test_malformed_input_is_rejected() -> None:
     for data in (b"\x07", b"\xc1", b"\x81\xa6Method\x07"):
         with pytest.raises(MalformedMessage):
             ServerHandshake().receive(data)
@@ -126,7 +126,7 @@ def test_what_is_malformed() -> None:
             WrapperReader().receive(data)
 
 
-def test_limits() -> None:
+def test_message_limits_are_enforced() -> None:
     long = b"\x81\xa6Method\xdb" + HANDSHAKE_BYTES_MAX.to_bytes(4, "big")
     with pytest.raises(MalformedMessage):
         ServerHandshake().receive(long + bytes(HANDSHAKE_BYTES_MAX))

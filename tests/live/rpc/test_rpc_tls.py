@@ -1,4 +1,4 @@
-"""TLS in front of RPC, over connections in memory."""
+"""RPC over TLS, on in-memory connections."""
 
 from __future__ import annotations
 
@@ -64,7 +64,7 @@ class TlsWorld:
 
     @property
     def warning(self) -> str:
-        """What the server says of a handshake that failed."""
+        """Return the server's log line for a failed handshake."""
         (line,) = self.log.lines
         assert line.level == "warn"
         assert line.message == "failed TLS handshake"
@@ -99,7 +99,7 @@ async def test_calls_and_streams_over_mutual_tls(pki: Pki) -> None:
         assert world.pool.session_count == 1
 
 
-async def test_another_region_at_the_same_address_is_another_session(pki: Pki) -> None:
+async def test_each_region_at_same_address_gets_its_own_session(pki: Pki) -> None:
     tls = AgentTls(pki.config(pki.issue(), **STRICT))
     async with tls_world(tls, tls) as world:
         await world.call()
@@ -111,7 +111,7 @@ async def test_another_region_at_the_same_address_is_another_session(pki: Pki) -
         assert not failure.may_have_happened
 
 
-async def test_a_region_no_certificate_can_name(pki: Pki) -> None:
+async def test_region_that_is_invalid_as_tls_server_name_fails(pki: Pki) -> None:
     tls = AgentTls(pki.config(pki.issue(), **STRICT))
     async with tls_world(tls, tls) as world:
         failure = await world.failure("x" * 70)
@@ -119,7 +119,7 @@ async def test_a_region_no_certificate_can_name(pki: Pki) -> None:
         assert not failure.may_have_happened
 
 
-async def test_an_unknown_authority_is_refused_at_both_ends(pki: Pki, tmp_path: Path) -> None:
+async def test_unknown_ca_is_rejected_at_both_ends(pki: Pki, tmp_path: Path) -> None:
     (tmp_path / "other").mkdir()
     foreign = Pki(tmp_path / "other", "foreign")
     ours, theirs = AgentTls(pki.config(pki.issue())), AgentTls(foreign.config(foreign.issue()))
@@ -133,8 +133,8 @@ async def test_an_unknown_authority_is_refused_at_both_ends(pki: Pki, tmp_path: 
         )
 
 
-async def test_a_caller_whose_certificate_is_refused_learns_why(pki: Pki) -> None:
-    # The dialler accepts the server, has sent its request, and then reads that it was refused.
+async def test_caller_gets_reason_for_certificate_rejection(pki: Pki) -> None:
+    # The client accepts the server and sends its request before it reads the rejection.
     server = AgentTls(pki.config(pki.issue()))
     client = AgentTls(pki.config(pki.issue(validity=EXPIRED, name="old")))
     async with tls_world(server, client) as world:
@@ -173,7 +173,7 @@ async def test_plain_connections_are_refused_unless_upgrading(pki: Pki) -> None:
 
 
 @pytest.mark.parametrize("first", [b"\x01", b"\x06", b"\x05", b"\x02"])
-async def test_plain_first_bytes_on_a_tls_server(first: bytes, pki: Pki) -> None:
+async def test_tls_server_handles_plaintext_type_bytes(first: bytes, pki: Pki) -> None:
     tls, log = AgentTls(pki.config(pki.issue())), RecordingLog()
     async with entrance(Acceptor(RpcServer(FakeService(), log=log), tls.rpc_server)) as gate:
         visitor = gate.visit()
@@ -182,7 +182,7 @@ async def test_plain_first_bytes_on_a_tls_server(first: bytes, pki: Pki) -> None
     assert log.messages == ["non-TLS connection attempted with RequireTLS set"]
 
 
-async def test_first_bytes_inside_tls(pki: Pki) -> None:
+async def test_type_bytes_inside_tls_are_validated(pki: Pki) -> None:
     """rpc-11"""
     tls, log = AgentTls(pki.config(pki.issue())), RecordingLog()
     dialling = tls.rpc_client.context_for("global")
@@ -209,7 +209,7 @@ async def test_first_bytes_inside_tls(pki: Pki) -> None:
     ]
 
 
-async def test_a_stalled_tls_handshake_is_cut_off(pki: Pki, autojump_clock: MockClock) -> None:
+async def test_stalled_tls_handshake_times_out(pki: Pki, autojump_clock: MockClock) -> None:
     tls, log = AgentTls(pki.config(pki.issue())), RecordingLog()
     async with entrance(Acceptor(RpcServer(FakeService(), log=log), tls.rpc_server)) as gate:
         begin = trio.current_time()
@@ -221,7 +221,7 @@ async def test_a_stalled_tls_handshake_is_cut_off(pki: Pki, autojump_clock: Mock
     assert log.lines[0].pairs["error"] == "i/o timeout"
 
 
-async def test_what_is_no_tls_is_named(pki: Pki) -> None:
+async def test_non_tls_data_is_reported(pki: Pki) -> None:
     tls, log = AgentTls(pki.config(pki.issue())), RecordingLog()
     async with entrance(Acceptor(RpcServer(FakeService(), log=log), tls.rpc_server)) as gate:
         visitor = gate.visit()
@@ -230,7 +230,9 @@ async def test_what_is_no_tls_is_named(pki: Pki) -> None:
     assert "HTTP" in str(log.lines[0].pairs["error"])
 
 
-async def test_a_server_that_stalls_in_the_handshake(pki: Pki, autojump_clock: MockClock) -> None:
+async def test_call_fails_when_server_stalls_in_handshake(
+    pki: Pki, autojump_clock: MockClock
+) -> None:
     tls = AgentTls(pki.config(pki.issue()))
     ours, _theirs = memory_stream_pair()
 
@@ -248,7 +250,7 @@ async def test_a_server_that_stalls_in_the_handshake(pki: Pki, autojump_clock: M
         nursery.cancel_scope.cancel()
 
 
-async def test_tls_that_is_switched_off_is_as_if_there_were_none(pki: Pki) -> None:
+async def test_disabled_tls_behaves_as_plaintext(pki: Pki) -> None:
     tls = AgentTls(pki.config(pki.issue(), rpc=False))
     async with tls_world(tls, tls) as world:
         assert await world.call() == b"\x80"

@@ -1,4 +1,4 @@
-"""One side of a yamux session against frames, and two sides against each other."""
+"""The yamux state machine, tested with raw frames and with a second session."""
 
 from __future__ import annotations
 
@@ -85,7 +85,7 @@ def test_ids_are_odd_for_the_dialler_and_even_for_the_acceptor() -> None:
     assert a.stream_count == 3
 
 
-def test_an_id_the_peer_has_taken_is_skipped() -> None:
+def test_stream_id_used_by_peer_is_skipped() -> None:
     session = YamuxSession(YamuxRole.ACCEPTOR)
     assert session.receive(frame(WINDOW_UPDATE, SYN, 2), 0.0) == [PeerOpened(2)]
     assert session.open_stream() == 4
@@ -102,7 +102,7 @@ def test_data_may_come_with_the_syn_and_before_the_ack() -> None:
     ]
 
 
-def test_an_answer_before_accepting_carries_the_ack() -> None:
+def test_write_before_accept_carries_the_ack() -> None:
     session = YamuxSession(YamuxRole.ACCEPTOR)
     session.receive(OPEN, 0.0)
     session.send(1, b"x")
@@ -111,7 +111,7 @@ def test_an_answer_before_accepting_carries_the_ack() -> None:
     assert session.take_output() == b""
 
 
-def test_half_close() -> None:
+def test_half_close_leaves_other_direction_open() -> None:
     pair = Pair()
     stream = pair.opened()
     pair.a.send(stream, b"ask")
@@ -130,7 +130,7 @@ def test_half_close() -> None:
     assert pair.a.take_output() == b""
 
 
-def test_a_fin_on_a_data_frame_comes_behind_its_payload() -> None:
+def test_fin_on_data_frame_is_delivered_after_payload() -> None:
     session = YamuxSession(YamuxRole.ACCEPTOR)
     data = frame(DATA, SYN | FIN, 1, payload=b"abc")
     events: list[YamuxEvent] = []
@@ -147,7 +147,7 @@ def test_a_fin_on_a_data_frame_comes_behind_its_payload() -> None:
     assert empty.receive(frame(DATA, SYN | FIN, 1), 0.0) == [PeerOpened(1), PeerFinished(1)]
 
 
-def test_what_follows_a_fin_is_skipped() -> None:
+def test_data_after_fin_is_discarded() -> None:
     session = YamuxSession(YamuxRole.ACCEPTOR)
     session.receive(frame(DATA, SYN | FIN, 1), 0.0)
     assert session.receive(frame(DATA, 0, 1, payload=b"more"), 0.0) == []
@@ -161,7 +161,7 @@ def test_a_second_fin_ends_the_session() -> None:
     assert headers(session.take_output()) == [GO_AWAY_PROTOCOL]
 
 
-def test_reset_by_the_peer() -> None:
+def test_peer_can_reset_stream() -> None:
     pair = Pair()
     stream = pair.opened()
     pair.b.send(stream, b"x")
@@ -173,7 +173,7 @@ def test_reset_by_the_peer() -> None:
     assert pair.a.stream_count == pair.b.stream_count == 0
 
 
-def test_a_reset_frees_the_place_of_a_stream_nobody_acknowledged() -> None:
+def test_reset_frees_slot_of_unacknowledged_stream() -> None:
     pair = Pair(YamuxLimits(unacked_max=1))
     pair.a.open_stream()
     assert not pair.a.can_open
@@ -198,7 +198,7 @@ def test_a_reset_on_a_data_frame_drops_its_payload() -> None:
     ]
 
 
-def test_a_stream_reset_in_the_middle_of_a_payload() -> None:
+def test_stream_can_be_reset_mid_payload() -> None:
     session = YamuxSession(YamuxRole.ACCEPTOR)
     data = frame(DATA, SYN, 1, payload=b"abcdef")
     session.receive(data[:15], 0.0)
@@ -207,7 +207,7 @@ def test_a_stream_reset_in_the_middle_of_a_payload() -> None:
     assert not session.is_closed
 
 
-def test_an_abandoned_stream_tells_nothing_and_goes_with_the_fin() -> None:
+def test_abandoned_stream_emits_no_events_and_is_removed_on_fin() -> None:
     pair = Pair()
     stream = pair.opened()
     pair.b.send(stream, b"early")
@@ -222,7 +222,7 @@ def test_an_abandoned_stream_tells_nothing_and_goes_with_the_fin() -> None:
     pair.a.abandon(stream)
 
 
-def test_streams_of_no_one_are_ignored() -> None:
+def test_frames_for_unknown_streams_are_ignored() -> None:
     session = YamuxSession(YamuxRole.DIALLER)
     for data in (
         frame(DATA, 0, 9, payload=b"abc"),
@@ -241,7 +241,7 @@ def test_streams_of_no_one_are_ignored() -> None:
 # --- windows --------------------------------------------------------------------------------------
 
 
-def test_a_window_takes_so_much_and_no_more() -> None:
+def test_send_is_limited_by_window() -> None:
     pair = Pair()
     stream = pair.opened()
     data = bytes(range(256)) * 2048
@@ -258,7 +258,7 @@ def test_a_window_takes_so_much_and_no_more() -> None:
     assert pair.a.send(stream, memoryview(data)[WINDOW_BYTES:]) == WINDOW_BYTES // 2
 
 
-def test_all_kinds_of_bytes_can_be_sent() -> None:
+def test_send_accepts_any_bytes_like_object() -> None:
     pair = Pair()
     stream = pair.opened()
     changing = bytearray(b"abc")
@@ -274,7 +274,7 @@ def test_all_kinds_of_bytes_can_be_sent() -> None:
     ]
 
 
-def test_credit_counts_at_the_header() -> None:
+def test_window_is_charged_at_frame_header() -> None:
     session = YamuxSession(YamuxRole.ACCEPTOR)
     session.receive(OPEN, 0.0)
     session.receive(frame(DATA, 0, 1, payload=bytes(WINDOW_BYTES)), 0.0)
@@ -283,7 +283,7 @@ def test_credit_counts_at_the_header() -> None:
     assert headers(session.take_output()) == [GO_AWAY_PROTOCOL]
 
 
-def test_credit_beyond_what_the_field_holds_ends_the_session() -> None:
+def test_window_overflow_ends_the_session() -> None:
     session = YamuxSession(YamuxRole.ACCEPTOR)
     session.receive(OPEN, 0.0)
     most = 2**32 - 1 - WINDOW_BYTES
@@ -293,14 +293,14 @@ def test_credit_beyond_what_the_field_holds_ends_the_session() -> None:
     ]
 
 
-def test_the_surplus_of_a_syn_is_credit() -> None:
+def test_syn_window_delta_adds_credit() -> None:
     session = YamuxSession(YamuxRole.ACCEPTOR)
     events = session.receive(frame(WINDOW_UPDATE, SYN, 1, 1000), 0.0)
     assert events == [PeerOpened(1), WindowGrew(1)]
     assert session.send_credit(1) == WINDOW_BYTES + 1000
 
 
-def test_no_credit_is_given_back_once_the_peer_has_finished() -> None:
+def test_no_window_update_is_sent_after_peer_fin() -> None:
     pair = Pair()
     stream = pair.opened()
     pair.a.send(stream, bytes(200_000))
@@ -310,14 +310,14 @@ def test_no_credit_is_given_back_once_the_peer_has_finished() -> None:
     assert pair.b.take_output() == b""
 
 
-def test_credit_for_a_finished_direction_concerns_nobody() -> None:
+def test_window_update_for_closed_direction_is_ignored() -> None:
     pair = Pair()
     stream = pair.opened()
     pair.a.finish(stream)
     assert pair.a.receive(frame(WINDOW_UPDATE, 0, stream, 5), 0.0) == []
 
 
-def test_more_cannot_be_consumed_than_came() -> None:
+def test_cannot_consume_more_than_received() -> None:
     pair = Pair()
     stream = pair.opened()
     pair.a.send(stream, b"abc")
@@ -342,7 +342,7 @@ def test_a_full_backlog_resets_further_streams() -> None:
     assert session.receive(frame(WINDOW_UPDATE, SYN, 7), 0.0) == [PeerOpened(7)]
 
 
-def test_a_place_in_the_backlog_is_kept_until_it_is_accepted() -> None:
+def test_backlog_slot_is_used_until_stream_is_accepted() -> None:
     session = YamuxSession(YamuxRole.ACCEPTOR, YamuxLimits(backlog=1))
     session.receive(OPEN + frame(WINDOW_UPDATE, RST, 1), 0.0)
     assert session.receive(frame(WINDOW_UPDATE, SYN, 3), 0.0) == []
@@ -350,7 +350,7 @@ def test_a_place_in_the_backlog_is_kept_until_it_is_accepted() -> None:
     assert session.receive(frame(WINDOW_UPDATE, SYN, 3), 0.0) == [PeerOpened(3)]
 
 
-def test_a_peer_has_so_many_streams() -> None:
+def test_streams_per_peer_are_limited() -> None:
     session = YamuxSession(YamuxRole.ACCEPTOR, YamuxLimits(streams_max=1))
     session.receive(OPEN, 0.0)
     session.accepted(1)
@@ -376,7 +376,7 @@ def test_unread_data_of_all_streams_has_a_limit() -> None:
 
 
 @pytest.mark.parametrize("provoking", [frame(PING, SYN, 0, 1), frame(WINDOW_UPDATE, SYN, 9)])
-def test_answers_nobody_reads_have_a_limit(provoking: bytes) -> None:
+def test_unread_control_replies_are_limited(provoking: bytes) -> None:
     session = YamuxSession(YamuxRole.ACCEPTOR, YamuxLimits(answers_bytes_max=24))
     session.go_away()
     assert session.receive(provoking * 2, 0.0) == []
@@ -388,7 +388,7 @@ def test_answers_nobody_reads_have_a_limit(provoking: bytes) -> None:
     ]
 
 
-def test_ids_end() -> None:
+def test_stream_ids_can_be_exhausted() -> None:
     session = YamuxSession(YamuxRole.DIALLER)
     session._next_id = 2**32 - 1
     assert session.can_open
@@ -401,7 +401,7 @@ def test_ids_end() -> None:
 # --- the session ----------------------------------------------------------------------------------
 
 
-def test_go_away_from_the_peer() -> None:
+def test_go_away_from_peer_prevents_new_streams() -> None:
     pair = Pair()
     stream = pair.opened()
     pair.b.go_away()
@@ -430,7 +430,7 @@ def test_after_our_go_away_streams_are_reset() -> None:
         (77, "unexpected go away received"),
     ],
 )
-def test_other_go_aways_end_the_session(code: int, reason: str) -> None:
+def test_go_away_with_error_code_ends_the_session(code: int, reason: str) -> None:
     session = YamuxSession(YamuxRole.DIALLER)
     assert session.receive(frame(GO_AWAY, 0, 0, code), 0.0) == [
         GoAwayReceived(code),
@@ -439,7 +439,7 @@ def test_other_go_aways_end_the_session(code: int, reason: str) -> None:
     assert session.take_output() == b""
 
 
-def test_after_the_end_nothing_happens() -> None:
+def test_ended_session_ignores_input() -> None:
     pair = Pair()
     stream = pair.opened()
     pair.b.open_stream()
@@ -466,9 +466,9 @@ def test_after_the_end_nothing_happens() -> None:
         pair.a.send(stream, b"x")
 
 
-def test_pings() -> None:
+def test_pings_are_sent_and_answered() -> None:
     session = YamuxSession(YamuxRole.DIALLER, now=10.0)
-    assert session.receive(frame(PING, ACK, 0, 0), 11.0) == []  # nobody asked
+    assert session.receive(frame(PING, ACK, 0, 0), 11.0) == []  # unsolicited
     assert session.next_deadline == 40.0
     for value in range(3):
         sent = session.next_deadline
@@ -480,14 +480,14 @@ def test_pings() -> None:
         assert session.next_deadline == sent + 30.5
 
 
-def test_no_answer_to_a_ping_ends_the_session() -> None:
+def test_unanswered_ping_ends_the_session() -> None:
     session = YamuxSession(YamuxRole.DIALLER)
     session.on_time(30.0)
     assert session.on_time(39.9) == []
     assert session.on_time(40.0) == [SessionEnded("keepalive timeout")]
 
 
-# --- cut anywhere ---------------------------------------------------------------------------------
+# --- fragmentation --------------------------------------------------------------------------------
 
 
 def conversation() -> tuple[bytes, bytes]:
@@ -515,7 +515,7 @@ def conversation() -> tuple[bytes, bytes]:
 
 
 def joined(events: list[YamuxEvent]) -> list[YamuxEvent]:
-    """The events with neighbouring pieces of data put together."""
+    """Return the events with adjacent data chunks merged."""
     found: list[YamuxEvent] = []
     for event in events:
         last = found[-1] if found else None
@@ -530,7 +530,7 @@ def joined(events: list[YamuxEvent]) -> list[YamuxEvent]:
     return found
 
 
-def test_a_session_may_be_cut_at_every_byte() -> None:
+def test_session_input_may_be_split_at_any_byte() -> None:
     data, _ = conversation()
     whole = YamuxSession(YamuxRole.ACCEPTOR).receive(data, 0.0)
     assert len(whole) == 4
@@ -544,7 +544,7 @@ def test_a_session_may_be_cut_at_every_byte() -> None:
     assert joined(events) == whole
 
 
-def test_the_other_direction_too() -> None:
+def test_reverse_direction_may_be_split_at_any_byte() -> None:
     _, data = conversation()
     for cut in range(len(data) + 1):
         session = YamuxSession(YamuxRole.DIALLER)

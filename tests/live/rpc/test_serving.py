@@ -1,4 +1,4 @@
-"""What an acceptor does with connections in memory; time is virtual."""
+"""The acceptor's handling of in-memory connections, in virtual time."""
 
 from __future__ import annotations
 
@@ -65,7 +65,7 @@ def acceptor(service: FakeService, log: RecordingLog) -> Iterator[Acceptor]:
 
 
 @pytest.mark.parametrize("first", [0x00, 0x07, 0x47, 0xFF])
-async def test_an_unknown_first_byte_closes(
+async def test_unknown_first_byte_closes_the_connection(
     first: int, acceptor: Acceptor, log: RecordingLog
 ) -> None:
     """rpc-4"""
@@ -91,7 +91,9 @@ async def test_a_silent_connection_is_closed_after_the_handshake_timeout(
     assert str(log.lines[0].pairs["error"]).endswith("i/o timeout")
 
 
-async def test_a_timeout_of_0_means_none(service: FakeService, autojump_clock: MockClock) -> None:
+async def test_timeout_of_0_disables_handshake_timeout(
+    service: FakeService, autojump_clock: MockClock
+) -> None:
     """rpc-5"""
     async with entrance(a_door(service, limits=RpcLimits(handshake_timeout=0))) as gate:
         visitor = gate.visit()
@@ -100,7 +102,7 @@ async def test_a_timeout_of_0_means_none(service: FakeService, autojump_clock: M
         assert await visitor.take(40)
 
 
-async def test_a_connection_that_closes_at_once_is_not_worth_a_line(
+async def test_immediately_closed_connection_is_not_logged(
     acceptor: Acceptor, log: RecordingLog
 ) -> None:
     async with entrance(acceptor) as gate:
@@ -111,7 +113,9 @@ async def test_a_connection_that_closes_at_once_is_not_worth_a_line(
     assert log.lines == []
 
 
-async def test_tls_without_tls_closes(acceptor: Acceptor, log: RecordingLog) -> None:
+async def test_tls_byte_on_plaintext_server_closes_the_connection(
+    acceptor: Acceptor, log: RecordingLog
+) -> None:
     """rpc-9"""
     async with entrance(acceptor) as gate:
         visitor = gate.visit()
@@ -177,7 +181,7 @@ async def test_a_request_may_come_byte_by_byte(acceptor: Acceptor) -> None:
         ("Status.Bad", "msgpack decode error [pos 32]: wrong"),
     ],
 )
-async def test_these_errors_are_answered_and_the_connection_closed(
+async def test_fatal_errors_are_sent_before_closing_the_connection(
     method: str, error: str, acceptor: Acceptor, log: RecordingLog
 ) -> None:
     async with entrance(acceptor) as gate:
@@ -195,7 +199,7 @@ async def test_these_errors_are_answered_and_the_connection_closed(
         ("Status.Crash", "internal error"),
     ],
 )
-async def test_errors_of_methods_leave_the_connection_usable(
+async def test_method_errors_leave_connection_usable(
     method: str, error: str, acceptor: Acceptor
 ) -> None:
     async with entrance(acceptor) as gate:
@@ -208,7 +212,7 @@ async def test_errors_of_methods_leave_the_connection_usable(
         assert await visitor.take(len(answer)) == answer
 
 
-async def test_garbage_closes_silently(acceptor: Acceptor, log: RecordingLog) -> None:
+async def test_garbage_closes_connection_silently(acceptor: Acceptor, log: RecordingLog) -> None:
     async with entrance(acceptor) as gate:
         visitor = gate.visit()
         await visitor.send(b"\x01", a_request("Status.Ping"), b"\xc1\xc1")
@@ -225,9 +229,7 @@ async def test_the_server_closes_when_the_client_closes(acceptor: Acceptor) -> N
         assert await visitor.rest() == an_answer("Status.Ping")
 
 
-async def test_a_request_that_stops_halfway_is_cut_off(
-    acceptor: Acceptor, autojump_clock: MockClock
-) -> None:
+async def test_incomplete_request_times_out(acceptor: Acceptor, autojump_clock: MockClock) -> None:
     async with entrance(acceptor) as gate:
         visitor = gate.visit()
         begin = trio.current_time()
@@ -236,7 +238,7 @@ async def test_a_request_that_stops_halfway_is_cut_off(
         assert trio.current_time() - begin == pytest.approx(60)
 
 
-async def test_silence_between_requests_is_fine(
+async def test_connection_may_idle_between_requests(
     acceptor: Acceptor, autojump_clock: MockClock
 ) -> None:
     async with entrance(acceptor) as gate:
@@ -249,7 +251,7 @@ async def test_silence_between_requests_is_fine(
             await visitor.send(a_request("Status.Ping"))
 
 
-async def test_an_answer_nobody_takes_ends_the_connection(
+async def test_unread_reply_closes_the_connection(
     acceptor: Acceptor, autojump_clock: MockClock
 ) -> None:
     async with entrance(acceptor) as gate:
@@ -261,7 +263,7 @@ async def test_an_answer_nobody_takes_ends_the_connection(
         assert 59 <= trio.current_time() - begin <= 62
 
 
-async def test_a_caller_that_ends_its_side_gets_its_answer_if_it_is_soon(
+async def test_half_closed_caller_gets_reply_within_grace_period(
     service: FakeService, acceptor: Acceptor, autojump_clock: MockClock
 ) -> None:
     async with entrance(acceptor) as gate:
@@ -275,7 +277,7 @@ async def test_a_caller_that_ends_its_side_gets_its_answer_if_it_is_soon(
     assert service.cancelled == []
 
 
-async def test_a_call_whose_caller_has_left_is_cancelled(
+async def test_call_is_cancelled_when_caller_disconnects(
     service: FakeService, acceptor: Acceptor, autojump_clock: MockClock
 ) -> None:
     async with entrance(acceptor) as gate:
@@ -307,7 +309,7 @@ async def test_unfinished_requests_are_bounded_over_all_connections(
         assert await visitors[4].rest() == b""
 
 
-async def test_a_message_past_the_limit_closes(service: FakeService) -> None:
+async def test_oversized_message_closes_the_connection(service: FakeService) -> None:
     acceptor = a_door(service, limits=RpcLimits(message_bytes_max=1000))
     async with entrance(acceptor) as gate:
         visitor = gate.visit()
@@ -327,7 +329,7 @@ async def shake_hands(visitor: Visitor, method: str, request: bytes = b"\x80") -
     await visitor.send(request)
 
 
-async def test_a_streaming_call(acceptor: Acceptor, service: FakeService) -> None:
+async def test_streaming_call_sends_wrappers(acceptor: Acceptor, service: FakeService) -> None:
     async with entrance(acceptor) as gate:
         visitor = gate.visit()
         await shake_hands(visitor, "Agent.Monitor", b"\x81\xa1x\x01")
@@ -355,7 +357,7 @@ async def test_an_unknown_streaming_method_is_refused(
         ("Agent.Crash", StreamFailure(500, "internal error")),
     ],
 )
-async def test_a_streaming_method_that_fails(
+async def test_streaming_method_error_is_sent_to_caller(
     method: str, failure: StreamFailure, acceptor: Acceptor
 ) -> None:
     async with entrance(acceptor) as gate:
@@ -386,7 +388,7 @@ async def test_a_streaming_call_ends_when_the_caller_closes(
         ClientHandshake().header("Agent.Wait") + b"\x81",
     ],
 )
-async def test_a_streaming_handshake_that_stops_is_cut_off(
+async def test_incomplete_streaming_handshake_times_out(
     sent: bytes, acceptor: Acceptor, service: FakeService, autojump_clock: MockClock
 ) -> None:
     async with entrance(acceptor) as gate:
@@ -398,7 +400,7 @@ async def test_a_streaming_handshake_that_stops_is_cut_off(
     assert service.waiting == 0
 
 
-async def test_a_stream_nobody_reads_is_cut_off(
+async def test_unread_stream_is_closed(
     acceptor: Acceptor, service: FakeService, autojump_clock: MockClock
 ) -> None:
     async with entrance(acceptor) as gate:
@@ -415,9 +417,7 @@ async def test_a_stream_nobody_reads_is_cut_off(
 # --- sessions -------------------------------------------------------------------------------------
 
 
-async def test_a_call_on_a_stream_of_each_kind_of_session(
-    acceptor: Acceptor, service: FakeService
-) -> None:
+async def test_call_works_on_each_session_type(acceptor: Acceptor, service: FakeService) -> None:
     """rpc-2, rpc-3"""
     async with entrance(acceptor) as gate:
         for kind, prefix in ((b"\x03", b""), (b"\x06", b"\x01")):
@@ -430,7 +430,7 @@ async def test_a_call_on_a_stream_of_each_kind_of_session(
     assert all(call[2].is_multiplexed for call in service.calls)
 
 
-async def test_a_slow_call_does_not_hold_up_other_streams(
+async def test_slow_call_does_not_block_other_streams(
     acceptor: Acceptor, service: FakeService
 ) -> None:
     async with entrance(acceptor) as gate:
@@ -457,12 +457,12 @@ async def test_a_slow_call_does_not_hold_up_other_streams(
         (syn() + syn(), "multiplex_v2 conn accept failed"),
     ],
 )
-async def test_what_ends_a_session(
+async def test_protocol_errors_end_the_session(
     sent: bytes, line: str | None, acceptor: Acceptor, log: RecordingLog, service: FakeService
 ) -> None:
     async with entrance(acceptor) as gate:
         visitor = gate.visit()
-        # A call under way ends with the session.
+        # A pending call ends with the session.
         await visitor.send(b"\x06", data(b"\x01" + a_request("Status.Wait"), 7, SYN))
         await service.until_waiting(1)
         await visitor.send(sent)
@@ -474,7 +474,7 @@ async def test_what_ends_a_session(
     assert service.cancelled == ["Status.Wait"]
 
 
-async def test_a_stream_without_its_type_byte_holds_up_later_ones_only(
+async def test_stream_without_type_byte_blocks_only_later_streams(
     acceptor: Acceptor, service: FakeService
 ) -> None:
     async with entrance(acceptor) as gate:
@@ -495,7 +495,7 @@ async def test_a_stream_without_its_type_byte_holds_up_later_ones_only(
         assert await visitor.take(len(answer)) == answer
 
 
-async def test_a_reset_cancels_the_call_and_nothing_else(
+async def test_reset_cancels_only_its_own_call(
     acceptor: Acceptor, service: FakeService, autojump_clock: MockClock
 ) -> None:
     async with entrance(acceptor) as gate:
@@ -515,7 +515,7 @@ async def test_a_reset_cancels_the_call_and_nothing_else(
         assert received == ack(1) + ack(3) + ack(5) + fin(5) + data(an_answer("Status.Wait"))
 
 
-async def test_errors_on_one_stream_leave_the_others(acceptor: Acceptor) -> None:
+async def test_stream_errors_do_not_affect_other_streams(acceptor: Acceptor) -> None:
     async with entrance(acceptor) as gate:
         visitor = gate.visit()
         await visitor.send(b"\x06", data(b"\x01\xc1", 1, SYN))
@@ -527,7 +527,7 @@ async def test_errors_on_one_stream_leave_the_others(acceptor: Acceptor) -> None
         assert await visitor.take(len(answer)) == answer
 
 
-async def test_a_stream_nobody_reads_is_reset_and_the_session_goes_on(
+async def test_unread_stream_is_reset_and_session_continues(
     service: FakeService, autojump_clock: MockClock
 ) -> None:
     acceptor = a_door(service)
@@ -548,7 +548,7 @@ async def test_a_stream_nobody_reads_is_reset_and_the_session_goes_on(
         session.end()
 
 
-# --- calling back ---------------------------------------------------------------------------------
+# --- reverse RPC ----------------------------------------------------------------------------------
 
 
 async def test_a_server_calls_back_on_the_session() -> None:

@@ -1,4 +1,4 @@
-"""Backups over RPC, between real connections on loopback, as HashiCorp's servers move them."""
+"""Snapshot save and restore over RPC on loopback, in the wire format of HashiCorp's servers."""
 
 from __future__ import annotations
 
@@ -60,7 +60,7 @@ class Keeper(FakeService):
 async def remote_of(
     keeper: Keeper, limits: RpcLimits | None = None
 ) -> AsyncIterator[tuple[PoolRemote, object]]:
-    """The way to a server."""
+    """Return an RPC client for a server."""
     with trio.fail_after(PATIENCE):
         async with listening(keeper, limits) as address, trio.open_nursery() as nursery:
             pool = Pool()
@@ -78,7 +78,7 @@ async def refusal(keeper: Keeper, request: Request[object], **limits: int) -> Op
     raise AssertionError
 
 
-async def test_a_backup_comes_and_goes_whole() -> None:
+async def test_backup_is_downloaded_and_uploaded_intact() -> None:
     keeper = Keeper()
     async with remote_of(keeper) as (remote, address):
         saved = await remote.ask(address, "global", SAVE)
@@ -92,7 +92,7 @@ async def test_a_backup_comes_and_goes_whole() -> None:
 
 
 @pytest.mark.parametrize("request_", [SAVE, RESTORE])
-async def test_a_refusal_keeps_its_status(request_: Request[object]) -> None:
+async def test_rejection_keeps_its_status_code(request_: Request[object]) -> None:
     for failure, status, text in (
         (RequestFailed("No cluster leader"), 500, "No cluster leader"),
         (RequestFailed("too much", status=413), 413, "too much"),
@@ -105,13 +105,13 @@ async def test_a_refusal_keeps_its_status(request_: Request[object]) -> None:
         assert not error.may_have_happened
 
 
-async def test_what_arrives_damaged_is_no_backup() -> None:
+async def test_corrupt_backup_is_rejected() -> None:
     keeper = Keeper()
     keeper.digest = digest_of(b"another one")
     assert "its checksum does not match" in str(await refusal(keeper, SAVE))
 
 
-async def test_an_upload_without_end_is_refused_early(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_endless_upload_is_rejected_early(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(snapshots, "ARCHIVE_BYTES_MAX", 1_000_000)
     keeper = Keeper()
     error = await refusal(keeper, RESTORE)
@@ -120,12 +120,12 @@ async def test_an_upload_without_end_is_refused_early(monkeypatch: pytest.Monkey
     assert keeper.asked == [SAVE]
 
 
-async def test_uploads_count_among_the_unfinished_requests() -> None:
+async def test_uploads_count_towards_unfinished_request_limit() -> None:
     error = await refusal(Keeper(), RESTORE, unfinished_bytes_max=1_000_000)
     assert error.may_have_happened
 
 
-async def test_an_upload_that_breaks_off_restores_nothing() -> None:
+async def test_interrupted_upload_restores_nothing() -> None:
     keeper = Keeper()
     restore = keeper.transfer("Operator.SnapshotRestore")
     assert restore is not None
@@ -144,7 +144,7 @@ async def test_an_upload_that_breaks_off_restores_nothing() -> None:
     assert not keeper.asked
 
 
-async def test_a_mistake_of_ours_ends_the_call_and_is_logged() -> None:
+async def test_internal_error_ends_the_call_and_is_logged() -> None:
     log = RecordingLog()
     keeper = Keeper(ValueError("a mistake"))  # type: ignore[arg-type]
     with trio.fail_after(PATIENCE):

@@ -11,7 +11,7 @@ from swimnomad.live.runtime.alarm import DEFERRED_PER_ROUND, TICK, Alarm, AlarmC
 from swimnomad.live.runtime.inbox import Inbox
 
 
-async def test_an_alarm_is_never_early_and_late_by_a_tick_at_most(
+async def test_alarm_fires_never_early_and_at_most_one_tick_late(
     autojump_clock: trio.testing.MockClock,
 ) -> None:
     start = trio.current_time()
@@ -30,7 +30,7 @@ async def test_an_alarm_is_never_early_and_late_by_a_tick_at_most(
 
 @pytest.mark.parametrize("deferrable", [False, True])
 @pytest.mark.parametrize(("moved_to", "expected"), [(1, [1]), (3, [3]), (math.inf, [])])
-async def test_a_moved_alarm_rings_only_at_its_last_deadline(
+async def test_rescheduled_alarm_fires_only_at_latest_deadline(
     autojump_clock, deferrable, moved_to, expected
 ) -> None:
     start, rung = trio.current_time(), []
@@ -42,11 +42,11 @@ async def test_a_moved_alarm_rings_only_at_its_last_deadline(
     assert rung == expected
 
 
-async def test_all_who_wait_in_one_run_share_a_clock() -> None:
+async def test_waiters_in_one_trio_run_share_a_clock() -> None:
     assert AlarmClock.current() is AlarmClock.current()
 
 
-async def test_an_inbox_wakes_for_the_earliest_deadline_whatever_was_set_before(
+async def test_inbox_wakes_at_earliest_deadline_despite_previous_alarms(
     autojump_clock: trio.testing.MockClock,
 ) -> None:
     inbox = Inbox(10, 1000)
@@ -55,14 +55,14 @@ async def test_an_inbox_wakes_for_the_earliest_deadline_whatever_was_set_before(
         inbox.offer("not a deadline", 0)
         await inbox.wait(deadline)
         inbox.take()
-        with trio.move_on_after(0.25):  # sets an alarm and does not live to hear it
+        with trio.move_on_after(0.25):  # cancelled before its alarm fires
             await inbox.wait(deadline)
     while trio.current_time() < start + 20:
         await inbox.wait(start + 20)
     assert 0 <= trio.current_time() - start - 20 <= TICK + 1e-9
 
 
-async def test_a_cancelled_wait_and_an_input_at_the_same_moment_wake_the_owner_once() -> None:
+async def test_simultaneous_cancellation_and_input_wake_owner_once() -> None:
     inbox = Inbox(10, 1000)
     async with trio.open_nursery() as nursery:
         nursery.start_soon(inbox.wait, trio.current_time() + 1000)
@@ -72,7 +72,7 @@ async def test_a_cancelled_wait_and_an_input_at_the_same_moment_wake_the_owner_o
     assert inbox.take() == "too late"
 
 
-async def test_a_crowd_of_deferrable_alarms_does_not_hold_up_another(autojump_clock) -> None:
+async def test_many_deferrable_alarms_do_not_delay_an_urgent_one(autojump_clock) -> None:
     start, rung = trio.current_time(), []
 
     def work(name) -> None:

@@ -1,4 +1,4 @@
-"""The hub that passes an agent's events on."""
+"""The hub that distributes an agent's events."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from swimnomad.nomad.process.events_lost import EventsLost
 from swimnomad.protocol.swim.events import HealthChanged, SelfRefuted
 
 
-async def test_later_subscribers_get_the_latest_events_of_the_kinds_that_are_kept() -> None:
+async def test_late_subscribers_get_latest_retained_events() -> None:
     hub = EventHub()
     hub.keep(HealthChanged)
     hub.publish(SelfRefuted(1, "suspect", "b"))

@@ -1,4 +1,4 @@
-"""The exceptions that leave a plain nursery."""
+"""Exceptions raised by a plain nursery."""
 
 import pytest
 import trio
@@ -26,6 +26,6 @@ def test_several_exceptions_stay_in_a_group():
     assert {type(one) for one in caught.value.exceptions} == {OSError, ValueError}
 
 
-def test_ctrl_c_is_raised_alone():
+def test_keyboard_interrupt_is_raised_unwrapped():
     with pytest.raises(KeyboardInterrupt):
         trio.run(run_failing, OSError(), BaseExceptionGroup("inner", [KeyboardInterrupt()]))

@@ -1,4 +1,4 @@
-"""Files that are written whole."""
+"""Atomic file writes."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ import pytest
 from swimnomad.live.runtime.whole_file import write_whole
 
 
-def test_a_file_takes_the_place_of_another_with_its_own_mode(tmp_path: Path) -> None:
+def test_replacement_file_has_its_own_mode(tmp_path: Path) -> None:
     path = tmp_path / "keys"
     path.write_text("old")
     path.chmod(0o644)
@@ -21,10 +21,10 @@ def test_a_file_takes_the_place_of_another_with_its_own_mode(tmp_path: Path) -> 
     assert list(tmp_path.iterdir()) == [path]
 
 
-def test_contents_are_durable_before_the_name_and_the_name_at_the_end(
+def test_contents_are_synced_before_rename_and_directory_after(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Else a power cut leaves an empty file, or a server without its identifier."""
+    """Otherwise a power failure could leave an empty file, or a server without its ID."""
     synced = []
     fsync = os.fsync
 
@@ -40,7 +40,7 @@ def test_contents_are_durable_before_the_name_and_the_name_at_the_end(
     assert (folder, is_there) == (tmp_path, True)
 
 
-def test_what_cannot_be_written_leaves_everything_as_it_was(tmp_path: Path) -> None:
+def test_failed_write_leaves_original_unchanged(tmp_path: Path) -> None:
     path = tmp_path / "folder"
     path.mkdir()
     with pytest.raises(IsADirectoryError):

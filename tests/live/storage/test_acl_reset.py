@@ -1,4 +1,4 @@
-"""The file that lets an operator make a first management token once more."""
+"""The `acl-bootstrap-reset` file, which lets an operator bootstrap ACLs again."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from swimnomad.nomad.config.agent import AgentConfig
 
 
 def read(folder: Path, content: bytes | None) -> tuple[int, list[Any]]:
-    """The number that a server finds, and what it logs."""
+    """Return the reset index that a server reads, and its log lines."""
     config = AgentConfig(data_dir=str(folder))
     if content is not None:
         (folder / "server").mkdir()
@@ -34,18 +34,18 @@ def read(folder: Path, content: bytes | None) -> tuple[int, list[Any]]:
         b"6 (from the refusal)",
     ],
 )
-def test_the_number_is_found_however_it_was_saved(tmp_path: Path, content: bytes) -> None:
+def test_reset_index_is_read_in_any_encoding(tmp_path: Path, content: bytes) -> None:
     assert read(tmp_path, content) == (6, [])
 
 
 @pytest.mark.parametrize("content", [b"", b"six", b"-6", b"\xff\xff", b"9" * 30, b"6" * 5_000])
-def test_anything_else_allows_nothing_and_is_logged(tmp_path: Path, content: bytes) -> None:
+def test_invalid_reset_file_is_ignored_and_logged(tmp_path: Path, content: bytes) -> None:
     found, lines = read(tmp_path, content)
     assert found == 0
     assert len(lines) == 1
     assert RESET_FILE in str(lines[0])
 
 
-def test_without_a_file_or_a_data_directory_nothing_is_allowed(tmp_path: Path) -> None:
+def test_reset_requires_file_and_data_directory(tmp_path: Path) -> None:
     assert read(tmp_path, None) == (0, [])
     assert reset_index(AgentConfig(), lambda *_: None) == 0

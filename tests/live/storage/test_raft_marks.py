@@ -1,4 +1,4 @@
-"""What a server remembers of the others outlives it; a damaged file says nothing."""
+"""Marks of other servers' progress are persisted; a corrupt file is ignored."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from tests.live.raft_clusters import PATIENCE, Cluster, peers
 MARKS = (Mark("127.0.0.1:4647", 7, 2), Mark("other", 2**62, 3))
 
 
-def test_marks_come_back(tmp_path: Path) -> None:
+def test_marks_round_trip(tmp_path: Path) -> None:
     assert read_marks(tmp_path) == ()
     write_marks(tmp_path, MARKS[:1])
     write_marks(tmp_path, MARKS)
@@ -24,7 +24,7 @@ def test_marks_come_back(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("data", [b"", b"x", b"00000000\n[]", b"\xff\n[]", b"00000000\n"])
-def test_a_damaged_file_says_nothing(tmp_path: Path, data: bytes) -> None:
+def test_corrupt_marks_file_is_ignored(tmp_path: Path, data: bytes) -> None:
     (tmp_path / FILE).write_bytes(data)
     assert read_marks(tmp_path) == ()
     write_marks(tmp_path, MARKS)
@@ -33,7 +33,7 @@ def test_a_damaged_file_says_nothing(tmp_path: Path, data: bytes) -> None:
     assert read_marks(tmp_path) == ()
 
 
-async def test_a_leader_keeps_what_it_and_others_have(tmp_path: Path) -> None:
+async def test_leader_persists_its_own_and_peer_marks(tmp_path: Path) -> None:
     async with trio.open_nursery() as nursery:
         cluster = Cluster(nursery)
         fast = {"heartbeat_timeout": 0.05, "election_timeout": 0.05, "leader_lease": 0.04}

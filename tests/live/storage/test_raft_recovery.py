@@ -1,4 +1,4 @@
-"""`peers.json`: other servers take part, what was written stays, bad files are refused."""
+"""Outage recovery with `peers.json`: peers are replaced, data is kept, invalid files are rejected."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ from tests.live.server_processes import until as until_seen
 A, B, C = "10.0.0.1:4647", "10.0.0.2:4647", "10.0.0.3:4647"
 OLD = Configuration(tuple(Server(name, name) for name in (A, B, C)))
 PATIENCE = 90.0
-"""Seconds; far more than processes take to start on a machine that does nothing else."""
+"""Timeout in seconds, far longer than process startup on an idle machine."""
 
 
 class Disk:
@@ -54,7 +54,7 @@ class Disk:
         (self.path / PEERS).write_text(text)
 
     def fill(self, *, snapshot: bool = False) -> None:
-        """Ten entries, of which the first and the sixth are configurations."""
+        """Write ten entries, of which the first and the sixth are configurations."""
         store = DiskStore(self.path)
         log = tuple(
             LogEntry(index, 2, EntryKind.CONFIGURATION, configuration=OLD)
@@ -70,7 +70,7 @@ class Disk:
         store.close()
 
     def load(self) -> tuple[Stored, bytes]:
-        """What the next start finds, the contents of the snapshot included."""
+        """Return the state that the next start would load, including the snapshot contents."""
         store = DiskStore(self.path)
         try:
             stored = store.load()
@@ -87,7 +87,7 @@ def disk(tmp_path: Path) -> Disk:
     return Disk(tmp_path / "server" / "raft")
 
 
-def test_the_first_start_explains_and_removes_a_list_unread(tmp_path: Path) -> None:
+def test_first_start_writes_peers_info_and_deletes_peers_json_unread(tmp_path: Path) -> None:
     (tmp_path / PEERS).write_text("this is never read")
     found = Disk(tmp_path)
     assert not (tmp_path / PEERS).exists()
@@ -97,13 +97,13 @@ def test_the_first_start_explains_and_removes_a_list_unread(tmp_path: Path) -> N
     assert found.log == [(Level.INFO, "deleted peers.json file (see peers.info for details)")]
 
 
-def test_a_place_that_cannot_be_written_is_told(tmp_path: Path) -> None:
+def test_unwritable_directory_is_reported(tmp_path: Path) -> None:
     (tmp_path / "server").write_text("a file where a directory belongs")
     with pytest.raises(UsageError, match=r"^cannot write .*/peers\.info: "):
         Disk(tmp_path / "server" / "raft")
 
 
-def test_without_a_list_nothing_happens(disk: Disk) -> None:
+def test_recovery_does_nothing_without_peers_json(disk: Disk) -> None:
     disk.fill()
     disk.recover()
     assert disk.load()[0].log.entries(1, 1)[0].configuration == OLD
@@ -111,14 +111,14 @@ def test_without_a_list_nothing_happens(disk: Disk) -> None:
 
 
 @pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
-def test_a_list_may_have_a_byte_order_mark(disk: Disk, encoding: str) -> None:
+def test_peers_json_may_have_byte_order_mark(disk: Disk, encoding: str) -> None:
     disk.fill()
     (disk.path / PEERS).write_text(json.dumps([A]), encoding=encoding)
     disk.recover()
     assert disk.load()[0].log.entries(1, 1)[0].configuration == Configuration((Server(A, A),))
 
 
-def test_the_listed_servers_take_the_place_of_all_others_and_the_rest_stays(disk: Disk) -> None:
+def test_peers_json_replaces_configuration_and_keeps_data(disk: Disk) -> None:
     disk.fill(snapshot=True)
     disk.list_peers(json.dumps([A]))
     disk.recover()
@@ -169,7 +169,7 @@ def test_with_protocol_3_servers_are_listed_with_their_ids(disk: Disk) -> None:
         (2, f'["{A}"]' + " " * 1024 * 1024, "larger than 1048576 bytes"),
     ],
 )
-def test_a_list_that_cannot_be_followed_stops_the_start(
+def test_invalid_peers_json_prevents_startup(
     disk: Disk, protocol: int, text: str, what: str
 ) -> None:
     disk.fill()
@@ -184,20 +184,18 @@ def test_a_list_that_cannot_be_followed_stops_the_start(
     assert disk.load()[0].log.entries(1, 1)[0].configuration == OLD
 
 
-def test_a_server_that_has_no_log_recovers_nothing(disk: Disk) -> None:
+def test_recovery_requires_an_existing_log(disk: Disk) -> None:
     disk.list_peers(ADDRESSES)
     with pytest.raises(UsageError, match="refused to recover cluster with no initial state"):
         disk.recover()
     assert (disk.path / PEERS).exists()
 
 
-def test_a_recovery_that_broke_off_is_done_again(
-    disk: Disk, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_interrupted_recovery_is_repeated(disk: Disk, monkeypatch: pytest.MonkeyPatch) -> None:
     disk.fill(snapshot=True)
     disk.list_peers(json.dumps([A]))
     with monkeypatch.context() as patched:
-        patched.setattr(DiskStore, "write", _fail)  # behind the snapshot, before the log
+        patched.setattr(DiskStore, "write", _fail)  # fail between the snapshot and the log write
         with pytest.raises(UsageError, match="recovery failed: the power is gone"):
             disk.recover()
     disk.recover()
@@ -210,7 +208,7 @@ def _fail(store: DiskStore, changes: object) -> None:
     raise OSError("the power is gone")
 
 
-def test_what_the_others_had_acknowledged_is_given_up_with_them(disk: Disk) -> None:
+def test_recovery_discards_marks_of_removed_servers(disk: Disk) -> None:
     disk.fill()
     write_marks(disk.path, (Mark(A, 99, 4), Mark(B, 99, 4)))
     disk.recover()
@@ -220,8 +218,8 @@ def test_what_the_others_had_acknowledged_is_given_up_with_them(disk: Disk) -> N
     assert disk.load()[0].marks == ()
 
 
-async def test_survivors_whose_logs_end_differently_agree_afterwards(tmp_path: Path) -> None:
-    """An entry that only one of them holds, in a term that is over, must not stay in one state."""
+async def test_survivors_with_diverging_logs_converge(tmp_path: Path) -> None:
+    """An entry from an old term that only one survivor has must not leave their states different."""
     names = [address_of(name) for name in "abcde"]
     old = Configuration(tuple(Server(name, name) for name in names))
     first = LogEntry(1, 1, EntryKind.CONFIGURATION, configuration=old)
@@ -244,8 +242,8 @@ async def test_survivors_whose_logs_end_differently_agree_afterwards(tmp_path: P
 
 
 @pytest.mark.live
-async def test_a_server_that_moved_to_another_address_leads_again(tmp_path: Path) -> None:
-    """With protocol 3, by the identifier that its data directory holds."""
+async def test_server_with_new_address_becomes_leader_after_recovery(tmp_path: Path) -> None:
+    """With protocol 3, the server is identified by the node ID in its data directory."""
     server = ServerConfig(enabled=True, bootstrap_expect=1, raft_protocol=3)
     config = server_config("s1", server=server, data_dir=str(tmp_path))
     async with open_agent(config) as agent:
@@ -266,7 +264,7 @@ def _leads(agent: LiveAgent) -> bool:
 
 
 async def _until_held(region: Region, server: AgentProcess, names: set[str]) -> None:
-    """Wait until a server itself, not its leader, has tokens of these names."""
+    """Wait until a stale read on the server returns tokens with these names."""
 
     async def holds() -> bool:
         found = await region.look(server, "/v1/acl/tokens?stale")
@@ -276,7 +274,7 @@ async def _until_held(region: Region, server: AgentProcess, names: set[str]) -> 
 
 
 @pytest.mark.live
-async def test_one_of_three_that_is_left_recovers_with_every_token(tmp_path: Path) -> None:
+async def test_sole_survivor_of_three_recovers_every_token(tmp_path: Path) -> None:
     async with region_of(3, tmp_path) as region:
         leader = await region.leader(seconds=PATIENCE)
         written = set()
@@ -285,7 +283,7 @@ async def test_one_of_three_that_is_left_recovers_with_every_token(tmp_path: Pat
             assert status == 200, text
             written.add(f"token-{number}")
         left, *lost = sorted(region.servers, key=lambda server: server is leader)
-        # What is written is on two of three; the last write may not have reached this one.
+        # A commit needs only two of three servers, so this one may lack the last write.
         await _until_held(region, left, written)
         for server in region.servers:
             server.kill()
@@ -298,7 +296,7 @@ async def test_one_of_three_that_is_left_recovers_with_every_token(tmp_path: Pat
         assert not peers.exists()
         await _until_held(region, left, written)
         assert (await region.put_token(left, "afterwards"))[0] == 200
-        # New servers at the old places find a region and join it.
+        # New servers at the old addresses join the recovered region.
         for server in lost:
             server.start()
         await region.leader(seconds=PATIENCE)

@@ -1,4 +1,4 @@
-"""The effects of a Raft node on real stores: their order, slow and failed writes, snapshots."""
+"""Raft effects on real stores: ordering, slow and failed writes, and snapshots."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ TICKET = Ticket(1)
 
 
 class Stream:
-    """An effect stream on a store; what it asks of others goes to a recorder."""
+    """An effect stream on a store, with outgoing messages recorded."""
 
     def __init__(self, store: MemoryStore, recorder: Recorder, machine: Machine) -> None:
         self.storage = StoreWorker(store)
@@ -67,7 +67,7 @@ def said(term: int) -> Emit:
     return Emit(LeaderChanged(None, term))
 
 
-async def test_nothing_behind_a_write_happens_before_it_is_durable() -> None:
+async def test_effects_after_a_write_wait_until_it_is_durable() -> None:
     store, recorder, machine = SlowStore(), Recorder(), Machine()
     stream = Stream(store, recorder, machine)
     async with trio.open_nursery() as nursery:
@@ -94,7 +94,7 @@ async def test_nothing_behind_a_write_happens_before_it_is_durable() -> None:
         assert stream.effects.take_result(1) is None
 
 
-async def test_writes_that_wait_go_together_and_what_stands_between_comes_after() -> None:
+async def test_pending_writes_are_batched_before_interleaved_effects() -> None:
     store, recorder = SlowStore(), Recorder()
     stream = Stream(store, recorder, Machine())
     async with trio.open_nursery() as nursery:
@@ -116,7 +116,7 @@ async def test_writes_that_wait_go_together_and_what_stands_between_comes_after(
         ]
 
 
-async def test_a_write_takes_only_so_much_along() -> None:
+async def test_write_batch_size_is_limited() -> None:
     store, recorder = SlowStore(), Recorder()
     stream = Stream(store, recorder, Machine())
     async with trio.open_nursery() as nursery:
@@ -128,7 +128,7 @@ async def test_a_write_takes_only_so_much_along() -> None:
         assert [len(changes) for changes in store.writes] == [2, 1]
 
 
-async def test_after_a_failed_write_nothing_happens_any_more() -> None:
+async def test_no_effect_runs_after_failed_write() -> None:
     store, recorder, machine = SlowStore(), Recorder(), Machine()
     store.error = OSError(28, "No space left on device")
     stream = Stream(store, recorder, machine)
@@ -144,7 +144,7 @@ async def test_after_a_failed_write_nothing_happens_any_more() -> None:
         assert not machine.applied
 
 
-async def test_many_entries_are_applied_in_turns() -> None:
+async def test_many_entries_are_applied_in_batches() -> None:
     recorder, machine = Recorder(), Machine()
     stream = Stream(MemoryStore(), recorder, machine)
     async with trio.open_nursery() as nursery:
@@ -158,7 +158,7 @@ async def test_many_entries_are_applied_in_turns() -> None:
         assert len(machine.applied) == 2048
 
 
-async def test_large_entries_are_applied_in_turns_and_messages_do_not_wait_for_them() -> None:
+async def test_large_entries_are_applied_in_batches_without_delaying_messages() -> None:
     recorder, machine = Recorder(), Machine()
     stream = Stream(MemoryStore(), recorder, machine)
     entries = tuple(command(index, b"x" * APPLIED_BYTES_PER_TURN) for index in (1, 2, 3))
@@ -196,7 +196,7 @@ def snapshot_of(data: bytes, index: int = 3) -> Snapshot:
 
 
 @pytest.mark.parametrize("store_of", [MemoryStore, SlowStore])
-async def test_a_snapshot_is_taken_kept_and_sent(store_of: Callable[[], MemoryStore]) -> None:
+async def test_snapshot_is_taken_stored_and_sent(store_of: Callable[[], MemoryStore]) -> None:
     store, recorder, machine = store_of(), Recorder(), Machine()
     stream = Stream(store, recorder, machine)
     async with trio.open_nursery() as nursery:
@@ -214,7 +214,7 @@ async def test_a_snapshot_is_taken_kept_and_sent(store_of: Callable[[], MemorySt
         assert stream.applier.applied_index == 3
 
 
-async def test_a_snapshot_that_cannot_be_kept_is_none() -> None:
+async def test_snapshot_that_cannot_be_stored_is_discarded() -> None:
     store, recorder = SlowStore(), Recorder()
     store.error = OSError(28, "No space left on device")
     stream = Stream(store, recorder, Machine())
@@ -227,7 +227,7 @@ async def test_a_snapshot_that_cannot_be_kept_is_none() -> None:
 
 
 @pytest.mark.parametrize("store_of", [MemoryStore, SlowStore])
-async def test_a_snapshot_arrives_and_becomes_the_state(
+async def test_received_snapshot_replaces_the_state(
     store_of: Callable[[], MemoryStore],
 ) -> None:
     store, recorder, machine = store_of(), Recorder(), Machine()
@@ -249,7 +249,7 @@ async def test_a_snapshot_arrives_and_becomes_the_state(
         assert machine.texts == ["five", "six"]
 
 
-async def test_a_snapshot_that_is_not_wanted_is_thrown_away() -> None:
+async def test_unwanted_snapshot_is_discarded() -> None:
     store, recorder = MemoryStore(), Recorder()
     stream = Stream(store, recorder, Machine())
     for end in (DiscardSnapshot(TICKET), Answer(TICKET, TimeoutNowReply())):
@@ -262,7 +262,7 @@ async def test_a_snapshot_that_is_not_wanted_is_thrown_away() -> None:
             sink.keep(snapshot_of(b"abc"))
 
 
-async def test_a_snapshot_that_makes_no_sense_stops_the_node() -> None:
+async def test_invalid_snapshot_stops_the_node() -> None:
     store, recorder = MemoryStore(), Recorder()
     stream = Stream(store, recorder, Machine())
     stream.add([ReceiveSnapshot(TICKET, snapshot_of(b"abc"))])

@@ -1,4 +1,4 @@
-"""What a server keeps on disk for Raft: whole after any stop, refused when it is not."""
+"""The on-disk Raft store survives any crash and rejects corrupt files."""
 
 from __future__ import annotations
 
@@ -67,7 +67,7 @@ def filled(path: Path) -> tuple[LogEntry, ...]:
 
 
 def as_if_killed(path: Path, name: str = "killed") -> Path:
-    """A copy of an open store's files, as a process that is killed leaves them."""
+    """Copy an open store's files, as a killed process would leave them."""
     copy = path.with_name(name)
     copy.mkdir()
     for file in path.iterdir():
@@ -84,7 +84,7 @@ def test_a_new_store_is_empty(tmp_path: Path) -> None:
     assert (tmp_path / "raft" / FILE).stat().st_mode & 0o777 == 0o600
 
 
-def test_what_was_written_is_there_when_it_is_opened_again(tmp_path: Path) -> None:
+def test_writes_persist_after_reopening(tmp_path: Path) -> None:
     kinds = (
         LogEntry(1, 1, EntryKind.CONFIGURATION, b"", SERVERS),
         LogEntry(2, 2, EntryKind.NOOP),
@@ -100,7 +100,7 @@ def test_what_was_written_is_there_when_it_is_opened_again(tmp_path: Path) -> No
         assert held(stored) == kinds
 
 
-def test_a_write_is_durable_when_it_returns_and_not_when_the_store_is_closed(
+def test_write_is_durable_without_closing_the_store(
     tmp_path: Path,
 ) -> None:
     with opened(tmp_path / "raft") as (store, _):
@@ -110,7 +110,7 @@ def test_a_write_is_durable_when_it_returns_and_not_when_the_store_is_closed(
             assert (stored.term, stored.voted_for) == (3, B)
 
 
-def test_changes_of_one_write_happen_in_their_order(tmp_path: Path) -> None:
+def test_changes_in_one_write_are_applied_in_order(tmp_path: Path) -> None:
     with opened(tmp_path) as (store, _):
         store.write(
             [
@@ -128,7 +128,7 @@ def test_changes_of_one_write_happen_in_their_order(tmp_path: Path) -> None:
     database.close()
 
 
-def test_a_log_that_was_compacted_beyond_its_end_goes_on_behind(tmp_path: Path) -> None:
+def test_log_compacted_past_its_end_continues_at_next_index(tmp_path: Path) -> None:
     with opened(tmp_path) as (store, _):
         store.write([PersistTerm(5, None), entries(1, 4)])
         keep(store, Snapshot(20, 5, SERVERS, 1, 3), b"abc")
@@ -153,7 +153,7 @@ def test_a_large_compaction_is_spread_over_the_following_writes(tmp_path: Path) 
         assert (stored.log.first_index, stored.log.last_index) == (7, 8)
 
 
-def test_a_snapshot_that_is_synced_in_pieces_is_whole(tmp_path: Path) -> None:
+def test_incrementally_synced_snapshot_is_complete(tmp_path: Path) -> None:
     contents = bytes(range(251)) * 40_000
     with opened(tmp_path) as (store, _):
         store.write([PersistTerm(1, None), entries(1, 1)])
@@ -162,7 +162,7 @@ def test_a_snapshot_that_is_synced_in_pieces_is_whole(tmp_path: Path) -> None:
         assert file.read(stored.snapshot.size) == contents
 
 
-def test_truncation_takes_nothing_that_is_not_there(tmp_path: Path) -> None:
+def test_truncation_past_the_end_removes_nothing(tmp_path: Path) -> None:
     with opened(tmp_path) as (store, _):
         store.write([PersistTerm(1, None), entries(1, 5)])
         store.write([PersistTruncation(9), PersistCompaction(0), PersistEntries(())])
@@ -172,7 +172,7 @@ def test_truncation_takes_nothing_that_is_not_there(tmp_path: Path) -> None:
         assert held(stored) == entries(1, 2).entries
 
 
-def test_the_write_ahead_log_is_folded_in_when_it_has_grown(tmp_path: Path) -> None:
+def test_large_write_ahead_log_is_checkpointed(tmp_path: Path) -> None:
     with opened(tmp_path) as (store, _):
         store.write([PersistTerm(1, None)])
         for first in range(1, 101, 10):
@@ -182,7 +182,7 @@ def test_the_write_ahead_log_is_folded_in_when_it_has_grown(tmp_path: Path) -> N
         assert stored.log.last_index == 100
 
 
-def test_a_failed_write_leaves_nothing_and_is_the_last(tmp_path: Path) -> None:
+def test_failed_write_is_rolled_back_and_blocks_further_writes(tmp_path: Path) -> None:
     with opened(tmp_path) as (store, _):
         store.write([PersistTerm(1, None), entries(1, 5)])
         database = store._database
@@ -196,7 +196,7 @@ def test_a_failed_write_leaves_nothing_and_is_the_last(tmp_path: Path) -> None:
         assert (stored.term, stored.log.last_index) == (1, 5)
 
 
-def test_a_second_process_is_told_that_the_log_is_in_use(tmp_path: Path) -> None:
+def test_second_process_gets_log_in_use_error(tmp_path: Path) -> None:
     with opened(tmp_path):
         script = (
             "import sys; from pathlib import Path;"
@@ -212,11 +212,11 @@ def test_a_second_process_is_told_that_the_log_is_in_use(tmp_path: Path) -> None
     ), found.stderr
 
 
-# --- damage ---------------------------------------------------------------------------------------
+# --- corruption -----------------------------------------------------------------------------------
 
 
 def refused(path: Path) -> str:
-    """Why a store is not opened; the refusal leaves nothing open behind."""
+    """Return the error from opening a store, and check that no file stays open."""
     with pytest.raises(UsageError) as caught, opened(path):
         pass
     text = str(caught.value)
@@ -252,7 +252,7 @@ def change(path: Path, sql: str) -> None:
         ("DROP TABLE log", "no such table"),
     ],
 )
-def test_rows_that_were_changed_are_found(tmp_path: Path, sql: str, what: str) -> None:
+def test_modified_rows_are_detected(tmp_path: Path, sql: str, what: str) -> None:
     filled(tmp_path)
     change(tmp_path, sql)
     text = refused(tmp_path)
@@ -279,7 +279,7 @@ def cut(path: Path, size: int) -> None:
     ],
     ids=["half", "one byte", "head", "empty", "no magic", "a page", "another page", "text"],
 )
-def test_a_file_that_was_cut_or_overwritten_is_refused(
+def test_truncated_or_overwritten_file_is_rejected(
     tmp_path: Path, damage: Callable[[Path], None]
 ) -> None:
     filled(tmp_path)
@@ -287,26 +287,26 @@ def test_a_file_that_was_cut_or_overwritten_is_refused(
     assert str(tmp_path / FILE) in refused(tmp_path)
 
 
-def test_a_log_of_nomads_own_is_told_as_such(tmp_path: Path) -> None:
+def test_nomad_log_file_is_identified_in_error(tmp_path: Path) -> None:
     (tmp_path / FILE).write_bytes(bytes(16) + bytes.fromhex("edda0ced") + bytes(5000))
     assert "is in Nomad's format" in refused(tmp_path)
 
 
-def test_a_file_of_another_program_is_told_as_such(tmp_path: Path) -> None:
+def test_foreign_file_is_identified_in_error(tmp_path: Path) -> None:
     sqlite3.connect(tmp_path / FILE).execute("CREATE TABLE t (x)").connection.close()
     assert "belongs to another program" in refused(tmp_path)
 
 
-def test_a_log_of_a_later_format_is_told_as_such(tmp_path: Path) -> None:
+def test_newer_log_format_is_identified_in_error(tmp_path: Path) -> None:
     filled(tmp_path)
     change(tmp_path, "PRAGMA user_version = 3")
     assert "has format 3" in refused(tmp_path)
 
 
-def test_earlier_versions_open_a_log_unless_a_restored_state_went_through_it(
+def test_earlier_versions_can_open_log_unless_it_had_a_restore(
     tmp_path: Path,
 ) -> None:
-    """They cannot read such an entry, and would call the log damaged."""
+    """They cannot read a restore entry and would report the log as corrupt."""
     filled(tmp_path)
     for kind, version in ((EntryKind.COMMAND, 1), (EntryKind.RESTORE, 2), (EntryKind.COMMAND, 2)):
         with opened(tmp_path) as (store, stored):
@@ -317,26 +317,26 @@ def test_earlier_versions_open_a_log_unless_a_restored_state_went_through_it(
         file.close()
 
 
-def test_a_log_that_is_missing_is_not_taken_for_a_new_one(tmp_path: Path) -> None:
+def test_missing_log_is_not_treated_as_new(tmp_path: Path) -> None:
     filled(tmp_path)
     (tmp_path / FILE).unlink()
     assert "it is missing" in refused(tmp_path)
     assert not (tmp_path / FILE).exists()
 
 
-def test_a_directory_that_cannot_be_used_is_told(tmp_path: Path) -> None:
+def test_unusable_directory_is_reported(tmp_path: Path) -> None:
     (tmp_path / "raft").write_text("a file")
     assert "cannot create the Raft directory" in refused(tmp_path / "raft")
 
 
-def test_a_log_that_is_no_file_is_told(tmp_path: Path) -> None:
+def test_log_path_that_is_not_a_file_is_reported(tmp_path: Path) -> None:
     (tmp_path / FILE).mkdir()
     with pytest.raises(UsageError, match=f"cannot use the Raft log {tmp_path / FILE}: "):
         DiskStore(tmp_path)
 
 
-def test_a_log_that_cannot_be_written_is_not_called_damaged(tmp_path: Path) -> None:
-    """Whoever is told of damage throws the log away."""
+def test_unwritable_log_is_not_reported_as_corrupt(tmp_path: Path) -> None:
+    """An operator would delete a log that is reported as corrupt."""
     filled(tmp_path)
     (tmp_path / f"{FILE}-wal").mkdir()
     with pytest.raises(
@@ -345,19 +345,19 @@ def test_a_log_that_cannot_be_written_is_not_called_damaged(tmp_path: Path) -> N
         DiskStore(tmp_path)
 
 
-def test_a_mark_that_cannot_be_written_is_told(tmp_path: Path) -> None:
+def test_unwritable_mark_is_reported(tmp_path: Path) -> None:
     (tmp_path / MARK).symlink_to(tmp_path / "nowhere" / MARK)
     with pytest.raises(UsageError, match=f"cannot use the Raft log {tmp_path / FILE}: "):
         DiskStore(tmp_path)
 
 
-def test_a_creation_that_broke_off_is_begun_anew(tmp_path: Path) -> None:
+def test_interrupted_creation_is_restarted(tmp_path: Path) -> None:
     (tmp_path / f"{FILE}.new").write_bytes(b"half")
     filled(tmp_path)
     assert not (tmp_path / f"{FILE}.new").exists()
 
 
-def test_a_torn_end_of_the_write_ahead_log_costs_what_was_not_acknowledged(tmp_path: Path) -> None:
+def test_torn_write_ahead_log_loses_only_unacknowledged_writes(tmp_path: Path) -> None:
     with opened(tmp_path / "raft") as (store, _):
         store.write([PersistTerm(1, None), entries(1, 10)])
         acknowledged = (tmp_path / "raft" / f"{FILE}-wal").stat().st_size
@@ -365,7 +365,7 @@ def test_a_torn_end_of_the_write_ahead_log_costs_what_was_not_acknowledged(tmp_p
         store.write([entries(11, 30)])
         copy = as_if_killed(tmp_path / "raft")
     wal = copy / f"{FILE}-wal"
-    (copy / MARK).write_bytes(mark)  # not written before the write was on disk
+    (copy / MARK).write_bytes(mark)  # the mark is updated only after the write is durable
     whole = wal.read_bytes()
     for size in range(acknowledged, len(whole) - 1, 2222):
         wal.write_bytes(whole[:size] + os.urandom(300))
@@ -373,7 +373,7 @@ def test_a_torn_end_of_the_write_ahead_log_costs_what_was_not_acknowledged(tmp_p
             assert held(stored) == entries(1, 10).entries
 
 
-def test_a_write_ahead_log_that_lost_what_was_acknowledged_is_refused(tmp_path: Path) -> None:
+def test_write_ahead_log_missing_acknowledged_writes_is_rejected(tmp_path: Path) -> None:
     with opened(tmp_path / "raft") as (store, _):
         store.write([PersistTerm(1, None), entries(1, 10)])
         store.write([entries(11, 30)])
@@ -387,7 +387,7 @@ def test_a_write_ahead_log_that_lost_what_was_acknowledged_is_refused(tmp_path: 
 
 
 @pytest.mark.parametrize("data", [b"", b"junk", bytes(16), b"x" * 100])
-def test_a_mark_that_cannot_be_read_says_nothing(tmp_path: Path, data: bytes) -> None:
+def test_unreadable_mark_is_ignored(tmp_path: Path, data: bytes) -> None:
     expected = filled(tmp_path)
     (tmp_path / MARK).write_bytes(data)
     with opened(tmp_path) as (_, stored):
@@ -415,7 +415,7 @@ def with_snapshot(path: Path) -> tuple[Snapshot, Path]:
     return snapshot, file
 
 
-def test_a_snapshot_is_there_when_the_store_is_opened_again(tmp_path: Path) -> None:
+def test_snapshot_persists_after_reopening(tmp_path: Path) -> None:
     snapshot, _ = with_snapshot(tmp_path)
     with opened(tmp_path) as (store, stored):
         assert stored.snapshot == snapshot
@@ -460,7 +460,7 @@ def test_a_damaged_snapshot_is_refused(
     assert "/snapshots/3-" in text
 
 
-def test_an_older_snapshot_is_not_taken_in_place_of_a_damaged_one(tmp_path: Path) -> None:
+def test_older_snapshot_is_not_used_as_fallback_for_corrupt_one(tmp_path: Path) -> None:
     with opened(tmp_path) as (store, _):
         store.write([PersistTerm(3, None), entries(1, 100)])
         for index in (20, 100):
@@ -469,13 +469,13 @@ def test_an_older_snapshot_is_not_taken_in_place_of_a_damaged_one(tmp_path: Path
     assert "1-100.snapshot" in refused(tmp_path)
 
 
-def test_a_snapshot_that_is_missing_is_noticed(tmp_path: Path) -> None:
+def test_missing_snapshot_is_detected(tmp_path: Path) -> None:
     _, file = with_snapshot(tmp_path)
     file.unlink()
     assert "the entries in between are missing" in refused(tmp_path)
 
 
-def test_a_log_that_is_missing_beside_a_snapshot_is_noticed(tmp_path: Path) -> None:
+def test_snapshot_without_log_is_detected(tmp_path: Path) -> None:
     with_snapshot(tmp_path)
     (tmp_path / FILE).unlink()
     (tmp_path / MARK).unlink()
@@ -486,7 +486,7 @@ def test_a_log_that_is_missing_beside_a_snapshot_is_noticed(tmp_path: Path) -> N
     ("description", "what"),
     [(b"no JSON", "its metadata cannot be read"), (bytes(2**21), "too large (2097152")],
 )
-def test_a_whole_snapshot_of_something_else_is_refused(
+def test_valid_but_mismatched_snapshot_is_rejected(
     tmp_path: Path, description: bytes, what: str
 ) -> None:
     filled(tmp_path)
@@ -496,7 +496,7 @@ def test_a_whole_snapshot_of_something_else_is_refused(
     assert what in refused(tmp_path)
 
 
-def test_snapshots_that_are_no_files_are_told(tmp_path: Path) -> None:
+def test_snapshot_path_that_is_not_a_file_is_reported(tmp_path: Path) -> None:
     filled(tmp_path)
     (tmp_path / DIRECTORY / "1-1.snapshot").mkdir()
     assert "cannot read the snapshot" in refused(tmp_path)
@@ -506,13 +506,13 @@ def test_snapshots_that_are_no_files_are_told(tmp_path: Path) -> None:
     assert f"cannot use {tmp_path / DIRECTORY}" in refused(tmp_path)
 
 
-def test_what_is_no_snapshot_is_named(tmp_path: Path) -> None:
+def test_foreign_entry_in_snapshot_directory_is_reported(tmp_path: Path) -> None:
     with_snapshot(tmp_path)
-    (tmp_path / DIRECTORY / "2-8195-1612345678901").mkdir()  # as Nomad names its own
+    (tmp_path / DIRECTORY / "2-8195-1612345678901").mkdir()  # Nomad's naming scheme
     assert "2-8195-1612345678901 is not a swimnomad snapshot" in refused(tmp_path)
 
 
-def test_drafts_of_an_earlier_run_are_cleared_away(tmp_path: Path) -> None:
+def test_leftover_snapshot_drafts_are_removed(tmp_path: Path) -> None:
     snapshot, _ = with_snapshot(tmp_path)
     with opened(tmp_path) as (store, _):
         store.draft().write(b"half of it")
@@ -525,9 +525,7 @@ def test_drafts_of_an_earlier_run_are_cleared_away(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("is_on_disk", [True, False])
-def test_a_draft_that_was_thrown_away_takes_no_more_and_is_not_kept(
-    tmp_path: Path, is_on_disk: bool
-) -> None:
+def test_discarded_draft_rejects_writes_and_is_not_stored(tmp_path: Path, is_on_disk: bool) -> None:
     store = open_store(str(tmp_path) if is_on_disk else "")
     try:
         draft = store.draft()
@@ -563,7 +561,7 @@ def test_a_store_in_memory_keeps_the_newest_snapshot() -> None:
 
 
 @pytest.mark.live
-def test_a_log_survives_its_writer_being_killed(tmp_path: Path) -> None:
+def test_log_survives_sigkill_of_writer(tmp_path: Path) -> None:
     found = subprocess.run(
         [sys.executable, "-m", "tests.live.power_cut", "--kills", "25", "--directory", tmp_path],
         capture_output=True,
@@ -575,7 +573,7 @@ def test_a_log_survives_its_writer_being_killed(tmp_path: Path) -> None:
     assert "25 kills" in found.stdout
 
 
-def test_the_database_is_closed_when_it_is_refused(tmp_path: Path) -> None:
+def test_rejected_database_is_closed(tmp_path: Path) -> None:
     filled(tmp_path)
     change(tmp_path, "DELETE FROM state")
     for _ in range(3):

@@ -1,4 +1,4 @@
-"""What a server keeps of the gossip pool, on disks good and bad."""
+"""The Serf snapshot file, on working and failing disks."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ LIMIT = 30.0
 
 
 class Kept:
-    """A node without a network, and the file that it keeps."""
+    """A node without a network, and its snapshot file."""
 
     def __init__(self, path: Path) -> None:
         self.lines: list[LogLine] = []
@@ -49,7 +49,7 @@ class Kept:
         self.node.handle(self.file.rejoin, 0.0)
 
     def send(self, name: str) -> None:
-        """A user event: one line more."""
+        """Send a user event, which appends one line."""
         self.node.handle(SendUserEvent(1, name, b""), 1.0)
         self.file.note(UserEventReceived(1, name, b"", False))
 
@@ -90,7 +90,7 @@ async def test_compaction_preserves_the_contents(tmp_path: Path) -> None:
     ]
 
 
-async def test_a_line_that_was_cut_off_spoils_no_other(tmp_path: Path) -> None:
+async def test_truncated_line_does_not_corrupt_others(tmp_path: Path) -> None:
     path = tmp_path / "snapshot"
     path.write_text("alive: b 127.0.0.2:7946\nalive: c 127.0.")
     kept = Kept(path)
@@ -120,7 +120,7 @@ async def test_a_hung_disk_does_not_block_the_agent(
             kept.send("deploy")
             await until(tried.is_set)
             began = trio.current_time()
-        # The disk has not answered yet, and the node has stopped all the same.
+        # The node stopped although the disk write is still blocked.
         assert trio.current_time() - began < 5.0
         monkeypatch.setattr(snapshot_file, "LEAVE_MAX", 0.01)
         await kept.file.leave(kept.node)
@@ -128,7 +128,7 @@ async def test_a_hung_disk_does_not_block_the_agent(
     answers.set()
 
 
-async def test_a_leave_is_on_the_disk_before_it_begins(tmp_path: Path) -> None:
+async def test_leave_is_persisted_before_it_is_broadcast(tmp_path: Path) -> None:
     kept = Kept(tmp_path / "snapshot")
     with trio.fail_after(LIMIT):
         async with kept.served():
@@ -136,7 +136,7 @@ async def test_a_leave_is_on_the_disk_before_it_begins(tmp_path: Path) -> None:
             await until(lambda: "event-clock: 1\n" in kept.text())
             await kept.file.leave(kept.node)
             assert kept.text().endswith("\nleave\n")
-            # What is heard later is worth nothing any more, but for the clock of members.
+            # After a leave, only the member clock is still recorded.
             kept.send("late")
             kept.node.handle(ForceLeave(2, "b", False), 2.0)
             await until(lambda: kept.text().endswith("\nleave\nclock: 1\n"))
@@ -145,8 +145,8 @@ async def test_a_leave_is_on_the_disk_before_it_begins(tmp_path: Path) -> None:
     assert "event-clock: 2" not in kept.text()
 
 
-async def test_a_clock_that_moves_without_an_event_is_written_too(tmp_path: Path) -> None:
-    """As with the intents of others; nothing is written while it stands still."""
+async def test_clock_advance_without_event_is_persisted(tmp_path: Path) -> None:
+    """Other members' intents advance the clock. Nothing is written while it is unchanged."""
     kept = Kept(tmp_path / "snapshot")
     writes: list[str] = []
     kept.file.note_write = lambda what, seconds: writes.append(what)
@@ -159,10 +159,10 @@ async def test_a_clock_that_moves_without_an_event_is_written_too(tmp_path: Path
     assert writes == ["appendLine"] * 2
 
 
-async def test_who_joins_is_written_down_before_the_next_turn(
+async def test_join_is_persisted_before_next_tick(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """A server that is killed right after it has joined goes back."""
+    """A server that is killed right after joining must rejoin."""
     monkeypatch.setattr(snapshot_file, "WRITE_INTERVAL", 10 * LIMIT)
     path = tmp_path / "server" / "serf" / "snapshot"
     with trio.fail_after(LIMIT):
@@ -179,7 +179,7 @@ async def test_who_joins_is_written_down_before_the_next_turn(
             assert "nomad.serf.snapshot.appendLine" in samples
 
 
-async def test_a_disk_that_works_again_has_everything(tmp_path: Path) -> None:
+async def test_snapshot_is_complete_after_disk_recovers(tmp_path: Path) -> None:
     folder = tmp_path / "serf"
     kept = Kept(folder / "snapshot")
     with trio.fail_after(LIMIT):
@@ -193,7 +193,7 @@ async def test_a_disk_that_works_again_has_everything(tmp_path: Path) -> None:
     assert kept.lines[0].pairs["error"] == "no such file or directory"
 
 
-def test_nonsense_is_told_once_and_what_cannot_be_read_stops_the_start(tmp_path: Path) -> None:
+def test_invalid_lines_are_logged_once_and_unreadable_file_prevents_startup(tmp_path: Path) -> None:
     path = tmp_path / "snapshot"
     path.write_bytes(os.urandom(4096).replace(b"#", b"+") + b"\n")
     kept = Kept(path)
@@ -202,7 +202,7 @@ def test_nonsense_is_told_once_and_what_cannot_be_read_stops_the_start(tmp_path:
         Kept(tmp_path)
 
 
-# --- whole agents
+# --- complete agents ------------------------------------------------------------------------------
 
 
 LOCAL = GossipConfig(profile="local")
@@ -225,9 +225,7 @@ def alive(agent: LiveAgent) -> set[str]:
 
 
 @pytest.mark.parametrize("leaves", [False, True])
-async def test_a_server_that_starts_again_goes_back_to_whom_it_knew(
-    tmp_path: Path, leaves: bool
-) -> None:
+async def test_restarted_server_rejoins_known_members(tmp_path: Path, leaves: bool) -> None:
     """serf-21"""
     one = config("s1", tmp_path)
     lines: list[str] = []
@@ -248,7 +246,7 @@ async def test_a_server_that_starts_again_goes_back_to_whom_it_knew(
     assert ("\nleave\n" in written) is leaves
 
 
-async def test_a_server_that_left_for_good_stays_alone(tmp_path: Path) -> None:
+async def test_server_does_not_rejoin_after_leave(tmp_path: Path) -> None:
     """serf-22: restart after a leave does not rejoin unless RejoinAfterLeave."""
     journal = tmp_path / "journal"
     gossip = msgspec.structs.replace(LOCAL, journal=str(journal), rejoin_after_leave=False)
@@ -264,11 +262,11 @@ async def test_a_server_that_left_for_good_stays_alone(tmp_path: Path) -> None:
         assert (len(known["targets"]), known["member_ltime"]) == ((0, 0) if before else (1, 7))
 
 
-async def test_a_leave_that_takes_too_long_says_what_it_was_busy_with(tmp_path: Path) -> None:
+async def test_leave_timeout_reports_the_pending_step(tmp_path: Path) -> None:
     lines: list[LogLine] = []
     with trio.fail_after(LIMIT):
         async with open_agent(config("s1", tmp_path), AgentLog(Level.ERROR, lines.append)) as agent:
-            assert not await agent.leave(0.2)  # The others are given a second to hear of it.
+            assert not await agent.leave(0.2)  # A leave waits one second for propagation.
     (line,) = lines
     assert line.message == "graceful leave failed"
     assert line.pairs == {"error": "timeout after 0.2 s", "during": "broadcasting the leave"}
@@ -284,7 +282,7 @@ async def test_a_leave_that_takes_too_long_says_what_it_was_busy_with(tmp_path: 
         ({"gossip.rejoin_after_leave": False, "server.rejoin_after_leave": True}, False),
     ],
 )
-def test_a_server_rejoins_after_it_left_unless_a_key_says_no(
+def test_server_rejoins_after_leave_unless_disabled_in_config(
     keys: dict[str, object], rejoins: bool
 ) -> None:
     loaded = load_config((), {"server.enabled": True, "data_dir": "/data", **keys})

@@ -116,11 +116,12 @@ class _Program:
                 self._agent = agent
                 self._console.announce_started(agent.config, agent.http)
                 await agent.stop.wait()
-                self._status = agent.stop.status
                 if agent.stop.leave:
                     self._leaving = True
                     if not await agent.leave(LEAVE_BUDGET):
-                        self._status = 1
+                        return
+                # Set last: a second signal may cancel the leave before it starts.
+                self._status = agent.stop.status
         except OperationError as error:
             self._console.complain(str(error))
         except UsageError as error:

@@ -57,7 +57,7 @@ leave_on_terminate = true
 """
 
 
-class Wrong(Exception):
+class CheckFailed(Exception):
     """A check failed."""
 
 
@@ -100,7 +100,7 @@ class Pool:
         return bool(await self.statuses(agent))
 
     async def kill_in_leave(self, delay: float | None) -> None:
-        """Start a leave and kill the guest after `delay`, or if None, once others see it as left."""
+        """Start a leave and kill the guest after `delay` (None: once it is seen as left)."""
         async with trio.open_nursery() as nursery:
             if self.rng.random() < 0.5:
                 self.guest.signal(signal.SIGTERM)
@@ -119,7 +119,7 @@ class Pool:
         is_recorded, was_heard = self.has_left(), await self.is_seen("left")
         if not is_recorded:
             if was_heard:
-                raise Wrong("others heard of a leave that is not on the disk")
+                raise CheckFailed("others heard of a leave that is not on the disk")
             self.counts["  killed before the leave began, came back"] += 1
             await self.return_alone()
             return
@@ -133,9 +133,9 @@ class Pool:
         with trio.move_on_after(WATCHED):
             while list(await self.statuses(self.guest)) == [GUEST]:  # noqa: ASYNC110
                 await trio.sleep(0.1)
-            raise Wrong("the guest came back though it was told to stay away")
+            raise CheckFailed("the guest came back though it was told to stay away")
         if self.known_at_start():
-            raise Wrong("the guest looked for others though it was told to stay away")
+            raise CheckFailed("the guest looked for others though it was told to stay away")
         self.counts["  told to leave, stayed away"] += 1
         await self.join()
 
@@ -162,7 +162,7 @@ class Pool:
         try:
             await until(self.is_together, PATIENCE)
         except trio.TooSlowError:
-            raise Wrong("the guest did not come back") from None
+            raise CheckFailed("the guest did not come back") from None
 
     def end(self) -> None:
         """Send SIGKILL and replay the journal."""
@@ -173,7 +173,7 @@ class Pool:
         except (OSError, ValueError):  # killed before it created a journal
             return
         if outcome.difference is not None:
-            raise Wrong(f"the guest's journal differs: {outcome.difference}")
+            raise CheckFailed(f"the guest's journal differs: {outcome.difference}")
         self.counts["journals replayed"] += 1
 
     def known_at_start(self) -> list[object]:
@@ -182,7 +182,7 @@ class Pool:
             if '"input":"Rejoin"' in line:
                 targets: list[object] = json.loads(line)["targets"]
                 return targets
-        raise Wrong("the guest has not looked at its snapshot")
+        raise CheckFailed("the guest has not looked at its snapshot")
 
     @property
     def journal(self) -> Path:
@@ -255,7 +255,7 @@ def main() -> int:
         directory = given.directory or Path(place)
         try:
             counts = trio.run(run, given.kills, random.Random(seed), directory)
-        except Wrong as wrong:
+        except CheckFailed as wrong:
             print(f"seed {seed}: {wrong}")
             return 1
     for what, count in counts.items():

@@ -235,13 +235,13 @@ class Region:
                 time.sleep(rng.choice((0.0, 0.2)) * rng.random())
                 for name in names:
                     self.start(name)
-            self._see_the_end()
+            self._record_final_state()
         finally:
             for child in self._children.values():
                 os.kill(child, signal.SIGKILL)
                 os.waitpid(child, 0)
 
-    def _see_the_end(self) -> None:
+    def _record_final_state(self) -> None:
         """Wait for a new leader, which records the final state."""
         self.kill(NAMES, power=True)
         for name in NAMES:

@@ -90,6 +90,7 @@ def known_servers(one: Logged) -> int:
 
 async def get(one: Logged, path: str, context: ssl.SSLContext | None = None) -> httpx.Response:
     """Send a GET to the agent. A request that waits for a leader takes five seconds."""
-    verify: ssl.SSLContext | bool = context if context is not None else True
+    # An empty context avoids loading the system CA bundle for every request.
+    verify = context or ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     async with httpx.AsyncClient(verify=verify, timeout=20.0) as client:
         return await client.get(one.agent.http_url + path)

@@ -157,7 +157,7 @@ class Region:
         return None
 
     async def leaders(self, among: Sequence[AgentProcess] | None = None) -> list[str | None]:
-        """Return the leader according to each server (default: all); None if it does not respond."""
+        """Return each server's leader (default: all servers); None if it does not respond."""
         asked = list(among or self.servers)
         found: dict[str, str | None] = {}
 
@@ -176,7 +176,7 @@ class Region:
         other_than: AgentProcess | None = None,
         seconds: float = 30.0,
     ) -> AgentProcess:
-        """Wait for the servers (default: all) to agree on a leader, or raise `trio.TooSlowError`."""
+        """Wait for the servers (default: all) to agree on a leader, or raise `TooSlowError`."""
         asked = list(among or self.servers)
         with trio.fail_after(seconds):
             while True:
@@ -197,7 +197,7 @@ class Region:
     async def put(
         self, server: AgentProcess, path: str, body: object, seconds: float = 30.0
     ) -> tuple[int, str]:
-        """Send a PUT; return the status and response, or 0 and the error if there was no response."""
+        """Send a PUT; return the status and response, or 0 and the transport error."""
         data = json.dumps(body).encode()
         request = self.client.build_request("PUT", server.url(path), content=data, timeout=seconds)
         request.stream = _Body(data)
@@ -223,7 +223,7 @@ def client_role(hosts: Sequence[str]) -> str:
 async def until(
     condition: Callable[[], Awaitable[bool]], seconds: float = 30.0, every: float = LOOK_EVERY
 ) -> float:
-    """Poll until the condition is true and return the elapsed seconds, or raise `trio.TooSlowError`.
+    """Poll until the condition is true and return the elapsed seconds, or raise `TooSlowError`.
 
     Use a longer interval for long waits: each poll costs the agents a few milliseconds of CPU time.
     """

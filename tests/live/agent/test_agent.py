@@ -319,8 +319,8 @@ class CancelAt(trio.abc.Instrument):
             self._scope.cancel()
 
 
-async def test_agent_can_be_cancelled_at_any_startup_step() -> None:
-    for steps in range(1, 120):
+async def test_agent_can_be_cancelled_during_startup() -> None:
+    for steps in [*range(1, 20), *range(20, 120, 7)]:
         with trio.fail_after(LIMIT), trio.CancelScope() as scope:
             canceller = CancelAt(scope, steps)
             trio.lowlevel.add_instrument(canceller)

@@ -32,7 +32,7 @@ class Watched:
         log = AgentLog(Level.INFO, self._lines.append)
         self.watch = CertificateWatch(self.tls, log.write, lambda: self.at.timestamp())
 
-    def said(self) -> list[str]:
+    def new_lines(self) -> list[str]:
         """Return the lines logged since the last call."""
         lines = [text_form(line).partition(" ")[2] for line in self._lines]
         self._lines.clear()
@@ -49,20 +49,20 @@ def test_certificate_expiry_is_logged_before_and_after(tmp_path: Path) -> None:
     agent = Watched(pki.config(files))
     end = agent.tls.own[0].not_after
     agent.watch.look()
-    assert agent.said() == []
+    assert agent.new_lines() == []
     agent.at = end - 0.9 * DAY  # 5% of its lifetime is one day
     agent.watch.look()
     agent.watch.look()
     place = f"file={files.certificate}"
     soon = f"[WARN]  agent: TLS certificate will expire soon: {place} expires={text_of(end)}"
-    assert agent.said() == [soon]
+    assert agent.new_lines() == [soon]
     agent.at = end
     agent.watch.look()
     expired = f"[WARN]  agent: TLS certificate has expired: {place} expired={text_of(end)}"
-    assert agent.said() == [expired]
+    assert agent.new_lines() == [expired]
     agent.at += timedelta(seconds=EXPIRED_INTERVAL)
     agent.watch.look()
-    assert agent.said() == [expired]
+    assert agent.new_lines() == [expired]
 
 
 def test_ca_expiry_is_logged(tmp_path: Path) -> None:
@@ -71,7 +71,7 @@ def test_ca_expiry_is_logged(tmp_path: Path) -> None:
     # A certificate cannot outlive its CA, so both expire after 30 days.
     agent.at = NOW + 29 * DAY
     agent.watch.look()
-    assert [line.partition("file=")[2].partition(" ")[0] for line in agent.said()] == [
+    assert [line.partition("file=")[2].partition(" ")[0] for line in agent.new_lines()] == [
         str(tmp_path / "server-global.pem"),
         pki.ca,
     ]
@@ -81,15 +81,15 @@ def test_reloaded_certificate_is_checked_immediately(tmp_path: Path) -> None:
     pki = Pki(tmp_path)
     agent = Watched(AgentConfig())
     agent.watch.look()
-    assert agent.said() == []
+    assert agent.new_lines() == []
     early = pki.config(pki.issue(validity=Validity(NOW + DAY, NOW + 3 * DAY), name="early"))
     agent.tls.reload(early)
-    (line,) = agent.said()
+    (line,) = agent.new_lines()
     assert "TLS certificate is not valid yet: " in line
     assert line.endswith(f"valid_from={text_of(agent.tls.own[0].not_before)}")
     agent.tls.reload(pki.config(pki.issue(name="good")))
     agent.tls.reload(AgentConfig())
-    assert agent.said() == []
+    assert agent.new_lines() == []
 
 
 async def test_expiry_is_checked_periodically(tmp_path: Path, autojump_clock: MockClock) -> None:
@@ -103,7 +103,7 @@ async def test_expiry_is_checked_periodically(tmp_path: Path, autojump_clock: Mo
     )
     with trio.move_on_after(SOON_INTERVAL + 2.5 * EXPIRED_INTERVAL):
         await agent.watch.run()
-    texts = [line.partition(": ")[2].partition(":")[0] for line in agent.said()]
+    texts = [line.partition(": ")[2].partition(":")[0] for line in agent.new_lines()]
     assert texts == ["TLS certificate will expire soon", *["TLS certificate has expired"] * 3]
 
 

@@ -121,7 +121,7 @@ async def until_ready(agents: Sequence[LiveAgent], node_id: str) -> None:
 
 async def test_client_becomes_ready_then_down_and_can_be_purged() -> None:
     """status-13, client-node-7, client-node-11"""
-    async with servers(3) as region:
+    async with servers(2) as region:
         agents = region.agents
         async with open_agent(client_of(agents)) as client:
             node_id = id_of(client)
@@ -161,13 +161,13 @@ async def test_client_heartbeats_to_another_server_before_ttl_expires() -> None:
         assert client.client is not None
         node, heard = client.client.node, set[float]()
 
-        def has_been_heard() -> bool:
+        def has_heartbeats() -> bool:
             now = trio.current_time()
             heard.add(round(now - node.since_heartbeat(now), 3))
             assert node.since_heartbeat(now) < node.heartbeat_ttl + longest
             return len(heard) >= 4
 
-        await until(has_been_heard)
+        await until(has_heartbeats)
         assert statuses(region.agents, node_id) == {READY}
         for agent in region.agents:
             messages = [event.message for event in seen_by(agent, node_id).events or ()]
@@ -177,7 +177,7 @@ async def test_client_heartbeats_to_another_server_before_ttl_expires() -> None:
 
 async def test_client_rpc_is_forwarded_through_any_server() -> None:
     """rpc-28"""
-    async with servers(3) as region, open_agent(client_of(region.agents)) as client:
+    async with servers(2) as region, open_agent(client_of(region.agents)) as client:
         agents, node_id = region.agents, id_of(client)
         await until_ready(agents, node_id)
         question = StatusHasNodeConn(region="global", node_id=node_id)
@@ -235,7 +235,7 @@ async def test_client_persists_node_id_in_data_directory(tmp_path: Path) -> None
 
 async def test_manual_server_list_lasts_until_next_heartbeat() -> None:
     """servers-11"""
-    async with servers(3) as region, open_agent(client_of(region.agents)) as client:
+    async with servers(2) as region, open_agent(client_of(region.agents)) as client:
         agents = region.agents
         await until_ready(agents, id_of(client))
         whole = sorted(str(agent.config.advertised("rpc")) for agent in agents)

@@ -1,4 +1,4 @@
-"""Guests: live servers in a region of real Nomad servers, whose leader must not add them to Raft."""
+"""Guests: live servers in a real Nomad region, whose leader must not add them to Raft."""
 
 from __future__ import annotations
 

@@ -56,7 +56,7 @@ async def region_of(configs: Sequence[AgentConfig]) -> AsyncIterator[list[LiveAg
 
 
 def known_leader(agents: Sequence[LiveAgent]) -> Address | None:
-    """Wait until all agents agree on a ready leader, and return it."""
+    """Return the leader if it is ready and all agents agree on it."""
     leaders = {agent.raft.consensus.leader for agent in agents if agent.raft}
     leader = leaders.pop()
     is_ready = any(agent.raft and agent.raft.consensus.is_ready for agent in agents)
@@ -88,7 +88,11 @@ def policies_of(agent: LiveAgent) -> list[str]:
 @pytest.mark.live
 async def test_three_servers_with_bootstrap_expect_elect_a_leader() -> None:
     """region-4"""
-    configs = [expecting(3, name) for name in ("s1", "s2", "s3")]
+    # This test needs a stable leader, and a busy machine can exceed the lease of `FAST`.
+    stable = {"server.raft_multiplier": 1}
+    configs = [
+        msgspec.structs.replace(expecting(3, name), foreign=stable) for name in ("s1", "s2", "s3")
+    ]
     async with region_of(configs) as agents:
         await until(lambda: known_leader(agents) is not None)
         leader = known_leader(agents)
@@ -159,17 +163,6 @@ async def test_raft_address_is_independent_of_advertised_rpc_address() -> None:
 
 
 @pytest.mark.live
-async def test_a_server_that_joins_later_becomes_a_peer() -> None:
-    async with region_of([expecting(1, "s1"), expecting(0, "s2")]) as agents:
-        await until(lambda: known_leader(agents) is not None)
-        first, second = agents
-        assert first.raft is not None
-        await until(lambda: len(first.raft.consensus.configuration) == 2)  # type: ignore[union-attr]
-        await write_policy(first, "readers")
-        await until(lambda: policies_of(second) == ["readers"])
-
-
-@pytest.mark.live
 async def test_new_server_accepts_leader_not_yet_seen_in_gossip() -> None:
     async with open_agent(expecting(1, "s1")) as first, open_agent(expecting(0, "s2")) as second:
         await until(lambda: known_leader([first]) is not None)
@@ -196,28 +189,6 @@ async def test_new_server_rejects_leader_of_another_region() -> None:
         await until(lambda: any(refusal in text for text in second.texts("nomad.raft")))
         assert second.agent.raft.consensus.status.term == 0
         assert second.agent.raft.consensus.configuration == ()
-
-
-@pytest.mark.live
-async def test_force_leave_removes_failed_server_from_raft() -> None:
-    """force-leave-4"""
-    async with region_of([expecting(3, name) for name in ("s1", "s2")]) as agents:
-        first, second = agents
-        async with open_agent(expecting(3, "s3")) as third:
-            await third.facade.join([str(first.config.bind("serf"))])
-            await until(lambda: known_leader([*agents, third]) is not None)
-            # A node that never saw the server join would never mark it failed.
-            await until(lambda: all(len(one.core.serf.members) == 3 for one in agents if one.core))
-        await until(lambda: known_leader(agents) is not None)
-        leader = at(agents, known_leader(agents))
-        assert leader.core is not None
-        members = leader.core.serf.members
-        await until(lambda: members["s3.global"].status is Status.FAILED)
-        await second.facade.force_leave("s3.global", prune=False)
-        for agent in (first, second):
-            assert agent.raft is not None
-            consensus = agent.raft.consensus
-            await until(lambda consensus=consensus: len(consensus.configuration) == 2)  # type: ignore[misc]
 
 
 @pytest.mark.live

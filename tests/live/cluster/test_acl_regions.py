@@ -31,7 +31,7 @@ def leader_config(name: str, region: str, replication_token: str = "") -> AgentC
 
 async def put(agent: LiveAgent, path: str, body: object, secret: str) -> Any:
     """Send a PUT and return the response body, if any."""
-    async with httpx.AsyncClient(trust_env=False, timeout=20.0) as client:
+    async with httpx.AsyncClient(trust_env=False, verify=False, timeout=20.0) as client:
         headers = {"X-Nomad-Token": secret} if secret else {}
         answer = await client.put(agent.http_url + path, json=body, headers=headers)
     assert answer.status_code == 200, answer.text
@@ -39,7 +39,7 @@ async def put(agent: LiveAgent, path: str, body: object, secret: str) -> Any:
 
 
 async def delete(agent: LiveAgent, path: str, secret: str) -> None:
-    async with httpx.AsyncClient(trust_env=False, timeout=20.0) as client:
+    async with httpx.AsyncClient(trust_env=False, verify=False, timeout=20.0) as client:
         answer = await client.delete(agent.http_url + path, headers={"X-Nomad-Token": secret})
     assert answer.status_code == 200, answer.text
 
@@ -65,7 +65,7 @@ async def test_policies_and_global_tokens_replicate_between_regions() -> None:
                 await until(lambda: here.token(token["AccessorID"]) is not None)
                 await until(lambda: here.policy("reader") is not None)
                 assert there.state.token(token["AccessorID"]) is not None
-                async with httpx.AsyncClient(trust_env=False) as client:
+                async with httpx.AsyncClient(trust_env=False, verify=False) as client:
                     answer = await client.get(
                         second.http_url + "/v1/agent/self",
                         headers={"X-Nomad-Token": token["SecretID"]},

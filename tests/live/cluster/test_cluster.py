@@ -48,39 +48,21 @@ def _command_of(process: psutil.Process) -> list[str]:
         return []
 
 
-async def test_cluster_converges_and_down_leaves_no_processes(
-    tmp_path: Path,
-) -> None:
-    with trio.fail_after(LIMIT):
-        async with local_processes(spec(), tmp_path) as cluster:
-            status = await cluster.status()
-            assert [(one.name, one.condition, one.alive_seen) for one in status] == [
-                ("s1", "running", 3),
-                ("s2", "running", 3),
-                ("s3", "running", 3),
-            ]
-            assert [one.place.ports for one in status] == [Ports()] * 3
-            assert sorted(one.pid or 0 for one in status) == sorted(agents_of(cluster))
-    assert agents_of(cluster) == []
-    with pytest.raises(UsageError, match="no cluster is up"):
-        LocalCluster.find(tmp_path)
-
-
-async def test_cluster_up_converges_without_periodic_push_pull(
-    tmp_path: Path,
-) -> None:
-    config = tmp_path / "slow.json"
-    config.write_text('{"gossip": {"scale": 60}}')  # push/pull every 15 minutes
-    with trio.fail_after(LIMIT):
-        async with local_processes(spec(7, flags=("--config", str(config))), tmp_path) as cluster:
-            assert [one.alive_seen for one in await cluster.status()] == [7] * 7
-
-
-async def test_kill_restart_pause_resume_and_leave(
+async def test_cluster_lifecycle_from_up_through_faults_to_down(
     tmp_path: Path,
 ) -> None:
     with trio.fail_after(LIMIT):
         async with local_processes(spec(2), tmp_path) as cluster:
+            status = await LocalCluster.find(tmp_path).status()
+            assert [(one.name, one.condition, one.alive_seen) for one in status] == [
+                ("s1", "running", 2),
+                ("s2", "running", 2),
+            ]
+            assert [one.place.ports for one in status] == [Ports()] * 2
+            assert sorted(one.pid or 0 for one in status) == sorted(agents_of(cluster))
+            with pytest.raises(UsageError, match=r"a cluster is already up, with s1"):
+                await LocalCluster.up(spec(1), tmp_path)
+
             await cluster.kill("s2")
             assert cluster.condition("s2") == "stopped"
             with pytest.raises(UsageError, match="node s2 is not running"):
@@ -99,20 +81,11 @@ async def test_kill_restart_pause_resume_and_leave(
             await cluster.leave("s2")  # the process exits on its own
             assert cluster.condition("s2") == "stopped"
 
-
-async def test_second_command_finds_and_stops_the_cluster(tmp_path: Path) -> None:
-    with trio.fail_after(LIMIT):
-        cluster = await LocalCluster.up(spec(1), tmp_path)
-        try:
-            with pytest.raises(UsageError, match=r"a cluster is already up, with s1 running"):
-                await LocalCluster.up(spec(1), tmp_path)
-            found = LocalCluster.find(tmp_path)
-            assert (await found.status())[0].alive_seen == 1
-            # Our child stays a zombie until it is reaped, and must not count as running.
-            await found.down()
-            assert not agents_of(cluster)
-        finally:
-            await cluster.down()
+            # Stop it as a second command would. The unreaped child must not count as running.
+            await LocalCluster.find(tmp_path).down()
+            assert agents_of(cluster) == []
+    with pytest.raises(UsageError, match="no cluster is up"):
+        LocalCluster.find(tmp_path)
 
 
 async def test_port_in_use_is_reported_before_any_agent_starts(tmp_path: Path) -> None:
@@ -135,23 +108,23 @@ async def test_agent_startup_failure_stops_cluster_and_reports_cause(
         await LocalCluster.up(bad, tmp_path)
     assert "stopped with status" in str(caught.value)
     assert "key size must be 16, 24 or 32 bytes" in str(caught.value)
-    assert mark_is_gone(tmp_path)
+    assert no_agent_runs(tmp_path)
 
 
 async def test_cancelled_startup_leaves_no_process(tmp_path: Path) -> None:
     with trio.fail_after(LIMIT), trio.move_on_after(0.2):
         await LocalCluster.up(spec(2), tmp_path)
-    assert mark_is_gone(tmp_path)
+    assert no_agent_runs(tmp_path)
 
 
 async def sees(cluster: LocalCluster, name: str, count: int) -> None:
     """Wait until a node sees `count` live members. The caller sets the deadline."""
     http = cluster.nodes[name].place.http
     while await alive_members(http) != count:  # noqa: ASYNC110 - another process has no event
-        await trio.sleep(0.05)
+        await trio.sleep(0.2)
 
 
-def mark_is_gone(directory: Path) -> bool:
+def no_agent_runs(directory: Path) -> bool:
     return agents_of(LocalCluster(directory, "local", {})) == []
 
 

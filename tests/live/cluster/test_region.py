@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import shutil
 from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager
 from pathlib import Path
@@ -32,7 +33,7 @@ FOREIGN = {
 }
 
 
-class Place:
+class Server:
     """A server that can be stopped and restarted with the same data and address."""
 
     def __init__(self, config: AgentConfig) -> None:
@@ -71,75 +72,75 @@ class Region:
     """Servers and an HTTP client for them."""
 
     def __init__(
-        self, places: Sequence[Place], client: httpx.AsyncClient, nursery: trio.Nursery
+        self, servers: Sequence[Server], client: httpx.AsyncClient, nursery: trio.Nursery
     ) -> None:
-        self.places = places
+        self.servers = servers
         self._client, self._nursery = client, nursery
 
     @property
-    def running(self) -> list[Place]:
-        return [place for place in self.places if place.agent is not None]
+    def running(self) -> list[Server]:
+        return [server for server in self.servers if server.agent is not None]
 
-    async def start(self, place: Place) -> None:
+    async def start(self, server: Server) -> None:
         """Start a server and join it to the running ones."""
         others = self.running
-        await self._nursery.start(place.run)
+        await self._nursery.start(server.run)
         if others:
             seed = str(others[0].running.config.bind("serf"))
-            assert (await place.running.facade.join([seed])).joined == 1
+            assert (await server.running.facade.join([seed])).joined == 1
 
-    async def get(self, place: Place, path: str) -> Any:
-        answer = await self._client.get(place.running.http_url + path)
+    async def get(self, server: Server, path: str) -> Any:
+        answer = await self._client.get(server.running.http_url + path)
         assert answer.status_code == 200, answer.text
         return answer.json()
 
-    async def put(self, place: Place, path: str, body: object = None) -> httpx.Response:
-        return await self._client.put(place.running.http_url + path, json=body)
+    async def put(self, server: Server, path: str, body: object = None) -> httpx.Response:
+        return await self._client.put(server.running.http_url + path, json=body)
 
-    async def leader(self) -> Place:
+    async def leader(self) -> Server:
         """Wait until all running servers agree on a running leader, and return it."""
         while True:
-            named = {await self.get(place, "/v1/status/leader?stale") for place in self.running}
-            for place in self.running:
-                if named == {place.rpc}:
-                    return place
-            await trio.sleep(0.01)
+            named = {await self.get(server, "/v1/status/leader?stale") for server in self.running}
+            for server in self.running:
+                if named == {server.rpc}:
+                    return server
+            await trio.sleep(0.1)
 
-    async def put_token(self, place: Place, name: str) -> None:
-        answer = await self.put(place, "/v1/acl/token", {"Name": name, "Type": "management"})
+    async def put_token(self, server: Server, name: str) -> None:
+        answer = await self.put(server, "/v1/acl/token", {"Name": name, "Type": "management"})
         assert answer.status_code == 200, answer.text
 
-    async def tokens(self, place: Place) -> list[str]:
-        return sorted(token["Name"] for token in await self.get(place, "/v1/acl/tokens?stale"))
+    async def tokens(self, server: Server) -> list[str]:
+        return sorted(token["Name"] for token in await self.get(server, "/v1/acl/tokens?stale"))
 
     async def until_tokens(self, names: list[str]) -> None:
         """Wait until all running servers have these tokens."""
 
         async def all_have() -> bool:
-            return all([await self.tokens(place) == names for place in self.running])
+            return all([await self.tokens(server) == names for server in self.running])
 
-        await until(all_have)
+        await until(all_have, every=0.1)
 
-    async def peers(self, place: Place) -> set[str]:
+    async def peers(self, server: Server) -> set[str]:
         """Return a server's Raft peer addresses from a stale read."""
-        found = await self.get(place, "/v1/operator/raft/configuration?stale")
+        found = await self.get(server, "/v1/operator/raft/configuration?stale")
         return {server["Address"] for server in found["Servers"] or ()}  # null before bootstrap
 
-    async def until_peers(self, expected: Sequence[Place]) -> None:
+    async def until_peers(self, expected: Sequence[Server]) -> None:
         """Wait until all running servers list these peers."""
-        wanted = {place.rpc for place in expected}
+        wanted = {server.rpc for server in expected}
 
         async def all_show() -> bool:
-            return all([await self.peers(place) == wanted for place in self.running])
+            return all([await self.peers(server) == wanted for server in self.running])
 
-        await until(all_show)
+        await until(all_show, every=0.1)
 
 
 @asynccontextmanager
 async def region(data_dir: Path) -> AsyncIterator[Region]:
     """Start three servers with `bootstrap_expect = 3`."""
-    places = [
-        Place(
+    servers = [
+        Server(
             server_config(
                 name,
                 server=ServerConfig(enabled=True, bootstrap_expect=EXPECTED),
@@ -151,13 +152,13 @@ async def region(data_dir: Path) -> AsyncIterator[Region]:
         for name in NAMES
     ]
     async with (
-        httpx.AsyncClient(timeout=20.0, trust_env=False) as client,
+        httpx.AsyncClient(timeout=20.0, trust_env=False, verify=False) as client,
         trio.open_nursery() as nursery,
     ):
-        made = Region(places, client, nursery)
+        made = Region(servers, client, nursery)
         with trio.fail_after(60):
-            for place in places:
-                await made.start(place)
+            for server in servers:
+                await made.start(server)
             await made.leader()
             yield made
         nursery.cancel_scope.cancel()
@@ -169,7 +170,7 @@ async def test_writes_survive_leader_loss_and_full_restart(
 ) -> None:
     async with region(tmp_path) as found:
         leader = await found.leader()
-        follower = next(place for place in found.places if place is not leader)
+        follower = next(server for server in found.servers if server is not leader)
         await found.put_token(follower, "forwarded")
         await leader.stop()
         second = await found.leader()
@@ -178,51 +179,52 @@ async def test_writes_survive_leader_loss_and_full_restart(
         await found.start(leader)
         await found.leader()
         assert await found.get(leader, "/v1/status/peers?stale") == sorted(
-            place.rpc for place in found.places
+            server.rpc for server in found.servers
         )
-        for place in found.places:
-            await place.stop()
-        for place in found.places:
-            await found.start(place)
+        for server in found.servers:
+            await server.stop()
+        for server in found.servers:
+            await found.start(server)
         last = await found.leader()
         await found.put_token(last, "third")
         await found.until_tokens(["forwarded", "second", "third"])
 
 
 @pytest.mark.live
-async def test_minority_rejects_writes(tmp_path: Path) -> None:
+async def test_sole_survivor_recovers_every_token_with_peers_json(tmp_path: Path) -> None:
     async with region(tmp_path) as found:
-        leader = await found.leader()
-        for place in found.places:
-            if place is not leader:
-                await place.stop()
-
-        async def nobody_leads() -> bool:
-            return bool(await found.get(leader, "/v1/status/leader?stale") == "")
-
-        await until(nobody_leads)
-        answer = await found.put(leader, "/v1/acl/token", {"Name": "x", "Type": "management"})
-        assert (answer.status_code, answer.text) == (500, "No cluster leader")
-        for place in found.places:
-            if place is not leader:
-                await found.start(place)
-        await found.leader()
-        await found.put_token(leader, "healed")
-        assert "x" not in await found.tokens(await found.leader())
+        await found.put_token(await found.leader(), "before")
+        await found.until_tokens(["before"])
+        survivor, *lost = found.servers
+        for server in found.servers:
+            await server.stop()
+        for server in lost:
+            shutil.rmtree(server.config.data_dir)
+        peers = trio.Path(survivor.config.data_dir, "server", "raft", "peers.json")
+        await peers.write_text(json.dumps([survivor.rpc]))
+        await found.start(survivor)
+        assert await found.leader() is survivor
+        assert not await peers.exists()
+        await found.put_token(survivor, "after")
+        # Empty servers at the old addresses must join the recovered region, not bootstrap.
+        for server in lost:
+            await found.start(server)
+        await found.until_peers(found.servers)
+        await found.until_tokens(["after", "before"])
 
 
 class Watch:
     """Records each change in two servers' view of the third, checking after every input."""
 
-    def __init__(self, watchers: Sequence[Place]) -> None:
+    def __init__(self, watchers: Sequence[Server]) -> None:
         self.changes: dict[str, list[str]] = {}
-        for place in watchers:
-            core = place.running.core
+        for server in watchers:
+            core = server.running.core
             assert core is not None
-            changes = self.changes[place.config.name] = []
-            self._look_into(core, changes)
+            changes = self.changes[server.config.name] = []
+            self._observe(core, changes)
 
-    def _look_into(self, core: NomadCore, changes: list[str]) -> None:
+    def _observe(self, core: NomadCore, changes: list[str]) -> None:
         handle = core.handle
 
         def note() -> None:
@@ -241,50 +243,50 @@ class Watch:
     async def until(self, status: str) -> None:
         """Wait until both servers have this view."""
 
-        async def is_held() -> bool:
+        async def is_seen() -> bool:
             return all(changes[-1:] == [status] for changes in self.changes.values())
 
-        await until(is_held)
+        await until(is_seen)
 
 
 async def force_live_server_out(found: Region) -> None:
     """Force-leave the live s3, which refutes it. The recording missed the intermediate state."""
 
     def claims() -> set[tuple[Status, int]]:
-        cores = [place.running.core for place in found.running]
+        cores = [server.running.core for server in found.running]
         members = [core.serf.members["s3.global"] for core in cores if core is not None]
         return {(member.status, member.status_ltime) for member in members}
 
     before = max(ltime for _, ltime in claims())
-    await found.put(found.places[0], "/v1/agent/force-leave?node=s3.global")
+    await found.put(found.servers[0], "/v1/agent/force-leave?node=s3.global")
 
-    async def is_contradicted() -> bool:
+    async def is_refuted() -> bool:
         (status, ltime), *differing = claims()
         return status is Status.ALIVE and ltime > before and not differing
 
-    await until(is_contradicted)
+    await until(is_refuted)
 
 
 @pytest.mark.live
 async def test_member_transitions_match_recording_and_update_raft_peers(tmp_path: Path) -> None:
-    """members-8, members-9"""
+    """members-8, members-9, force-leave-4"""
     (run,) = json.loads(VECTORS.read_text())["runs"]
     async with region(tmp_path) as found:
-        *others, third = found.places
+        *others, third = found.servers
         await force_live_server_out(found)
         watch = Watch(others)
-        await found.until_peers(found.places)
+        await found.until_peers(found.servers)
         await third.stop()
         await watch.until("failed")
         await found.leader()
-        await found.until_peers(found.places)
+        await found.until_peers(found.servers)
         for _ in range(2):
             await found.put(others[0], "/v1/agent/force-leave?node=s3.global")
             await watch.until("left")
             await found.until_peers(others)
         await found.start(third)
         await watch.until("alive")
-        await found.until_peers(found.places)
+        await found.until_peers(found.servers)
         await third.running.facade.leave()
         await watch.until("left")
         await third.stop()

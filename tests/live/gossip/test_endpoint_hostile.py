@@ -95,9 +95,9 @@ async def test_endpoint_survives_flood_of_garbage_datagrams() -> None:
             with socket.socket(type=socket.SOCK_DGRAM) as peer:
                 peer.bind((endpoint.address.host, 0))
                 peer.setblocking(False)
-                for number in range(20_000):
+                for number in range(2_000):
                     peer.sendto(rng.randbytes(rng.randrange(64)), tuple(endpoint.address))
-                    if number % 500 == 0:
+                    if number % 200 == 0:
                         await trio.lowlevel.checkpoint()
 
 

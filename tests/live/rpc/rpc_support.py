@@ -206,7 +206,7 @@ async def session_pair(
         sessions.acceptor.end()
 
 
-class Visitor:
+class RawClient:
     """An in-memory client that sends raw bytes to an acceptor."""
 
     def __init__(self, stream: trio.abc.Stream, acceptor: Acceptor) -> None:
@@ -236,7 +236,7 @@ class Visitor:
         return data
 
 
-class Entrance:
+class AcceptorHarness:
     """An acceptor and a nursery for serving in-memory connections."""
 
     def __init__(self, acceptor: Acceptor, nursery: trio.Nursery) -> None:
@@ -247,24 +247,24 @@ class Entrance:
         self,
         remote: Address = REMOTE,
         pair: tuple[trio.abc.Stream, trio.abc.Stream] | None = None,
-    ) -> Visitor:
+    ) -> RawClient:
         """Open a connection."""
         theirs, ours = memory_stream_pair() if pair is None else pair
         assert self.acceptor.admits(remote)
         self.acceptor.enter(remote)
         self._nursery.start_soon(self.acceptor.serve, ours, remote, LOCAL)
-        return Visitor(theirs, self.acceptor)
+        return RawClient(theirs, self.acceptor)
 
 
 @asynccontextmanager
-async def entrance(acceptor: Acceptor) -> AsyncIterator[Entrance]:
+async def acceptor_harness(acceptor: Acceptor) -> AsyncIterator[AcceptorHarness]:
     """An acceptor in memory."""
     async with trio.open_nursery() as nursery:
-        yield Entrance(acceptor, nursery)
+        yield AcceptorHarness(acceptor, nursery)
         nursery.cancel_scope.cancel()
 
 
-def a_door(
+def plain_acceptor(
     service: FakeService, log: RecordingLog | None = None, limits: RpcLimits | None = None
 ) -> Acceptor:
     """An acceptor without TLS or Raft."""
@@ -289,12 +289,12 @@ async def listening(
             nursery.cancel_scope.cancel()
 
 
-def a_request(method: str, sequence: int = 1, arguments: bytes = EMPTY) -> bytes:
+def request_bytes(method: str, sequence: int = 1, arguments: bytes = EMPTY) -> bytes:
     """The bytes of a request."""
     return ClientCalls().request(sequence, method, arguments)
 
 
-def an_answer(method: str, sequence: int = 1, body: bytes = EMPTY, error: str = "") -> bytes:
+def response_bytes(method: str, sequence: int = 1, body: bytes = EMPTY, error: str = "") -> bytes:
     """The bytes of a response."""
     data = error.encode()
     text = bytes((0xA0 + len(data),)) if len(data) < 32 else b"\xda" + len(data).to_bytes(2, "big")

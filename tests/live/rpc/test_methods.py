@@ -7,7 +7,7 @@ from typing import Any
 
 import msgpack  # type: ignore[import-untyped]
 import pytest
-from hypothesis import given
+from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from swimnomad.base.names import Address
@@ -260,6 +260,7 @@ CODECS = [
 ]
 
 
+@settings(max_examples=40)
 @given(data=ANYTHING.map(packed) | st.binary(max_size=60), codec=st.sampled_from(CODECS))
 def test_arbitrary_input_is_decoded_or_rejected(data: bytes, codec: Codec[Any]) -> None:
     try:

@@ -100,8 +100,9 @@ def config_of(node: str, host: str, region: str = "global", *, debug: bool = Fal
     )
 
 
-async def servers() -> dict[str, AgentMethods]:
-    """The recorded servers by name, in their pools."""
+async def start_server(name: str) -> AgentMethods:
+    """Start a recorded server with the rest of its gossip pool."""
+    name = {"s-leader": "s2", "s-follower": "s1"}.get(name, name)
     voters = [Address(f"127.0.61.{number}", 4647) for number in (3, 2, 1)]
     peers = tuple(RaftPeer(str(address), address) for address in voters)
     status = RaftStatus(last_contact=0.010869087, last_log_index=21, last_log_term=2)
@@ -121,21 +122,19 @@ async def servers() -> dict[str, AgentMethods]:
         [(config_of("d1", "127.0.64.1", debug=True), FakeRaft.alone(Address("127.0.64.1", 4647)))],
         [(config_of("nl1", "127.0.68.1"), None)],
     ]
-    found: dict[str, AgentMethods] = {}
-    for pool in pools:
-        world = AgentWorld()
-        agents = []
-        for config, raft in pool:
-            if raft is None:
-                agents.append(world.start(config))
-                continue
-            kept = replicated_at(config.name, raft)
-            agents.append(world.start(config, replicated=kept))
-            assert isinstance(kept.watch, WatchedState)
-            kept.watch.sleep = agents[-1].services.sleep
-        await world.join(*agents)
-        found |= {agent.agent.config.name: AgentMethods(agent.agent) for agent in agents}
-    return found | {"s-leader": found["s2"], "s-follower": found["s1"]}
+    pool = next(pool for pool in pools if any(config.name == name for config, _ in pool))
+    world = AgentWorld()
+    agents = {}
+    for config, raft in pool:
+        if raft is None:
+            agents[config.name] = world.start(config)
+            continue
+        kept = replicated_at(config.name, raft)
+        agents[config.name] = world.start(config, replicated=kept)
+        assert isinstance(kept.watch, WatchedState)
+        kept.watch.sleep = agents[config.name].services.sleep
+    await world.join(*agents.values())
+    return AgentMethods(agents[name].agent)
 
 
 def arguments_of(name: str) -> bytes:
@@ -228,10 +227,10 @@ def test_recordings_cover_the_methods() -> None:
 
 @pytest.mark.parametrize("call", CALLS, ids=lambda call: call.name)
 async def test_reply_matches_recording(call: Recorded) -> None:
-    known = await servers()
+    server = await start_server(call.server)
     error, reply = "", None
     try:
-        reply = take(await known[call.server].answer(call.method, call.arguments, PEER))[0]
+        reply = take(await server.answer(call.method, call.arguments, PEER))[0]
     except RpcFailed as failure:
         error = str(failure)
     is_same = at_any_position(error) == at_any_position(call.error)
@@ -386,7 +385,7 @@ STREAMS = list(recorded_streams())
 async def test_stream_matches_recording(stream: RecordedStream) -> None:
     asked, begin = take(stream.sent)
     assert isinstance(asked, dict)
-    handler = (await servers())[stream.server].streaming(asked[b"Method"].decode())
+    handler = (await start_server(stream.server)).streaming(asked[b"Method"].decode())
     if not stream.sent[begin:]:  # the method was refused
         assert handler is None
         return

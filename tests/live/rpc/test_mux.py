@@ -164,7 +164,7 @@ async def test_unanswered_ping_closes_the_session(autojump_clock: MockClock) -> 
     assert session.reason == "keepalive timeout"
 
 
-async def test_ping_replies_are_counted(autojump_clock: MockClock) -> None:
+async def test_ping_ids_increase_and_peer_pings_are_answered(autojump_clock: MockClock) -> None:
     ours, theirs = memory_stream_pair()
     session = MuxSession(ours, YamuxRole.DIALLER)
     async with trio.open_nursery() as nursery:

@@ -21,13 +21,13 @@ from tests.live.rpc.rpc_support import (
     REMOTE,
     FakeService,
     RecordingLog,
-    a_door,
-    a_request,
     ack,
-    an_answer,
     data,
     fin,
     listening,
+    plain_acceptor,
+    request_bytes,
+    response_bytes,
     rst,
     syn,
 )
@@ -41,7 +41,7 @@ class World:
     def __init__(self, service: FakeService) -> None:
         self.service = service
         self.log = RecordingLog()
-        self.acceptor = a_door(service, self.log)
+        self.acceptor = plain_acceptor(service, self.log)
         self.dialled: list[Address] = []
         self.connections: list[trio.abc.Stream] = []
         self.answers: Callable[[Address], trio.abc.Stream] | None = None
@@ -115,15 +115,15 @@ async def test_call_wire_format() -> None:
         async with trio.open_nursery() as nursery:
             nursery.start_soon(one.call, "Status.Ping")
             sent = b""
-            wanted = b"\x06" + syn() + data(b"\x01" + a_request("Status.Ping", 1))
+            wanted = b"\x06" + syn() + data(b"\x01" + request_bytes("Status.Ping", 1))
             while len(sent) < len(wanted):
                 sent += await server.receive_some()
             assert sent == wanted
-            await server.send_all(ack() + data(an_answer("Status.Ping", 1)))
+            await server.send_all(ack() + data(response_bytes("Status.Ping", 1)))
         async with trio.open_nursery() as nursery:
             nursery.start_soon(one.call, "Status.Ping")
-            assert await server.receive_some() == data(a_request("Status.Ping", 2))
-            await server.send_all(data(an_answer("Status.Ping", 2)))
+            assert await server.receive_some() == data(request_bytes("Status.Ping", 2))
+            await server.send_all(data(response_bytes("Status.Ping", 2)))
 
 
 @pytest.mark.parametrize(
@@ -276,7 +276,7 @@ async def test_pool_redials_when_session_accepts_no_new_streams() -> None:
             nursery.start_soon(one.call, "Status.Ping")
             await wait_all_tasks_blocked()
             go_away = pack_header(0, GO_AWAY, 0, 0, 0)
-            await server.send_all(ack() + data(an_answer("Status.Ping", 1)) + go_away)
+            await server.send_all(ack() + data(response_bytes("Status.Ping", 1)) + go_away)
         one.answers = None
         assert await one.call("Status.Ping") == b"\x80"
         assert len(one.dialled) == 2
@@ -297,12 +297,12 @@ async def test_call_is_never_sent_twice() -> None:
     ("answer", "text"),
     [
         (
-            data(an_answer("Status.Ping", 9)),
+            data(response_bytes("Status.Ping", 9)),
             "invalid response: unexpected response with sequence 9",
         ),
         (data(b"\xc1"), "invalid response"),
         (data(b"\x80\x80"), "invalid response"),
-        (data(an_answer("Status.Ping", 1)[:-1]) + fin(), "rpc error: EOF"),
+        (data(response_bytes("Status.Ping", 1)[:-1]) + fin(), "rpc error: EOF"),
         (fin(), "rpc error: EOF"),
         (rst(), "rpc error: stream reset"),
     ],
@@ -323,7 +323,7 @@ async def test_malformed_reply_fails_only_that_call(answer: bytes, text: str) ->
             await server.send_all(ack(1) + answer)
             await wait_all_tasks_blocked()
             assert len(failures) == 1
-            await server.send_all(ack(3) + data(an_answer("Status.Ping", 2), 3))
+            await server.send_all(ack(3) + data(response_bytes("Status.Ping", 2), 3))
         assert text in failures[0].text
         assert failures[0].may_have_happened
         assert len(one.dialled) == 1
@@ -336,13 +336,13 @@ async def test_stream_closed_by_server_is_not_reused() -> None:
         async with trio.open_nursery() as nursery:
             nursery.start_soon(one.call, "Status.Ping")
             await wait_all_tasks_blocked()
-            await server.send_all(ack() + data(an_answer("Status.Ping", 1)))
+            await server.send_all(ack() + data(response_bytes("Status.Ping", 1)))
         await server.send_all(fin())
         await wait_all_tasks_blocked()
         async with trio.open_nursery() as nursery:
             nursery.start_soon(one.call, "Status.Ping")
             await wait_all_tasks_blocked()
-            await server.send_all(ack(3) + data(an_answer("Status.Ping", 2), 3))
+            await server.send_all(ack(3) + data(response_bytes("Status.Ping", 2), 3))
         await server.aclose()
 
 
@@ -441,11 +441,11 @@ async def test_server_can_call_back_over_our_session() -> None:
         async with trio.open_nursery() as nursery:
             nursery.start_soon(one.call, "Status.Ping")
             await wait_all_tasks_blocked()
-            await server.send_all(ack() + data(an_answer("Status.Ping", 1)))
+            await server.send_all(ack() + data(response_bytes("Status.Ping", 1)))
         await server.receive_some()
-        await server.send_all(data(b"\x01" + a_request("Status.Ping", 7), 2, SYN))
+        await server.send_all(data(b"\x01" + request_bytes("Status.Ping", 7), 2, SYN))
         received = b""
-        wanted = ack(2) + data(an_answer("Status.Ping", 7), 2)
+        wanted = ack(2) + data(response_bytes("Status.Ping", 7), 2)
         while len(received) < len(wanted):
             received += await server.receive_some()
         assert received == wanted
@@ -459,7 +459,7 @@ async def test_reverse_calls_are_reset_without_a_service() -> None:
         async with trio.open_nursery() as nursery:
             nursery.start_soon(one.call, "Status.Ping")
             await wait_all_tasks_blocked()
-            await server.send_all(ack() + data(an_answer("Status.Ping", 1)))
+            await server.send_all(ack() + data(response_bytes("Status.Ping", 1)))
         await server.receive_some()
         await server.send_all(data(b"\x01", 2, SYN))
         assert (await server.receive_some()).endswith(rst(2))

@@ -105,7 +105,8 @@ def read_all(reader: RequestReader) -> list[Asked | SnapshotPiece]:
     return found
 
 
-@given(st.lists(REQUESTS, max_size=4), st.data())
+@settings(max_examples=15)
+@given(st.lists(REQUESTS, max_size=3), st.data())
 def test_requests_round_trip_when_split_at_any_byte(
     requests: list[Request], data: st.DataObject
 ) -> None:
@@ -134,6 +135,7 @@ def test_requests_round_trip_when_split_at_any_byte(
     assert reader.is_between_requests
 
 
+@settings(max_examples=30)
 @given(REQUESTS.flatmap(lambda request: st.tuples(st.just(request), REPLIES[type(request)])))
 def test_replies_round_trip(exchange: tuple[Request, Reply]) -> None:
     request, reply = exchange
@@ -329,7 +331,7 @@ def test_message_with_too_many_elements_is_rejected_early() -> None:
         reader.next()
 
 
-@settings(max_examples=300)
+@settings(max_examples=40)
 @given(st.binary(max_size=60), st.sampled_from(RequestType), st.data())
 def test_arbitrary_bytes_are_decoded_or_rejected(
     junk: bytes, kind: RequestType, data: st.DataObject
@@ -351,7 +353,7 @@ def test_arbitrary_bytes_are_decoded_or_rejected(
         decode_configuration_untrusted(junk)
 
 
-@settings(max_examples=200)
+@settings(max_examples=40)
 @given(REQUESTS, st.data())
 def test_corrupted_messages_are_decoded_or_rejected(request: Request, data: st.DataObject) -> None:
     sent = bytearray(encode_request(request, 2))

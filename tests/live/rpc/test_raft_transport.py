@@ -244,7 +244,7 @@ async def test_malformed_reply_closes_the_connection() -> None:
 # --- receiving side -------------------------------------------------------------------------------
 
 
-class Guest:
+class RawPeer:
     """Sends raw bytes to a transport."""
 
     def __init__(self, made: World, stream: trio.abc.Stream) -> None:
@@ -259,7 +259,7 @@ class Guest:
         return bytes(found)
 
 
-async def guest_of(made: World) -> Guest:
+async def guest_of(made: World) -> RawPeer:
     ours, theirs = memory_stream_pair()
 
     async def serve() -> None:
@@ -267,7 +267,7 @@ async def guest_of(made: World) -> Guest:
         await trio.aclose_forcefully(theirs)
 
     made.nursery.start_soon(serve)
-    return Guest(made, ours)
+    return RawPeer(made, ours)
 
 
 @pytest.mark.parametrize("junk", [b"\x07\x80", b"\x00\xc1\xc1", b"GET / HTTP/1.1\r\n\r\n"])

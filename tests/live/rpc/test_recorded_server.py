@@ -18,7 +18,7 @@ from swimnomad.live.rpc.service import Peer, StreamingHandler, StreamWriter
 from swimnomad.live.rpc.serving import RpcServer
 from swimnomad.live.rpc.streaming import StreamFailure, WrapperReader
 from swimnomad.live.rpc.yamux.frames import DATA
-from tests.live.rpc.rpc_support import entrance
+from tests.live.rpc.rpc_support import acceptor_harness
 from tests.vectors.rpc_vectors import Frame, frames_of, is_from_client, take
 from tests.vectors.vector_files import load
 
@@ -113,13 +113,13 @@ def streams_of(data: bytes) -> dict[int, tuple[list[Frame], bytes]]:
 )
 async def test_exchange_matches_recording(vector: Vector, autojump_clock: MockClock) -> None:
     """rpc-1, rpc-2, rpc-3"""
-    async with entrance(Acceptor(RpcServer(Player(vector)))) as gate:
-        visitor = gate.visit()
+    async with acceptor_harness(Acceptor(RpcServer(Player(vector)))) as gate:
+        raw_client = gate.visit()
         received = bytearray()
 
         async def listen() -> None:
             try:
-                while piece := await visitor.stream.receive_some():
+                while piece := await raw_client.stream.receive_some():
                     received.extend(piece)
             except trio.BrokenResourceError:
                 pass
@@ -130,7 +130,7 @@ async def test_exchange_matches_recording(vector: Vector, autojump_clock: MockCl
             nursery.start_soon(listen)
             for ours, data in parts(vector):
                 if ours:
-                    await visitor.send(data)
+                    await raw_client.send(data)
                 await wait_all_tasks_blocked()
             await trio.sleep(31 if has_waited else 2)
             is_closed = gate.acceptor.open_count == 0

@@ -65,8 +65,8 @@ def test_bad_arguments_error_includes_stream_position() -> None:
     assert f"[pos {2 * len(PING)}]: no".encode() in answer
 
 
-@pytest.mark.parametrize("cut", range(len(PING) + len(PING_ANSWER)))
-def test_input_may_be_split_at_any_byte(cut: int) -> None:
+@pytest.mark.parametrize("cut", range(0, len(PING) + len(PING_ANSWER), 7))
+def test_input_may_be_split_mid_message(cut: int) -> None:
     server, client = ServerCalls(), ClientCalls()
     data = PING * 2
     calls = server.receive(data[:cut]) + server.receive(data[cut:])

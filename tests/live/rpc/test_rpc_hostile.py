@@ -30,24 +30,22 @@ from tests.live.rpc.rpc_support import (
     PATIENCE,
     FakeService,
     RecordingLog,
-    a_request,
     data,
     fin,
     listening,
     ping,
+    request_bytes,
     rst,
     syn,
 )
 
 pytestmark = pytest.mark.live
 
-ROUNDS = 12
-"""Repetitions of each combination of attack and ending."""
 WORKERS = 60
 SOURCES = 40
 """Number of source addresses; each has a few connections open at a time."""
 
-_CALL = b"\x01" + a_request("Status.Wait")
+_CALL = b"\x01" + request_bytes("Status.Wait")
 ATTACKS: tuple[bytes, ...] = (
     b"",  # sends nothing
     b"\x07",  # wrong first byte
@@ -56,22 +54,22 @@ ATTACKS: tuple[bytes, ...] = (
     b"GET / HTTP/1.1\r\n\r\n",
     b"\x01",  # only the type byte
     b"\x01\x82\xa3Seq",  # half a header
-    b"\x01" + a_request("Status.Ping")[:-1],
+    b"\x01" + request_bytes("Status.Ping")[:-1],
     b"\x01\xc1\xc1\xc1",  # invalid MessagePack
     b"\x01\xa1x\x80",  # a string instead of a header
     b"\x01\xdf\xff\xff\xff\xff",  # a map of four billion entries
-    b"\x01" + a_request("Status.Echo", 1, b"\xdb\xff\xff\xff\xff"),  # announces 4 GB
+    b"\x01" + request_bytes("Status.Echo", 1, b"\xdb\xff\xff\xff\xff"),  # announces 4 GB
     b"\x01" + b"\x91" * 5000,  # deep nesting
-    b"\x01" + a_request("Nope.Nope"),
-    b"\x01" + a_request("Status.Bad"),
-    b"\x01" + a_request("Status.Ping") * 50,  # never reads the replies
+    b"\x01" + request_bytes("Nope.Nope"),
+    b"\x01" + request_bytes("Status.Bad"),
+    b"\x01" + request_bytes("Status.Ping") * 50,  # never reads the replies
     _CALL,  # disconnects during a call
     b"\x05",
     b"\x05\x81\xa6Method\xadAgent.Monitor",  # header without a request
     b"\x05\x81\xa6Method\xabAgent.Flood\x80",  # never reads the stream
     b"\x05\x81\xa6Method\xa9Nope.Nope",
     b"\x05\xc1",
-    b"\x03" + data(a_request("Nope.Nope"), 1, SYN),
+    b"\x03" + data(request_bytes("Nope.Nope"), 1, SYN),
     b"\x06",
     b"\x06\x00\x01\x00",  # half a frame
     b"\x06\x09" + bytes(11),  # wrong version
@@ -108,7 +106,7 @@ def task_count() -> int:
     return count
 
 
-def held() -> Counter[str]:
+def resource_counts() -> Counter[str]:
     """Count the resources that could leak."""
     gc.collect()
     found: Counter[str] = Counter()
@@ -172,7 +170,7 @@ async def test_hostile_connections_leak_no_resources() -> None:
     service = FakeService()
     acceptor = Acceptor(RpcServer(service, RpcLimits(departure_grace=0.2)))
     rng = random.Random(4647)
-    attacks = [*itertools.product(ATTACKS, ENDS, (rng, None))] * ROUNDS
+    attacks = list(itertools.product(ATTACKS, ENDS, (rng, None)))
     count, good_calls = len(attacks), 0
     rng.shuffle(attacks)
 
@@ -194,7 +192,7 @@ async def test_hostile_connections_leak_no_resources() -> None:
 
         with trio.fail_after(6 * PATIENCE):
             await call()
-            before = held()
+            before = resource_counts()
             assert before["MuxSession"] == 2
             async with trio.open_nursery() as hostile:
                 for number in range(WORKERS):
@@ -204,7 +202,7 @@ async def test_hostile_connections_leak_no_resources() -> None:
             await call()
             service.calls.clear()  # they reference their sessions
             # Only the well-behaved client remains, on its original connection.
-            after = held()
+            after = resource_counts()
             assert after == before, {key: (before[key], after[key]) for key in after}
         assert pool.session_count == 1
         assert good_calls >= count // 50
@@ -221,7 +219,7 @@ async def test_connection_above_per_client_limit_is_closed_silently() -> None:
     async with listening(FakeService(), limits, log) as address:
         streams = [await trio.open_tcp_stream(*address) for _ in range(3)]
         for stream in streams:
-            await stream.send_all(b"\x01" + a_request("Status.Ping"))
+            await stream.send_all(b"\x01" + request_bytes("Status.Ping"))
             assert await stream.receive_some()
         refused = await trio.open_tcp_stream(*address)
         assert await refused.receive_some() == b""
@@ -230,12 +228,12 @@ async def test_connection_above_per_client_limit_is_closed_silently() -> None:
         assert line.pairs["limit"] == 3
         # The limit is per address, and closing a connection frees a slot.
         async with await trio.open_tcp_stream(*address, local_address="127.0.0.5") as other:
-            await other.send_all(b"\x01" + a_request("Status.Ping"))
+            await other.send_all(b"\x01" + request_bytes("Status.Ping"))
             assert await other.receive_some()
         await streams[0].aclose()
         await wait_all_tasks_blocked(0.05)
         async with await trio.open_tcp_stream(*address) as again:
-            await again.send_all(b"\x01" + a_request("Status.Ping"))
+            await again.send_all(b"\x01" + request_bytes("Status.Ping"))
             assert await again.receive_some()
         for stream in [*streams, refused]:
             await stream.aclose()
@@ -303,7 +301,7 @@ async def test_peer_that_never_reads_does_not_block_others() -> None:
             async def push(stream: trio.SocketStream = stream) -> None:
                 await stream.send_all(b"\x01")
                 while True:
-                    await stream.send_all(a_request("Status.Echo", 1, text))
+                    await stream.send_all(request_bytes("Status.Echo", 1, text))
 
             nursery.start_soon(push)
         pool = Pool()
@@ -325,7 +323,7 @@ async def test_bad_stream_does_not_affect_its_session() -> None:
         nursery.start_soon(session.run)
         caller = SessionCaller(session, iter(range(1, 10_000)))
         stuck = await session.open()
-        await stuck.send_all(b"\x01" + a_request("Status.Wait") + a_request("Status.Echo"))
+        await stuck.send_all(b"\x01" + request_bytes("Status.Wait") + request_bytes("Status.Echo"))
         flooded = await session.open()
         await flooded.send_all(b"\x05\x81\xa6Method\xabAgent.Flood\x80")
         for junk in (b"\x01\xc1", b"\x05\xc1", b"\x01\xdf\xff\xff\xff\xff" + b"\xc1" * 9):

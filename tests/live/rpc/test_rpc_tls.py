@@ -21,11 +21,11 @@ from tests.live.rpc.rpc_support import (
     LOCAL,
     REMOTE,
     FakeService,
+    RawClient,
     RecordingLog,
-    Visitor,
-    a_request,
-    an_answer,
-    entrance,
+    acceptor_harness,
+    request_bytes,
+    response_bytes,
 )
 from tests.live.tls.pki import EXPIRED, Pki
 
@@ -175,10 +175,12 @@ async def test_plain_connections_are_refused_unless_upgrading(pki: Pki) -> None:
 @pytest.mark.parametrize("first", [b"\x01", b"\x06", b"\x05", b"\x02"])
 async def test_tls_server_handles_plaintext_type_bytes(first: bytes, pki: Pki) -> None:
     tls, log = AgentTls(pki.config(pki.issue())), RecordingLog()
-    async with entrance(Acceptor(RpcServer(FakeService(), log=log), tls.rpc_server)) as gate:
-        visitor = gate.visit()
-        await visitor.send(first)
-        assert await visitor.rest() == b""
+    async with acceptor_harness(
+        Acceptor(RpcServer(FakeService(), log=log), tls.rpc_server)
+    ) as gate:
+        raw_client = gate.visit()
+        await raw_client.send(first)
+        assert await raw_client.rest() == b""
     assert log.messages == ["non-TLS connection attempted with RequireTLS set"]
 
 
@@ -187,22 +189,24 @@ async def test_type_bytes_inside_tls_are_validated(pki: Pki) -> None:
     tls, log = AgentTls(pki.config(pki.issue())), RecordingLog()
     dialling = tls.rpc_client.context_for("global")
     assert dialling is not None
-    async with entrance(Acceptor(RpcServer(FakeService(), log=log), tls.rpc_server)) as gate:
+    async with acceptor_harness(
+        Acceptor(RpcServer(FakeService(), log=log), tls.rpc_server)
+    ) as gate:
         for inner, expected in (
-            (b"\x01" + a_request("Status.Ping"), an_answer("Status.Ping")),
+            (b"\x01" + request_bytes("Status.Ping"), response_bytes("Status.Ping")),
             (b"\x05\x81\xa6Method\xa4Nope", b'\x81\xa5Error\xbaUnknown rpc method: "Nope"'),
             (b"\x04", b""),
         ):
-            visitor = gate.visit()
-            await visitor.send(b"\x04")
-            inside = trio.SSLStream(visitor.stream, dialling.context, https_compatible=True)
+            raw_client = gate.visit()
+            await raw_client.send(b"\x04")
+            inside = trio.SSLStream(raw_client.stream, dialling.context, https_compatible=True)
             await inside.send_all(inner)
             received = b""
             while len(received) < len(expected):
                 received += await inside.receive_some()
             assert received == expected
             if inner[0] != 1:
-                assert await Visitor(inside, gate.acceptor).rest() == b""
+                assert await RawClient(inside, gate.acceptor).rest() == b""
     assert log.messages == [
         "streaming RPC error",
         "TLS connection attempting to establish inner TLS connection",
@@ -211,11 +215,13 @@ async def test_type_bytes_inside_tls_are_validated(pki: Pki) -> None:
 
 async def test_stalled_tls_handshake_times_out(pki: Pki, autojump_clock: MockClock) -> None:
     tls, log = AgentTls(pki.config(pki.issue())), RecordingLog()
-    async with entrance(Acceptor(RpcServer(FakeService(), log=log), tls.rpc_server)) as gate:
+    async with acceptor_harness(
+        Acceptor(RpcServer(FakeService(), log=log), tls.rpc_server)
+    ) as gate:
         begin = trio.current_time()
-        visitor = gate.visit()
-        await visitor.send(b"\x04")
-        assert await visitor.rest() == b""
+        raw_client = gate.visit()
+        await raw_client.send(b"\x04")
+        assert await raw_client.rest() == b""
         assert trio.current_time() - begin == pytest.approx(5)
         assert gate.acceptor.handshakes == 0
     assert log.lines[0].pairs["error"] == "i/o timeout"
@@ -223,10 +229,12 @@ async def test_stalled_tls_handshake_times_out(pki: Pki, autojump_clock: MockClo
 
 async def test_non_tls_data_is_reported(pki: Pki) -> None:
     tls, log = AgentTls(pki.config(pki.issue())), RecordingLog()
-    async with entrance(Acceptor(RpcServer(FakeService(), log=log), tls.rpc_server)) as gate:
-        visitor = gate.visit()
-        await visitor.send(b"\x04GET / HTTP/1.1\r\n\r\n")
-        await visitor.rest()
+    async with acceptor_harness(
+        Acceptor(RpcServer(FakeService(), log=log), tls.rpc_server)
+    ) as gate:
+        raw_client = gate.visit()
+        await raw_client.send(b"\x04GET / HTTP/1.1\r\n\r\n")
+        await raw_client.rest()
     assert "HTTP" in str(log.lines[0].pairs["error"])
 
 

@@ -27,15 +27,15 @@ from swimnomad.live.rpc.yamux.session import YamuxRole
 from tests.live.rpc.rpc_support import (
     REMOTE,
     FakeService,
+    RawClient,
     RecordingLog,
-    Visitor,
-    a_door,
-    a_request,
+    acceptor_harness,
     ack,
-    an_answer,
     data,
-    entrance,
     fin,
+    plain_acceptor,
+    request_bytes,
+    response_bytes,
     rst,
     session_pair,
     syn,
@@ -54,7 +54,7 @@ def log() -> RecordingLog:
 
 @pytest.fixture
 def acceptor(service: FakeService, log: RecordingLog) -> Iterator[Acceptor]:
-    acceptor = a_door(service, log)
+    acceptor = plain_acceptor(service, log)
     yield acceptor
     assert acceptor.open_count == 0
     assert acceptor.handshakes == 0
@@ -69,10 +69,10 @@ async def test_unknown_first_byte_closes_the_connection(
     first: int, acceptor: Acceptor, log: RecordingLog
 ) -> None:
     """rpc-4"""
-    async with entrance(acceptor) as gate:
-        visitor = gate.visit()
-        await visitor.send(bytes((first, 0x80)))
-        assert await visitor.rest() == b""
+    async with acceptor_harness(acceptor) as gate:
+        raw_client = gate.visit()
+        await raw_client.send(bytes((first, 0x80)))
+        assert await raw_client.rest() == b""
     assert log.lines[0][:2] == ("error", "unrecognized RPC byte")
     assert log.lines[0].pairs["byte"] == first
 
@@ -81,11 +81,11 @@ async def test_a_silent_connection_is_closed_after_the_handshake_timeout(
     acceptor: Acceptor, log: RecordingLog, autojump_clock: MockClock
 ) -> None:
     """rpc-5"""
-    async with entrance(acceptor) as gate:
+    async with acceptor_harness(acceptor) as gate:
         begin = trio.current_time()
-        visitor = gate.visit()
+        raw_client = gate.visit()
         assert acceptor.handshakes == 1
-        assert await visitor.rest() == b""
+        assert await raw_client.rest() == b""
         assert trio.current_time() - begin == pytest.approx(5)
     assert log.messages == ["failed to read first RPC byte"]
     assert str(log.lines[0].pairs["error"]).endswith("i/o timeout")
@@ -95,19 +95,21 @@ async def test_timeout_of_0_disables_handshake_timeout(
     service: FakeService, autojump_clock: MockClock
 ) -> None:
     """rpc-5"""
-    async with entrance(a_door(service, limits=RpcLimits(handshake_timeout=0))) as gate:
-        visitor = gate.visit()
+    async with acceptor_harness(
+        plain_acceptor(service, limits=RpcLimits(handshake_timeout=0))
+    ) as gate:
+        raw_client = gate.visit()
         await trio.sleep(80_000)
-        await visitor.send(b"\x01" + a_request("Status.Ping"))
-        assert await visitor.take(40)
+        await raw_client.send(b"\x01" + request_bytes("Status.Ping"))
+        assert await raw_client.take(40)
 
 
 async def test_immediately_closed_connection_is_not_logged(
     acceptor: Acceptor, log: RecordingLog
 ) -> None:
-    async with entrance(acceptor) as gate:
-        visitor = gate.visit()
-        await visitor.stream.aclose()
+    async with acceptor_harness(acceptor) as gate:
+        raw_client = gate.visit()
+        await raw_client.stream.aclose()
         await wait_all_tasks_blocked()
         assert acceptor.open_count == 0
     assert log.lines == []
@@ -117,10 +119,10 @@ async def test_tls_byte_on_plaintext_server_closes_the_connection(
     acceptor: Acceptor, log: RecordingLog
 ) -> None:
     """rpc-9"""
-    async with entrance(acceptor) as gate:
-        visitor = gate.visit()
-        await visitor.send(b"\x04\x16\x03\x01")
-        assert await visitor.rest() == b""
+    async with acceptor_harness(acceptor) as gate:
+        raw_client = gate.visit()
+        await raw_client.send(b"\x04\x16\x03\x01")
+        assert await raw_client.rest() == b""
     assert log.messages == ["TLS connection attempted, server not configured for TLS"]
     assert log.lines[0].level == "warn"
 
@@ -132,20 +134,20 @@ async def test_raft_connections_go_to_their_handler(service: FakeService) -> Non
         seen.append((await stream.receive_some(), remote))
         await stream.send_all(b"vote")
 
-    async with entrance(Acceptor(RpcServer(service), raft=raft)) as gate:
-        visitor = gate.visit()
-        await visitor.send(b"\x02term")
-        assert await visitor.rest() == b"vote"
+    async with acceptor_harness(Acceptor(RpcServer(service), raft=raft)) as gate:
+        raw_client = gate.visit()
+        await raw_client.send(b"\x02term")
+        assert await raw_client.rest() == b"vote"
     assert seen == [(b"term", REMOTE)]
 
 
 async def test_raft_connections_without_a_handler_are_closed(
     acceptor: Acceptor, log: RecordingLog
 ) -> None:
-    async with entrance(acceptor) as gate:
-        visitor = gate.visit()
-        await visitor.send(b"\x02term")
-        assert await visitor.rest() == b""
+    async with acceptor_harness(acceptor) as gate:
+        raw_client = gate.visit()
+        await raw_client.send(b"\x02term")
+        assert await raw_client.rest() == b""
     assert log.lines[0].level == "warn"
 
 
@@ -153,23 +155,23 @@ async def test_raft_connections_without_a_handler_are_closed(
 
 
 async def test_pipelined_requests_are_answered_in_order(acceptor: Acceptor) -> None:
-    async with entrance(acceptor) as gate:
-        visitor = gate.visit()
-        requests = [a_request("Status.Echo", number, bytes((number,))) for number in range(9)]
-        await visitor.send(b"\x01", *requests)
+    async with acceptor_harness(acceptor) as gate:
+        raw_client = gate.visit()
+        requests = [request_bytes("Status.Echo", number, bytes((number,))) for number in range(9)]
+        await raw_client.send(b"\x01", *requests)
         for number in range(9):
-            answer = an_answer("Status.Echo", number, bytes((number,)))
-            assert await visitor.take(len(answer)) == answer
+            answer = response_bytes("Status.Echo", number, bytes((number,)))
+            assert await raw_client.take(len(answer)) == answer
 
 
 async def test_a_request_may_come_byte_by_byte(acceptor: Acceptor) -> None:
-    async with entrance(acceptor) as gate:
-        visitor = gate.visit()
-        for byte in b"\x01" + a_request("Status.Ping"):
-            await visitor.send(bytes((byte,)))
+    async with acceptor_harness(acceptor) as gate:
+        raw_client = gate.visit()
+        for byte in b"\x01" + request_bytes("Status.Ping"):
+            await raw_client.send(bytes((byte,)))
             await wait_all_tasks_blocked()
-        answer = an_answer("Status.Ping")
-        assert await visitor.take(len(answer)) == answer
+        answer = response_bytes("Status.Ping")
+        assert await raw_client.take(len(answer)) == answer
 
 
 @pytest.mark.parametrize(
@@ -184,10 +186,10 @@ async def test_a_request_may_come_byte_by_byte(acceptor: Acceptor) -> None:
 async def test_fatal_errors_are_sent_before_closing_the_connection(
     method: str, error: str, acceptor: Acceptor, log: RecordingLog
 ) -> None:
-    async with entrance(acceptor) as gate:
-        visitor = gate.visit()
-        await visitor.send(b"\x01", a_request(method), a_request("Status.Ping", 2))
-        assert await visitor.rest() == an_answer(method, error=error)
+    async with acceptor_harness(acceptor) as gate:
+        raw_client = gate.visit()
+        await raw_client.send(b"\x01", request_bytes(method), request_bytes("Status.Ping", 2))
+        assert await raw_client.rest() == response_bytes(method, error=error)
     assert log.messages == ["RPC error"]
 
 
@@ -202,61 +204,61 @@ async def test_fatal_errors_are_sent_before_closing_the_connection(
 async def test_method_errors_leave_connection_usable(
     method: str, error: str, acceptor: Acceptor
 ) -> None:
-    async with entrance(acceptor) as gate:
-        visitor = gate.visit()
-        await visitor.send(b"\x01", a_request(method))
-        answer = an_answer(method, error=error)
-        assert await visitor.take(len(answer)) == answer
-        await visitor.send(a_request("Status.Ping", 2))
-        answer = an_answer("Status.Ping", 2)
-        assert await visitor.take(len(answer)) == answer
+    async with acceptor_harness(acceptor) as gate:
+        raw_client = gate.visit()
+        await raw_client.send(b"\x01", request_bytes(method))
+        answer = response_bytes(method, error=error)
+        assert await raw_client.take(len(answer)) == answer
+        await raw_client.send(request_bytes("Status.Ping", 2))
+        answer = response_bytes("Status.Ping", 2)
+        assert await raw_client.take(len(answer)) == answer
 
 
 async def test_garbage_closes_connection_silently(acceptor: Acceptor, log: RecordingLog) -> None:
-    async with entrance(acceptor) as gate:
-        visitor = gate.visit()
-        await visitor.send(b"\x01", a_request("Status.Ping"), b"\xc1\xc1")
-        assert await visitor.rest() == an_answer("Status.Ping")
+    async with acceptor_harness(acceptor) as gate:
+        raw_client = gate.visit()
+        await raw_client.send(b"\x01", request_bytes("Status.Ping"), b"\xc1\xc1")
+        assert await raw_client.rest() == response_bytes("Status.Ping")
     assert log.messages == ["RPC error"]
 
 
 async def test_the_server_closes_when_the_client_closes(acceptor: Acceptor) -> None:
-    async with entrance(acceptor) as gate:
-        visitor = gate.visit()
-        await visitor.send(b"\x01", a_request("Status.Ping"))
-        assert isinstance(visitor.stream, trio.StapledStream)
-        await visitor.stream.send_eof()
-        assert await visitor.rest() == an_answer("Status.Ping")
+    async with acceptor_harness(acceptor) as gate:
+        raw_client = gate.visit()
+        await raw_client.send(b"\x01", request_bytes("Status.Ping"))
+        assert isinstance(raw_client.stream, trio.StapledStream)
+        await raw_client.stream.send_eof()
+        assert await raw_client.rest() == response_bytes("Status.Ping")
 
 
 async def test_incomplete_request_times_out(acceptor: Acceptor, autojump_clock: MockClock) -> None:
-    async with entrance(acceptor) as gate:
-        visitor = gate.visit()
+    async with acceptor_harness(acceptor) as gate:
+        raw_client = gate.visit()
         begin = trio.current_time()
-        await visitor.send(b"\x01", a_request("Status.Ping")[:-1])
-        assert await visitor.rest() == b""
+        await raw_client.send(b"\x01", request_bytes("Status.Ping")[:-1])
+        assert await raw_client.rest() == b""
         assert trio.current_time() - begin == pytest.approx(60)
 
 
 async def test_connection_may_idle_between_requests(
     acceptor: Acceptor, autojump_clock: MockClock
 ) -> None:
-    async with entrance(acceptor) as gate:
-        visitor = gate.visit()
-        answer = an_answer("Status.Ping")
-        await visitor.send(b"\x01", a_request("Status.Ping"))
+    async with acceptor_harness(acceptor) as gate:
+        raw_client = gate.visit()
+        answer = response_bytes("Status.Ping")
+        await raw_client.send(b"\x01", request_bytes("Status.Ping"))
         for _ in range(3):
-            assert await visitor.take(len(answer)) == answer
+            assert await raw_client.take(len(answer)) == answer
             await trio.sleep(80_000)
-            await visitor.send(a_request("Status.Ping"))
+            await raw_client.send(request_bytes("Status.Ping"))
 
 
 async def test_unread_reply_closes_the_connection(
     acceptor: Acceptor, autojump_clock: MockClock
 ) -> None:
-    async with entrance(acceptor) as gate:
-        visitor = gate.visit(pair=lockstep_stream_pair())
-        await visitor.send(b"\x01", a_request("Status.Ping"))
+    async with acceptor_harness(acceptor) as gate:
+        raw_client = gate.visit(pair=lockstep_stream_pair())
+        await raw_client.send(b"\x01", request_bytes("Status.Ping"))
         begin = trio.current_time()
         while acceptor.open_count:  # noqa: ASYNC110 - virtual time
             await trio.sleep(1)
@@ -266,26 +268,26 @@ async def test_unread_reply_closes_the_connection(
 async def test_half_closed_caller_gets_reply_within_grace_period(
     service: FakeService, acceptor: Acceptor, autojump_clock: MockClock
 ) -> None:
-    async with entrance(acceptor) as gate:
-        visitor = gate.visit()
-        await visitor.send(b"\x01", a_request("Status.Wait"))
-        assert isinstance(visitor.stream, trio.StapledStream)
-        await visitor.stream.send_eof()
+    async with acceptor_harness(acceptor) as gate:
+        raw_client = gate.visit()
+        await raw_client.send(b"\x01", request_bytes("Status.Wait"))
+        assert isinstance(raw_client.stream, trio.StapledStream)
+        await raw_client.stream.send_eof()
         await trio.sleep(4)
         service.gate.set()
-        assert await visitor.rest() == an_answer("Status.Wait")
+        assert await raw_client.rest() == response_bytes("Status.Wait")
     assert service.cancelled == []
 
 
 async def test_call_is_cancelled_when_caller_disconnects(
     service: FakeService, acceptor: Acceptor, autojump_clock: MockClock
 ) -> None:
-    async with entrance(acceptor) as gate:
-        visitor = gate.visit()
-        await visitor.send(b"\x01", a_request("Status.Wait"))
+    async with acceptor_harness(acceptor) as gate:
+        raw_client = gate.visit()
+        await raw_client.send(b"\x01", request_bytes("Status.Wait"))
         await service.until_waiting(1)
         begin = trio.current_time()
-        await visitor.stream.aclose()
+        await raw_client.stream.aclose()
         await service.until_waiting(0)
         assert trio.current_time() - begin <= 5
     assert service.cancelled == ["Status.Wait"]
@@ -295,12 +297,12 @@ async def test_unfinished_requests_are_bounded_over_all_connections(
     service: FakeService, log: RecordingLog
 ) -> None:
     limits = RpcLimits(unfinished_bytes_max=100_000)
-    acceptor = a_door(service, log, limits)
-    async with entrance(acceptor) as gate:
+    acceptor = plain_acceptor(service, log, limits)
+    async with acceptor_harness(acceptor) as gate:
         visitors = [gate.visit() for _ in range(5)]
-        for visitor in visitors:
-            half = a_request("Status.Echo", 1, b"\xdb\x00\x01\x00\x00")
-            await visitor.send(b"\x01", half, bytes(24_000))
+        for raw_client in visitors:
+            half = request_bytes("Status.Echo", 1, b"\xdb\x00\x01\x00\x00")
+            await raw_client.send(b"\x01", half, bytes(24_000))
             await wait_all_tasks_blocked()
         assert log.messages == ["RPC error"]
         await visitors[0].send(bytes(65_536 - 24_000))
@@ -310,30 +312,30 @@ async def test_unfinished_requests_are_bounded_over_all_connections(
 
 
 async def test_oversized_message_closes_the_connection(service: FakeService) -> None:
-    acceptor = a_door(service, limits=RpcLimits(message_bytes_max=1000))
-    async with entrance(acceptor) as gate:
-        visitor = gate.visit()
-        await visitor.send(
-            b"\x01", a_request("Status.Echo", 1, b"\xdb\x7f\xff\xff\xff"), bytes(999)
+    acceptor = plain_acceptor(service, limits=RpcLimits(message_bytes_max=1000))
+    async with acceptor_harness(acceptor) as gate:
+        raw_client = gate.visit()
+        await raw_client.send(
+            b"\x01", request_bytes("Status.Echo", 1, b"\xdb\x7f\xff\xff\xff"), bytes(999)
         )
-        assert await visitor.rest() == b""
+        assert await raw_client.rest() == b""
     assert service.calls == []
 
 
 # --- streaming on a plain connection --------------------------------------------------------------
 
 
-async def shake_hands(visitor: Visitor, method: str, request: bytes = b"\x80") -> None:
-    await visitor.send(b"\x05", ClientHandshake().header(method))
-    assert await visitor.take(8) == b"\x81\xa5Error\xa0"
-    await visitor.send(request)
+async def shake_hands(raw_client: RawClient, method: str, request: bytes = b"\x80") -> None:
+    await raw_client.send(b"\x05", ClientHandshake().header(method))
+    assert await raw_client.take(8) == b"\x81\xa5Error\xa0"
+    await raw_client.send(request)
 
 
 async def test_streaming_call_sends_wrappers(acceptor: Acceptor, service: FakeService) -> None:
-    async with entrance(acceptor) as gate:
-        visitor = gate.visit()
-        await shake_hands(visitor, "Agent.Monitor", b"\x81\xa1x\x01")
-        wrappers = WrapperReader().receive(await visitor.rest())
+    async with acceptor_harness(acceptor) as gate:
+        raw_client = gate.visit()
+        await shake_hands(raw_client, "Agent.Monitor", b"\x81\xa1x\x01")
+        wrappers = WrapperReader().receive(await raw_client.rest())
         payloads = [b"{}", None, b"\x81\xa1x\x01"]
         assert wrappers == [StreamPayload(payload) for payload in payloads]
     assert service.streaming_peers == [Peer(REMOTE)]
@@ -343,10 +345,10 @@ async def test_an_unknown_streaming_method_is_refused(
     acceptor: Acceptor, log: RecordingLog
 ) -> None:
     """rpc-2"""
-    async with entrance(acceptor) as gate:
-        visitor = gate.visit()
-        await visitor.send(b"\x05", ClientHandshake().header("Nope.Nope"))
-        assert await visitor.rest() == b'\x81\xa5Error\xbfUnknown rpc method: "Nope.Nope"'
+    async with acceptor_harness(acceptor) as gate:
+        raw_client = gate.visit()
+        await raw_client.send(b"\x05", ClientHandshake().header("Nope.Nope"))
+        assert await raw_client.rest() == b'\x81\xa5Error\xbfUnknown rpc method: "Nope.Nope"'
     assert log.messages == ["streaming RPC error"]
 
 
@@ -360,22 +362,22 @@ async def test_an_unknown_streaming_method_is_refused(
 async def test_streaming_method_error_is_sent_to_caller(
     method: str, failure: StreamFailure, acceptor: Acceptor
 ) -> None:
-    async with entrance(acceptor) as gate:
-        visitor = gate.visit()
-        await shake_hands(visitor, method)
-        assert WrapperReader().receive(await visitor.rest()) == [failure]
+    async with acceptor_harness(acceptor) as gate:
+        raw_client = gate.visit()
+        await shake_hands(raw_client, method)
+        assert WrapperReader().receive(await raw_client.rest()) == [failure]
 
 
 async def test_a_streaming_call_ends_when_the_caller_closes(
     acceptor: Acceptor, service: FakeService
 ) -> None:
-    async with entrance(acceptor) as gate:
-        visitor = gate.visit()
-        await shake_hands(visitor, "Agent.Wait")
+    async with acceptor_harness(acceptor) as gate:
+        raw_client = gate.visit()
+        await shake_hands(raw_client, "Agent.Wait")
         await service.until_waiting(1)
-        assert isinstance(visitor.stream, trio.StapledStream)
-        await visitor.stream.send_eof()
-        assert await visitor.rest() == b""
+        assert isinstance(raw_client.stream, trio.StapledStream)
+        await raw_client.stream.send_eof()
+        assert await raw_client.rest() == b""
     assert service.cancelled == ["stream"]
 
 
@@ -391,11 +393,11 @@ async def test_a_streaming_call_ends_when_the_caller_closes(
 async def test_incomplete_streaming_handshake_times_out(
     sent: bytes, acceptor: Acceptor, service: FakeService, autojump_clock: MockClock
 ) -> None:
-    async with entrance(acceptor) as gate:
-        visitor = gate.visit()
-        await visitor.send(b"\x05", sent)
+    async with acceptor_harness(acceptor) as gate:
+        raw_client = gate.visit()
+        await raw_client.send(b"\x05", sent)
         begin = trio.current_time()
-        await visitor.rest()
+        await raw_client.rest()
         assert trio.current_time() - begin == pytest.approx(60)
     assert service.waiting == 0
 
@@ -403,11 +405,11 @@ async def test_incomplete_streaming_handshake_times_out(
 async def test_unread_stream_is_closed(
     acceptor: Acceptor, service: FakeService, autojump_clock: MockClock
 ) -> None:
-    async with entrance(acceptor) as gate:
-        visitor = gate.visit(pair=lockstep_stream_pair())
-        await visitor.send(b"\x05", ClientHandshake().header("Agent.Flood"))
-        await visitor.take(8)
-        await visitor.send(b"\x80")
+    async with acceptor_harness(acceptor) as gate:
+        raw_client = gate.visit(pair=lockstep_stream_pair())
+        await raw_client.send(b"\x05", ClientHandshake().header("Agent.Flood"))
+        await raw_client.take(8)
+        await raw_client.send(b"\x80")
         await service.until_waiting(0 if service.waiting else 1)
         while acceptor.open_count:  # noqa: ASYNC110 - virtual time
             await trio.sleep(10)
@@ -419,31 +421,31 @@ async def test_unread_stream_is_closed(
 
 async def test_call_works_on_each_session_type(acceptor: Acceptor, service: FakeService) -> None:
     """rpc-2, rpc-3"""
-    async with entrance(acceptor) as gate:
+    async with acceptor_harness(acceptor) as gate:
         for kind, prefix in ((b"\x03", b""), (b"\x06", b"\x01")):
-            visitor = gate.visit()
-            await visitor.send(kind, syn(), data(prefix + a_request("Status.Ping")))
-            answer = ack() + data(an_answer("Status.Ping"))
-            assert await visitor.take(len(answer)) == answer
-            await visitor.send(fin())
-            assert await visitor.take(12) == fin()
+            raw_client = gate.visit()
+            await raw_client.send(kind, syn(), data(prefix + request_bytes("Status.Ping")))
+            answer = ack() + data(response_bytes("Status.Ping"))
+            assert await raw_client.take(len(answer)) == answer
+            await raw_client.send(fin())
+            assert await raw_client.take(12) == fin()
     assert all(call[2].is_multiplexed for call in service.calls)
 
 
 async def test_slow_call_does_not_block_other_streams(
     acceptor: Acceptor, service: FakeService
 ) -> None:
-    async with entrance(acceptor) as gate:
-        visitor = gate.visit()
-        slow, quick = a_request("Status.Wait"), a_request("Status.Ping", 2)
-        await visitor.send(b"\x06", data(b"\x01" + slow, 1, SYN), data(b"\x01" + quick, 3, SYN))
-        answer = data(an_answer("Status.Ping", 2), 3)
-        while answer not in (received := await visitor.take(24 + len(answer))):
-            await visitor.send(b"")
+    async with acceptor_harness(acceptor) as gate:
+        raw_client = gate.visit()
+        slow, quick = request_bytes("Status.Wait"), request_bytes("Status.Ping", 2)
+        await raw_client.send(b"\x06", data(b"\x01" + slow, 1, SYN), data(b"\x01" + quick, 3, SYN))
+        answer = data(response_bytes("Status.Ping", 2), 3)
+        while answer not in (received := await raw_client.take(24 + len(answer))):
+            await raw_client.send(b"")
         assert ack(1) in received
         service.gate.set()
-        answer = data(an_answer("Status.Wait"))
-        assert await visitor.take(len(answer)) == answer
+        answer = data(response_bytes("Status.Wait"))
+        assert await raw_client.take(len(answer)) == answer
 
 
 @pytest.mark.parametrize(
@@ -460,13 +462,13 @@ async def test_slow_call_does_not_block_other_streams(
 async def test_protocol_errors_end_the_session(
     sent: bytes, line: str | None, acceptor: Acceptor, log: RecordingLog, service: FakeService
 ) -> None:
-    async with entrance(acceptor) as gate:
-        visitor = gate.visit()
+    async with acceptor_harness(acceptor) as gate:
+        raw_client = gate.visit()
         # A pending call ends with the session.
-        await visitor.send(b"\x06", data(b"\x01" + a_request("Status.Wait"), 7, SYN))
+        await raw_client.send(b"\x06", data(b"\x01" + request_bytes("Status.Wait"), 7, SYN))
         await service.until_waiting(1)
-        await visitor.send(sent)
-        received = await visitor.rest()
+        await raw_client.send(sent)
+        received = await raw_client.rest()
         assert received.startswith(ack(7))
         await wait_all_tasks_blocked()
         assert acceptor.open_count == 0
@@ -477,64 +479,64 @@ async def test_protocol_errors_end_the_session(
 async def test_stream_without_type_byte_blocks_only_later_streams(
     acceptor: Acceptor, service: FakeService
 ) -> None:
-    async with entrance(acceptor) as gate:
-        visitor = gate.visit()
-        request = data(b"\x01" + a_request("Status.Ping"), 1, SYN)
-        answer = ack(1) + data(an_answer("Status.Ping"), 1)
-        await visitor.send(b"\x06", request)
-        assert await visitor.take(len(answer)) == answer
-        await visitor.send(syn(3), data(b"\x01" + a_request("Status.Ping"), 5, SYN))
-        assert await visitor.take(12) == ack(3)
-        await visitor.send(data(a_request("Status.Ping", 2)))
-        answer = data(an_answer("Status.Ping", 2))
-        assert await visitor.take(len(answer)) == answer
+    async with acceptor_harness(acceptor) as gate:
+        raw_client = gate.visit()
+        request = data(b"\x01" + request_bytes("Status.Ping"), 1, SYN)
+        answer = ack(1) + data(response_bytes("Status.Ping"), 1)
+        await raw_client.send(b"\x06", request)
+        assert await raw_client.take(len(answer)) == answer
+        await raw_client.send(syn(3), data(b"\x01" + request_bytes("Status.Ping"), 5, SYN))
+        assert await raw_client.take(12) == ack(3)
+        await raw_client.send(data(request_bytes("Status.Ping", 2)))
+        answer = data(response_bytes("Status.Ping", 2))
+        assert await raw_client.take(len(answer)) == answer
         await wait_all_tasks_blocked()
         assert len(service.calls) == 2
-        await visitor.send(data(b"\x01", 3))
-        answer = ack(5) + data(an_answer("Status.Ping"), 5)
-        assert await visitor.take(len(answer)) == answer
+        await raw_client.send(data(b"\x01", 3))
+        answer = ack(5) + data(response_bytes("Status.Ping"), 5)
+        assert await raw_client.take(len(answer)) == answer
 
 
 async def test_reset_cancels_only_its_own_call(
     acceptor: Acceptor, service: FakeService, autojump_clock: MockClock
 ) -> None:
-    async with entrance(acceptor) as gate:
-        visitor = gate.visit()
-        wait = b"\x01" + a_request("Status.Wait")
-        await visitor.send(b"\x06", data(wait, 1, SYN), data(wait, 3, SYN), data(wait, 5, SYN))
+    async with acceptor_harness(acceptor) as gate:
+        raw_client = gate.visit()
+        wait = b"\x01" + request_bytes("Status.Wait")
+        await raw_client.send(b"\x06", data(wait, 1, SYN), data(wait, 3, SYN), data(wait, 5, SYN))
         await service.until_waiting(3)
         begin = trio.current_time()
-        await visitor.send(rst(3))
+        await raw_client.send(rst(3))
         await service.until_waiting(2)
         assert trio.current_time() == begin
-        await visitor.send(fin(5))
+        await raw_client.send(fin(5))
         await service.until_waiting(1)
         assert trio.current_time() - begin == pytest.approx(5)
         service.gate.set()
-        received = await visitor.take(48 + len(data(an_answer("Status.Wait"))))
-        assert received == ack(1) + ack(3) + ack(5) + fin(5) + data(an_answer("Status.Wait"))
+        received = await raw_client.take(48 + len(data(response_bytes("Status.Wait"))))
+        assert received == ack(1) + ack(3) + ack(5) + fin(5) + data(response_bytes("Status.Wait"))
 
 
 async def test_stream_errors_do_not_affect_other_streams(acceptor: Acceptor) -> None:
-    async with entrance(acceptor) as gate:
-        visitor = gate.visit()
-        await visitor.send(b"\x06", data(b"\x01\xc1", 1, SYN))
-        assert await visitor.take(24) == ack(1) + fin(1)
-        await visitor.send(data(b"\x05\xc1", 3, SYN))
-        assert await visitor.take(24) == ack(3) + fin(3)
-        await visitor.send(data(b"\x01" + a_request("Status.Ping"), 5, SYN))
-        answer = ack(5) + data(an_answer("Status.Ping"), 5)
-        assert await visitor.take(len(answer)) == answer
+    async with acceptor_harness(acceptor) as gate:
+        raw_client = gate.visit()
+        await raw_client.send(b"\x06", data(b"\x01\xc1", 1, SYN))
+        assert await raw_client.take(24) == ack(1) + fin(1)
+        await raw_client.send(data(b"\x05\xc1", 3, SYN))
+        assert await raw_client.take(24) == ack(3) + fin(3)
+        await raw_client.send(data(b"\x01" + request_bytes("Status.Ping"), 5, SYN))
+        answer = ack(5) + data(response_bytes("Status.Ping"), 5)
+        assert await raw_client.take(len(answer)) == answer
 
 
 async def test_unread_stream_is_reset_and_session_continues(
     service: FakeService, autojump_clock: MockClock
 ) -> None:
-    acceptor = a_door(service)
-    async with entrance(acceptor) as gate, trio.open_nursery() as nursery:
-        visitor = gate.visit()
-        await visitor.send(b"\x06")
-        session = MuxSession(visitor.stream, YamuxRole.DIALLER)
+    acceptor = plain_acceptor(service)
+    async with acceptor_harness(acceptor) as gate, trio.open_nursery() as nursery:
+        raw_client = gate.visit()
+        await raw_client.send(b"\x06")
+        session = MuxSession(raw_client.stream, YamuxRole.DIALLER)
         nursery.start_soon(session.run)
         flood = await session.open()
         await flood.send_all(b"\x05" + ClientHandshake().header("Agent.Flood") + b"\x80")

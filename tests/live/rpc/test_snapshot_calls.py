@@ -34,7 +34,7 @@ SAVE = OperatorSnapshotSave(region="global", token="s3cret", stale=True)
 RESTORE = OperatorSnapshotRestore(region="global", token="s3cret", archive=ARCHIVE)
 
 
-class Keeper(FakeService):
+class BackupAgent(FakeService):
     """An agent that has a backup."""
 
     def __init__(self, failure: OperationError | None = None) -> None:
@@ -58,7 +58,7 @@ class Keeper(FakeService):
 
 @asynccontextmanager
 async def remote_of(
-    keeper: Keeper, limits: RpcLimits | None = None
+    keeper: BackupAgent, limits: RpcLimits | None = None
 ) -> AsyncIterator[tuple[PoolRemote, object]]:
     """Return an RPC client for a server."""
     with trio.fail_after(PATIENCE):
@@ -69,7 +69,7 @@ async def remote_of(
             nursery.cancel_scope.cancel()
 
 
-async def refusal(keeper: Keeper, request: Request[object], **limits: int) -> OperationError:
+async def refusal(keeper: BackupAgent, request: Request[object], **limits: int) -> OperationError:
     async with remote_of(keeper, RpcLimits(**limits)) as (remote, address):
         try:
             await remote.ask(address, "global", request)
@@ -79,7 +79,7 @@ async def refusal(keeper: Keeper, request: Request[object], **limits: int) -> Op
 
 
 async def test_backup_is_downloaded_and_uploaded_intact() -> None:
-    keeper = Keeper()
+    keeper = BackupAgent()
     async with remote_of(keeper) as (remote, address):
         saved = await remote.ask(address, "global", SAVE)
         restored = await remote.ask(address, "global", RESTORE)
@@ -99,21 +99,21 @@ async def test_rejection_keeps_its_status_code(request_: Request[object]) -> Non
         (permission_denied(), 403, "Permission denied"),
         (token_not_found(), 403, "ACL token not found"),
     ):
-        error = await refusal(Keeper(failure), request_)
+        error = await refusal(BackupAgent(failure), request_)
         assert isinstance(error, RequestFailed)
         assert (error.status, str(error)) == (status, text)
         assert not error.may_have_happened
 
 
 async def test_corrupt_backup_is_rejected() -> None:
-    keeper = Keeper()
+    keeper = BackupAgent()
     keeper.digest = digest_of(b"another one")
     assert "its checksum does not match" in str(await refusal(keeper, SAVE))
 
 
 async def test_endless_upload_is_rejected_early(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(snapshots, "ARCHIVE_BYTES_MAX", 1_000_000)
-    keeper = Keeper()
+    keeper = BackupAgent()
     error = await refusal(keeper, RESTORE)
     assert str(error) == "a snapshot must not exceed 1000000 bytes"
     assert "larger than 1000000 bytes" in str(await refusal(keeper, SAVE))
@@ -121,12 +121,12 @@ async def test_endless_upload_is_rejected_early(monkeypatch: pytest.MonkeyPatch)
 
 
 async def test_uploads_count_towards_unfinished_request_limit() -> None:
-    error = await refusal(Keeper(), RESTORE, unfinished_bytes_max=1_000_000)
+    error = await refusal(BackupAgent(), RESTORE, unfinished_bytes_max=1_000_000)
     assert error.may_have_happened
 
 
 async def test_interrupted_upload_restores_nothing() -> None:
-    keeper = Keeper()
+    keeper = BackupAgent()
     restore = keeper.transfer("Operator.SnapshotRestore")
     assert restore is not None
     for last in (b"", encode_wrapper(StreamFailure(None, "unexpected EOF")), b"\x07"):
@@ -146,7 +146,7 @@ async def test_interrupted_upload_restores_nothing() -> None:
 
 async def test_internal_error_ends_the_call_and_is_logged() -> None:
     log = RecordingLog()
-    keeper = Keeper(ValueError("a mistake"))  # type: ignore[arg-type]
+    keeper = BackupAgent(ValueError("a mistake"))  # type: ignore[arg-type]
     with trio.fail_after(PATIENCE):
         async with listening(keeper, log=log) as address, trio.open_nursery() as nursery:
             pool = Pool()

@@ -33,7 +33,7 @@ def test_corrupt_marks_file_is_ignored(tmp_path: Path, data: bytes) -> None:
     assert read_marks(tmp_path) == ()
 
 
-async def test_leader_persists_its_own_and_peer_marks(tmp_path: Path) -> None:
+async def test_leader_persists_marks(tmp_path: Path) -> None:
     async with trio.open_nursery() as nursery:
         cluster = Cluster(nursery)
         fast = {"heartbeat_timeout": 0.05, "election_timeout": 0.05, "leader_lease": 0.04}

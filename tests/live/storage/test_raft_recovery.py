@@ -1,9 +1,8 @@
-"""Outage recovery with `peers.json`: peers are replaced, data is kept, invalid files are rejected."""
+"""Outage recovery with `peers.json`, which replaces the peers and keeps the data."""
 
 from __future__ import annotations
 
 import json
-import shutil
 from pathlib import Path
 
 import msgspec
@@ -27,13 +26,9 @@ from swimnomad.protocol.raft.stored import Stored
 from tests.live.live_support import fresh_host, until
 from tests.live.raft_clusters import Cluster, address_of
 from tests.live.rpc_clusters import server_config
-from tests.live.server_processes import AgentProcess, Region, region_of
-from tests.live.server_processes import until as until_seen
 
 A, B, C = "10.0.0.1:4647", "10.0.0.2:4647", "10.0.0.3:4647"
 OLD = Configuration(tuple(Server(name, name) for name in (A, B, C)))
-PATIENCE = 90.0
-"""Timeout in seconds, far longer than process startup on an idle machine."""
 
 
 class Disk:
@@ -160,10 +155,10 @@ def test_with_protocol_3_servers_are_listed_with_their_ids(disk: Disk) -> None:
         (2, RECORDS, "Expected `str`"),
         (3, ADDRESSES, "Expected `object`"),
         (3, f'[{{"address": "{A}"}}]', "missing required field `id`"),
-        (3, f'[{{"id": "", "address": "{A}"}}]', "an id or address of 0 characters"),
+        (3, f'[{{"id": "", "address": "{A}"}}]', "characters, got 0"),
         (3, f'[{{"id": "x", "address": "{A}", "non_voter": true}}]', "need at least one voter"),
         (2, "[]", "need at least one voter in configuration"),
-        (2, f'["{A}", "{A}"]', "two servers share one id"),
+        (2, f'["{A}", "{A}"]', "duplicate server ID"),
         (2, '["10.0.0.1"]', "address 10.0.0.1: expected IP:port"),
         (2, '["server-1:4647"]', "'server-1'"),
         (2, f'["{A}"]' + " " * 1024 * 1024, "larger than 1048576 bytes"),
@@ -219,7 +214,7 @@ def test_recovery_discards_marks_of_removed_servers(disk: Disk) -> None:
 
 
 async def test_survivors_with_diverging_logs_converge(tmp_path: Path) -> None:
-    """An entry from an old term that only one survivor has must not leave their states different."""
+    """Only one of the survivors has the last entry, which is from an earlier term."""
     names = [address_of(name) for name in "abcde"]
     old = Configuration(tuple(Server(name, name) for name in names))
     first = LogEntry(1, 1, EntryKind.CONFIGURATION, configuration=old)
@@ -261,44 +256,3 @@ async def test_server_with_new_address_becomes_leader_after_recovery(tmp_path: P
 
 def _leads(agent: LiveAgent) -> bool:
     return agent.raft is not None and agent.raft.consensus.is_ready
-
-
-async def _until_held(region: Region, server: AgentProcess, names: set[str]) -> None:
-    """Wait until a stale read on the server returns tokens with these names."""
-
-    async def holds() -> bool:
-        found = await region.look(server, "/v1/acl/tokens?stale")
-        return names <= {token["Name"] for token in found or ()}
-
-    await until_seen(holds, PATIENCE)
-
-
-@pytest.mark.live
-async def test_sole_survivor_of_three_recovers_every_token(tmp_path: Path) -> None:
-    async with region_of(3, tmp_path) as region:
-        leader = await region.leader(seconds=PATIENCE)
-        written = set()
-        for number in range(20):
-            status, text = await region.put_token(leader, f"token-{number}")
-            assert status == 200, text
-            written.add(f"token-{number}")
-        left, *lost = sorted(region.servers, key=lambda server: server is leader)
-        # A commit needs only two of three servers, so this one may lack the last write.
-        await _until_held(region, left, written)
-        for server in region.servers:
-            server.kill()
-        for server in lost:
-            shutil.rmtree(server.data_dir)
-        peers = left.data_dir / "server" / "raft" / PEERS
-        peers.write_text(json.dumps([left.rpc]))
-        left.start()
-        assert await region.leader([left], seconds=PATIENCE) is left
-        assert not peers.exists()
-        await _until_held(region, left, written)
-        assert (await region.put_token(left, "afterwards"))[0] == 200
-        # New servers at the old addresses join the recovered region.
-        for server in lost:
-            server.start()
-        await region.leader(seconds=PATIENCE)
-        for server in lost:
-            await _until_held(region, server, {*written, "afterwards"})

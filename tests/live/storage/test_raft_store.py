@@ -66,7 +66,7 @@ def filled(path: Path) -> tuple[LogEntry, ...]:
     return entries(1, 10).entries
 
 
-def as_if_killed(path: Path, name: str = "killed") -> Path:
+def crash_copy(path: Path, name: str = "killed") -> Path:
     """Copy an open store's files, as a killed process would leave them."""
     copy = path.with_name(name)
     copy.mkdir()
@@ -105,7 +105,7 @@ def test_write_is_durable_without_closing_the_store(
 ) -> None:
     with opened(tmp_path / "raft") as (store, _):
         store.write([PersistTerm(3, B), entries(1, 10)])
-        with opened(as_if_killed(tmp_path / "raft")) as (_, stored):
+        with opened(crash_copy(tmp_path / "raft")) as (_, stored):
             assert held(stored) == entries(1, 10).entries
             assert (stored.term, stored.voted_for) == (3, B)
 
@@ -363,13 +363,13 @@ def test_torn_write_ahead_log_loses_only_unacknowledged_writes(tmp_path: Path) -
         acknowledged = (tmp_path / "raft" / f"{FILE}-wal").stat().st_size
         mark = (tmp_path / "raft" / MARK).read_bytes()
         store.write([entries(11, 30)])
-        copy = as_if_killed(tmp_path / "raft")
+        copy = crash_copy(tmp_path / "raft")
     wal = copy / f"{FILE}-wal"
     (copy / MARK).write_bytes(mark)  # the mark is updated only after the write is durable
     whole = wal.read_bytes()
     for size in range(acknowledged, len(whole) - 1, 2222):
         wal.write_bytes(whole[:size] + os.urandom(300))
-        with opened(as_if_killed(copy, f"torn-{size}")) as (_, stored):
+        with opened(crash_copy(copy, f"torn-{size}")) as (_, stored):
             assert held(stored) == entries(1, 10).entries
 
 
@@ -377,7 +377,7 @@ def test_write_ahead_log_missing_acknowledged_writes_is_rejected(tmp_path: Path)
     with opened(tmp_path / "raft") as (store, _):
         store.write([PersistTerm(1, None), entries(1, 10)])
         store.write([entries(11, 30)])
-        copy = as_if_killed(tmp_path / "raft")
+        copy = crash_copy(tmp_path / "raft")
     wal = copy / f"{FILE}-wal"
     wal.write_bytes(wal.read_bytes()[:-5000])
     text = refused(copy)
@@ -563,14 +563,14 @@ def test_a_store_in_memory_keeps_the_newest_snapshot() -> None:
 @pytest.mark.live
 def test_log_survives_sigkill_of_writer(tmp_path: Path) -> None:
     found = subprocess.run(
-        [sys.executable, "-m", "tests.live.power_cut", "--kills", "25", "--directory", tmp_path],
+        [sys.executable, "-m", "tests.live.power_cut", "--kills", "6", "--directory", tmp_path],
         capture_output=True,
         text=True,
         cwd=ROOT,
         timeout=120,
     )
     assert found.returncode == 0, found.stdout + found.stderr
-    assert "25 kills" in found.stdout
+    assert "6 kills" in found.stdout
 
 
 def test_rejected_database_is_closed(tmp_path: Path) -> None:

@@ -36,7 +36,7 @@ pytestmark = pytest.mark.live
 LIMIT = 30.0
 
 
-class Kept:
+class SnapshotNode:
     """A node without a network, and its snapshot file."""
 
     def __init__(self, path: Path) -> None:
@@ -76,7 +76,7 @@ async def test_compaction_preserves_the_contents(tmp_path: Path) -> None:
     path = tmp_path / "snapshot"
     old = "alive: b 127.0.0.2:7946\nevent-clock: 17\n"
     path.write_text("not-alive: c\n" * (SIZE_MIN // 13) + old)
-    kept = Kept(path)
+    kept = SnapshotNode(path)
     with trio.fail_after(LIMIT):
         async with kept.served():
             kept.send("deploy")
@@ -93,7 +93,7 @@ async def test_compaction_preserves_the_contents(tmp_path: Path) -> None:
 async def test_truncated_line_does_not_corrupt_others(tmp_path: Path) -> None:
     path = tmp_path / "snapshot"
     path.write_text("alive: b 127.0.0.2:7946\nalive: c 127.0.")
-    kept = Kept(path)
+    kept = SnapshotNode(path)
     with trio.fail_after(LIMIT):
         async with kept.served():
             kept.send("deploy")
@@ -114,7 +114,7 @@ async def test_a_hung_disk_does_not_block_the_agent(
         answers.wait()
 
     monkeypatch.setattr(snapshot_file, "_append", hang)
-    kept = Kept(tmp_path / "snapshot")
+    kept = SnapshotNode(tmp_path / "snapshot")
     with trio.fail_after(LIMIT):
         async with kept.served():
             kept.send("deploy")
@@ -129,7 +129,7 @@ async def test_a_hung_disk_does_not_block_the_agent(
 
 
 async def test_leave_is_persisted_before_it_is_broadcast(tmp_path: Path) -> None:
-    kept = Kept(tmp_path / "snapshot")
+    kept = SnapshotNode(tmp_path / "snapshot")
     with trio.fail_after(LIMIT):
         async with kept.served():
             kept.send("early")
@@ -147,7 +147,7 @@ async def test_leave_is_persisted_before_it_is_broadcast(tmp_path: Path) -> None
 
 async def test_clock_advance_without_event_is_persisted(tmp_path: Path) -> None:
     """Other members' intents advance the clock. Nothing is written while it is unchanged."""
-    kept = Kept(tmp_path / "snapshot")
+    kept = SnapshotNode(tmp_path / "snapshot")
     writes: list[str] = []
     kept.file.note_write = lambda what, seconds: writes.append(what)
     with trio.fail_after(LIMIT):
@@ -181,7 +181,7 @@ async def test_join_is_persisted_before_next_tick(
 
 async def test_snapshot_is_complete_after_disk_recovers(tmp_path: Path) -> None:
     folder = tmp_path / "serf"
-    kept = Kept(folder / "snapshot")
+    kept = SnapshotNode(folder / "snapshot")
     with trio.fail_after(LIMIT):
         async with kept.served():
             kept.send("lost")
@@ -196,10 +196,10 @@ async def test_snapshot_is_complete_after_disk_recovers(tmp_path: Path) -> None:
 def test_invalid_lines_are_logged_once_and_unreadable_file_prevents_startup(tmp_path: Path) -> None:
     path = tmp_path / "snapshot"
     path.write_bytes(os.urandom(4096).replace(b"#", b"+") + b"\n")
-    kept = Kept(path)
+    kept = SnapshotNode(path)
     assert [line.message for line in kept.lines] == ["serf: ignoring invalid lines in the snapshot"]
     with pytest.raises(UsageError, match=r"cannot read .*: is a directory"):
-        Kept(tmp_path)
+        SnapshotNode(tmp_path)
 
 
 # --- complete agents ------------------------------------------------------------------------------

@@ -154,11 +154,13 @@ def test_faults_can_be_replaced_and_cleared() -> None:
     assert not table.applies("udp", True)
 
 
-def test_table_size_and_name_length_are_limited() -> None:
+def test_table_size_and_name_length_are_limited(monkeypatch: pytest.MonkeyPatch) -> None:
+    assert FAULTS_MAX == 1024
+    monkeypatch.setattr("swimnomad.base.faults.FAULTS_MAX", 8)
     table = FaultTable()
-    for number in range(FAULTS_MAX):
+    for number in range(8):
         table.set_fault(f"{number}", LinkFault(blocked=True, hosts=("10.0.0.1",)))
-    with pytest.raises(UsageError, match="at most 1024"):
+    with pytest.raises(UsageError, match="at most 8"):
         table.set_fault("one more", LinkFault())
     table.set_fault("0", LinkFault())  # replacing is still fine
     for name in ("", "x" * 129):

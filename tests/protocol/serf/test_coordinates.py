@@ -130,9 +130,10 @@ def line_errors(seed: int) -> list[float]:
     ]
 
 
+@pytest.mark.needs("time")
 def test_coordinates_predict_rtt_in_line_topology() -> None:
     """These are Serf's own thresholds, which a single run can miss by chance."""
-    runs = [line_errors(seed) for seed in range(5)]
+    runs = [line_errors(seed) for seed in range(9)]
     assert statistics.median(map(statistics.mean, runs)) <= 0.0031
     assert statistics.median(map(max, runs)) <= 0.0130
 

@@ -73,10 +73,15 @@ def test_code_ahead_of_the_table_is_rejected(codes: list[tuple[int, int]]) -> No
         lzw.decompress_untrusted(bits((256, 9), *codes, (257, 9)), 100)
 
 
-def test_decompression_stops_at_the_limit() -> None:
-    """gossip-20: 20 MiB and a byte pass, more than 40 MiB do not."""
+@pytest.mark.needs("time")
+def test_large_message_below_the_limit_is_decompressed() -> None:
+    """gossip-20: 20 MiB plus one byte is accepted."""
     accepted = bytes(20 * MIB + 1)
     assert unwrap_untrusted(wrap(accepted)[1:], 40 * MIB) == accepted
+
+
+def test_decompression_stops_at_the_limit() -> None:
+    """gossip-20: output beyond the limit is rejected."""
     stream = lzw.compress(bytes(1000))
     assert lzw.decompress_untrusted(stream, 1000) == bytes(1000)
     with pytest.raises(MalformedMessage, match="more than 999 bytes"):

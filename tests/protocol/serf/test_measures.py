@@ -43,7 +43,7 @@ def test_message_sizes_and_coordinate_adjustments_are_sampled() -> None:
     net = Net()
     a, _ = pair(net)
     samples: defaultdict[str, list[float]] = defaultdict(list)
-    a.node.tell_samples(lambda name, value: samples[name].append(value))
+    a.node.set_sample_listener(lambda name, value: samples[name].append(value))
     a.user_event("deploy", b"payload")
     net.run(40.0)
     assert 13 < min(samples["serf.msgs.sent"]) < 100  # name, payload and encoding overhead

@@ -108,7 +108,7 @@ def test_repeated_join_intent_is_skipped_until_its_member_is_erased(host: Host) 
 
 def test_repeated_join_intents_are_counted_in_the_metrics(host: Host) -> None:
     samples: list[str] = []
-    host.node.tell_samples(lambda metric, _: samples.append(metric))
+    host.node.set_sample_listener(lambda metric, _: samples.append(metric))
     introduce(host, "x")
     for _ in range(3):
         deliver(host, JoinIntent(20, "x"))

@@ -28,7 +28,7 @@ KEY = bytes(16)
 
 def test_member_reachable_only_over_tcp_is_reported() -> None:
     rig, remarks = rig_with("b"), list[Remark]()
-    rig.node.tell_remarks(remarks.append)
+    rig.node.set_remark_listener(remarks.append)
     rig.fire(ProbeTick)
     rig.fire(ProbeTimeout)
     rig.reply(rig.opened(), Ack(1))
@@ -39,7 +39,7 @@ def test_member_reachable_only_over_tcp_is_reported() -> None:
 
 def test_member_reachable_over_udp_is_not_reported() -> None:
     rig, remarks = rig_with("b"), list[Remark]()
-    rig.node.tell_remarks(remarks.append)
+    rig.node.set_remark_listener(remarks.append)
     rig.fire(ProbeTick)
     rig.hear(Ack(1))
     assert remarks == []
@@ -64,14 +64,14 @@ def test_public_address_without_encryption_is_reported_once(
     keyring = Keyring([key], primary=key) if key else None
     node = SwimNode(SwimConfig(name="a"), random.Random(1), keyring=keyring)
     remarks: list[Remark] = []
-    node.tell_remarks(remarks.append)
+    node.set_remark_listener(remarks.append)
     node.handle(Start(Address(host, 4648)), 0.0)
     assert remarks == [PublicWithoutKey(Address(host, 4648))] * is_exposed
 
 
 def test_dropped_broadcasts_are_counted_and_reported_at_next_check() -> None:
     rig, remarks = rig_with(*"bcdef", broadcasts_max=2), list[Remark]()
-    rig.node.tell_remarks(remarks.append)
+    rig.node.set_remark_listener(remarks.append)
     dropped = rig.node.counters.get("queue.dropped", 0)
     rig.node.check_queue()
     rig.node.check_queue()
@@ -90,7 +90,7 @@ def test_end_of_suspicion_is_reported_with_remaining_time(
     claims: list[PacketMessage], outcome: str
 ) -> None:
     rig, remarks = rig_with("b", "c", "d", "e"), list[Remark]()
-    rig.node.tell_remarks(remarks.append)
+    rig.node.set_remark_listener(remarks.append)
     rig.hear(Suspect("b", 1, "c"))
     rig.hear(Suspect("b", 1, "d"))
     timeout = rig.at_of(SuspicionTimeout)
@@ -106,7 +106,7 @@ def test_end_of_suspicion_is_reported_with_remaining_time(
 
 def test_expired_suspicion_reports_no_remaining_time() -> None:
     rig, remarks = rig_with("b", "c"), list[Remark]()
-    rig.node.tell_remarks(remarks.append)
+    rig.node.set_remark_listener(remarks.append)
     rig.hear(Suspect("b", 1, "c"))
     rig.fire(SuspicionTimeout)
     assert remarks == [SuspicionEnded("b", 0, 0.0, "failed")]

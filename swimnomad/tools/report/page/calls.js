@@ -16,7 +16,7 @@ const HEADINGS = [
   "Cause",
 ];
 
-/** Return the table; `select(episode)` shows how one came about. */
+/** Return the table; `select(episode)` shows an episode's packets. */
 export function drawCloseCalls(run, episodes, select) {
   const calls = closeCalls(episodes);
   if (!calls.length) return html("p", {}, "There were no close calls.");

@@ -1,4 +1,4 @@
-// Curves of a run: how the news of failures spread, and traffic by kind.
+// Charts of a run: failure detection over time, and traffic by message type.
 
 import { html, line, niceEnd, picture, rect, svg, text, textWidth, ticks } from "./draw.js";
 import { drawHealth } from "./health.js";
@@ -20,7 +20,7 @@ const KINDS = [
   "other",
 ];
 
-/** Axes and grid; returns the functions that place a point. */
+/** Draw the axes and grid, and return the functions that map values to coordinates. */
 function axes(width, xEnd, yEnd, sayX, sayY) {
   const [top, bottom, right] = [10, HEIGHT - 22, width - 14];
   const x = (value) => LEFT + (value / xEnd) * (right - LEFT);
@@ -49,7 +49,7 @@ const path = (points, className, words) =>
     words && svg("title", {}, words),
   );
 
-/** A line that changes its height only where a value changes; of one pixel the last value counts. */
+/** Return a step line. Within one pixel, only the last value is drawn. */
 function steps(values, end, { x, y }) {
   const points = [];
   values.forEach(([at, value], number) => {
@@ -96,7 +96,7 @@ function drawDetections(run, width) {
   ];
 }
 
-/** The median of the first or the last observer's time. */
+/** Return the median detection time of the first or the last observer. */
 function middle(found, which) {
   const times = found.map(({ after }) => after.at(which)).sort((one, other) => one - other);
   return clock(times[Math.floor((times.length - 1) / 2)], 1);
@@ -125,7 +125,7 @@ function drawSpread(run, width, found, className = "") {
 
 // --- traffic -------------------------------------------------------------------------------------
 
-/** Sums of neighbouring entries, so that there are at most `most`: [{ from, to, kinds }]. */
+/** Merge adjacent entries into at most `most` buckets: [{ from, to, kinds }]. */
 function gatherSent(sent, most) {
   const every = Math.ceil(sent.length / most);
   const found = [];
@@ -142,7 +142,7 @@ function gatherSent(sent, most) {
   return found.filter(({ from, to }) => to > from);
 }
 
-/** The highest value, or that of the others if very few stand far above them. */
+/** Return the maximum value, ignoring a few extreme outliers. */
 function usualMost(values) {
   const sorted = [...values].sort((one, other) => other - one);
   const most = Math.max(sorted[0], 1);
@@ -172,7 +172,7 @@ function drawTraffic(run, width) {
       );
     });
   });
-  // What stands out of the picture says how high it is.
+  // Label clipped peaks with their value.
   let free = -Infinity;
   const peaks = parts.map((part) => {
     const x = place.x(part.from);

@@ -9,7 +9,7 @@ const HEADINGS = ["Node", "Start", "Duration", "Marked failed by", "First by", "
 
 /**
  * Return [{ name, from, to, by, first, fault, isAcrossPartition }]; `to` is null if it never ended.
- * They come from the result. A record without them has them reconstructed from its views.
+ * Use the flaps of the result, or reconstruct them from the views if the record has none.
  */
 export function findFlaps(run, faultNouns) {
   const listed = run.result?.flap_episodes;
@@ -37,7 +37,7 @@ function reconstruct(run) {
   for (const { kind, state, at, observer, subject } of run.changes) {
     if (kind !== "sees" || state !== "failed" || observer === subject) continue;
     const node = run.nodes[subject];
-    // If an agent is not followed, a flap looks the same as a crash.
+    // For an unmonitored agent, a flap is indistinguishable from a crash.
     if (["killed", "none"].includes(stateAt(node, at))) continue;
     if (!open.has(subject) || (open.get(subject).to ?? Infinity) < at) {
       const flap = {
@@ -57,7 +57,7 @@ function reconstruct(run) {
   return found.map(({ peers, ...flap }) => ({ ...flap, by: count(peers.size, "peer") }));
 }
 
-/** Return whether an active partition has only one of two nodes on its named side. */
+/** Return whether an active partition separates two nodes. */
 const areSeparated = (one, other, at) =>
   [...one.faults, ...other.faults].some(
     (step) =>

@@ -1,13 +1,13 @@
-// How nodes judged their own health: a row for each that was ever in doubt of itself.
+// Local health scores: one row for each node whose score ever rose above 0.
 
 import { fit, html, line, picture, rect, text, textWidth, ticks } from "./draw.js";
 import { axisLabel, clock, count } from "./words.js";
 
 const ROW = 17;
 const MOST = 10; // rows
-const FULL = 7; // the highest score of the usual settings
+const FULL = 7; // maximum score with the default settings
 
-/** Each node's stretches above 0, those with most of them first: [{ node, worst, sum, parts }]. */
+/** Return each node's intervals above 0, worst first: [{ node, worst, sum, parts }]. */
 function findIll(run) {
   return run.nodes
     .map((node) => {
@@ -65,7 +65,7 @@ export function drawHealth(run, width) {
   ];
 }
 
-/** The higher the score, the higher and darker it is. */
+/** Draw a score as a bar; higher scores are taller and darker. */
 function drawScore({ from, to, score }, x, y) {
   const share = Math.min(score / FULL, 1);
   const width = x(to) - x(from);

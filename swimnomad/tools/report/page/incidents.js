@@ -6,7 +6,7 @@ import { lastAt, stateAt } from "./record.js";
 import { clock, count, duration, durationRange, listed } from "./words.js";
 
 const TOGETHER = 0.2; // s; real processes of one step are stopped one after the other
-const LAST_PROBE = 1; // s after a fault in which a probe that it broke may still time out
+const LAST_PROBE = 1; // s after a fault during which an affected probe may still time out
 const HEADINGS = ["Start", "Duration", "Fault", "Effect", "Recovery"];
 
 /**

@@ -1,4 +1,4 @@
-// A table that shows its first rows, and the rest on request.
+// A table that shows its first rows and expands on request.
 
 import { html } from "./draw.js";
 import { makeRow, makeTable } from "./table.js";

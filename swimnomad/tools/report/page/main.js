@@ -72,7 +72,7 @@ function showSection(id, items, draw) {
   if (items.length) $(id).append(draw());
 }
 
-/** The slider, the stops beside it, and what happens at the moment. */
+/** Show the time slider, its previous and next buttons, and the events at the selected time. */
 function showMoment(run, cursor, moments) {
   const slider = $("moment");
   const reach = () => {

@@ -1,4 +1,4 @@
-// The packets of a few seconds as a space-time diagram: a line a node, time runs down.
+// A space-time diagram of a few seconds of packets: one line per node, time running downward.
 
 import { fit, html, line, picture, round, svg, text, textWidth } from "./draw.js";
 import { columnsOf, findWindows, packetsAbout, spread, wordings } from "./packets.js";
@@ -8,8 +8,8 @@ import { clock, count, duration, refutation } from "./words.js";
 
 const LATE = 0.1; // s
 const CHOICES = 500;
-const DRAWN = 90; // packets; more could not be read
-const BEFORE = 1.4; // s before a suspicion that led to it, if the unanswered ping is not known
+const DRAWN = 90; // maximum number of packets that stay legible
+const BEFORE = 1.4; // s shown before a suspicion if its unanswered ping is unknown
 const BEFORE_MOST = 15;
 const AFTER = 0.25;
 
@@ -36,9 +36,9 @@ export class Messages {
     this.choose(this.choices[0] ?? first);
   }
 
-  // --- what is chosen ----------------------------------------------------------------------------
+  // --- selection ---------------------------------------------------------------------------------
 
-  /** Suspicions and refutations whose packets were recorded. */
+  /** Return the suspicions and refutations whose packets were recorded. */
   findChoices() {
     const has = (at) => this.windows.some(({ from, to }) => at >= from - 0.5 && at <= to + 0.5);
     return this.episodes
@@ -67,7 +67,7 @@ export class Messages {
       .filter(({ at }) => has(at));
   }
 
-  /** When the probe began that led to the suspicion: its number is that of the unanswered ping. */
+  /** Return the start of the probe that caused a suspicion, found by its sequence number. */
   beginningOf({ node, accuser, from }) {
     const pings = this.run.messages.filter(
       (one) =>
@@ -122,7 +122,7 @@ export class Messages {
     this.draw();
   }
 
-  /** Show the packets around a suspicion; false if none were recorded. */
+  /** Show the packets around a suspicion; return false if none were recorded. */
   show(episode) {
     const number = this.choices.findIndex(
       ({ node, at }) => node === episode.node && at === episode.from,
@@ -180,7 +180,7 @@ export class Messages {
     this.note.textContent = parts.join(" ");
   }
 
-  /** What the nodes concluded meanwhile, as marks on their lines. */
+  /** Draw the nodes' state changes in this range as markers on their lines. */
   conclusions(columns, node, from, to) {
     const views = this.run.changes.filter(
       (one) =>
@@ -264,7 +264,7 @@ export class Messages {
       ),
       this.times(places, left),
       [...arrows].map(([packet, ends]) => this.arrow(packet, ends, x, height)),
-      // Above all lines, or those of later packets would cross them out.
+      // Draw labels last, so that the lines of later packets do not cross them.
       [...arrows].map(([packet, ends]) => this.label(packet, ends, x, node)),
       notes.map((note) =>
         this.mark(note, x(note.on), places.get(note), note.on === columns.at(-1)),
@@ -272,7 +272,7 @@ export class Messages {
     );
   }
 
-  /** A node's line through time, coloured by what it was. */
+  /** Draw a node's lifeline, coloured by its process state. */
   lifeline(number, x, across, height, places) {
     const node = this.run.nodes[number];
     const drawn = [];
@@ -290,7 +290,7 @@ export class Messages {
     return [text(x, 15, "node", fit(node.short, across - 8)), drawn];
   }
 
-  /** The first moment after each quiet time. */
+  /** Label the first event after each idle period with its time. */
   times(places, left) {
     let before = -Infinity;
     return [...places]
@@ -302,14 +302,14 @@ export class Messages {
       .map(([{ at }, y]) => text(left - 8, y + 4, "name small", `${at.toFixed(3)} s`));
   }
 
-  /** What became of a packet. At a frozen node it waits until the process reads it. */
+  /** Return a packet's outcome. At a paused node, it is queued until the process reads it. */
   fate({ at, to, arrived }) {
     if (arrived === null) return { isLost: true, kind: "lost", fate: ", lost" };
     const delay = arrived - at;
     const frozen = this.run.nodes[to].states.find(
       (one) => one.state === "paused" && one.from <= arrived && one.to >= at,
     );
-    // Of real agents is known when the process read it, of simulated ones when it came.
+    // Real agents record when a packet was read; simulated ones record when it arrived.
     if (frozen && arrived < frozen.to) return { kind: "unread", fate: ", unread (paused)" };
     if (frozen) return { kind: "unread", fate: `, read ${duration(delay)} later (paused)` };
     return delay > LATE
@@ -317,7 +317,7 @@ export class Messages {
       : { kind: "", fate: "" };
   }
 
-  /** Everything that is known of a packet. */
+  /** Return the tooltip with all details of a packet. */
   title(packet) {
     const words = packet.contents.join(" + ") || packet.transport;
     return svg(

@@ -1,4 +1,4 @@
-// What happened when, as sentences: the stops of the buttons beside the moment's slider.
+// Notable events as sentences; the buttons beside the time slider jump between them.
 
 import { namesOf } from "./incidents.js";
 import { nameOf } from "./record.js";
@@ -6,7 +6,7 @@ import { duration, listed, refutation } from "./words.js";
 
 const MOST = 2000;
 
-/** The notable moments of a run, in the order of time: [{ at, text }]. */
+/** Return the notable events of a run in chronological order: [{ at, text }]. */
 export function findMoments(run, episodes, incidents) {
   const found = [
     ...run.steps.map(({ at, text }) => ({ at, text })),
@@ -43,7 +43,7 @@ function ofEpisode(run, { node, from, accuser, failedAt, refuted, left, changes 
   return found;
 }
 
-/** What happened within the same tenth of a second is one moment. */
+/** Merge events within the same tenth of a second. */
 function gathered(moments) {
   const groups = [];
   for (const { at, text } of moments) {

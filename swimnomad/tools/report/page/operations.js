@@ -1,4 +1,4 @@
-// Client operations in numbers: outcomes, latency percentiles, and gaps in the writes.
+// Client operation statistics: outcomes, latency percentiles and write gaps.
 
 import { OUTCOMES, findWriteGaps } from "./client_lanes.js";
 import { html } from "./draw.js";

@@ -1,8 +1,8 @@
-// Which packets the record holds, and which of them tell a member's story.
+// Selects the recorded packets that involve a member, and lays them out.
 
-const GAP = 1; // s without a packet that part two windows
+const GAP = 1; // s without a packet that separate two windows
 
-/** The stretches of time of which packets were recorded. */
+/** Return the time windows in which packets were recorded. */
 export function findWindows(messages) {
   const windows = [];
   for (const one of messages) {
@@ -18,7 +18,7 @@ const escaped = (words) => words.replace(/[.*+?^${}()|[\]\\]/g, "\\$&");
 const namesOf = (node) =>
   new RegExp(`(?<![\\w.-])(${escaped(node.short)}|${escaped(node.name)})(?![\\w-])`);
 
-/** Describe a packet, from longest to shortest; messages on the member or probe come first. */
+/** Return a packet's labels, longest first. Messages about the member or probe come first. */
 export function wordings({ contents, transport }, node) {
   if (!contents.length) return [transport];
   const name = namesOf(node);
@@ -38,8 +38,8 @@ export function wordings({ contents, transport }, node) {
 }
 
 /**
- * The packets that concern a member: to it, from it, naming it, or answering one that named it.
- * An answer to an indirect probe says no more than its number.
+ * Return the packets sent to or from a member, those that mention it, and their replies. A reply to
+ * an indirect probe contains only its sequence number.
  */
 export function packetsAbout(messages, node) {
   const name = namesOf(node);
@@ -60,7 +60,7 @@ export function packetsAbout(messages, node) {
   });
 }
 
-/** The nodes with the most packets, the accuser first and the member last. */
+/** Return the nodes with the most packets, with the accuser first and the member last. */
 export function columnsOf(packets, node, accuser, most) {
   const parts = new Map();
   for (const { from, to } of packets) {
@@ -76,13 +76,13 @@ export function columnsOf(packets, node, accuser, most) {
   return [...(hasAccuser ? [accuser] : []), ...others, node.number];
 }
 
-const LEAST = { send: 20, arrive: 7, note: 18 }; // px after whatever was before
-const MOST = 44; // px that a quiet time takes
-const PACE = 250; // px a second
+const LEAST = { send: 20, arrive: 7, note: 18 }; // px; minimum distance from the previous event
+const MOST = 44; // px; maximum height of an idle period
+const PACE = 250; // px per second
 
 /**
- * Places for moments, from above: quiet times are shortened, and what happens at once is spread, so
- * that each packet can be read. Returns the moments' places and the quiet times.
+ * Assign y positions to events, compressing idle periods and spreading simultaneous events so that
+ * every packet is legible. Return the positions and the idle periods.
  */
 export function spread(points, top) {
   const places = new Map();

@@ -3,12 +3,12 @@
 import { isGoneAt, lastAt } from "./record.js";
 import { clock, count } from "./words.js";
 
-const RECENTLY = 10; // s for which a fault that has ended still explains a suspicion
+const RECENTLY = 10; // s after its end during which a fault can still explain a suspicion
 
-/** Each time that others doubted a member: from the first suspicion until all saw it alive. */
+/** Return the suspicion episodes, each from the first suspicion until all peers see it alive. */
 export function findEpisodes(run) {
   const episodes = [];
-  const accusations = new Map(); // subject -> first views that were not alive, in the order of time
+  const accusations = new Map(); // subject -> first non-alive views, in chronological order
   for (const change of run.changes) {
     if (change.kind !== "sees" || change.observer === change.subject) continue;
     if (change.state !== "suspect" && change.state !== "failed") continue;
@@ -55,7 +55,7 @@ function makeEpisode(node, { from, to }, changes) {
   };
 }
 
-/** Count the close calls of each episode, and keep the time left of the closest. */
+/** Count each episode's close calls, and record the smallest remaining time. */
 function addEndings(run, episodes) {
   const of = new Map();
   for (const one of episodes) {
@@ -69,7 +69,7 @@ function addEndings(run, episodes) {
   for (const { at, subject, confirmations, left, outcome, isCloseCall } of endings) {
     const own = of.get(subject) ?? [];
     const one = lastAt(own, at, "from") ?? own[0];
-    // Only the records of runs say which suspicions count; see scenario/runtime/close_calls.py.
+    // Only run records mark which suspicions are close calls; see scenario/runtime/close_calls.py.
     if (!one || !(isCloseCall ?? (outcome === "refuted" && one.isLiving))) continue;
     one.closeCalls++;
     if (left !== null && left < (one.left ?? Infinity)) Object.assign(one, { left, confirmations });
@@ -116,7 +116,7 @@ export function worstMoment(run, from = 0, to = run.end) {
   let [sum, most, found] = [0, 0, null];
   changes.forEach(({ at, change }, number) => {
     sum += change;
-    const isLast = changes[number + 1]?.at !== at; // Of one moment only the outcome counts.
+    const isLast = changes[number + 1]?.at !== at; // Skip intermediate states at the same time.
     if (!isLast || at < from || at > to || sum <= most) return;
     const until = Math.min(changes[number + 1]?.at ?? run.end, to);
     [most, found] = [sum, at + (until - at) / 3];
@@ -124,7 +124,7 @@ export function worstMoment(run, from = 0, to = run.end) {
   return found;
 }
 
-// --- why -----------------------------------------------------------------------------------------
+// --- causes --------------------------------------------------------------------------------------
 
 /** Explain a suspicion by a fault on the suspect, else by one on its accuser. */
 export function describeCause(run, { node, from, accuser }) {

@@ -4,7 +4,7 @@ import { namesOf } from "./incidents.js";
 import { nameOf, visible } from "./record.js";
 import { clock, count, duration, durationRange, listed } from "./words.js";
 
-/** Return the outcome of the checks as { status, text }, or null if there is nothing to say. */
+/** Return the outcome of the checks as { status, text }, or null if there is none. */
 export function outcome(run) {
   const failed = run.checks.filter(({ held }) => !held);
   if (failed.length) {
@@ -36,8 +36,8 @@ export function figures(run, flaps, episodes) {
 }
 
 /**
- * Return the sentences that the terminal printed. A record without them (of `swimnomad record`, of
- * an interrupted run or of an earlier version) gets a short account from its events.
+ * Return the summary that the terminal printed. If the record has none (`swimnomad record`, an
+ * interrupted run or an earlier version), build a short one from its events.
  */
 export function summary(run, incidents, flaps) {
   if (run.result?.summary?.length) return run.result.summary.map(visible);
@@ -81,7 +81,7 @@ function describeFlaps(flaps) {
   return "No node was marked failed while it was known to be running.";
 }
 
-/** `swimnomad record` knows of some members only what their peers report. */
+/** Describe the members that `swimnomad record` saw only through their peers. */
 function describeUnfollowed(run) {
   const failed = run.nodes.filter(
     ({ states, doubts }) => !states.length && doubts.some((one) => one.failed),

@@ -1,10 +1,5 @@
 from __future__ import annotations
 
-import os
-import subprocess
-import sys
-from pathlib import Path
-
 import pytest
 
 from swimnomad.base.faults import Bandwidth, Burst, Latency, LinkFault
@@ -183,14 +178,3 @@ def test_force_leave_turns_a_failed_node_into_a_left_one_everywhere() -> None:
 def test_unknown_node_is_refused() -> None:
     with pytest.raises(UsageError, match="unknown node 'node-9'"):
         cluster_of(1).host("node-9")
-
-
-def test_journal_is_independent_of_process_and_hash_seed() -> None:
-    program = "import test_sim_cluster; print(test_sim_cluster.journal_hash(11))"
-    path = str(Path(__file__).parent)
-    environment = {**os.environ, "PYTHONHASHSEED": "77", "PYTHONPATH": path}
-    done = subprocess.run(
-        [sys.executable, "-c", program], capture_output=True, text=True, env=environment, check=True
-    )
-    assert done.stdout.strip() == journal_hash(11)
-    assert journal_hash(12) != journal_hash(11)

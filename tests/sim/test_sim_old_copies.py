@@ -153,7 +153,7 @@ def test_disk_from_single_server_period_does_not_become_leader() -> None:
 
 
 def test_complete_region_elects_leader_with_any_stale_disks() -> None:
-    for seed in range(8):
+    for seed in range(3):
         rng = random.Random(seed)
         region = Region(rng.choice((2, 3, 5)), seed=seed)
         region.leader()

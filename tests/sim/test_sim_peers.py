@@ -38,7 +38,7 @@ def test_forged_servers_do_not_depose_leader(settings: RaftSettings) -> None:
     leader = region.leader()
     announce(region, leader.name)
     region.run_until(lambda: members(region, leader.name) == 7)
-    region.run(120.0)
+    region.run(70.0)  # includes a reconciliation
     assert region.leader() is leader
     assert region.peers(leader) == set(region.names)
     region.written("after-them")
@@ -129,7 +129,7 @@ def test_cloned_disk_evicts_no_peer() -> None:
     original = region.followers()[0].name
     region.cluster.start(NodeSpec("copy", profile="local"), join=region.names, copy_of=original)
     region.run_until(lambda: members(region, leader.name) == 4)
-    region.run(100.0)
+    region.run(70.0)  # includes a reconciliation
     assert region.leader() is leader
     assert region.peers(leader) == set(region.names)
     region.written("after-it")
@@ -192,7 +192,7 @@ def test_server_of_another_cluster_in_same_region_is_not_admitted() -> None:
     region.cluster.servers.copy_disk(other.cluster.servers.disk("node-2"), "stray")
     region.cluster.start(NodeSpec("stray", profile="local"), join=region.names)
     region.run_until(lambda: members(region, leader.name) == 4)
-    region.run(100.0)
+    region.run(70.0)  # includes a reconciliation
     assert region.leader() is leader
     assert region.peers(leader) == set(region.names)
     region.written("after-it")

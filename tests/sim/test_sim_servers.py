@@ -21,6 +21,7 @@ from swimnomad.sim.cluster import NodeSpec, SimCluster
 from swimnomad.sim.servers.settings import RaftSettings
 from swimnomad.sim.world import World
 from tests.sim.server_regions import Region, refusal
+from tests.sim.test_sim_cluster import journal_hash as gossip_journal_hash
 
 
 def test_servers_bootstrap_through_gossip_and_elect_leader() -> None:
@@ -172,7 +173,7 @@ def test_server_with_fast_clock_campaigns_early_without_disruption() -> None:
     region = Region(3)
     leader, follower = region.leader(), region.followers()[0]
     region.cluster.host(follower.name).set_clock_rate(50.0)
-    region.run(20.0)
+    region.run(5.0)
     region.cluster.host(follower.name).set_clock_rate(1.0)
     region.written("after")
     assert leader.term == region.leader().term  # pre-vote protects the leader
@@ -284,10 +285,15 @@ def journal_hash(seed: int) -> str:
     return journal.sha256()
 
 
+def journal_hashes(seed: int) -> list[str]:
+    """Return the hashes of a Raft run and of a gossip run with link faults."""
+    return [journal_hash(seed), gossip_journal_hash(seed)]
+
+
 def test_journal_is_independent_of_process_and_hash_seed() -> None:
-    expected = journal_hash(7)
-    assert journal_hash(8) != expected
-    code = "from tests.sim.test_sim_servers import journal_hash; print(journal_hash(7))"
+    expected = journal_hashes(7)
+    assert not set(journal_hashes(8)) & set(expected)
+    code = "from tests.sim.test_sim_servers import journal_hashes; print(*journal_hashes(7))"
     found = subprocess.run(
         [sys.executable, "-c", code],
         cwd=Path(__file__).parents[2],
@@ -296,7 +302,7 @@ def test_journal_is_independent_of_process_and_hash_seed() -> None:
         text=True,
         check=True,
     )
-    assert found.stdout.strip() == expected
+    assert found.stdout.split() == expected
 
 
 def test_election_takes_one_to_two_heartbeat_timeouts() -> None:

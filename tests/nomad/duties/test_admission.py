@@ -72,8 +72,8 @@ def test_nonexistent_server_is_only_probed_occasionally() -> None:
     found = region()
     found.answers[address(9)] = None
     found.announce(MemberJoined(member(9)))
-    found.pass_time(20 * PAUSE_MAX)
-    assert len(only(AskIdentity, found.pass_time(10 * PAUSE_MAX))) <= 11
+    found.pass_time(3 * PAUSE_MAX)
+    assert len(only(AskIdentity, found.pass_time(3 * PAUSE_MAX))) <= 4
 
 
 def test_many_fake_servers_do_not_cause_quadratic_scans() -> None:

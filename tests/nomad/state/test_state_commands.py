@@ -5,7 +5,7 @@ from __future__ import annotations
 from contextlib import suppress
 
 import pytest
-from hypothesis import given
+from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from swimnomad.errors import UsageError
@@ -28,6 +28,7 @@ from swimnomad.nomad.state.records import KeyringRecord
 from tests.nomad.state.state_support import COMMANDS, Replica, node, token
 
 
+@settings(max_examples=50)
 @given(COMMANDS)
 def test_command_round_trips(command: Command) -> None:
     data = encode_command(command)

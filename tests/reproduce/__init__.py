@@ -1,1 +1,1 @@
-"""Tests of the experiments that hold the program against published numbers."""
+"""Tests of the experiments that compare the simulator with published figures."""

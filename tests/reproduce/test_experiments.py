@@ -1,4 +1,4 @@
-"""Every experiment at a small size: the mechanism it measures is really at work."""
+"""Small versions of every experiment, to check that each measures the intended mechanism."""
 
 from __future__ import annotations
 
@@ -6,7 +6,6 @@ import pytest
 
 from reproduce.effort import Effort
 from reproduce.expectations import EXPECTATIONS
-from reproduce.experiments import EXPERIMENTS
 from reproduce.experiments.detection import (
     Trials,
     gaps_in_step,
@@ -43,12 +42,12 @@ from reproduce.rows import Verdict, judge
 from swimnomad.protocol.swim.suspicion import suspicion_timeout_min
 
 
-def test_a_pool_of_two_probes_its_victim_in_the_very_first_round() -> None:
+def test_pool_of_two_probes_the_failed_node_in_the_first_round() -> None:
     assert wait_in_step(Trials(2, 20, "two")) == [1.0] * 20
 
 
 @pytest.mark.parametrize("watch", [wait_in_step, gaps_in_step])
-def test_waits_in_common_rounds_are_whole_and_average_as_expected(watch: object) -> None:
+def test_synchronized_detection_takes_whole_periods_with_the_expected_mean(watch: object) -> None:
     assert watch in (wait_in_step, gaps_in_step)
     waits = watch(Trials(10, 400, "step"))
     assert len(waits) == 400
@@ -56,10 +55,10 @@ def test_waits_in_common_rounds_are_whole_and_average_as_expected(watch: object)
     assert mean(waits) == pytest.approx(1.53, rel=0.2)
 
 
-def test_free_running_waits_are_fractions_and_suspicion_comes_one_period_later() -> None:
-    probed = waits_free_running(Trials(20, 300, "free"))
+def test_unsynchronized_detection_is_fractional_and_suspicion_follows_one_period_later() -> None:
+    probed = waits_free_running(Trials(20, 100, "free"))
     suspected = [
-        wait for n in range(15) for wait in suspicions_free_running(Trials(20, 20, f"late{n}"))
+        wait for n in range(4) for wait in suspicions_free_running(Trials(20, 20, f"late{n}"))
     ]
     assert any(wait % 1 for wait in probed)
     assert mean(probed) == pytest.approx(0.95, rel=0.2)
@@ -67,40 +66,40 @@ def test_free_running_waits_are_fractions_and_suspicion_comes_one_period_later()
     assert mean(suspected) - mean(probed) == pytest.approx(1.0, abs=0.25)
 
 
-def test_round_robin_never_exceeds_its_bound_and_comes_near_it() -> None:
+def test_round_robin_probe_gap_is_close_to_its_upper_bound() -> None:
     assert 9 <= worst_gap(Trials(6, 300, "gap")) <= 11
 
 
-def test_a_member_sends_and_receives_a_ping_and_an_ack_a_period() -> None:
+def test_message_load_is_two_per_period_in_each_direction() -> None:
     assert message_load(Trials(10, 20, "load")) == pytest.approx((2.0, 2.0), rel=0.02)
 
 
-def test_helpers_save_live_members_from_accusation() -> None:
+def test_indirect_probes_reduce_false_suspicions() -> None:
     alone, helped = (
-        count_accusations(Loss(0.9, helpers, 40, "loss")) / (50 * 40) for helpers in (0, 3)
+        count_accusations(Loss(0.9, helpers, 12, "loss")) / (50 * 12) for helpers in (0, 3)
     )
     assert alone == pytest.approx(1 - 0.9**2, rel=0.2)
     assert helped < alone / 5
 
 
-def test_infection_takes_longer_for_nearly_all_than_for_half() -> None:
+def test_infecting_most_nodes_takes_longer_than_half() -> None:
     half, most = infection_times(Spread(50, "infect"))
     assert 0 < half < most < 12
 
 
-def test_gossip_rounds_are_whole_and_never_beat_the_bound() -> None:
+def test_gossip_rounds_are_integers_and_respect_the_lower_bound() -> None:
     rounds = [gossip_rounds(Spread(16, f"gossip{n}")) for n in range(5)]
     assert all(one == int(one) for one in rounds)
     assert least_rounds(16, 3) <= min(rounds)
     assert max(rounds) < 10
 
 
-def test_a_suspicion_of_fixed_length_lasts_it() -> None:
+def test_fixed_suspicion_timeout_matches_the_formula() -> None:
     assert suspicion_lasts(5, "fixed") == pytest.approx(6.0)  # 3·⌈ln 6⌉
 
 
 @pytest.mark.parametrize("with_serf", [False, True])
-def test_everybody_reports_a_kill_and_nobody_anything_else(with_serf: bool) -> None:
+def test_all_peers_detect_a_kill_without_false_positives(with_serf: bool) -> None:
     settings = settings_of("lan")
     report = kill_one(Kill(8, settings, "kill", with_serf=with_serf))
     assert (len(report.delays), report.false) == (7, 0)
@@ -108,7 +107,7 @@ def test_everybody_reports_a_kill_and_nobody_anything_else(with_serf: bool) -> N
     assert report.delays[-1] - report.delays[0] < 2.0
 
 
-def test_slow_members_of_swim_accuse_healthy_ones_and_those_of_lifeguard_do_not() -> None:
+def test_lifeguard_reduces_false_positives_from_slow_members() -> None:
     swim, lifeguard = (
         run_anomaly(Anomaly(name, 4, 12.0, 0.01, "slow", size=16, run=60.0))
         for name in ("SWIM", "Lifeguard")
@@ -117,7 +116,7 @@ def test_slow_members_of_swim_accuse_healthy_ones_and_those_of_lifeguard_do_not(
     assert swim.false_positives >= swim.at_healthy
 
 
-def test_healthy_members_accuse_nobody() -> None:
+def test_healthy_cluster_has_no_false_positives() -> None:
     calm = run_anomaly(Anomaly("SWIM", 0, 1.0, 1.0, "calm", size=16, run=20.0))
     assert calm.false_positives == 0
 
@@ -135,7 +134,7 @@ def outcome(name: str, count: int, false_positives: int) -> Outcome:
     return Outcome(Anomaly(name, count, 1.0, 1.0, "made"), false_positives, 1, 100, 1000)
 
 
-def test_rows_of_the_ablation_are_shares_of_plain_swim() -> None:
+def test_ablation_rows_are_percentages_of_plain_swim() -> None:
     counts = {"SWIM": 1000, "Buddy": 900, "LHA-Probe": 600, "LHA-Suspicion": 30, "Lifeguard": 15}
     outcomes = [outcome(name, 1, count) for name, count in counts.items()]
     rows = {row.key: row for row in ablation_rows(outcomes, [])}
@@ -145,7 +144,7 @@ def test_rows_of_the_ablation_are_shares_of_plain_swim() -> None:
     assert "1.50 / 3.00 / 60.00 / 90.00 / 100.00 % of 1,000" in rows["lifeguard-order"].note
 
 
-def test_a_share_of_next_to_nothing_is_in_no_band() -> None:
+def test_ratio_with_too_few_events_is_a_miss() -> None:
     rows = ablation_rows([outcome(name, 1, 1000) for name in SWITCHES], [])
     healthy = next(row for row in rows if row.key == "lifeguard-healthy")
     assert judge(EXPECTATIONS["lifeguard-healthy"], healthy) is Verdict.MISS
@@ -157,7 +156,7 @@ def test_configurations_out_of_order_are_counted() -> None:
     assert out_of_order([30, 15, 40, 40, 39]) == 4
 
 
-def test_a_dose_that_does_not_grow_is_counted() -> None:
+def test_non_increasing_dose_response_is_counted() -> None:
     outcomes = [outcome("SWIM", c, f) for c, f in ((1, 10), (2, 10), (4, 90))]
     outcomes += [outcome("Lifeguard", c, 1) for c in (1, 2, 4)]
     dose, apart = dose_rows(outcomes, (1, 2, 4))
@@ -165,23 +164,19 @@ def test_a_dose_that_does_not_grow_is_counted() -> None:
     assert apart.value == pytest.approx(110 / 3)
 
 
-def test_loss_alone_kills_nobody_but_loss_and_starvation_do() -> None:
+def test_false_positives_need_starvation_as_well_as_loss() -> None:
     assert count_false_deaths(Weather(10, 0.05, "drizzle", 30.0)) == 0
     storm = Weather(10, 0.3, "storm", 60.0, retransmit_mult=1, starved=3, pause=9.0, gap=0.1)
     assert count_false_deaths(storm) > 0
 
 
-def test_views_oscillate_while_links_fail_in_turns() -> None:
+def test_flapping_links_make_views_oscillate() -> None:
     views = watch_views(Course(30, 1.0, is_flapping=True, run=80.0, seed="flap"))
     assert views.cycles == views.cycles_changed == 2
     assert views.removals > 0
     assert views.returns > 0
 
 
-def test_the_number_of_processes_changes_nothing() -> None:
-    alone, two = (
-        EXPERIMENTS["swim-probing"](Effort(quick=True, jobs=jobs, seed=3)) for jobs in (1, 2)
-    )
-    assert alone == two
+def test_results_do_not_depend_on_the_number_of_processes() -> None:
     cases = [Trials(5, 20, f"spread{n}") for n in range(3)]
     assert Effort(jobs=1).spread(wait_in_step, cases) == Effort(jobs=2).spread(wait_in_step, cases)

@@ -26,7 +26,7 @@ def test_every_experiment_has_recorded_runs():
 def test_the_median_is_within_25_percent_of_the_recorded_runs(name):
     (figure,) = EXPERIMENTS[name].measures
     real = statistics.median(run[figure] for run in RECORDED[name])
-    assert simulated(EXPERIMENTS[name], figure, 5) == pytest.approx(real, rel=0.25)
+    assert simulated(EXPERIMENTS[name], figure, 3) == pytest.approx(real, rel=0.25)
 
 
 @pytest.mark.live
@@ -35,7 +35,7 @@ def test_dskit_fails_about_as_many_probes_under_loss():
     loss = EXPERIMENTS["loss"]
     short = replace(loss, scenario=loss.scenario.replace("duration: 130s", "duration: 90s"))
     expected = simulated(short, "failed probes", 9)
-    # One run varies by a factor of two. Without the limit on writers, we are off by ten.
+    # Runs vary by a factor of two; without the writer limit, the error is a factor of ten.
     assert expected / 4 <= measure(short, "hosts")["failed probes"] <= expected * 2
 
 

@@ -1,4 +1,4 @@
-"""Bands, verdicts and the page: a miss is shown as a miss, whatever else is said."""
+"""Tolerance bands, stored results and the generated page."""
 
 from __future__ import annotations
 
@@ -27,21 +27,21 @@ def measured(value: float, key: str = "row") -> Measurement:
 
 
 @pytest.mark.parametrize("value", [9.0, 10.0, 11.0])
-def test_a_value_on_or_between_the_edges_is_in_band(value: float) -> None:
+def test_band_includes_its_bounds(value: float) -> None:
     assert judge(ROW, measured(value)) is Verdict.IN_BAND
 
 
 @pytest.mark.parametrize("value", [8.999, 11.001, math.nan, math.inf, -math.inf])
-def test_a_value_outside_or_no_number_is_a_miss(value: float) -> None:
+def test_value_outside_the_band_or_nan_is_a_miss(value: float) -> None:
     assert judge(ROW, measured(value)) is Verdict.MISS
 
 
-def test_a_measurement_is_not_judged_by_the_row_of_another() -> None:
+def test_judge_rejects_a_mismatched_key() -> None:
     with pytest.raises(AssertionError):
         judge(ROW, measured(10, "other"))
 
 
-def test_bands_are_made_around_a_value_by_share_or_distance() -> None:
+def test_relative_and_absolute_bands() -> None:
     assert (around(200, 0.02).low, around(200, 0.02).high) == pytest.approx((196, 204))
     assert (near(-1.7, 0.4).low, near(-1.7, 0.4).high) == pytest.approx((-2.1, -1.3))
 
@@ -55,7 +55,7 @@ def test_bands_are_made_around_a_value_by_share_or_distance() -> None:
         (Band(9.4, 10.2), "9.4 … 10.2"),
     ],
 )
-def test_a_band_reads_as_people_write_it(band: Band, text: str) -> None:
+def test_band_formatting(band: Band, text: str) -> None:
     assert str(band) == text
 
 
@@ -76,19 +76,19 @@ def test_a_row_in_band_gives_no_reason() -> None:
     assert "MISS" not in page(Session((run,), 1))
 
 
-def test_reasons_and_setups_name_rows_and_experiments_that_exist() -> None:
+def test_reasons_and_setups_refer_to_existing_rows_and_experiments() -> None:
     assert set(REASONS) <= set(EXPECTATIONS)
     assert list(SETUPS) == list(EXPERIMENTS)
 
 
-def test_only_a_full_run_of_everything_writes_the_page_unasked() -> None:
+def test_only_a_full_run_writes_the_page_by_default() -> None:
     assert parse([]).keep
     assert not parse(["--quick"]).keep
     assert not parse(["formulas"]).keep
     assert parse(["formulas", "--keep"]).keep
 
 
-def test_the_page_is_made_of_the_results_that_are_kept() -> None:
+def test_page_matches_the_stored_results() -> None:
     assert (
         page(load(RESULTS))
         == (RESULTS.parent.parent / "docs/explanation/reproduction.md").read_text()
@@ -96,13 +96,13 @@ def test_the_page_is_made_of_the_results_that_are_kept() -> None:
 
 
 @pytest.mark.parametrize("arguments", [["nothing-of-the-kind"], ["--jobs", "0"]])
-def test_bad_usage_ends_with_status_2(arguments: list[str]) -> None:
+def test_invalid_usage_exits_with_2(arguments: list[str]) -> None:
     with pytest.raises(SystemExit) as ended:
         parse(arguments)
     assert ended.value.code == 2
 
 
-def test_a_run_of_some_renews_those_and_leaves_the_others(
+def test_partial_run_updates_only_its_own_results(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     results, output = tmp_path / "results.json", tmp_path / "page.md"
@@ -122,7 +122,7 @@ def test_a_run_of_some_renews_those_and_leaves_the_others(
     assert output.read_text() == written
 
 
-def test_results_of_another_seed_are_not_mixed_in(
+def test_results_with_different_seeds_are_not_merged(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     results = tmp_path / "results.json"
@@ -133,6 +133,6 @@ def test_results_of_another_seed_are_not_mixed_in(
     assert results.read_text() == before
 
 
-def test_a_measurement_that_is_no_number_survives_being_kept(tmp_path: Path) -> None:
+def test_nan_measurement_round_trips(tmp_path: Path) -> None:
     store(Session((run_of("formulas", measured(math.nan)),), 1), tmp_path / "kept")
     assert math.isnan(load(tmp_path / "kept").runs[0].measurements[0].value)

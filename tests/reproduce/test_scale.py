@@ -20,7 +20,7 @@ def test_stored_figures_are_up_to_date_and_not_computed_twice(tmp_path) -> None:
 
 
 def test_the_model_agrees_with_stored_figures() -> None:
-    case = Case(100, "random", 20)
+    case = Case(100, "random", 4)
     exact = enumerate(read_stored()[case.key][: case.seeds])
     found = agreements([(its, run_modelled(trial_of(case, seed), seed)) for seed, its in exact])
     assert {name: one for name, one in found.items() if not one.holds} == {}

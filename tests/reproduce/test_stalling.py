@@ -1,4 +1,4 @@
-"""Members that block at sends and receives, and rounds that all nodes begin together."""
+"""Members that block on sends and receives, and synchronized probe rounds."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ READING = 0.02
 
 
 def stalled_pool(**changes: object) -> Pool:
-    """A pool of five whose `n0` has just begun to stall."""
+    """Return a pool of five in which `n0` has just stalled."""
     pool = Pool(5, settings_of("paper", **changes), "stall", reading=READING)
     pool.world.run_for(5.0)
     pool.world.hosts["n0"].give(Stall())
@@ -28,7 +28,7 @@ def test_a_stalled_member_neither_sends_nor_reads() -> None:
     assert pings == []
 
 
-def test_it_accuses_the_target_of_its_blocked_probe_as_soon_as_it_goes_on() -> None:
+def test_stalled_member_suspects_its_probe_target_on_resume() -> None:
     pool = stalled_pool()
     accused: list[float] = []
     pool.watch(
@@ -41,7 +41,7 @@ def test_it_accuses_the_target_of_its_blocked_probe_as_soon_as_it_goes_on() -> N
     assert accused == [pool.world.now]
 
 
-def test_its_suspicions_strike_while_it_is_deaf() -> None:
+def test_suspicion_timers_fire_during_a_stall() -> None:
     settings = settings_of("paper", lha_suspicion=False, suspicion_min_fixed=6.0)
     pool = Pool(5, settings, "deaf", reading=READING)
     told: list[tuple[float, str]] = []
@@ -51,7 +51,7 @@ def test_its_suspicions_strike_while_it_is_deaf() -> None:
     host.give(Stall())
     pool.world.run_for(4.0)
     host.give(GoOn())
-    host.give(Stall())  # It has just accused somebody and hears no refutation.
+    host.give(Stall())  # It has just suspected a peer and cannot receive the refutation.
     went_on = pool.world.now
     pool.world.run_for(8.0)
     own = [now for now, node in told if node == "n0"]
@@ -59,7 +59,7 @@ def test_its_suspicions_strike_while_it_is_deaf() -> None:
     assert own[0] - went_on <= 6.0 + 1e-9
 
 
-def test_it_reads_what_waited_one_message_at_a_time() -> None:
+def test_backlog_is_read_one_message_at_a_time() -> None:
     pool = stalled_pool()
     pool.world.run_for(3.0)
     host, node = pool.world.hosts["n0"], pool.nodes["n0"]
@@ -71,10 +71,10 @@ def test_it_reads_what_waited_one_message_at_a_time() -> None:
     pool.world.run_for(READING * 10)
     assert waiting < some < node.counters["udp.received"]
     pool.world.run_for(30.0)
-    assert node.health_score == 0, "it has caught up"
+    assert node.health_score == 0, "the backlog must be cleared"
 
 
-def test_a_stall_hurts_local_health() -> None:
+def test_stall_degrades_local_health() -> None:
     pool = stalled_pool()
     scores: list[int] = []
     pool.watch(HealthChanged, lambda _now, node, event: scores.append(event.score))
@@ -83,7 +83,7 @@ def test_a_stall_hurts_local_health() -> None:
     assert max(scores) > 0
 
 
-def test_common_rounds_begin_at_whole_periods_of_all_nodes() -> None:
+def test_synchronized_rounds_start_at_whole_periods() -> None:
     pool = Pool(6, settings_of("lan"), "step", in_step=True)
     began: list[float] = []
     pool.watch(PingCompleted, lambda now, _node, event: began.append(now - event.rtt))
@@ -92,7 +92,7 @@ def test_common_rounds_begin_at_whole_periods_of_all_nodes() -> None:
     assert all(abs(time - round(time)) < 1e-6 for time in began)
 
 
-def test_a_pool_knows_itself_from_the_beginning() -> None:
+def test_pool_starts_converged() -> None:
     pool = Pool(7, settings_of("lan"), "known")
     assert [node.live_count for node in pool.nodes.values()] == [7] * 7
     pool.world.run_for(5.0)

@@ -1,4 +1,4 @@
-"""Starved members: who counts as what, and that the simulator's fail for want of time."""
+"""CPU starvation experiment: classification of failure events, and simulated runs."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from reproduce.starved import simulate, table
 from reproduce.starved_cases import Case, Counter, Outcome
 
 
-def test_reports_are_told_apart_by_who_is_starved() -> None:
+def test_failure_events_are_classified_by_starved_reporter_and_subject() -> None:
     case = Case(2, 0.001)
     counter = Counter(case, frozenset({1, 2}), 10.0)
     for now, reporter, about in ((12, 5, 1), (14, 2, 1), (18, 5, 2), (20, 1, 7), (21, 5, 7)):
@@ -28,7 +28,7 @@ def test_the_table_has_real_and_simulated_runs_side_by_side() -> None:
     ("case", "fails"),
     [(Case(2, 0.001), True), (Case(2, 0.05), False), (Case(2, stop=20.0, go=1.0), True)],
 )
-def test_simulated_members_fail_if_they_get_less_than_they_need(case: Case, fails: bool) -> None:
+def test_simulated_members_fail_when_starved_of_cpu(case: Case, fails: bool) -> None:
     outcome = simulate(case, size=30, length=40.0)
     assert (outcome.about_starved > 0) is fails
     assert outcome.by_healthy == 0

@@ -17,7 +17,7 @@ from swimnomad.tools.batch.statistics import order_statistics, percentile, wilso
         (1, 29, 0.0061, 0.1718),
     ],
 )
-def test_wilson_intervals_are_the_published_ones(
+def test_wilson_intervals_match_published_values(
     successes: int, count: int, low: float, high: float
 ) -> None:
     found = wilson_interval(successes, count)
@@ -28,15 +28,13 @@ def test_wilson_intervals_are_the_published_ones(
 @pytest.mark.parametrize(
     ("count", "ranks"), [(5, (0, 6)), (6, (1, 6)), (10, (2, 9)), (20, (6, 15)), (100, (40, 61))]
 )
-def test_the_ranks_around_a_median_are_those_of_the_tables(
-    count: int, ranks: tuple[int, int]
-) -> None:
+def test_median_confidence_ranks_match_published_tables(count: int, ranks: tuple[int, int]) -> None:
     assert order_statistics(count, 0.5) == ranks
 
 
 @pytest.mark.parametrize("share", [0.5, 0.9, 0.99])
 @pytest.mark.parametrize("count", [10, 50, 400])
-def test_the_enclosing_ranks_hold_their_promise_and_no_closer_ones_would(
+def test_confidence_ranks_are_the_narrowest_with_the_required_coverage(
     count: int, share: float
 ) -> None:
     def at_most(limit: int) -> float:
@@ -55,7 +53,7 @@ def test_the_enclosing_ranks_hold_their_promise_and_no_closer_ones_would(
         assert 1 - at_most(count - 1) > 0.025
 
 
-def test_a_percentile_is_by_nearest_rank_with_the_values_at_those_ranks() -> None:
+def test_percentile_uses_nearest_rank() -> None:
     values = [float(n) for n in range(1, 101)]
     random.Random(1).shuffle(values)
     found = percentile(values, 0.5)
@@ -64,6 +62,6 @@ def test_a_percentile_is_by_nearest_rank_with_the_values_at_those_ranks() -> Non
     assert (few.value, few.low, few.high) == (2.0, None, None)
 
 
-def test_large_numbers_of_runs_are_no_trouble() -> None:
+def test_large_sample_sizes_are_supported() -> None:
     low, high = order_statistics(100_000, 0.99)
     assert 98_930 < low < 99_000 < high < 99_070

@@ -18,7 +18,7 @@ def time_of(found):
 
 
 def timed_lines(text):
-    """Yield each line with its time; a banner gets that of the first timestamp."""
+    """Yield each line with its time; banner lines get the first timestamp."""
     time = time_of(STAMP.search(text)) if text else None
     for line in text.splitlines():
         if found := STAMP.search(line):
@@ -58,7 +58,7 @@ PREFIXES = {
 
 
 def merged(texts, prefix):
-    """Return one file with all lines in order of time, each behind its node's prefix."""
+    """Return one file with all lines in time order, each prefixed with its node."""
     lines = [
         (time, PREFIXES[prefix](time, name.removesuffix(".log"), line))
         for name, text in texts.items()

@@ -51,7 +51,7 @@ def check(texts):
         assert without_findings(diagnosis).startswith("No evidence") == is_harmless
 
 
-def test_each_message_that_a_rule_reads_on_its_own():
+def test_standalone_message_is_diagnosed_or_listed():
     rng = random.Random(1)
     for template in RULED:
         check({"a.log": "\n".join(line(rng, template, 20 * number) for number in range(3))})

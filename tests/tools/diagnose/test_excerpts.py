@@ -43,7 +43,7 @@ FINDINGS = {
 
 
 @pytest.mark.parametrize("name", FINDINGS)
-def test_the_only_finding(name):
+def test_excerpt_has_exactly_the_expected_finding(name):
     cause, nodes, phrase = FINDINGS[name]
     (finding,) = diagnose(DIRECTORY / name).findings
     assert finding.cause == cause
@@ -52,14 +52,14 @@ def test_the_only_finding(name):
 
 
 @pytest.mark.parametrize("name", ["receives-nothing-but-refutes.log", "refute-read-as-pause.log"])
-def test_undecided_lines_have_low_confidence(name):
+def test_ambiguous_lines_have_low_confidence(name):
     (finding,) = diagnose(DIRECTORY / name).findings
     assert finding.confidence == "low"
     assert finding.alternatives
 
 
 @pytest.mark.parametrize("name", ["restart-0.33", "restart-0.34", "scale-down-0.33"])
-def test_a_graceful_stop_of_alertmanager_is_no_fault(name):
+def test_graceful_alertmanager_shutdown_is_not_a_fault(name):
     diagnosis = diagnose(DIRECTORY / f"alertmanager-{name}")
     assert not diagnosis.findings
     assert without_findings(diagnosis).startswith("No evidence of a fault")
@@ -93,7 +93,7 @@ def test_a_failure_without_evidence_of_a_crash_has_low_confidence():
     assert "no line shows which" in finding.summary
 
 
-def test_a_node_that_fails_its_peers_alone_does_not_blame_them():
+def test_node_that_alone_marks_its_peers_failed_does_not_blame_them():
     *lines, _kernel = (DIRECTORY / "own-kernel-stall.log").read_text().splitlines()
     findings = diagnose({"input": "\n".join(lines)}).findings
     assert not any(one.cause == "crash" for one in findings)
@@ -112,7 +112,7 @@ def test_the_product_of_old_consul_lines_is_recognised():
         ("dskit-dns", "swimnomad probe --config FILE"),
     ],
 )
-def test_probe_is_suggested_where_it_would_decide(name, command):
+def test_probe_is_suggested_for_ambiguous_findings(name, command):
     finding = diagnose(DIRECTORY / name).findings[0]
     assert f"`{command}`" in " ".join([finding.decide, *finding.advice])
 

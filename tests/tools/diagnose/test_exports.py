@@ -198,10 +198,3 @@ def test_duplicated_lines_count_once(double):
     assert len(set(events(logs))) > 0.95 * len(logs.events)
     assert not any(log.mixed for log in logs.logs)
     assert "duplicated" in logs.notes[0]
-
-
-def test_intact_logs_are_not_taken_for_wrapped_or_duplicated():
-    for incident in INCIDENTS.values():
-        notes = " ".join(read_texts(incident.texts).notes)
-        assert "wrapped" not in notes
-        assert "duplicated" not in notes

@@ -27,7 +27,7 @@ def saved(directory, texts):
 @pytest.mark.parametrize(
     "text", ["2024-03-01T10:00:00Z", "2024-03-01 11:00+01:00", "2024/03/01 10:00:00 UTC"]
 )
-def test_forms_of_a_time(text):
+def test_time_formats_are_parsed(text):
     assert parse_moment(text) == 1709287200
 
 
@@ -38,7 +38,7 @@ def test_an_invalid_time_is_rejected(text):
 
 
 @pytest.mark.parametrize("name", ["consul-kill", "nomad-kill", "alertmanager-kill-debug"])
-def test_a_period_has_its_events_and_the_names_from_earlier_lines(name, tmp_path):
+def test_period_keeps_its_events_and_node_names_from_earlier_lines(name, tmp_path):
     paths = saved(tmp_path, anonymous(INCIDENTS[name].texts))
     [whole] = read_logs(paths)
     since, until = whole.events[0].time + 15, whole.events[-1].time - 10
@@ -80,7 +80,7 @@ def test_first_joins_that_other_logs_show_are_only_counted(monkeypatch):
     assert [event.line for event in logs.events if event.log == 1] == [*range(1, 21), 101, 102]
 
 
-def test_a_flood_is_counted_in_few_events():
+def test_log_flood_is_aggregated_into_few_events():
     lines = [f"[ERROR] agent: cannot frobnicate item {number}: id=x" for number in range(3000)]
     logs = read_texts({"a.log": log(lines)})
     assert {event.topic for event in logs.events} == {"agent: cannot frobnicate item …"}

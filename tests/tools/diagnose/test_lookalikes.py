@@ -40,7 +40,7 @@ def seen_by_all(second, event, host):
     ],
     ids=["with the log of the peer", "without it"],
 )
-def test_a_peer_that_missed_a_graceful_leave_is_no_confident_fault(rejections):
+def test_missed_graceful_leave_is_not_a_high_confidence_fault(rejections):
     restart = [*seen_by_all(0, "Leave", OLD), *seen_by_all(20, "Join", NEW)]
     (finding,) = findings_of([*restart, *rejections])
     assert finding.confidence == "low"
@@ -55,12 +55,12 @@ def test_a_peer_that_missed_a_graceful_leave_is_no_confident_fault(rejections):
     ],
     ids=["restart at the same address", "forced leave"],
 )
-def test_other_leaves_do_not_excuse_a_conflict(history, cause):
+def test_unrelated_leaves_do_not_hide_a_conflict(history, cause):
     (finding,) = findings_of([*history, (30, "n1", conflict(OLD, NEW))])
     assert (finding.cause, finding.confidence) == (cause, "high")
 
 
-def test_an_outage_whose_failed_probes_happen_to_form_two_sides():
+def test_outage_is_not_mistaken_for_a_partition():
     (first, *_) = diagnose(simulate(200362)).findings
     assert first.confidence != "high"
     assert "cluster-wide" in {first.cause, *(other.cause for other in first.alternatives)}
@@ -101,7 +101,7 @@ ACCUSES_AND_IS_SUSPECTED = [
 ]
 
 
-def test_a_node_that_peers_reach_at_times_loses_packets():
+def test_intermittently_reachable_node_is_diagnosed_as_packet_loss():
     reached = [(21, "n7", tcp_only("db")), (33, "n2", tcp_only("db"))]
     (finding,) = findings_of([*ACCUSES_AND_IS_SUSPECTED, *reached])
     assert (finding.cause, finding.nodes) == ("packet-loss", ("db",))

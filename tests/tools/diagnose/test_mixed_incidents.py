@@ -45,7 +45,7 @@ def test_a_single_log_blames_no_healthy_node(name):
                 assert set(finding.nodes) <= set(incident.nodes), single.title
 
 
-def test_one_log_cannot_tell_a_planned_restart_from_a_crash():
+def test_one_log_cannot_distinguish_a_planned_restart_from_a_crash():
     text = INCIDENTS["consul-rolling-sigterm"].texts["client-1.log"]
     findings = diagnose({"client-1.log": text}).findings
     assert findings
@@ -76,7 +76,7 @@ def test_an_outage_is_reported_once(name, pattern, is_ongoing):
 
 
 @pytest.mark.parametrize("name", ["consul-mtu-blackhole", "consul-tls-mismatch", "loki-kill"])
-def test_trouble_with_a_minority_is_no_outage(name):
+def test_minority_fault_is_not_an_outage(name):
     assert outages(diagnosed(name).findings) == []
 
 

@@ -125,7 +125,7 @@ CASES = {
 
 
 @pytest.mark.parametrize(("lines", "cause", "node"), CASES.values(), ids=CASES)
-def test_the_likeliest_cause_comes_first_with_a_way_to_decide(lines, cause, node):
+def test_most_likely_cause_comes_first_with_a_diagnostic_step(lines, cause, node):
     (finding,) = findings_of(lines)
     assert finding.cause == cause
     assert node is None or finding.nodes == (node,)
@@ -137,7 +137,7 @@ def test_an_unconfirmed_failure_blames_neither_side(more):
     assert findings_of([(0, suspect("db")), *more]) == []
 
 
-def test_two_nodes_that_accuse_each_other_are_no_evidence_of_a_pause():
+def test_mutual_suspicion_is_not_evidence_of_a_pause():
     unanswered = "memberlist: Failed fallback ping: read tcp 10.1.0.1:4->10.1.0.9:7946: i/o timeout"
     lines = [(second, text) for second in (3, 6, 9) for text in (unanswered, suspect("db"))]
     (finding,) = findings_of([*lines, (12, refuted("db"))])
@@ -145,7 +145,7 @@ def test_two_nodes_that_accuse_each_other_are_no_evidence_of_a_pause():
     assert "do not show whether" in finding.summary
 
 
-def test_one_broken_raft_connection_is_no_finding():
+def test_one_broken_raft_connection_gives_no_finding():
     assert findings_of([(0, "raft: Failed to AppendEntries to 10.1.0.9:4647: EOF")]) == []
 
 
@@ -183,6 +183,6 @@ def test_lines_without_timestamps_claim_no_times():
     assert "for about" not in finding.summary
 
 
-def test_braces_in_a_name_stay_text():
+def test_braces_in_node_names_are_not_interpreted():
     (finding,) = findings_of(every(7, *[tcp_only("{port}")] * 3))
     assert "to and from {port}:" in finding.advice[0]

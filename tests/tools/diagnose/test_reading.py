@@ -1,4 +1,4 @@
-"""Who wrote each line, and when."""
+"""Attribution of log lines to nodes, and their timestamps."""
 
 from __future__ import annotations
 
@@ -59,7 +59,7 @@ def test_line_formats(name, product, writer):
 
 
 @pytest.mark.parametrize("name", ["consul-deaf", "alertmanager-kill-debug", "nomad-udp-json"])
-def test_writers_are_named_by_their_start(name):
+def test_writer_is_identified_by_its_startup_lines(name):
     texts = INCIDENTS[name].texts
     logs = read_texts(rewritten.anonymous(texts))
     addresses = [f"10.77.0.{number}" for number in range(11, 11 + len(texts))]
@@ -108,7 +108,7 @@ def test_a_node_does_not_suspect_itself(path):
     assert log.name != "n4"
 
 
-def test_a_peers_join_after_the_start_is_not_taken_for_the_writers():
+def test_peer_join_after_startup_is_not_attributed_to_the_writer():
     lines = [
         "agent: started state syncer",
         "serf: EventMemberJoin: b 10.0.0.2",
@@ -148,7 +148,7 @@ def test_a_restart_with_a_random_name_starts_a_new_log():
     ]
 
 
-def test_the_pools_of_consul_before_1_7_are_told_apart_by_their_names():
+def test_pools_of_consul_before_1_7_are_distinguished_by_member_names():
     def pools(texts):
         events = read_texts(texts).events
         return sorted((e.file, e.line, e.pool, e.subject) for e in events if e.subject)
@@ -165,8 +165,10 @@ def test_a_name_used_in_two_datacenters_keeps_its_suffix():
 
 
 @pytest.mark.parametrize("name", INCIDENTS)
-def test_correct_clocks_are_left_alone(name):
-    assert not any(log.skew for log in read_texts(INCIDENTS[name].texts).logs)
+def test_intact_logs_are_not_corrected_for_skew_wrapping_or_duplicates(name):
+    reading = read_texts(INCIDENTS[name].texts)
+    assert not any(log.skew for log in reading.logs)
+    assert not [note for note in reading.notes if "wrapped" in note or "duplicated" in note]
 
 
 @pytest.mark.parametrize(
@@ -251,7 +253,7 @@ def test_sampling_a_large_log_loses_no_gossip_line_and_invents_no_gap(name, monk
         assert set(part.gaps) <= set(whole.gaps)
 
 
-def test_the_joins_of_a_fast_start_show_the_skew():
+def test_clock_skew_is_estimated_from_startup_joins():
     skews = dict(zip(DEAF, (0, 30, -37, -17, 37, 13, -30), strict=True))
     for name in ("consul-udp", "consul-deaf"):
         texts = INCIDENTS[name].texts
@@ -286,7 +288,7 @@ def test_a_random_name_carries_over_to_the_next_rotated_file():
     assert summary(read_texts(texts)) == summary(read_texts(incident.texts))
 
 
-def test_a_message_that_reaches_the_journal_twice_counts_once():
+def test_duplicate_journal_message_counts_once():
     bodies = [f"2024-03-01T10:00:01.120Z {SUSPECT.format('b')}", SUSPECT.format("b")]
     text = "".join(f"Mar  1 11:00:01 a consul[41]: {body}\n" for body in bodies)
     assert [event.line for event in read_texts({"syslog": text}).events] == [1]
@@ -304,13 +306,13 @@ def test_logs_that_share_no_event_keep_their_clocks():
     assert [log.skew for log in read_texts({"syslog": text}).logs] == [0, 0, 0]
 
 
-def test_one_event_that_a_node_learned_late_is_no_skew():
+def test_single_late_event_is_not_treated_as_clock_skew():
     line = "2024-03-01T10:{}Z [INFO] serf: EventMemberFailed: c 10.0.0.3"
     logs = read_texts({"a.log": line.format("00:00"), "b.log": line.format("07:46")})
     assert [log.skew for log in logs.logs] == [0, 0]
 
 
-def test_a_stray_line_in_local_time_stays_between_its_neighbours():
+def test_stray_line_in_local_time_keeps_its_position():
     lines = [
         f"2024-03-01T12:00:01+02:00 {SUSPECT.format('b')}",
         "2024/03/01 12:00:02 [ERR] yamux: keepalive failed: i/o deadline reached",
@@ -335,7 +337,7 @@ def test_notes_next_to_the_logs_are_not_read_as_a_log():
 
 
 @pytest.mark.parametrize(("error", "check"), [("ACL not found", "token"), ("EOF", "RPC port")])
-def test_a_specific_error_decides_what_to_check(error, check):
+def test_specific_error_determines_the_advice(error, check):
     line = f'[ERROR] agent: RPC failed to server: error="rpc error making call: {error}"'
     assert check in read_texts({"a.log": line}).events[0].check
 

@@ -69,7 +69,7 @@ def test_a_misconfigured_node_restarts_with_the_wrong_setting(name, setting):
     assert list(restart.args.overrides) == [setting]
 
 
-def test_an_incident_that_cost_an_election_gets_its_servers():
+def test_scenario_includes_servers_if_the_incident_caused_an_election():
     incident = next(one for one in recorded_incidents(MIXED) if one.title == "consul-leader-paused")
     logs = read_texts(incident.texts)
     cluster = incident_of(logs, analyse(logs)).scenario.cluster
@@ -85,7 +85,7 @@ def test_a_cause_without_a_scenario_step_is_skipped():
         incident_of(logs, [tls])
 
 
-def test_settings_cannot_fix_a_firewall_or_nomad():
+def test_no_tuning_is_suggested_for_firewall_faults_or_nomad():
     blocked = reproduce(logs_of("a", "b", "c"), [finding("udp-blocked", "b")])
     assert (blocked.remedy, blocked.tune_command) == (
         "No gossip setting can fix this (udp-blocked).",
@@ -111,7 +111,7 @@ def test_quiet_hours_between_faults_are_left_out():
     assert incident.scenario.duration < 200
 
 
-def test_a_long_incident_is_cut():
+def test_long_incident_is_truncated():
     blocked = finding("udp-blocked", "b", intervals=((10, None),))
     incident = incident_of(logs_of("a", "b", "c", hours=48), [blocked], members=5)
     assert incident.scenario.duration == 600

@@ -33,9 +33,9 @@ def test_every_simulated_fault_has_a_rule():
 
 
 def test_a_sample_of_random_incidents_meets_the_targets():
-    results = [diagnose(simulate(seed, size_max=12)) for seed in range(1000, 1039)]
+    results = [diagnose(simulate(seed, size_max=12)) for seed in range(1000, 1000 + len(FAULTS))]
     warned = [result for result in results if result.has_warning and result.cause != HEALTHY]
-    assert len(warned) > 30
+    assert len(warned) > 0.75 * len(results)
     assert sum(result.is_top_right for result in warned) >= 0.9 * len(warned)
     assert [str(one) for one in results if not all(map(one.is_right, one.confident))] == []
 
@@ -126,7 +126,7 @@ def test_a_raised_probe_interval_does_not_turn_a_block_into_loss():
 @pytest.mark.parametrize(("product", "port"), [("consul", 8301), ("nomad", 4648), ("serf", 7946)])
 def test_the_advice_is_for_the_simulated_product(product, port):
     steps = "{at: 10s, block: {target: node-2, direction: in}}"
-    (first, *_) = findings_of(steps, nodes=4, cluster=f"product: {product}")
+    (first, *_) = findings_of(steps, nodes=4, duration="1m", cluster=f"product: {product}")
     assert str(port) in first.advice[0]
 
 

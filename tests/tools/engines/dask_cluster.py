@@ -26,7 +26,7 @@ class DaskCluster:
     workers: list[subprocess.Popen[bytes]] = field(default_factory=list)
 
     def add_worker(self) -> None:
-        """Start one more; the scheduler knows it a second later."""
+        """Start another worker, which registers with the scheduler about a second later."""
         words = ["worker", self.address, "--no-nanny", "--nthreads", "1"]
         folder = self.folder / f"worker-{len(self.workers)}"
         self.workers.append(_start([*words, "--local-directory", str(folder)], self.processes))
@@ -34,7 +34,7 @@ class DaskCluster:
 
 @contextmanager
 def dask_cluster(folder: Path, workers: int, deaths_max: int) -> Iterator[DaskCluster]:
-    """A cluster that gives a job up after more than `deaths_max` workers have died of it."""
+    """Start a cluster that abandons a job once it has crashed more than `deaths_max` workers."""
     with ExitStack() as processes:
         with socket.create_server((HOST, 0)) as found:
             port = found.getsockname()[1]
@@ -48,7 +48,7 @@ def dask_cluster(folder: Path, workers: int, deaths_max: int) -> Iterator[DaskCl
 
 def _start(words: list[str], processes: ExitStack, deaths_max: int = 3) -> subprocess.Popen[bytes]:
     command = [sys.executable, "-m", "dask", *words, "--host", HOST, "--no-dashboard"]
-    # Workers import the jobs of the tests as well as the program.
+    # Workers must be able to import the test jobs.
     settings = {
         "PYTHONPATH": str(ROOT),
         "DASK_DISTRIBUTED__SCHEDULER__ALLOWED_FAILURES": str(deaths_max),

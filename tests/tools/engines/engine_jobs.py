@@ -1,4 +1,4 @@
-"""Jobs for engines under test: functions of a module, which workers import."""
+"""Test jobs, defined at module level so that workers can import them."""
 
 from __future__ import annotations
 
@@ -10,8 +10,8 @@ from pathlib import Path
 from swimnomad.errors import ConfigError, SwimnomadError
 
 
-class AwkwardError(SwimnomadError):
-    """Cannot be copied by `pickle`: it is made of something else than its text."""
+class UnpicklableError(SwimnomadError):
+    """An error that cannot be unpickled, because its constructor takes two arguments."""
 
     def __init__(self, one: int, other: int) -> None:
         super().__init__(f"{one} and {other}")
@@ -26,12 +26,12 @@ def process_of(number: int) -> int:
 
 
 def fail(kind: str) -> object:
-    """Do what goes wrong in the way that `kind` names."""
+    """Fail in the way that `kind` selects."""
     match kind:
         case "refused":
             raise ConfigError("nodes: found 0: allowed is 1 and more")
         case "awkward":
-            raise AwkwardError(1, 2)
+            raise UnpicklableError(1, 2)
         case "crashed":
             raise ZeroDivisionError("a mistake of ours")
         case "unsendable":
@@ -41,15 +41,15 @@ def fail(kind: str) -> object:
     return kind
 
 
-def note_and_stay(folder: Path) -> None:
-    """Leave the number of this process in a file, and never come to an end."""
+def write_pid_and_block(folder: Path) -> None:
+    """Create a file named after the process ID, then block forever."""
     (folder / str(os.getpid())).touch()
     while True:
         time.sleep(0.01)
 
 
 def die_or_square(number: int) -> int:
-    """Square a number, but for 7, which ends the process."""
+    """Square a number, or kill the process if the number is 7."""
     if number == 7:
         os.kill(os.getpid(), signal.SIGKILL)
     return number * number

@@ -1,4 +1,4 @@
-"""A simulated run that its worker may not survive. `engine_jobs` imports faster without it."""
+"""A job that can crash its worker. It is separate so that `engine_jobs` imports quickly."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from swimnomad.tools.batch.many import Job, run_job
 
 
 def run_or_die_once(marker: Path, job: Job) -> Result:
-    """A run; that with seed 5 ends the process of the first worker that tries it."""
+    """Run a job; seed 5 kills the first worker that attempts it."""
     if job.seed == 5 and not marker.exists():
         marker.touch()
         os.kill(os.getpid(), signal.SIGKILL)

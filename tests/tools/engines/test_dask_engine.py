@@ -1,4 +1,4 @@
-"""Jobs on a Dask cluster: the same answers, whatever becomes of the workers."""
+"""The Dask engine: results, worker failures and version checks."""
 
 from __future__ import annotations
 
@@ -36,35 +36,36 @@ from tests.tools.engines.dask_cluster import HOST, DaskCluster, dask_cluster
 from tests.tools.engines.engine_jobs import (
     die_or_square,
     fail,
-    note_and_stay,
     slow_process_of,
     square,
+    write_pid_and_block,
 )
 from tests.tools.engines.fatal_run import run_or_die_once
-from tests.tools.engines.test_local_engine import interrupt_once_begun
+from tests.tools.engines.test_local_engine import interrupt_when_started
 
 SCENARIO = "cluster: {nodes: 3}\nduration: 5s\nexpect: [{invariants: , always: true}]\n"
 
 
 def without_times(results: list[Result]) -> list[Result]:
-    """Results as they are wherever they were made."""
+    """Return the results with their wall time set to zero."""
     return [msgspec.structs.replace(one, wall_seconds=0.0) for one in results]
 
 
 @pytest.mark.live
-def test_a_cluster_gives_the_answers_of_this_machine_though_a_worker_dies(
+@pytest.mark.needs("time")
+def test_cluster_results_match_local_results_despite_a_worker_crash(
     tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """One test, since a cluster takes seconds to start."""
+    """The checks share one test because a cluster takes seconds to start."""
     with dask_cluster(tmp_path, workers=2, deaths_max=3) as cluster:
         errors_and_interrupts_reach_the_caller(cluster, tmp_path)
-        results_do_not_depend_on_a_death(cluster, tmp_path)
-        journals_and_records_come_back(cluster, tmp_path, CommandLine(capsys, monkeypatch))
+        results_survive_a_worker_crash(cluster, tmp_path)
+        journals_and_records_are_returned(cluster, tmp_path, CommandLine(capsys, monkeypatch))
 
 
 def errors_and_interrupts_reach_the_caller(cluster: DaskCluster, tmp_path: Path) -> None:
-    begun = tmp_path / "begun"
-    begun.mkdir()
+    started = tmp_path / "started"
+    started.mkdir()
     with open_engine(cluster=cluster.address) as engine:
         assert dict(engine.run(square, range(300))) == {n: n * n for n in range(300)}
         with pytest.raises(ConfigError, match="nodes: found 0"):
@@ -72,13 +73,13 @@ def errors_and_interrupts_reach_the_caller(cluster: DaskCluster, tmp_path: Path)
         with pytest.raises(JobCrashed, match="ZeroDivisionError: a mistake of ours") as caught:
             list(engine.run(fail, ["", "crashed"]))
         assert caught.value.number == 1
-        threading.Thread(target=interrupt_once_begun, args=(begun, 1)).start()
+        threading.Thread(target=interrupt_when_started, args=(started, 1)).start()
         with pytest.raises(KeyboardInterrupt):
-            next(engine.run(note_and_stay, [begun, begun]))
-        assert list(engine.run(square, [3])) == [(0, 9)], "nothing is under way any more"
+            next(engine.run(write_pid_and_block, [started, started]))
+        assert list(engine.run(square, [3])) == [(0, 9)], "interrupted jobs must be cancelled"
 
 
-def results_do_not_depend_on_a_death(cluster: DaskCluster, tmp_path: Path) -> None:
+def results_survive_a_worker_crash(cluster: DaskCluster, tmp_path: Path) -> None:
     scenario = load_text(SCENARIO)
     jobs = [Job(scenario, seed, has_journal=False) for seed in range(1, 13)]
     found = []
@@ -92,7 +93,7 @@ def results_do_not_depend_on_a_death(cluster: DaskCluster, tmp_path: Path) -> No
     assert sorted(worker.poll() or 0 for worker in cluster.workers) == [-9, 0]
 
 
-def journals_and_records_come_back(
+def journals_and_records_are_returned(
     cluster: DaskCluster, tmp_path: Path, swimnomad: CommandLine
 ) -> None:
     (tmp_path / "three.yaml").write_text(SCENARIO)
@@ -108,28 +109,29 @@ def journals_and_records_come_back(
 
 
 @pytest.mark.live
-def test_a_job_that_ends_its_workers_is_named_and_so_is_a_cluster_without_any(
+@pytest.mark.needs("time")
+def test_crashing_job_and_cluster_without_workers_are_reported(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(dask_engine, "CHECK_INTERVAL", 0.05)
-    told: list[str] = []
+    messages: list[str] = []
     with dask_cluster(tmp_path, workers=2, deaths_max=0) as cluster:
-        with open_engine(cluster=cluster.address, notify=told.append) as engine:
+        with open_engine(cluster=cluster.address, notify=messages.append) as engine:
             with pytest.raises(WorkerDied, match="crashed 1 worker in a row") as caught:
                 list(engine.run(die_or_square, range(20)))
             assert caught.value.number == 7
-            # Only now: the second worker may still be starting when the first one dies.
+            # Shorten the timeout late: the second worker may still be starting at the crash.
             monkeypatch.setattr(dask_engine, "WORKERS_TIMEOUT", 0.1)
             monkeypatch.setattr(dask_connection, "WORKERS_TIMEOUT", 0.1)
             with pytest.raises(OperationError, match="has had no workers"):
                 list(engine.run(square, range(2)))
-        assert "lost all its workers" in told[-1]
+        assert "lost all its workers" in messages[-1]
         with (
             pytest.raises(OperationError, match="has had no workers"),
-            open_engine(cluster=cluster.address, notify=told.append),
+            open_engine(cluster=cluster.address, notify=messages.append),
         ):
             pass
-        assert "has no workers yet" in told[-1]
+        assert "has no workers yet" in messages[-1]
 
 
 @pytest.mark.live
@@ -165,7 +167,7 @@ def test_an_adaptive_cluster_grows_from_zero(tmp_path, seconds):
     assert len(processes) == 3
 
 
-def test_what_is_no_scheduler_is_said_at_once(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_unresponsive_or_closed_scheduler_port_is_reported(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(dask_connection, "CONNECT_TIMEOUT", 0.2)
     with socket.create_server((HOST, 0)) as mute:
         address = f"{HOST}:{mute.getsockname()[1]}"
@@ -182,7 +184,7 @@ def test_what_is_no_scheduler_is_said_at_once(monkeypatch: pytest.MonkeyPatch) -
 
 
 @pytest.mark.parametrize("text", ["", "scheduler", "http://one:8786", "tcp://one:0", "a b:1"])
-def test_what_is_no_address_is_refused(text: str) -> None:
+def test_invalid_scheduler_address_is_rejected(text: str) -> None:
     with pytest.raises(UsageError, match="expected a Dask scheduler address"):
         scheduler_address(text)
 
@@ -195,7 +197,7 @@ def test_what_is_no_address_is_refused(text: str) -> None:
         (["--cluster", "one:8786", "--on", "live"], ["--cluster requires the sim or model"]),
     ],
 )
-def test_options_that_do_not_fit_are_refused(
+def test_incompatible_options_are_rejected(
     words: list[str],
     named: list[str],
     capsys: pytest.CaptureFixture[str],
@@ -205,7 +207,7 @@ def test_options_that_do_not_fit_are_refused(
     swimnomad("run", "kill-one", "--seeds", "1..3", *words).assert_usage_error(*named)
 
 
-def test_without_dask_the_extra_is_named(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_missing_dask_error_names_the_extra(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setitem(sys.modules, "distributed", None)
     with (
         pytest.raises(UsageError, match=r"pip install 'swimnomad\[cluster\]'"),
@@ -214,7 +216,7 @@ def test_without_dask_the_extra_is_named(monkeypatch: pytest.MonkeyPatch) -> Non
         pass
 
 
-def test_addresses_may_lack_the_scheme() -> None:
+def test_address_scheme_is_optional() -> None:
     assert scheduler_address("one:8786") == "tcp://one:8786"
     assert scheduler_address("tls://[::1]:8786") == "tls://[::1]:8786"
 
@@ -227,7 +229,7 @@ def test_addresses_may_lack_the_scheme() -> None:
         ({"python": "3.12.1.final.0"}, "has python 3.12, but this machine has 3.11; versions"),
     ],
 )
-def test_other_versions_are_named(changed: dict[str, Any], text: str) -> None:
+def test_version_mismatch_is_reported(changed: dict[str, Any], text: str) -> None:
     ours = {"python": "3.11.7.final.0", "swimnomad": __version__, "distributed": "1"}
     same, other = {"packages": ours}, {"packages": ours | changed}
     check_versions({"client": same, "scheduler": same, "workers": {"tcp://one:1": same}})
@@ -235,12 +237,12 @@ def test_other_versions_are_named(changed: dict[str, Any], text: str) -> None:
         check_versions({"client": same, "scheduler": same, "workers": {"tcp://one:1": other}})
 
 
-def test_a_piece_that_arrives_after_its_run_was_stopped_is_not_done() -> None:
+def test_batch_is_skipped_after_its_run_is_stopped() -> None:
     asyncio.run(stop_run("late"))
     assert do_piece("late", program_code(), b"not read") == b""
 
 
-def test_other_code_of_one_version_is_named() -> None:
+def test_code_mismatch_within_a_version_is_reported() -> None:
     check_code({"tcp://one:1": program_code()})
     with pytest.raises(
         UsageError, match="on worker tcp://one:1 of the Dask cluster is code 0, but"
@@ -252,7 +254,7 @@ def test_other_code_of_one_version_is_named() -> None:
         )
 
 
-def test_a_worker_with_other_code_reads_no_jobs() -> None:
+def test_worker_with_different_code_does_not_unpickle_jobs() -> None:
     done = pickle.loads(do_piece("run", f"{__version__} (code 0)", b"not read"))
     assert done.program.startswith(f"{__version__} (code ")
     assert done.answers == ()

@@ -1,4 +1,4 @@
-"""Jobs on the processors of this machine."""
+"""The local engine, with one process and with several."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ from swimnomad.tools.engines import (
     in_order,
     open_engine,
 )
-from tests.tools.engines.engine_jobs import fail, note_and_stay, process_of, square
+from tests.tools.engines.engine_jobs import fail, process_of, square, write_pid_and_block
 
 
 @pytest.fixture(scope="module", params=[1, 2])
@@ -31,11 +31,11 @@ def engine(request: pytest.FixtureRequest) -> Iterator[Engine]:
         yield opened
 
 
-def test_every_job_is_answered_under_its_number(engine: Engine) -> None:
+def test_results_are_returned_with_their_job_index(engine: Engine) -> None:
     assert dict(engine.run(square, range(20))) == {number: number**2 for number in range(20)}
 
 
-def test_jobs_are_made_when_their_turn_comes_and_may_depend_on_answers(engine: Engine) -> None:
+def test_jobs_are_generated_lazily(engine: Engine) -> None:
     seen: list[int] = []
 
     def jobs() -> Iterator[int]:
@@ -49,7 +49,7 @@ def test_jobs_are_made_when_their_turn_comes_and_may_depend_on_answers(engine: E
     assert len(seen) == 10
 
 
-def test_what_stops_a_job_reaches_the_caller(engine: Engine) -> None:
+def test_job_errors_propagate_to_the_caller(engine: Engine) -> None:
     with pytest.raises(ConfigError, match="nodes: found 0"):
         list(engine.run(fail, ["", "refused"]))
     with pytest.raises(SwimnomadError, match="1 and 2"):
@@ -57,10 +57,10 @@ def test_what_stops_a_job_reaches_the_caller(engine: Engine) -> None:
     with pytest.raises(JobCrashed, match="ZeroDivisionError: a mistake of ours") as caught:
         list(engine.run(fail, ["", "crashed"]))
     assert caught.value.number == 1
-    assert list(engine.run(square, [3])) == [(0, 9)], "the engine goes on"
+    assert list(engine.run(square, [3])) == [(0, 9)], "the engine must remain usable"
 
 
-def test_a_process_that_dies_and_an_answer_that_cannot_travel_are_named() -> None:
+def test_worker_crash_and_unpicklable_result_are_reported() -> None:
     with open_engine(2) as engine:
         with pytest.raises(WorkerDied, match="status -9") as caught:
             list(engine.run(fail, ["", "killed"]))
@@ -69,7 +69,7 @@ def test_a_process_that_dies_and_an_answer_that_cannot_travel_are_named() -> Non
             list(engine.run(fail, ["unsendable"]))
 
 
-def test_processes_are_kept_between_runs_and_end_with_the_engine() -> None:
+def test_workers_are_reused_and_exit_with_the_engine() -> None:
     with open_engine(2) as engine:
         used = {pid for _ in range(2) for _, pid in engine.run(process_of, range(8))}
         assert len(used) <= 2
@@ -77,10 +77,10 @@ def test_processes_are_kept_between_runs_and_end_with_the_engine() -> None:
     assert not any(map(psutil.pid_exists, used))
 
 
-def test_ctrl_c_ends_what_runs(tmp_path: Path) -> None:
+def test_ctrl_c_terminates_running_jobs(tmp_path: Path) -> None:
     with open_engine(2) as engine:
-        answers = engine.run(note_and_stay, [tmp_path, tmp_path])
-        threading.Thread(target=interrupt_once_begun, args=(tmp_path, 2)).start()
+        answers = engine.run(write_pid_and_block, [tmp_path, tmp_path])
+        threading.Thread(target=interrupt_when_started, args=(tmp_path, 2)).start()
         with pytest.raises(KeyboardInterrupt):
             next(answers)
         pids = [int(path.name) for path in tmp_path.iterdir()]
@@ -88,19 +88,19 @@ def test_ctrl_c_ends_what_runs(tmp_path: Path) -> None:
         assert not any(map(psutil.pid_exists, pids))
 
 
-def interrupt_once_begun(folder: Path, workers: int) -> None:
-    """Press Ctrl-C as soon as so many workers have left their numbers."""
+def interrupt_when_started(folder: Path, workers: int) -> None:
+    """Send SIGINT once this many workers have written their PID files."""
     while len(list(folder.iterdir())) < workers:
         threading.Event().wait(0.01)
     os.kill(os.getpid(), signal.SIGINT)
 
 
-def test_answers_can_be_had_in_the_order_of_the_jobs() -> None:
+def test_in_order_sorts_results_by_job_index() -> None:
     def answers() -> Generator[tuple[int, str]]:
         yield from [(1, "b"), (2, "c"), (0, "a"), (3, "d")]
 
     assert list(in_order(answers())) == ["a", "b", "c", "d"]
 
 
-def test_there_is_a_core() -> None:
+def test_core_count_is_positive() -> None:
     assert core_count() >= 1

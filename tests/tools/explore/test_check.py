@@ -1,4 +1,4 @@
-"""The check `invariants` in scenario files."""
+"""The `invariants` check in scenario files."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ def test_a_member_that_left_is_not_revived_from_a_new_address_under_safe_rules()
     assert result.checks[0].measured == "no invariant was violated"
 
 
-def test_the_check_tells_of_the_first_invariant_that_was_broken() -> None:
+def test_check_reports_the_first_violated_invariant() -> None:
     result = run_scenario(load_text(MOVED % "upstream", on="sim"), 1)
     (check,) = result.checks
     assert (check.name, check.passed) == ("invariants", False)
@@ -35,25 +35,23 @@ def test_the_check_tells_of_the_first_invariant_that_was_broken() -> None:
     assert check.measured.startswith("revival at node-")
 
 
-def test_invariants_that_nobody_expects_are_not_looked_at() -> None:
+def test_invariants_are_checked_only_on_request() -> None:
     text = (MOVED % "upstream").replace("invariants:", "no-errors:")
     assert run_scenario(load_text(text, on="sim"), 1).passed
 
 
 @pytest.mark.parametrize(
-    ("text", "complaint"),
+    ("text", "message"),
     [
         ("expect: [invariants: ]", "no time passes in this run"),
         ("duration: 5s\nsteps: [kill: node-1]\nexpect: [{invariants: , within: 5s}]", "within"),
     ],
 )
-def test_an_expectation_of_invariants_that_could_not_fail_is_refused(
-    text: str, complaint: str
-) -> None:
-    with pytest.raises(ConfigError, match=complaint):
+def test_vacuous_invariants_check_is_rejected(text: str, message: str) -> None:
+    with pytest.raises(ConfigError, match=message):
         load_text(text, on="sim")
 
 
-def test_invariants_cannot_be_looked_at_on_real_agents() -> None:
+def test_invariants_check_is_rejected_on_the_live_backend() -> None:
     with pytest.raises(ConfigError, match="not supported on live"):
         load_text("duration: 5s\nexpect: [invariants: ]", on="live")

@@ -1,4 +1,4 @@
-"""`swimnomad explore` as users run it."""
+"""The `swimnomad explore` command."""
 
 from __future__ import annotations
 
@@ -11,16 +11,14 @@ from swimnomad.cli import main
 from swimnomad.tools.explore.search import SearchReport
 
 BASE = Path(__file__).resolve().parents[3] / "scenarios" / "explore-base.yaml"
-FEW = ["--runs", "12", "--seed", "11", "--jobs", "2"]
-"""Among them are some that break two promises under upstream's rules."""
+FEW = ["--runs", "12", "--seed", "11", "--jobs", "1"]
+"""Options whose runs violate two invariants with `--compat upstream`."""
 
 
-def test_each_broken_promise_has_a_file_and_the_printed_command_repeats_it(
+def test_each_violation_gets_a_file_and_a_command_that_reproduces_it(
     tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(
-        "swimnomad.tools.explore.shrink.RUNS_MAX", 5
-    )  # how short it gets does not matter
+    monkeypatch.setattr("swimnomad.tools.explore.shrink.RUNS_MAX", 1)
     out = tmp_path / "found.yaml"
     assert main(["explore", str(BASE), *FEW, "--compat", "upstream", "--out", str(out)]) == 1
     lines = capsys.readouterr().out.splitlines()
@@ -37,18 +35,18 @@ def test_each_broken_promise_has_a_file_and_the_printed_command_repeats_it(
     assert "revival at node-" in capsys.readouterr().out
 
 
-def test_a_search_that_finds_nothing_says_so_and_writes_nothing(
+def test_search_without_violations_writes_no_files(
     tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.chdir(tmp_path)
-    assert main(["explore", str(BASE), "--runs", "5", "--jobs", "1"]) == 0
+    assert main(["explore", str(BASE), "--runs", "1", "--jobs", "2"]) == 0
     captured = capsys.readouterr()
     assert captured.out.splitlines()[-1] == "no violations found"
-    assert captured.err == "", "no progress where nobody watches"
+    assert captured.err == "", "progress is shown only on a terminal"
     assert list(tmp_path.iterdir()) == []
 
 
-def test_ctrl_c_says_how_far_it_got(
+def test_ctrl_c_reports_the_number_of_completed_runs(
     tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def interrupted(*_: object) -> SearchReport:
@@ -63,7 +61,7 @@ def test_ctrl_c_says_how_far_it_got(
 
 
 @pytest.mark.parametrize(
-    ("arguments", "complaint"),
+    ("arguments", "message"),
     [
         (["--runs", "0"], "--runs"),
         (["--jobs", "0"], "--jobs"),
@@ -71,14 +69,14 @@ def test_ctrl_c_says_how_far_it_got(
         (["--out", "/nowhere/at/all.yaml"], "--out"),
     ],
 )
-def test_bad_usage_is_told_before_anything_runs(
-    arguments: list[str], complaint: str, capsys: pytest.CaptureFixture[str]
+def test_invalid_options_exit_with_2(
+    arguments: list[str], message: str, capsys: pytest.CaptureFixture[str]
 ) -> None:
     assert main(["explore", str(BASE), *arguments]) == 2
-    assert complaint in capsys.readouterr().err
+    assert message in capsys.readouterr().err
 
 
-def test_a_file_that_is_no_scenario_is_bad_usage(
+def test_missing_scenario_file_exits_with_2(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     assert main(["explore", str(tmp_path / "missing.yaml")]) == 2

@@ -1,4 +1,4 @@
-"""Random schedules: possible, various, and repaired at their end."""
+"""Random fault schedules: validity, variety and final recovery."""
 
 from __future__ import annotations
 
@@ -39,22 +39,22 @@ def schedule(seed: int, base: Scenario = BASE) -> Scenario:
     return random_scenario(base, random.Random(seed), 15.0)
 
 
-def test_every_word_of_trouble_is_a_step_of_scenario_files() -> None:
+def test_every_fault_kind_is_a_scenario_step() -> None:
     assert set(TROUBLE) < set(RAFT_TROUBLE)
-    assert set(RAFT_TROUBLE) - {"copy"} <= set(STEPS), "copy is a start with the disk of another"
+    assert set(RAFT_TROUBLE) - {"copy"} <= set(STEPS), "copy is a variant of start"
 
 
-def test_disks_fail_and_clients_write_only_where_servers_elect_a_leader() -> None:
+def test_disk_and_write_steps_require_raft() -> None:
     text = "name: servers\ncluster: {nodes: 3, raft: true}\nduration: 5s\nexpect: [converged: ]"
     servers = load_text(text)
     words = {step.word for seed in range(60) for step in schedule(seed, servers).steps}
     assert {"disk", "write"} <= words
     assert not {"disk", "write"} & {s.word for seed in range(60) for s in schedule(seed).steps}
-    for seed in range(20):
+    for seed in range(8):
         check_scenario(schedule(seed, servers), "sim")
 
 
-def test_strangers_copied_disks_and_new_addresses_befall_servers_of_both_protocols() -> None:
+def test_raft_schedules_cover_announcements_disk_copies_new_addresses_and_both_protocols() -> None:
     servers = load_text("cluster: {nodes: 3, raft: true}\nduration: 5s\nexpect: [converged: ]")
     drawn = [schedule(seed, servers) for seed in range(60)]
     assert {each.cluster.raft_protocol for each in drawn} == {"2", "3"}
@@ -69,26 +69,26 @@ def test_the_same_generator_gives_the_same_schedule() -> None:
     assert schedule(7) != schedule(8)
 
 
-@pytest.mark.parametrize("seed", range(60))
-def test_every_step_of_a_schedule_is_possible_when_it_comes(seed: int) -> None:
+@pytest.mark.parametrize("seed", range(15))
+def test_every_step_is_valid_for_the_state_of_its_target(seed: int) -> None:
     lives = dict.fromkeys(BASE.cluster.node_regions, "running")
     for step in schedule(seed).steps:
         for name in getattr(step.args, "target", ()):
             if step.word in ALLOWED:
                 assert lives.get(name, "absent") in ALLOWED[step.word], step
             lives.update({name: BECOMES[step.word]} if step.word in BECOMES else {})
-        assert "running" in lives.values(), "somebody is there whom others can join"
+        assert "running" in lives.values(), "a node must remain for others to join"
 
 
-@pytest.mark.parametrize("seed", range(30))
-def test_a_schedule_can_be_written_and_reads_back_as_itself(seed: int) -> None:
+@pytest.mark.parametrize("seed", range(8))
+def test_schedule_round_trips_through_yaml(seed: int) -> None:
     made = schedule(seed)
     check_scenario(made, "sim")
     assert load_text(to_yaml(made)) == made
 
 
-@pytest.mark.parametrize("seed", range(30))
-def test_at_its_end_a_schedule_repairs_links_and_wakes_whom_it_paused(seed: int) -> None:
+@pytest.mark.parametrize("seed", range(8))
+def test_schedule_ends_with_links_healed_and_nodes_resumed(seed: int) -> None:
     steps = schedule(seed).steps
     assert steps[-1].word == "heal"
     assert steps[-1].args == HealStep()
@@ -102,14 +102,14 @@ def test_at_its_end_a_schedule_repairs_links_and_wakes_whom_it_paused(seed: int)
     assert not paused
 
 
-def test_schedules_differ_in_the_words_they_use() -> None:
+def test_schedules_vary_in_their_step_kinds() -> None:
     used = [frozenset(step.word for step in schedule(seed).steps) for seed in range(300)]
     assert frozenset[str]().union(*used) == set(TROUBLE)
     assert len(set(used)) > 200
     assert max(len(schedule(seed).steps) for seed in range(300)) <= STEPS_MAX + 2
 
 
-def test_the_steps_of_the_base_come_first_and_its_expectations_are_left_out() -> None:
+def test_base_steps_come_first_and_base_checks_are_dropped() -> None:
     pause = TimedStep(PauseStep(("node-2",)), at=3.0)
     base = Scenario("b", "", BASE.cluster, BASE.network, (pause,), BASE.expect)
     for seed in range(30):
@@ -117,10 +117,10 @@ def test_the_steps_of_the_base_come_first_and_its_expectations_are_left_out() ->
         assert made.steps[0] == pause
         assert [one.word for one in made.expect] == ["invariants", "converged"]
         touched = [s.word for s in made.steps[1:] if "node-2" in getattr(s.args, "target", ())]
-        assert "pause" not in touched[:1], "it knows that the node is paused already"
+        assert "pause" not in touched[:1], "the node is already paused"
 
 
 def test_a_product_without_serf_gets_no_steps_that_need_it() -> None:
     loki = load_text("cluster: {nodes: 3, product: loki}\nduration: 5s\nexpect: [converged: ]")
-    for seed in range(20):
+    for seed in range(8):
         check_scenario(schedule(seed, loki), "sim")

@@ -1,4 +1,4 @@
-"""Shrinking: what is left breaks the same promise, and nothing more can be taken away."""
+"""Shrinking a failing schedule to a minimal one that violates the same invariant."""
 
 from __future__ import annotations
 
@@ -35,36 +35,38 @@ steps:
 expect:
   - {invariants: , always: true}
 """
+SHORT = """
+cluster: {nodes: 3, profile: local, compat: upstream}
+duration: 10s
+steps:
+  - {after: converged, leave: node-3}
+  - restart: {target: node-3, address: new}
+expect:
+  - {invariants: , always: true}
+"""
 
 
-def shrink(text: str, seed: int = 3) -> Shrunk:
+def shrink(text: str, seed: int = 1) -> Shrunk:
     scenario = load_text(text)
     outcome = run_trial(scenario, seed)
     assert outcome.failure is not None
     return Shrinker(scenario, seed, outcome.failure, outcome.cluster_seconds).shrink()
 
 
-@pytest.fixture(scope="module")
-def found() -> Shrunk:
-    return shrink(LONG)
-
-
-def test_a_long_schedule_becomes_the_two_steps_that_matter(found: Shrunk) -> None:
+def test_long_schedule_shrinks_to_two_steps_that_reproduce_the_failure() -> None:
+    found = shrink(LONG, seed=3)
     assert found.failure.invariant == "revival"
     assert [step.word for step in found.scenario.steps] == ["leave", "restart"]
     leave, restart = (step.args for step in found.scenario.steps)
     assert isinstance(leave, GracefulLeaveStep)
     assert isinstance(restart, RestartStep)
-    assert restart == RestartStep(leave.target, address="new"), "the data does not matter"
+    assert restart == RestartStep(leave.target, address="new"), "`data` is irrelevant"
     assert found.scenario.cluster.nodes == 2
     assert (found.scenario.cluster.profile, found.scenario.cluster.scale) == ("local", 1.0)
-    assert found.scenario.cluster.compat == "upstream", "without it nothing breaks"
+    assert found.scenario.cluster.compat == "upstream", "required for the violation"
     assert found.scenario.network.latency is None
     assert all(step.after is None for step in found.scenario.steps)
     assert found.runs <= RUNS_MAX
-
-
-def test_what_is_left_fails_by_itself_when_written_and_read_again(found: Shrunk) -> None:
     check_scenario(found.scenario, "sim")
     result = run_scenario(load_text(to_yaml(found.scenario)), found.seed)
     (check,) = result.checks
@@ -72,26 +74,18 @@ def test_what_is_left_fails_by_itself_when_written_and_read_again(found: Shrunk)
     assert check.measured.startswith(found.failure.text)
 
 
-def test_shrinking_gives_the_same_every_time(found: Shrunk) -> None:
-    assert shrink(LONG) == found
-
-
-def test_who_is_left_takes_the_numbers_of_those_that_went() -> None:
-    text = LONG.replace("nodes: 5", "regions: {east: 2, west: 3}")
-    for number, name in enumerate(("east-1", "east-2", "west-1", "west-2", "west-3"), 1):
-        text = text.replace(f"node-{number}", name)
+def test_remaining_nodes_are_renumbered_deterministically() -> None:
+    text = SHORT.replace("nodes: 3", "regions: {east: 1, west: 2}").replace("node-3", "west-2")
     found = shrink(text)
     names = list(found.scenario.cluster.node_regions)
     assert len(names) == 2
     for step in found.scenario.steps:
         assert set(getattr(step.args, "target", ())) <= set(names)
+    assert shrink(text) == found
 
 
-def test_nodes_with_names_of_their_own_keep_them() -> None:
-    text = LONG.replace("nodes: 5", "nodes: [ann, ben, cid, dot, eve]")
-    for number, name in enumerate(("ann", "ben", "cid", "dot", "eve"), 1):
-        text = text.replace(f"node-{number}", name)
-    found = shrink(text)
+def test_named_nodes_keep_their_names() -> None:
+    found = shrink(SHORT.replace("nodes: 3", "nodes: [ann, ben, dot]").replace("node-3", "dot"))
     assert [getattr(step.args, "target", ()) for step in found.scenario.steps] == [("dot",)] * 2
     assert len(found.scenario.cluster.node_regions) == 2
 
@@ -106,15 +100,15 @@ def test_nodes_with_names_of_their_own_keep_them() -> None:
     ],
     ids=lambda step: step.word,
 )
-def test_what_the_loader_would_refuse_is_not_kept_though_it_fails(step: TimedStep) -> None:
-    scenario = load_text(LONG)
-    outcome = run_trial(scenario, 3)
+def test_invalid_candidate_scenario_is_discarded(step: TimedStep) -> None:
+    scenario = load_text(SHORT)
+    outcome = run_trial(scenario, 1)
     assert outcome.failure is not None
-    shrinker = Shrinker(scenario, 3, outcome.failure, outcome.cluster_seconds)
+    shrinker = Shrinker(scenario, 1, outcome.failure, outcome.cluster_seconds)
     before = shrinker.shrunk.scenario
     assert not shrinker._attempt(replace(before, steps=(*before.steps, step)))
-    assert shrinker.shrunk == Shrunk(before, 3, outcome.failure, 0)
-    assert shrinker._attempt(before), "without that step the same counts"
+    assert shrinker.shrunk == Shrunk(before, 1, outcome.failure, 0)
+    assert shrinker._attempt(before), "the scenario without that step is accepted"
 
 
 @pytest.mark.parametrize(
@@ -126,5 +120,5 @@ def test_what_the_loader_would_refuse_is_not_kept_though_it_fails(step: TimedSte
         (Latency("trace", values=(0.25, 4.0, 2.0), shuffled=True), 4.0),
     ],
 )
-def test_a_distribution_becomes_one_long_delay(delay: Latency, seconds: float) -> None:
+def test_latency_distribution_shrinks_to_a_constant(delay: Latency, seconds: float) -> None:
     assert list(_plainer_delays(delay)) == [Latency("constant", seconds)]

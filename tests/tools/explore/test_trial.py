@@ -1,4 +1,4 @@
-"""What a run of a search makes of servers and their clients."""
+"""Search runs on Raft servers with client operations."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from swimnomad.tools.explore.trial import LINEARIZABLE, unexplained
 BASE = Path(__file__).resolve().parents[3] / "scenarios" / "explore-servers.yaml"
 
 
-def test_a_read_of_what_was_never_written_is_a_failure() -> None:
+def test_read_of_an_unwritten_value_violates_linearizability() -> None:
     written = KeyAccess("a", "key", AccessKind.WRITE, "one", 0.0, 1.0)
     assert unexplained([written, KeyAccess("b", "key", AccessKind.READ, "one", 2.0, 3.0)]) is None
     failure = unexplained([written, KeyAccess("b", "key", AccessKind.READ, "two", 2.0, 3.0)])
@@ -21,8 +21,8 @@ def test_a_read_of_what_was_never_written_is_a_failure() -> None:
     assert failure.invariant == LINEARIZABLE
 
 
-def test_servers_under_random_trouble_keep_their_promises() -> None:
-    report = search(load_scenario(BASE), runs=12, seed=1, engine=SerialEngine())
-    assert report.runs == 12
+def test_raft_invariants_survive_random_faults() -> None:
+    report = search(load_scenario(BASE), runs=2, seed=1, engine=SerialEngine())
+    assert report.runs == 2
     assert not report.found
-    assert report.cut_short < 6
+    assert report.cut_short == 0

@@ -99,7 +99,7 @@ class LabTab:
         return base64.b64decode(found["data"])
 
     async def point(self, kind: str, x: float, y: float, *, shift: bool = False) -> None:
-        """`mousePressed`, `mouseMoved` or `mouseReleased` at a place."""
+        """Send `mousePressed`, `mouseMoved` or `mouseReleased` at a position."""
         buttons = 0 if kind == "mouseReleased" else 1
         more = {"button": "left", "buttons": buttons, "clickCount": 1}
         modifiers = SHIFT if shift else 0
@@ -108,7 +108,7 @@ class LabTab:
         )
 
     async def click(self, element: str, *, shift: bool = False) -> None:
-        """Click in the middle of what a JavaScript expression finds."""
+        """Click the centre of the element that a JavaScript expression returns."""
         await self.tab.evaluate(f"{element}.scrollIntoView({{ block: 'nearest' }})")
         x, y = await self.tab.evaluate(MIDDLE % element)
         await self.point("mousePressed", x, y, shift=shift)
@@ -117,7 +117,7 @@ class LabTab:
     async def drag(
         self, element: str, start: tuple[float, float], end: tuple[float, float]
     ) -> None:
-        """Draw a frame; both places are shares of the element's width and height."""
+        """Drag a selection box; coordinates are fractions of the element's size."""
         await self.tab.evaluate(f"{element}.scrollIntoView({{ block: 'center' }})")
         x, y, width, height = await self.tab.evaluate(BOX % element)
         for kind, (across, down) in (
@@ -128,7 +128,7 @@ class LabTab:
             await self.point(kind, x + across * width, y + down * height)
 
     async def click_node(self, name: str, *, shift: bool = False) -> None:
-        """Choose a node of the ring."""
+        """Select a node in the ring."""
         await self.click(circle(name), shift=shift)
 
     async def click_button(self, words: str) -> None:
@@ -137,18 +137,18 @@ class LabTab:
         await self.click(button(words))
 
     async def set_pace(self, pace: float) -> None:
-        """As the slider does."""
+        """Set the speed slider."""
         await self.post("/api/pace", {"pace": pace})
 
     async def post(self, path: str, value: object) -> None:
-        """Ask the server for something as the page does."""
+        """Send a POST request from the page."""
         module = 'import("/page/server.js")'
         await self.tab.evaluate(
             f"{module}.then(({{ tell }}) => tell({json.dumps(path)}, {json.dumps(value)}))"
         )
 
     async def lines(self) -> list[list[Any]]:
-        """All that has happened in the world so far."""
+        """Return all record lines so far."""
         found: list[list[Any]] = await self.tab.evaluate(LINES)
         return found
 
@@ -159,7 +159,7 @@ def select(selector: str) -> str:
 
 
 def node(name: str) -> str:
-    """The node of the ring, as an expression."""
+    """Return an expression for a node in the ring."""
     return f"document.querySelector('[data-node][aria-label^=\"{name}:\"]')"
 
 
@@ -175,13 +175,13 @@ def button(words: str) -> str:
 
 
 def views(lines: list[list[Any]], until: float) -> list[list[Any]]:
-    """Who saw whom as what, up to a moment."""
+    """Return the member status changes up to a given time."""
     return [line for line in lines if line[1] == "sees" and line[0] <= until]
 
 
 @asynccontextmanager
 async def open_lab(nodes: int, folder: Path, *flags: str) -> AsyncIterator[LabTab]:
-    """A lab of simulated nodes and a tab that shows it, for the length of the block."""
+    """Start a simulated lab and open it in a tab."""
     send, receive = trio.open_memory_channel[str](1)
     async with trio.open_nursery() as nursery:
         scenario = plain_scenario(nodes, None, "sim")

@@ -19,7 +19,7 @@ async def select_lesson(lab: LabTab, name: str) -> None:
 
 
 async def reach(lab: LabTab, lesson: Lesson, number: int) -> None:
-    """Get to a step from the one before it, using only what the lesson points at."""
+    """Advance to a step from the previous one, using only the highlighted controls."""
     if number == 0:
         await select_lesson(lab, lesson.name)
     else:
@@ -43,6 +43,6 @@ async def _follow(lab: LabTab, step: LessonStep) -> None:
     else:
         await fill_in_settings(lab, step.settings or {})
         await lab.click(select("button.highlighted"))
-    # The click's request is under way, and a change of speed must not overtake it.
+    # Wait for the click's request, so that the speed change cannot overtake it.
     text = f"{select('#lesson-text')}.textContent"
     await lab.tab.until(f"{text} !== {json.dumps(step.text)} || {select('#lesson.is-running')}")

@@ -1,4 +1,4 @@
-"""`swimnomad lab` as a program: it serves the page, says what it cannot do, and ends at Ctrl-C."""
+"""The `swimnomad lab` command: serving the page, usage errors and Ctrl-C."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ COMMAND = (sys.executable, "-m", "swimnomad", "lab", "--no-open", "--port")
 
 @contextmanager
 def running_lab(*flags: str) -> Iterator[httpx.Client]:
-    """A client of a lab, which must end at once at the end."""
+    """Start a lab and yield a client; assert that SIGINT stops the lab cleanly."""
     with subprocess.Popen([*COMMAND, "0", *flags], stdout=subprocess.PIPE, text=True) as process:
         assert process.stdout is not None
         try:
@@ -41,7 +41,7 @@ def until(condition: Callable[[], object], seconds: float = 60.0) -> None:
         time.sleep(0.1)
 
 
-def test_it_serves_the_page_and_events(capsys: pytest.CaptureFixture[str]) -> None:
+def test_lab_serves_page_and_event_stream(capsys: pytest.CaptureFixture[str]) -> None:
     with running_lab("kill-one") as client:
         assert "<h1>Gossip lab</h1>" in client.get("/").text
         with client.stream("GET", "/api/events") as answer:
@@ -63,7 +63,7 @@ def test_it_serves_the_page_and_events(capsys: pytest.CaptureFixture[str]) -> No
         (("--bind", "example"), "'example' is not an IP address"),
     ],
 )
-def test_what_it_cannot_play_is_said_at_once(
+def test_invalid_arguments_exit_with_2(
     flags: tuple[str, ...], words: str, capsys: pytest.CaptureFixture[str]
 ) -> None:
     assert main(["lab", "--no-open", "--port", "0", *flags]) == 2
@@ -71,7 +71,8 @@ def test_what_it_cannot_play_is_said_at_once(
 
 
 @pytest.mark.long
-def test_real_agents_are_killed_and_seen_as_failed() -> None:
+@pytest.mark.needs("time")
+def test_killed_live_agent_is_marked_failed() -> None:
     with running_lab("--on", "live", "-n", "3") as client:
         until(lambda: client.get("/api/node/node-1").status_code == 200)
         answer = client.post("/api/do", json={"step": {"kill": "node-3"}})

@@ -43,7 +43,7 @@ def test_there_are_five_lessons_and_every_step_highlights_something() -> None:
     assert all(step.highlight for lesson in lessons() for step in lesson.steps)
 
 
-async def test_crash() -> None:
+async def test_crash_lesson() -> None:
     session = await start("crash")
     assert session.is_paused
     await go_to(session, 2)
@@ -57,7 +57,7 @@ async def test_crash() -> None:
     assert session.revision == 0  # the lesson asked for the restart
 
 
-async def test_refuted() -> None:
+async def test_refutation_lesson() -> None:
     session = await start("refuted")
     await go_to(session, 2)
     details = await session.node("node-1")
@@ -70,7 +70,7 @@ async def test_refuted() -> None:
     assert session.describe_summary()["flaps"] == 1
 
 
-async def test_lifeguard() -> None:
+async def test_lifeguard_lesson() -> None:
     session = await start("lifeguard")
     await go_to(session, 2)
     assert (await session.node("node-20")).health > 0
@@ -85,7 +85,7 @@ async def test_lifeguard() -> None:
     assert position(session)["request"] == "settings"
 
 
-async def test_partition() -> None:
+async def test_partition_lesson() -> None:
     session = await start("partition")
 
     def failed_pairs() -> int:
@@ -104,7 +104,7 @@ async def test_partition() -> None:
 
 
 @pytest.mark.needs("time")
-async def test_leader() -> None:
+async def test_leader_lesson() -> None:
     session = await start("leader")
     await go_to(session, 2)
     assert leader(session) == 0
@@ -147,7 +147,7 @@ async def test_back_returns_to_the_previous_step_and_undoes_its_action() -> None
 
 
 @pytest.mark.parametrize(("time", "step"), [(0.0, 0), (2.5, 2)])
-async def test_a_rewind_takes_the_lesson_along(time: float, step: int) -> None:
+async def test_rewind_restores_the_lesson_step(time: float, step: int) -> None:
     session = await start("crash")
     end = await go_to(session, 7)
     await session.go_to(time, redo=False)

@@ -1,4 +1,4 @@
-"""What a user does on the lab's page, and what the page then shows."""
+"""User actions on the lab's page."""
 
 from __future__ import annotations
 
@@ -56,7 +56,7 @@ async def test_the_log_shows_a_crash_and_the_recovery(tmp_path: Path) -> None:
             assert times == sorted(times, reverse=True)
 
 
-async def test_a_partition_is_a_gap_until_it_heals(tmp_path: Path) -> None:
+async def test_partition_is_drawn_as_a_gap_until_it_heals(tmp_path: Path) -> None:
     with trio.fail_after(LIMIT):
         async with open_lab(12, tmp_path) as lab:
             await lab.drag(select("#stage svg"), (0.6, 0.01), (0.99, 0.42))
@@ -138,7 +138,7 @@ async def test_settings_are_compared_and_applied_by_their_real_names(tmp_path: P
             await lab.reads("#sentences", "running Nomad (default settings)")
 
 
-async def test_a_saved_session_runs_the_same(tmp_path: Path) -> None:
+async def test_saved_session_replays_identically(tmp_path: Path) -> None:
     with trio.fail_after(LIMIT):
         async with open_lab(5, tmp_path / "browser") as lab:
             await press(lab, "Kill", "node-4")
@@ -178,7 +178,7 @@ async def test_only_a_finished_scenario_can_be_downloaded(tmp_path: Path) -> Non
     with trio.fail_after(LIMIT):
         async with open_lab(3, tmp_path) as lab:
             await press(lab, "Kill", "node-1")
-            # In one task of the page, so that the server cannot have answered.
+            # Click and check in one JavaScript task, before the server can respond.
             assert await lab.tab.evaluate(f"{button('Save as scenario')}.click(), {is_disabled}")
             await lab.tab.until(f"!{is_disabled}")
             await lab.click_button("Close")
@@ -189,7 +189,7 @@ async def test_only_a_finished_scenario_can_be_downloaded(tmp_path: Path) -> Non
             assert await lab.tab.evaluate(is_disabled)
 
 
-async def test_unsaved_work_is_discarded_only_after_asking(tmp_path: Path) -> None:
+async def test_discarding_unsaved_work_requires_confirmation(tmp_path: Path) -> None:
     with trio.fail_after(LIMIT):
         async with open_lab(4, tmp_path / "browser") as lab:
             await press(lab, "Kill", "node-1")
@@ -207,7 +207,7 @@ async def test_unsaved_work_is_discarded_only_after_asking(tmp_path: Path) -> No
             await lab.tab.call("Browser.setDownloadBehavior", behavior="deny")
             await lab.click_button("Download")
             await lab.click_button("Close")
-            await select_lesson(lab, "crash")  # saved, so there is no question
+            await select_lesson(lab, "crash")  # already saved, so no confirmation
             await lab.reads("#lesson", "A crash")
             await select_lesson(lab, "")
             await lab.reads("#about", "4 simulated nodes")

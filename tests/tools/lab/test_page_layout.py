@@ -26,7 +26,7 @@ FRAMES = f"""new Promise((done) => {{
 FRAME_RATE_MIN = 10
 """Frames per second to reach even while other tests use both cores; alone it is 60."""
 WINDOW_CONTENT = (1400, 760)
-"""What the browser's own bars leave of a 1400x900 window."""
+"""Viewport size of a 1400x900 browser window."""
 PANELS = (
     *("#summary", "#actions", "#details", "#history", "#log"),
     *("#stage svg", "#matrix .frame svg", "#timeline .frame svg"),

@@ -1,4 +1,4 @@
-"""Every step of every lesson in Chromium: what it points at must be on the screen."""
+"""Every lesson step in Chromium: the highlighted element must be visible."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A story that was played, saved as a scenario file, and run."""
+"""Saving a lab session as a scenario file and replaying it."""
 
 from __future__ import annotations
 
@@ -13,19 +13,20 @@ from swimnomad.tools.lab.saving import save
 from swimnomad.tools.lab.sim_stage import SimStage
 from swimnomad.tools.report.record import RecordLine
 from swimnomad.tools.report.recorder import LineMaker
-from tests.tools.lab.test_sim_stage import do, new_stage, news, played
+from tests.tools.lab.test_sim_stage import do, events_until, new_stage, played
 
 
-async def test_a_saved_story_has_the_same_outcome() -> None:
+async def test_saved_session_replays_with_the_same_events() -> None:
     stage = played()
     text = await save(stage, "my story")
+    assert text.startswith("# Saved from `swimnomad lab`. To replay: swimnomad run FILE --seed 3\n")
     scenario = load_text(text)
     lines: list[RecordLine] = []
     result = run_scenario(scenario, stage.seed, watched_by=LineMaker(lines.append))
     assert result.passed, result.checks
     assert result.scenario == "my story"
     assert {"false-positives", "detected"} <= {check.name for check in result.checks}
-    assert news(lines, stage.now) == news(stage.lines, stage.now)
+    assert events_until(lines, stage.now) == events_until(stage.lines, stage.now)
     assert "background: true" in text  # the partition begins while a node leaves
 
 
@@ -43,7 +44,7 @@ async def assert_run_agrees(stage: SimStage, *, is_converged: bool = True) -> No
         assert re.findall(r"[\d.]*\d", str(result.summary)) == re.findall(r"[\d.]*\d", str(shown))
 
 
-async def test_the_summary_of_free_play_is_that_of_the_saved_scenario() -> None:
+async def test_free_play_summary_matches_the_saved_scenario() -> None:
     stage = new_stage(6)
     do(stage, 1.0, pause={"target": "node-2", "for": "12s", "every": "30s"})
     do(stage, 20.0, kill="node-3")
@@ -63,25 +64,16 @@ async def test_a_check_that_is_still_undecided_does_not_prolong_the_saved_run() 
 @pytest.mark.parametrize(
     ("steps", "end"),
     [
-        ("{at: 1s, pause: {target: a-1, for: 12s, every: 30s}}", 58.0),
-        ("{at: 1s, kill: {target: a-1, for: 9s}}", 40.0),
         ("{at: 1s, partition: {side: b, for: 20s}}", 70.0),
         ("{rolling: {batch: 2, wait: 5s, steps: [{kill: {target: each, for: 8s}}]}}", 70.0),
     ],
 )
-async def test_the_summary_of_a_played_file_is_that_of_the_saved_scenario(
-    steps: str, end: float
-) -> None:
+async def test_scenario_playback_summary_matches_the_saved_scenario(steps: str, end: float) -> None:
     cluster = "{zones: {a: 3, b: 2}, start: converged}"
     stage = SimStage(load_text(f"cluster: {cluster}\nduration: 10m\nsteps: [{steps}]"), 1)
     assert stage.advance(end)
     assert stage.failures == []
     await assert_run_agrees(stage)
-
-
-async def test_a_saved_story_says_how_to_repeat_it() -> None:
-    text = await save(played())
-    assert text.startswith("# Saved from `swimnomad lab`. To replay: swimnomad run FILE --seed 3\n")
 
 
 @pytest.mark.parametrize("nodes", [1, 3])

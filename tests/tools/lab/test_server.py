@@ -49,7 +49,7 @@ class Lab:
 
 
 def news(tab: Tab) -> dict[str, Any]:
-    """The last event of each type that is new for a tab."""
+    """Return the latest unsent event of each type for a tab."""
     return {event["type"]: event for event in map(json.loads, tab.news())}
 
 
@@ -68,7 +68,9 @@ async def lab() -> AsyncIterator[Lab]:
         nursery.cancel_scope.cancel()
 
 
-async def test_time_passes_at_its_pace(lab: Lab, autojump_clock: MockClock) -> None:
+async def test_simulated_time_advances_at_the_selected_speed(
+    lab: Lab, autojump_clock: MockClock
+) -> None:
     await trio.sleep(2.0)
     assert lab.session.stage.now == pytest.approx(2.0, abs=0.1)
     await lab.post("pace", pace=10)
@@ -88,7 +90,7 @@ async def test_time_passes_at_its_pace(lab: Lab, autojump_clock: MockClock) -> N
     assert "got -1 s" in await lab.refused("step", seconds=-1)
 
 
-async def test_a_tab_is_told_what_happens(lab: Lab, autojump_clock: MockClock) -> None:
+async def test_tab_receives_events(lab: Lab, autojump_clock: MockClock) -> None:
     tab = lab.tab()
     first = news(tab)
     assert first["begin"]["head"]["nodes"] == 8
@@ -111,7 +113,7 @@ async def test_a_tab_is_told_what_happens(lab: Lab, autojump_clock: MockClock) -
     assert "killed" in [line[3] for line in told["lines"]["lines"] if line[1] == "life"]
 
 
-async def test_two_tabs_are_told_the_same(lab: Lab, autojump_clock: MockClock) -> None:
+async def test_two_tabs_receive_the_same_events(lab: Lab, autojump_clock: MockClock) -> None:
     one = lab.tab()
     lines = [*news(one)["lines"]["lines"]]
     await lab.post("do", step={"kill": "node-3"})
@@ -120,7 +122,7 @@ async def test_two_tabs_are_told_the_same(lab: Lab, autojump_clock: MockClock) -
     assert news(lab.tab())["lines"]["lines"] == lines
 
 
-async def test_events_come_ten_times_a_second(lab: Lab, autojump_clock: MockClock) -> None:
+async def test_events_are_sent_ten_times_per_second(lab: Lab, autojump_clock: MockClock) -> None:
     events = TabEvents(lab.session)
     assert (await anext(events)).startswith(b'data: {"type":"begin"')
     start = trio.current_time()
@@ -129,7 +131,7 @@ async def test_events_come_ten_times_a_second(lab: Lab, autojump_clock: MockCloc
     assert 0.9 < trio.current_time() - start < 1.5
 
 
-async def test_ten_seconds_back_and_on_again(lab: Lab, autojump_clock: MockClock) -> None:
+async def test_rewind_and_resume(lab: Lab, autojump_clock: MockClock) -> None:
     await trio.sleep(3.0)
     await lab.post("do", step={"kill": "node-3"})
     await trio.sleep(12.0)
@@ -143,14 +145,14 @@ async def test_ten_seconds_back_and_on_again(lab: Lab, autojump_clock: MockClock
     assert told["lines"]["now"] == 2.0
     assert told["actions"]["actions"][0]["is_undone"]
     assert lab.session.stage.facts.lives["node-3"] == "running"
-    await lab.post("back", to=2.0, redo=True)  # it is to be done again when its time comes
+    await lab.post("back", to=2.0, redo=True)  # the action is repeated at its original time
     assert [one["text"] for one in news(tab)["actions"]["planned"]] == ["kill node-3"]
     await lab.post("back", to=end, redo=True)
     assert lab.session.stage.lines == lines
     assert "got -1 s" in await lab.refused("back", to=-1)
 
 
-async def test_the_same_with_other_settings(lab: Lab, autojump_clock: MockClock) -> None:
+async def test_rerun_with_different_settings(lab: Lab, autojump_clock: MockClock) -> None:
     await lab.post("do", step={"kill": "node-3"})
     await trio.sleep(20.0)
     before = lab.session.stage.now
@@ -216,7 +218,7 @@ async def test_partitions_are_reported_as_groups(lab: Lab, autojump_clock: MockC
     assert news(tab)["partitions"]["groups"] == []
 
 
-async def test_a_node_tells_whom_it_suspects(lab: Lab, autojump_clock: MockClock) -> None:
+async def test_node_details_list_suspicions(lab: Lab, autojump_clock: MockClock) -> None:
     await lab.post("do", step={"kill": "node-3"})
     while not (found := await lab.get("node/node-1"))["suspicions"]:
         await lab.session.wait_for_news()
@@ -232,7 +234,7 @@ async def test_a_node_tells_whom_it_suspects(lab: Lab, autojump_clock: MockClock
     assert answer.status_code == 400
 
 
-async def test_what_can_be_done_is_listed(lab: Lab, autojump_clock: MockClock) -> None:
+async def test_steps_endpoint_lists_available_actions(lab: Lab, autojump_clock: MockClock) -> None:
     steps = {step["word"]: step for step in (await lab.get("steps"))["steps"]}
     assert "repeat" not in steps
     assert steps["kill"]["lives"] == ["running", "paused"]
@@ -244,7 +246,7 @@ async def test_what_can_be_done_is_listed(lab: Lab, autojump_clock: MockClock) -
     assert arguments["direction"]["choices"] == ["in", "out", "both"]
 
 
-async def test_the_story_can_be_saved(lab: Lab, autojump_clock: MockClock) -> None:
+async def test_session_can_be_saved(lab: Lab, autojump_clock: MockClock) -> None:
     await lab.post("do", step={"kill": "node-3"})
     await trio.sleep(15.0)
     answer = await lab.client.get("/api/scenario", params={"name": "one crash"})
@@ -270,7 +272,7 @@ async def test_the_story_can_be_saved(lab: Lab, autojump_clock: MockClock) -> No
         ({"content-type": "text/plain"}, 403),
     ],
 )
-async def test_only_the_own_page_may_change_anything(
+async def test_changes_from_other_origins_are_rejected(
     lab: Lab, autojump_clock: MockClock, headers: dict[str, str], status: int
 ) -> None:
     sent = {"content-type": "application/json", **headers}
@@ -279,7 +281,7 @@ async def test_only_the_own_page_may_change_anything(
     assert lab.session.is_paused == (status == 200)
 
 
-async def test_bad_input_is_answered_with_a_sentence(lab: Lab, autojump_clock: MockClock) -> None:
+async def test_invalid_input_returns_an_error_message(lab: Lab, autojump_clock: MockClock) -> None:
     assert "invalid request body" in await lab.refused("pace", pace="quick")
     assert "invalid request body" in await lab.refused("do")
     assert "a mapping" in await lab.refused("do", step="kill")

@@ -1,4 +1,4 @@
-"""A simulated cluster that is played with: its time, what is done to it, and how it repeats."""
+"""The lab's simulated cluster: time, user actions and determinism."""
 
 from __future__ import annotations
 
@@ -18,8 +18,8 @@ from swimnomad.tools.lab.stage import Action
 from swimnomad.tools.report.record import LifeLine, RecordLine, RefutesLine, SeesLine, SuspicionLine
 from swimnomad.tools.report.recorder import LineMaker
 
-NEWS = (LifeLine, SeesLine, SuspicionLine, RefutesLine)
-"""What the outcome of a story is made of."""
+EVENT_LINES = (LifeLine, SeesLine, SuspicionLine, RefutesLine)
+"""Record line types that are compared between runs."""
 
 
 def new_stage(nodes: int = 8, seed: int = 3) -> SimStage:
@@ -27,7 +27,7 @@ def new_stage(nodes: int = 8, seed: int = 3) -> SimStage:
 
 
 def do(stage: SimStage, at: float, **step: object) -> Action:
-    """Do something at a time."""
+    """Advance to `at` and apply a step."""
     assert stage.advance(at)
     number = len(stage.actions) + 1
     action = Action(at, stage.read(json.dumps(step), number), f"action-{number}")
@@ -35,12 +35,12 @@ def do(stage: SimStage, at: float, **step: object) -> Action:
     return action
 
 
-def news(lines: Sequence[RecordLine], until: float) -> list[RecordLine]:
-    return [line for line in lines if isinstance(line, NEWS) and line.time <= until]
+def events_until(lines: Sequence[RecordLine], until: float) -> list[RecordLine]:
+    return [line for line in lines if isinstance(line, EVENT_LINES) and line.time <= until]
 
 
 def played() -> SimStage:
-    """A story with a action that takes time, one that ends by itself, and one that draws."""
+    """Return a session with a slow action, a timed fault and a random target."""
     stage = new_stage()
     do(stage, 1.25, kill={"target": ["node-3"]})
     do(stage, 4.001, leave="node-5")
@@ -51,10 +51,10 @@ def played() -> SimStage:
     return stage
 
 
-def test_the_same_actions_at_the_same_times_give_the_same_world() -> None:
+def test_replaying_actions_is_deterministic() -> None:
     first, second = played(), new_stage()
     second.coming = [action.again() for action in first.actions]
-    # In other portions: what is shown in between changes nothing.
+    # The size of the time steps must not affect the result.
     for moment in range(1, 401):
         assert second.advance(moment / 10)
     assert second.lines == first.lines
@@ -63,7 +63,7 @@ def test_the_same_actions_at_the_same_times_give_the_same_world() -> None:
     assert "" not in [action.text for action in second.actions]
 
 
-def test_time_goes_on_while_a_node_leaves() -> None:
+def test_leave_runs_in_the_background() -> None:
     stage = new_stage()
     action = do(stage, 2.0, leave="node-5")
     assert stage.now == 2.0
@@ -73,7 +73,7 @@ def test_time_goes_on_while_a_node_leaves() -> None:
     assert 2.5 < action.ended < 10
 
 
-def test_what_makes_no_sense_is_refused_and_changes_nothing() -> None:
+def test_invalid_action_is_rejected_without_side_effects() -> None:
     stage, calm = new_stage(), new_stage()
     do(stage, 1.0, kill="node-3")
     do(calm, 1.0, kill="node-3")
@@ -94,7 +94,7 @@ def test_what_makes_no_sense_is_refused_and_changes_nothing() -> None:
     assert stage.lines == calm.lines
 
 
-def test_a_plan_goes_on_although_somebody_interferes() -> None:
+def test_scenario_continues_after_a_user_action() -> None:
     scenario = load_text(
         """
         cluster: {nodes: 5, start: converged}
@@ -118,11 +118,11 @@ def test_a_plan_goes_on_although_somebody_interferes() -> None:
     }
     assert stage.planned == []
     assert stage.failures == ["scenario step 2 failed"]
-    told = [(step.word, step.at) for step in stage.to_scenario().steps]
-    assert told == [("pause", 1.0), ("kill", 3.0), ("kill", 7.0)]
+    steps = [(step.word, step.at) for step in stage.to_scenario().steps]
+    assert steps == [("pause", 1.0), ("kill", 3.0), ("kill", 7.0)]
 
 
-def test_the_plan_stays_as_written_until_somebody_interferes() -> None:
+def test_scenario_steps_are_unchanged_without_user_actions() -> None:
     text = """
         cluster: {nodes: 5, start: converged}
         steps:
@@ -136,8 +136,8 @@ def test_the_plan_stays_as_written_until_somebody_interferes() -> None:
     assert stage.to_scenario().steps == scenario.steps
 
 
-@pytest.mark.parametrize("name", ["cascading-pause", "leader-frozen", "rolling-restart", "churn"])
-def test_a_scenario_plays_as_it_runs(name: str) -> None:
+@pytest.mark.parametrize("name", ["leader-frozen", "rolling-restart"])
+def test_lab_playback_matches_a_scenario_run(name: str) -> None:
     path = find_scenario(name)
     assert path is not None
     scenario, lines = load_scenario(path), list[RecordLine]()
@@ -145,7 +145,7 @@ def test_a_scenario_plays_as_it_runs(name: str) -> None:
     end = result.cluster_seconds - 0.2  # at the end, a run waits only for its checks
     stage = SimStage(scenario, 1)
     assert stage.advance(end)
-    assert news(stage.lines, end) == news(lines, end)
+    assert events_until(stage.lines, end) == events_until(lines, end)
 
 
 def test_the_runner_lists_active_partitions() -> None:

@@ -1,4 +1,4 @@
-"""Descriptions from the coordinates that agents keep."""
+"""Network descriptions from the agents' network coordinates."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ expect: [{false-positives: 0}]
 """
 
 
-def test_the_network_of_a_simulation_is_found_again_in_its_coordinates() -> None:
+def test_simulated_latencies_are_recovered_from_coordinates() -> None:
     facts = Facts(1.0)
     backend = SimBackend(facts, 1, has_journal=False)
     run_to_end(Runner(load_text(NETWORK), backend, facts, 1).run())
@@ -69,7 +69,7 @@ def test_the_network_of_a_simulation_is_found_again_in_its_coordinates() -> None
 
 
 def table(places: Mapping[str, float]) -> dict[tuple[str, str], float]:
-    """Round trips between nodes on a line."""
+    """Return the round-trip times between nodes on a line."""
     return {(a, b): abs(places[a] - places[b]) for a in places for b in places if a < b}
 
 
@@ -87,13 +87,13 @@ def table(places: Mapping[str, float]) -> dict[tuple[str, str], float]:
     ],
     ids=["one site", "two", "scattered", "three", "one node"],
 )
-def test_nodes_form_sites_only_where_they_clearly_do(
+def test_sites_are_created_only_for_distinct_clusters(
     places: dict[str, float], groups: Sequence[Sequence[str]]
 ) -> None:
     assert [sorted(one) for one in group_nodes(list(places), table(places))] == groups
 
 
-def test_a_site_is_called_after_the_region_that_it_is() -> None:
+def test_site_is_named_after_its_region() -> None:
     trips = table({"a": 0.0, "b": 0.0001, "c": 0.08})
     regions = {"a": "eu", "b": "eu", "c": "us"}
     assert list(describe_estimates([("x", Estimates(trips, regions))]).network.sites) == [
@@ -105,12 +105,14 @@ def test_a_site_is_called_after_the_region_that_it_is() -> None:
     assert list(found.network.sites) == ["eu", "site-2"]
 
 
-def test_without_coordinates_there_is_nothing_to_describe() -> None:
+def test_missing_coordinates_are_an_error() -> None:
     with pytest.raises(UsageError, match="agent-1: fewer than two nodes have coordinates"):
         describe_estimates([("agent-1", Estimates({}, {}))])
 
 
-async def test_an_agent_of_ours_is_asked_for_every_node(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_swimnomad_agent_is_queried_for_all_coordinates(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     _, (first, _) = await several(server(1), server(2))
     async with httpx.AsyncClient(transport=httpx.ASGITransport(first.app)) as http:
         found = await AgentEstimates(http, "http://127.0.61.1:4646").estimate()
@@ -121,7 +123,7 @@ async def test_an_agent_of_ours_is_asked_for_every_node(monkeypatch: pytest.Monk
 
 
 class FakeSerf:
-    """Answers the requests of Serf's RPC in their order."""
+    """A fake that answers Serf RPC requests in order."""
 
     def __init__(self, answers: Sequence[object]) -> None:
         self._answers = list(answers)
@@ -143,7 +145,7 @@ def member(name: bytes, status: bytes = b"alive") -> dict[bytes, object]:
     return {b"Name": name, b"Status": status, b"Tags": {b"region": b"eu"}}
 
 
-class AskedSerf(SerfEstimates):
+class OfflineSerf(SerfEstimates):
     """A Serf agent without a connection."""
 
     def __init__(self, answers: Sequence[object]) -> None:
@@ -156,13 +158,13 @@ class AskedSerf(SerfEstimates):
         return nullcontext(FakeSerf(self._answers))
 
 
-async def test_a_real_serf_agent_is_asked_for_the_coordinate_of_each_living_member() -> None:
+async def test_serf_agent_is_queried_for_the_coordinate_of_each_live_member() -> None:
     members = {b"Members": [member(b"a"), member(b"b"), member(b"c", b"failed"), member(b"d")]}
     answers = [members, place(0.0), place(0.02), place(0.5, error=1.5)]
-    found = await AskedSerf(answers).estimate()
+    found = await OfflineSerf(answers).estimate()
     assert found.trips == {("a", "b"): pytest.approx(0.0202)}
     with pytest.raises(NotThere, match="not valid Serf RPC"):
-        await AskedSerf([{b"Members": [{}]}]).estimate()
+        await OfflineSerf([{b"Members": [{}]}]).estimate()
 
 
 @pytest.mark.parametrize(
@@ -187,7 +189,7 @@ async def test_a_server_that_stops_responding_times_out(
         await SerfEstimates(Address("127.0.0.1", 8500), "key").estimate()
 
 
-def test_of_several_sources_each_says_what_it_knows_best() -> None:
+def test_combine_takes_each_property_from_the_best_source() -> None:
     near, far = Latency("constant", 0.001), Latency("constant", 0.05)
     links = (LinkSpec(between=("a", "b"), latency=far),)
     coordinates = NetworkSpec(latency=near, links=links, sites={"a": 1, "b": 1})

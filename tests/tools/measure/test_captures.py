@@ -1,4 +1,4 @@
-"""Descriptions from the TCP segments that tshark lists."""
+"""Network descriptions from tshark's list of TCP segments."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ SEGMENTS = f"""\
 
 
 @pytest.mark.parametrize("separator", ["\t", ",", ";"])
-def test_handshakes_tell_round_trips_and_repeated_segments_losses(separator: str) -> None:
+def test_handshakes_give_rtt_and_retransmissions_give_loss(separator: str) -> None:
     found = study_capture(SEGMENTS.replace("\t", separator).splitlines(), "capture.txt")
     assert found.network.latency == Latency(
         "quantiles", values=(0.01, 0.01, 0.02), shares=(0.0, 0.5, 1.0)
@@ -46,7 +46,7 @@ def test_handshakes_tell_round_trips_and_repeated_segments_losses(separator: str
         (f"{HEAD}0\t10\t0,1\t\n".replace("\t", ","), ":2: expected 4 columns, got 5; with decimal"),
     ],
 )
-def test_what_is_no_list_of_segments_is_refused(text: str, complaint: str) -> None:
+def test_invalid_capture_is_rejected(text: str, complaint: str) -> None:
     with pytest.raises(UsageError, match=re.escape("capture.txt" + complaint)):
         study_capture(text.splitlines(), "capture.txt")
 

@@ -199,7 +199,7 @@ async def test_consul_is_recognized_by_its_endpoint():
         ("mtr -n -c 1 -G 0.1 --json 127.0.0.1", 1),
     ],
 )
-def test_the_real_programs_are_understood(tmp_path, command, sent):
+def test_output_of_real_ping_fping_and_mtr_is_parsed(tmp_path, command, sent):
     script = f"ip link set lo up; exec 2>&1; {command}"
     output = subprocess.check_output(sandboxed("sh", "-c", script), timeout=30)
     found = study(tmp_path, output)

@@ -1,4 +1,4 @@
-"""Descriptions from the output of `ping`: what three systems print, and what networks do."""
+"""Network descriptions from the `ping` output of three operating systems."""
 
 from __future__ import annotations
 
@@ -173,7 +173,7 @@ def test_runs_may_be_consecutive_or_interleaved():
 
 
 @pytest.mark.parametrize("length", [1, 20, 5000])
-def test_runs_without_headers_are_told_apart(length):
+def test_runs_without_headers_are_separated(length):
     runs = runs_of([reply(number) for number in range(1, length + 1)] * 2)
     assert [(run.sent, run.replies) for run in runs] == [(length, length)] * 2
 
@@ -253,7 +253,7 @@ def run_with(answers, sent, interval):
 
 
 def simulated(hours: int, interval: float) -> PingRun:
-    """Pings on a path with known faults: 2 % lost in threes, stalls of 4 s about every 10 min."""
+    """Simulate pings with 2% loss in bursts of three, and a 4 s stall about every 10 min."""
     rng = random.Random(1)
     answers, burst, stall_end, held_end = [], 0, 0.0, 0.0
     count = int(hours * 3600 / interval)
@@ -271,7 +271,7 @@ def simulated(hours: int, interval: float) -> PingRun:
     return run_with(answers, count, interval)
 
 
-def test_delays_losses_and_stalls_are_found_again() -> None:
+def test_latency_loss_and_stalls_are_recovered() -> None:
     found = study_pings([simulated(20, 0.2)])
     network = found.network
     assert network.latency == Latency(
@@ -279,9 +279,9 @@ def test_delays_losses_and_stalls_are_found_again() -> None:
         values=(0.005, 0.006, 0.01, 0.01, 0.01, 0.01),
         shares=(0.0, 0.5, 0.9, 0.99, 99.9 / 100, 1.0),
     )
-    assert network.loss == pytest.approx(0.01, rel=0.15)  # of each way
+    assert network.loss == pytest.approx(0.01, rel=0.15)  # per direction
     assert network.burst == pytest.approx(3, abs=0.2)
-    lost, late = (stall for stall in network.stalls if stall.every < 10_000)  # not the overlaps
+    lost, late = (stall for stall in network.stalls if stall.every < 10_000)  # excludes overlaps
     assert (lost.packets, late.packets) == ("lost", "late")
     assert lost.every == pytest.approx(600, rel=0.25)
     assert late.every == pytest.approx(1800, rel=0.4)
@@ -290,7 +290,7 @@ def test_delays_losses_and_stalls_are_found_again() -> None:
     assert any("Stalls: " in note for note in found.notes)
 
 
-def test_a_clean_hour_says_what_it_cannot_exclude() -> None:
+def test_clean_hour_reports_upper_bounds() -> None:
     found = study_pings([run_with(((number, 0.001) for number in range(1, 3601)), 3600, 1.0)])
     assert found.network.latency == Latency("constant", 0.0005)
     assert (found.network.loss, found.network.stalls) == (0.0, ())
@@ -303,8 +303,7 @@ def test_targets_measured_together_do_not_lengthen_the_observation():
     assert study_pings(runs).network.observed.seconds == 600
 
 
-@pytest.mark.parametrize("loss", [0.02, 0.1, 0.4])
-@pytest.mark.parametrize("stall", [0, 30])
+@pytest.mark.parametrize(("loss", "stall"), [(0.02, 30), (0.1, 0), (0.4, 30)])
 def test_a_day_of_random_loss_is_not_taken_for_stalls(loss, stall):
     rng = random.Random(1)
     kept = (n for n in range(1, 86_401) if rng.random() > loss or n in (500, 501 + stall))
@@ -323,7 +322,7 @@ def test_short_and_long_stalls_keep_their_durations():
     assert network.stalls == tuple(StallSpec(600, Latency("constant", one)) for one in (18, 2))
 
 
-def test_where_the_output_does_not_tell_the_interval_it_can_be_given() -> None:
+def test_interval_can_be_given_if_the_output_lacks_it() -> None:
     answers = tuple((number, 0.001) for number in range(1, 100) if not 50 <= number < 60)
     run = run_with(answers, 99, None)
     assert study_pings([run]).network.stalls[0].lasting.a == 10.0

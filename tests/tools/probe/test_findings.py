@@ -31,7 +31,7 @@ def test_node_that_only_this_machine_cannot_reach_is_a_note(cluster):
     assert result.notes[0].endswith("Its peers reach it.")
 
 
-def test_one_lost_packet_is_no_finding(cluster):
+def test_one_lost_packet_gives_no_finding(cluster):
     losses = iter([1])
     cluster.loss = lambda *pair: pair == ("n2", "n3") and next(losses, 0)
     result = cluster.probe()
@@ -75,7 +75,7 @@ def test_sample_of_a_large_cluster_covers_every_member_and_finds_the_sides(clust
 
 
 @pytest.mark.parametrize("reply", ["timeout", "refused", "silent"])
-def test_node_that_nothing_reaches_is_unresponsive(cluster, reply):
+def test_unreachable_node_is_unresponsive(cluster, reply):
     cluster.loss = lambda *pair: 0.9999999 * ("n3" in pair)
     cluster.tcp["n3"] = reply
     assert causes(cluster.probe()) == ["unresponsive n3"]

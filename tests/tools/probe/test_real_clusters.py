@@ -46,7 +46,7 @@ def test_finds_nothing_in_a_healthy_cluster_and_then_a_broken_link(product):
     healthy, broken = run_isolated(healthy_then_broken, product)
     assert healthy["findings"] == []
     assert [link["status"] for link in healthy["links"]] == ["ok"] * 12
-    # Nothing tells the Serf agent from plain memberlist.
+    # A Serf agent is indistinguishable from plain memberlist.
     assert healthy["product"] == {"serf": "memberlist"}.get(product, product)
     hosts = {one["name"]: one["address"].partition(":")[0] for one in broken["members"]}
     [finding] = broken["findings"]

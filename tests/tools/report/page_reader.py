@@ -1,4 +1,4 @@
-"""Reads pages that are made without a script."""
+"""Parser for static HTML pages."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ VOID = {"meta"}
 
 
 class PageReader(HTMLParser):
-    """Elements with their attributes, and all text; complains if elements are not nested."""
+    """Collects elements, attributes and text, and asserts that tags are properly nested."""
 
     def __init__(self, page: str) -> None:
         super().__init__()

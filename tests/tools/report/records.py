@@ -1,4 +1,4 @@
-"""Records of short runs that never were, for pages."""
+"""Synthetic records for page tests."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ NODES = tuple(f"node-{number}" for number in range(1, 6))
 
 
 def write_frozen_leader(path: Path, name: str = "frozen", *, is_whole: bool = True) -> None:
-    """Node-1 leads, is frozen from 5 s to 8 s, and refutes with 700 ms left."""
+    """Write a run in which leader node-1 pauses from 5 to 8 s and refutes with 700 ms left."""
     recorder = Recorder(path)
     recorder.start(Header(VERSION, scenario=name, backend="sim", seed=7, nodes=len(NODES)))
     for node in NODES:

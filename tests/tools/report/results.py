@@ -1,4 +1,4 @@
-"""Results of runs that never were, for pages about many."""
+"""Synthetic results for overview page tests."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ def result(
     convergence: float = 0.0,
     flaps: Sequence[Flap] = (),
 ) -> Result:
-    """One run: the last report of a kill after `last` seconds, a close call with `left` seconds."""
+    """Return a run with detection time `last` and a close call with `left` seconds to spare."""
     call = None if left is None else CloseCall(3.0, "node-1", "node-2", left, 1)
     return Result(
         scenario="lab",

@@ -1,4 +1,4 @@
-"""What agents of ours say when they are asked to be followed."""
+"""Recording from swimnomad agents."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from tests.agent_world import EPOCH
 from tests.live.http.http_support import server, several
 
 
-async def test_a_look_at_an_agent_tells_all_that_a_record_begins_with() -> None:
+async def test_snapshot_has_the_initial_state_for_a_record() -> None:
     world, (first, _) = await several(server(1), server(2))
     async with httpx.AsyncClient(transport=httpx.ASGITransport(first.app)) as http:
         source = AgentSource(http, "http://127.0.61.1:4646")

@@ -1,4 +1,4 @@
-"""Recording agents that run: scripted ones, in virtual time."""
+"""Recording running agents, with scripted agents in virtual time."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ T = TypeVar("T", bound=RecordLine)
 
 
 class World:
-    """Agents by host; `pool` is what each of them lists."""
+    """Agents by host; `pool` is the member list that they all return."""
 
     def __init__(self, *, reports_everything: bool = True) -> None:
         self.agents = {name: ScriptedAgent(self, name) for name in SERVERS}
@@ -54,7 +54,7 @@ class World:
 
 
 class ScriptedAgent:
-    """Gives a sign of life a second, and the given lines."""
+    """An agent that emits one heartbeat per second, and the given log lines."""
 
     def __init__(self, world: World, name: str) -> None:
         self.address = f"http://{name}:4646"
@@ -117,8 +117,8 @@ class ScriptedAgent:
 Story = Callable[[World], Awaitable[None]]
 
 
-async def record(path: Path, story: Story, world: World | None = None) -> list[RecordLine]:
-    """What is recorded while a story goes on, in the order of time."""
+async def record(path: Path, script: Story, world: World | None = None) -> list[RecordLine]:
+    """Record while the script runs, and return the lines in time order."""
     world = world or World()
     recorder, told = Recorder(path), list[str]()
     following = Following(recorder, told.append, clock=trio.current_time)
@@ -126,7 +126,7 @@ async def record(path: Path, story: Story, world: World | None = None) -> list[R
     async with trio.open_nursery() as nursery:
         nursery.start_soon(following.run, [world.agents["a"]])
         await trio.sleep(1.5)
-        await story(world)
+        await script(world)
         nursery.cancel_scope.cancel()
     recorder.stop(following.now)
     assert sorted(following.followed) == list(SERVERS)
@@ -143,7 +143,7 @@ def of(kind: type[T], lines: list[RecordLine]) -> list[T]:
 async def test_a_suspicion_and_its_refutation_are_recorded_as_in_a_run(
     tmp_path, autojump_clock
 ) -> None:
-    async def story(world: World) -> None:
+    async def script(world: World) -> None:
         a, b = world.agents["a"], world.agents["b"]
         a.say("node-suspected", node="b", incarnation=1, accuser="c")
         await trio.sleep(0.5)
@@ -154,7 +154,7 @@ async def test_a_suspicion_and_its_refutation_are_recorded_as_in_a_run(
         a.say("node-recovered", node="b", incarnation=2)
         await trio.sleep(0.1)
 
-    lines = await record(tmp_path / "record.jsonl", story)
+    lines = await record(tmp_path / "record.jsonl", script)
     assert {(line.observer, line.subjects) for line in of(MeetsLine, lines)} == {
         (0, (1, 2)),
         (1, (0, 2)),
@@ -176,10 +176,10 @@ async def test_a_suspicion_and_its_refutation_are_recorded_as_in_a_run(
     assert (health.node, health.score) == (1, 1)
 
 
-async def test_an_agent_that_goes_away_is_an_event_and_is_followed_again(
+async def test_agent_disconnect_is_recorded_and_followed_by_a_reconnect(
     tmp_path, autojump_clock
 ) -> None:
-    async def story(world: World) -> None:
+    async def script(world: World) -> None:
         a, b, c = world.agents.values()
         b.end()
         await trio.sleep(3.0)
@@ -193,7 +193,7 @@ async def test_an_agent_that_goes_away_is_an_event_and_is_followed_again(
         b.is_frozen = False
         await trio.sleep(2.0)
 
-    lines = await record(tmp_path / "record.jsonl", story)
+    lines = await record(tmp_path / "record.jsonl", script)
     lives = [(line.node, line.life) for line in of(LifeLine, lines)]
     assert sorted(lives[:3]) == [(0, "running"), (1, "running"), (2, "running")]
     assert lives[3:] == [
@@ -206,59 +206,61 @@ async def test_an_agent_that_goes_away_is_an_event_and_is_followed_again(
     killed = next(line for line in of(LifeLine, lines) if line.life == "killed")
     assert killed.time == pytest.approx(
         1.5, abs=0.05
-    )  # when the connection ended, not when it was noticed
+    )  # the time of the disconnect, not of its detection
 
 
-async def test_a_restart_between_two_looks_is_seen(tmp_path, autojump_clock) -> None:
-    async def story(world: World) -> None:
+async def test_restart_between_two_polls_is_detected(tmp_path, autojump_clock) -> None:
+    async def script(world: World) -> None:
         world.agents["b"].end()
         world.agents["b"].start()
         await trio.sleep(2.0)
 
-    lines = await record(tmp_path / "record.jsonl", story)
+    lines = await record(tmp_path / "record.jsonl", script)
     lives = [line.life for line in of(LifeLine, lines) if line.node == 1]
     assert lives == ["running", "killed", "running"]
 
 
-async def test_traffic_is_what_was_sent_meanwhile(tmp_path, autojump_clock) -> None:
-    async def story(world: World) -> None:
+async def test_traffic_counts_only_bytes_sent_while_recording(tmp_path, autojump_clock) -> None:
+    async def script(world: World) -> None:
         for agent in world.agents.values():
             agent.sent += 7
         await trio.sleep(10.0)
 
     world = World()
-    world.agents["a"].sent = 1000  # before anybody looked
-    lines = await record(tmp_path / "record.jsonl", story, world)
+    world.agents["a"].sent = 1000  # before recording starts
+    lines = await record(tmp_path / "record.jsonl", script, world)
     assert [line.kinds for line in of(SentLine, lines)] == [{"ping": (21, 210)}]
 
 
-async def test_who_refutes_is_well_for_agents_that_do_not_say_so(tmp_path, autojump_clock) -> None:
-    async def story(world: World) -> None:
+async def test_refutation_implies_alive_for_agents_that_do_not_log_it(
+    tmp_path, autojump_clock
+) -> None:
+    async def script(world: World) -> None:
         world.agents["a"].say("node-suspected", node="b", accuser="a")
         await trio.sleep(0.5)
         world.agents["b"].say("self-refuted", node="b", claim="suspect", accuser="a")
         await trio.sleep(0.5)
 
-    lines = await record(tmp_path / "record.jsonl", story, World(reports_everything=False))
+    lines = await record(tmp_path / "record.jsonl", script, World(reports_everything=False))
     seen = [(line.observer, line.subject, line.seen) for line in of(SeesLine, lines)]
     assert seen == [(0, 1, "suspect")]
     (*_, last) = of(MeetsLine, lines)
     assert (last.observer, last.subjects) == (0, (1,))
 
 
-async def test_agents_that_do_not_tell_who_leads_are_asked(tmp_path, autojump_clock) -> None:
-    async def story(world: World) -> None:
+async def test_leader_is_polled_if_agents_do_not_report_it(tmp_path, autojump_clock) -> None:
+    async def script(world: World) -> None:
         world.leader, world.term = "b:4647", 3
         await trio.sleep(2 * TRAFFIC_INTERVAL)
 
-    lines = await record(tmp_path / "record.jsonl", story, World(reports_everything=False))
+    lines = await record(tmp_path / "record.jsonl", script, World(reports_everything=False))
     assert [(line.node, line.term) for line in of(LeadsLine, lines)] == [(0, 2), (1, 3)]
 
 
-async def views_from_log(tmp_path, story):
+async def views_from_log(tmp_path, script):
     """Return how agent a's view of b changed: seconds since the first change, and the status."""
     views = []
-    for line in await record(tmp_path / "record.jsonl", story, World(reports_everything=False)):
+    for line in await record(tmp_path / "record.jsonl", script, World(reports_everything=False)):
         if isinstance(line, SeesLine) and (line.observer, line.subject) == (0, 1):
             views.append((line.time, line.seen))
         elif views and isinstance(line, MeetsLine) and (line.observer, line.subjects) == (0, (1,)):
@@ -267,7 +269,7 @@ async def views_from_log(tmp_path, story):
 
 
 async def test_a_long_suspicion_ends_in_failure_without_a_recovery(tmp_path, autojump_clock):
-    async def story(world):
+    async def script(world):
         a = world.agents["a"]
         for event, wait in [("node-suspected", 5), ("node-suspected", 175), ("member-failed", 1)]:
             a.say(event, node="b")
@@ -275,11 +277,11 @@ async def test_a_long_suspicion_ends_in_failure_without_a_recovery(tmp_path, aut
         a.say("node-suspected", node="b")  # from a probe that started before the failure
         await trio.sleep(190)
 
-    assert await views_from_log(tmp_path, story) == [(0, "suspect"), (180, "failed")]
+    assert await views_from_log(tmp_path, script) == [(0, "suspect"), (180, "failed")]
 
 
 async def test_a_suspicion_after_a_refutation_has_its_own_deadline(tmp_path, autojump_clock):
-    async def story(world):
+    async def script(world):
         a, b = world.agents["a"], world.agents["b"]
         a.say("node-suspected", node="b")
         await trio.sleep(2)
@@ -288,14 +290,14 @@ async def test_a_suspicion_after_a_refutation_has_its_own_deadline(tmp_path, aut
         a.say("node-suspected", node="b")
         await trio.sleep(190)
 
-    *before, (expired, seen) = await views_from_log(tmp_path, story)
+    *before, (expired, seen) = await views_from_log(tmp_path, script)
     assert before == [(0, "suspect"), (2, "alive"), (20, "suspect")]
     assert seen == "alive"
     assert 200 <= expired <= 205
 
 
 async def test_a_paused_observer_keeps_its_suspicions(tmp_path, autojump_clock):
-    async def story(world):
+    async def script(world):
         a = world.agents["a"]
         a.say("node-suspected", node="b")
         a.is_frozen = True
@@ -305,4 +307,4 @@ async def test_a_paused_observer_keeps_its_suspicions(tmp_path, autojump_clock):
         a.say("member-failed", node="b")
         await trio.sleep(1)
 
-    assert await views_from_log(tmp_path, story) == [(0, "suspect"), (193, "failed")]
+    assert await views_from_log(tmp_path, script) == [(0, "suspect"), (193, "failed")]

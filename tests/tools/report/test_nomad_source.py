@@ -1,4 +1,4 @@
-"""What a server of a real Nomad cluster tells, by its log and its answers."""
+"""Recording from a Nomad server's log stream and API."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ def frame(text: str) -> bytes:
     return b'{"Data":"%s"}' % base64.b64encode(text.encode())
 
 
-async def test_lines_that_come_in_pieces_are_events() -> None:
+async def test_log_lines_split_across_chunks_are_parsed() -> None:
     log = frame("serf: EventMemberJoin: s2") + b"{}" + frame(".global 192.0.2.2\n")
     source = source_with_log(log[:30], log[30:])
     async with source.events() as events:
@@ -51,7 +51,7 @@ async def test_lines_that_come_in_pieces_are_events() -> None:
     assert [(event.event, event.node) for event in heard] == [("member-joined", "s2.global")]
 
 
-async def test_it_names_its_leader_and_its_members() -> None:
+async def test_snapshot_has_leader_and_members() -> None:
     look = await source_with_log().look()
     assert (look.name, look.leader, look.term) == ("s1.global", "192.0.2.2:4647", 7)
     assert [member.host for member in look.members] == ["192.0.2.1"]

@@ -1,4 +1,4 @@
-"""The page about many runs."""
+"""The overview page for multiple runs."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ def run_set(results: Sequence[Result], total: int | None = None, name: str = "la
     )
 
 
-def test_it_says_how_many_passed_and_leads_to_the_runs() -> None:
+def test_overview_shows_pass_count_and_links_to_runs() -> None:
     results = [result(seed, last=4.0 + seed / 10) for seed in range(1, 21)]
     results[6] = result(7, passed=False, measured="none from node-1")
     results[7] = result(8, last=4.8, left=0.25)
@@ -93,7 +93,7 @@ def test_availability_is_in_the_headline_and_its_worst_run_is_notable() -> None:
     assert "no leader" in runs.reasons[5]
 
 
-def test_what_others_say_stays_text() -> None:
+def test_untrusted_text_is_escaped() -> None:
     results = [result(1, passed=False, measured=EVIL), result(2, last=3.0)]
     for text in (
         overview_page(run_set(results, name=EVIL)),
@@ -105,13 +105,13 @@ def test_what_others_say_stays_text() -> None:
         assert r"<script>alert(1)</script><img src=x onerror=alert(1)>\x1b[2J" in page.text
 
 
-def test_runs_that_were_interrupted_say_so() -> None:
+def test_interrupted_runs_are_reported() -> None:
     assert (
         "after 2 of 50 runs" in PageReader(overview_page(run_set([result(1), result(2)], 50))).text
     )
 
 
-def test_many_runs_share_squares() -> None:
+def test_many_runs_are_grouped_into_squares() -> None:
     count = 2 * SQUARES_MAX + 1
     results = [result(seed, passed=seed != 5) for seed in range(count)]
     page = PageReader(overview_page(run_set(results)))
@@ -120,11 +120,11 @@ def test_many_runs_share_squares() -> None:
     assert titles[1].startswith("1 of seeds 3 to 5 failed; seed 5: FAILED")
 
 
-def test_each_figure_is_shown_once_with_the_runs_that_have_none() -> None:
+def test_each_metric_is_shown_once_with_its_missing_runs() -> None:
     results = [result(seed, last=4.0 + seed) for seed in range(5)]
     detection, *rest = distributions_of(results)
     assert detection.title == "Detection time of the slowest peer"
-    assert rest == []  # median, check and convergence say the same or nothing
+    assert rest == []  # median, check and convergence are redundant or empty
     results[2] = result(2, passed=False)
     *_, check = distributions_of(results)
     assert check.title == "detected: all report it, within 9.000 s"
@@ -141,11 +141,11 @@ def test_any_spread_of_values_can_be_drawn(values: list[float]) -> None:
 @pytest.mark.parametrize(
     ("span", "parts", "step"), [(10.0, 5, 2.0), (1.0, 28, 0.05), (99.0, 10, 10.0), (0.3, 3, 0.1)]
 )
-def test_steps_are_round(span: float, parts: int, step: float) -> None:
+def test_axis_steps_are_round_numbers(span: float, parts: int, step: float) -> None:
     assert nice_step(span, parts) == pytest.approx(step)
 
 
-def test_several_scenarios_are_listed_with_what_failed() -> None:
+def test_scenario_list_shows_failures() -> None:
     good = run_set([result(1, last=4.0)], name="good")
     bad = run_set([result(1), result(2, passed=False, measured="too late")], name="bad")
     page = PageReader(scenarios_page([good, bad], ["good/seed-1/report.html", "bad/index.html"]))

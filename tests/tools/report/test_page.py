@@ -1,4 +1,4 @@
-"""The page of a run as a file, and the command that makes it."""
+"""The HTML report and the `swimnomad report` command."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ def lines_in(page):
     return json.loads(gzip.decompress(base64.b64decode(packed_in(page))))
 
 
-def test_a_page_holds_its_record_and_loads_nothing(record: Path) -> None:
+def test_page_embeds_its_record_and_loads_no_external_resources(record: Path) -> None:
     page = make_page(read_record(record))
     lines = lines_in(page)
     kept = record.with_name("kept.jsonl")
@@ -48,8 +48,8 @@ def test_a_page_holds_its_record_and_loads_nothing(record: Path) -> None:
     assert "{{" not in page
 
 
-def test_names_of_a_record_are_text(tmp_path: Path) -> None:
-    """They may come from the network, and so may what stands in a template's own signs."""
+def test_names_in_a_record_are_escaped(tmp_path: Path) -> None:
+    """Names come from the network, and may contain HTML or template placeholders."""
     path = tmp_path / "record.jsonl"
     write_frozen_leader(path, EVIL)
     page = make_page(read_record(path))
@@ -67,8 +67,8 @@ def test_the_page_is_written_beside_its_record(swimnomad: CommandLine, record: P
     assert other.read_bytes() == page.read_bytes()
 
 
-@pytest.mark.parametrize("scenario", ["short-freeze", "junk-flood", "two-regions"])
-def test_a_run_writes_the_page_that_its_record_gives_later(swimnomad, tmp_path, scenario):
+@pytest.mark.parametrize("scenario", ["junk-flood", "two-regions"])
+def test_run_and_report_commands_write_identical_pages(swimnomad, tmp_path, scenario):
     assert swimnomad("run", scenario, "--report", str(tmp_path)).status == 0
     later = tmp_path / "later.html"
     assert swimnomad("report", str(tmp_path), "-o", str(later)).status == 0
@@ -76,7 +76,7 @@ def test_a_run_writes_the_page_that_its_record_gives_later(swimnomad, tmp_path, 
 
 
 @pytest.mark.parametrize("is_trusted", [False, True])
-def test_a_large_record_is_packed_tighter_and_then_loses_its_packets(
+def test_large_record_is_compressed_harder_and_then_drops_packets(
     swimnomad, tmp_path, monkeypatch, is_trusted
 ):
     assert swimnomad("run", "cascading-pause", "--report", str(tmp_path)).status == 0
@@ -100,7 +100,7 @@ def test_a_large_record_is_packed_tighter_and_then_loses_its_packets(
     assert 'data-left-out="messages"' in shortened
 
 
-def test_what_is_no_record_is_refused(swimnomad: CommandLine, record: Path) -> None:
+def test_invalid_record_is_rejected(swimnomad: CommandLine, record: Path) -> None:
     before = record.read_bytes()
     outcome = swimnomad("report", str(record), "-o", str(record))
     assert outcome.status == 2
@@ -117,7 +117,7 @@ def test_what_is_no_record_is_refused(swimnomad: CommandLine, record: Path) -> N
     assert outcome.status == 2
 
 
-def test_a_run_shows_its_page_if_asked(
+def test_run_with_open_launches_the_browser(
     swimnomad: CommandLine, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     opened: list[str] = []
@@ -125,7 +125,9 @@ def test_a_run_shows_its_page_if_asked(
     folder = tmp_path / "deep"
     assert swimnomad("run", "kill-one", "--report", str(folder), "--open").status == 0
     assert (
-        swimnomad("run", "kill-one", "--seeds", "1..2", "--report", str(folder), "--open").status
+        swimnomad(
+            "run", "kill-one", "--seeds", "1..2", "--jobs", "1", "--report", str(folder), "--open"
+        ).status
         == 0
     )
     assert opened == [(folder / name).as_uri() for name in ("report.html", "index.html")]

@@ -1,4 +1,4 @@
-"""The record of a run: lines there and back, records that are cut short, and what is none."""
+"""The record format: round trips, truncated files and invalid input."""
 
 from __future__ import annotations
 
@@ -79,13 +79,13 @@ def write(path, ending=None):
 
 @pytest.fixture
 def clock(monkeypatch):
-    """Real time as the writer sees it; it stands until a test moves it."""
+    """Replace the writer's wall clock with one that the test advances."""
     clock = SimpleNamespace(now=1000.0)
     monkeypatch.setattr("swimnomad.tools.report.writer.monotonic", lambda: clock.now)
     return clock
 
 
-def test_a_record_reads_back_as_it_was_written(path):
+def test_record_round_trips(path):
     write(path, Ending(12.0, {"passed": True}))
     record = read_record(path)
     assert record.header == HEADER
@@ -94,13 +94,13 @@ def test_a_record_reads_back_as_it_was_written(path):
     assert record.names == {0: "node-1", 1: "node-2"}
 
 
-def test_the_bytes_are_those_of_the_format():
+def test_record_bytes_match_the_format():
     assert encode_line(HEADER).startswith(b'{"swimnomad-record":1,"program":"0.1.0","scenario"')
     assert encode_line(LINES[4]) == b'[8.8,"sees",0,1,"suspect",2,"somebody"]'
     assert encode_line(LINES[-1]) == b'[9.4,"message",1,0,"udp",null,["ping node-1 #17"]]'
 
 
-def test_a_killed_run_leaves_all_but_its_torn_line(path):
+def test_truncated_last_line_is_ignored(path):
     write(path)
     whole = path.read_bytes()
     path.write_bytes(whole[:-9])
@@ -144,7 +144,7 @@ def test_records_that_an_editor_saved_are_read(path, change):
         (b'{"swimnomad-record":1}\n[0]\n[1,"health",0,1]\n', ":2: expected an array"),
     ],
 )
-def test_what_is_no_record_is_refused_in_a_sentence(path, data, said):
+def test_invalid_record_is_rejected_with_a_message(path, data, said):
     path.write_bytes(data)
     with pytest.raises(UsageError) as refusal:
         read_record(path)
@@ -157,12 +157,12 @@ def test_a_missing_record_is_refused(path):
         read_record(path)
 
 
-def test_each_kind_of_line_reads_back():
+def test_each_line_kind_round_trips():
     assert {type(line) for line in LINES} == set(KINDS.values())
     assert [decode_line(encode_line(line)) for line in LINES] == list(LINES)
 
 
-def test_a_recorder_numbers_nodes_and_gathers_whom_one_meets(path):
+def test_recorder_numbers_nodes_and_batches_first_contacts(path):
     recorder = Recorder(path)
     recorder.start(HEADER)
     recorder(LifeChanged(0.0, "a", "eu", "running"))
@@ -182,7 +182,7 @@ def test_a_recorder_numbers_nodes_and_gathers_whom_one_meets(path):
     ]
 
 
-def test_texts_from_the_network_are_short_and_only_text(path):
+def test_untrusted_text_is_truncated_and_sanitized(path):
     recorder = Recorder(path)
     recorder.start(HEADER)
     recorder(ErrorOccurred(0.0, None, "\x1b[31m" + "x" * 10_000))
@@ -194,7 +194,7 @@ def test_texts_from_the_network_are_short_and_only_text(path):
     assert sees.accuser == "caf\\udce9\\n"
 
 
-def test_a_full_disk_ends_the_record_and_not_the_run():
+def test_full_disk_stops_recording_but_not_the_run():
     recorder = Recorder(Path("/dev/full"))
     recorder.start(HEADER)
     for second in range(10):
@@ -210,7 +210,7 @@ def test_the_manual_describes_every_kind_of_line():
 
 
 @pytest.mark.parametrize("backend", ["sim", "live"])
-def test_lines_are_written_after_a_real_second_even_if_nothing_is_sent(path, clock, backend):
+def test_lines_are_flushed_after_one_second_without_traffic(path, clock, backend):
     recorder = Recorder(path)
     recorder.start(Header(1, backend=backend))
     recorder(HealthScoreChanged(3.0, "node-1", 1))

@@ -1,4 +1,4 @@
-"""Records of simulated runs: what happened stands in them, and the run is the same without."""
+"""Records of simulated runs: their content, and that recording does not affect the run."""
 
 from __future__ import annotations
 
@@ -57,7 +57,7 @@ expect:
 
 @pytest.fixture
 def run(tmp_path):
-    """Runs a scenario and returns its result and its record."""
+    """Return a function that runs a scenario and returns its result and record."""
 
     def run(text, seed=1):
         path = tmp_path / "scenario.yaml"
@@ -73,7 +73,7 @@ def of(record, kind):
     return [line for line in record.lines if isinstance(line, kind)]
 
 
-def test_a_frozen_leader_and_how_close_it_came(run):
+def test_paused_leader_and_its_close_calls_are_recorded(run):
     result, record = run(FROZEN)
     names = record.names
     first, second = of(record, StepLine)
@@ -130,7 +130,7 @@ def test_client_operations_are_recorded_with_outcome_and_latency(run):
     assert unanswered == {("indeterminate", ANSWER_TIME)}
 
 
-def test_the_messages_that_led_to_a_suspicion_are_there(run):
+def test_messages_before_a_suspicion_are_recorded(run):
     _, record = run(FROZEN)
     names = record.names
     suspicion = next(line for line in of(record, SeesLine) if line.seen == "suspect")
@@ -148,7 +148,7 @@ def test_the_messages_that_led_to_a_suspicion_are_there(run):
     assert said in [text for line in of(record, MessageLine) for text in line.contents]
 
 
-def test_partitions_lost_packets_and_encrypted_ones(run):
+def test_partitions_and_lost_encrypted_packets_are_recorded(run):
     result, record = run(CUT)
     assert of(record, MeetsLine)[0] == MeetsLine(0.0, None, (0, 1, 2, 3))
     cut, deaf, _, _ = of(record, StepLine)
@@ -177,7 +177,7 @@ def test_partitions_lost_packets_and_encrypted_ones(run):
         ("block: {target: node-3, transport: tcp}", set()),
     ],
 )
-def test_only_who_cannot_reach_most_of_the_others_is_cut_off(run, step, expected):
+def test_node_is_marked_partitioned_only_if_it_cannot_reach_a_majority(run, step, expected):
     _, record = run(
         f"cluster: {{nodes: 5, start: converged}}\nsteps: [{{at: 1s, {step}}}]\n"
         "duration: 2s\nexpect: [{false-positives: 0}]"
@@ -186,7 +186,7 @@ def test_only_who_cannot_reach_most_of_the_others_is_cut_off(run, step, expected
 
 
 @pytest.mark.parametrize(("change", "until"), [("jump: 5s", 1.0), ("rate: 2", None)])
-def test_a_clock_jump_ends_at_once_and_a_wrong_rate_lasts(run, change, until):
+def test_clock_jump_is_instantaneous_and_clock_drift_persists(run, change, until):
     _, record = run(f"steps: [{{at: 1s, skew: {{target: node-1, {change}}}}}]\nduration: 2s")
     assert [line.until for line in of(record, StepLine)] == [until]
 
@@ -207,20 +207,20 @@ def test_packet_loss_in_the_network_section_is_recorded_as_a_fault(run, network,
     assert all(line.word == "loss" and "5%" in line.text for line in steps)
 
 
-def test_what_was_sent_adds_up_to_the_total(run):
+def test_recorded_traffic_adds_up_to_the_total(run):
     result, record = run(CUT)
     kinds = [pair for line in of(record, SentLine) for pair in line.kinds.values()]
     assert sum(size for _, size in kinds) == result.bytes
 
 
-def test_a_watched_run_is_the_same_run(run, tmp_path):
+def test_recording_does_not_change_the_run(run, tmp_path):
     watched, _ = run(FROZEN, seed=7)
     alone = run_scenario(load_scenario(tmp_path / "scenario.yaml", "sim"), 7)
     assert watched.journal_sha256 == alone.journal_sha256
     assert watched.close_calls == alone.close_calls
 
 
-def test_a_step_that_fails_stands_in_the_record(run):
+def test_failed_step_is_recorded(run):
     result, record = run("steps: [{restart: node-1}]\nexpect: [{converged: }]")
     assert not result.passed
     failed = [line.measured for line in of(record, CheckLine) if not line.passed]
@@ -229,7 +229,7 @@ def test_a_step_that_fails_stands_in_the_record(run):
     assert of(record, ErrorLine) == []
 
 
-def test_the_record_of_a_run_that_broke_off_has_no_end(tmp_path):
+def test_record_of_an_aborted_run_has_no_ending(tmp_path):
     path = tmp_path / "scenario.yaml"
     path.write_text("duration: 5s\nexpect: [{converged: }]")
 
@@ -245,7 +245,7 @@ def test_the_record_of_a_run_that_broke_off_has_no_end(tmp_path):
     assert found.lines[-1].time > 1
 
 
-def test_a_run_without_a_report_loads_nothing_that_records():
+def test_run_without_report_does_not_import_the_recorder():
     command = [sys.executable, "-X", "importtime", "-m", "swimnomad", "run", "kill-one"]
     done = subprocess.run(command, capture_output=True, text=True, check=True, timeout=60)
     loaded = {line.rpartition("|")[2].strip() for line in done.stderr.splitlines()}

@@ -1,4 +1,4 @@
-"""Which of many runs keep their records."""
+"""Selection of the runs whose records are kept."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from tests.tools.report.results import result
 
 
 def kept(runs: WorstRuns, results: list) -> set[int]:
-    """Adds all; what is left if the dropped are deleted as they are named."""
+    """Add the results and return the seeds that were not evicted."""
     left = set()
     for one in results:
         left.add(one.seed)
@@ -20,7 +20,7 @@ def kept(runs: WorstRuns, results: list) -> set[int]:
     return left
 
 
-def test_the_failed_and_the_worst_by_each_figure_are_kept() -> None:
+def test_failed_runs_and_worst_run_per_metric_are_kept() -> None:
     results = [result(seed, last=5.0 + seed / 100) for seed in range(1, 51)]
     results[9] = result(10, passed=False)
     results[19] = result(20, left=0.1)
@@ -32,7 +32,7 @@ def test_the_failed_and_the_worst_by_each_figure_are_kept() -> None:
     assert reasons[50] == ["slow detection"]
 
 
-def test_nobody_asks_why_convergence_took_a_moment() -> None:
+def test_fast_convergence_is_not_notable() -> None:
     runs = WorstRuns(4)
     results = [result(seed, convergence=seconds) for seed, seconds in enumerate([0.02, 0, 4, 0.9])]
     assert kept(runs, results) == {2}
@@ -52,7 +52,7 @@ def test_few_runs_are_all_kept() -> None:
 
 
 @pytest.mark.parametrize("seed", [1, 2])
-def test_of_many_failures_the_lowest_seeds_are_kept(seed: int) -> None:
+def test_lowest_seeds_are_kept_among_many_failures(seed: int) -> None:
     results = [result(number, passed=False) for number in range(3 * FAILED_MAX)]
     random.Random(seed).shuffle(results)
     assert kept(WorstRuns(len(results)), results) == set(range(FAILED_MAX))

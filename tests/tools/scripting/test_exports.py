@@ -23,7 +23,7 @@ def python(*words, cwd=ROOT):
     )
 
 
-def test_importing_the_package_loads_next_to_nothing():
+def test_importing_the_package_is_lazy():
     before = "import __future__, importlib, sys, types, warnings; old = set(sys.modules)"
     code = f"{before}; import swimnomad; print(*set(sys.modules) - old)"
     loaded = set(python("-c", code).stdout.split())
@@ -32,7 +32,7 @@ def test_importing_the_package_loads_next_to_nothing():
     assert others == {"swimnomad"}
 
 
-def test_type_checkers_and_programs_see_the_same_names():
+def test_static_and_runtime_exports_match():
     tree = ast.parse(Path(swimnomad.__file__).read_text())
     (block,) = (node for node in tree.body if isinstance(node, ast.If))
     declared = {name.name: node.module for node in block.body for name in node.names}

@@ -58,7 +58,7 @@ def test_diagnose_reads_the_logs_of_a_simulation_from_memory_and_from_files(tmp_
 
 
 @pytest.mark.needs("time")
-def test_tune_gives_the_answer_of_the_command(tmp_path):
+def test_tune_function_matches_the_command(tmp_path):
     config = tmp_path / "consul #1.hcl"
     config.write_text('gossip_lan {\n  probe_interval = "3s"\n}\n')
     advice = swimnomad.tune(current=config, members=3, latency=0.001, detect_within=10)

@@ -100,7 +100,7 @@ def test_background_loops_and_recurring_faults_replay_from_the_saved_file(tmp_pa
     assert_replays(sim, 2, tmp_path)
 
 
-def test_looking_at_a_run_does_not_change_it():
+def test_inspecting_a_run_does_not_change_it():
     def play(look):
         sim = Simulation(4, seed=5, network={"loss": "20%"})
         sim.expect(checks.false_positives(50), always=True)

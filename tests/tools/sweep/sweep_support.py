@@ -11,7 +11,7 @@ from swimnomad.tools.batch.many import Job
 
 
 class CountingEngine:
-    """Does one job after the other; `seeds` are those that were really run."""
+    """A serial engine that records the seeds that it runs."""
 
     workers = 1
 
@@ -26,7 +26,7 @@ class CountingEngine:
 
 
 def kill_one(name: str = "crash", **settings: object) -> Scenario:
-    """A crash in a cluster of three."""
+    """Return a scenario that kills one of three nodes."""
     overrides = "".join(f"{key}: {value}, " for key, value in settings.items())
     return load_text(
         f"name: {name}\ncluster: {{nodes: 3, start: converged, overrides: {{{overrides}}}}}\n"

@@ -1,4 +1,4 @@
-"""Combinations of settings: where they go in a file, and what is refused."""
+"""Sweep grids: applying settings to a scenario file, and invalid settings."""
 
 from __future__ import annotations
 
@@ -34,11 +34,11 @@ def grid(file: Path, *settings: str) -> Grid:
     return Grid(file, list(map(parse_setting, settings)))
 
 
-def test_every_combination_is_the_file_with_other_values(file: Path) -> None:
+def test_each_combination_overrides_values_in_the_file(file: Path) -> None:
     found = grid(file, "cluster.nodes=3,[a, b]", "network.latency=5ms,{uniform: [1ms, 9ms]},2ms")
     assert len(found) == 6
     assert list(found)[4] == ("[a, b]", "{uniform: [1ms, 9ms]}")
-    # The file names node-1, so the second number of nodes is no use here.
+    # The file refers to node-1, so only the first `nodes` value is valid.
     scenario = found.scenario(("3", "{uniform: [1ms, 9ms]}"))
     written = TEXT.replace("latency: 1ms", "latency: {uniform: [1ms, 9ms]}")
     assert scenario == load_text(written, source="lab")
@@ -59,19 +59,21 @@ def test_every_combination_is_the_file_with_other_values(file: Path) -> None:
         ("duration=90s", "steps:", "duration: 90s\nsteps:"),
     ],
 )  # fmt: skip
-def test_a_key_leads_to_its_place(file: Path, setting: str, old: str, new: str) -> None:
+def test_key_path_selects_the_value_to_replace(
+    file: Path, setting: str, old: str, new: str
+) -> None:
     found = grid(file, setting)
     assert old in TEXT
     try:
         wanted = load_text(TEXT.replace(old, new), source="lab")
-    except UsageError as error:  # both are refused, for the same reason
+    except UsageError as error:  # both must fail with the same error
         with pytest.raises(UsageError, match=re.escape(str(error).partition(": ")[2])):
             found.scenario(next(iter(found)))
     else:
         assert found.scenario(next(iter(found))) == wanted
 
 
-def test_an_anchor_that_others_use_stays_as_it_is(tmp_path: Path) -> None:
+def test_shared_yaml_anchor_is_not_modified(tmp_path: Path) -> None:
     file = tmp_path / "lab.yaml"
     file.write_text(
         "cluster: {nodes: 4}\nsteps:\n"
@@ -106,7 +108,7 @@ def test_an_anchor_that_others_use_stays_as_it_is(tmp_path: Path) -> None:
          "expected at most 10,000 combinations, got 997,002,999"),
     ],
 )  # fmt: skip
-def test_what_cannot_run_is_refused_in_one_sentence(
+def test_invalid_setting_is_rejected_with_one_message(
     file: Path, settings: list[str], words: str
 ) -> None:
     def load_all() -> None:
@@ -126,8 +128,8 @@ def test_loss_can_begin_at_0_where_the_file_has_bursts(file: Path) -> None:
     assert [(one.loss, one.burst) for one in networks] == [(0.0, 0.0), (0.01, 3.0)]
 
 
-def test_a_network_of_its_own_file_can_be_varied(file: Path) -> None:
-    """Also if its traces stand in yet another folder."""
+def test_external_network_file_can_be_varied(file: Path) -> None:
+    """The network file's traces may be in a different directory."""
     (file.parent / "networks").mkdir()
     (file.parent / "networks" / "office.yaml").write_text("latency: {trace: line.txt}\nloss: 2%\n")
     (file.parent / "networks" / "line.txt").write_text("0.001\n0.003\n")
@@ -141,6 +143,6 @@ def test_a_network_of_its_own_file_can_be_varied(file: Path) -> None:
     assert [bool(one.links) for one in networks] == [False, True]
 
 
-def test_headings_are_short_but_not_the_same(file: Path) -> None:
+def test_headings_are_short_and_unique(file: Path) -> None:
     found = grid(file, "steps[0].at=1s", "expect[0].at=3s", "cluster.nodes=3")
     assert found.headings == ("steps[0].at", "expect[0].at", "nodes")

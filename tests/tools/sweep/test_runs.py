@@ -1,4 +1,4 @@
-"""Runs are done once: what is in the store is not computed again."""
+"""The cache of sweep results."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ def timeless(result: Result) -> dict[str, object]:
     return {**fields, "wall_seconds": None}
 
 
-def test_kept_results_are_those_of_a_run(tmp_path: Path) -> None:
+def test_cached_result_equals_a_fresh_run(tmp_path: Path) -> None:
     with RunStore(tmp_path) as store:
         ((_, first),) = run_all(CountingEngine(), requests(7, 7), store)
     with RunStore(tmp_path) as store:
@@ -44,7 +44,7 @@ def test_kept_results_are_those_of_a_run(tmp_path: Path) -> None:
     assert timeless(second) == timeless(run_scenario(kill_one(), 7, has_journal=False))
 
 
-def test_only_missing_runs_are_done_wherever_they_stand(tmp_path: Path) -> None:
+def test_only_uncached_runs_are_executed(tmp_path: Path) -> None:
     with RunStore(tmp_path) as store:
         list(run_all(CountingEngine(), requests(2, 3), store))
         engine = CountingEngine()
@@ -54,7 +54,7 @@ def test_only_missing_runs_are_done_wherever_they_stand(tmp_path: Path) -> None:
 
 
 def test_requests_may_depend_on_earlier_results(tmp_path: Path) -> None:
-    """Also on kept ones: the next request is made only after the last result was seen."""
+    """Each job is generated only after the previous result, cached or not, is consumed."""
     seen: list[int] = []
 
     def endless() -> Iterator[Job]:
@@ -73,7 +73,7 @@ def test_requests_may_depend_on_earlier_results(tmp_path: Path) -> None:
     assert seen == [0, 1, 2, 3, 4]
 
 
-def test_what_decides_a_run_decides_where_its_result_is_found(
+def test_cache_key_depends_on_settings_seed_and_code_version(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     scenario = kill_one(probe_interval="2s", gossip_nodes=2)
@@ -104,12 +104,12 @@ def test_runs_are_repeated_if_the_cache_is_damaged(tmp_path, damage, warnings):
     assert len(warned) == warnings
 
 
-def test_names_do_not_count() -> None:
+def test_digest_ignores_the_scenario_name() -> None:
     assert scenario_digest(kill_one()) == scenario_digest(kill_one("other"))
     assert scenario_digest(kill_one()) != scenario_digest(kill_one(probe_interval="2s"))
 
 
-def test_a_file_that_is_no_store_is_refused_and_kept(tmp_path: Path) -> None:
+def test_invalid_cache_file_is_rejected_and_left_intact(tmp_path: Path) -> None:
     file = tmp_path / FILE_NAME
     file.write_text("my own notes, which are longer than the header of a database would be" * 20)
     with pytest.raises(UsageError, match=r"runs\.sqlite as a cache: .*another directory"):
@@ -119,7 +119,7 @@ def test_a_file_that_is_no_store_is_refused_and_kept(tmp_path: Path) -> None:
         RunStore(file)
 
 
-def test_all_code_that_a_run_imports_is_part_of_the_version() -> None:
+def test_simulation_version_covers_all_imported_modules() -> None:
     file = Path(__file__).parents[3] / "scenarios" / "kill-one.yaml"
     script = (
         "import sys; from swimnomad.scenario.run import run_file; from pathlib import Path;"
@@ -133,7 +133,7 @@ def test_all_code_that_a_run_imports_is_part_of_the_version() -> None:
         name.removeprefix("swimnomad.").replace(".", "/") + "/" for name in done.stdout.split()
     ]
     assert len(names) > 100
-    # A package on the way to a part has nothing but a docstring.
+    # Parent packages contain only a docstring.
     for name in names:
         assert any(
             f"{part}/".startswith(name) or name.startswith(f"{part}/") for part in SIMULATION_PARTS

@@ -1,4 +1,4 @@
-"""`swimnomad sweep`: the table, the files, and what is done again."""
+"""The `swimnomad sweep` command: tables, output files and caching."""
 
 from __future__ import annotations
 
@@ -54,7 +54,7 @@ def test_the_table_is_the_same_with_any_number_of_processes(swimnomad: CommandLi
     )
 
 
-def test_a_sweep_with_more_seeds_and_values_does_what_is_missing(swimnomad: CommandLine) -> None:
+def test_extended_sweep_reuses_cached_runs(swimnomad: CommandLine) -> None:
     first = swimnomad("sweep", "lab.yaml", "--set", PROBES, "--seeds", "1..3", "--jobs", "1")
     assert "2 combinations × 3 seeds = 6 runs\ncache: " in first.err
     wider = ("sweep", "lab.yaml", "--set", f"{PROBES},3s", "--seeds", "2..4", "--jobs", "1")
@@ -62,7 +62,7 @@ def test_a_sweep_with_more_seeds_and_values_does_what_is_missing(swimnomad: Comm
     assert "= 9 runs, 9 of them cached" in swimnomad(*wider).err
 
 
-def test_an_interrupted_sweep_shows_what_it_has_and_goes_on_later(
+def test_interrupted_sweep_prints_partial_results_and_resumes(
     swimnomad: CommandLine, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     words = ("sweep", "lab.yaml", "--set", PROBES, "--seeds", "1..3", "--jobs", "1")
@@ -85,16 +85,16 @@ def test_an_interrupted_sweep_shows_what_it_has_and_goes_on_later(
     assert "2 of 2" in cut.out
     assert "1 of 1" in cut.out
     again = swimnomad(*words, "--json", "-")
-    assert "4 of them cached" in again.err  # the fourth was kept, though nobody saw it
+    assert "4 of them cached" in again.err  # the fourth run was cached before the interrupt
     assert again.out == whole
 
 
-def test_rows_for_other_programs(swimnomad: CommandLine, tmp_path: Path) -> None:
+def test_csv_and_parquet_output(swimnomad: CommandLine, tmp_path: Path) -> None:
     words = ("sweep", "lab.yaml", "--set", PROBES, "--seeds", "5..6", "--jobs", "1", "--csv", "-")
     table = list(csv.DictReader(io.StringIO(swimnomad(*words).out)))
     assert [row["cluster.overrides.probe_interval"] for row in table] == ["1s", "2s"]
     assert table[0]["runs"] == "2"
-    assert table[0]["detection_p50_s_high"] == ""  # not known from two runs
+    assert table[0]["detection_p50_s_high"] == ""  # too few runs for an interval
     found = swimnomad(*words, "--each-run", "--parquet", "runs.parquet")
     runs = list(csv.DictReader(io.StringIO(found.out)))
     assert [(row["seed"], row["false_positives"]) for row in runs] == [("5", "0"), ("6", "0")] * 2
@@ -117,8 +117,8 @@ def test_a_narrow_terminal_gets_several_tables(
     assert sorted(set(wide.split())) == sorted(set(narrow.split()))
 
 
-def test_numbers_are_those_of_the_runs(swimnomad: CommandLine) -> None:
-    """As `run` gives them for the same file with the value written into it."""
+def test_sweep_metrics_match_the_run_command(swimnomad: CommandLine) -> None:
+    """Compare with `run` on a file that has the swept value written in."""
     Path("slow.yaml").write_text(TEXT.replace("3,", "3, overrides: {probe_interval: 2s},"))
     swimnomad("run", "slow.yaml", "--seed", "3", "--json", "run.json")
     run = json.loads(Path("run.json").read_text())
@@ -131,7 +131,7 @@ def test_numbers_are_those_of_the_runs(swimnomad: CommandLine) -> None:
     assert found["measures"]["bytes_per_node_second"]["value"] == run["bytes"] / seconds
 
 
-def test_what_cannot_be_done_is_said_before_anything_runs(
+def test_usage_errors_are_reported_before_any_run(
     swimnomad: CommandLine, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def run(*_: object) -> Result:
@@ -152,7 +152,7 @@ def test_what_cannot_be_done_is_said_before_anything_runs(
     swimnomad(*lab, "--set", PROBES, "--keep", "lab.yaml/x").assert_usage_error("as a cache")
 
 
-def test_a_cache_that_cannot_be_written_is_no_reason_to_stop(
+def test_sweep_continues_if_the_cache_is_not_writable(
     swimnomad: CommandLine, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "lab.yaml"))

@@ -1,4 +1,4 @@
-"""The page of a sweep: heat maps, curves, and the way to the slowest runs."""
+"""The sweep report: heat maps, line charts and links to the slowest runs."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ EVIL = "</title><script>alert(1)</script>\x1b[2J"
 
 
 def page_of(file: Path, *settings: str, name: str = "lab") -> PageReader:
-    """A page of made-up runs; the last combination has none."""
+    """Return a page of synthetic runs; the last combination has none."""
     grid = Grid(file, list(map(parse_setting, settings)))
     outcomes = Outcomes(grid, range(1, 9))
     for place in range(len(grid) - 1):
@@ -42,7 +42,7 @@ def file(tmp_path: Path) -> Path:
     return path
 
 
-def test_two_settings_make_heat_maps_whose_cells_lead_to_runs(file: Path) -> None:
+def test_two_settings_give_heat_maps_that_link_to_runs(file: Path) -> None:
     page = page_of(file, "cluster.nodes=3,4", "network.loss=0,1%,5%")
     heat = [cell for cell in page.named("td") if "style" in cell]
     assert [cell["style"] for cell in heat[:5]] == [f"--heat: {n}%" for n in (0, 46, 16, 62, 31)]
@@ -55,7 +55,7 @@ def test_two_settings_make_heat_maps_whose_cells_lead_to_runs(file: Path) -> Non
     assert {link["href"] for link in page.named("a")} == {"runs/x/report.html"}
 
 
-def test_more_settings_have_a_map_for_each_of_their_values(file: Path) -> None:
+def test_extra_settings_give_one_heat_map_per_value(file: Path) -> None:
     page = page_of(file, "cluster.nodes=3,4", "network.loss=0,1%,5%", "network.mtu=600,700,800,900")
     captions = page.text.count("nodes 3"), page.text.count("nodes 4")
     assert captions[0] == captions[1] > 0
@@ -69,7 +69,7 @@ def test_more_settings_have_a_map_for_each_of_their_values(file: Path) -> None:
     assert f"Showing {MAPS_MAX} of 16 heat maps" in page.text
 
 
-def test_one_setting_makes_curves(file: Path) -> None:
+def test_one_setting_gives_line_charts(file: Path) -> None:
     page = page_of(file, "cluster.nodes=3,4,5")
     assert not [cell for cell in page.named("td") if "style" in cell]
     points = [one["points"] for one in page.named("polyline")]
@@ -77,13 +77,13 @@ def test_one_setting_makes_curves(file: Path) -> None:
     assert all(one and len(one.split()) == 2 for one in points)
 
 
-def test_what_others_say_stays_text(file: Path) -> None:
+def test_untrusted_text_is_escaped(file: Path) -> None:
     page = page_of(file, "cluster.nodes=3,4", name=EVIL)
     assert not page.named("script")
     assert r"<script>alert(1)</script>\x1b[2J" in page.text
 
 
-def test_the_slowest_runs_have_pages_which_are_made_once(
+def test_reports_of_the_slowest_runs_are_generated_once(
     file: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.chdir(file.parent)

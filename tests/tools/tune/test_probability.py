@@ -1,4 +1,4 @@
-"""Chances of rare events: exact bounds, and how well the extrapolated ones hold."""
+"""Probabilities of rare events: exact bounds, and the coverage of extrapolated bounds."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ def test_counted_bounds_are_exact() -> None:
     assert upper_bound(0, 5000, 0.95) == pytest.approx(3 / 5000, rel=0.01)
 
 
-def test_without_trials_nothing_is_known() -> None:
+def test_upper_bound_is_1_without_trials() -> None:
     assert estimate_probability([]).upper == 1.0
 
 
@@ -30,13 +30,13 @@ def test_events_are_counted() -> None:
     assert chance.best == pytest.approx(0.05)
 
 
-def test_trials_that_never_come_near_are_only_counted() -> None:
+def test_trials_without_a_reserve_are_not_extrapolated() -> None:
     assert estimate_probability([Episode(False)] * 50).is_counted
 
 
 @pytest.mark.parametrize("least", [6.0, 10.0])
-def test_extrapolated_bounds_hold(least: float) -> None:
-    """Delays that are exponential beyond some point, as assumed: 95 of 100 bounds must hold."""
+def test_extrapolated_bounds_have_nominal_coverage(least: float) -> None:
+    """With the assumed exponential tail, 95% of the bounds must cover the true value."""
     rng = random.Random(f"reserves {least}")
     held = 0
     for _ in range(200):
@@ -46,18 +46,18 @@ def test_extrapolated_bounds_hold(least: float) -> None:
     assert held >= 190
 
 
-def test_a_mechanism_that_the_reserves_do_not_show_limits_the_extrapolation() -> None:
+def test_unobserved_mechanism_limits_the_extrapolation() -> None:
     rng = random.Random("unseen")
     episodes = [Episode(False, 8 - rng.expovariate(5.0)) for _ in range(40)]
     assert 0.01 < estimate_probability(episodes, unseen=0.01).upper < 0.011
     assert estimate_probability(episodes, unseen=0.5).is_counted
 
 
-def test_more_trials_with_much_reserve_say_more_than_their_number() -> None:
+def test_large_reserves_tighten_the_bound() -> None:
     rng = random.Random("reserve")
     episodes = [Episode(False, 8 - rng.expovariate(5.0)) for _ in range(40)]
     chance = estimate_probability(episodes)
     assert not chance.is_counted
     assert chance.best < 1e-6
-    # But no extrapolation is trusted for more than three powers of ten.
+    # Extrapolation is limited to three orders of magnitude.
     assert chance.upper == pytest.approx(upper_bound(0, 40, 0.95) / 1000)

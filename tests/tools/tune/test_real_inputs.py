@@ -76,8 +76,8 @@ def test_one_clean_hour_cannot_support_a_monthly_figure() -> None:
     ("name", "product", "detection"),
     [("consul.hcl", "consul", (14, 25)), ("tempo.yaml", "tempo", (28, 50))],
 )
-def test_a_configuration_alone_gets_a_row(name, product, detection) -> None:
-    advice = advised(CONFIGURATIONS / name, {})
+def test_configuration_without_targets_is_evaluated(name, product, detection) -> None:
+    advice = advised(CONFIGURATIONS / name, {}, msgspec.structs.replace(SMALL, survival_trials=1))
     assert (advice.targets.product, advice.keep, advice.configuration) == (product, True, "")
     assert detection[0] < advice.recommended.figures.detection < detection[1]
 

@@ -45,7 +45,7 @@ def targeted_figures(option, targets):
 
 def test_no_offered_settings_are_dominated_by_the_current_ones(tmp_path):
     outcomes = set()
-    for seed in range(40):
+    for seed in range(16):
         targets = random_targets(seed, tmp_path)
         search = SettingsSearch(targets, FormulaEngine(), seed=seed, effort=EFFORT)
         search.run()

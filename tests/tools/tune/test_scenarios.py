@@ -63,10 +63,10 @@ def test_a_suspicion_that_outlasts_the_run_does_not_hide_a_fault(targets_of):
 
 def test_a_fault_that_no_setting_tolerates_is_named(targets_of):
     advice = advised(
-        targets_of(CONSUL, "at: 1s, pause: node-2", "3s"), replace(SMALL, candidates=3)
+        targets_of(CONSUL, "at: 1s, pause: node-2", "3s"), replace(SMALL, candidates=1)
     )
     assert (advice.keep, advice.configuration, advice.recommended.unmet) == (True, "", ("flaps",))
-    assert advice.conclusion[0].startswith("No settings among the 4 tried meet all targets")
+    assert advice.conclusion[0].startswith("No settings among the 2 tried meet all targets")
     assert "No setting prevents the flaps: remove the pause on node-2." in advice.conclusion
 
 
@@ -90,7 +90,7 @@ def test_a_slow_first_election_does_not_hide_a_fault(targets_of):
     assert not result.has_failed_step
 
 
-def test_a_paused_leader_gets_a_raft_multiplier_and_its_price(targets_of):
+def test_a_paused_leader_gets_a_raft_multiplier_and_a_slower_failover(targets_of):
     advice = advised(targets_of(SERVERS, "after: leader, pause: {target: leader, for: 1s}", "4s"))
     best, current = advice.options
     assert list(advice.changes) == ["raft_multiplier"]

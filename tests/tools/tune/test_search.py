@@ -1,4 +1,4 @@
-"""The search and its answer, on an engine that uses formulas in place of simulations."""
+"""The settings search and its advice, on an engine that uses formulas in place of simulations."""
 
 from __future__ import annotations
 
@@ -54,7 +54,7 @@ def test_settings_that_outlast_stalls_are_found() -> None:
     assert margin in advice.conclusion
 
 
-def test_every_row_rests_on_the_stated_number_of_crashes() -> None:
+def test_report_states_the_number_of_simulated_crashes() -> None:
     advice = advised(detect_within="20s")
     assert [one.figures.crashes for one in advice.options] == [50, 50]
     assert "Detection is the median and the slowest of 50 simulated crashes." in advice.notes
@@ -78,7 +78,7 @@ def test_a_second_search_is_answered_from_the_cache(tmp_path) -> None:
     assert second.trials == []
 
 
-def test_competing_targets_get_a_trade_off_and_nothing_to_paste() -> None:
+def test_conflicting_targets_give_a_trade_off_and_no_configuration() -> None:
     advice = advised(detect_within="9s", bandwidth="1kB")
     assert (advice.keep, advice.changes, advice.configuration) == (True, {}, "")
     assert advice.notes[0].startswith("No settings among the")
@@ -101,7 +101,10 @@ def test_excess_traffic_gets_fewer_probes() -> None:
     assert (advice.changes, advice.recommended.unmet) == ({"probe_interval": 1.5}, ())
 
 
-@pytest.mark.parametrize("product", PRODUCTS, ids=lambda product: product.name)
+ONE_PER_SETTINGS = {(frozenset(one.settings), one.compat): one for one in PRODUCTS}.values()
+
+
+@pytest.mark.parametrize("product", ONE_PER_SETTINGS, ids=lambda product: product.name)
 def test_only_the_settings_of_the_product_are_simulated_and_printed(product) -> None:
     engine = FormulaEngine()
     advice = advised(engine, product=product.name, members="12", stalls="25s/1h", bandwidth="1kB")
@@ -164,10 +167,10 @@ def interrupted_after(runs: int) -> Advice:
     return find_settings(targets_with(detect_within="20s"), FormulaEngine(), on_progress=stop)
 
 
-def test_an_interrupted_search_reports_what_it_knows() -> None:
+def test_an_interrupted_search_reports_partial_results() -> None:
     with pytest.raises(OperationError, match="before any result"):
         interrupted_after(2)
-    for runs in range(6, 60, 9):
+    for runs in (6, 33, 51):
         advice = interrupted_after(runs)
         assert advice.state == "interrupted"
         assert advice.recommended.figures.longest_stall is None

@@ -1,4 +1,4 @@
-"""What an operator asks for: from options, a file, or both; bad input in one sentence."""
+"""Reading tuning targets from options and files."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from swimnomad.tools.tune.targets import MONTH, read_targets
 TARGET = {"members": "20", "detect-within": "10s"}
 
 
-def test_options_say_it_all() -> None:
+def test_targets_are_read_from_options() -> None:
     targets = read_targets(
         None,
         {
@@ -30,13 +30,13 @@ def test_options_say_it_all() -> None:
     assert targets.detect_within == 10
     assert targets.false_verdicts == pytest.approx(2 / MONTH)
     assert targets.bandwidth == 2000
-    assert targets.profile == "wan"  # for such delays
+    assert targets.profile == "wan"  # selected for this latency
     assert targets.network.latency == Latency("constant", 0.08)
     (stall,) = targets.network.stalls
     assert (stall.every, stall.lasting.a, stall.of) == (600, 5, "all")
 
 
-def test_options_count_more_than_the_file(tmp_path: Path) -> None:
+def test_options_override_the_file(tmp_path: Path) -> None:
     path = tmp_path / "targets.yaml"
     (tmp_path / "office.yaml").write_text("latency: 3ms\n")
     path.write_text("members: 50\nnetwork: office.yaml\ndetect-within: 30s\n")
@@ -111,7 +111,7 @@ def test_files_are_refused_with_their_line(tmp_path: Path) -> None:
         read_targets(path, {})
 
 
-def test_impossible_wishes_are_refused_before_any_run() -> None:
+def test_impossible_targets_are_refused_before_any_run() -> None:
     with pytest.raises(UsageError, match="the fastest settings"):
         check_possible(read_targets(None, {"members": "200", "detect-within": "500ms"}))
     stalls = {"stalls": "{for: 5s, every: 10m, of: one}", "false-verdicts": "1/month"}

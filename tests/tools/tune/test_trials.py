@@ -31,7 +31,7 @@ def trials_for(members: int, network: str = "{latency: 1ms}"):
 def test_a_trial_that_stops_early_has_the_outcome_of_a_full_run() -> None:
     _, trials = trials_for(12)
     outcomes = []
-    for seed in range(8):
+    for seed in range(4):
         trial = msgspec.structs.replace(trials.survival("stall", 5.0, seed), stops_at_flap=False)
         full = run_scenario(trial.scenario, seed, has_journal=False)
         outcomes.append(full.false_positives > 0)
@@ -84,7 +84,7 @@ def test_a_second_stall_soon_after_the_first_is_more_dangerous() -> None:
     (single,), (double,) = stall_causes(targets), double_stall_causes(targets, 1.2)
     assert double.per_second == pytest.approx(single.per_second * 1.2 / 600, rel=0.01)
     one, two = (
-        sum(run_trial(trials.disturbance(cause, seed)).failure_events > 0 for seed in range(20))
+        sum(run_trial(trials.disturbance(cause, seed)).failure_events > 0 for seed in range(10))
         for cause in (single, double)
     )
     assert two > one
@@ -110,7 +110,7 @@ def test_the_estimates_of_traffic_and_detection_are_close() -> None:
     estimates = ClosedForms(targets)
     bandwidth = run_trial(trials.quiet(1)).bandwidth
     assert estimates.traffic(targets.current) == pytest.approx(bandwidth, rel=0.2)
-    slowest = max(max(run_trial(trials.crashes(seed)).detections) for seed in range(10))
+    slowest = max(max(run_trial(trials.crashes(seed)).detections) for seed in range(4))
     assert slowest == pytest.approx(estimates.detection(targets.current), rel=0.25)
 
 

@@ -1,4 +1,4 @@
-"""`swimnomad tune`: what it prints, writes and refuses."""
+"""The `swimnomad tune` command: output, saved files and usage errors."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ def tune(
     return CommandLine(capsys, monkeypatch)
 
 
-def test_the_answer_is_ready_to_paste_and_to_run(tune: CommandLine, tmp_path: Path) -> None:
+def test_output_has_configuration_and_runnable_scenarios(tune: CommandLine, tmp_path: Path) -> None:
     folder = tmp_path / "kept"
     outcome = tune(
         "tune", *ASKED, "--detect-within", "25s", "--format", "all", "--save", f"{folder}"

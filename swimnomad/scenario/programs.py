@@ -146,7 +146,7 @@ def program_notes(scenario: Scenario, on: str) -> list[str]:
 
 
 def _stand_in_notes(scenario: Scenario, on: str) -> Iterator[str]:
-    """Yield what is assumed when swimnomad's own code stands in for a product."""
+    """Yield what is assumed when swimnomad's own code runs in place of a product."""
     cluster, product = scenario.cluster, scenario.cluster.definition
     if product.note:
         yield product.note
@@ -155,7 +155,7 @@ def _stand_in_notes(scenario: Scenario, on: str) -> Iterator[str]:
     if not cluster.raft or product is OWN_AGENT.definition:
         return
     if not capabilities(on).is_simulated:
-        yield f"swimnomad's agents stood in for {product.title}, and elect a leader sooner."
+        yield f"The nodes ran swimnomad, which elects a leader sooner than {product.title}."
     elif "raft_multiplier" not in product.agent_settings:
         yield f"Raft had Nomad's timings, because none are defined for {product.title}."
     elif product.raft_note and "raft_prevote_disabled" not in cluster.overrides:

@@ -71,13 +71,16 @@ class LeaveServices(Protocol):
         ...
 
 
-async def leave(own: Address, services: LeaveServices, consensus: Consensus) -> bool:
+async def leave(
+    own: Address, services: LeaveServices, consensus: Consensus, *, transfers: bool = True
+) -> bool:
     """Leave Raft and the gossip pool without stopping the agent.
 
     Args:
         own: This server's Raft address.
         services: Provides the clock and the gossip core.
         consensus: This server's Raft instance.
+        transfers: Whether a leader transfers leadership, or only removes itself as Nomad's does.
 
     Returns:
         Whether the leave message was broadcast before the timeout.
@@ -89,7 +92,11 @@ async def leave(own: Address, services: LeaveServices, consensus: Consensus) -> 
     await services.begin_leave_step(LeaveStep.RECORD)
     if consensus.leads and _others_vote(own, consensus):
         await services.begin_leave_step(LeaveStep.LEADERSHIP)
-        await _step_down(own, services, consensus)
+        deadline = services.now() + HANDOVER_TIME
+        if transfers:
+            await _transfer(consensus, deadline)
+        if consensus.leads:
+            await _remove_itself(own, consensus, deadline)
     await services.begin_leave_step(LeaveStep.GOSSIP)
     event = await services.execute(Leave)
     assert isinstance(event, LeaveFinished)
@@ -111,14 +118,11 @@ def _others_vote(own: Address, consensus: Consensus) -> bool:
     return any(peer.is_voter and peer.address != own for peer in consensus.configuration)
 
 
-async def _step_down(own: Address, services: LeaveServices, consensus: Consensus) -> None:
-    deadline = services.now() + HANDOVER_TIME
+async def _transfer(consensus: Consensus, deadline: float) -> None:
     try:
         await consensus.transfer_leadership(None, deadline)
     except OperationError as error:
         logger.warning("failed to transfer leadership, leaving Raft anyway: %s", error)
-    if consensus.leads:
-        await _remove_itself(own, consensus, deadline)
 
 
 async def _remove_itself(own: Address, consensus: Consensus, deadline: float) -> None:

@@ -130,6 +130,7 @@ NOMAD = Product(
         *("server.raft_trailing_logs", *AUTOPILOT_NOT_SIMULATED),
     ),
     clients_gossip=False,
+    transfers_leadership=False,
     join_retry=30.0,
     syntax=_syntax,
     layout=ConfigLayout(

@@ -57,6 +57,8 @@ class Product(Value, frozen=True, kw_only=True, eq=False):
     A dotted name is a path in its configuration."""
     clients_gossip: bool = True
     """Whether agents that are not servers are members of the pool."""
+    transfers_leadership: bool = True
+    """Whether a leader that leaves transfers leadership, instead of causing an election."""
     join_retry: float = 2.0
     """Seconds before an agent retries a failed initial join."""
     raft_note: str = ""

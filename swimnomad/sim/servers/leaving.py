@@ -82,4 +82,5 @@ def leave_raft_and_gossip(server: SimServer, command: Command, done: Callable[[]
     """
     leaver = _Leaver(server, command)
     own: Address = server.address
-    _advance(leave(own, leaver, _SimConsensus(server.core)), done, None)
+    work = leave(own, leaver, _SimConsensus(server.core), transfers=server.settings.transfers)
+    _advance(work, done, None)

@@ -105,6 +105,7 @@ class SimServer(ConsensusView):
 
     Attributes:
         name: The node's name.
+        settings: Its Raft settings.
         core: The consensus core, which drives Raft and the state machine.
         state: The local copy of the replicated state.
         duties: The server's background tasks.
@@ -125,6 +126,7 @@ class SimServer(ConsensusView):
         """
         world, host = place.world, place.host
         self.name = host.name
+        self.settings = place.settings
         self.state = StateStore()
         self._place = place
         self._core = core

@@ -18,13 +18,15 @@ class RaftSettings(Value, frozen=True):
 
     `multiplier` is Nomad's `raft_multiplier` and `cleanup_dead_servers` is the autopilot setting.
     `protocol` is Nomad's `raft_protocol`: version 3 identifies servers by ID, version 2 by address.
-    `limits` overrides fields of `RaftConfig`.
+    `limits` overrides fields of `RaftConfig`. With `transfers`, a leader that leaves transfers its
+    leadership first.
     """
 
     multiplier: float = 1.0
     cleanup_dead_servers: bool = True
     protocol: int = 2
     limits: Mapping[str, Any] = msgspec.field(default_factory=dict)
+    transfers: bool = True
 
     def config(self, address: Address, server_id: str = "") -> RaftConfig:
         """Return the Raft configuration for a server; its ID defaults to its address.

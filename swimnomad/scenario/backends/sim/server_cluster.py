@@ -20,7 +20,11 @@ def raft_settings(cluster: ScenarioCluster, values: Mapping[str, Any]) -> RaftSe
     if cluster.definition.compat == "upstream":
         limits["periodic_timer"] = True
     return RaftSettings(
-        values["raft_multiplier"], values["cleanup_dead_servers"], values["raft_protocol"], limits
+        values["raft_multiplier"],
+        values["cleanup_dead_servers"],
+        values["raft_protocol"],
+        limits,
+        cluster.definition.transfers_leadership,
     )
 
 

@@ -1,1 +1,1 @@
-"""Tests of scenario."""
+"""Tests of the scenario package."""

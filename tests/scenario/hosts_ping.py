@@ -1,6 +1,6 @@
-"""Measures the network of a scenario between two hosts, with datagrams that are sent back.
+"""Measure a scenario's network between two hosts with UDP echo packets.
 
-`measure` starts it as the first process of an isolated place, and returns what it found.
+`measure` runs this module as the first process in isolated namespaces and returns its result.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ WAIT = 0.5
 
 
 def measure(text: str, count: int) -> list[float]:
-    """The round trips, in seconds and in their order of size, of the datagrams that came back."""
+    """Return the sorted round-trip times of the answered packets, in seconds."""
     with subprocess.Popen(
         isolated(MODULE, text, str(count)),
         stdin=subprocess.PIPE,
@@ -38,7 +38,7 @@ def measure(text: str, count: int) -> list[float]:
 
 
 def ping(count: int) -> list[float]:
-    """Send datagrams to the second host, one after the other, and time the answers."""
+    """Send UDP packets to the second host one at a time, and time the replies."""
     sent: dict[bytes, float] = {}
     trips = []
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as udp:
@@ -63,7 +63,7 @@ def ping(count: int) -> list[float]:
 
 
 def run(text: str, count: int) -> None:
-    """Lay the wires, put the network in force, and measure on the first host."""
+    """Connect the hosts, apply the network description, and measure from the first host."""
     network, names = HostNetwork(2), {"node-1": "global", "node-2": "global"}
     addresses = dict(zip(names, network.hosts, strict=True))
     spec = load_text(text).network

@@ -1,4 +1,4 @@
-"""Fault steps against checks with `within`: the state from before a step never satisfies one."""
+"""Checks with `within` after a fault: the state before the fault never satisfies them."""
 
 from __future__ import annotations
 
@@ -30,9 +30,9 @@ LASTING_FAULTS = {
     "starve: {target: node-3, delay: 10m}": ALL - {"leader"},
     "duplicate: 50%": set(),
 }
-"""Each fault with the checks whose property it breaks for good.
+"""The checks that each fault breaks permanently.
 
-A follower that still hears the leader, or that runs no timers, keeps naming the right leader.
+A follower that still receives heartbeats, or that runs no timers, keeps reporting the right leader.
 """
 
 
@@ -47,7 +47,7 @@ def failed(steps, within, checks=CHECKS, **options):
 
 
 @pytest.mark.parametrize(("fault", "broken"), LASTING_FAULTS.items())
-def test_exactly_the_checks_that_a_lasting_fault_breaks_fail(fault, broken):
+def test_lasting_fault_fails_exactly_the_expected_checks(fault, broken):
     assert failed(f"{{after: peers, {fault}}}", "25s") == broken
 
 
@@ -73,17 +73,17 @@ def test_a_limit_shorter_than_the_detection_time_does_not_hide_the_fault():
     ],
     ids=["earlier step", "repeat", "rolling", "while joining"],
 )
-def test_the_fault_need_not_be_the_step_that_the_check_counts_from(steps):
+def test_check_waits_for_a_fault_from_a_different_step(steps):
     assert failed(steps, "25s") == ALL
 
 
-def test_the_model_waits_for_a_fault_too():
+def test_model_backend_also_waits_for_a_fault():
     checks = ("converged", "agree", "status")
     options = {"checks": checks, "cluster": "{nodes: 20, start: converged}", "on": "model"}
     assert failed("{partition: node-3}", "25s", **options) == set(checks)
 
 
-def test_a_repair_invalidates_the_state_before_it():
+def test_state_before_a_repair_does_not_satisfy_a_check():
     steps = "{after: converged, partition: node-3}, {after: 40s, heal: }"
     (check,) = run(steps, "{status: {of: node-3, as: failed}, within: 5s}", "{nodes: 3}").checks
     assert not check.passed
@@ -108,7 +108,7 @@ def test_agree_after_a_kill_waits_for_the_detection():
     assert result.detection.max_s <= result.checks[0].after_s <= result.detection.max_s + 1
 
 
-def test_a_later_step_is_not_blamed_on_an_earlier_one():
+def test_effect_of_a_later_step_is_not_attributed_to_an_earlier_one():
     steps = "{after: converged, duplicate: 5%, id: first}, {after: 2s, kill: node-3}"
     expect = "{status: {of: node-3, as: alive}, within: 1s, of: first}"
     (check,) = run(steps, expect, "{nodes: 3}").checks

@@ -37,7 +37,7 @@ def test_the_run_is_repeated_once_and_only_if_the_hash_is_read(hashed):
         msgspec.to_builtins,
     ],
 )
-def test_a_deferred_result_reads_like_a_complete_one(hashed, read):
+def test_deferred_result_equals_a_complete_one(hashed, read):
     def deferred():
         return with_deferred_hash(replace(hashed, journal_sha256=None), lambda: hashed)
 

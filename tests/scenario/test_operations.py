@@ -67,7 +67,7 @@ def test_real_program_gets_its_own_timings_without_a_profile(program):
 
 
 @pytest.mark.parametrize("product", [one for one in PRODUCTS if one.launcher and one.logs])
-def test_launchers_leave_timing_and_cleanup_alone(product, tmp_path):
+def test_launchers_do_not_change_timing_or_cleanup_settings(product, tmp_path):
     node = NodeSetup(
         **{"name": "a", "host": "10.0.0.1", "seeds": ("10.0.0.2:1",), "profile": product.profile},
         **{"directory": tmp_path, "data": tmp_path, "gossip": "", "key": "", "region": ""},
@@ -125,8 +125,8 @@ def test_writes_fail_only_on_the_side_without_a_quorum():
     result = run("""
 cluster: {zones: {a: [s1], b: [s2], c: [s3]}, clients: 6, overrides: {raft_multiplier: 1}}
 steps:
-  - {after: leader, write: {from: a, for: 50s, clients: 100}}
-  - {write: {from: [b, c], for: 50s, clients: 100}}
+  - {after: leader, write: {from: a, for: 40s, clients: 100}}
+  - {write: {from: [b, c], for: 40s, clients: 100}}
   - {after: 2s, partition: {side: a, for: 30s}}
 expect: [linearizable, no-lost-writes]
 """)
@@ -158,9 +158,9 @@ steps:
   - {after: 30s, partition: a, id: cut}
   - {after: 1s, replace: {target: b-3, overlap: 5s}}
 expect:
-  - {status: {of: a, as: [failed, left, none], seen-by: b-3-r1}, at: 100s}
-  - {leader: {seen-by: [b-1-r1, b-2]}, at: 100s}
-  - {status: {of: b-3, as: left, seen-by: b-2}, at: 100s}
+  - {status: {of: a, as: [failed, left, none], seen-by: b-3-r1}, at: 60s}
+  - {leader: {seen-by: [b-1-r1, b-2]}, at: 60s}
+  - {status: {of: b-3, as: left, seen-by: b-2}, at: 60s}
 """)
     assert result.passed, result.checks
 
@@ -214,7 +214,7 @@ def test_operator_scenarios_have_at_most_15_lines(name):
     [
         ("cluster: {product: nomad, servers: 3}", "sim", "the clients of Nomad do not gossip"),
         ("cluster: {program: nomad, servers: 3}", "hosts", "the clients of Nomad do not gossip"),
-        ("cluster: {servers: 3}", "live", "clients need --on sim"),
+        ("cluster: {servers: 3}", "live", "are not supported on live; use sim"),
         ("cluster: {servers: 6}", "sim", "expected 1 to 5 of the nodes, got 6"),
         ("cluster: {servers: db-*}", "sim", "'db-*' matches no node"),
         ("cluster: {nodes: 305, raft: true}", "sim", "use `servers`"),

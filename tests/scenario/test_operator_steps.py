@@ -33,12 +33,12 @@ def run(text, on="sim"):
 
 
 @pytest.mark.parametrize(("word", "life"), [("pause", "paused"), ("kill", "killed")])
-def test_a_fault_with_for_ends_by_itself(word, life):
+def test_fault_with_duration_expires(word, life):
     log = run(FOUR + f"steps: [{{at: 1s, {word}: {{target: node-2, for: 2s}}}}]\nduration: 5s")
     assert log.lives == [(1, "node-2", life), (3, "node-2", "running")]
 
 
-def test_for_does_not_end_a_later_fault():
+def test_fault_expiry_does_not_end_a_later_fault():
     steps = "{at: 1s, pause: {target: node-2, for: 5s}}, {at: 2s, resume: node-2}, {pause: node-2}"
     assert run(FOUR + f"steps: [{steps}]\nduration: 9s").lives[-1] == (2, "node-2", "paused")
 
@@ -48,7 +48,7 @@ def test_for_does_not_end_a_later_fault():
     [(", times: 2", "9s", [0, 2]), ("", "6s", [0, 2, 4]), ("", "", [0, 2, 4, 6, 8])],
 )
 @pytest.mark.parametrize("fault", ["pause: {target: node-2", "loss: {rate: 5%"])
-def test_how_often_a_fault_recurs(fault, times, duration, starts):
+def test_recurring_fault_runs_the_expected_number_of_times(fault, times, duration, starts):
     text = f"steps: [{{{fault}, for: 1s, every: 2s{times}}}}}]\nexpect: agree\n"
     log = run(FOUR + text + (f"duration: {duration}" if duration else ""))
     assert [time for time, _, _ in log.steps] == starts
@@ -129,7 +129,7 @@ expect: [peers, leader]
 
 
 @pytest.mark.parametrize("on", ["sim", "model"])
-def test_a_loss_spares_tcp_unless_told_otherwise(on):
+def test_loss_does_not_affect_tcp_by_default(on):
     def close_calls(transport):
         text = f"steps: [{{loss: {{target: c, rate: 50%, for: 40s{transport}}}}}]\nduration: 40s"
         return run(ZONES + text, on).result.close_calls
@@ -161,7 +161,7 @@ def test_a_loss_spares_tcp_unless_told_otherwise(on):
         ("cluster: {zones: {east: 2, west: 2}}\nsteps: [{kill: wets}]", "did you mean"),
     ],
 )
-def test_mistakes_are_explained(text, error):
+def test_invalid_step_is_rejected_with_an_explanation(text, error):
     with pytest.raises(ConfigError) as raised:
         load_text(text)
     assert error in str(raised.value)

@@ -1,4 +1,4 @@
-"""What a run says that it is at, in virtual time."""
+"""Progress reports of a run, in virtual time."""
 
 from __future__ import annotations
 
@@ -19,13 +19,13 @@ expect:
 """
 
 
-def test_steps_waits_and_checks_are_told_in_their_order() -> None:
-    told: list[str] = []
+def test_steps_waits_and_checks_are_reported_in_order() -> None:
+    reports: list[str] = []
     facts = Facts(30.0)
-    facts.on_progress = told.append
+    facts.on_progress = reports.append
     runner = Runner(load_text(TEXT), SimBackend(facts, 1), facts, 1)
     assert run_to_end(runner.run()).passed
-    assert told == [
+    assert reports == [
         "starting 3 nodes",
         "step 1 (pause) waits up to 60 s for converged",
         "step 1 (pause)",

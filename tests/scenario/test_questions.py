@@ -71,16 +71,16 @@ def test_graceful_leaves_that_a_peer_saw_as_failures_are_reported():
     assert [flap.fault for flap in result.flap_episodes] == ["leave"] * 3
 
 
-def test_probes_that_only_tcp_saved_are_counted():
+def test_probes_answered_only_over_tcp_are_counted():
     result = run(text_of("udp-dropped"))
     count = result.warnings["tcp-only-probe"]
-    # Each second node-1 probes once, and one of its two peers probes it on average.
+    # Every second, node-1 sends one probe and receives one on average.
     assert count == pytest.approx(2 * 300, rel=0.1)
     assert f"{count} probes to or from node-1 that succeeded only over TCP" in result.summary[2]
     assert any("Was able to connect to" in line for line in report_lines(result))
 
 
-def test_a_loss_step_says_that_it_spares_tcp():
+def test_loss_step_reports_that_tcp_is_unaffected():
     result = run(text_of("as-step").replace("for: 5m", "for: 30s"))
     assert "30% of UDP packets (not TCP) to and from region az-c" in result.summary[0]
     assert result.close_calls == 0

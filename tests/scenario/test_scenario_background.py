@@ -1,4 +1,4 @@
-"""Steps that go on beside those after them, and coroutines beside each other in virtual time."""
+"""Background steps and concurrent coroutines in virtual time."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from swimnomad.scenario.run import run_scenario
 from swimnomad.scenario.runtime.observer import LifeChanged, RunEvent
 from swimnomad.sim.schedule import Schedule
 
-STORY = """
+SCENARIO = """
 cluster: {{nodes: 5, start: converged}}
 steps:
   - {{at: 1s, leave: node-2, background: {background}}}
@@ -23,7 +23,7 @@ expect:
 
 
 class Lives:
-    """Notes when nodes are killed."""
+    """Records when nodes are killed."""
 
     def __init__(self) -> None:
         self.killed: list[float] = []
@@ -34,8 +34,8 @@ class Lives:
 
 
 @pytest.mark.parametrize("background", [True, False])
-def test_the_next_step_waits_unless_one_is_in_the_background(background: bool) -> None:
-    scenario = load_text(STORY.format(background=str(background).lower()))
+def test_next_step_waits_only_for_foreground_steps(background: bool) -> None:
+    scenario = load_text(SCENARIO.format(background=str(background).lower()))
     assert load_text(to_yaml(scenario)) == scenario
     lives = Lives()
     result = run_scenario(scenario, 1, watched_by=lives)
@@ -52,27 +52,27 @@ def test_the_next_step_waits_unless_one_is_in_the_background(background: bool) -
         "{repeat: {times: 2, steps: [{leave: node-1, background: true}]}}",
     ],
 )
-def test_only_steps_that_take_time_can_be_in_the_background(step: str) -> None:
+def test_only_steps_with_a_duration_can_run_in_the_background(step: str) -> None:
     with pytest.raises(ConfigError, match="only on steps that take time, and not inside a loop"):
         load_text(f"cluster: {{nodes: 3}}\nsteps: [{step}]\nexpect: [converged]")
 
 
-def test_what_happens_does_not_depend_on_how_far_the_world_runs_at_one_time() -> None:
-    def story(portions: list[float]) -> list[tuple[float, str]]:
-        schedule, told = Schedule(), list[tuple[float, str]]()
+def test_outcome_does_not_depend_on_the_simulation_step_size() -> None:
+    def event_order(portions: list[float]) -> list[tuple[float, str]]:
+        schedule, order = Schedule(), list[tuple[float, str]]()
         tasks = VirtualTasks(schedule)
         flags: set[str] = set()
         for time in (1.0, 2.0, 3.0, 3.0):
-            schedule.at(time, lambda: told.append((schedule.now, "event")))
+            schedule.at(time, lambda: order.append((schedule.now, "event")))
         schedule.at(2.0, flags.add, "ready")
 
         async def wait_for_time(name: str, time: float) -> None:
             await TimePasses(time)
-            told.append((schedule.now, name))
+            order.append((schedule.now, name))
 
         async def wait_for_flag() -> None:
             await TimePasses(9.0, lambda: not flags)
-            told.append((schedule.now, "flag"))
+            order.append((schedule.now, "flag"))
 
         tasks.start(wait_for_time("late", 3.0))
         tasks.start(wait_for_time("early", 1.0))
@@ -80,9 +80,9 @@ def test_what_happens_does_not_depend_on_how_far_the_world_runs_at_one_time() ->
         for portion in portions:
             assert tasks.advance(portion)
         assert schedule.now == 5.0
-        return told
+        return order
 
-    whole = story([5.0])
+    whole = event_order([5.0])
     assert whole == [
         (1.0, "event"),
         (1.0, "early"),
@@ -92,4 +92,4 @@ def test_what_happens_does_not_depend_on_how_far_the_world_runs_at_one_time() ->
         (3.0, "event"),
         (3.0, "late"),
     ]
-    assert story([0.5, 1.0, 1.0, 2.0, 2.9, 3.0, 5.0]) == whole
+    assert event_order([0.5, 1.0, 1.0, 2.0, 2.9, 3.0, 5.0]) == whole

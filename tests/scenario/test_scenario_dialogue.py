@@ -29,7 +29,7 @@ def passed(text: str, on: str = "sim", journal: Path | None = None) -> dict[str,
     return {check.name: check.passed for check in result.checks}
 
 
-def test_a_query_is_answered_by_those_who_can_hear_it() -> None:
+def test_query_is_answered_by_reachable_nodes() -> None:
     text = """
 cluster: {nodes: 4, profile: lan, start: converged}
 steps:
@@ -42,8 +42,8 @@ expect:
     assert passed(text.replace("BY", "'*'")) == {"query-answered": False}
 
 
-def test_a_step_may_wait_for_news_that_arrived_before_it_did() -> None:
-    # A query is over, and its replies are there, before the next step can begin to wait for them.
+def test_step_condition_is_met_by_earlier_events() -> None:
+    # The query has finished before the next step starts waiting for its replies.
     text = """
 cluster: {nodes: 3, profile: lan, start: converged}
 steps:
@@ -57,13 +57,13 @@ expect:
     assert passed(text) == {"converged": True}
 
 
-def test_who_was_away_while_the_key_was_rotated_stays_outside() -> None:
-    # Nobody has the key any more that the third node kept, as it would be with real agents.
-    verdicts = passed(ROTATION.replace("DATA", "same"))
-    assert verdicts == {"step 4 (query)": False, "converged": False}
+def test_node_that_missed_a_key_rotation_cannot_rejoin() -> None:
+    # As with real agents, no peer still has the third node's old key.
+    check_results = passed(ROTATION.replace("DATA", "same"))
+    assert check_results == {"step 4 (query)": False, "converged": False}
 
 
-def test_who_was_there_keeps_the_new_key_through_a_restart() -> None:
+def test_rotated_key_survives_a_restart() -> None:
     text = ROTATION.replace("  - {after: converged, kill: node-3}\n", "")
     text = text.replace("{after: 1s, key-rotate: node-1}", "{after: converged, key-rotate: node-1}")
     text = text.replace("  - {after: 1s, restart", "  - {after: 1s, kill: node-3}\n  - {restart")
@@ -81,17 +81,18 @@ def test_encrypted_nodes_are_replayed_with_their_keys(tmp_path: Path) -> None:
 
 
 @pytest.mark.live
-def test_live_agents_are_asked_told_and_given_keys() -> None:
+@pytest.mark.needs("time")
+def test_live_agents_handle_queries_events_and_key_rotation() -> None:
     assert passed(
         """
 cluster: {nodes: 3, encrypt: true}
 steps:
   - {after: converged, key-rotate: node-1}
   - {repeat: {times: 4, steps: [{query: {name: ready, target: node-2}}]}, id: asked}
-  - {event: {name: deploy, target: node-3}, id: told}
+  - {event: {name: deploy, target: node-3}, id: sent}
 expect:
   - {query-answered: ready, within: 20s, of: asked}
-  - {event-delivered: deploy, within: 60s, of: told}
+  - {event-delivered: deploy, within: 60s, of: sent}
 """,
         on="live",
     ) == {"query-answered": True, "event-delivered": True}

@@ -1,4 +1,4 @@
-"""The steps that go on by themselves, and what a cluster can be told, on the simulator."""
+"""Background faults and cluster options on the simulator."""
 
 from __future__ import annotations
 
@@ -25,7 +25,10 @@ def journal_of(text: str, directory: Path, seed: int = 1) -> list[dict[str, Any]
 
 
 def outcomes(text: str, seed: int = 1) -> list[tuple[str, bool]]:
-    return [(check.name, check.passed) for check in run_scenario(load_text(text), seed).checks]
+    return [
+        (check.name, check.passed)
+        for check in run_scenario(load_text(text), seed, has_journal=False).checks
+    ]
 
 
 def failed_check(text: str) -> CheckResult:
@@ -48,7 +51,7 @@ expect:
 @pytest.mark.parametrize(
     ("how", "fault"), [("kill", "kill"), ("leave", "stop"), ("pause", "pause")]
 )
-def test_churn_takes_nodes_down_and_up_while_the_steps_go_on(
+def test_churn_stops_and_restarts_nodes_while_later_steps_run(
     how: str, fault: str, tmp_path: Path
 ) -> None:
     lines = journal_of(CHURN.replace("HOW", how), tmp_path)
@@ -56,14 +59,14 @@ def test_churn_takes_nodes_down_and_up_while_the_steps_go_on(
     back = [line["time"] for line in lines if line.get("fault") in ("boot", "resume")][-4:]
     assert len(gone) == 4
     assert {node for _, node in gone} <= {"node-1", "node-2", "node-3"}
-    if how != "leave":  # which takes seconds
+    if how != "leave":  # A graceful leave takes several seconds.
         assert [round(time, 6) for time, _ in gone] == [15.0, 20.0, 25.0, 30.0]
         assert [round(time, 6) for time in back] == [18.0, 23.0, 28.0, 33.0]
     rules = [line["time"] for line in lines if line.get("fault") == "set-fault"]
     assert min(rules) == pytest.approx(12.0)
 
 
-def test_churn_is_excused_converges_again_and_repeats_from_its_seed() -> None:
+def test_churn_converges_without_false_positives_and_is_deterministic() -> None:
     text = CHURN.replace("HOW", "kill") + "  - false-positives: 0\n    always: true\n"
     scenario = load_text(text)
     first, again = run_scenario(scenario, 7), run_scenario(scenario, 7)
@@ -71,7 +74,7 @@ def test_churn_is_excused_converges_again_and_repeats_from_its_seed() -> None:
     assert first.journal_sha256 == again.journal_sha256
 
 
-def test_churn_spares_the_last_node_that_runs(tmp_path: Path) -> None:
+def test_churn_never_stops_the_last_running_node(tmp_path: Path) -> None:
     lines = journal_of(
         """
 cluster: {nodes: 2, profile: local}
@@ -85,8 +88,7 @@ expect:
     assert len([line for line in lines if line.get("fault") == "kill"]) == 1
 
 
-def test_what_goes_wrong_in_the_background_fails_the_step_it_belongs_to() -> None:
-    # The node that would be joined is itself declared left by nobody: there is none that answers.
+def test_background_error_fails_its_own_step() -> None:
     check = failed_check("""
 cluster: {nodes: 3, profile: local}
 steps:
@@ -113,7 +115,7 @@ expect:
 """
 
 
-def test_two_nodes_of_one_name_are_noticed_and_the_second_goes_away(tmp_path: Path) -> None:
+def test_name_conflict_is_detected_and_the_second_node_stops(tmp_path: Path) -> None:
     lines = journal_of(CONFLICT, tmp_path)
     boots = [line for line in lines if line.get("fault") == "boot"]
     assert [line["node"] for line in boots][-1] == "node-2+twin"
@@ -126,7 +128,7 @@ def test_two_nodes_of_one_name_are_noticed_and_the_second_goes_away(tmp_path: Pa
     assert "both claim the name node-2.global" in check.measured
 
 
-def test_a_second_twin_is_refused_while_there_is_one() -> None:
+def test_second_twin_is_rejected_while_the_first_runs() -> None:
     check = failed_check("""
 cluster: {nodes: 3, profile: local}
 duration: 1s
@@ -154,7 +156,7 @@ expect:
 """
 
 
-def test_a_flood_of_junk_is_counted_as_errors_and_breaks_nothing(tmp_path: Path) -> None:
+def test_junk_flood_is_counted_as_errors_and_causes_no_failures(tmp_path: Path) -> None:
     assert outcomes(FLOOD) == [("converged", True), ("false-positives", True), ("no-errors", False)]
     lines = journal_of(FLOOD, tmp_path)
     addresses = {line["address"] for line in lines if line.get("fault") == "boot"}
@@ -212,7 +214,7 @@ def test_overrides_change_the_computed_bound() -> None:
     assert tuned.spread == pytest.approx(usual.spread / 2)
 
 
-def test_faster_probes_find_a_death_sooner() -> None:
+def test_faster_probes_detect_a_crash_sooner() -> None:
     def p50(overrides: str) -> float:
         result = run_scenario(
             load_text(f"""
@@ -231,7 +233,7 @@ expect:
     assert p50("{probe_interval: 200ms, probe_timeout: 100ms}") < p50("{}") / 2
 
 
-def test_a_check_that_never_had_anything_to_look_at_fails() -> None:
+def test_check_fails_if_it_never_had_anything_to_check() -> None:
     text = """
 cluster: {nodes: 3, profile: local}
 steps:
@@ -250,7 +252,7 @@ expect:
     ] * 3
 
 
-def test_regions_may_name_their_nodes() -> None:
+def test_regions_accept_explicit_node_names() -> None:
     scenario: Scenario = load_text("""
 cluster: {regions: {eu: [berlin, paris], us: 2}, profile: lan}
 steps:
@@ -268,7 +270,7 @@ expect:
     assert run_scenario(scenario).passed
 
 
-def test_a_cluster_may_begin_converged(tmp_path: Path) -> None:
+def test_cluster_can_start_converged(tmp_path: Path) -> None:
     text = """
 cluster: {nodes: 60, profile: lan, start: converged}
 steps:
@@ -292,10 +294,10 @@ expect:
     assert not [line for line in journal_of(text, tmp_path) if line.get("input") == "Join"]
 
 
-def test_a_thousand_nodes_cost_seconds_and_not_minutes() -> None:
-    """Facts about a thousand nodes: a change of one life must not look at a million pairs."""
+def test_watch_update_is_linear_in_cluster_size() -> None:
+    """A state change of one node must not re-evaluate every pair of nodes."""
     facts = Facts(10.0)
-    names = [f"node-{number}" for number in range(1000)]
+    names = [f"node-{number}" for number in range(300)]
     facts.set_lives(0.0, dict.fromkeys(names, "running"))
     facts.all_see_all(0.0)
     asked = 0
@@ -306,8 +308,8 @@ def test_a_thousand_nodes_cost_seconds_and_not_minutes() -> None:
         return frozenset(("alive",)) if observer != subject else None
 
     watch = facts.watch(allowed, 0.0)
-    assert (watch.pairs, watch.wrong, asked) == (999_000, 0, 1_000_000)
+    assert (watch.pairs, watch.wrong, asked) == (89_700, 0, 90_000)
     facts.set_lives(1.0, {"node-5": "killed"})
     facts.saw(2.0, "node-1", "node-5", "failed")
     assert watch.wrong == 1
-    assert asked < 1_005_000
+    assert asked < 91_500

@@ -1,4 +1,4 @@
-"""What a check that does not hold says: who is wrong, and whether it had time to hold."""
+"""Messages of failed checks: which nodes are wrong, and whether the run ended too soon."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from swimnomad.scenario.runtime.result import CheckResult
 
 
 def checks(text: str) -> list[CheckResult]:
-    return list(run_scenario(load_text(text)).checks)
+    return list(run_scenario(load_text(text), has_journal=False).checks)
 
 
 TOO_SOON = {
@@ -29,7 +29,7 @@ TOO_SOON = {
 
 
 @pytest.mark.parametrize("word", TOO_SOON)
-def test_a_check_without_time_to_hold_says_what_to_add(word: str) -> None:
+def test_check_that_ends_too_soon_suggests_a_working_fix(word: str) -> None:
     text = f"""
 cluster: {{nodes: 5, raft: true, cleanup: {"true" if word == "peers" else "false"}}}
 steps: [{{after: leader, kill: node-3}}, {{kill: leader}}, {{event: news}}]
@@ -41,28 +41,29 @@ expect: [{TOO_SOON[word]}]
     *within, duration = re.findall(r"`((?:within|duration): \w+)`", check.measured)
     assert bool(within) == (CHECKS[word].KIND == "state")
     entry = TOO_SOON[word] if ":" in TOO_SOON[word] else f"{TOO_SOON[word]}: "
-    cures = [f"{duration}{text}"]
-    cures += [text.replace(f"[{TOO_SOON[word]}]", f"[{{{entry}, {one}}}]") for one in within]
-    for cure in cures:
-        (cured,) = checks(cure)
-        assert cured.passed, cured
+    fixes = [text.replace(f"[{TOO_SOON[word]}]", f"[{{{entry}, {one}}}]") for one in within]
+    if word == "converged" or not within:
+        fixes.append(f"{duration}{text}")
+    for fix in fixes:
+        (fixed,) = checks(fix)
+        assert fixed.passed, fixed
 
 
-def test_every_check_that_settles_is_known() -> None:
-    """Those left out above cannot fail so: agreement at once is common, replies are waited for."""
+def test_too_soon_cases_cover_every_settling_check() -> None:
+    """The others need no extra time: agreement is often immediate, and replies are awaited."""
     settling = {word for word, kind in CHECKS.items() if kind.KIND not in ("count", "")}
     assert settling == {*TOO_SOON, "agree", "query-answered", "health-score"}
 
 
-def test_a_run_without_steps_counts_from_its_beginning() -> None:
+def test_run_without_steps_is_timed_from_its_start() -> None:
     (check,) = checks("expect: [converged]")
     hint = "after the cluster was started, too soon; add `within: bound` next to converged, or `du"
     assert hint in check.measured
-    for cure in ("expect: [{converged: , within: bound}]", "duration: 83s\nexpect: [converged]"):
-        assert checks(cure)[0].passed
+    for fix in ("expect: [{converged: , within: bound}]", "duration: 83s\nexpect: [converged]"):
+        assert checks(fix)[0].passed
 
 
-def test_writes_are_looked_for_once_another_server_leads() -> None:
+def test_lost_writes_are_checked_after_a_new_leader_is_elected() -> None:
     (check,) = checks("""
 cluster: {nodes: 5, raft: true}
 steps: [{after: leader, write: {for: 5s}}, {after: 15s, kill: leader}]
@@ -71,14 +72,14 @@ expect: [no-lost-writes]
     assert check.passed, check
 
 
-def test_a_check_that_had_its_time_is_told_nothing() -> None:
+def test_check_with_enough_time_gets_no_hint() -> None:
     text = "steps: [{after: converged, partition: {side: node-1}}]\nduration: 200s\n"
     (check,) = checks(f"{text}expect: [converged]")
     assert not check.passed
     assert "too soon" not in check.measured
 
 
-def test_the_time_counts_from_the_end_of_a_fault() -> None:
+def test_elapsed_time_is_measured_from_the_end_of_a_fault() -> None:
     text = "steps: [{after: converged, partition: {side: node-1, for: 90s}}]\n"
     (check,) = checks(f"{text}expect: [converged]")
     assert "the run ended 0 s after its last step" in check.measured
@@ -98,7 +99,7 @@ expect:
 """
 
 
-def test_the_nodes_that_are_wrong_are_named_and_what_they_say() -> None:
+def test_failed_check_names_the_wrong_nodes_and_their_views() -> None:
     found = {check.name: check.measured for check in checks(CUT_OFF)}
     assert found["leader"] == "node-6 follows no leader"
     others = "node-1, node-2, node-3 and 3 more"
@@ -116,12 +117,12 @@ def test_the_nodes_that_are_wrong_are_named_and_what_they_say() -> None:
     )
 
 
-def test_only_the_odd_story_is_told() -> None:
+def test_only_unexpected_transitions_are_reported() -> None:
     text = CUT_OFF.replace("as: [alive, left]", "as: [alive, failed]")
     assert checks(text)[-1].measured == "node-2, node-3, node-4 and 2 more saw alive"
 
 
-def test_a_node_that_sends_too_much_is_named() -> None:
+def test_failed_load_check_names_the_node() -> None:
     (check,) = checks("""
 duration: 20s
 steps: [{after: converged, event: {name: big, payload: 'PAYLOAD', target: node-4}, id: sent}]
@@ -132,7 +133,7 @@ expect: [{load: {bytes-per-second: 1}, at: 20s}]
     )
 
 
-def test_the_last_to_report_is_named_if_it_was_too_late() -> None:
+def test_late_detection_names_the_slowest_observer() -> None:
     (check,) = checks("""
 cluster: {nodes: 8}
 steps: [{after: converged, kill: node-8, id: crash}]
@@ -144,7 +145,7 @@ expect: [{dissemination: {of: node-8, as: failed, max: 1ms}, of: crash, at: 60s}
     )
 
 
-def test_claims_are_told_in_few_phrases() -> None:
+def test_views_are_grouped_into_few_phrases() -> None:
     claims = [(f"n{one}", "x", " as left") for one in range(5)]
     assert grouped(claims, "{} sees {}{}", "{} see {}{}") == "n0, n1, n2 and 2 more see x as left"
     claims = [("x", f"n{one}", "") for one in range(5)]

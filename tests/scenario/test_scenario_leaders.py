@@ -1,4 +1,4 @@
-"""Servers that elect a leader in scenarios: targets, checks, disks; on the simulator."""
+"""Raft leaders in scenarios: targets, checks and disk faults."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ def only_check(text: str) -> CheckResult:
 
 
 @pytest.mark.parametrize(
-    ("text", "complaint"),
+    ("text", "message"),
     [
         ("expect: [leader: ]\n", "expect[0].leader: leader requires Raft"),
         ("expect: [peers: ]\n", "peers requires Raft; set cluster.raft: true"),
@@ -83,19 +83,19 @@ def only_check(text: str) -> CheckResult:
         ),
     ],
 )
-def test_what_needs_a_leader_or_says_nothing_is_refused(text: str, complaint: str) -> None:
+def test_invalid_or_meaningless_raft_scenario_is_rejected(text: str, message: str) -> None:
     with pytest.raises(ConfigError) as caught:
         load_text(text)
-    assert complaint in str(caught.value)
+    assert message in str(caught.value)
 
 
-def test_a_disk_that_shall_fail_needs_the_simulator() -> None:
+def test_disk_fault_requires_the_simulator() -> None:
     text = FIVE + "steps: [disk: {target: leader, full: true}]\nexpect: [agree: ]\n"
     with pytest.raises(ConfigError, match="disk: not supported on live"):
         load_text(text, "live")
 
 
-def test_leader_and_the_nodes_of_a_step_are_found_out_when_a_step_begins() -> None:
+def test_leader_and_step_targets_are_resolved_when_the_step_starts() -> None:
     scenario = load_text(
         FIVE
         + """
@@ -109,14 +109,16 @@ expect: [{leader: {none: true}, within: 5s, of: others}]
     )
     facts = Facts(0.0)
     result = run_to_end(Runner(scenario, SimBackend(facts, 1), facts, 1).run())
-    assert "there was nothing to check" in result.checks[0].measured  # all that run are frozen
+    assert (
+        "there was nothing to check" in result.checks[0].measured
+    )  # Every running node is paused.
     ((first,), (second,)) = facts.hits["first"], facts.hits["second"]
     assert first != second
     assert facts.hits["others"] == tuple(name for name in facts.lives if name != second)
     assert facts.lives == {**dict.fromkeys(facts.lives, "killed"), second: "paused"}
 
 
-def test_a_step_on_the_leader_fails_while_nobody_leads() -> None:
+def test_step_targeting_the_leader_fails_without_a_leader() -> None:
     failed, _ = checks(
         FIVE
         + """
@@ -128,7 +130,7 @@ expect: [leader: {none: true}]
     assert failed.measured == "leader: there is no leader at this point of the run"
 
 
-def test_without_a_majority_there_is_no_leader_and_the_checks_say_so() -> None:
+def test_leader_checks_report_no_leader_without_a_quorum() -> None:
     text = """
 steps: [{after: leader, kill: random 3, id: crash}]
 duration: 20s
@@ -142,7 +144,7 @@ expect: [{leader: {none: NONE}, of: crash}]
     assert some.measured == "node-3, node-4 follow no leader"
 
 
-def test_each_region_has_a_leader_of_its_own_and_loses_it_alone() -> None:
+def test_regions_elect_and_lose_leaders_independently() -> None:
     result = run(
         """
 cluster: {regions: {eu: 3, us: [a, b, c]}, profile: local, raft: true}
@@ -159,8 +161,8 @@ expect:
     assert "eu-" in result.checks[0].measured
 
 
-def test_a_leader_that_is_cut_off_is_none_for_the_others() -> None:
-    """They name it until they miss it; but who is not among them cannot be theirs."""
+def test_partitioned_leader_does_not_count_for_the_majority() -> None:
+    """Followers report the old leader until they time out, but it is unreachable for them."""
     check = only_check(
         FIVE
         + """
@@ -172,7 +174,7 @@ expect: [{leader: {seen-by: not of cut}, within: 100ms, of: cut}]
 
 
 @pytest.mark.parametrize(("cleanup", "passed"), [("true", True), ("false", False)])
-def test_the_dead_stay_peers_unless_somebody_cleans_up(cleanup: str, passed: bool) -> None:
+def test_dead_servers_stay_raft_peers_without_cleanup(cleanup: str, passed: bool) -> None:
     check = only_check(
         f"cluster: {{nodes: 5, profile: local, raft: true, cleanup: {cleanup}}}\n"
         "steps: [{after: leader, kill: node-3, id: crash}]\n"
@@ -195,12 +197,12 @@ expect:
   - {leader: , within: 20s, of: back}
 """
     )
-    # It stopped, so it could be started; but its disk is as full as before, so it stops again.
+    # The server can be restarted, but its disk is still full, so it stops again.
     assert [check.name for check in result.checks if not check.passed] == []
     assert result.detection.count >= 2
 
 
-def test_a_server_does_not_start_on_a_log_that_its_disk_has_damaged() -> None:
+def test_server_does_not_start_with_a_corrupt_log() -> None:
     failed = checks(
         THREE
         + """
@@ -228,13 +230,13 @@ def access(
         ("old", False, "no order of these operations explains the read"),
     ],
 )
-def test_a_read_of_what_is_gone_is_not_linearizable(read: str, passed: bool, found: str) -> None:
+def test_stale_read_is_not_linearizable(read: str, passed: bool, found: str) -> None:
     facts = Facts(0.0)
     for number, (action, value) in enumerate(
         [(AccessKind.WRITE, "old"), (AccessKind.WRITE, "new"), (AccessKind.READ, read)]
     ):
         facts.history.begin(access(action, value, float(number)), is_kept=False)
-    check = judged(facts, "linearizable")
+    check = run_check(facts, "linearizable")
     assert check.passed is passed
     assert found in check.measured
 
@@ -243,24 +245,24 @@ def test_a_read_of_what_is_gone_is_not_linearizable(read: str, passed: bool, fou
     ("outcome", "found"),
     [(AccessOutcome.DONE, "lost: kept-invented"), (AccessOutcome.UNKNOWN, "")],
 )
-def test_an_acknowledged_write_that_is_nowhere_is_lost(outcome: AccessOutcome, found: str) -> None:
+def test_missing_acknowledged_write_is_reported_as_lost(outcome: AccessOutcome, found: str) -> None:
     facts = Facts(0.0)
     written = KeyAccess("client", "x", AccessKind.WRITE, "kept-invented", 0.0, 1.0, outcome)
     facts.history.begin(written, is_kept=True)
-    check = judged(facts, "no-lost-writes")
+    check = run_check(facts, "no-lost-writes")
     assert check.passed is (found == "")
     assert found in check.measured
 
 
-def judged(facts: Facts, word: str) -> CheckResult:
-    """What a check says of a run in which clients have seen more than they could."""
+def run_check(facts: Facts, word: str) -> CheckResult:
+    """Return a check's result for a run with a fabricated client history."""
     text = f"{THREE}steps: [{{after: leader, write: {{rate: 10, for: 3s}}}}]\nexpect: [{word}: ]\n"
     result = run_to_end(Runner(load_text(text), SimBackend(facts, 1), facts, 1).run())
     (check,) = result.checks
     return check
 
 
-def test_a_story_must_have_every_chapter_and_no_other() -> None:
+def test_transitions_check_requires_the_exact_sequence() -> None:
     text = """
 cluster: {nodes: 4, profile: local}
 steps:
@@ -268,17 +270,18 @@ steps:
   - {after: {status: {of: node-4, as: failed}}, force-leave: node-4}
   - {after: {status: {of: node-4, as: left}}, heal: }
 expect:
-  - {transitions: {of: node-4, as: STORY}, of: crash}
+  - {transitions: {of: node-4, as: SEQUENCE}, of: crash}
 """
-    whole = only_check(text.replace("STORY", "[alive, failed, left]"))
+    whole = only_check(text.replace("SEQUENCE", "[alive, failed, left]"))
     assert whole.passed, whole
-    for story in ("[alive, left]", "[alive, failed]", "[failed, left]"):
-        part = only_check(text.replace("STORY", story))
+    for sequence in ("[alive, left]", "[alive, failed]", "[failed, left]"):
+        part = only_check(text.replace("SEQUENCE", sequence))
         assert not part.passed
         assert "saw alive, then failed, then left" in part.measured
 
 
 @pytest.mark.live
+@pytest.mark.needs("time")
 @pytest.mark.long
 def test_real_agents_elect_another_leader_and_lose_no_write() -> None:
     text = (
@@ -289,12 +292,12 @@ steps:
   - {after: 2s, kill: leader, id: crash}
   - {after: {leader: }, restart: of crash, id: back}
   - {after: {peers: }, partition: {side: leader}, id: cut}
-  - {after: 5s, heal: cut, id: mended}
+  - {after: 5s, heal: cut, id: healed}
 expect:
   - {leader: , within: 10s, of: crash}
   - {leader: {seen-by: not of cut}, within: 10s, of: cut}
   - {leader: {seen-by: of cut, none: true}, within: 10s, of: cut}
-  - {peers: , within: bound, of: mended}
+  - {peers: , within: bound, of: healed}
   - {linearizable: }
   - {no-lost-writes: }
 """
@@ -303,7 +306,7 @@ expect:
     assert result.passed, result.checks
 
 
-def test_a_copied_server_that_ends_while_it_leaves_has_left(
+def test_copied_server_that_exits_while_leaving_counts_as_left(
     capfd: pytest.CaptureFixture[str],
 ) -> None:
     text = """

@@ -1,4 +1,4 @@
-"""The section `network:`, losses in bursts, starved nodes and wrong clocks."""
+"""The `network:` section, burst loss, CPU starvation and clock skew."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ def journal_of(text: str, directory: Path, seed: int = 1) -> list[dict[str, Any]
     return [json.loads(line) for line in path.read_text().splitlines()]
 
 
-def test_a_link_is_as_the_rules_for_it_say_the_nearest_first() -> None:
+def test_most_specific_link_rule_takes_precedence() -> None:
     scenario = load_text(NETWORK)
     names = scenario.cluster.node_regions
     links = dict(links_of(scenario.network, names))
@@ -63,12 +63,12 @@ def test_a_link_is_as_the_rules_for_it_say_the_nearest_first() -> None:
     assert Way("west", "eu-2", "udp") not in links
 
 
-def test_the_network_reads_back_from_what_was_written() -> None:
+def test_network_round_trips() -> None:
     scenario = load_text(NETWORK)
     assert load_text(to_yaml(scenario)) == scenario
 
 
-def test_what_links_cannot_do_stands_at_the_nodes_that_receive(tmp_path: Path) -> None:
+def test_faults_that_links_cannot_model_are_installed_on_receivers(tmp_path: Path) -> None:
     lines = journal_of(NETWORK, tmp_path)
     rules = [line for line in lines if line.get("fault") == "set-fault"]
     everywhere = [line for line in rules if line["rule"]["duplicate"] == 0.02]
@@ -83,7 +83,7 @@ def test_what_links_cannot_do_stands_at_the_nodes_that_receive(tmp_path: Path) -
     ] * 2
 
 
-def test_no_step_heals_the_network_and_restarted_and_new_nodes_have_it(tmp_path: Path) -> None:
+def test_network_survives_heal_and_applies_to_restarted_and_new_nodes(tmp_path: Path) -> None:
     lines = journal_of(
         """
 cluster: {nodes: 3, profile: local}
@@ -111,7 +111,7 @@ expect:
 
 
 @pytest.mark.parametrize(
-    ("rules", "line", "complaint"),
+    ("rules", "line", "message"),
     [
         (
             "[{between: [eu, us], loss: 1%}, {from: us, to: eu, loss: 2%}]",
@@ -167,17 +167,17 @@ expect:
         ),
     ],
 )
-def test_rules_that_contradict_or_mean_nothing_are_refused(
-    rules: str, line: int, complaint: str
+def test_conflicting_or_meaningless_link_rules_are_rejected(
+    rules: str, line: int, message: str
 ) -> None:
     text = f"cluster: {{regions: {{eu: 2, us: 2}}}}\nnetwork:\n  links: {rules}\n"
     with pytest.raises(ConfigError) as caught:
         load_text(text + "expect:\n  - converged:\n")
     assert str(caught.value).startswith(f"scenario:{line}: network.links[")
-    assert complaint in str(caught.value)
+    assert message in str(caught.value)
 
 
-def test_rules_that_agree_or_are_of_different_widths_are_not_contradictions() -> None:
+def test_link_rules_that_agree_or_differ_in_specificity_do_not_conflict() -> None:
     load_text("""
 cluster: {regions: {eu: 2, us: 2}}
 network:
@@ -191,16 +191,14 @@ expect:
 
 
 @pytest.mark.parametrize(("share", "length"), [(0.1, 5.0), (0.3, 2.0), (0.02, 1.0), (0.5, 1.0)])
-def test_bursts_have_the_share_and_the_length_that_was_asked_for(
-    share: float, length: float
-) -> None:
+def test_burst_loss_has_the_configured_rate_and_length(share: float, length: float) -> None:
     burst = bursts(share, length)
     assert burst.enter / (burst.enter + burst.leave) == pytest.approx(share)
     assert 1 / burst.leave == pytest.approx(length)
     burst.validate()
 
 
-def test_a_loss_in_bursts_reaches_the_nodes(tmp_path: Path) -> None:
+def test_burst_loss_is_applied_to_the_nodes(tmp_path: Path) -> None:
     text = """
 cluster: {nodes: 3, profile: local}
 duration: 2s
@@ -237,7 +235,7 @@ expect:
 """
 
 
-def test_a_starved_node_reads_late_until_its_time_is_over_or_it_is_healed(tmp_path: Path) -> None:
+def test_starvation_delays_reads_until_it_expires_or_is_healed(tmp_path: Path) -> None:
     lines = journal_of(STARVE, tmp_path)
     found = {
         (line["fault"], line["node"]): line["time"]
@@ -252,7 +250,7 @@ def test_a_starved_node_reads_late_until_its_time_is_over_or_it_is_healed(tmp_pa
     assert [check.passed for check in result.checks] == [False, True], result.checks
 
 
-def test_clocks_run_wrong_until_they_are_set_right(tmp_path: Path) -> None:
+def test_clock_skew_lasts_until_healed(tmp_path: Path) -> None:
     lines = journal_of(
         """
 cluster: {nodes: 4, profile: local}
@@ -283,7 +281,7 @@ expect:
 
 
 @pytest.mark.parametrize(
-    ("skew", "complaint"),
+    ("skew", "message"),
     [
         ("{target: node-1}", "expected at least one of rate, jump and drift"),
         ("{target: node-1, rate: 0}", "rate: expected 0.01 to 100, got 0"),
@@ -296,10 +294,10 @@ expect:
         ),
     ],
 )
-def test_clocks_that_cannot_be_are_refused(skew: str, complaint: str) -> None:
+def test_invalid_clock_skew_is_rejected(skew: str, message: str) -> None:
     with pytest.raises(ConfigError) as caught:
         load_text(f"steps:\n  - skew: {skew}\nexpect:\n  - converged:\n")
-    assert complaint in str(caught.value)
+    assert message in str(caught.value)
 
 
 def test_signed_durations_and_bytes_are_read_and_written() -> None:

@@ -1,4 +1,4 @@
-"""Checks about the nodes that a step acted upon."""
+"""Checks that refer to the targets of a step."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from swimnomad.scenario.runtime.result import CheckResult
 
 
 def checks(text: str, seed: int = 1) -> list[CheckResult]:
-    return list(run_scenario(load_text(text), seed).checks)
+    return list(run_scenario(load_text(text), seed, has_journal=False).checks)
 
 
 FROZEN_LEADER = """
@@ -33,7 +33,7 @@ expect:
 """
 
 
-def test_the_frozen_leader_is_seen_as_failed_and_the_time_is_measured() -> None:
+def test_paused_leader_is_marked_failed_and_the_time_is_measured() -> None:
     status, detected, same, dissemination, transitions, thawed = checks(FROZEN_LEADER)
     for check in (status, detected, same, dissemination, transitions, thawed):
         assert check.passed, check
@@ -43,7 +43,7 @@ def test_the_frozen_leader_is_seen_as_failed_and_the_time_is_measured() -> None:
     assert re.match(r"node-\d, .* and node-\d list node-\d as failed", status.expected)
 
 
-def test_checks_of_another_status_do_not_hold() -> None:
+def test_checks_for_a_different_status_fail() -> None:
     text = """
 cluster: {nodes: 5}
 steps: [{after: converged, kill: random 2, id: crash}]
@@ -57,7 +57,7 @@ expect:
     assert [check.passed for check in checks(text)] == [False, True, False, False, False]
 
 
-def test_stories_about_several_nodes_name_them() -> None:
+def test_transitions_of_several_nodes_name_each_node() -> None:
     (check,) = checks("""
 cluster: {nodes: 5}
 steps: [{after: converged, kill: [node-1, node-2], id: crash}]
@@ -66,7 +66,7 @@ expect: [{transitions: {of: of crash, as: [alive, left]}, of: crash, at: 60s}]
     assert check.measured == "node-3, node-4, node-5 saw node-1, node-2 alive, then failed"
 
 
-def test_a_leave_is_seen_while_it_goes_on() -> None:
+def test_leave_is_observed_while_in_progress() -> None:
     text = """
 steps: [{after: converged, leave: random, id: bye}]
 expect:
@@ -78,7 +78,7 @@ expect:
         assert check.passed, check
 
 
-def test_a_repeat_acts_upon_all_the_nodes_of_its_steps() -> None:
+def test_repeat_targets_include_all_targets_of_its_steps() -> None:
     text = """
 steps:
   - {after: converged, repeat: {times: 2, every: 1s, steps: [{kill: random}]}, id: crashes}
@@ -91,7 +91,7 @@ expect:
     assert result.detection.count >= 6
 
 
-def test_after_a_partition_each_side_reports_the_other() -> None:
+def test_each_side_of_a_partition_marks_the_other_failed() -> None:
     both, one = checks("""
 cluster: {nodes: 6}
 steps: [{after: converged, partition: {side: [node-1, node-2]}, id: cut}]
@@ -102,7 +102,7 @@ expect: [{detected: , within: 60s, of: cut}, {detected: node-1, within: 60s, of:
     assert one.measured.startswith("all 4 peers marked node-")
 
 
-def test_nodes_that_hear_of_each_other_through_others_report_nothing() -> None:
+def test_indirectly_reachable_nodes_are_not_marked_failed() -> None:
     (check,) = checks("""
 cluster: {nodes: 6}
 steps: [{after: converged, partition: {side: node-1, against: node-2}, id: cut}]
@@ -113,7 +113,7 @@ expect: [{detected: , within: 60s, of: cut}]
     assert check.measured == missing
 
 
-def test_a_detection_is_about_the_nodes_of_its_own_step() -> None:
+def test_detected_check_covers_only_the_targets_of_its_step() -> None:
     text = """
 cluster: {nodes: 6}
 steps:
@@ -126,7 +126,7 @@ expect: [{detected: , within: 60s, of: first}, {detected: , within: 60s, of: sec
     assert second.measured.startswith("all 4 peers marked node-")
 
 
-def test_a_node_that_was_given_up_before_needs_no_second_report() -> None:
+def test_node_already_marked_failed_needs_no_second_detection() -> None:
     text = """
 cluster: {nodes: 5}
 steps:
@@ -138,7 +138,7 @@ expect: [{detected: , within: 30s, of: crash}]
     assert check.passed, check
 
 
-def test_a_report_of_a_later_outage_does_not_count_for_an_earlier_one() -> None:
+def test_detection_of_a_later_outage_does_not_count_for_an_earlier_one() -> None:
     text = """
 cluster: {nodes: 5}
 steps:
@@ -179,7 +179,7 @@ expect: [{detected: , within: 40s, of: short}, {detected: , within: 40s, of: lon
         ),
     ],
 )
-def test_what_no_step_can_mean_is_refused(text: str, found: str) -> None:
+def test_invalid_step_reference_is_rejected(text: str, found: str) -> None:
     steps = """
 steps:
   - {kill: node-1, id: crash}

@@ -1,4 +1,4 @@
-"""Stalls of the network: who is hit, when, what becomes of packets, and how verdicts count."""
+"""Network stalls: affected nodes, timing, packet handling and false positives."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ HEAD = "cluster: {nodes: 5, profile: lan, start: converged}\nexpect: [{false-pos
 
 
 class Stalls:
-    """Notes the stalls of the network, and who declares which node failed."""
+    """Records network stalls and failure events."""
 
     def __init__(self) -> None:
         self.seen: list[tuple[float, float, Sequence[str]]] = []
@@ -41,7 +41,7 @@ def run(text: str, seed: int = 1, path: Path | None = None) -> tuple[Result, Sta
     return result, stalls
 
 
-def test_stalls_come_at_random_times_from_the_seed_and_last_as_long_as_said() -> None:
+def test_stalls_have_seeded_random_times_and_the_configured_duration() -> None:
     text = "duration: 1m\nnetwork: {stalls: {every: 1s, for: {uniform: [100ms, 300ms]}}}\n"
     _, stalls = run(text)
     assert 35 < len(stalls.seen) < 90
@@ -49,13 +49,13 @@ def test_stalls_come_at_random_times_from_the_seed_and_last_as_long_as_said() ->
     assert run(text)[1].seen == stalls.seen != run(text, 2)[1].seen
 
 
-def test_of_one_each_time_another_node_stalls() -> None:
+def test_stall_of_one_picks_a_random_node_each_time() -> None:
     _, stalls = run("duration: 2m\nnetwork: {stalls: {every: 4s, for: 100ms, of: one}}\n")
     assert {len(nodes) for _, _, nodes in stalls.seen} == {1}
     assert len({nodes for _, _, nodes in stalls.seen}) == 5
 
 
-def test_between_two_sites_only_what_they_send_each_other_is_lost() -> None:
+def test_stall_between_sites_drops_only_their_mutual_traffic() -> None:
     text = """
 duration: 30s
 network:
@@ -69,7 +69,7 @@ network:
     assert result.false_positives == len(stalls.failed)
 
 
-def test_stalls_that_overlap_are_one_and_do_not_add_up(tmp_path: Path) -> None:
+def test_overlapping_stalls_are_merged(tmp_path: Path) -> None:
     path = tmp_path / "journal"
     text = "duration: 20s\nnetwork: {stalls: {every: 100ms, for: {uniform: [100ms, 300ms]}}}\n"
     run(text, path=path)
@@ -78,11 +78,11 @@ def test_stalls_that_overlap_are_one_and_do_not_add_up(tmp_path: Path) -> None:
     assert names == {"stall-1.stall"}
     set_at = [line["time"] for line in lines if line.get("fault") == "set-fault"]
     cleared_at = [line["time"] for line in lines if line.get("fault") == "clear-faults"]
-    assert 5 * 20 < len(set_at) < 5 * 120  # of 200 stalls
+    assert 5 * 20 < len(set_at) < 5 * 120  # Out of 200 stalls.
     assert len(set_at) - len(cleared_at) in (0, 5)
 
 
-def test_a_record_has_them_as_what_they_are() -> None:
+def test_stalls_are_recorded_as_stalls() -> None:
     lines = []
     text = "duration: 20s\nnetwork: {stalls: {every: 1s, for: 100ms}}\n"
     run_scenario(load_text(HEAD + text), watched_by=LineMaker(lines.append))
@@ -91,7 +91,8 @@ def test_a_record_has_them_as_what_they_are() -> None:
 
 
 @pytest.mark.live
-def test_agents_on_loopback_stall_too_until_the_run_ends() -> None:
+@pytest.mark.needs("time")
+def test_stalls_apply_to_live_agents_until_the_run_ends() -> None:
     text = """
 cluster: {nodes: 3, profile: local}
 network: {latency: 2ms, stalls: {every: 100ms, for: 9s, packets: late}}
@@ -120,7 +121,7 @@ def received(path: Path, start: float, end: float) -> int:
 
 
 @pytest.mark.parametrize("packets", ["lost", "late"])
-def test_during_a_stall_nothing_arrives_and_afterwards_what_was_only_late(
+def test_stall_holds_back_packets_and_delivers_late_ones_afterwards(
     tmp_path: Path, packets: str
 ) -> None:
     path = tmp_path / "journal"
@@ -133,7 +134,7 @@ def test_during_a_stall_nothing_arrives_and_afterwards_what_was_only_late(
     assert at_once > 5 if packets == "late" else at_once <= 1
 
 
-def test_verdicts_of_a_stall_are_false_positives_and_of_a_block_they_are_not() -> None:
+def test_failure_is_a_false_positive_during_a_stall_but_not_during_a_block() -> None:
     stalled, _ = run("steps: [{at: 5s, stall: {target: node-1, for: 30s}}]\n")
     blocked, _ = run("steps: [{at: 5s, block: {target: node-1, for: 30s}}]\n")
     assert stalled.false_positives >= 4
@@ -141,7 +142,7 @@ def test_verdicts_of_a_stall_are_false_positives_and_of_a_block_they_are_not() -
     assert blocked.excused_reports >= 4
 
 
-def test_a_heal_ends_the_stall_of_a_step_and_not_those_of_the_network(tmp_path: Path) -> None:
+def test_heal_ends_step_stalls_but_not_network_stalls(tmp_path: Path) -> None:
     text = """
 duration: 15s
 network: {stalls: {every: 500ms, for: 1m}}
@@ -152,7 +153,7 @@ steps: [{at: 7s, stall: 50s, id: a}, {after: 1s, heal: a}]
     assert received(path, 8.0, 15.0) == 0
 
 
-def test_stalls_read_back_from_what_was_written() -> None:
+def test_stalls_round_trip() -> None:
     text = """
 network:
   stalls:
@@ -167,7 +168,7 @@ steps: [{stall: 5s}, {stall: {for: 5s, target: node-1}}]
 
 
 @pytest.mark.parametrize(
-    ("stall", "complaint"),
+    ("stall", "message"),
     [
         ("{for: 5s}", "every is missing"),
         ("{every: 1m}", "for is missing"),
@@ -189,7 +190,7 @@ steps: [{stall: 5s}, {stall: {for: 5s, target: node-1}}]
         ("5s", "expected a mapping with the keys every, for, of, between, packets, got '5s'"),
     ],
 )
-def test_what_is_no_stall_is_refused(stall: str, complaint: str) -> None:
+def test_invalid_stall_is_rejected(stall: str, message: str) -> None:
     with pytest.raises(ConfigError, match=r"network\.stalls") as caught:
         load_text(f"{HEAD}network: {{stalls: {stall}}}\n")
-    assert complaint in str(caught.value)
+    assert message in str(caught.value)

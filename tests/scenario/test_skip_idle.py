@@ -18,11 +18,12 @@ CONSUL = "cluster: {nodes: 5, product: consul, start: converged}\n"
 HOUR = 3600.0
 
 
-def run(text, seed=1, *, skip_idle=True, on="sim", **options):
-    return run_scenario(replace(load_text(text, on), skip_idle=skip_idle), seed, on=on, **options)
+def run(text, *, skip_idle=True, on="sim", has_journal=False, **options):
+    scenario = replace(load_text(text, on), skip_idle=skip_idle)
+    return run_scenario(scenario, on=on, has_journal=has_journal, **options)
 
 
-def test_key_is_read_and_written():
+def test_skip_idle_key_round_trips():
     scenario = load_text(CONSUL + "skip-idle: true\nduration: 1h")
     assert scenario.skip_idle
     assert load_text(to_yaml(scenario)) == scenario
@@ -62,7 +63,7 @@ def test_step_waits_for_a_condition_across_jumps():
     assert 72 * HOUR < result.cluster_seconds < 72 * HOUR + 120
 
 
-def test_check_that_waits_out_the_reaction_time_is_decided_as_without_skipping():
+def test_check_with_reaction_time_ends_at_the_same_time_with_skipping():
     text = CONSUL + "steps: [{at: 30s, pause: {target: node-1, for: 100ms}}]\n"
     text += "expect: [{converged: , within: 1d}]"
     assert run(text).cluster_seconds == pytest.approx(
@@ -89,11 +90,11 @@ def test_timed_checks_are_decided_during_a_jump():
     ],
 )
 def test_unreliable_network_skips_nothing(network, reason):
-    text = f"{CONSUL}network: {network}\nduration: 40s"
-    result = run(text)
+    text = f"{CONSUL}network: {network}\nduration: 30s"
+    result = run(text, has_journal=True)
     assert (result.skipped.seconds, result.skipped.reason) == (0, reason)
     assert result.summary[-1] == f"No idle time was skipped, because {reason}."
-    assert result.journal_sha256 == run(text, skip_idle=False).journal_sha256
+    assert result.journal_sha256 == run(text, skip_idle=False, has_journal=True).journal_sha256
 
 
 @pytest.mark.parametrize(
@@ -123,7 +124,7 @@ def test_raft_cluster_skips_nothing():
     assert result.skipped.reason == idle.RAFT
 
 
-def test_other_backend_says_that_it_cannot_skip():
+def test_other_backend_reports_that_it_cannot_skip():
     result = run("cluster: {nodes: 50, start: converged}\nduration: 5s", on="model")
     assert (
         result.summary[-1] == "No idle time was skipped, because only the sim backend can do that."
@@ -215,7 +216,7 @@ def test_misconfigured_node_is_not_hidden_by_a_jump(overrides):
 def test_extrapolated_traffic_matches_simulated_traffic(product):
     text = f"cluster: {{nodes: 6, product: {product}}}\nduration: 10m\n"
     text += "steps: [{at: 10s, kill: node-6}]"
-    fast, full = run(text, has_journal=False), run(text, has_journal=False, skip_idle=False)
+    fast, full = run(text), run(text, skip_idle=False)
     assert fast.skipped.seconds > 400
     assert fast.messages == pytest.approx(full.messages, rel=0.02)
     assert fast.bytes == pytest.approx(full.bytes, rel=0.05)
@@ -224,9 +225,9 @@ def test_extrapolated_traffic_matches_simulated_traffic(product):
 def test_journal_with_jumps_replays(tmp_path):
     path = tmp_path / "run.journal"
     steps = "steps: [{at: 1h, kill: node-5}, {at: 2h, restart: node-5}]\nduration: 3h"
-    result = run(CONSUL + steps, journal_path=path)
+    result = run(CONSUL + steps, has_journal=True, journal_path=path)
     assert '"TimerSkipped"' in path.read_text()
-    assert result.journal_sha256 == run(CONSUL + steps).journal_sha256
+    assert result.journal_sha256 == run(CONSUL + steps, has_journal=True).journal_sha256
     with path.open() as lines:
         assert replay(lines, "node-1").difference is None
 

@@ -41,7 +41,7 @@ expect: [{leader: , within: 5s}]
     assert float(gap) == pytest.approx(result.checks[0].after_s, abs=0.15)
 
 
-def test_a_paused_leader_that_resumes_too_late_does_not_close_a_gap():
+def test_paused_leader_resuming_too_late_does_not_end_the_leaderless_period():
     leadership = Leadership()
     leadership.elected(1.0, "a", "eu")
     leadership.set_paused(2.0, "a", is_paused=True)
@@ -52,7 +52,7 @@ def test_a_paused_leader_that_resumes_too_late_does_not_close_a_gap():
     assert (region.leaders, region.gaps, region.leaderless_since) == (["a", "b"], [1.5], 4.0)
 
 
-def test_a_run_that_ends_too_soon_says_so():
+def test_summary_reports_a_run_that_ends_too_soon():
     result = run("steps: [{after: converged, partition: node-5}]\nexpect: converged")
     assert "ended before the last fault could take effect" in result.summary[-1]
 

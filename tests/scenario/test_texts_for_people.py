@@ -1,4 +1,4 @@
-"""Steps and messages in a few words, as a run's report shows them."""
+"""Short descriptions of steps and messages for the report."""
 
 from __future__ import annotations
 
@@ -104,7 +104,7 @@ STEP_TEXTS = {
 
 
 @pytest.mark.parametrize("word", STEPS)
-def test_every_step_has_a_text(word):
+def test_every_step_has_a_description(word):
     args, text = STEP_TEXTS[word]
     assert TimedStep(args).word == word
     assert TimedStep(args).text(A) == text
@@ -118,7 +118,7 @@ def test_every_step_has_a_text(word):
         (tuple("abcdefg"), "kill 7 nodes"),
     ],
 )
-def test_nodes_are_named_if_they_are_few(nodes, text):
+def test_description_names_nodes_only_if_there_are_few(nodes, text):
     assert TimedStep(KillStep(nodes)).text(nodes) == text
 
 
@@ -148,5 +148,5 @@ def record(name, state):
         (ErrorReply("no key"), "error no key"),
     ],
 )
-def test_every_message_has_a_text(message, text):
+def test_every_message_has_a_description(message, text):
     assert describe_message(message, lambda name: name.removesuffix(".eu")) == text

@@ -1,4 +1,4 @@
-"""What real agents report, put together for who watches a run."""
+"""Events that observers receive from the reports of real agents."""
 
 from __future__ import annotations
 
@@ -16,17 +16,17 @@ from swimnomad.scenario.runtime.observer import (
 )
 
 
-def test_a_leader_that_stands_still_leads_until_another_one_does() -> None:
+def test_paused_leader_counts_as_leader_until_another_is_elected() -> None:
     events = []
     leaders = Leaders(events.append)
     for server in "abc":
         leaders.named(0.0, server, "global", "a", 1)
-    leaders.gone(1.0, "a")  # frozen: the others have not noticed yet
+    leaders.gone(1.0, "a")  # Paused; the others have not noticed yet.
     leaders.named(3.0, "b", "global", None, 1)
     leaders.named(3.1, "c", "global", None, 1)
     leaders.named(3.5, "b", "global", "b", 2)
     leaders.named(3.6, "c", "global", "b", 2)
-    leaders.named(9.0, "a", "global", "a", 1)  # it wakes, and knows nothing of that
+    leaders.named(9.0, "a", "global", "a", 1)  # It resumes, unaware of the election.
     assert events == [
         LeadershipChanged(0.0, "a", 1, "global"),
         LeadershipChanged(3.1, None, 1, "global"),
@@ -34,7 +34,7 @@ def test_a_leader_that_stands_still_leads_until_another_one_does() -> None:
     ]
 
 
-def test_each_region_has_its_leader() -> None:
+def test_leaders_are_tracked_per_region() -> None:
     events = []
     leaders = Leaders(events.append)
     leaders.named(0.0, "a", "north", "a", 1)
@@ -47,7 +47,7 @@ def test_each_region_has_its_leader() -> None:
     ]
 
 
-def test_traffic_of_an_agent_that_was_started_again_counts_from_its_start() -> None:
+def test_traffic_of_restarted_agent_counts_from_the_restart() -> None:
     traffic = SentByKind()
     traffic.begin("a", {"sent.ping": 100, "sent.ping.bytes": 1000})
     traffic.read("a", {"sent.ping": 103, "sent.ping.bytes": 1030})
@@ -57,13 +57,13 @@ def test_traffic_of_an_agent_that_was_started_again_counts_from_its_start() -> N
     assert traffic.take() == {}
 
 
-def test_agents_that_do_not_know_the_kinds_have_their_traffic_counted_all_the_same() -> None:
+def test_traffic_is_counted_for_agents_that_report_no_message_types() -> None:
     traffic = SentByKind()
     traffic.read("a", {"udp.datagrams": 4, "udp.sent": 300, "tcp.connect": 1, "tcp.sent": 700})
     assert traffic.take() == {"other": (5, 1000)}
 
 
-def test_strangers_are_told_of_as_accusers_only() -> None:
+def test_unknown_nodes_are_reported_only_as_accusers() -> None:
     events = []
     names = {"s1.global": "node-1", "s2.global": "node-2"}
     translator = EventTranslator(events.append, names.get, str, lambda _: "global")

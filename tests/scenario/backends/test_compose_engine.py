@@ -1,4 +1,4 @@
-"""What a machine lacks for containers is said in one sentence; the engine here is made of paper."""
+"""Error messages for missing container prerequisites, tested with a fake `docker` program."""
 
 from __future__ import annotations
 
@@ -19,20 +19,22 @@ from tests.cli.cli_support import CommandLine
 
 SCENARIO = Path(__file__).resolve().parents[3] / "scenarios" / "kill-one.yaml"
 ANSWERS = {"version": "echo 28.0", "compose version": "true", "image inspect": "true"}
-"""What a machine that has everything says, by the first words after `docker`."""
+"""Shell commands that the fake `docker` runs for each subcommand when nothing is missing."""
 
 
-def put_docker(monkeypatch: pytest.MonkeyPatch, folder: Path, **changes: str) -> None:
-    """Let this `docker` be the only program on PATH."""
+def put_docker(monkeypatch: pytest.MonkeyPatch, directory: Path, **changes: str) -> None:
+    """Make a fake `docker` the only program on PATH."""
     answers = {**ANSWERS, **{words.replace("_", " "): text for words, text in changes.items()}}
     cases = "\n".join(f'"{words}"*) {answer} ;;' for words, answer in answers.items())
-    program = folder / "docker"
+    program = directory / "docker"
     program.write_text(f'#!{os.path.realpath("/bin/sh")}\ncase "$*" in\n{cases}\nesac\n')
     program.chmod(0o755)
-    monkeypatch.setenv("PATH", str(folder))
+    monkeypatch.setenv("PATH", str(directory))
 
 
-def test_all_that_is_needed_is_found(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+def test_engine_is_found_when_all_prerequisites_are_met(
+    monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
     put_docker(monkeypatch, tmp_path)
     monkeypatch.setenv("SWIMNOMAD_IMAGE", "mine:2")
     assert ContainerEngine.find() == ContainerEngine(("docker", "compose"), "mine:2")
@@ -54,7 +56,7 @@ def test_all_that_is_needed_is_found(monkeypatch: pytest.MonkeyPatch, tmp_path: 
         ({"image_inspect": "exit 1"}, "image swimnomad not found: build it"),
     ],
 )
-def test_what_is_missing_is_said_with_exit_status_2(
+def test_missing_prerequisite_is_reported_with_exit_status_2(
     monkeypatch: pytest.MonkeyPatch,
     capsys: pytest.CaptureFixture[str],
     tmp_path: Path,
@@ -66,17 +68,17 @@ def test_what_is_missing_is_said_with_exit_status_2(
     swimnomad("run", str(SCENARIO), "--on", "compose").assert_usage_error(sentence)
 
 
-def test_a_machine_without_docker(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+def test_missing_docker_is_reported(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     monkeypatch.setenv("PATH", str(tmp_path))
     with pytest.raises(UsageError, match="`docker` command not found"):
         ContainerEngine.find()
 
 
-async def test_an_agent_that_stops_while_the_cluster_starts_ends_the_wait(
+async def test_agent_exit_during_startup_ends_the_wait(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     async with httpx.AsyncClient() as client:
-        with socket.socket() as silent:  # bound, but nobody listens
+        with socket.socket() as silent:  # Bound, but not listening.
             silent.bind(("127.0.0.1", 0))
             network = {
                 "Networks": {"pool": {"IPAddress": "172.20.0.2"}},

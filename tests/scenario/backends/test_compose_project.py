@@ -1,4 +1,4 @@
-"""What Compose and the kernel's filter are told; `tests/containers` shows that they understand."""
+"""Generated Compose projects and packet filter rules; `tests/containers` runs them."""
 
 from __future__ import annotations
 
@@ -13,27 +13,27 @@ from swimnomad.scenario.spec.cluster import ScenarioCluster
 
 
 def services_of(cluster: ScenarioCluster, *labels: str) -> dict[str, Any]:
-    """The services of a cluster whose nodes have these labels."""
+    """Return the Compose services of a cluster with these node labels."""
     project = Project("p", "image", "owner", cluster)
     services: dict[str, Any] = msgspec.json.decode(compose_file(project, labels))["services"]
     return services
 
 
 def settings_of(service: dict[str, Any]) -> dict[str, Any]:
-    """The configuration of an agent, as Compose hands it over."""
+    """Return the agent configuration from a Compose service."""
     text = service["environment"]["AGENT"].replace("$$", "$")
     settings: dict[str, Any] = msgspec.json.decode(text)
     return settings
 
 
-def test_only_what_holds_a_network_may_change_it() -> None:
+def test_only_network_containers_get_net_admin() -> None:
     services = services_of(ScenarioCluster(nodes=2), "", "")
-    mighty = {name for name, service in services.items() if "cap_add" in service}
-    assert mighty == {"network-0", "network-1"}
+    privileged = {name for name, service in services.items() if "cap_add" in service}
+    assert privileged == {"network-0", "network-1"}
     assert services["agent-1"]["network_mode"] == "service:network-1"
 
 
-def test_agents_join_and_expect_those_of_their_label() -> None:
+def test_agents_join_and_expect_only_peers_with_their_label() -> None:
     cluster = ScenarioCluster(nodes=("a", "b", "c"), raft=True)
     services = services_of(cluster, "red$1", "blue", "red$1")
     settings = settings_of(services["agent-0"])
@@ -43,7 +43,7 @@ def test_agents_join_and_expect_those_of_their_label() -> None:
     assert settings["server"]["bootstrap_expect"] == 2
 
 
-def test_the_filter_of_a_node_has_its_faults_and_spares_the_http_api() -> None:
+def test_packet_filter_applies_faults_except_to_the_http_api() -> None:
     fault = LinkFault(hosts=("10.0.0.2", "10.0.0.3"), direction="in", blocked=True)
     rules = node_rules("10.0.0.1", {"cut": fault}).decode()
     assert rules.index("tcp dport 4646 accept") < rules.index("jump host-10-0-0-1")

@@ -1,4 +1,4 @@
-"""Messages read from agents' journals: the same that a simulation tells of itself."""
+"""Messages read from agents' journals match those that the simulator reports."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from swimnomad.scenario.runtime.observer import (
 )
 
 AHEAD = 5000.0
-"""What the clocks of the journals are ahead of the run."""
+"""Offset of the journal clocks from the run's clock, in seconds."""
 SCENARIO = """
 description: One of three nodes is frozen long enough to be suspected.
 cluster: {nodes: 3, profile: local}
@@ -32,7 +32,7 @@ expect:
 
 
 class Messages:
-    """Remembers packets by sender, receiver, content and time."""
+    """Records packets by sender, receiver, content and time."""
 
     def __init__(self) -> None:
         self.found: dict[tuple[float, str, str, tuple[str, ...]], float | None] = {}
@@ -46,8 +46,8 @@ class Messages:
             self.errors.append(event.text)
 
 
-def split_journal(journal: Path, folder: Path) -> KeptJournals:
-    """As if each node had written a journal of its own, by another clock."""
+def split_journal(journal: Path, directory: Path) -> KeptJournals:
+    """Split a journal into one per node, with a clock offset."""
     files: dict[str, list[str]] = {}
     nodes: dict[Address, str] = {}
     for text in journal.read_text().splitlines():
@@ -61,16 +61,16 @@ def split_journal(journal: Path, folder: Path) -> KeptJournals:
             nodes[Address(host, int(port))] = name
         lines.append(json.dumps(line, separators=(",", ":")))
     for name, lines in files.items():
-        (folder / name).write_text("\n".join([*lines, '{"time":99.9,"node":"torn']))
+        (directory / name).write_text("\n".join([*lines, '{"time":99.9,"node":"torn']))
     return KeptJournals(
-        files={name: [folder / name] for name in files},
+        files={name: [directory / name] for name in files},
         clocks=dict.fromkeys(files, (-123456.0, -AHEAD)),
         nodes=nodes,
         members={f"{name}.global": name for name in files},
     )
 
 
-def test_journals_tell_the_messages_that_explain_a_suspicion(tmp_path: Path) -> None:
+def test_journals_contain_the_messages_that_explain_a_suspicion(tmp_path: Path) -> None:
     path, journal = tmp_path / "frozen.yaml", tmp_path / "journal"
     path.write_text(SCENARIO)
     simulated, read = Messages(), Messages()
@@ -80,6 +80,6 @@ def test_journals_tell_the_messages_that_explain_a_suspicion(tmp_path: Path) -> 
     texts = [text for *_, contents in read.found for text in contents]
     assert any(text.startswith("suspect node-2 by node-") for text in texts)
     assert any(text.startswith("ping node-2 #") for text in texts)
-    # The simulation shows a little more: it knows how long a probe lasted.
+    # The simulator reports slightly more, because it knows each probe's duration.
     both = simulated.found.keys() & read.found.keys()
     assert len(both) > 0.9 * len(read.found)

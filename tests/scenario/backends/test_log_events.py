@@ -1,4 +1,4 @@
-"""What the logs of real Serf agents and Nomad servers tell."""
+"""Events parsed from the logs of real Serf agents and Nomad servers."""
 
 from __future__ import annotations
 
@@ -51,10 +51,10 @@ NOW = "2026/12/22 10:00:00"
         ("[INFO] agent: Serf agent starting", None),
     ],
 )
-def test_lines_of_the_log_are_events(line: str, event: AgentEvent | None) -> None:
+def test_log_lines_are_parsed_into_events(line: str, event: AgentEvent | None) -> None:
     assert read_line(f"{NOW} {line}", "a") == event
 
 
 @pytest.mark.parametrize(("members", "seconds"), [(3, 180), (10, 180), (100, 360)])
-def test_longest_suspicion_is_that_of_the_wan_profile(members, seconds):
+def test_maximum_suspicion_timeout_follows_the_wan_profile(members, seconds):
     assert longest_suspicion(members) == seconds

@@ -1,4 +1,4 @@
-"""Whether packets between hosts take as long, and are lost as often, as a description says."""
+"""Latency and packet loss between hosts match the network description."""
 
 from __future__ import annotations
 
@@ -15,12 +15,12 @@ expect: [{converged: }]
 
 @pytest.mark.live
 @pytest.mark.needs("namespaces", "tun", "ip", "nft")
-def test_round_trips_and_losses_on_hosts_are_as_described() -> None:
+def test_measured_rtt_and_loss_match_the_network_description() -> None:
     count = 500
     trips = measure(NETWORK, count)
-    # Both ways: 1 - 0.9², with five standard deviations.
+    # Round-trip loss is 1 - 0.9²; the tolerance is five standard deviations.
     assert len(trips) / count == pytest.approx(0.81, abs=0.09)
     assert 0.04 <= trips[0] < 0.05
-    # The sum of two delays, of which half are up to 30 ms, has its median at 69 ms.
+    # Each one-way delay has a median of 30 ms; the median of their sum is 69 ms.
     assert trips[len(trips) // 2] == pytest.approx(0.069, abs=0.01)
     assert trips[-1] < 0.2

@@ -33,7 +33,7 @@ ONE_FAILED = {"a": "alive", "b": "failed"}
         (b"", {}, {}),
     ],
 )
-def test_member_lists(reply, keys, expected):
+def test_member_lists_are_parsed(reply, keys, expected):
     members = parse_members(reply, MemberSource(**keys))
     assert {one.name: one.status for one in members} == expected
 
@@ -62,17 +62,17 @@ def test_invalid_member_lists_are_never_misread(reply, keys, error):
     ("reply", "path", "leader"),
     [(b"a\n", "", "a"), (b'"a"', "", "a"), (b'""', "", None), (b'{"l": null}', "l", None)],
 )
-def test_leaders(reply, path, leader):
+def test_leader_is_parsed(reply, path, leader):
     assert parse_leader(reply, LeaderSource(path=path)) == RaftInfo(leader, 0, ())
 
 
-def test_raft_statistics():
+def test_raft_statistics_are_parsed():
     reply = b'{"l": "h:1", "t": "7", "p": "[{ID:x Address:h:1} {ID:y Address:g:1}]"}'
     source = LeaderSource(path="l", term="t", peers="p")
     assert parse_leader(reply, source) == RaftInfo("h:1", 7, ("h:1", "g:1"))
 
 
-def test_one_pattern_for_departures_does_not_say_whether_a_member_failed():
+def test_single_departure_pattern_cannot_distinguish_failed_from_left():
     patterns = LogPatterns(r"(\S+) up", r"(\S+) down")
     assert member_in_line("12:00 a down", patterns)[:2] == ("a", "gone")
     assert member_in_line("a down", LogPatterns("(a) up", "(a) down", "(a) bye")).status == "failed"

@@ -61,7 +61,7 @@ def built_in(name, program):
         (OWN % "members: {log: {alive: (, failed: (x)}}", "invalid regular expression"),
     ],
 )
-def test_what_a_program_cannot_do_is_rejected_by_name(text, error):
+def test_unsupported_program_feature_is_rejected_by_name(text, error):
     with pytest.raises(ConfigError) as caught:
         load_text(text + CHECK, "hosts")
     assert error in str(caught.value)
@@ -73,7 +73,7 @@ def test_a_program_is_never_silently_replaced_on_another_backend(backend):
         load_text("cluster: {nodes: 20, program: consul}" + CHECK, backend)
 
 
-def test_the_profile_is_translated_as_far_as_consul_has_the_settings():
+def test_profile_is_translated_to_the_settings_that_consul_supports():
     scenario = built_in("kill-one", "consul")
     cluster = as_configured(scenario).cluster
     assert (cluster.product, cluster.profile, cluster.compat) == ("consul", "lan", "upstream")
@@ -122,7 +122,7 @@ def test_documented_scenarios_load_and_match_the_schema(page):
     markdown = (Path(__file__).resolve().parents[3] / "docs" / page).read_text(encoding="utf-8")
     text = markdown.partition("```yaml\n")[2].partition("```")[0]
     assert load_text(text, "hosts").cluster.main_program.commands
-    assert Validator(scenario_schema()).holds(yaml.safe_load(text))
+    assert Validator(scenario_schema()).is_valid(yaml.safe_load(text))
 
 
 def test_a_program_runs_in_the_directory_of_its_file(tmp_path):

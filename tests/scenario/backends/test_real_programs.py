@@ -67,7 +67,7 @@ def python(code, *arguments, **keys):
 
 
 @pytest.mark.needs("consul")
-def test_an_ordinary_user_runs_a_built_in_scenario_on_consul():
+def test_unprivileged_user_can_run_a_built_in_scenario_on_consul():
     with ordinary_user() as user:
         shutil.copy(shutil.which("consul"), user.home / "consul-1.7")
         words = "-m swimnomad run kill-one --on hosts --program consul --binary consul-1.7"
@@ -182,7 +182,7 @@ def test_the_memberlist_example_needs_no_configuration(tmp_path):
     assert result.detection.p50_s > 4, "memberlist's shortest suspicion"
 
 
-def test_the_heartbeat_example_detects_a_crash_but_blames_its_peers_for_its_own_pause():
+def test_heartbeat_example_detects_a_crash_but_marks_peers_failed_after_its_own_pause():
     options = {"program": str(EXAMPLES / "heartbeat" / "program.yaml"), "allow_commands": True}
     assert run_file(find_scenario("kill-one"), "hosts", **options).detection.count == 4
     paused = run_file(find_scenario("short-freeze"), "hosts", **options)

@@ -1,4 +1,4 @@
-"""Scenarios on hosts of this machine, some of them with real Serf agents."""
+"""Scenarios on the `hosts` backend, some with real Serf agents."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ def run(text: str, settle: float = 0.0) -> Result:
 
 @pytest.mark.live
 @pytest.mark.needs("namespaces", "tun", "ip", "nft", "serf")
-def test_a_real_serf_agent_and_ours_lose_and_find_each_other() -> None:
+def test_real_serf_agent_and_ours_detect_failure_and_reconnect() -> None:
     result = run(
         """
         cluster: {nodes: 4, kind: {serf: node-4}}
@@ -39,10 +39,10 @@ def test_a_real_serf_agent_and_ours_lose_and_find_each_other() -> None:
           - {after: {status: {of: node-2, as: failed}}, partition: {side: [node-1]}, id: cut}
           - after: {status: {of: node-1, as: failed, seen-by: [node-3, node-4]}}
             heal: cut
-            id: mended
+            id: healed
         expect:
           - {detected: , within: 35s, of: crash}
-          - {converged: , within: bound, of: mended}
+          - {converged: , within: bound, of: healed}
           - {agree: }
           - {false-positives: 0, always: true}
         """,
@@ -56,9 +56,9 @@ def test_a_real_serf_agent_and_ours_lose_and_find_each_other() -> None:
 
 @pytest.mark.live
 @pytest.mark.needs("namespaces", "ip", "nft", "serf")
-def test_real_serf_agents_do_and_suffer_what_ours_do() -> None:
-    # With `lan` every broadcast is sent to all three others at once; `local` sends it to two of
-    # them, and in one run of thirty somebody hears nothing of an event or a leave.
+def test_real_serf_agents_support_the_same_steps_and_faults() -> None:
+    # With `lan`, each broadcast reaches all three peers at once. `local` sends it to only two, so a
+    # node misses an event or a leave in about one run in thirty.
     run(
         """
         cluster: {nodes: 4, kind: {serf: [node-3, node-4]}, encrypt: true, profile: lan}
@@ -88,7 +88,7 @@ def test_real_serf_agents_do_and_suffer_what_ours_do() -> None:
 
 @pytest.mark.live
 @pytest.mark.needs("namespaces", "ip", "nft", "serf", "cpu groups")
-def test_agents_without_processor_time_are_given_up_and_return_once_they_have_some() -> None:
+def test_cpu_starved_agents_are_marked_failed_and_recover() -> None:
     result = run(
         """
         cluster: {nodes: 3, kind: {serf: node-3}, profile: local}
@@ -106,18 +106,18 @@ def test_agents_without_processor_time_are_given_up_and_return_once_they_have_so
 
 
 @pytest.mark.parametrize("path", SHIPPED, ids=lambda path: path.stem)
-def test_a_shipped_scenario_for_hosts_can_be_run_there(path: Path) -> None:
+def test_built_in_hosts_scenario_is_valid_on_hosts(path: Path) -> None:
     assert load_scenario(path, "hosts").description
 
 
 @pytest.mark.parametrize("backend", ["sim", "live", "compose"])
-def test_real_serf_agents_are_possible_on_hosts_only(backend: str) -> None:
+def test_real_serf_agents_require_the_hosts_backend(backend: str) -> None:
     with pytest.raises(ConfigError, match=f"not supported on {backend}; use --on hosts"):
         load_text(MIXED + "expect: [converged: ]", backend)
 
 
 @pytest.mark.parametrize(
-    ("text", "complaint"),
+    ("text", "message"),
     [
         (
             "cluster: {kind: {serf: node-9}}",
@@ -143,16 +143,16 @@ def test_real_serf_agents_are_possible_on_hosts_only(backend: str) -> None:
         ),
     ],
 )
-def test_what_real_serf_agents_cannot_do_is_said_at_load(text: str, complaint: str) -> None:
+def test_step_unsupported_by_real_serf_is_rejected_at_load(text: str, message: str) -> None:
     expect = "" if "expect" in text else "\nexpect: [converged: ]"
     with pytest.raises(ConfigError) as caught:
         load_text(text + expect, "hosts")
-    assert complaint in str(caught.value)
+    assert message in str(caught.value)
 
 
 @pytest.mark.live
 @pytest.mark.needs("namespaces", "ip", "nft")
-def test_a_killed_command_leaves_no_agent(tmp_path: Path) -> None:
+def test_killing_the_command_stops_all_agents(tmp_path: Path) -> None:
     scenario = tmp_path / "any.yaml"
     scenario.write_text("cluster: {nodes: 2}\nduration: 1h\nexpect: [converged: ]")
     command = [sys.executable, "-m", "swimnomad", "run", str(scenario), "--on", "hosts"]
@@ -166,7 +166,7 @@ def test_a_killed_command_leaves_no_agent(tmp_path: Path) -> None:
 
 
 def is_agent(process: psutil.Process) -> bool:
-    """Whether it is one; what lays the wires between the hosts ends quickly."""
+    """Return whether the process is an agent; network setup processes exit quickly."""
     try:
         return "agent" in process.cmdline()
     except psutil.NoSuchProcess:
@@ -174,7 +174,7 @@ def is_agent(process: psutil.Process) -> bool:
 
 
 def wait_for_agents(command: psutil.Process) -> list[psutil.Process]:
-    """Both agents of a run, once they are there."""
+    """Wait for both agents of a run to start, and return them."""
     deadline = time.monotonic() + 60
     while time.monotonic() < deadline:
         found = [one for one in command.children(recursive=True) if is_agent(one)]

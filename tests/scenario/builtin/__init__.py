@@ -1,1 +1,1 @@
-"""Tests of scenarios."""
+"""Tests of the built-in scenarios."""

@@ -1,4 +1,4 @@
-"""The scenario of the recorded transitions is the recording: its times, and what was seen."""
+"""The `recorded-transitions` scenario matches the recording of real Nomad."""
 
 from __future__ import annotations
 
@@ -17,17 +17,17 @@ from tests.scenario.builtin.test_shipped_scenarios import SCENARIOS
 ]
 SCENARIO = load_scenario(SCENARIOS / "recorded-transitions.yaml")
 LEAVING = "leaving"
-"""A status that Nomad shows for a second, and that scenarios count as alive."""
+"""A status that Nomad shows briefly and that scenarios count as alive."""
 
 
-def test_the_steps_come_when_they_came() -> None:
-    _, begin, *others, _ = [step["t"] for step in RUN["steps"]]  # a leader … done
+def test_step_times_match_the_recording() -> None:
+    _, begin, *others, _ = [step["t"] for step in RUN["steps"]]  # Skip the first and last entries.
     pauses = [step.after or 0.0 for step in SCENARIO.steps[1:]]
     assert list(accumulate(pauses)) == pytest.approx([time - begin for time in others])
 
 
 @pytest.mark.parametrize("watcher", ["s1", "s2"])
-def test_the_story_that_is_expected_is_the_recorded_one(watcher: str) -> None:
+def test_expected_transitions_match_the_recording(watcher: str) -> None:
     seen = [one["members"]["s3.global"] for one in RUN["seen"] if one["by"] == watcher]
     (expected,) = [e.args for e in SCENARIO.expect if isinstance(e.args, TransitionsCheck)]
     assert watcher in expected.by

@@ -1,6 +1,7 @@
-"""Every shipped scenario once more, with servers that elect a leader: Raft's peers follow gossip.
+"""Built-in scenarios with Raft enabled: the Raft peers must follow gossip membership.
 
-One seed each, and the largest with fewer servers. Scenarios that speak of peers say so themselves.
+Each runs with one seed, and the largest with fewer servers. Scenarios that already check peers or
+define servers are excluded.
 """
 
 from __future__ import annotations
@@ -17,53 +18,58 @@ from swimnomad.scenario.run import run_scenario
 from swimnomad.scenario.runtime.kinds import Expectation, Scenario, TimedStep
 from swimnomad.scenario.runtime.result import CheckResult
 from swimnomad.scenario.steps.links import HealStep
-from tests.scenario.builtin.test_shipped_scenarios import FILES, complaint
+from tests.scenario.builtin.test_shipped_scenarios import FILES, failure_message
 
 LEADER_WITHIN = 60.0
 SEEDS_TO_TRY = (16, 19, *range(1, 61))
-"""Those that show it today come first."""
-FEWER = {
-    # More than a region may have.
+"""Seeds known to show the difference come first."""
+REDUCED = {
+    # Exceeds the server limit of a region.
     "one-lossy-node": 100,
-    # These take a while.
+    # Too slow at full size.
     "detached-node": 20,
     "detached-node-without-lifeguard": 20,
     "flip-flop": 30,
 }
-"""Scenarios that have twelve servers here, and the number of the one that things happen to."""
+"""Scenarios reduced to twelve servers, with the number of the node that their faults target."""
 NO_CLEANUP = {
-    "mass-prune": "its steps wait for members to be failed, which a clean-up turns into left",
-    "two-clusters-merge": "Serf calls back who has failed, not who has left, and so they merge",
+    "mass-prune": "its steps wait for failed members, which cleanup would mark as left",
+    "two-clusters-merge": "the merge needs failed members: Serf does not reconnect to left ones",
 }
-"""Scenarios whose story needs failed members that nobody forces out."""
-NO_AGREEMENT = {
-    "two-clusters-labels": "Raft knows no labels: a machine that moves is still a peer of the old"
-    " cluster, and its leader takes the empty server over",
-    "two-clusters-merge": "both clusters have elected a leader before gossip makes them one; Raft"
+"""Scenarios that need failed members to stay listed, so dead server cleanup is disabled."""
+DIVERGENT = {
+    "two-clusters-labels": "Raft ignores labels: a moved machine is still a peer of the old"
+    " cluster, whose leader replicates to the empty server",
+    "two-clusters-merge": "both clusters elect a leader before gossip merges them; Raft"
     " cannot merge two logs",
 }
-"""Scenarios in which the lists may differ for good, by Nomad's own rules."""
-NEVER_WELL = {
-    "crash-during-loss": "its network loses packets in bursts to the end; they hold up TCP for"
-    " seconds, so that leaders lose their lease again and again",
+"""Scenarios in which Raft peers and gossip members may differ permanently, as in Nomad."""
+UNHEALABLE = {
+    "crash-during-loss": "burst loss lasts to the end and stalls TCP for seconds, so leaders"
+    " repeatedly lose their lease",
 }
-"""Scenarios that no step can heal."""
-OTHERS = [
+"""Scenarios whose faults no step can heal."""
+REDUNDANT = {
+    "mimir-rollout": "Mimir has no Raft, and sixty servers are slow to simulate",
+    "rolling-restart-30": "a larger rolling-restart",
+}
+"""Expensive scenarios that add nothing here."""
+WITHOUT_RAFT = [
     path
     for path in FILES
-    if path.stem not in NO_AGREEMENT | NEVER_WELL
+    if path.stem not in DIVERGENT | UNHEALABLE | REDUNDANT
     and not re.search(r"\n  - peers:|  servers: ", path.read_text())
 ]
 
 
 def with_servers(path: Path) -> Scenario:
-    """The scenario with a leader who cleans up, and an end at which all is well again."""
+    """Return the scenario with Raft, dead server cleanup and a final `heal` step."""
     scenario = load_scenario(path)
     cluster = msgspec.structs.replace(
         scenario.cluster, raft=True, cleanup=path.stem not in NO_CLEANUP
     )
-    if path.stem in FEWER:
-        numbers = (*range(1, 12), FEWER[path.stem])
+    if path.stem in REDUCED:
+        numbers = (*range(1, 12), REDUCED[path.stem])
         names = tuple(f"node-{number}" for number in numbers)
         cluster = msgspec.structs.replace(cluster, nodes=names)
     end = TimedStep(HealStep(), after=1.0, id="the end")
@@ -75,15 +81,16 @@ def with_servers(path: Path) -> Scenario:
     return msgspec.structs.replace(scenario, cluster=cluster, steps=steps, expect=expect)
 
 
-@pytest.mark.parametrize("path", OTHERS, ids=lambda path: path.stem)
+@pytest.mark.parametrize("path", WITHOUT_RAFT, ids=lambda path: path.stem)
 @pytest.mark.needs("time")
-def test_the_peers_of_raft_are_in_the_end_the_members_of_gossip(path: Path) -> None:
+def test_raft_peers_converge_to_gossip_members(path: Path) -> None:
     scenario = with_servers(path)
     check_scenario(scenario)
     result = run_scenario(scenario, has_journal=False)
-    assert result.passed, complaint(path, result)
+    assert result.passed, failure_message(path, result)
 
 
+@pytest.mark.needs("time")
 @pytest.mark.parametrize(
     ("name", "difference"),
     [
@@ -91,9 +98,9 @@ def test_the_peers_of_raft_are_in_the_end_the_members_of_gossip(path: Path) -> N
         ("two-clusters-merge", "missing Raft peers: b-"),
     ],
 )
-def test_where_the_lists_may_differ_for_good_some_seed_shows_it(name: str, difference: str) -> None:
-    """Which one, a change of the protocols may change."""
-    assert name in NO_AGREEMENT
+def test_raft_peers_can_differ_permanently_from_gossip_members(name: str, difference: str) -> None:
+    """Several seeds are tried, because a protocol change may alter which one shows it."""
+    assert name in DIVERGENT
     (path,) = [path for path in FILES if path.stem == name]
     scenario = with_servers(path)
 

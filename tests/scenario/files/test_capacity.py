@@ -1,4 +1,4 @@
-"""Clusters that are too large for this machine end in a sentence, not in a MemoryError."""
+"""A cluster too large for this machine gives a clear error instead of a MemoryError."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ def written(tmp_path, nodes, start):
     return path
 
 
-def test_a_file_is_refused_with_its_estimate(tmp_path):
+def test_oversized_scenario_is_rejected_with_a_resource_estimate(tmp_path):
     done = subprocess.run(
         [sys.executable, "-m", "swimnomad", "run", written(tmp_path, 5000, "empty")],
         preexec_fn=lambda: resource.setrlimit(resource.RLIMIT_AS, (4 * 10**9, 4 * 10**9)),
@@ -37,7 +37,9 @@ def test_a_file_is_refused_with_its_estimate(tmp_path):
 def test_ten_thousand_converged_nodes_fit_into_two_gigabytes(tmp_path, monkeypatch):
     monkeypatch.setattr(capacity, "free_bytes", lambda: 2e9)
     scenario = load_scenario(written(tmp_path, 10_000, "converged"), "sim")
-    assert capacity.estimate(scenario).memory_bytes == pytest.approx(1.38e9, rel=0.1)  # as measured
+    assert capacity.estimate(scenario).memory_bytes == pytest.approx(
+        1.38e9, rel=0.1
+    )  # Measured value.
 
 
 def test_a_run_is_stopped_when_memory_runs_out(tmp_path, monkeypatch):

@@ -1,4 +1,4 @@
-"""Descriptions of networks: files of their own, sites, measured delays."""
+"""Network descriptions: separate files, sites and measured delays."""
 
 from __future__ import annotations
 
@@ -42,14 +42,14 @@ def test_every_example_in_the_manual_loads(place: int, tmp_path: Path) -> None:
     assert load_scenario(path, "hosts")
 
 
-def test_a_description_may_be_saved_in_other_ways(tmp_path: Path) -> None:
+def test_network_file_may_use_utf16_and_crlf(tmp_path: Path) -> None:
     path = tmp_path / "office.yaml"
     path.write_bytes("# é\r\nloss: 1%\r\n".encode("utf-16"))
     assert read_network(path).loss == 0.01
 
 
 @pytest.mark.parametrize("name", network_names())
-def test_shipped_descriptions_fit_any_cluster_on_any_backend(name: str, tmp_path: Path) -> None:
+def test_built_in_networks_load_for_any_cluster_and_backend(name: str, tmp_path: Path) -> None:
     assert name not in scenario_names()
     path = tmp_path / "one.yaml"
     for nodes in (2, 3, 40):
@@ -59,7 +59,7 @@ def test_shipped_descriptions_fit_any_cluster_on_any_backend(name: str, tmp_path
 
 
 @pytest.mark.parametrize(
-    ("text", "complaint"),
+    ("text", "message"),
     [
         (
             "lose: 1%\n",
@@ -84,27 +84,27 @@ def test_shipped_descriptions_fit_any_cluster_on_any_backend(name: str, tmp_path
         ("latency: {quantiles: {50%: 2ms, 99%: 2h}}\n", "expected 0 to 3600 s, got 7200 s"),
     ],
 )
-def test_what_is_wrong_with_a_description_is_named(
-    tmp_path: Path, text: str, complaint: str
+def test_invalid_network_file_is_rejected_with_the_cause(
+    tmp_path: Path, text: str, message: str
 ) -> None:
     path = tmp_path / "office.yaml"
     path.write_text(text)
     with pytest.raises(ConfigError, match=re.escape(str(path))) as caught:
         read_network(path)
-    assert complaint in str(caught.value)
+    assert message in str(caught.value)
     (tmp_path / "crash.yaml").write_text("network: office.yaml\n" + EXPECT)
     with pytest.raises(ConfigError, match=r"crash.yaml:1: network: .*office.yaml"):
         load_scenario(tmp_path / "crash.yaml")
 
 
-def test_a_file_that_is_not_there_is_named_and_so_is_what_was_meant(tmp_path: Path) -> None:
+def test_missing_network_file_is_reported_with_a_suggestion(tmp_path: Path) -> None:
     with pytest.raises(ConfigError, match=r"No such file.*stalling-mesh"):
         read_network(tmp_path / "stalling-mess")
     with pytest.raises(ConfigError, match="because the scenario is not in a file"):
         load_text("network: office.yaml\n" + EXPECT)
 
 
-def test_nodes_are_spread_over_sites_however_many_there_are() -> None:
+def test_nodes_are_distributed_over_sites_for_any_cluster_size() -> None:
     sites = {"eu": 2, "us": 1, "asia": 1}
     for count in (4, 40, 400):
         assert Counter(islice(sites_in_turn(sites), count)) == {
@@ -115,7 +115,7 @@ def test_nodes_are_spread_over_sites_however_many_there_are() -> None:
     assert list(sites_in_turn({})) == []
 
 
-def test_links_are_between_sites_also_for_nodes_that_come_later() -> None:
+def test_site_links_apply_to_nodes_started_later() -> None:
     text = """
 cluster: {nodes: 4, profile: lan, overrides: {coordinates: true}}
 network: {latency: 1ms, sites: {eu: 1, us: 1}, links: {between: [eu, us], latency: 100ms}}
@@ -134,7 +134,7 @@ expect: [{converged: , within: 1m}]
     assert list(places.values()) == ["eu", "us", "eu", "us", "eu", "us"]
 
 
-def test_quantiles_are_drawn_as_often_as_they_say() -> None:
+def test_sampled_delays_match_the_quantiles() -> None:
     rng = random.Random(1)
     draws = sorted(MEASURED.sample(rng) for _ in range(10_000))
     assert draws[0] == 0.001
@@ -147,7 +147,7 @@ def test_quantiles_are_drawn_as_often_as_they_say() -> None:
     )
 
 
-def test_agents_take_quantiles_as_json_and_journals_of_other_faults_stay_the_same() -> None:
+def test_quantiles_are_sent_as_json_without_changing_other_faults() -> None:
     fault = LinkFault(latency=MEASURED)
     assert fault_from_json(fault_to_json(fault)) == fault
     assert b"shares" not in fault_to_json(LinkFault(latency=Latency("constant", 0.1)))
@@ -164,7 +164,7 @@ def test_agents_take_quantiles_as_json_and_journals_of_other_faults_stay_the_sam
 NAMES = {f"node-{number}": "global" for number in range(1, 5)}
 
 
-def test_real_agents_get_the_links_as_faults_where_packets_arrive() -> None:
+def test_links_become_inbound_faults_on_real_agents() -> None:
     network = load_text(
         """
 cluster: {nodes: 4}
@@ -203,7 +203,7 @@ expect: [{converged: }]
     assert at_node_2("node-2") == set()
 
 
-def test_a_network_without_links_is_one_fault_that_names_nobody() -> None:
+def test_network_without_links_becomes_one_fault_for_all_peers() -> None:
     network = load_text("network: {latency: 5ms, loss: 1%}\n" + EXPECT).network
     [rule] = link_rules(network, NAMES)
     found = rule.faults(str, tuple(NAMES))

@@ -1,4 +1,4 @@
-"""docs/reference/scenarios.md names the whole language, and its examples are in it."""
+"""docs/reference/scenarios.md covers the whole scenario language, and its examples are valid."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ BLOCKS = re.findall(r"```yaml\n(.*?)```", TEXT, re.DOTALL)
 WORDS = {**STEPS, **CHECKS}
 
 
-def test_the_tables_are_fresh() -> None:
+def test_generated_tables_are_up_to_date() -> None:
     assert with_tables(TEXT) == TEXT, (
         "write them anew: python -m swimnomad.scenario.files.reference"
     )
@@ -35,9 +35,9 @@ def test_the_tables_are_fresh() -> None:
 
 
 @pytest.mark.parametrize("word", WORDS)
-def test_the_entry_of_a_word_names_every_argument(word: str) -> None:
+def test_every_step_and_check_argument_is_documented(word: str) -> None:
     kind = WORDS[word]
-    usual = {"target"}  # said once for all
+    usual = {"target"}  # Documented once for all steps.
     usual |= {"peers", "direction", "for"} if issubclass(kind, LinkStep | PartitionStep) else set()
     usual |= {"every", "times"} if getattr(kind, "RECURS", False) else set()
     for key in fields_of(kind):
@@ -55,16 +55,16 @@ def test_the_entry_of_a_word_names_every_argument(word: str) -> None:
         *(field.encode_name for field in msgspec.structs.fields(NetworkSpec)),
     ],
 )
-def test_every_key_is_named(key: str) -> None:
+def test_every_key_is_documented(key: str) -> None:
     assert f"`{key}" in TEXT or f"\n{key}:" in TEXT
 
 
-def test_every_distribution_is_named() -> None:
+def test_every_distribution_is_documented() -> None:
     for name in (*LATENCIES, *TRACES):
         assert name in TEXT
 
 
-def test_every_usable_word_has_an_example() -> None:
+def test_every_step_and_check_has_an_example() -> None:
     examples = "\n".join(BLOCKS)
     for word in (*STEPS, *CHECKS):
         assert f"{word}:" in examples, word
@@ -72,7 +72,7 @@ def test_every_usable_word_has_an_example() -> None:
 
 @pytest.mark.parametrize("place", range(len(BLOCKS)))
 def test_every_example_loads_and_can_be_written(place: int) -> None:
-    """Parts of files are completed: a cluster that fits, and the steps that they speak of."""
+    """Fragments are completed with a suitable cluster and the steps that they refer to."""
     part = yaml.safe_load(BLOCKS[place])
     text = BLOCKS[place]
     if "cluster" not in part:

@@ -1,4 +1,4 @@
-"""Forms that a file may take, and the refusals of those that nearly do."""
+"""Accepted shorthand forms of a scenario file, and errors for near misses."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from swimnomad.scenario.steps.links import HealStep, LossStep
 EXPECT = "\nexpect: [converged]"
 
 
-def complaint(text: str) -> str:
+def message(text: str) -> str:
     with pytest.raises(ConfigError) as caught:
         load_text(text if "expect" in text else text + EXPECT)
     return str(caught.value)
@@ -26,7 +26,7 @@ def test_a_check_or_step_that_needs_no_argument_may_be_a_bare_word() -> None:
     assert [step.args for step in bare.steps] == [LossStep(), HealStep()]
 
 
-def test_one_step_and_one_check_may_stand_without_a_list() -> None:
+def test_single_step_or_check_needs_no_list() -> None:
     listed = load_text("steps: [{kill: node-1}]\nexpect: [{agree: , at: 5s}]")
     assert load_text("steps: {kill: node-1}\nexpect: {agree: , at: 5s}") == listed
 
@@ -40,7 +40,7 @@ def test_every_check_without_arguments_may_be_a_bare_word(word: str) -> None:
 
 
 @pytest.mark.parametrize("word", [*STEPS, *CHECKS])
-def test_no_refusal_ends_in_an_empty_list(word: str) -> None:
+def test_no_error_message_ends_in_an_empty_list(word: str) -> None:
     section = "steps" if word in STEPS else "expect"
     for value in ("{nonsense: 1}", "[]", "{}", "nonsense", "[[]]"):
         try:
@@ -86,8 +86,8 @@ def test_no_refusal_ends_in_an_empty_list(word: str) -> None:
         ("steps: [{kill: node-1, id: crash}, {restart: crash}]", "of crash"),
     ],
 )
-def test_what_stands_in_the_wrong_place_is_shown_in_the_right_one(text: str, form: str) -> None:
-    assert complaint(text).endswith(f"write `{form}`")
+def test_misplaced_key_error_shows_the_correct_location(text: str, form: str) -> None:
+    assert message(text).endswith(f"write `{form}`")
 
 
 @pytest.mark.parametrize(
@@ -120,12 +120,12 @@ def test_what_stands_in_the_wrong_place_is_shown_in_the_right_one(text: str, for
         ("stepps: []", "steps"),
     ],
 )
-def test_an_unknown_word_is_told_the_closest_known_one(text: str, meant: str) -> None:
-    found = complaint(text)
+def test_unknown_keyword_error_suggests_the_closest_match(text: str, meant: str) -> None:
+    found = message(text)
     assert found.endswith(f"; did you mean {meant!r}?") if meant else "did you mean" not in found
 
 
-def test_an_unknown_backend_is_told_the_closest_one() -> None:
+def test_unknown_backend_error_suggests_the_closest_match() -> None:
     with pytest.raises(ConfigError, match=r"did you mean 'hosts'\?"):
         check_backend("host")
 
@@ -172,11 +172,11 @@ def test_an_unknown_backend_is_told_the_closest_one() -> None:
         ),
     ],
 )
-def test_a_plausible_mistake_is_told_what_to_do(text: str, found: str) -> None:
-    assert found in complaint(text)
+def test_common_mistake_error_suggests_a_fix(text: str, found: str) -> None:
+    assert found in message(text)
 
 
-def test_a_name_that_reads_like_a_time_is_a_name() -> None:
+def test_name_that_looks_like_a_duration_stays_a_name() -> None:
     load_text("""
 cluster: {nodes: [5s, all, '2', bound]}
 steps: [{event: 5s}, {event: bound}, {kill: [5s, all, '2']}]
@@ -184,7 +184,7 @@ expect: [{detected: 5s, within: 9s}, event-delivered: bound, event-delivered: 5s
 """)
 
 
-def test_a_refusal_shows_control_characters_as_escapes() -> None:
-    found = complaint('steps: [{"\\e[31mred": 1}]')
+def test_error_message_escapes_control_characters() -> None:
+    found = message('steps: [{"\\e[31mred": 1}]')
     assert found.isprintable()
     assert "\\x1b[31mred" in found

@@ -38,7 +38,7 @@ def places_of(text):
         ("2d", 172_800),
     ],
 )
-def test_durations_in_files_and_options(text, seconds):
+def test_durations_are_parsed_in_files_and_options(text, seconds):
     assert load_text(f"duration: {text}").duration == seconds
     assert option_seconds(text) == seconds
 
@@ -49,7 +49,7 @@ def test_ambiguous_durations_are_rejected(text):
         parse_duration(text)
 
 
-def test_sizes():
+def test_sizes_are_parsed():
     network = load_text("network: {bandwidth: 10KB, latency: 50us}\nduration: 5s").network
     assert (network.bandwidth.rate, network.latency.a) == (10_000, 0.00005)
     assert [parse_bytes(one) for one in ("2KiB", "8Mbps", "1 MB/s")] == [2048, 1e6, 1e6]
@@ -66,7 +66,7 @@ def test_sizes():
         ("network:\n  bandwidth: 1,500B", "`1.500B` or `1500B`"),
     ],
 )
-def test_decimal_comma_gets_advice(text, advice):
+def test_decimal_comma_error_suggests_a_fix(text, advice):
     (error,) = errors_of(text)
     assert error.endswith(f"; write {advice}")
 

@@ -78,13 +78,13 @@ def written(directory: Path, text: str) -> Path:
     return path
 
 
-def test_no_word_that_files_may_use_is_gone() -> None:
+def test_released_keywords_are_still_accepted() -> None:
     assert set(STEPS) >= set(ALL_STEPS)
     assert set(CHECKS) >= set(ALL_CHECKS)
     assert set(CONDITIONS) <= set(CHECKS)
 
 
-def test_a_file_becomes_typed_values(tmp_path: Path) -> None:
+def test_file_is_parsed_into_typed_values(tmp_path: Path) -> None:
     path = written(
         tmp_path,
         """
@@ -134,7 +134,7 @@ expect:
 
 
 @pytest.mark.parametrize(
-    ("text", "line", "complaint"),
+    ("text", "line", "message"),
     [
         (
             "cluster: {nodes: many}\n" + EXPECT,
@@ -379,19 +379,19 @@ expect:
         ),
     ],
 )
-def test_a_mistake_is_named_with_file_line_and_what_is_allowed(
-    tmp_path: Path, text: str, line: int, complaint: str
+def test_error_names_file_line_and_expected_value(
+    tmp_path: Path, text: str, line: int, message: str
 ) -> None:
     path = written(tmp_path, text)
     with pytest.raises(ConfigError) as caught:
         load_scenario(path)
     assert str(caught.value).startswith(f"{path}:{line}: ")
-    assert complaint in str(caught.value)
+    assert message in str(caught.value)
     assert ": : " not in str(caught.value)
 
 
 @pytest.mark.parametrize(
-    ("text", "complaint"),
+    ("text", "message"),
     [
         ("steps:\n  - tags: {target: node-1, set: {a: b}}\n" + EXPECT, "not supported on live"),
         ("steps:\n  - start: node-6\n" + EXPECT, "not supported on live"),
@@ -415,37 +415,35 @@ def test_a_mistake_is_named_with_file_line_and_what_is_allowed(
         ("steps:\n  - conflict: node-1\n" + EXPECT, "conflict: not supported on live"),
     ],
 )
-def test_what_a_backend_cannot_do_is_refused_at_load_and_fine_on_the_simulator(
-    tmp_path: Path, text: str, complaint: str
+def test_feature_unsupported_by_a_backend_is_rejected_at_load_but_accepted_on_sim(
+    tmp_path: Path, text: str, message: str
 ) -> None:
     path = written(tmp_path, text)
-    with pytest.raises(ConfigError, match=complaint):
+    with pytest.raises(ConfigError, match=message):
         load_scenario(path, on="live")
     load_scenario(path, on="sim")
 
 
-def test_an_unknown_backend_is_refused(tmp_path: Path) -> None:
+def test_unknown_backend_is_rejected(tmp_path: Path) -> None:
     path = written(tmp_path, EXPECT)
     allowed = "sim, live, hosts, compose"
     with pytest.raises(ConfigError, match=f"unknown backend 'moon'; expected one of {allowed}"):
         load_scenario(path, on="moon")
 
 
-def test_true_may_be_written_as_in_yaml_and_python() -> None:
+def test_yaml_and_python_spellings_of_true_are_accepted() -> None:
     for text, value in (("True", True), ("TRUE", True), ("False", False)):
         assert load_text(f"cluster: {{encrypt: {text}}}\n{EXPECT}").cluster.encrypt is value
 
 
 @pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
-def test_a_file_may_be_saved_in_another_encoding_that_it_names(
-    tmp_path: Path, encoding: str
-) -> None:
+def test_file_with_a_byte_order_mark_is_decoded(tmp_path: Path, encoding: str) -> None:
     path = tmp_path / "case.yaml"
     path.write_bytes(f"description: für alle\n{EXPECT}".encode(encoding))
     assert load_scenario(path).description == "für alle"
 
 
-def test_bytes_that_are_no_text_are_named_with_their_line(tmp_path: Path) -> None:
+def test_undecodable_bytes_are_reported_with_their_line(tmp_path: Path) -> None:
     path = tmp_path / "case.yaml"
     path.write_bytes(f"# 1\ndescription: für alle\n{EXPECT}".encode("cp1252"))
     with pytest.raises(
@@ -454,12 +452,12 @@ def test_bytes_that_are_no_text_are_named_with_their_line(tmp_path: Path) -> Non
         load_scenario(path)
 
 
-def test_a_missing_file_is_named(tmp_path: Path) -> None:
+def test_missing_file_is_reported(tmp_path: Path) -> None:
     with pytest.raises(ConfigError, match=r"nowhere\.yaml: No such file"):
         load_scenario(tmp_path / "nowhere.yaml")
 
 
-def test_aliases_that_multiply_are_stopped(tmp_path: Path) -> None:
+def test_exponential_alias_expansion_is_rejected(tmp_path: Path) -> None:
     steps = ["  - &a0 {heal: }"]
     for level in range(1, 8):
         ten = ", ".join([f"*a{level - 1}"] * 10)
@@ -471,7 +469,7 @@ def test_aliases_that_multiply_are_stopped(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(
-    ("text", "complaint"),
+    ("text", "message"),
     [
         (
             "steps: &a\n  - repeat: {times: 1, steps: *a}\n",
@@ -481,12 +479,12 @@ def test_aliases_that_multiply_are_stopped(tmp_path: Path) -> None:
         ("name: x\n" + "#" * 1024 * 1024, "larger than 1048576 bytes"),
     ],
 )
-def test_texts_that_ask_for_too_much_are_refused(tmp_path: Path, text: str, complaint: str) -> None:
-    with pytest.raises(ConfigError, match=re.escape(complaint)):
+def test_input_beyond_the_limits_is_rejected(tmp_path: Path, text: str, message: str) -> None:
+    with pytest.raises(ConfigError, match=re.escape(message)):
         load_scenario(written(tmp_path, text))
 
 
-def test_a_file_without_end_or_that_is_no_file_is_refused(tmp_path: Path) -> None:
+def test_endless_or_non_regular_file_is_rejected(tmp_path: Path) -> None:
     with pytest.raises(ConfigError, match="larger than"):
         load_scenario(Path("/dev/zero"))
     with pytest.raises(ConfigError, match="Is a directory"):
@@ -497,31 +495,8 @@ def test_a_file_without_end_or_that_is_no_file_is_refused(tmp_path: Path) -> Non
 @settings(
     max_examples=60, deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture]
 )
-def test_any_text_is_a_scenario_or_a_config_error(tmp_path: Path, text: str) -> None:
+def test_arbitrary_text_loads_or_raises_config_error(tmp_path: Path, text: str) -> None:
     path = tmp_path / "any.yaml"
     path.write_bytes(text.encode("utf-8", "surrogatepass"))
     with pytest.raises(ConfigError):
         load_scenario(path)
-
-
-SHIPPED = sorted((Path(__file__).resolve().parents[3] / "scenarios").glob("*.yaml"))
-FIRST_LESSONS = (
-    "force-leave",
-    "kill-one",
-    "leave-gracefully",
-    "lossy-network",
-    "partition-heal",
-    "pause-resume",
-)
-
-
-@pytest.mark.parametrize("path", SHIPPED, ids=lambda path: path.stem)
-def test_a_shipped_scenario_loads_wherever_its_words_are_possible(path: Path) -> None:
-    assert load_scenario(path).expect
-    complaint = ""
-    try:
-        load_scenario(path, "live")
-    except ConfigError as error:
-        complaint = str(error)
-    assert not complaint or path.stem not in FIRST_LESSONS
-    assert not complaint or re.search(r":\d+: .* not supported on live", complaint)

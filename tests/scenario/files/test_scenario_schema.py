@@ -1,4 +1,4 @@
-"""The JSON Schema in docs: fresh, true of every shipped scenario, and strict where it must be."""
+"""The published JSON Schema is up to date, accepts valid scenarios and rejects invalid ones."""
 
 from __future__ import annotations
 
@@ -32,19 +32,19 @@ KEYWORDS = {"$schema", "$defs", "$ref", "title", "description", "type", "enum", 
 
 
 class Validator:
-    """As much of JSON Schema as our schema uses; a keyword that it does not know is an error."""
+    """A validator for the subset of JSON Schema that we use; unknown keywords are errors."""
 
     def __init__(self, schema: dict[str, Any]) -> None:
         self._root = schema
 
-    def holds(self, value: Any, schema: dict[str, Any] | bool | None = None) -> bool:
+    def is_valid(self, value: Any, schema: dict[str, Any] | bool | None = None) -> bool:
         schema = self._root if schema is None else schema
         if isinstance(schema, bool):
             return schema
         assert set(schema) <= KEYWORDS, set(schema) - KEYWORDS
         if "$ref" in schema:
             name = schema["$ref"].removeprefix("#/$defs/")
-            return self.holds(value, self._root["$defs"][name])
+            return self.is_valid(value, self._root["$defs"][name])
         return (
             self._is_value(value, schema)
             and self._is_one_of(value, schema)
@@ -75,16 +75,20 @@ class Validator:
         return isinstance(value, TYPES[kind])
 
     def _is_one_of(self, value: Any, schema: dict[str, Any]) -> bool:
-        if "anyOf" in schema and not any(self.holds(value, one) for one in schema["anyOf"]):
+        if "anyOf" in schema and not any(self.is_valid(value, one) for one in schema["anyOf"]):
             return False
-        return "oneOf" not in schema or sum(self.holds(value, one) for one in schema["oneOf"]) == 1
+        return (
+            "oneOf" not in schema or sum(self.is_valid(value, one) for one in schema["oneOf"]) == 1
+        )
 
     def _is_object(self, value: dict[str, Any], schema: dict[str, Any]) -> bool:
         properties = schema.get("properties", {})
         others = schema.get("additionalProperties", True)
         return (
             all(name in value for name in schema.get("required", ()))
-            and all(self.holds(item, properties.get(name, others)) for name, item in value.items())
+            and all(
+                self.is_valid(item, properties.get(name, others)) for name, item in value.items()
+            )
             and schema.get("minProperties", 0) <= len(value)
             and len(value) <= schema.get("maxProperties", len(value))
         )
@@ -93,8 +97,8 @@ class Validator:
         first = schema.get("prefixItems", [])
         return (
             schema.get("minItems", 0) <= len(value) <= schema.get("maxItems", len(value))
-            and all(self.holds(item, one) for item, one in zip(value, first, strict=False))
-            and all(self.holds(item, schema.get("items", True)) for item in value[len(first) :])
+            and all(self.is_valid(item, one) for item, one in zip(value, first, strict=False))
+            and all(self.is_valid(item, schema.get("items", True)) for item in value[len(first) :])
         )
 
 
@@ -103,15 +107,15 @@ def validator() -> Validator:
     return Validator(json.loads(SCHEMA.read_text()))
 
 
-def test_the_schema_in_docs_is_fresh() -> None:
+def test_published_schema_is_up_to_date() -> None:
     command = "python -m swimnomad.scenario.files.reference"
     assert SCHEMA.read_text() == schema_text(), f"write it anew: {command}"
     assert json.loads(SCHEMA.read_text())["$schema"] == DIALECT
 
 
 @pytest.mark.parametrize("path", SCENARIOS, ids=lambda path: path.stem)
-def test_every_shipped_scenario_is_valid(path: Path, validator: Validator) -> None:
-    assert validator.holds(yaml.safe_load(path.read_text()))
+def test_schema_accepts_built_in_scenario(path: Path, validator: Validator) -> None:
+    assert validator.is_valid(yaml.safe_load(path.read_text()))
 
 
 EXPECT = "expect: [{converged: }]\n"
@@ -137,8 +141,8 @@ EXPECT = "expect: [{converged: }]\n"
         "cluster: {nodes: [1, 2]}\nsteps: [{kill: 1, id: 1}]\nexpect: [{agree: , of: 1}]\n",
     ],
 )
-def test_what_the_format_allows_is_valid(text: str, validator: Validator) -> None:
-    assert validator.holds(yaml.safe_load(text))
+def test_schema_accepts_valid_scenario(text: str, validator: Validator) -> None:
+    assert validator.is_valid(yaml.safe_load(text))
 
 
 @pytest.mark.parametrize(
@@ -162,5 +166,5 @@ def test_what_the_format_allows_is_valid(text: str, validator: Validator) -> Non
         "expect: [{converged: , within: soon}]\n",
     ],
 )
-def test_what_the_format_does_not_allow_is_not_valid(text: str, validator: Validator) -> None:
-    assert not validator.holds(yaml.safe_load(text))
+def test_schema_rejects_invalid_scenario(text: str, validator: Validator) -> None:
+    assert not validator.is_valid(yaml.safe_load(text))

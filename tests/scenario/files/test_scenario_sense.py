@@ -1,4 +1,4 @@
-"""What is refused before a run: what could not be done, and what could not fail."""
+"""Validation before a run: impossible steps, and checks whose outcome is predetermined."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ TIMED = "duration: 5s\n"
 
 
 @pytest.mark.parametrize(
-    ("text", "line", "complaint"),
+    ("text", "line", "message"),
     [
         ("cluster: {nodes: [a, b, a]}\n" + EXPECT, 1, "cluster.nodes: duplicate node name 'a'"),
         (
@@ -165,11 +165,11 @@ TIMED = "duration: 5s\n"
         ),
     ],
 )
-def test_what_could_not_be_done_is_refused(text: str, line: int, complaint: str) -> None:
+def test_impossible_step_is_rejected(text: str, line: int, message: str) -> None:
     with pytest.raises(ConfigError) as caught:
         load_text(text)
     assert str(caught.value).startswith(f"scenario:{line}: ")
-    assert complaint in str(caught.value)
+    assert message in str(caught.value)
 
 
 NO_SHARE = "must be greater than 0%"
@@ -178,7 +178,7 @@ CPU_SHARES = "expected at least 0.1% and less than 100%"
 
 
 @pytest.mark.parametrize(
-    ("step", "key", "complaint"),
+    ("step", "key", "message"),
     [
         ("loss: 0%", "loss.rate", NO_SHARE),
         ("loss: {share: 0, burst: 3}", "loss.share", NO_SHARE),
@@ -206,10 +206,10 @@ CPU_SHARES = "expected at least 0.1% and less than 100%"
         ("{after: converged, timeout: 0s, kill: node-1}", "timeout", NO_TIME),
     ],
 )
-def test_a_step_that_would_do_nothing_is_refused(step: str, key: str, complaint: str) -> None:
+def test_step_without_effect_is_rejected(step: str, key: str, message: str) -> None:
     with pytest.raises(ConfigError) as caught:
         load_text(f"steps:\n  - heal:\n  - {step}\n{EXPECT}")
-    assert str(caught.value) == f"scenario:3: steps[1].{key}: {complaint}"
+    assert str(caught.value) == f"scenario:3: steps[1].{key}: {message}"
 
 
 @pytest.mark.parametrize(
@@ -224,12 +224,12 @@ def test_a_step_that_would_do_nothing_is_refused(step: str, key: str, complaint:
         "{after: converged, timeout: 1ms, kill: node-1}",
     ],
 )
-def test_a_step_that_does_little_is_accepted(step: str) -> None:
+def test_step_with_a_small_effect_is_accepted(step: str) -> None:
     load_text(f"steps:\n  - {step}\n{EXPECT}")
 
 
 @pytest.mark.parametrize(
-    ("text", "line", "complaint"),
+    ("text", "line", "message"),
     [
         ("expect:\n  - false-positives: 0\n", 2, "no time passes in this run"),
         ("expect:\n  - no-errors:\n    at: end\n", 2, "no time passes in this run"),
@@ -300,11 +300,13 @@ def test_a_step_that_does_little_is_accepted(step: str) -> None:
         ),
     ],
 )
-def test_what_could_not_fail_or_never_hold_is_refused(text: str, line: int, complaint: str) -> None:
+def test_check_that_always_passes_or_always_fails_is_rejected(
+    text: str, line: int, message: str
+) -> None:
     with pytest.raises(ConfigError) as caught:
         load_text(text)
     assert str(caught.value).startswith(f"scenario:{line}: ")
-    assert complaint in str(caught.value)
+    assert message in str(caught.value)
 
 
 @pytest.mark.parametrize(
@@ -323,5 +325,5 @@ def test_what_could_not_fail_or_never_hold_is_refused(text: str, line: int, comp
         "  - {at: 30s, heal: }\n" + EXPECT,
     ],
 )
-def test_what_can_fail_and_be_done_is_accepted(text: str) -> None:
+def test_feasible_steps_and_meaningful_checks_are_accepted(text: str) -> None:
     load_text(text)

@@ -1,4 +1,4 @@
-"""Overrides of a scenario reach real agents as they reach simulated nodes."""
+"""Scenario overrides apply equally to real agents and simulated nodes."""
 
 from __future__ import annotations
 
@@ -34,11 +34,11 @@ expect:
   - detected:
     within: 3500ms
 """
-"""The LAN profile alone finds a death after more than 4 seconds."""
+"""Without overrides, the LAN profile takes more than 4 s to detect a crash."""
 
 
 def different(value: object) -> object:
-    """Another value than the default, and an allowed one."""
+    """Return a valid value other than the default."""
     match value:
         case bool():
             return not value
@@ -50,7 +50,7 @@ def different(value: object) -> object:
             return ("127.0.0.0/8",)
 
 
-def test_an_agent_reads_each_override_from_its_file_as_a_simulated_node_is_told_it(
+def test_agent_config_file_and_simulated_node_get_the_same_overrides(
     tmp_path: Path,
 ) -> None:
     usual = SerfConfig(swim=SwimConfig(name="x"))
@@ -76,19 +76,19 @@ def test_an_agent_reads_each_override_from_its_file_as_a_simulated_node_is_told_
         assert getattr(layer.swim if name in SWIM_TYPES else layer, name) == value
 
 
-def test_containers_are_told_the_same(tmp_path: Path) -> None:
+def test_containers_get_the_same_overrides(tmp_path: Path) -> None:
     cluster = load_text(TUNED, "compose").cluster
     project = Project(name="x", image="image", owner="me", cluster=cluster)
     services = msgspec.json.decode(compose_file(project, ["", ""]))["services"]
     path = tmp_path / "agent.json"
     path.write_text(services["agent-0"]["environment"]["AGENT"])
-    # A container has an address of its own; where tests run there may be none but loopback.
+    # A container has its own address, but the test machine may have only loopback.
     serf = load_config([str(path)], {"bind_addr": "127.0.0.1"}).config.serf_config()
     assert (serf.swim.probe_interval, serf.swim.buddy, serf.coordinates) == (0.2, False, False)
 
 
 def settings_at_boot(journal: Path) -> dict[str, Any]:
-    """What the first node's core was told, but for what belongs to that node."""
+    """Return the first node's settings at boot, without the node-specific ones."""
     for line in map(json.loads, journal.read_text().splitlines()):
         if line.get("fault") == "boot":
             serf: dict[str, Any] = line["recipe"]["serf"]
@@ -101,20 +101,23 @@ KNOWN = {*SWIM_TYPES, *SERF_TYPES}
 
 
 @pytest.mark.live
-def test_one_file_means_the_same_on_the_simulator_and_on_agents(tmp_path: Path) -> None:
+def test_scenario_has_the_same_settings_on_sim_and_live(tmp_path: Path) -> None:
     scenario = load_text(TUNED, "live")
     simulated = run_scenario(scenario, journal_path=tmp_path / "journal")
     real = run_scenario(scenario, on="live", keep_in=tmp_path / "agents")
     assert simulated.passed
     assert real.passed, real
+    assert real.journal_sha256 is None
+    assert real.detection.count == simulated.detection.count > 0
+    assert real.busy_seconds is not None
     [journal] = tmp_path.rglob("node-1.journal")
-    told = settings_at_boot(journal)
-    assert told == settings_at_boot(tmp_path / "journal")
-    assert (told["probe_interval"], told["reconnect_timeout"]) == (0.2, 3600.0)
-    assert not told["coordinates"]
+    at_boot = settings_at_boot(journal)
+    assert at_boot == settings_at_boot(tmp_path / "journal")
+    assert (at_boot["probe_interval"], at_boot["reconnect_timeout"]) == (0.2, 3600.0)
+    assert not at_boot["coordinates"]
 
 
 @pytest.mark.parametrize(("compat", "orders"), [("safe", 1), ("upstream", 3)])
-def test_only_upstream_nodes_each_have_their_own_tag_order(compat, orders) -> None:
+def test_tag_order_differs_per_node_only_in_upstream_mode(compat, orders) -> None:
     node = TunedAgent(server=ServerConfig(enabled=True), gossip=GossipConfig(compat=compat))
     assert len({tuple(node.serf_config(node_id).tags) for node_id in "abcabc"}) == orders

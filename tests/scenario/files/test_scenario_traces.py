@@ -1,4 +1,4 @@
-"""Latencies from trace files: found beside the scenario, refused with both lines, written whole."""
+"""Latency trace files: path resolution, error locations and serialization."""
 
 from __future__ import annotations
 
@@ -27,21 +27,21 @@ HTTP_BODY_BYTES_MAX = 1024 * 1024
 
 
 @pytest.fixture
-def folder(tmp_path: Path) -> Path:
+def directory(tmp_path: Path) -> Path:
     (tmp_path / "traces").mkdir()
     (tmp_path / "traces" / "line").write_text("# a line\n0.01\n0.03\n")
     return tmp_path
 
 
-def load(folder: Path, text: str, on: str = "sim") -> Scenario:
-    path = folder / "try.yaml"
+def load(directory: Path, text: str, on: str = "sim") -> Scenario:
+    path = directory / "try.yaml"
     path.write_text(text + EXPECT)
     return load_scenario(path, on)
 
 
-def test_a_trace_may_stand_wherever_a_latency_does(folder: Path) -> None:
+def test_trace_is_accepted_wherever_a_latency_is(directory: Path) -> None:
     loaded = load(
-        folder,
+        directory,
         """
 network:
   latency: {trace: traces/line}
@@ -61,38 +61,38 @@ steps:
     assert (delayed.delay, starved.delay) == (in_order, shuffled)
 
 
-def test_traces_are_possible_on_live(folder: Path) -> None:
-    load(folder, "steps: [{latency: {delay: {trace: traces/line}}}]\n", on="live")
-    load(folder, "network: {latency: {trace: traces/line}}\n", on="live")
+def test_traces_are_supported_on_live(directory: Path) -> None:
+    load(directory, "steps: [{latency: {delay: {trace: traces/line}}}]\n", on="live")
+    load(directory, "network: {latency: {trace: traces/line}}\n", on="live")
 
 
-def test_a_file_and_the_list_of_its_delays_mean_the_same_run(folder: Path) -> None:
+def test_trace_file_and_inline_delays_give_the_same_run(directory: Path) -> None:
     def journal_of(delays: str) -> str | None:
         step = f"steps: [{{latency: {{delay: {{trace: {delays}}}}}}}]\n"
-        (folder / "same.yaml").write_text(step + EXPECT)
-        return run_file(folder / "same.yaml", seed=5).journal_sha256
+        (directory / "same.yaml").write_text(step + EXPECT)
+        return run_file(directory / "same.yaml", seed=5).journal_sha256
 
     assert journal_of("traces/line") == journal_of("[10ms, 30ms]") != journal_of("[30ms, 10ms]")
 
 
-def test_an_absolute_name_is_itself_and_a_folder_of_the_caller_does_not_matter(
-    folder: Path, monkeypatch: pytest.MonkeyPatch
+def test_trace_path_may_be_absolute_and_ignores_the_working_directory(
+    directory: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    text = f"network: {{latency: {{trace: {folder / 'traces' / 'line'}}}}}\n"
-    assert load(folder, text).network.latency == Latency("trace", values=(0.01, 0.03))
-    monkeypatch.chdir(folder / "traces")
+    text = f"network: {{latency: {{trace: {directory / 'traces' / 'line'}}}}}\n"
+    assert load(directory, text).network.latency == Latency("trace", values=(0.01, 0.03))
+    monkeypatch.chdir(directory / "traces")
     with pytest.raises(ConfigError, match="No such file"):
-        load(folder, "network: {latency: {trace: line}}\n")
+        load(directory, "network: {latency: {trace: line}}\n")
 
 
 @pytest.mark.parametrize(
-    ("value", "complaint"),
+    ("value", "message"),
     [
-        ("{trace: nowhere}", "cannot load 'nowhere': FOLDER/nowhere: No such file"),
-        ("{shuffled: traces}", "cannot load 'traces': FOLDER/traces: not a regular file"),
-        ("{trace: bad}", "cannot load 'bad': FOLDER/bad:3: expected a number of seconds"),
-        ("{trace: none}", "cannot load 'none': FOLDER/none: expected 1 to 1000000"),
-        ("{trace: 5ms}", "cannot load '5ms': FOLDER/5ms: No such file"),
+        ("{trace: nowhere}", "cannot load 'nowhere': DIRECTORY/nowhere: No such file"),
+        ("{shuffled: traces}", "cannot load 'traces': DIRECTORY/traces: not a regular file"),
+        ("{trace: bad}", "cannot load 'bad': DIRECTORY/bad:3: expected a number of seconds"),
+        ("{trace: none}", "cannot load 'none': DIRECTORY/none: expected 1 to 1000000"),
+        ("{trace: 5ms}", "cannot load '5ms': DIRECTORY/5ms: No such file"),
         ("{trace: }", "expected a list of durations or the name of a trace file, got nothing"),
         ("{trace: []}", "expected a list of durations or the name of a trace file, got nothing"),
         (
@@ -105,36 +105,37 @@ def test_an_absolute_name_is_itself_and_a_folder_of_the_caller_does_not_matter(
         ),
     ],
 )
-def test_what_is_wrong_with_a_trace_is_said_with_the_line_that_names_it(
-    folder: Path, value: str, complaint: str
+def test_trace_error_names_the_referring_scenario_line(
+    directory: Path, value: str, message: str
 ) -> None:
-    (folder / "bad").write_text("0.1\n\nfast\n")
-    (folder / "none").write_text("# later\n")
+    (directory / "bad").write_text("0.1\n\nfast\n")
+    (directory / "none").write_text("# later\n")
     with pytest.raises(ConfigError) as caught:
-        load(folder, f"steps:\n  - latency:\n      delay: {value}\n")
+        load(directory, f"steps:\n  - latency:\n      delay: {value}\n")
     kind = value[1:].partition(":")[0]
     text = str(caught.value)
-    assert text.startswith(f"{folder / 'try.yaml'}:3: steps[0].latency.delay.{kind}")
-    assert complaint.replace("FOLDER", str(folder)) in text
+    assert text.startswith(f"{directory / 'try.yaml'}:3: steps[0].latency.delay.{kind}")
+    assert message.replace("DIRECTORY", str(directory)) in text
 
 
-def test_a_scenario_in_no_file_names_none() -> None:
+def test_scenario_loaded_from_text_cannot_refer_to_a_trace_file() -> None:
     with pytest.raises(ConfigError, match=r"scenario:1: network.latency.trace: cannot load 'line'"):
         load_text("network: {latency: {trace: line}}\n" + EXPECT)
 
 
-def test_a_written_scenario_holds_the_delays_and_needs_no_file(folder: Path) -> None:
-    text = to_yaml(load(folder, "network: {latency: {shuffled: traces/line}}\n"))
+def test_serialized_scenario_inlines_the_trace(directory: Path) -> None:
+    text = to_yaml(load(directory, "network: {latency: {shuffled: traces/line}}\n"))
     assert "network: {latency: {shuffled: [10ms, 30ms]}}" in text
     assert load_text(text).network.latency == Latency("trace", values=(0.01, 0.03), shuffled=True)
 
 
-def test_the_longest_traces_can_be_written_and_sent_and_longer_ones_are_refused(
-    folder: Path,
+@pytest.mark.needs("time")
+def test_longest_trace_fits_the_size_limits_and_longer_ones_are_rejected(
+    directory: Path,
 ) -> None:
     longest = "\n".join(f"3599.{number:09d}" for number in range(traces.DELAYS_MAX))
-    (folder / "long").write_text(longest)
-    loaded = load(folder, "steps: [{latency: {delay: {trace: long}}}]\n")
+    (directory / "long").write_text(longest)
+    loaded = load(directory, "steps: [{latency: {delay: {trace: long}}}]\n")
     text = to_yaml(loaded)
     assert len(text) < TEXT_BYTES_MAX * 0.9
     assert load_text(text, source="try") == loaded
@@ -147,11 +148,11 @@ def test_the_longest_traces_can_be_written_and_sent_and_longer_ones_are_refused(
     for other in ("trace: long", "trace: [1ms]"):
         two = f"steps:\n{first}  - starve: {{target: node-1, delay: {{{other}}}}}\n"
         with pytest.raises(ConfigError, match=re.escape("try.yaml:3: steps[1].starve.delay.trace")):
-            load(folder, two)
+            load(directory, two)
 
 
-def test_a_file_that_is_named_often_is_read_once(
-    folder: Path, monkeypatch: pytest.MonkeyPatch
+def test_trace_file_used_repeatedly_is_read_once(
+    directory: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     read: list[Path] = []
 
@@ -161,11 +162,11 @@ def test_a_file_that_is_named_often_is_read_once(
 
     monkeypatch.setattr(traces, "read_trace", noted)
     first = "  - latency: {delay: {trace: traces/line}}\n"
-    load(folder, "steps:\n" + first * 50)
-    assert read == [folder / "traces" / "line"]
+    load(directory, "steps:\n" + first * 50)
+    assert read == [directory / "traces" / "line"]
 
 
-def test_a_trace_file_is_read_with_comments(tmp_path: Path) -> None:
+def test_trace_file_may_contain_comments(tmp_path: Path) -> None:
     path = tmp_path / "trace"
     path.write_bytes("\ufeff# seconds, ü\r\n0.1\r\n\r\n0.25 # slow\r\n-0\n1e-3".encode())
     latency = read_trace(path)
@@ -179,7 +180,7 @@ def test_a_trace_file_is_read_with_comments(tmp_path: Path) -> None:
     ["# ü\n0.1\n0.2\n".encode("utf-16"), "# ü\r0.1 # slow\r0.2\r".encode()],
     ids=["utf-16", "old line ends"],
 )
-def test_a_trace_file_may_be_saved_in_other_ways(tmp_path: Path, data: bytes) -> None:
+def test_trace_file_may_use_utf16_or_cr_line_endings(tmp_path: Path, data: bytes) -> None:
     path = tmp_path / "trace"
     path.write_bytes(data)
     assert read_trace(path).values == (0.1, 0.2)
@@ -200,7 +201,7 @@ def test_a_trace_file_may_be_saved_in_other_ways(tmp_path: Path, data: bytes) ->
     ],
     ids=["word", "below", "nan", "above", "two", "empty", "binary", "sheet", "long"],
 )
-def test_the_errors_of_a_trace_file_name_file_line_and_what_is_allowed(
+def test_trace_file_error_names_file_line_and_expected_value(
     tmp_path: Path, data: bytes, problem: str
 ) -> None:
     path = tmp_path / "trace"
@@ -209,7 +210,7 @@ def test_the_errors_of_a_trace_file_name_file_line_and_what_is_allowed(
         read_trace(path)
 
 
-def test_what_is_no_file_is_no_trace_and_is_not_waited_for(tmp_path: Path) -> None:
+def test_non_regular_trace_file_is_rejected_without_blocking(tmp_path: Path) -> None:
     os.mkfifo(tmp_path / "pipe")
     for name, problem in (
         ("nowhere", "No such file"),

@@ -48,14 +48,14 @@ def scenario(*steps: TimedStep, **fields: object) -> Scenario:
 
 
 @pytest.mark.parametrize("path", SCENARIOS, ids=lambda path: path.stem)
-def test_a_shipped_scenario_reads_back_as_itself(path: Path) -> None:
+def test_built_in_scenario_round_trips(path: Path) -> None:
     loaded = load_scenario(path)
     text = to_yaml(loaded, "A head\n\nof some lines")
     assert text.startswith("# A head\n#\n# of some lines\nname: ")
     assert load_text(text) == loaded
 
 
-def test_every_form_of_a_value_reads_back() -> None:
+def test_every_value_form_round_trips() -> None:
     made = scenario(
         TimedStep(KillStep(("node-1", "node-[23]")), at=0.1),
         TimedStep(HealStep()),
@@ -82,23 +82,23 @@ def test_every_form_of_a_value_reads_back() -> None:
     assert load_text(to_yaml(made)) == made
 
 
-def test_texts_that_look_like_other_things_stay_texts() -> None:
+def test_strings_that_look_like_other_types_stay_strings() -> None:
     for name in ("true", "~", "5s", "null", "", " x", "- a", "{", "2026-01-01", "*a", "on"):
         made = scenario(name=name, description=name)
         assert load_text(to_yaml(made)) == made
 
 
 @given(st.floats(0, DURATION_MAX))
-def test_any_duration_can_be_written(seconds: float) -> None:
+def test_any_duration_round_trips(seconds: float) -> None:
     assert parse_duration(write_duration(seconds)) == seconds
 
 
 @given(st.floats(0, 1))
-def test_any_share_can_be_written(share: float) -> None:
+def test_any_rate_round_trips(share: float) -> None:
     assert parse_share(write_share(share)) == share
 
 
-def test_common_quantities_are_written_as_people_do() -> None:
+def test_common_quantities_are_written_in_readable_units() -> None:
     assert [write_duration(s) for s in (0.0, 0.2, 5.0, 75.0, 1.5)] == [
         "0s",
         "200ms",
@@ -109,7 +109,7 @@ def test_common_quantities_are_written_as_people_do() -> None:
     assert [write_share(s) for s in (0.05, 1.0, 0.125)] == ["5%", "100%", "12.5%"]
 
 
-def test_a_scenario_made_in_memory_is_checked_like_a_file() -> None:
+def test_scenario_built_in_python_is_validated_like_a_file() -> None:
     check_scenario(scenario(TimedStep(KillStep(("node-1",)), at=1.0)))
     with pytest.raises(
         ConfigError, match=r"made: steps\[0\]\.kill\.target: unknown target 'node-9'"

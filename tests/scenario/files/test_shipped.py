@@ -1,4 +1,4 @@
-"""What the heads of shipped scenarios say of them is so."""
+"""The header comments of the built-in scenarios are accurate."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ ROOT = Path(__file__).resolve().parents[3]
 SHIPPED = shipped_scenarios()
 
 
-def test_a_checkout_finds_its_own_folder() -> None:
+def test_checkout_uses_its_own_scenario_directory() -> None:
     assert library_folder() == ROOT / "scenarios"
     assert find_scenario("kill-one") == ROOT / "scenarios" / "kill-one.yaml"
     assert find_scenario("hosts/hundred-hosts.yaml") is not None
@@ -32,21 +32,24 @@ def test_every_topic_has_scenarios() -> None:
 
 
 @pytest.mark.parametrize("shipped", SHIPPED, ids=lambda one: one.name)
-def test_a_shipped_scenario_loads_on_its_backends(shipped: ShippedScenario) -> None:
+def test_built_in_scenario_has_a_header_and_loads_on_its_backends(shipped: ShippedScenario) -> None:
     assert shipped.lesson.endswith((".", "?"))
-    assert "\n# In the report: " in shipped.path.read_text()
+    text = shipped.path.read_text()
+    assert text.startswith("# ")
+    assert "\n# In the report: " in text
+    assert "\ndescription: " in text
     for backend in BACKENDS if shipped.backends == "all" else [shipped.backends]:
-        load_scenario(shipped.path, backend)
+        assert load_scenario(shipped.path, backend).expect
 
 
-def test_the_table_of_scenarios_names_the_same_backends() -> None:
+def test_readme_table_lists_every_scenario_with_its_backends() -> None:
     text = (ROOT / "scenarios" / "README.md").read_text()
     rows = [line.split("|") for line in text.splitlines() if line.startswith("| `")]
     table = {row[1].strip(" `").removesuffix(".yaml"): row[4].strip() for row in rows}
     assert table == {one.name: one.backends for one in SHIPPED if one.backends != "hosts"}
 
 
-def test_the_traces_of_a_scenario_are_known_as_it_names_them() -> None:
+def test_traces_are_listed_by_their_path_in_the_scenario() -> None:
     path = find_scenario("filling-buffer")
     assert path is not None
     assert traces_of(path) == {

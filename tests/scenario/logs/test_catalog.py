@@ -29,7 +29,7 @@ def example(wording):
     return re.sub(r"\{(\w*)\}", lambda found: VALUES[found[1]], wording)
 
 
-def test_every_wording_finds_its_own_entry():
+def test_every_example_line_matches_its_own_entry():
     keywords = re2.compile(keyword_pattern())
     for entry in catalog().entries:
         for line in map(example, entry.text):
@@ -54,7 +54,7 @@ def test_every_entry_is_complete():
         assert entry.harmless or entry.check.endswith("."), entry.id
 
 
-def test_the_manual_is_current():
+def test_generated_manual_page_is_up_to_date():
     script = runpy.run_path(str(Path(__file__).parents[3] / "scripts" / "log_messages.py"))
     assert script["PAGE"].read_text(encoding="utf-8") == script["page"]()
 
@@ -122,7 +122,7 @@ def test_a_quoted_message_with_a_cause_outranks_a_general_one():
     assert message.entry.id == "listen-failed"
 
 
-def test_a_common_error_does_not_make_a_message_known():
+def test_generic_error_text_does_not_match_a_catalog_entry():
     text = "vault: cannot renew token: connection refused"
     assert parse_message(text) is None
     assert (unknown_message(text).entry, unknown_message(text).error.id) == (None, "refused")
@@ -161,6 +161,6 @@ def test_a_name_may_have_spaces_and_parentheses(name):
 
 
 @pytest.mark.parametrize("address", ["10.77.0.", "10.77", "10.77.0"])
-def test_a_cut_address_is_no_address(address):
+def test_truncated_address_is_not_parsed(address):
     message = parse_message(f"serf: EventMemberJoin: n1 {address}")
     assert (message.subject, message.address) == ("n1", "")

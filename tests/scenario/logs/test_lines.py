@@ -32,7 +32,7 @@ LINE = f"{TIME} {TEXT}"
         ("I0301 10:00:01.120000", "2000-03-01T10:00:01.120Z", Precision.NO_YEAR),
     ],
 )
-def test_timestamps(text, time, precision):
+def test_timestamps_are_parsed(text, time, precision):
     stamp, end = match_timestamp(text)
     assert (rfc3339(stamp.seconds), stamp.precision, end) == (time, precision, len(text))
 
@@ -66,7 +66,7 @@ def test_invalid_dates_are_not_timestamps(text):
         (json.dumps({"@timestamp": TIME, "@message": TEXT})[:-3], ""),
     ],
 )
-def test_prefixes(line, source):
+def test_line_prefixes_are_parsed(line, source):
     parsed = parse_line(without_colours(line))
     assert (parsed.source, rfc3339(parsed.time.seconds)) == (source, TIME)
     assert parsed.message().subject == "b"
@@ -76,7 +76,7 @@ def test_two_timestamps_give_the_time_zone():
     assert parse_line(f"Mar  1 06:00:02 a consul[41]: {LINE}").utc_offset == -4 * 3600
 
 
-def test_the_logger_names_consuls_pool():
+def test_logger_name_identifies_the_consul_pool():
     assert parse_line(f"{TIME} [INFO]  agent.server.serf.wan: serf: x").is_wan
     assert parse_line('{"@module":"agent.client.memberlist.lan","@message":"x"}').is_wan is False
     assert parse_line(LINE).is_wan is None

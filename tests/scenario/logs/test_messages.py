@@ -1,4 +1,4 @@
-"""The wordings of memberlist, Serf and the products."""
+"""Log messages of memberlist, Serf and the products."""
 
 from __future__ import annotations
 
@@ -105,7 +105,7 @@ OTHERS = {
     ("line", "expected"),
     [*((f"[WARN] memberlist: {text}", one) for text, one in MEMBERLIST.items()), *OTHERS.items()],
 )
-def test_wording_is_understood_and_found_in_large_files(line, expected):
+def test_message_is_recognised_and_found_in_large_files(line, expected):
     assert msgspec.structs.replace(parse_line(line).message(), entry=None, error=None) == expected
     assert KEYWORDS.search(line)
 
@@ -128,5 +128,5 @@ def test_other_lines_are_not_gossip(line):
     ("address", "host"),
     [(B, "10.0.0.2"), ("10.0.0.2", "10.0.0.2"), ("[fd00::2]:1", "fd00::2"), ("fd00::2", "fd00::2")],
 )
-def test_host_of(address, host):
+def test_host_of_extracts_the_host_from_an_address(address, host):
     assert host_of(address) == host

@@ -120,13 +120,13 @@ def read(tmp_path):
     return read
 
 
-def test_the_consul_sample():
+def test_consul_sample_is_read():
     found = read_configuration(INPUTS / "consul.hcl")
     assert (found.product.name, found.profile, found.notes) == ("consul", "lan", ())
     assert found.settings == {**PROBES, "gossip_interval": 0.4, "suspicion_mult": 6}
 
 
-def test_the_tempo_sample():
+def test_tempo_sample_is_read():
     found = read_configuration(INPUTS / "tempo.yaml")
     assert found.product.name == "tempo"
     assert found.settings == {
@@ -342,7 +342,7 @@ def test_a_setting_that_could_change_the_result_is_never_dropped_silently(
     assert note in " ".join(read("config", text, product).notes)
 
 
-def test_later_files_of_a_directory_win(tmp_path):
+def test_later_files_in_a_directory_take_precedence(tmp_path):
     (tmp_path / "10-base.hcl").write_text(
         'gossip_lan { probe_interval = "5s", probe_timeout = "1s" }'
     )
@@ -473,6 +473,6 @@ def test_assumptions_are_reported(read, text, settings, note):
         pytest.param("a.hcl", "#" * (2**20 + 1), None, "exceeds the limit", id="large"),
     ],
 )
-def test_an_error_names_the_place_and_the_cause(read, name, text, given, message):
+def test_error_names_the_location_and_the_cause(read, name, text, given, message):
     with pytest.raises(UsageError, match=re.escape(message)):
         read(name, text, given)

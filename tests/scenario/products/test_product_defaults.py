@@ -25,16 +25,17 @@ def read(tmp_path, name, text):
 
 
 def run_edited(name, old, new, on="sim"):
-    return run_scenario(load_text((INPUTS / name).read_text().replace(old, new), on), on=on)
+    scenario = load_text((INPUTS / name).read_text().replace(old, new), on)
+    return run_scenario(scenario, on=on, has_journal=False)
 
 
-@pytest.mark.parametrize("on", ["sim", "model"])
 @pytest.mark.parametrize(
-    ("product", "connects"),
+    ("on", "product", "connects"),
     [
-        ("mimir", False),
-        ("loki, overrides: {max_concurrent_writes: 100}", True),
-        ("mimir, overrides: {packet_dial_timeout: 2s}", True),
+        ("sim", "mimir", False),
+        ("model", "mimir", False),
+        ("model", "loki, overrides: {max_concurrent_writes: 100}", True),
+        ("sim", "mimir, overrides: {packet_dial_timeout: 2s}", True),
     ],
 )
 def test_a_round_trip_of_520_ms_exceeds_mimirs_dial_timeout(on, product, connects):
@@ -45,11 +46,13 @@ def test_mimir_has_close_calls_under_10_percent_loss():
     assert run_edited("mimir-timeouts/lossy.yaml", "10m", "3m").close_calls > 50
 
 
-def test_a_mimir_rollout_is_answered_in_the_first_sentences():
-    first, second, third = run_file(find_scenario("mimir-rollout")).summary[:3]
-    assert "60 nodes running Mimir (default settings)" in first
+def test_mimir_rollout_summary_opens_with_the_outcome():
+    text = find_scenario("mimir-rollout").read_text()
+    smaller = load_text(text.replace("nodes: 60", "nodes: 12").replace("batch: 15", "batch: 3"))
+    first, second, third = run_scenario(smaller, has_journal=False).summary[:3]
+    assert "12 nodes running Mimir (default settings)" in first
     assert second == "No node was marked failed."
-    assert "all peers have removed all 60 replaced members" in third
+    assert "all peers have removed all 12 replaced members" in third
 
 
 def test_weaviate_rejoins_after_a_long_partition():

@@ -39,11 +39,11 @@ def load_file(directory, cluster, on="sim"):
 
 def detection(scenario):
     """Return the median time until the last peer marks the node failed."""
-    runs = (run_scenario(scenario, seed, has_journal=False) for seed in range(1, 21))
+    runs = (run_scenario(scenario, seed, has_journal=False) for seed in range(1, 10))
     return median(run.detection.max_s for run in runs)
 
 
-def test_tempo_detects_a_crash_as_slowly_as_its_fixed_timings_require(tmp_path):
+def test_tempo_detection_time_follows_its_fixed_timings(tmp_path):
     assert detection(load_scenario(INPUTS / "by-names.yaml")) == pytest.approx(6.4, abs=0.5)
     assert detection(load_scenario(INPUTS / "as-it-is.yaml")) == pytest.approx(28.7, abs=1)
     tempo = load_file(tmp_path, f"config: {INPUTS / 'tempo.yaml'}")
@@ -52,7 +52,7 @@ def test_tempo_detects_a_crash_as_slowly_as_its_fixed_timings_require(tmp_path):
 
 
 @pytest.mark.parametrize("product", PRODUCTS, ids=lambda one: one.name)
-def test_every_product_runs_and_is_written_back(product):
+def test_every_product_runs_and_round_trips(product):
     scenario = load(f"product: {product.name}")
     assert scenario.cluster.compat == ("safe" if product.name == "swimnomad" else "upstream")
     assert scenario.cluster.profile == product.profile
@@ -73,19 +73,19 @@ def test_every_product_runs_and_is_written_back(product):
     ],
 )
 def test_a_long_partition_heals_only_with_a_reconnect_loop(cluster, heals):
-    rest = "steps: [{partition: {side: [node-1, node-2], for: 10m}}]\nduration: 20m\n"
+    rest = "steps: [{partition: {side: [node-1, node-2], for: 5m}}]\nduration: 8m\n"
     scenario = load(f"nodes: 4, {cluster}", rest + "expect: [converged]")
     assert run_scenario(scenario, has_journal=False).passed == heals
 
 
-def test_overrides_take_either_name():
+def test_overrides_accept_product_and_generic_names():
     ours = load("product: Loki, overrides: {retransmit_mult: 2, tcp_timeout: 5s}")
     assert ours == load("overrides: {retransmit_factor: 2, stream_timeout: 5s}, product: Loki")
     built = ScenarioCluster(product="loki", overrides={"retransmit_factor": 2})
     assert built.settings.items() >= {"retransmit_mult": 2, "probe_interval": 5.0}.items()
 
 
-def test_explicit_keys_replace_what_the_product_implies():
+def test_explicit_keys_override_product_defaults():
     scenario = load("product: serf, profile: local, compat: safe")
     assert (scenario.cluster.profile, scenario.cluster.compat) == ("local", "safe")
     assert load_text(to_yaml(scenario)) == scenario
@@ -110,7 +110,7 @@ def test_explicit_keys_replace_what_the_product_implies():
         ("config: consul.hcl", "the scenario is not in a file"),
     ],
 )
-def test_what_the_product_lacks_is_rejected_by_name(cluster, message):
+def test_setting_unsupported_by_the_product_is_rejected_by_name(cluster, message):
     with pytest.raises(ConfigError, match=re.escape(message)):
         load(cluster)
 

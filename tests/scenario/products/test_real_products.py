@@ -111,7 +111,7 @@ def test_alertmanager_runs_with_the_flags(tmp_path):
     assert [peer["address"] for peer in json.loads(answer)["cluster"]["peers"]] == [
         "127.0.0.1:9094"
     ]
-    # This is the only setting that it shows: it checks its peers every ten gossip intervals.
+    # The only observable setting: Alertmanager checks its peers every ten gossip intervals.
     assert re.search(r'Waiting for gossip to settle\.\.\.".* interval=7s', log)
 
 

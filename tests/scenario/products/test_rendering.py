@@ -68,14 +68,14 @@ def test_only_the_given_settings_are_rendered(product, settings, profile, lines)
     assert product_named(product).render(settings, profile).splitlines() == lines
 
 
-def test_our_agent_accepts_its_block(tmp_path):
+def test_our_agent_accepts_its_rendered_settings(tmp_path):
     path = tmp_path / "agent.hcl"
     path.write_text(product_named("swimnomad").render(PROBES, "lan"))
     swim = load_config([str(path)], dev=True).config.serf_config().swim
     assert (swim.probe_interval, swim.probe_timeout, swim.suspicion_mult) == (2, 0.75, 4)
 
 
-def test_what_a_product_lacks_is_never_rendered():
+def test_unsupported_settings_are_never_rendered():
     with pytest.raises(UsageError, match="Tempo has no setting 'probe_interval'"):
         product_named("tempo").render(PROBES)
     with pytest.raises(UsageError, match="Nomad has no profile 'lan'; expected wan"):

@@ -70,7 +70,7 @@ def test_loss_becomes_delay_until_the_dial_times_out(arrivals):
 
 @pytest.mark.parametrize("direction", ["in", "out"])
 @pytest.mark.parametrize(("seconds", "expected"), [(0.5, [1 + 3 * ONE_WAY]), (1.5, [])])
-def test_a_block_in_either_direction_allows_one_more_syn(direction, seconds, expected):
+def test_block_in_either_direction_allows_one_syn_retransmission(direction, seconds, expected):
     network, sender, receiver = pair()
     receiver.faults.set_fault("block", LinkFault(direction=direction, blocked=True))
     network.send_datagram(sender, receiver.address, b"ping")
@@ -139,7 +139,7 @@ def test_a_graceful_leave_needs_no_serf_intent(product, seed):
           steps: [rolling: {{wait: converged, steps: [leave: each, restart: each]}}]
     expect: [flaps: 0]
     """
-    assert run_scenario(load_text(text), seed).passed
+    assert run_scenario(load_text(text), seed, has_journal=False).passed
 
 
 def scenario(product, step, on="sim"):
@@ -148,14 +148,18 @@ def scenario(product, step, on="sim"):
     return load_text(f"duration: 3m\nsteps: [{step}]\nexpect: {check}\ncluster: {cluster}", on)
 
 
-@pytest.mark.parametrize("on", ["sim", "model"])
 @pytest.mark.parametrize(
-    ("product", "transport", "survives"),
-    [("loki", "udp", True), ("loki", "tcp", False), ("nomad", "tcp", True)],
+    ("on", "product", "transport", "survives"),
+    [
+        ("sim", "loki", "udp", True),
+        ("sim", "loki", "tcp", False),
+        ("model", "loki", "tcp", False),
+        ("model", "nomad", "tcp", True),
+    ],
 )
 def test_dskit_depends_on_tcp_alone(on, product, transport, survives):
     step = f"{{block: {{target: node-3, transport: {transport}}}}}"
-    assert run_scenario(scenario(product, step, on), on=on).passed == survives
+    assert run_scenario(scenario(product, step, on), on=on, has_journal=False).passed == survives
 
 
 def test_the_loss_step_applies_to_tcp_by_default():

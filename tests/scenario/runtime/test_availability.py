@@ -21,7 +21,7 @@ OK, FAILED = AccessOutcome.DONE, AccessOutcome.NOT_DONE
 
 
 def run(text, on="sim"):
-    return run_scenario(load_text(text, on=on), 1, on=on)
+    return run_scenario(load_text(text, on=on), 1, on=on, has_journal=False)
 
 
 def test_first_election_is_not_an_outage():

@@ -1,4 +1,4 @@
-"""Suspicions of living members that were refuted, as a run's result counts them."""
+"""Close calls (refuted suspicions of live nodes) in a run's result."""
 
 from __future__ import annotations
 
@@ -29,16 +29,16 @@ def test_each_refuted_suspicion_counts_and_the_closest_is_kept(facts: Facts) -> 
     assert facts.close_calls.closest == CloseCall(5.0, "b", "c", 1.25, 2)
 
 
-def test_the_reserve_is_what_more_confirmations_would_have_left(facts: Facts) -> None:
+def test_reserve_is_the_time_left_with_maximum_confirmations(facts: Facts) -> None:
     assert facts.close_calls.reserve is None
     facts.suspicion_ended(4.0, "a", SuspicionEnded("c", 0, 9.5, "refuted", 2.5))
-    assert facts.close_calls.reserve == 9.5  # nobody confirmed it
+    assert facts.close_calls.reserve == 9.5  # No peer confirmed the suspicion.
     facts.suspicion_ended(5.0, "b", SuspicionEnded("c", 1, 3.5, "refuted", -1.5))
     facts.suspicion_ended(6.0, "b", SuspicionEnded("c", 0, 0.0, "failed", -3.0))
     assert facts.close_calls.reserve == -1.5
 
 
-def test_a_frozen_member_is_alive(facts: Facts) -> None:
+def test_paused_member_counts_as_alive(facts: Facts) -> None:
     facts.set_lives(1.0, {"c": "paused"})
     facts.set_lives(8.0, {"c": "running"})
     facts.suspicion_ended(8.1, "a", SuspicionEnded("c", 1, 0.5, "refuted"))
@@ -46,12 +46,12 @@ def test_a_frozen_member_is_alive(facts: Facts) -> None:
 
 
 @pytest.mark.parametrize("outcome", ["failed", "left"])
-def test_other_ends_are_no_close_calls(facts: Facts, outcome: str) -> None:
+def test_unrefuted_suspicions_are_not_close_calls(facts: Facts, outcome: str) -> None:
     facts.suspicion_ended(4.0, "a", SuspicionEnded("c", 0, 0.0, outcome))
     assert facts.close_calls.count == 0
 
 
-def test_who_died_and_came_back_was_suspected_rightly(facts: Facts) -> None:
+def test_suspicion_of_a_crashed_and_restarted_node_is_not_a_close_call(facts: Facts) -> None:
     facts.set_lives(1.0, {"c": "killed"})
     facts.set_lives(5.0, {"c": "running"})
     facts.suspicion_ended(5.5, "a", SuspicionEnded("c", 1, 2.0, "refuted"))
@@ -60,8 +60,8 @@ def test_who_died_and_came_back_was_suspected_rightly(facts: Facts) -> None:
     assert facts.close_calls.count == 1
 
 
-def test_a_deadline_that_has_passed_leaves_no_time(facts: Facts) -> None:
-    """A timer may be late; the refutation came first all the same."""
+def test_refutation_after_the_deadline_has_zero_time_left(facts: Facts) -> None:
+    """A refutation can still arrive first if the timer fires late."""
     facts.suspicion_ended(4.0, "a", SuspicionEnded("c", 0, -0.01, "refuted"))
     assert facts.close_calls.closest == CloseCall(4.0, "a", "c", 0.0, 0)
 
@@ -71,7 +71,7 @@ def outcome(**fields: object) -> Result:
     return msgspec.structs.replace(result, **fields)
 
 
-def test_the_result_names_their_number() -> None:
+def test_result_reports_the_number_of_close_calls() -> None:
     closest = CloseCall(14.0, "node-3", "node-1", 1.2, 2)
     lines = report_lines(outcome(close_calls=4, closest_call=closest))
     assert lines[0].endswith("close calls: 4")
@@ -79,7 +79,7 @@ def test_the_result_names_their_number() -> None:
     assert "close calls" not in "\n".join(report_lines(outcome()))
 
 
-def test_the_summary_names_reports_that_are_excused() -> None:
+def test_summary_reports_failure_events_during_a_fault() -> None:
     lines = "\n".join(report_lines(outcome(excused_reports=4), verbose=True))
     assert "false positives: 0\nduring a fault: 4 failure events" in lines
     assert "during a fault" not in "\n".join(report_lines(outcome(), verbose=True))

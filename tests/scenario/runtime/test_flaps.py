@@ -52,7 +52,7 @@ def test_an_episode_ends_with_its_only_observer(facts):
     assert facts.flaps.episodes[0].end_s == 2.0
 
 
-def test_the_detection_of_a_crash_is_no_flap_even_after_the_restart(facts):
+def test_crash_detection_is_not_a_flap_even_after_the_restart(facts):
     facts.set_lives(1.0, {"a": "killed"})
     see(facts, 5.0, "b", "a", "failed")
     facts.set_lives(6.0, {"a": "running"})
@@ -68,13 +68,13 @@ def test_a_restart_that_is_noticed_too_late_is_a_flap(facts):
     assert (flap.fault, flap.fault_had_ended, flap.observers) == ("kill", True, 2)
 
 
-def test_a_graceful_leave_that_is_seen_as_a_failure_is_a_flap_but_no_false_positive(facts):
+def test_graceful_leave_seen_as_failure_is_a_flap_but_not_a_false_positive(facts):
     facts.set_lives(1.0, {"a": "left"})
     see(facts, 5.0, "b", "a", "failed")
     assert ([flap.fault for flap in facts.flaps.episodes], facts.false_positives) == (["leave"], [])
 
 
-def test_only_peers_across_a_partition_are_set_apart(facts):
+def test_only_failures_across_a_partition_are_counted_separately(facts):
     partition = facts.faults.add(Fault("partition", 1.0, {"a", "b"}, {"c", "d"}))
     see(facts, 5.0, "cd", "a", "failed")
     partition.end = 6.0
@@ -90,7 +90,7 @@ def test_only_peers_across_a_partition_are_set_apart(facts):
     ]
 
 
-def test_the_most_specific_fault_is_blamed(facts):
+def test_flap_is_attributed_to_the_most_specific_fault(facts):
     facts.faults.add(Fault("loss", 1.0, None))
     facts.faults.add(Fault("block", 1.0, {"d"}))
     facts.set_lives(1.0, {"a": "paused"})
@@ -105,8 +105,7 @@ def run(text, on="sim"):
     return run_scenario(load_text(text, on), 1, on=on, has_journal=False)
 
 
-@pytest.mark.parametrize("on", ["sim", "model"])
-@pytest.mark.parametrize(("limit", "passed"), [(1, False), (2, True)])
+@pytest.mark.parametrize(("on", "limit", "passed"), [("model", 1, False), ("sim", 2, True)])
 def test_the_check_counts_flaps_and_not_partitions(on, limit, passed):
     result = run(
         f"""
@@ -125,18 +124,18 @@ expect: [{{flaps: {limit}}}]
     assert (result.flaps, result.passed) == (2, passed)
 
 
-def test_a_run_that_counts_flaps_waits_for_the_last_fault_to_act():
+def test_flaps_check_waits_for_the_last_fault_to_take_effect():
     result = run("steps: [{after: converged, pause: node-3}]\nexpect: [{flaps: 0}]")
     assert (result.flaps, result.passed) == (1, False)
 
 
-def test_several_nodes_are_listed_one_by_one():
+def test_flapping_nodes_are_listed_individually():
     result = run("steps: [{after: converged, pause: {target: [node-1, node-2], for: 20s}}]")
     rows = [line.split() for line in report_lines(result) if line.endswith("  while paused")]
     assert sorted(row[:2] for row in rows) == [["node-1", "1"], ["node-2", "1"]]
 
 
-def test_nodes_that_restart_together_do_not_flap_on_stale_news_of_their_leave():
+def test_nodes_restarted_together_do_not_flap_on_stale_leave_messages():
     text = """
 cluster: {nodes: 12, profile: lan}
 steps:

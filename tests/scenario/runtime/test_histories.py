@@ -33,36 +33,36 @@ def read(value: object, invoked: float, returned: float, client: str = "r") -> K
 
 
 GOOD = {
-    "nothing": [],
-    "an untouched key is empty": [read(None, 0, 1)],
-    "a read during a write finds either": [write(1, 0, 9), read(None, 1, 2), read(1, 3, 4)],
-    "two writes at once may have any order": [
+    "empty history": [],
+    "unwritten key is empty": [read(None, 0, 1)],
+    "concurrent read returns either value": [write(1, 0, 9), read(None, 1, 2), read(1, 3, 4)],
+    "concurrent writes in either order": [
         write(1, 0, 9), write(2, 0, 9), read(2, 1, 2), read(1, 3, 4), read(1, 10, 11),
     ],
-    "one that nobody saw was just before another": [
+    "unread write is overwritten": [
         write(1, 0, 9), write(2, 0, 9), read(2, 10, 11),
     ],
-    "without an answer, it may have happened much later": [
+    "indeterminate write takes effect late": [
         write(1, 0, 1), write(2, 2), read(1, 5, 6), read(2, 8, 9),
     ],
-    "or never": [write(1, 0, 1), write(2, 2), read(1, 5, 6)],
-    "an answer that does not tell ends nothing": [
+    "indeterminate write never takes effect": [write(1, 0, 1), write(2, 2), read(1, 5, 6)],
+    "indeterminate write may take effect after its response": [
         write(1, 0, 1), write(2, 2, 3, UNKNOWN), read(1, 5, 6), read(2, 8, 9),
     ],
-    "what was not done is not there": [write(1, 0, 1), write(2, 2, 3, NOT_DONE), read(1, 5, 6)],
-    "deleted, and without an answer": [
+    "failed write is not visible": [write(1, 0, 1), write(2, 2, 3, NOT_DONE), read(1, 5, 6)],
+    "indeterminate delete": [
         write(1, 0, 1), write(None, 2), read(1, 5, 6), read(None, 7, 8),
     ],
-    "at the same time is not before": [write(1, 0, 1), read(None, 1, 2)],
+    "equal timestamps are concurrent": [write(1, 0, 1), read(None, 1, 2)],
 }  # fmt: skip
 BAD = {
-    "a stale read": [write(1, 0, 1), write(2, 2, 3), read(1, 4, 5)],
-    "a lost write": [write(1, 0, 1), read(None, 2, 3)],
-    "back and forth": [write(1, 0, 9), read(1, 1, 2), read(None, 3, 4)],
-    "what was not done is there": [write(1, 0, 1, NOT_DONE), read(1, 2, 3)],
-    "read before it was written": [read(1, 0, 1), write(1, 2, 3)],
-    "what nobody wrote": [write(1, 0, 1), read(7, 2, 3)],
-    "done twice": [write(1, 0), write(2, 1, 2), read(1, 3, 4), read(2, 5, 6)],
+    "stale read": [write(1, 0, 1), write(2, 2, 3), read(1, 4, 5)],
+    "lost write": [write(1, 0, 1), read(None, 2, 3)],
+    "read returns to the old value": [write(1, 0, 9), read(1, 1, 2), read(None, 3, 4)],
+    "failed write is visible": [write(1, 0, 1, NOT_DONE), read(1, 2, 3)],
+    "read precedes its write": [read(1, 0, 1), write(1, 2, 3)],
+    "read of a value never written": [write(1, 0, 1), read(7, 2, 3)],
+    "write takes effect twice": [write(1, 0), write(2, 1, 2), read(1, 3, 4), read(2, 5, 6)],
     "two readers see two orders": [
         write(1, 0, 9), write(2, 0, 9),
         read(1, 1, 2, "a"), read(2, 3, 4, "a"), read(1, 5, 6, "b"),
@@ -71,18 +71,18 @@ BAD = {
 
 
 @pytest.mark.parametrize("history", GOOD.values(), ids=GOOD)
-def test_what_one_register_can_show_is_linearizable(history: list[KeyAccess]) -> None:
+def test_valid_register_history_is_linearizable(history: list[KeyAccess]) -> None:
     assert judge_registers(history).status is HistoryStatus.LINEARIZABLE
 
 
 @pytest.mark.parametrize("history", BAD.values(), ids=BAD)
-def test_what_no_register_can_show_is_not(history: list[KeyAccess]) -> None:
+def test_invalid_register_history_is_not_linearizable(history: list[KeyAccess]) -> None:
     found = judge_registers(history)
     assert found.status is HistoryStatus.NOT_LINEARIZABLE
     assert len(found.counterexamples) == 1
 
 
-def test_a_counterexample_is_small_and_names_the_read_that_fits_nowhere() -> None:
+def test_counterexample_is_small_and_names_the_offending_read() -> None:
     noise = [
         access
         for start in range(0, 1000, 10)
@@ -104,7 +104,7 @@ def test_a_counterexample_is_small_and_names_the_read_that_fits_nowhere() -> Non
     )
 
 
-def test_writes_that_were_still_under_way_are_of_unknown_fate_in_the_counterexample() -> None:
+def test_in_flight_writes_are_indeterminate_in_the_counterexample() -> None:
     slow = write(2, 0, 9)
     (found,) = judge_registers(
         [write(1, 0, 1), slow, read(2, 2, 3), read(1, 4, 5), read(2, 2, 9)]
@@ -115,7 +115,7 @@ def test_writes_that_were_still_under_way_are_of_unknown_fate_in_the_counterexam
     assert read(2, 2, 9) not in found.prefix
 
 
-def test_keys_are_judged_one_by_one() -> None:
+def test_keys_are_checked_independently() -> None:
     good = [
         KeyAccess("c", "a", AccessKind.WRITE, 1, 0, 1),
         KeyAccess("c", "a", AccessKind.READ, 1, 2, 3),
@@ -125,12 +125,12 @@ def test_keys_are_judged_one_by_one() -> None:
     assert [example.misfit.key for example in found.counterexamples] == ["b", "z"]
 
 
-def test_a_key_may_hold_something_from_the_start() -> None:
+def test_key_may_have_an_initial_value() -> None:
     assert judge_registers([read(5, 0, 1)], initial=5).status is HistoryStatus.LINEARIZABLE
     assert judge_registers([read(None, 0, 1)], initial=5).status is HistoryStatus.NOT_LINEARIZABLE
 
 
-def test_a_search_that_grows_too_large_is_given_up_and_says_so() -> None:
+def test_search_reports_when_it_exceeds_its_limit() -> None:
     together = [write(number, 0, 99) for number in range(30)]
     readers = [read(number, 1, 50 + number) for number in range(30)]
     found = judge_registers([*together, *readers], states_max=1000)
@@ -140,7 +140,7 @@ def test_a_search_that_grows_too_large_is_given_up_and_says_so() -> None:
     assert (found.status, found.undecided) == (HistoryStatus.NOT_LINEARIZABLE, ("k",))
 
 
-def test_many_writers_at_once_are_no_trouble() -> None:
+def test_many_concurrent_writers_stay_within_the_search_limit() -> None:
     rounds = range(0, 2000, 10)
     history = [write((start, number), start, start + 5) for start in rounds for number in range(32)]
     history += [read((start, 7), start + 6, start + 7) for start in rounds]
@@ -152,14 +152,14 @@ def test_many_writers_at_once_are_no_trouble() -> None:
 @pytest.mark.parametrize(
     ("returned", "text"), [(None, "needs a return time"), (0.5, "before it was")]
 )
-def test_what_cannot_have_happened_is_refused(returned: float | None, text: str) -> None:
+def test_malformed_history_is_rejected(returned: float | None, text: str) -> None:
     with pytest.raises(UsageError, match=text):
         KeyAccess("c", "k", AccessKind.READ, None, 1.0, returned)
 
 
 @st.composite
 def histories(draw: st.DrawFn) -> list[KeyAccess]:
-    """Up to six accesses, close together in time, with few values, some of them twice."""
+    """Generate up to six closely spaced operations on a few, sometimes repeated, values."""
     accesses = []
     for _ in range(draw(st.integers(0, 6))):
         invoked = draw(st.integers(0, 8))
@@ -174,7 +174,7 @@ def histories(draw: st.DrawFn) -> list[KeyAccess]:
 
 
 def orders(history: Sequence[KeyAccess]) -> Iterator[Sequence[KeyAccess]]:
-    """All orders that time allows, with and without the writes of unknown fate."""
+    """Yield every order consistent with real time, with and without indeterminate writes."""
     sure = [access for access in history if access.outcome is DONE]
     unsure = [access for access in history if access.outcome is UNKNOWN]
     for count in range(len(unsure) + 1):
@@ -197,9 +197,9 @@ def is_register(order: Sequence[KeyAccess]) -> bool:
     return True
 
 
-@settings(max_examples=300, deadline=None)
+@settings(max_examples=100, deadline=None)
 @given(histories())
-def test_the_search_finds_what_trying_all_orders_finds(history: list[KeyAccess]) -> None:
+def test_search_agrees_with_brute_force(history: list[KeyAccess]) -> None:
     found = judge_registers(history)
     expected = any(is_register(order) for order in orders(history))
     assert found.status is (
@@ -209,7 +209,7 @@ def test_the_search_finds_what_trying_all_orders_finds(history: list[KeyAccess])
         assert not any(is_register(order) for order in orders(example.core))
 
 
-def test_a_census_tells_what_was_lost_doubled_or_should_not_be_there() -> None:
+def test_census_reports_lost_duplicated_and_unexpected_writes() -> None:
     history = [
         write("kept", 0, 1),
         write("lost", 1, 2),

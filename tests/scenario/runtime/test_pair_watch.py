@@ -1,4 +1,4 @@
-"""Views are counted in groups, with the result of counting them one by one."""
+"""Counting views in groups gives the same result as counting each pair."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ def running(size):
 
 
 @pytest.mark.parametrize("seed", range(6))
-def test_groups_give_what_single_pairs_give(seed):
+def test_grouped_count_matches_pairwise_count(seed):
     rng = random.Random(seed)
     facts, names = running(14)
     if seed % 2:
@@ -30,18 +30,18 @@ def test_groups_give_what_single_pairs_give(seed):
             facts.set_lives(now, dict.fromkeys(rng.sample(names, rng.randint(1, 6)), life))
         else:
             facts.saw(now, *rng.sample(names, 2), rng.choice(("alive", "failed", "none")))
-        judged = [
+        counted = [
             (one, other, facts.views[one].get(other, "none"), allowed)
             for one in names
             for other in names
             if (allowed := facts.expected_view(one, other)) is not None
         ]
-        wrong = [(one, other, seen) for one, other, seen, allowed in judged if seen not in allowed]
-        assert (facts.converged.pairs, facts.converged.wrong) == (len(judged), len(wrong))
+        wrong = [(one, other, seen) for one, other, seen, allowed in counted if seen not in allowed]
+        assert (facts.converged.pairs, facts.converged.wrong) == (len(counted), len(wrong))
         assert list(facts.converged.differences(names)) == wrong
 
 
-def test_the_rule_is_asked_a_few_times_for_each_node():
+def test_rule_is_evaluated_only_a_few_times_per_node():
     facts, names = running(2000)
     facts.all_see_all(0.0)
     facts.set_lives(1.0, {"node-9": "killed"})

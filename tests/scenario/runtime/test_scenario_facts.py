@@ -26,24 +26,24 @@ def facts() -> Facts:
     return facts
 
 
-def test_views_have_converged_from_the_last_report_that_was_missing(facts: Facts) -> None:
+def test_convergence_time_is_that_of_the_last_missing_update(facts: Facts) -> None:
     assert facts.converged.holds_since == 1.0
     assert facts.converged.wrong == 0
 
 
-def test_detection_is_each_observers_time_since_the_kill(facts: Facts) -> None:
+def test_detection_time_is_measured_per_observer_from_the_kill(facts: Facts) -> None:
     facts.set_lives(5.0, {"c": "killed"})
     assert facts.converged.wrong == 2
     facts.saw(8.0, "a", "c", "failed")
     facts.saw(9.5, "b", "c", "failed")
-    facts.saw(9.9, "b", "c", "failed")  # once is enough
+    facts.saw(9.9, "b", "c", "failed")  # Only the first event counts.
     assert facts.detections == [3.0, 4.5]
     assert facts.outages.of("c")[0].reported == {"a": 3.0, "b": 4.5}
     assert facts.converged.holds_since == 9.5
     assert facts.false_positives == []
 
 
-def test_a_report_about_a_running_member_is_a_false_positive(facts: Facts) -> None:
+def test_failure_event_for_a_running_member_is_a_false_positive(facts: Facts) -> None:
     facts.saw(5.0, "a", "b", "failed")
     assert [(one.observer, one.subject, one.time) for one in facts.false_positives] == [
         ("a", "b", 5.0)
@@ -51,13 +51,13 @@ def test_a_report_about_a_running_member_is_a_false_positive(facts: Facts) -> No
     assert facts.detections == []
 
 
-def test_a_paused_member_is_excused_until_grace_is_over_and_views_agree(facts: Facts) -> None:
+def test_paused_member_is_no_false_positive_until_grace_ends_and_views_agree(facts: Facts) -> None:
     facts.set_lives(2.0, {"b": "paused"})
     facts.saw(5.0, "a", "b", "failed")
     facts.set_lives(6.0, {"b": "running"})
     facts.saw(7.0, "c", "b", "failed")
     facts.saw(20.0, "c", "b", "alive")
-    facts.saw(20.5, "c", "b", "failed")  # grace is over, but a still has the old view
+    facts.saw(20.5, "c", "b", "failed")  # The grace period is over, but node a's view is stale.
     assert facts.false_positives == []
     assert facts.excused_reports == 3
     facts.saw(21.0, "c", "b", "alive")
@@ -66,21 +66,21 @@ def test_a_paused_member_is_excused_until_grace_is_over_and_views_agree(facts: F
     assert len(facts.false_positives) == 1
 
 
-def test_a_member_that_is_cut_off_is_excused_and_one_that_is_not_is_not(facts: Facts) -> None:
+def test_failure_is_a_false_positive_unless_the_member_is_partitioned(facts: Facts) -> None:
     facts.excuse(["b"])
     facts.saw(100.0, "a", "b", "failed")
     facts.saw(100.0, "a", "c", "failed")
     assert [one.subject for one in facts.false_positives] == ["c"]
 
 
-def test_what_a_dead_or_paused_observer_says_does_not_count(facts: Facts) -> None:
+def test_events_from_dead_or_paused_observers_are_ignored(facts: Facts) -> None:
     facts.set_lives(2.0, {"a": "paused", "b": "killed"})
     facts.saw(3.0, "a", "c", "failed")
     facts.saw(3.0, "b", "c", "failed")
     assert facts.false_positives == []
 
 
-def test_a_late_report_of_an_earlier_death_is_not_false_after_the_restart(facts: Facts) -> None:
+def test_late_failure_event_after_a_restart_is_not_a_false_positive(facts: Facts) -> None:
     facts.set_lives(2.0, {"c": "killed"})
     facts.set_lives(3.0, {"c": "running"})
     facts.saw(4.0, "a", "c", "failed")
@@ -88,14 +88,14 @@ def test_a_late_report_of_an_earlier_death_is_not_false_after_the_restart(facts:
     assert facts.views["c"] == {}
 
 
-def test_only_observers_that_ran_at_the_kill_count_as_detecting(facts: Facts) -> None:
+def test_detection_counts_only_observers_running_at_the_kill(facts: Facts) -> None:
     facts.set_lives(2.0, {"c": "killed"})
     facts.set_lives(3.0, {"d": "running"})
     facts.saw(4.0, "d", "c", "failed")
     assert facts.detections == []
 
 
-def test_a_member_that_left_may_be_seen_as_anything_but_alive(facts: Facts) -> None:
+def test_left_member_may_have_any_status_except_alive(facts: Facts) -> None:
     facts.set_lives(2.0, {"c": "left"})
     assert facts.converged.wrong == 2
     facts.saw(3.0, "a", "c", "left")
@@ -103,7 +103,7 @@ def test_a_member_that_left_may_be_seen_as_anything_but_alive(facts: Facts) -> N
     assert facts.converged.holds_since == 3.0
 
 
-def test_a_watch_counts_as_a_recount_does_whatever_happens() -> None:
+def test_incremental_watch_matches_a_full_recount() -> None:
     rng = random.Random(4)
     facts = Facts(GRACE)
     names = "abcde"
@@ -119,14 +119,14 @@ def test_a_watch_counts_as_a_recount_does_whatever_happens() -> None:
         assert (watch.holds_since is None) == (watch.wrong > 0)
 
 
-def test_percentiles_are_by_nearest_rank() -> None:
+def test_percentiles_use_nearest_rank() -> None:
     detection = detection_of([float(n) for n in range(100, 0, -1)])
     assert (detection.count, detection.p50_s, detection.p90_s) == (100, 50.0, 90.0)
     assert (detection.p99_s, detection.max_s) == (99.0, 100.0)
     assert detection_of([]).p50_s is None
 
 
-def test_the_bound_adds_up_its_terms() -> None:
+def test_convergence_bound_is_the_sum_of_its_terms() -> None:
     bound = convergence_bound(5, "local")
     assert bound.probing == 4.0
     assert bound.suspicion_max == 18.0  # 6 * 3 * max(1, log10 5) * 1 s
@@ -146,24 +146,24 @@ def test_the_push_pull_interval_grows_with_the_cluster() -> None:
 @pytest.mark.parametrize(
     ("text", "seconds"), [("200ms", 0.2), ("5s", 5.0), ("1.5m", 90.0), ("1h", 3600.0), ("0", 0.0)]
 )
-def test_durations_are_read(text: str, seconds: float) -> None:
+def test_durations_are_parsed(text: str, seconds: float) -> None:
     assert parse_duration(text) == seconds
 
 
 @pytest.mark.parametrize("text", ["5", "s", "-1s", "8d", "9999h", "", "1e3s", "5 s s"])
-def test_what_is_no_duration_is_refused(text: str) -> None:
+def test_invalid_duration_is_rejected(text: str) -> None:
     with pytest.raises(UsageError, match="expected a duration"):
         parse_duration(text)
 
 
-def test_shares_are_read_with_and_without_a_per_cent_sign() -> None:
+def test_rates_are_parsed_with_and_without_a_percent_sign() -> None:
     assert (parse_share("5%"), parse_share("0.05"), parse_share("100%")) == (0.05, 0.05, 1.0)
     for text in ("101%", "1.1", "-1", "half"):
         with pytest.raises(UsageError, match="expected a percentage"):
             parse_share(text)
 
 
-def test_targets_are_names_globs_or_so_many_at_random() -> None:
+def test_targets_are_names_globs_or_random_counts() -> None:
     names = ["node-1", "node-2", "node-3", "eu-1"]
     rng = random.Random(1)
     assert resolve(["node-2"], names, [], rng) == ["node-2"]
@@ -178,21 +178,24 @@ def test_targets_are_names_globs_or_so_many_at_random() -> None:
         resolve(["us-*"], names, names, rng)
 
 
-def test_seconds_are_finite() -> None:
+def test_durations_must_be_finite() -> None:
     assert math.isfinite(convergence_bound(10_000, "wan").total)
 
 
-def test_a_check_may_speak_of_a_node_that_appears_later(facts: Facts) -> None:
+def test_check_may_refer_to_a_node_started_later(facts: Facts) -> None:
     watch = facts.watch(lambda _, subject: ALIVE if subject == "late" else None, 1.0)
     assert (watch.pairs, watch.wrong) == (0, 0)
     facts.set_lives(2.0, {"late": "running"})
-    assert (watch.pairs, watch.wrong) == (4, 4)  # itself included, which a check leaves out
+    assert (watch.pairs, watch.wrong) == (
+        4,
+        4,
+    )  # Includes the node's view of itself; checks omit it.
     for observer in "abc":
         facts.saw(3.0, observer, "late", "alive")
     assert (watch.pairs, watch.wrong) == (4, 1)
 
 
-def test_what_others_begin_to_watch_meanwhile_outlasts_a_brief_watch(facts: Facts) -> None:
+def test_watch_added_during_a_temporary_watch_is_kept(facts: Facts) -> None:
     with facts.briefly(lambda: facts.watch(facts.expected_view, 2.0)) as brief:
         lasting = facts.watch(facts.expected_view, 2.0)
     facts.set_lives(5.0, {"c": "killed"})

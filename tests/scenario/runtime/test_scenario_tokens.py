@@ -1,4 +1,4 @@
-"""What clients of live agents make of their answers."""
+"""How clients interpret the responses of live agents."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ CREATE = TokenRequest("create", name="kept-1")
 READ = TokenRequest("read", "acc")
 
 
-async def told(request: TokenRequest, answer: httpx.Response | httpx.HTTPError) -> TokenAnswer:
+async def interpret(request: TokenRequest, answer: httpx.Response | httpx.HTTPError) -> TokenAnswer:
     def handle(asked: httpx.Request) -> httpx.Response:
         asks.append(asked)
         if isinstance(answer, httpx.HTTPError):
@@ -49,26 +49,26 @@ async def told(request: TokenRequest, answer: httpx.Response | httpx.HTTPError) 
         (httpx.ReadError("reset"), AccessOutcome.UNKNOWN),
     ],
 )
-async def test_a_write_is_done_certainly_not_or_nobody_knows(
+async def test_write_is_classified_as_ok_failed_or_indeterminate(
     answer: httpx.Response | httpx.HTTPError, outcome: AccessOutcome
 ) -> None:
-    assert (await told(CREATE, answer)).outcome is outcome
+    assert (await interpret(CREATE, answer)).outcome is outcome
 
 
-async def test_a_new_token_has_an_accessor_by_which_it_is_renamed() -> None:
+async def test_new_token_is_renamed_by_its_accessor() -> None:
     written = httpx.Response(200, json={"AccessorID": "acc", "Name": "kept-1"})
-    assert (await told(CREATE, written)).accessor == "acc"
+    assert (await interpret(CREATE, written)).accessor == "acc"
     renamed = httpx.Response(200, json={"AccessorID": "acc", "Name": "value-2"})
-    await told(TokenRequest("rename", "acc", "value-2"), renamed)
+    await interpret(TokenRequest("rename", "acc", "value-2"), renamed)
 
 
-async def test_a_token_that_is_not_there_was_read_and_has_no_name() -> None:
-    assert await told(READ, httpx.Response(404)) == TokenAnswer(AccessOutcome.DONE, "acc")
+async def test_missing_token_is_a_successful_read_without_a_name() -> None:
+    assert await interpret(READ, httpx.Response(404)) == TokenAnswer(AccessOutcome.DONE, "acc")
     there = httpx.Response(200, json={"AccessorID": "acc", "Name": "value-3", "Type": "management"})
-    assert (await told(READ, there)).names == ("value-3",)
+    assert (await interpret(READ, there)).names == ("value-3",)
 
 
-async def test_all_tokens_are_their_names() -> None:
+async def test_token_listing_returns_the_names() -> None:
     listed = [{"AccessorID": str(number), "Name": f"kept-{number}"} for number in range(2)]
-    answer = await told(TokenRequest("list"), httpx.Response(200, json=listed))
+    answer = await interpret(TokenRequest("list"), httpx.Response(200, json=listed))
     assert answer.names == ("kept-0", "kept-1")

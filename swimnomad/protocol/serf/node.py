@@ -294,8 +294,6 @@ class SerfNode:
         self._context.note_sample = self._context.queues.note_sample = note_sample
         self.swim.set_sample_listener(note_sample)
 
-    tell_samples = set_sample_listener
-
     def stats(self) -> dict[str, str]:
         """Return statistics for operators, formatted as strings."""
         context = self._context

@@ -264,8 +264,6 @@ class SwimNode:
         """Register a callback for diagnostics. It runs while an input is being handled."""
         self._context.note_remark = note_remark
 
-    tell_remarks = set_remark_listener
-
     def count_kinds(self, counts: SentCounts | None = None) -> None:
         """Start counting sent messages by kind. Several nodes may share `counts`."""
         self._context.sent = counts or SentCounts()

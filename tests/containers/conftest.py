@@ -9,5 +9,5 @@ from swimnomad.scenario.backends.compose.engine import ContainerEngine
 
 @pytest.fixture(scope="session", autouse=True)
 def engine() -> ContainerEngine:
-    """The engine that all these tests use."""
+    """The Docker engine shared by these tests."""
     return ContainerEngine.find()

@@ -24,7 +24,7 @@ PORTS: Mapping[str, int] = {
 
 
 def docker(*words: str) -> str:
-    """What a `docker` command prints."""
+    """Run a `docker` command and return its output."""
     done = subprocess.run(["docker", *words], capture_output=True, text=True, check=False)
     assert done.returncode == 0, f"docker {' '.join(words)}: {done.stderr}"
     return done.stdout.strip()
@@ -40,7 +40,7 @@ def compose(*words: str, **variables: str) -> subprocess.CompletedProcess[str]:
 
 
 def composed(*words: str, **variables: str) -> str:
-    """What a Compose command prints, which must succeed."""
+    """Run a Compose command, which must succeed, and return its output."""
     done = compose(*words, **variables)
     assert done.returncode == 0, f"compose {' '.join(words)}: {done.stderr}"
     return done.stdout.strip()
@@ -52,38 +52,38 @@ def container_of(service: str) -> str:
 
 
 def health_of(service: str) -> str:
-    """What the engine says of a container: starting, healthy or unhealthy."""
+    """Return a container's health status: starting, healthy or unhealthy."""
     return docker("inspect", "--format", "{{.State.Health.Status}}", container_of(service))
 
 
 def ask(service: str, path: str) -> Any:
-    """What an agent answers on its published port."""
+    """Send a request to an agent's published port and return the response."""
     answer = httpx.get(f"http://127.0.0.1:{PORTS[service]}{path}", timeout=5, trust_env=False)
     answer.raise_for_status()
     return json.loads(answer.text)
 
 
 def statuses(service: str) -> dict[str, str]:
-    """Every member as an agent sees it."""
+    """Return the status of each member in an agent's member list."""
     members = ask(service, "/v1/agent/members")["Members"]
     return {member["Name"]: member["Status"] for member in members}
 
 
 def wait_until_seen(service: str, expected: Mapping[str, str]) -> None:
-    """Wait until an agent sees its members so."""
+    """Wait until an agent reports the expected member statuses."""
     wait_for(f"{service} sees {expected}", lambda: statuses(service) == expected)
 
 
 def wait_until_healthy(service: str) -> None:
-    """Wait until the engine says so."""
+    """Wait until Docker reports the container as healthy."""
     wait_for(f"{service} is healthy", lambda: health_of(service) == "healthy")
 
 
 def wait_for(what: str, holds: Callable[[], bool], seconds: float = 60) -> None:
-    """Ask again until something is so.
+    """Poll until a condition is true.
 
     Raises:
-        AssertionError: If that takes too long.
+        AssertionError: On timeout.
     """
     deadline = time.monotonic() + seconds
     while not _holds(holds):

@@ -1,4 +1,4 @@
-"""`docker-compose.yml`: up, look, break, repair, down."""
+"""Starting, inspecting, breaking and stopping the cluster of `docker-compose.yml`."""
 
 from __future__ import annotations
 
@@ -62,7 +62,7 @@ def test_clients_register_with_the_servers() -> None:
     )
 
 
-def test_a_killed_server_is_failed_for_all_others_until_it_comes_back() -> None:
+def test_killed_server_is_marked_failed_until_it_restarts() -> None:
     composed("kill", "s3")
     others = [service for service in PORTS if service != "s3"]
     expected = {**ALL_ALIVE, "s3.global": "failed"}
@@ -73,18 +73,18 @@ def test_a_killed_server_is_failed_for_all_others_until_it_comes_back() -> None:
         wait_until_seen(service, ALL_ALIVE)
 
 
-def test_an_agent_stops_at_once_when_it_is_asked_to() -> None:
+def test_agent_exits_promptly_on_sigterm() -> None:
     container = container_of("s5")
     begin = time.monotonic()
     docker("stop", "--time", "30", container)
     assert time.monotonic() - begin < 10
-    # Status 1 is an agent's own answer to SIGTERM; 143 or 137 would be the kernel's.
+    # The agent exits with status 1 on SIGTERM; 143 or 137 would mean that the signal killed it.
     assert docker("inspect", "--format", "{{.State.ExitCode}}", container) == "1"
     composed("up", "--detach", "--no-build")
     wait_until_seen("s1", ALL_ALIVE)
 
 
-def test_only_the_profile_for_faults_may_change_a_network() -> None:
+def test_only_faults_profile_can_change_the_network() -> None:
     refused = compose("exec", "-T", "--user", "root", "s2", "nft", "list", "ruleset")
     assert refused.returncode != 0
     cut = (
@@ -98,15 +98,15 @@ def test_only_the_profile_for_faults_may_change_a_network() -> None:
     wait_until_seen("s1", ALL_ALIVE)
 
 
-def test_the_image_has_no_compiler_no_root_and_no_settings_of_the_place_it_was_built_at() -> None:
+def test_image_has_no_compiler_root_user_or_build_host_settings() -> None:
     look = "id -u; command -v cc gcc c++ make; cat /etc/pip.conf; env | grep PIP"
     shown = compose("exec", "-T", "s1", "sh", "-c", look).stdout
     assert shown.split() == ["4646"]
     assert "PIP_" not in docker("history", "--no-trunc", "swimnomad")
 
 
-def test_an_agent_that_shall_leave_does_so_when_it_is_asked_to_stop() -> None:
-    # The last test here: the guest stays in the list of members.
+def test_agent_configured_to_leave_does_so_on_sigterm() -> None:
+    # Keep this test last: the guest remains in the member list.
     flags = "--config /etc/swimnomad --server --node guest --retry-join s1 --leave-on-terminate"
     network = f"{PROJECT}_default"
     guest = docker("run", "--detach", "--network", network, "swimnomad", "agent", *flags.split())

@@ -57,7 +57,7 @@ expect:
 
 
 def swimnomad(*words: str) -> subprocess.CompletedProcess[str]:
-    """Run a command line to its end, which must be a good one."""
+    """Run a command and check that it succeeds."""
     command = [sys.executable, "-m", "swimnomad", *words]
     done = subprocess.run(command, capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stdout + done.stderr
@@ -65,7 +65,7 @@ def swimnomad(*words: str) -> subprocess.CompletedProcess[str]:
 
 
 def things_of_runs() -> list[str]:
-    """Whatever runs have made and not removed."""
+    """Return the Docker resources that runs have left behind."""
     listings = (("ps", "--all"), ("network", "ls"), ("volume", "ls"))
     label = f"label={OWNER_LABEL}"
     found = [docker(*listing, "--quiet", "--filter", label) for listing in listings]
@@ -78,7 +78,7 @@ def _nothing_is_left() -> Iterator[None]:
     assert things_of_runs() == []
 
 
-def test_a_partition_heals_and_the_report_has_what_agents_wrote(tmp_path: Path) -> None:
+def test_partition_heals_and_report_includes_agent_logs(tmp_path: Path) -> None:
     scenario = str(ROOT / "scenarios" / "partition-heal.yaml")
     swimnomad("run", scenario, "--on", "compose", "--report", str(tmp_path))
     nodes = json.loads((tmp_path / "result.json").read_bytes())["nodes"]
@@ -92,11 +92,11 @@ def test_a_partition_heals_and_the_report_has_what_agents_wrote(tmp_path: Path) 
     swimnomad("replay", journal, "--node", f"{logs[0].stem}.global")
 
 
-def test_every_deed_is_possible(tmp_path: Path) -> None:
+def test_every_action_is_supported(tmp_path: Path) -> None:
     file = tmp_path / "deeds.yaml"
     file.write_text(EVERY_DEED)
     swimnomad("run", str(file), "--on", "compose", "--report", str(tmp_path / "report"))
-    # The record has the packets of a life that ended, too: they are no lost ones.
+    # The record includes packets from before a restart, so they do not count as lost.
     lines = read_record(tmp_path / "report" / "record.jsonl").lines
     killed = next(line for line in lines if isinstance(line, LifeLine) and line.life == "killed")
     sent = [line for line in lines if isinstance(line, MessageLine) and line.time < killed.time]
@@ -105,7 +105,7 @@ def test_every_deed_is_possible(tmp_path: Path) -> None:
     assert {line.subject for line in lines if isinstance(line, SuspicionLine)} >= {0, 1}
 
 
-def test_runs_of_one_process_leave_each_other_alone() -> None:
+def test_runs_in_one_process_do_not_interfere() -> None:
     text = """
         cluster: {nodes: 2}
         steps: [{after: SOME TIME, join: {target: node-1, to: node-2}}]
@@ -118,16 +118,16 @@ def test_runs_of_one_process_leave_each_other_alone() -> None:
 
 
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
-def test_an_interrupted_run_leaves_nothing(number: signal.Signals) -> None:
+def test_interrupted_run_cleans_up(number: signal.Signals) -> None:
     with subprocess.Popen(RUN, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as run:
         wait_for("containers are being made", lambda: bool(things_of_runs()))
         run.send_signal(number)
         assert run.wait(60) != 0
 
 
-def test_what_a_killed_run_has_left_is_removed_by_the_next() -> None:
+def test_next_run_removes_leftovers_of_killed_run() -> None:
     with subprocess.Popen(RUN, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as run:
-        # Two containers and a volume a node, and the network.
+        # Two containers and one volume per node, plus the network.
         wait_for("all is made", lambda: len(things_of_runs()) == 5 * 3 + 1)
         run.kill()
     assert "removed the Docker resources of killed run" in swimnomad(*RUN[3:]).stderr

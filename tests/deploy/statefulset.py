@@ -211,7 +211,7 @@ async def replay(directory: Path) -> dict[str, dict[str, Any]]:
 
 
 if __name__ == "__main__":
-    if os.getpid() == 1:  # inside the isolated place, whose end also ends the pods
+    if os.getpid() == 1:  # inside the sandbox, whose exit also kills the pods
         end_with_the_command()
         print(json.dumps(trio.run(replay, Path(sys.argv[-1]))), flush=True)
     else:

@@ -1,4 +1,4 @@
-"""What starts a Dask cluster, on Kubernetes and with Compose."""
+"""The Kubernetes and Compose deployments of a Dask cluster."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ PODS = [one["spec"]["template"] for one in OBJECTS if one["kind"] == "Deployment
 
 @pytest.mark.parametrize("version", VERSIONS)
 @pytest.mark.parametrize("one", OBJECTS, ids=lambda one: one["metadata"]["name"] + one["kind"])
-def test_every_object_is_as_the_api_describes_it(one: dict[str, Any], version: str) -> None:
+def test_objects_match_kubernetes_schemas(one: dict[str, Any], version: str) -> None:
     kubernetes_validate.validate(one, version, strict=True)
 
 
@@ -32,8 +32,8 @@ def command_lines() -> Iterator[tuple[list[str], list[str]]]:
         yield service["entrypoint"], service["command"]
 
 
-def test_dask_understands_its_command_lines() -> None:
-    from distributed.cli import dask_scheduler, dask_worker  # takes a second
+def test_dask_accepts_the_command_lines() -> None:
+    from distributed.cli import dask_scheduler, dask_worker  # slow import
 
     commands = {"scheduler": dask_scheduler.main, "worker": dask_worker.main}
     found = []
@@ -47,7 +47,7 @@ def test_dask_understands_its_command_lines() -> None:
     assert found == [("tcp://swimnomad-dask:8786", 1), ("tcp://scheduler:8786", 1)]
 
 
-def test_workers_find_the_scheduler_and_only_they_may_speak_with_it() -> None:
+def test_scheduler_is_reachable_only_by_workers() -> None:
     service, policy = OBJECTS[:2]
     assert service["metadata"]["name"] == "swimnomad-dask"
     selected = service["spec"]["selector"].items()
@@ -60,7 +60,7 @@ def test_workers_find_the_scheduler_and_only_they_may_speak_with_it() -> None:
     assert len(rule["from"]) == 2
 
 
-def test_nobody_is_root_or_becomes_it() -> None:
+def test_containers_cannot_run_as_root() -> None:
     for pod in PODS:
         assert pod["spec"]["securityContext"]["runAsNonRoot"]
         (container,) = pod["spec"]["containers"]

@@ -1,4 +1,4 @@
-"""The manifests for Kubernetes: against the schemas of the API, and against each other."""
+"""The Kubernetes manifests match the API schemas and are consistent with each other."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ WORKLOADS = of_kind("StatefulSet", "Deployment")
 
 
 def pods_of(selector: Mapping[str, str]) -> list[dict[str, Any]]:
-    """Pod templates that a selector finds."""
+    """Return the pod templates that match a selector."""
     templates = [workload["spec"]["template"] for workload in WORKLOADS]
     return [one for one in templates if selector.items() <= one["metadata"]["labels"].items()]
 
@@ -53,9 +53,7 @@ def ports_of(template: Mapping[str, Any]) -> dict[str, tuple[int, str]]:
 @pytest.mark.parametrize(
     ("file", "one"), OBJECTS, ids=lambda value: value["kind"] if isinstance(value, dict) else value
 )
-def test_every_object_is_as_the_api_describes_it(
-    file: str, one: dict[str, Any], version: str
-) -> None:
+def test_objects_match_kubernetes_schemas(file: str, one: dict[str, Any], version: str) -> None:
     kubernetes_validate.validate(one, version, strict=True)
 
 
@@ -65,7 +63,7 @@ def test_workloads_select_their_own_pods_and_no_others() -> None:
         assert pods_of(selector) == [workload["spec"]["template"]]
 
 
-def test_services_find_pods_that_listen_on_their_ports() -> None:
+def test_services_select_pods_that_expose_their_ports() -> None:
     for service in of_kind("Service"):
         (template,) = pods_of(service["spec"]["selector"])
         ports = ports_of(template)
@@ -73,7 +71,7 @@ def test_services_find_pods_that_listen_on_their_ports() -> None:
             assert ports[port["targetPort"]] == (port["port"], port.get("protocol", "TCP"))
 
 
-def test_budgets_and_policies_are_about_pods_that_there_are() -> None:
+def test_budgets_and_policies_select_existing_pods() -> None:
     (budget,) = of_kind("PodDisruptionBudget")
     (policy,) = of_kind("NetworkPolicy")
     (template,) = pods_of(budget["spec"]["selector"]["matchLabels"])
@@ -85,7 +83,7 @@ def test_budgets_and_policies_are_about_pods_that_there_are() -> None:
     assert budget["spec"]["maxUnavailable"] <= (servers["spec"]["replicas"] - 1) // 2
 
 
-def test_probes_ask_ports_and_mounts_show_volumes_that_there_are() -> None:
+def test_probes_and_mounts_refer_to_existing_ports_and_volumes() -> None:
     for workload in WORKLOADS:
         spec = workload["spec"]["template"]["spec"]
         volumes = {volume["name"] for volume in spec["volumes"]}
@@ -99,7 +97,7 @@ def test_probes_ask_ports_and_mounts_show_volumes_that_there_are() -> None:
         assert "/v1/agent/health" in container["readinessProbe"]["httpGet"]["path"]
 
 
-def test_nobody_is_root_or_becomes_it() -> None:
+def test_containers_cannot_run_as_root() -> None:
     for workload in WORKLOADS:
         spec = workload["spec"]["template"]["spec"]
         assert spec["securityContext"]["runAsNonRoot"]
@@ -119,10 +117,10 @@ def configurations() -> Iterator[tuple[dict[str, Any], dict[str, Any], str]]:
         yield workload, spec["containers"][0], named("ConfigMap", name)["data"]["agent.hcl"]
 
 
-def test_agents_understand_their_configuration(tmp_path: Path) -> None:
+def test_agent_configurations_are_valid(tmp_path: Path) -> None:
     for workload, container, text in configurations():
         assert container["args"][:2] == ["agent", "--config"]
-        # As Kubernetes lays out a mounted map: links to a directory that is exchanged as a whole.
+        # Mimic a mounted ConfigMap: symlinks into a directory that is swapped atomically.
         folder = tmp_path / workload["kind"]
         (folder / "..data").mkdir(parents=True)
         (folder / "..data" / "agent.hcl").write_text(text.replace("eth0", "lo"))
@@ -139,7 +137,7 @@ def test_agents_understand_their_configuration(tmp_path: Path) -> None:
         else:
             names = config.client.servers
             service = named("Service", names[0])
-        # One name for all servers, also for those that nobody leads yet.
+        # One DNS name covers all servers, even before a leader is elected.
         assert names == (service["metadata"]["name"],)
         assert service["spec"]["clusterIP"] == "None"
         assert service["spec"]["publishNotReadyAddresses"]

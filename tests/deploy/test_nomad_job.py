@@ -1,4 +1,4 @@
-"""The job file for Nomad: against HashiCorp's own types, and what its parts say of each other."""
+"""The Nomad job file matches HashiCorp's types and is internally consistent."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ Read = Callable[[Path], dict[str, Any]]
 
 @pytest.fixture(scope="module")
 def read(tmp_path_factory: pytest.TempPathFactory) -> Read:
-    """What the program in `jobfile` says of a file."""
+    """Parse a file with the Go program in `jobfile`."""
     program = tmp_path_factory.mktemp("go") / "jobfile"
     source = Path(__file__).parent / "jobfile"
     built = subprocess.run(
@@ -37,7 +37,7 @@ def read(tmp_path_factory: pytest.TempPathFactory) -> Read:
     return run
 
 
-def test_nomad_knows_every_word_of_the_job_and_its_parts_fit(read: Read, tmp_path: Path) -> None:
+def test_job_file_parses_and_is_consistent(read: Read, tmp_path: Path) -> None:
     found = read(JOB)
     assert found["errors"] == []
     job = found["job"]
@@ -77,7 +77,9 @@ def test_nomad_knows_every_word_of_the_job_and_its_parts_fit(read: Read, tmp_pat
         ("var.image", "var.picture", "Unsupported attribute"),
     ],
 )
-def test_mistakes_are_found(read: Read, tmp_path: Path, old: str, new: str, complaint: str) -> None:
+def test_invalid_job_file_is_detected(
+    read: Read, tmp_path: Path, old: str, new: str, complaint: str
+) -> None:
     text = JOB.read_text()
     assert old in text
     copy = tmp_path / "job.hcl"

@@ -1,4 +1,4 @@
-"""Chromium without a window, told what to do over its debugging protocol."""
+"""Headless Chromium, controlled over the DevTools protocol."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from trio_websocket import WebSocketConnection, open_websocket_url
 
 ENDPOINT = b"DevTools listening on "
 
-# Whatever changes on a page changes its document: nobody has to look again and again.
+# Observe DOM changes instead of polling.
 WAIT = """
 new Promise((done) => {
   const holds = () => { %s };
@@ -44,7 +44,7 @@ class Tab:
         """Answers that were none or no success: the browser's console lists them too."""
 
     async def call(self, method: str, **parameters: object) -> Any:
-        """Do one thing; return its result."""
+        """Send a DevTools command and return its result."""
         self._last += 1
         command = {"id": self._last, "method": method, "params": parameters}
         await self._connection.send_message(json.dumps(command))
@@ -62,7 +62,7 @@ class Tab:
 
     def _note(self, event: str, details: dict[str, Any]) -> None:
         self._is_loaded |= event == "Page.loadEventFired"
-        # An answer that is no success is an entry of the log as well, and no mistake of the page.
+        # HTTP error responses also produce log entries, but are not errors in the page.
         is_entry = event == "Log.entryAdded"
         if is_entry and details["entry"]["source"] == "network":
             self.failed_requests.append(json.dumps(details))
@@ -70,16 +70,16 @@ class Tab:
             self.complaints.append(json.dumps(details))
 
     async def open(self, url: str) -> None:
-        """Go to an address."""
+        """Navigate to a URL."""
         for domain in ("Page", "Runtime", "Log"):
             await self.call(f"{domain}.enable")
         self._is_loaded = False
         await self.call("Page.navigate", url=url)
-        while not self._is_loaded:  # Until then expressions may still meet the page before.
+        while not self._is_loaded:  # Until then, expressions may run on the previous page.
             await self._next_message()
 
     async def evaluate(self, expression: str) -> Any:
-        """The value of an expression on the page; promises are waited for."""
+        """Evaluate an expression on the page, awaiting promises."""
         found = await self.call(
             "Runtime.evaluate", expression=expression, awaitPromise=True, returnByValue=True
         )
@@ -91,13 +91,13 @@ class Tab:
         await self.evaluate(WAIT % f"return {condition}")
 
     async def until_shown(self, text: str) -> None:
-        """Wait until a text stands on the page."""
+        """Wait until the page shows a text."""
         await self.until(f"document.body?.innerText.includes({json.dumps(text)})")
 
 
 @asynccontextmanager
 async def open_tab(url: str, folder: Path, *flags: str) -> AsyncIterator[Tab]:
-    """A browser of its own with one page, for the length of the block; `flags` are Chromium's."""
+    """Run a new browser with one tab for the duration of the block; `flags` go to Chromium."""
     command = ["chromium", "--headless=new", "--disable-gpu", "--remote-debugging-port=0"]
     command += ["--no-first-run", f"--user-data-dir={folder}", *flags, "about:blank"]
     if os.geteuid() == 0:

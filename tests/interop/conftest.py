@@ -1,4 +1,4 @@
-"""Other people's programs."""
+"""Fixtures for third-party programs."""
 
 from __future__ import annotations
 

@@ -17,7 +17,7 @@ MODULE = "github.com/hashicorp/nomad/api@v0.0.0-20210223222946-149b150fb2d8"
 CHECKSUM = "h1:Yo0JMLg2d6BQhu4Y5mBKq6nQwkSD52jb6r58mY5TQ8I="
 """Covers the module's go.sum too, which pins its dependencies."""
 
-# Like Nomad, an agent advertises a loopback address only if it is told to.
+# Like Nomad, an agent advertises a loopback address only if configured to.
 CONFIG = {
     "bind_addr": "127.0.0.1",
     "advertise": dict.fromkeys(("http", "rpc", "serf"), "127.0.0.1"),
@@ -34,7 +34,7 @@ ISOLATED = sandboxed("sh", "-c", 'ip link set lo up && PATH="$PWD:$PATH" exec "$
 
 
 class ApiSuite:
-    """The compiled tests and the `nomad` wrapper, in a folder of their own."""
+    """The compiled tests and the `nomad` wrapper, in their own directory."""
 
     def __init__(self, folder: Path) -> None:
         module = json.loads(_go(folder, "mod", "download", "-json", MODULE))

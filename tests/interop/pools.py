@@ -1,7 +1,7 @@
 """Real `serf` agents and our nodes on real sockets, in one pool.
 
-Every agent and node has a loopback address of its own and the standard ports there. Real agents
-are asked by their own command line; whatever a test waits for is polled until a deadline.
+Each has its own loopback address and uses the standard ports. Real agents are controlled through
+the `serf` command. Tests poll for conditions with a deadline.
 """
 
 from __future__ import annotations
@@ -65,19 +65,19 @@ _hosts = itertools.count(1)
 
 
 def fresh_host() -> str:
-    """A loopback address of this test process: 127.x.y comes from its process id."""
+    """Return an unused loopback address; 127.x.y is derived from the process ID."""
     number = os.getpid() % 30_000
     return f"127.{130 + number // 250}.{number % 250}.{next(_hosts)}"
 
 
 class Peer(Protocol):
-    """A member of the pool that can be asked and told, whoever wrote it."""
+    """The common interface of real agents and our nodes."""
 
     name: str
     host: str
 
     async def members(self) -> Mapping[str, tuple[str, Mapping[str, str]]]:
-        """Status and tags of each member by name, as this one sees them."""
+        """Return the status and tags of each member, by name."""
         ...
 
     async def join(self, other: Peer) -> None: ...
@@ -87,13 +87,13 @@ class Peer(Protocol):
         ...
 
     async def kill(self) -> None:
-        """Stop without a word."""
+        """Stop without leaving."""
         ...
 
     async def force_leave(self, name: str, *, prune: bool = False) -> None: ...
 
     async def intents_waiting(self) -> int:
-        """Joins and leaves that it has not passed on often enough yet."""
+        """Return the number of join and leave intents still queued for gossip."""
         ...
 
     async def set_tag(self, key: str, value: str) -> None: ...
@@ -103,11 +103,11 @@ class Peer(Protocol):
     async def has_received(self, event: str) -> bool: ...
 
     async def query(self, name: str, *, relay: int = 0) -> tuple[set[str], dict[str, str]]:
-        """Ask everybody; return who acknowledged and who answered what."""
+        """Query all members; return the acks and the responses."""
         ...
 
     async def change_keys(self, operation: str, key: str) -> str:
-        """`install`, `use` or `remove` a key everywhere; return what went wrong."""
+        """`install`, `use` or `remove` a key on all members; return any errors."""
         ...
 
     async def keys(self) -> dict[str, int]:
@@ -153,7 +153,7 @@ class RealAgent:
         return done
 
     async def until_ended(self) -> None:
-        """Wait until the process ends by itself."""
+        """Wait until the process exits."""
         assert self._process is not None
         await self._process.wait()
 
@@ -192,7 +192,7 @@ class RealAgent:
         return f"Received event: user-event: {event}" in self.log()
 
     def log(self) -> str:
-        """What it has written, and whoever ran under its name before."""
+        """Return the log, including that of earlier agents with this name."""
         return self._log.read_text()
 
     async def query(self, name: str, *, relay: int = 0) -> tuple[set[str], dict[str, str]]:
@@ -309,7 +309,7 @@ class OurNode:
         return outcome
 
     async def _answer(self) -> None:
-        """Answer every query with the own name, as the real agents' handler does."""
+        """Answer every query with this node's name, like the real agents' handler."""
         assert self._endpoint is not None
         with self._endpoint.hub.subscribe() as subscription:
             async for _, event in subscription:
@@ -321,7 +321,7 @@ class OurNode:
 
 
 class MixedPool:
-    """Where real agents and our nodes of one pool come from, and who cleans up after them."""
+    """Starts and cleans up the real agents and our nodes of one pool."""
 
     def __init__(
         self, folder: Path, nursery: trio.Nursery, protocol: int, key: bytes | None
@@ -334,7 +334,7 @@ class MixedPool:
         self.started: list[Peer] = []
 
     async def real(self, name: str, *more_flags: str) -> RealAgent:
-        """A running `serf agent`; one of a name seen before comes back at its address."""
+        """Start a `serf agent`; a name that was used before keeps its address."""
         agent = RealAgent(name, self._host(name), self._folder)
         self.started.append(agent)
         flags = [f"-protocol={self._protocol}", f"-event-handler=query=printf {name}"]
@@ -344,7 +344,7 @@ class MixedPool:
         return agent
 
     async def ours(self, name: str, known: Rejoin | None = None) -> OurNode:
-        """A running node of ours; likewise."""
+        """Start one of our nodes; a name that was used before keeps its address."""
         swim = msgspec.convert({**profile_settings("lan"), "name": name}, SwimConfig)
         config = SerfConfig(
             swim, protocol_version=self._protocol, coordinates=True, name_conflict_vote=True
@@ -355,7 +355,7 @@ class MixedPool:
         return node
 
     def give_address_up(self, name: str) -> None:
-        """Whoever comes next with this name has another address, and is another member."""
+        """Release a name's address, so that its next user is a different member."""
         del self._hosts[name]
 
     def _host(self, name: str) -> str:
@@ -366,7 +366,7 @@ class MixedPool:
 async def mixed_pool(
     folder: Path, *, protocol: int = 5, key: bytes | None = None
 ) -> AsyncIterator[MixedPool]:
-    """A pool whose processes and tasks end with the block, however it ends."""
+    """Yield a pool, and stop its processes and tasks when the block exits."""
     async with trio.open_nursery() as nursery:
         pool = MixedPool(folder, nursery, protocol, key)
         try:
@@ -384,14 +384,14 @@ async def until(
     within: float = PATIENCE,
     nudge: Callable[[], Awaitable[None]] | None = None,
 ) -> None:
-    """Poll until the condition holds; nudge from time to time if it does not.
+    """Poll until the condition is true, calling `nudge` periodically.
 
     Raises:
-        AssertionError: Naming `what`, if it does not within so many seconds.
+        AssertionError: On timeout, with `what` in the message.
     """
     nudge_at = trio.current_time() + NUDGE_INTERVAL
     with trio.move_on_after(within):
-        while not await condition():  # Another process announces nothing.
+        while not await condition():  # Other processes can only be polled.
             if nudge is not None and trio.current_time() >= nudge_at:
                 await nudge()
                 nudge_at = trio.current_time() + NUDGE_INTERVAL
@@ -405,10 +405,10 @@ async def until_seen(
     expected: Mapping[str, str],
     nudge: Callable[[], Awaitable[None]] | None = None,
 ) -> None:
-    """Poll until every one of `peers` shows exactly these members with these statuses.
+    """Poll until all `peers` list exactly these members with these statuses.
 
     Raises:
-        AssertionError: With what each of them shows, if that takes too long.
+        AssertionError: On timeout, with each peer's member list.
     """
     views: dict[str, dict[str, str]] = {}
 
@@ -425,7 +425,7 @@ async def until_seen(
 
 
 def exchange_among(peers: Sequence[Peer]) -> Callable[[], Awaitable[None]]:
-    """A nudge: everyone exchanges states with the first."""
+    """Return a nudge that makes each peer do a push/pull with the first."""
     first, *others = peers
 
     async def exchange() -> None:
@@ -436,7 +436,7 @@ def exchange_among(peers: Sequence[Peer]) -> Callable[[], Awaitable[None]]:
 
 
 async def all_of(*steps: Callable[[], Awaitable[None]]) -> None:
-    """Do several things at once; all must succeed."""
+    """Run several functions concurrently; all must succeed."""
     async with trio.open_nursery() as nursery:
         for step in steps:
             nursery.start_soon(step)

@@ -1,4 +1,4 @@
-"""A region as people's tools find it: two agents that are server and client both, with a leader."""
+"""A region for testing third-party tools: two agents, each both server and client."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ LIMIT = 90.0
 
 
 class Place:
-    """One agent and where it is."""
+    """An agent and its address."""
 
     def __init__(self, agent: LiveAgent) -> None:
         self.agent = agent
@@ -47,7 +47,7 @@ class Place:
         return self.agent.raft is not None and self.agent.raft.consensus.leads
 
     def is_ready(self, count: int) -> bool:
-        """Whether there is a leader, and so many client nodes are ready."""
+        """Return whether there is a leader and enough client nodes are ready."""
         raft = self.agent.raft
         assert raft is not None
         if raft.consensus.leader is None:
@@ -60,9 +60,9 @@ async def region(
     count: int = 2,
     **changes: Any,
 ) -> AsyncIterator[list[Place]]:
-    """So many agents that know each other, lead and are led, and run ready nodes.
+    """Start a region and wait for a leader and ready nodes.
 
-    `changes` are fields of every `AgentConfig`.
+    `changes` override fields of every `AgentConfig`.
     """
     server = ServerConfig(enabled=True, bootstrap_expect=count)
     with trio.fail_after(LIMIT):

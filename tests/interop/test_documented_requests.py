@@ -1,6 +1,6 @@
-"""The sample requests of Nomad's page about its agent API, typed as they stand there.
+"""The sample requests in Nomad's agent API documentation, run verbatim.
 
-Only scheme, host, addresses and names of nodes are others.
+Only the scheme, host, addresses and node names differ.
 """
 
 from __future__ import annotations
@@ -42,7 +42,7 @@ CUT_OFF = 28
 
 
 def shell_words(line: str, one: Place, other: Place) -> list[str]:
-    """A line as a shell takes it apart, about these agents."""
+    """Split a command line like a shell, and point it at these agents."""
     for found, ours in (
         ("https://localhost:4646", one.url),
         ("1.2.3.4:4647", one.rpc),
@@ -57,7 +57,7 @@ def shell_words(line: str, one: Place, other: Place) -> list[str]:
 
 
 def run(words: list[str], folder: Path) -> tuple[int, str]:
-    """The exit status of curl and what it printed; what never ends is read for a while."""
+    """Return curl's exit status and output; endless streams are cut short."""
     seconds = STREAM_SECONDS if "/monitor?" in words[-1] else 60
     command = [*words, "--silent", "--show-error", "--fail", "--max-time", str(seconds)]
     done = subprocess.run(command, capture_output=True, text=True, cwd=folder)

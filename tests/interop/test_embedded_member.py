@@ -15,7 +15,7 @@ KEY = bytes(range(32))
 NEW_KEY = base64.b64encode(bytes(range(16))).decode()
 
 
-async def test_everything_works_in_both_directions(tmp_path):
+async def test_embedded_member_interoperates_with_serf(tmp_path):
     seen = []
 
     async def serve(member):

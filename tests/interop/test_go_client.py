@@ -1,4 +1,4 @@
-"""HashiCorp's client library for Go against live agents: what its users get."""
+"""HashiCorp's Go client library against live agents."""
 
 from __future__ import annotations
 
@@ -18,10 +18,10 @@ pytestmark = [pytest.mark.live, pytest.mark.needs("go")]
 GZIP = b"\x1f\x8b"
 
 
-async def test_every_call_gives_what_the_library_promises(ask_in_go: Ask) -> None:
+async def test_go_client_calls_return_documented_results(ask_in_go: Ask) -> None:
     """client-15, client-16, client-17, client-18, client-19, client-20, client-21"""
     async with region() as places:
-        # A follower is asked, and passes on what is for the leader.
+        # Send requests to a follower, which forwards them to the leader.
         one, other = sorted(places, key=Place.leads)
         arguments = one.url, other.serf, other.node_id
 

@@ -24,7 +24,7 @@ DEADLINE = 0.95
 
 @pytest.mark.live
 @pytest.mark.needs("time", "namespaces", "ip", "nft")
-def test_as_many_pings_meet_their_deadline():
+def test_tcp_ping_success_rate_matches_kernel():
     root = Path(__file__).resolve().parents[2]
     with subprocess.Popen(
         isolated(__name__, "network"), stdin=subprocess.PIPE, stdout=subprocess.PIPE, cwd=root

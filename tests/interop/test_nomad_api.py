@@ -41,9 +41,9 @@ def test_hashicorps_tests_pass(suite, subject):
         pytest.fail("\n".join(failures), pytrace=False)
 
 
-def test_the_tests_left_out_exist(suite):
+def test_excluded_tests_exist(suite):
     assert set(LEFT_OUT) <= {name for subject in SUBJECTS for name in suite.tests_of(subject)}
 
 
-def test_a_test_that_did_not_run_has_not_passed(suite):
+def test_test_that_did_not_run_counts_as_failed(suite):
     assert "no tests to run" in suite.run("TestThatDoesNotExist")

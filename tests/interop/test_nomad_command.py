@@ -93,7 +93,7 @@ def test_the_example_job_runs(tmp_path, form):
         assert len(nomad.running("example")) == 1
 
 
-def test_servers_and_operators(tmp_path):
+def test_server_and_operator_commands(tmp_path):
     with command_for(tmp_path, 3) as nomad:
         cluster = nomad.cluster
         nomad("server members", r"s\d\.global .* alive +true +3 ")
@@ -131,7 +131,7 @@ def test_servers_and_operators(tmp_path):
         cluster.wait_until(lambda: follower not in cluster.statuses())
 
 
-def test_nodes(tmp_path):
+def test_node_commands(tmp_path):
     with command_for(tmp_path, 1, clients=2) as nomad:
         node = nomad.json("node status -json")[0]["ID"]
         nomad("node status", "default +dc1 +c1 .* eligible +ready")
@@ -154,7 +154,7 @@ def test_nodes(tmp_path):
         nomad("node pool jobs default", "No jobs")
 
 
-def test_jobs(tmp_path):
+def test_job_commands(tmp_path):
     with command_for(tmp_path, 1, clients=2, fake_jobs=True) as nomad:
         nomad("job plan web.hcl", "All tasks successfully allocated", status=1)
         nomad("job run -check-index 0 web.hcl", "Deployment completed successfully")
@@ -204,7 +204,7 @@ def short_lifetimes(config):
     return msgspec.structs.replace(config, acl=acl)
 
 
-def test_acls(tmp_path):
+def test_acl_commands(tmp_path):
     with command_for(tmp_path, 1, clients=1, acl={}, config=short_lifetimes) as nomad:
         nomad("acl bootstrap", "ACL bootstrap already done", status=1)
         nomad("acl policy apply -description Looks viewer policy.hcl", "Successfully wrote")

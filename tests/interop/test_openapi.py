@@ -1,4 +1,4 @@
-"""The description of the API against live answers, by people's tools."""
+"""The OpenAPI description against live responses, checked with third-party tools."""
 
 from __future__ import annotations
 
@@ -19,23 +19,23 @@ EXAMPLES = 15
 """Requests to each operation."""
 
 LEFT_OUT = (
-    "/v1/agent/pprof",  # takes as long as it is told to
+    "/v1/agent/pprof",  # blocks for the requested duration
     "/v1/agent/profile",
     "/v1/agent/trace",
-    "/v1/swimnomad/events",  # has no end
-    "/v1/agent/monitor",  # nor have these
+    "/v1/swimnomad/events",  # endless stream
+    "/v1/agent/monitor",  # endless streams
     "/v1/event/stream",
 )
 
 
-def test_details_belong_to_routes() -> None:
+def test_openapi_details_refer_to_existing_routes() -> None:
     routes = {endpoint.path.removesuffix("/{name:path}") for endpoint in ENDPOINTS}
     assert set(DETAILS) <= routes
 
 
 @pytest.mark.needs("time")
-async def test_reads_are_answered_as_described() -> None:
-    """Writes are left alone: they would join whatever address is drawn."""
+async def test_read_responses_match_openapi_schema() -> None:
+    """Writes are skipped: they could join a randomly generated address."""
     async with region() as (one, _), httpx.AsyncClient(base_url=one.url, timeout=30) as client:
         served = (await client.get("/v1/swimnomad/openapi.json")).json()
         assert served == describe_api(ENDPOINTS)
@@ -45,8 +45,8 @@ async def test_reads_are_answered_as_described() -> None:
 
 
 def ask_for_everything(document: dict[str, Any], url: str) -> int:
-    """Make requests of every kind that reads; returns how many kinds there are."""
-    # Here, since every worker of pytest-xdist imports all files, and this takes a while.
+    """Send requests for every read operation and return the number of operations."""
+    # Imported here because it is slow, and every pytest-xdist worker imports all test files.
     import schemathesis
     from schemathesis.core.result import Ok
 
@@ -81,9 +81,9 @@ def ask_for_one(operation: Any, url: str) -> None:
     @given(case=operation.as_strategy())
     def ask(case: Any) -> None:
         if "index" in (case.query or {}):
-            case.query["wait"] = "1ms"  # else a blocking query waits for minutes
+            case.query["wait"] = "1ms"  # otherwise a blocking query waits for minutes
         response = case.call(base_url=url)
-        if response.content or response.status_code < 300:  # what was not found may have no words
+        if response.content or response.status_code < 300:  # a 404 may have an empty body
             case.validate_response(response, checks=conformance)
 
     ask()

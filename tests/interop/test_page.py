@@ -1,4 +1,4 @@
-"""The page under /ui/, in a real browser: what happens in the cluster is on it without a reload."""
+"""The web UI in a real browser: cluster changes appear without a reload."""
 
 from __future__ import annotations
 
@@ -28,11 +28,11 @@ BOOTSTRAP = """(async () => {
     if (answer.ok) return (await answer.json()).SecretID;
   }
 })()"""
-# The page misses no event from then on; some may have happened already.
+# Once this is true, the page receives every event; earlier ones may have been missed.
 HEARS_EVENTS = """!document.getElementById("events").innerText.includes("No events yet")"""
 LANE_OF_S3 = """[...document.querySelectorAll("#timeline .lane")].some((lane) =>
   lane.querySelector(".name").textContent === "s3" && lane.querySelector(".%s"))"""
-# A member that is suspected, refutes, fails and comes back: the lists that its lane is drawn of.
+# Timeline lane data for a member that is suspected, refutes, fails and rejoins.
 LANE = """(async () => {
   const { History } = await import("/ui/history.js");
   const history = new History();
@@ -52,20 +52,20 @@ LANE = """(async () => {
   ];
 })()"""
 PHONE = {"width": 390, "height": 800, "deviceScaleFactor": 1, "mobile": True}
-# In a block: a global constant called fetch would be what the page calls.
+# Block scope: a global constant named fetch would shadow the one that the page calls.
 WITHOUT_LEADER = """{ const { fetch } = window;
 window.fetch = (path, options) =>
   /nodes|raft/.test(path) ? new Promise(() => {}) : fetch(path, options); }"""
 EVIL = '<img src="x" onerror="document.title = 1">'
 
 
-async def test_a_cluster_is_watched(tmp_path: Path) -> None:
+async def test_ui_shows_cluster_changes_live(tmp_path: Path) -> None:
     with trio.fail_after(LIMIT):
         async with (
             local_cluster(3, scale=0.2) as cluster,
             open_tab(f"{cluster['s1'].http_url}/", tmp_path) as tab,
         ):
-            # Whoever that is: on a busy machine the others have their turns.
+            # Accept any leader: on a busy machine, leadership can change.
             await tab.until_shown("(leader)")
             for name in cluster.names:
                 await tab.until(STATUS % (name, "alive"))
@@ -79,25 +79,26 @@ async def test_a_cluster_is_watched(tmp_path: Path) -> None:
                 [2],
             ]
 
-            # What others say is text, whatever it says.
+            # Text from peers must not be interpreted as HTML.
             await tab.until(HEARS_EVENTS)
             await cluster["s3"].facade.send_event("deploy", EVIL.encode())
             await tab.until_shown(f"event deploy: {EVIL}")
             assert await tab.evaluate("document.images.length") == 0
 
-            assert not tab.failed_requests  # Later some may be: s3 may be the leader.
+            assert not tab.failed_requests  # Requests may fail later, if s3 is the leader.
             await cluster.stop("s3")
             await tab.until_shown("s3.global was marked failed")
-            # The leader forces it out, sooner or later.
+            # The leader eventually force-leaves it.
             await tab.until(STATUS % ("s3", "failed|left"))
             await tab.until_shown("(leader)")
-            # The timeline has it too, in the colours of reports.
+            # The timeline shows it too, in the same colours as reports.
             await tab.until(LANE_OF_S3 % "seen-failed")
             await tab.call("Emulation.setDeviceMetricsOverride", **PHONE)
             await tab.until("document.querySelector('#timeline svg').clientWidth < 390")
             assert await tab.evaluate("document.documentElement.scrollWidth") == 390
 
-            # What needs a leader may take long; a server that is cut off shows the rest at once.
+            # Requests that need a leader can be slow; a partitioned server shows the rest
+            # immediately.
             await tab.call("Page.addScriptToEvaluateOnNewDocument", source=WITHOUT_LEADER)
             await tab.open(f"{cluster['s1'].http_url}/ui/")
             await tab.until("document.querySelectorAll('#members tbody tr').length === 3")
@@ -106,7 +107,7 @@ async def test_a_cluster_is_watched(tmp_path: Path) -> None:
             await tab.until_shown("The agent is unreachable")
 
 
-async def test_with_access_control_the_page_asks_for_a_token(tmp_path: Path) -> None:
+async def test_ui_asks_for_token_when_acls_are_enabled(tmp_path: Path) -> None:
     server = ServerConfig(enabled=True, bootstrap_expect=1)
     acl = AclConfig(enabled=True)
     settings = config(auth="unused", server=server, acl=acl)
@@ -126,13 +127,13 @@ async def test_with_access_control_the_page_asks_for_a_token(tmp_path: Path) -> 
 
 
 def as_client(of: AgentConfig, server: str) -> AgentConfig:
-    """A client of the server that has this address."""
+    """Return the configuration of a client of the server at this address."""
     gossip = msgspec.structs.replace(of.gossip, serf_rpc="")
     client = ClientConfig(enabled=True, servers=(server,))
     return msgspec.structs.replace(of, server=ServerConfig(), client=client, gossip=gossip)
 
 
-async def test_a_client_shows_what_its_servers_say(tmp_path: Path) -> None:
+async def test_ui_of_client_shows_data_from_its_servers(tmp_path: Path) -> None:
     with trio.fail_after(LIMIT):
         async with local_cluster(1) as cluster:
             rpc = str(cluster["s1"].config.bind("rpc"))
@@ -150,7 +151,7 @@ WRITE = """fetch("%s/v1/swimnomad/event?name=x", { method: "POST", mode: "%s" })
   .then((answer) => answer.status)"""
 
 
-async def test_a_page_of_another_site_changes_nothing(
+async def test_cross_site_page_cannot_write(
     tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
     caplog.set_level(logging.DEBUG, "swimnomad.http")
@@ -161,10 +162,10 @@ async def test_a_page_of_another_site_changes_nothing(
             flag = f"--host-resolver-rules=MAP rebound.example {host}"
             async with open_tab(f"{own}/ui/", tmp_path, flag) as tab:
                 assert await tab.evaluate(WRITE % ("", "cors")) == 200
-                # A site whose name leads here: the browser takes the agent for that site.
+                # DNS rebinding: the browser treats the agent as part of the other site.
                 await tab.open(f"{rebound}/v1/regions")
                 assert await tab.evaluate(WRITE % ("", "cors")) == 403
-                # A page of that site does not even see what the agent answers.
+                # A page of that site cannot read the agent's response either.
                 assert await tab.evaluate(WRITE % (own, "no-cors")) == 0
     failures = [getattr(record, "pairs", {}).get("code") for record in caplog.records]
     assert failures.count(403) == 2

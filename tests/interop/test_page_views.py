@@ -35,10 +35,10 @@ READER = """(async () => {
   const made = await put("/v1/acl/token", { Name: "r", Type: "client", Policies: ["reader"] });
   return (await made.json()).SecretID;
 })()"""
-# The leaders' lane names one after the other.
+# The leader lane lists the leaders in order.
 LEADERS = """/%s.*%s/.test([...document.querySelectorAll("#timeline .leads + text")]
   .map((one) => one.textContent).join(" "))"""
-# A pool of a hundred of which the agent knows one member only: the API shows it again and again.
+# Fake a pool of 100 members by repeating the only member in API responses.
 HUNDRED = """{ const { fetch } = window;
 window.fetch = async (path, options) => {
   const answer = await fetch(path, options);
@@ -54,13 +54,13 @@ window.fetch = async (path, options) => {
 
 
 async def press(tab: Tab, place: str, label: str) -> None:
-    """Press the button with that label, once it is there."""
+    """Wait for the button with this label and click it."""
     button = BUTTON % (place, label)
     await tab.until(button)
     await tab.evaluate(f"{button}.click()")
 
 
-async def test_a_member_has_a_page_with_its_suspicions(tmp_path: Path) -> None:
+async def test_member_page_lists_suspicions(tmp_path: Path) -> None:
     with trio.fail_after(LIMIT):
         async with (
             local_cluster(3) as cluster,
@@ -72,7 +72,7 @@ async def test_a_member_has_a_page_with_its_suspicions(tmp_path: Path) -> None:
             await tab.until_shown("Suspected by s")
             assert await tab.evaluate("document.querySelectorAll('#member .countdown').length")
             await tab.until_shown("s3.global was marked failed")
-            # Its page is a view of the same page: the way back and forth keeps the history.
+            # The member page is a client-side view, so navigating back and forth keeps the history.
             await tab.evaluate("document.querySelector('#all a').click()")
             await tab.until(f"{ROWS} === 3")
             await tab.evaluate("history.back()")
@@ -84,7 +84,7 @@ async def test_a_member_has_a_page_with_its_suspicions(tmp_path: Path) -> None:
             assert not tab.complaints
 
 
-async def test_without_a_leader_the_page_shows_the_rest_at_once(tmp_path: Path) -> None:
+async def test_ui_loads_promptly_without_leader(tmp_path: Path) -> None:
     with trio.fail_after(LIMIT):
         async with local_cluster(3) as cluster:
             raft = cluster["s1"].raft
@@ -99,7 +99,7 @@ async def test_without_a_leader_the_page_shows_the_rest_at_once(tmp_path: Path) 
                 await tab.until(f"{ROWS} === 3")
                 assert time.monotonic() - began < 4  # a request that needs a leader takes 5 s
                 await tab.until_shown("none elected")
-                # The others are not reached, and nothing was refused.
+                # The other agents are unreachable, but no request was rejected.
                 assert not tab.complaints
                 assert not tab.failed_requests
                 await cluster.heal()
@@ -124,7 +124,7 @@ async def test_a_hundred_members_fit_on_a_phone(tmp_path: Path) -> None:
             assert not tab.complaints
 
 
-async def test_links_are_broken_and_healed_after_a_question(tmp_path: Path) -> None:
+async def test_ui_breaks_and_heals_links_after_confirmation(tmp_path: Path) -> None:
     with trio.fail_after(LIMIT):
         async with (
             local_cluster(2) as cluster,
@@ -159,7 +159,7 @@ async def test_links_are_broken_and_healed_after_a_question(tmp_path: Path) -> N
             await cluster.wait_until(lambda: cluster.statuses("s2")["s1"] == "left")
 
 
-async def test_faults_are_offered_to_those_who_may_cause_them(tmp_path: Path) -> None:
+async def test_ui_offers_faults_only_when_permitted(tmp_path: Path) -> None:
     closed = server_config("s1")  # without --allow-faults
     gossip = GossipConfig(profile="local", allow_faults=True)
     server = ServerConfig(enabled=True, bootstrap_expect=1)
@@ -183,7 +183,7 @@ async def test_faults_are_offered_to_those_who_may_cause_them(tmp_path: Path) ->
             assert not tab.complaints
 
 
-async def test_the_history_begins_before_the_page_was_opened(tmp_path: Path) -> None:
+async def test_history_includes_events_before_page_load(tmp_path: Path) -> None:
     with trio.fail_after(LIMIT):
         async with local_cluster(3, scale=0.2) as cluster:
             before = cluster.leader

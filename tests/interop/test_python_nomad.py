@@ -1,4 +1,4 @@
-"""python-nomad against live agents: every call it has for what agents do here."""
+"""python-nomad against live agents: every call that our agents support."""
 
 from __future__ import annotations
 
@@ -16,13 +16,13 @@ from tests.interop.region import Place, region
 
 pytestmark = pytest.mark.live
 
-# By name: to a type checker, `nomad` is the folder of tests beside this one.
+# Imported dynamically: a type checker resolves `nomad` to the sibling test directory.
 library: Any = importlib.import_module("nomad")
 Refused: type[Exception] = importlib.import_module("nomad.api.exceptions").BaseNomadException
 
 
 async def with_client(place: Place, use: Callable[[Any], None], token: str = "") -> None:
-    """Use the library in a thread, as the programs of its users do."""
+    """Call the blocking library in a thread."""
 
     def run() -> None:
         with closing(requests.Session()) as session:

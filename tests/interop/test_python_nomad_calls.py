@@ -1,4 +1,4 @@
-"""Every call of python-nomad gets Nomad's answer or the sentence about jobs."""
+"""Every python-nomad call gets Nomad's response or the error that jobs are unsupported."""
 
 from __future__ import annotations
 
@@ -96,7 +96,7 @@ def test_every_call_is_answered():
             "namespace.": {"id_": "default"},
             "node.": {"id_": node},
         }
-        # Through a client node, so that each travels over RPC too; but only servers gossip.
+        # Use a client node so that each call also goes over RPC; gossip calls need a server.
         calls = dict(calls_of(client))
         calls["agent.join_agent("], calls["agent.force_leave("] = (
             server.agent.join_agent,
@@ -117,7 +117,7 @@ def test_every_call_is_answered():
         assert len(found) > 90
 
 
-def test_a_job_moves_under_a_new_leader_and_a_client_node_streams_its_events():
+def test_job_is_rescheduled_after_failover_and_client_streams_its_events():
     with (
         running_cluster(3, clients=2, fake_jobs=True) as cluster,
         httpx.Client(base_url=f"{cluster.http_url('c1')}/v1", timeout=60) as http,
@@ -148,7 +148,7 @@ TEXT_FRAME = b"\x81\x82\0\0\0\0{}"
 
 def test_exec_closes_its_websocket_with_the_reason():
     def refusal(alloc_id):
-        """Code and reason, for a client that has much to type."""
+        """Return the close code and reason received by a client that sends a lot of input."""
         url, client = http.base_url, wsproto.WSConnection(wsproto.ConnectionType.CLIENT)
         upgrade = wsproto.events.Request(url.host, f"/v1/client/allocation/{alloc_id}/exec")
         with socket.create_connection((url.host, url.port), timeout=30) as connection:

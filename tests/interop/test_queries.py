@@ -1,4 +1,4 @@
-"""Queries and key changes between real Serf agents and our nodes, asked from either side."""
+"""Queries and key changes between real Serf agents and our nodes, in both directions."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ NAMES = {"real-1", "real-2", "ours-1", "ours-2"}
 
 
 async def start(pool: MixedPool) -> dict[str, Peer]:
-    """Two of either kind that all see each other."""
+    """Start two real agents and two of our nodes, and wait for convergence."""
     peers: dict[str, Peer] = {}
     for name in sorted(NAMES):
         peers[name] = await (pool.real if name.startswith("real") else pool.ours)(name)
@@ -28,7 +28,7 @@ async def start(pool: MixedPool) -> dict[str, Peer]:
     return peers
 
 
-async def test_a_query_of_either_side_is_answered_by_both(tmp_path: Path) -> None:
+async def test_query_from_either_implementation_is_answered_by_both(tmp_path: Path) -> None:
     with trio.fail_after(120):
         async with mixed_pool(tmp_path) as pool:
             peers = await start(pool)
@@ -36,7 +36,8 @@ async def test_a_query_of_either_side_is_answered_by_both(tmp_path: Path) -> Non
                 for relay in (0, 2):
 
                     async def all_answer(asker: Peer = peers[name], relay: int = relay) -> bool:
-                        # Gossip may pass a member by; whom it reaches must reply completely.
+                        # Gossip may miss a member, but each member that it reaches must ack and
+                        # respond.
                         acks, answers = await asker.query("load", relay=relay)
                         assert answers == {node: node for node in acks}
                         return acks == NAMES
@@ -44,7 +45,7 @@ async def test_a_query_of_either_side_is_answered_by_both(tmp_path: Path) -> Non
                     await until(f"all answer {name}", all_answer)
 
 
-async def test_either_side_rotates_the_key_of_both(tmp_path: Path) -> None:
+async def test_either_implementation_can_rotate_the_key(tmp_path: Path) -> None:
     old, new = (base64.b64encode(key).decode() for key in (OLD, NEW))
     with trio.fail_after(120):
         async with mixed_pool(tmp_path, key=OLD) as pool:
@@ -69,7 +70,7 @@ async def test_either_side_rotates_the_key_of_both(tmp_path: Path) -> None:
             await until_seen(list(peers.values()), dict.fromkeys(NAMES, "alive"))
 
 
-async def test_both_sides_estimate_the_round_trip_to_each_other(tmp_path: Path) -> None:
+async def test_both_implementations_estimate_rtt(tmp_path: Path) -> None:
     with trio.fail_after(60):
         async with mixed_pool(tmp_path) as pool:
             real, ours = await pool.real("real"), await pool.ours("ours")

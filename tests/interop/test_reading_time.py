@@ -1,4 +1,4 @@
-"""The measurement of how long a real agent reads, on a real agent."""
+"""The measurement of a real agent's message processing time."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from reproduce.reading import ping, real_agent, suspicion
 pytestmark = pytest.mark.needs("serf")
 
 
-def test_a_real_agent_spends_time_on_each_message_that_waited() -> None:
+def test_real_agent_spends_time_on_each_queued_message() -> None:
     with real_agent() as agent:
         few, many = (min(agent.read_after_stop(n, ping) for _ in range(3)) for n in (10, 150))
         gossip = min(agent.read_after_stop(150, suspicion) for _ in range(3))

@@ -1,4 +1,4 @@
-"""Real agents in namespaces of their own are killed, and nothing of them is left behind."""
+"""Kill real agents in network namespaces, and clean up afterwards."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ pytestmark = pytest.mark.live
 COMMAND = [sys.executable, "-m", "reproduce.real_serf", "--size", "4", "--at-once", "1"]
 
 
-def test_an_interval_counts_kills_and_not_their_many_reports() -> None:
+def test_confidence_interval_counts_kills_not_failure_events() -> None:
     deaths = [[float(kill)] * 50 for kill in range(40)]
     low, high = interval(deaths, 0.5, random.Random(1))
     assert low < 19.5 < high

@@ -1,8 +1,8 @@
-"""Our nodes and real Serf agents in one pool: each sees of the other what it should.
+"""Our nodes and real Serf agents agree on the membership of a mixed pool.
 
-One scenario goes through the whole life of members, in both directions at the same time: what is
-done to a real agent is done to a node of ours as well, and everybody is asked about both. It runs
-plain, encrypted, and with the older protocol version that Nomad servers speak.
+One scenario covers the whole member lifecycle. Each action is applied to a real agent and to one of
+our nodes, and all members are checked. It runs unencrypted, encrypted, and with the older protocol
+version that Nomad servers use.
 """
 
 from __future__ import annotations
@@ -62,7 +62,7 @@ async def join_both_ways(peers: dict[str, Peer]) -> None:
 
 
 async def tell_tags_and_events(peers: dict[str, Peer]) -> None:
-    """Tags and user events of either side reach everybody of both."""
+    """Check that tags and user events from both implementations reach all members."""
     await all_of(
         partial(peers["real-1"].set_tag, "role", "web"),
         partial(peers["ours-1"].set_tag, "role", "db"),
@@ -84,7 +84,7 @@ async def tell_tags_and_events(peers: dict[str, Peer]) -> None:
 
 
 async def fail_and_force_leave(peers: dict[str, Peer]) -> None:
-    """A killed member is failed for both; who force-leaves it is of the other kind."""
+    """Kill one member of each implementation, and force-leave it from the other."""
     await all_of(peers["real-3"].kill, peers["ours-3"].kill)
     rest = [peers[name] for name in (*REAL[:2], *OURS[:2])]
     await until_seen(rest, ALL_ALIVE | {"real-3": "failed", "ours-3": "failed"})
@@ -96,7 +96,7 @@ async def fail_and_force_leave(peers: dict[str, Peer]) -> None:
 
 
 async def leave_while_others_return(pool: MixedPool, peers: dict[str, Peer]) -> None:
-    """Two leave with a goodbye while the two that were killed come back."""
+    """Two members leave gracefully while the two killed ones rejoin."""
 
     async def bring_back_real() -> None:
         peers["real-3"] = await pool.real("real-3")
@@ -112,15 +112,15 @@ async def leave_while_others_return(pool: MixedPool, peers: dict[str, Peer]) -> 
 
 
 async def nothing_is_passed_on(peers: Mapping[str, Peer]) -> bool:
-    """Whether all joins and leaves have been told.
+    """Return whether all join and leave intents have been gossiped.
 
-    A real agent that hears a prune after the return of the pruned erases it, and for good.
+    A real agent that receives a prune after the member has rejoined erases it permanently.
     """
     return not sum([await peer.intents_waiting() for peer in peers.values()])
 
 
 async def prune_and_return(pool: MixedPool, peers: dict[str, Peer]) -> None:
-    """Those who left are forgotten on demand of the other kind, and return all the same."""
+    """Prune the departed members from the other implementation, then rejoin them."""
     del peers["real-2"], peers["ours-2"]
 
     async def prune() -> None:
@@ -146,7 +146,7 @@ async def prune_and_return(pool: MixedPool, peers: dict[str, Peer]) -> None:
     [(5, None), (5, bytes(range(32))), (4, None)],
     ids=["plain", "encrypted", "protocol 4"],
 )
-async def test_a_mixed_pool_agrees_through_the_whole_life_of_its_members(
+async def test_mixed_pool_converges_through_member_lifecycle(
     tmp_path: Path, protocol: int, key: bytes | None
 ) -> None:
     with trio.fail_after(300):
@@ -159,7 +159,7 @@ async def test_a_mixed_pool_agrees_through_the_whole_life_of_its_members(
             await prune_and_return(pool, peers)
 
 
-async def test_a_node_without_the_key_stays_outside(tmp_path: Path) -> None:
+async def test_node_without_key_cannot_join(tmp_path: Path) -> None:
     with trio.fail_after(60):
         async with mixed_pool(tmp_path, key=bytes(32)) as locked:
             inside = await locked.real("inside")
@@ -170,7 +170,7 @@ async def test_a_node_without_the_key_stays_outside(tmp_path: Path) -> None:
             assert list(await inside.members()) == ["inside"]
 
 
-async def test_either_kind_goes_on_with_the_snapshot_of_the_other(tmp_path: Path) -> None:
+async def test_snapshots_are_compatible_with_serf(tmp_path: Path) -> None:
     """serf-21"""
     file = tmp_path / "snapshot"
     flags = (f"-snapshot={file}", "-rejoin")
@@ -180,7 +180,7 @@ async def test_either_kind_goes_on_with_the_snapshot_of_the_other(tmp_path: Path
         await until_seen([anchor, real], {"anchor": "alive", "moves": "alive"})
         await anchor.send_event("old", "")
         await until("the event is there", partial(real.has_received, "old"))
-        await real.leave()  # killed, it would take along what it has not written yet
+        await real.leave()  # a kill would lose unflushed snapshot entries
 
         snapshot = PoolSnapshot()
         assert snapshot.read(file.read_text(), rejoins_after_leave=True) == []
@@ -198,8 +198,8 @@ async def test_either_kind_goes_on_with_the_snapshot_of_the_other(tmp_path: Path
         assert again.log().count("Received event: user-event: old") == 1  # before it left
 
 
-async def test_the_second_node_with_a_name_shuts_down_with_any_voter(tmp_path: Path) -> None:
-    """serf-28: a node of ours gives way to a real agent, and a real agent to a node of ours."""
+async def test_duplicate_name_shuts_down_newer_node_in_mixed_pool(tmp_path: Path) -> None:
+    """serf-28: our node loses a name conflict to a real agent, and vice versa."""
     async with mixed_pool(tmp_path) as pool:
         first = await pool.real("real-1")
         real, ours = await pool.real("real-2"), await pool.ours("ours-2")

@@ -1,4 +1,4 @@
-"""The real `serf` command line on agents of ours: each of its commands does what it says."""
+"""The real `serf` commands against our agents."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ KEY, NEXT_KEY = (encode_key(bytes([number]) * 32) for number in (1, 2))
 
 
 class CommandLine:
-    """`serf`, told to talk to one of our agents."""
+    """The `serf` command, pointed at one of our agents."""
 
     def __init__(self, agent: LiveAgent, auth: str = "") -> None:
         self._flags = [f"-rpc-addr={agent.config.bind_addr}:{ipc_port(agent)}"]
@@ -36,7 +36,7 @@ class CommandLine:
             self._flags.append(f"-rpc-auth={auth}")
 
     async def run(self, command: str, *arguments: str) -> tuple[int, str]:
-        """Its exit status, and all that it wrote."""
+        """Run a command and return its exit status and output."""
         done = await trio.run_process(
             ["serf", command, *self._flags, *arguments],
             capture_stdout=True,
@@ -46,17 +46,17 @@ class CommandLine:
         return done.returncode, done.stdout.decode()
 
     async def does(self, command: str, *arguments: str) -> str:
-        """What it wrote; it must succeed."""
+        """Run a command, which must succeed, and return its output."""
         status, text = await self.run(command, *arguments)
         assert status == 0, text
         return text
 
     async def json(self, command: str, *arguments: str) -> Any:
-        """What it found."""
+        """Run a command and return its parsed JSON output."""
         return json.loads(await self.does(command, "-format=json", *arguments))
 
     async def watch(self, nursery: trio.Nursery, *arguments: str) -> trio.Process:
-        """`serf monitor`, which runs on in the nursery."""
+        """Start `serf monitor` in the nursery."""
         command = ["serf", "monitor", *self._flags, *arguments]
         run = partial(trio.run_process, command, stdout=subprocess.PIPE, check=False)
         process: trio.Process = await nursery.start(run)
@@ -134,7 +134,7 @@ async def test_keys_are_changed_everywhere() -> None:
             assert "2/2 nodes reported failure" in text
 
 
-async def test_without_keys_there_are_none_to_list() -> None:
+async def test_listing_keys_fails_without_encryption() -> None:
     """serf-54"""
     with trio.fail_after(LIMIT):
         async with pair(auth="s3cret") as (one, _):
@@ -158,7 +158,7 @@ async def test_the_monitor_shows_the_log() -> None:
             process.send_signal(signal.SIGINT)
 
 
-async def test_a_whole_cluster_can_be_asked(tmp_path: Path) -> None:
+async def test_serf_command_works_against_a_cluster(tmp_path: Path) -> None:
     spec = ClusterSpec(2, base=fresh_hosts(2), serf_rpc=True)
     with trio.fail_after(LIMIT):
         async with local_processes(spec, tmp_path) as cluster:

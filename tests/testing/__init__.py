@@ -1,1 +1,1 @@
-"""Tests of testing."""
+"""Tests of `swimnomad.testing`."""

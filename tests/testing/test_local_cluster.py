@@ -17,7 +17,7 @@ pytestmark = pytest.mark.live
 LIMIT = 60.0
 
 
-async def test_at_the_start_every_agent_sees_all_the_others() -> None:
+async def test_membership_has_converged_at_start() -> None:
     with trio.fail_after(LIMIT):
         async with local_cluster(3) as cluster:
             assert cluster.names == ["s1", "s2", "s3"]
@@ -25,7 +25,7 @@ async def test_at_the_start_every_agent_sees_all_the_others() -> None:
                 assert await alive_members(cluster[name].http) == 3
 
 
-async def test_a_stopped_agent_is_found_failed_and_comes_back() -> None:
+async def test_stopped_agent_is_marked_failed_and_can_restart() -> None:
     with trio.fail_after(LIMIT):
         async with local_cluster(3, scale=0.2) as cluster:
             await cluster.stop("s2")
@@ -35,7 +35,7 @@ async def test_a_stopped_agent_is_found_failed_and_comes_back() -> None:
             assert cluster.statuses("s3") == {"s1": "alive", "s2": "alive", "s3": "alive"}
 
 
-async def test_an_agent_that_leaves_is_seen_left_and_may_come_back() -> None:
+async def test_departed_agent_is_marked_left_and_can_rejoin() -> None:
     """region-21"""
     with trio.fail_after(LIMIT):
         async with local_cluster(2) as cluster:
@@ -46,7 +46,7 @@ async def test_an_agent_that_leaves_is_seen_left_and_may_come_back() -> None:
             await cluster.wait_converged()
 
 
-async def test_a_fault_between_two_agents_leaves_the_third_in_touch_with_both() -> None:
+async def test_link_fault_does_not_affect_third_agent() -> None:
     with trio.fail_after(LIMIT):
         async with local_cluster(3, scale=0.2, elects=False) as cluster:
             host = cluster["s2"].config.bind_addr
@@ -56,8 +56,8 @@ async def test_a_fault_between_two_agents_leaves_the_third_in_touch_with_both() 
                 await cluster.wait_until(lambda: cluster.statuses("s1")["s2"] != "alive", 2.0)
 
 
-async def test_everybody_knows_all_at_the_start_whatever_news_passes_by() -> None:
-    """Some agents miss the news of a join; the next push/pull is a quarter of an hour away here."""
+async def test_membership_converges_at_start_despite_missed_gossip() -> None:
+    """Some agents miss a join broadcast, and the next push/pull is 15 minutes away."""
     with trio.fail_after(LIMIT):
         async with local_cluster(12, scale=60.0, elects=False) as cluster:
             assert all(len(cluster.statuses(name)) == 12 for name in cluster.names)
@@ -88,7 +88,7 @@ async def test_the_configuration_of_each_agent_can_be_changed() -> None:
             assert tags == ["dc-s1", "dc-s2"]
 
 
-async def test_misuse_is_named() -> None:
+async def test_misuse_raises_descriptive_errors() -> None:
     with trio.fail_after(LIMIT):
         async with local_cluster(1, elects=False) as cluster:
             with pytest.raises(UsageError, match=r"agent 's7' is not running \(running: s1"):
@@ -102,7 +102,7 @@ async def test_misuse_is_named() -> None:
                 pytest.fail("the cluster started")
 
 
-async def test_an_exception_in_the_block_comes_out_as_it_is() -> None:
+async def test_exception_in_block_propagates_unchanged() -> None:
     with trio.fail_after(LIMIT), pytest.raises(ZeroDivisionError):
         async with local_cluster(2, elects=False):
             raise ZeroDivisionError

@@ -1,4 +1,4 @@
-"""The cluster for tests that are no coroutines, and pytest's fixture."""
+"""The synchronous test cluster and its pytest fixture."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ def test_two_have_none(nomad_cluster):
 """
 
 
-def test_a_client_that_blocks_sees_the_leader_die_and_another_one_lead() -> None:
+def test_blocking_client_sees_leader_failover() -> None:
     with running_cluster(3, scale=0.2) as cluster:
         dead = cluster.leader
         assert dead is not None
@@ -53,7 +53,7 @@ def _status(client: nomad.Nomad, name: str) -> str:
     return next(str(one["Status"]) for one in members if one["Name"] == f"{name}.global")
 
 
-def test_a_partition_is_seen_from_both_sides_and_ends() -> None:
+def test_partition_is_visible_from_both_sides_and_heals() -> None:
     with running_cluster(2, scale=0.2, elects=False) as cluster:
         cluster.partition("s2")
         cluster.wait_until(lambda: cluster.statuses("s1")["s2"] == "failed")
@@ -62,7 +62,7 @@ def test_a_partition_is_seen_from_both_sides_and_ends() -> None:
         assert cluster.statuses("s1") == cluster.statuses("s2") == {"s1": "alive", "s2": "alive"}
 
 
-def test_what_goes_wrong_is_said() -> None:
+def test_errors_are_descriptive() -> None:
     with running_cluster(1, elects=False) as cluster:
         host, port = cluster.http("s1")
         assert cluster.http_url("s1") == f"http://{host}:{port}"
@@ -78,14 +78,14 @@ def test_what_goes_wrong_is_said() -> None:
         raise ZeroDivisionError
 
 
-def test_pytest_gives_each_test_the_cluster_that_its_marker_wants(tmp_path: Path) -> None:
+def test_pytest_fixture_follows_cluster_marker(tmp_path: Path) -> None:
     (tmp_path / "test_of_a_user.py").write_text(USERS_TEST)
     command = [sys.executable, "-m", "pytest", "--strict-markers", "-q", "--rootdir=.", "."]
     done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=False)
     assert "2 passed" in done.stdout, done.stdout + done.stderr
 
 
-def test_a_client_node_that_is_cut_off_goes_down_and_a_restart_brings_it_back() -> None:
+def test_partitioned_client_node_goes_down_and_recovers_after_restart() -> None:
     with running_cluster(1, clients=1) as cluster, httpx.Client(timeout=30) as http:
 
         def statuses() -> list[str]:

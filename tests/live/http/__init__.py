@@ -1,1 +1,1 @@
-"""Tests of http."""
+"""Tests of the HTTP API."""

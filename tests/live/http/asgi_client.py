@@ -1,4 +1,4 @@
-"""Requests to an ASGI application in this process, exact to the byte and readable as a stream."""
+"""An in-process ASGI client with byte-exact requests and streaming responses."""
 
 from __future__ import annotations
 
@@ -13,13 +13,13 @@ from urllib.parse import unquote
 import trio
 from starlette.applications import Starlette
 
-Json = Any  # whatever a JSON text holds
+Json = Any  # any JSON value
 Message = dict[str, Any]
 
 
 @dataclass
 class Response:
-    """A whole answer. Header names are in lower case; `body` is decompressed."""
+    """A complete response. Header names are lower-case; `body` is decompressed."""
 
     status: int
     headers: dict[str, str]
@@ -43,7 +43,7 @@ class Response:
 
 @dataclass
 class Stream:
-    """An answer under way: its pieces as they are sent."""
+    """A streaming response, readable chunk by chunk."""
 
     status: int
     headers: dict[str, str]
@@ -51,7 +51,7 @@ class Stream:
     _rest: bytes = field(default=b"")
 
     async def line(self) -> bytes:
-        """The next line that is no heartbeat."""
+        """Return the next line that is not a heartbeat."""
         while True:
             while b"\n" not in self._rest:
                 self._rest += await self.pieces.receive()
@@ -60,7 +60,7 @@ class Stream:
                 return line
 
     async def event(self) -> dict[str, Any]:
-        """The next line as an object."""
+        """Return the next line, parsed as JSON."""
         decoded = json.loads(await self.line())
         assert isinstance(decoded, dict)
         return decoded
@@ -92,9 +92,9 @@ async def call(
     headers: Mapping[str, str] | None = None,
     body: bytes = b"",
 ) -> Response:
-    """Make a request and take the whole answer.
+    """Send a request and read the whole response.
 
-    The target goes to the application as it is: nobody cleans the path on the way.
+    The target is passed to the application verbatim, without path normalization.
     """
     incoming = [{"type": "http.request", "body": body, "more_body": False}]
     sent: list[Message] = []
@@ -118,7 +118,7 @@ async def call(
 async def stream(
     app: Starlette, target: str, *, headers: Mapping[str, str] | None = None
 ) -> AsyncIterator[Stream]:
-    """Make a GET request whose answer is read piece by piece; leaving disconnects."""
+    """Send a GET request and stream the response; exiting the block disconnects."""
     sender, receiver = trio.open_memory_channel[bytes](100)
     started = trio.Event()
     gone = trio.Event()
@@ -136,7 +136,7 @@ async def stream(
             start.update(message)
             started.set()
         elif message.get("body"):
-            with suppress(trio.BrokenResourceError):  # the reader has just gone
+            with suppress(trio.BrokenResourceError):  # the reader has disconnected
                 await sender.send(message["body"])
 
     async def run() -> None:

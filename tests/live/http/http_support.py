@@ -1,4 +1,4 @@
-"""Agents with their HTTP application, in the usual set-ups."""
+"""Common set-ups of agents with their HTTP application."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ def server(number: int, region: str = "global", *, expect: int = 3) -> AgentConf
 
 
 def client(*servers: str) -> AgentConfig:
-    """An agent that is a client only."""
+    """A client-only agent."""
     return AgentConfig(
         name="c1", bind_addr="127.0.61.11", client=ClientConfig(enabled=True, servers=servers)
     )
@@ -73,7 +73,7 @@ def serve(agent: SimAgent) -> Served:
 
 
 def alone(config: AgentConfig) -> Served:
-    """One agent in a world of its own."""
+    """Start a single agent in a new simulated world."""
     world = AgentWorld()
     agent = world.start(config)
     world.world.run_for(0.1)

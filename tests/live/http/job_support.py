@@ -41,14 +41,14 @@ class JobSite(Site):
         apply(self.state, RegisterNode(node(number, status="ready", **fields)))
 
     def token_for(self, rules):
-        """The secret of the one client token, which has these rules from now on."""
+        """Set the rules of the test's client token and return its secret."""
         made = token(1, type="client", policies=("only",))
         apply(self.state, UpsertPolicies((Policy(name="only", rules=rules),)))
         apply(self.state, UpsertTokens((made,)))
         return made.secret_id
 
     async def settle(self, seconds=0.0):
-        """Let time pass, then let the scheduler do all that is due."""
+        """Advance time, then run all scheduler work that is due."""
         await self.services.sleep(seconds)
         for _ in range(50):
             before = self.state.last_index

@@ -46,14 +46,14 @@ AUTOPILOT_SET_AT, NODES_REGISTERED_AT, NODES_READY_AT = 4, 7, 9
 
 
 def recorded_config(name: str, folder: Path, *, dev: bool = False) -> AgentConfig:
-    """What a recorded agent was told."""
+    """Return the configuration of a recorded agent."""
     path = folder / f"{name}.hcl"
     path.write_text(VECTORS["agents"][name].replace("<data_dir>", "/var/lib/nomad"))
     return load_config([str(path)], dev=dev).config
 
 
 async def start_setup(setup: str, folder: Path, *, joined: bool = True) -> Agents:
-    """Start the agents of a set-up; every region has the leader that it had."""
+    """Start the agents of a set-up, with the recorded leader in each region."""
     world = AgentWorld(f"recorded {setup}")
     configs = [recorded_config(name, folder, dev=setup == "dev") for name in SETUPS[setup]]
     rafts = _rafts_of(configs)
@@ -73,7 +73,7 @@ async def start_setup(setup: str, folder: Path, *, joined: bool = True) -> Agent
 
 
 def _rafts_of(configs: list[AgentConfig]) -> dict[str, LoneRaft]:
-    """The Raft of each region's leader, whose state knows the region's nodes."""
+    """Return the Raft of each region's leader, with the region's nodes registered."""
     rafts: dict[str, LoneRaft] = {}
     for leader in configs:
         if leader.name in LEADERS:
@@ -93,7 +93,7 @@ def _rafts_of(configs: list[AgentConfig]) -> dict[str, LoneRaft]:
 def _kept_by(
     config: AgentConfig, rafts: dict[str, LoneRaft], world: AgentWorld
 ) -> Replicated | None:
-    """What a server has of its region's state; None for a client, and where nobody leads."""
+    """Return a server's copy of the region state; None for a client or without a leader."""
     leading = rafts.get(config.region)
     if leading is None or not config.server.enabled:
         return None

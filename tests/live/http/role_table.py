@@ -1,6 +1,6 @@
-"""Who may ask what, found out by asking: every endpoint, with every kind of token.
+"""Derive the ACL table by calling every endpoint with every kind of token.
 
-`python -m tests.live.http.role_table` writes docs/reference/access.md anew.
+`python -m tests.live.http.role_table` regenerates docs/reference/access.md.
 """
 
 from __future__ import annotations
@@ -65,7 +65,7 @@ OTHERS = uuid(14)
 
 
 class Sample(NamedTuple):
-    """A request that stands for an endpoint, as it is shown and as it is made."""
+    """A sample request for an endpoint, in its documented and its executable form."""
 
     shown: str
     method: str
@@ -147,7 +147,7 @@ BODIES = {
 
 
 def samples() -> list[Sample]:
-    """A request for everything that the API has."""
+    """Return a sample request for every endpoint."""
     found: list[Sample] = []
     for endpoint in ENDPOINTS:
         path = endpoint.path
@@ -155,7 +155,7 @@ def samples() -> list[Sample]:
             found += SAMPLES[path]
             continue
         methods = endpoint.methods
-        # Whoever takes any method answers all alike; PUT and POST are one.
+        # Routes that accept any method treat them alike; PUT and POST are equivalent.
         for method in ("GET",) if "PATCH" in methods else [m for m in methods if m != "POST"]:
             query = PARAMETERS.get(path, "")
             found.append(Sample(path, method, f"{path}?{query}" if query else path))
@@ -163,7 +163,7 @@ def samples() -> list[Sample]:
 
 
 def served(*, acl: bool, anonymous: bool = False) -> Starlette:
-    """A server that is a client as well, and knows all these tokens."""
+    """Start an agent that is both server and client and has all these tokens."""
     config = msgspec.structs.replace(dev(), acl=AclConfig(enabled=acl), enable_debug=True)
     raft = LoneRaft.at(config.advertised("rpc"))
     rules = {"read": ALL_READ, "write": ALL_READ.replace("read", "write"), "other": ALL_READ}
@@ -197,16 +197,16 @@ _only_read = cache(served)
 
 
 def app_for(sample: Sample, **settings: bool) -> Starlette:
-    """An agent that nobody has changed; reads can share one."""
+    """Return an agent in its initial state; reads can share one."""
     return (_only_read if sample.method == "GET" else served)(**settings)
 
 
 async def is_served(app: Starlette, sample: Sample, secret: str) -> bool:
-    """Whether a caller gets past the question for rights; what then comes is another matter."""
+    """Return whether a request passes the ACL check, even if it fails later."""
     headers = {"X-Nomad-Token": secret} if secret else {}
     if sample.target in STREAMS:
         async with stream(app, sample.target, headers=headers) as answer:
-            # A token that nobody knows gets status 200 from a log, and nothing else.
+            # The log endpoint answers an unknown token with status 200 and no data.
             async for _ in answer.pieces:
                 return answer.status != 403
             return False
@@ -217,7 +217,7 @@ async def is_served(app: Starlette, sample: Sample, secret: str) -> bool:
 
 
 async def needed_for(sample: Sample) -> str:
-    """The least that a token must allow."""
+    """Return the minimum permission that a request needs."""
     if await is_served(app_for(sample, acl=True), sample, ""):
         return "nothing"
     if sample.shown in BOTH:
@@ -229,7 +229,7 @@ async def needed_for(sample: Sample) -> str:
 
 
 async def table() -> str:
-    """The table as it stands in the document."""
+    """Render the table for the document."""
     lines = [
         f"| request | needs | {' | '.join(ROLES)} | ACLs off |\n",
         f"|---|---|{'---|' * (len(ROLES) + 1)}\n",
@@ -241,7 +241,7 @@ async def table() -> str:
             )
             for role, secret in ROLES.items()
         ]
-        # Without ACLs tokens make no difference, whatever they are.
+        # Without ACLs, tokens must have no effect.
         off = [
             await is_served(app_for(sample, acl=False), sample, secret)
             for secret in ("", "malformed", uuid(9), uuid(2))
@@ -254,13 +254,13 @@ async def table() -> str:
 
 
 def with_table(text: str, made: str) -> str:
-    """The document with another table."""
+    """Return the document with its table replaced."""
     before, _, rest = text.partition(BEGIN)
     return before + BEGIN + made + END + rest.partition(END)[2]
 
 
 def main() -> int:
-    """Write the document anew."""
+    """Regenerate the document."""
     DOCUMENT.write_text(with_table(DOCUMENT.read_text(), trio.run(table)))
     return 0
 

@@ -1,4 +1,4 @@
-"""The list of servers that a client agent keeps: shown, replaced, looked up."""
+"""Reading, replacing and resolving a client agent's server list."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ async def test_new_servers_replace_the_old_ones() -> None:
         await one.put("/v1/agent/servers?address=127.0.61.1")
 
 
-async def test_servers_that_do_not_answer_are_left_out() -> None:
+async def test_unreachable_servers_are_dropped() -> None:
     """servers-8"""
     _, one = await a_client_of_three()
     response = await one.put("/v1/agent/servers?address=127.0.61.9&address=127.0.61.2")
@@ -32,7 +32,7 @@ async def test_servers_that_do_not_answer_are_left_out() -> None:
     assert (await one.get("/v1/agent/servers")).json == ["127.0.61.2:4647"]
 
 
-async def test_without_an_answer_the_old_servers_stay() -> None:
+async def test_old_servers_are_kept_if_no_new_server_responds() -> None:
     """servers-6, servers-7"""
     _, one = await a_client_of_three()
     response = await one.put("/v1/agent/servers?address=127.0.0.99:4647")
@@ -55,7 +55,7 @@ async def test_without_an_answer_the_old_servers_stay() -> None:
     assert (await one.get("/v1/agent/servers")).json == ["127.0.61.1:4647"]
 
 
-async def test_servers_are_replaced_only_if_some_are_named() -> None:
+async def test_replacing_servers_requires_an_address() -> None:
     """servers-5"""
     _, one = await a_client_of_three()
     response = await one.put("/v1/agent/servers")
@@ -69,19 +69,19 @@ async def test_a_dev_agent_may_be_given_other_servers() -> None:
     assert (await one.get("/v1/agent/servers")).json == ["127.0.61.1:4647"]
 
 
-async def test_a_name_may_stand_for_several_servers() -> None:
+async def test_hostname_can_resolve_to_several_servers() -> None:
     one = alone(client("both.test", "nosuch.test"))
     found = (await one.get("/v1/agent/servers")).json
     assert found == ["127.0.0.1:4647", "127.0.0.2:4647"]
 
 
-async def test_without_servers_a_client_answers_nothing() -> None:
+async def test_client_requests_fail_without_servers() -> None:
     one = alone(client())
     response = await one.get("/v1/agent/members")
     assert (response.status, response.text) == (500, "no servers")
 
 
-async def test_the_token_travels() -> None:
+async def test_token_is_forwarded_to_servers() -> None:
     world, _ = await several(server(1))
     one = serve(world.start(client("127.0.61.1")))
     await one.get("/v1/status/leader?stale", x_nomad_token="s3cret")

@@ -1,4 +1,4 @@
-"""What holds for every endpoint: paths, methods, headers, layout, compression, parameters."""
+"""Rules for all endpoints: paths, methods, headers, formatting, compression and parameters."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ def one() -> Served:
     return alone(dev())
 
 
-async def test_the_root_leads_to_the_page(one: Served) -> None:
+async def test_root_redirects_to_ui(one: Served) -> None:
     """http-1"""
     response = await one.get("/")
     assert (response.status, response.headers["location"]) == (307, "/ui/")
@@ -44,9 +44,7 @@ async def test_the_root_leads_to_the_page(one: Served) -> None:
         ("/ui/__init__.py", "text/html; charset=utf-8"),
     ],
 )
-async def test_the_page_has_its_files_and_no_others(
-    one: Served, path: str, content_type: str
-) -> None:
+async def test_ui_serves_only_its_own_files(one: Served, path: str, content_type: str) -> None:
     response = await one.get(path)
     assert (response.status, response.headers["content-type"]) == (200, content_type)
     assert "default-src 'none'" in response.headers["content-security-policy"]
@@ -54,13 +52,13 @@ async def test_the_page_has_its_files_and_no_others(
     assert (await one.send("HEAD", path)).raw == b""
 
 
-async def test_names_that_clients_make_up_are_not_kept(one: Served) -> None:
+async def test_unknown_file_names_are_not_cached(one: Served) -> None:
     for number in range(5):
         await one.get(f"/ui/{number}")
     assert page._file_answer.cache_info().currsize <= len(page.page_files())
 
 
-async def test_the_page_has_a_slash_at_its_end(one: Served) -> None:
+async def test_ui_path_redirects_to_trailing_slash(one: Served) -> None:
     response = await one.get("/ui")
     assert (response.status, response.headers["location"]) == (301, "/ui/")
 
@@ -78,7 +76,7 @@ async def test_the_page_has_a_slash_at_its_end(one: Served) -> None:
     ],
 )
 @pytest.mark.parametrize("method", ["GET", "PUT", "DELETE", "HEAD"])
-async def test_unknown_paths_are_not_found_and_empty(one: Served, path: str, method: str) -> None:
+async def test_unknown_path_returns_empty_404(one: Served, path: str, method: str) -> None:
     """http-2, http-3, http-4"""
     response = await one.send(method, path)
     assert (response.status, response.raw) == (404, b"")
@@ -87,14 +85,14 @@ async def test_unknown_paths_are_not_found_and_empty(one: Served, path: str, met
 
 @pytest.mark.parametrize("path", ["/v1/agent/members", "/v1/agent/self", "/v1/agent/health"])
 @pytest.mark.parametrize("method", ["POST", "PUT", "DELETE", "PATCH", "OPTIONS"])
-async def test_reads_take_only_get(one: Served, path: str, method: str) -> None:
+async def test_read_endpoints_accept_only_get(one: Served, path: str, method: str) -> None:
     """http-6, http-7, http-10, status-4"""
     response = await one.send(method, path)
     assert (response.status, response.text) == (405, "Invalid method")
     assert response.headers["content-type"] == "text/plain; charset=utf-8"
 
 
-async def test_head_is_a_wrong_method_without_a_body(one: Served) -> None:
+async def test_head_returns_405_without_body(one: Served) -> None:
     """http-10"""
     response = await one.send("HEAD", "/v1/agent/self")
     assert (response.status, response.raw) == (405, b"")
@@ -114,7 +112,7 @@ async def test_servers_cannot_be_deleted(one: Served) -> None:
 
 
 @pytest.mark.parametrize("method", ["PUT", "POST"])
-async def test_put_and_post_are_one(one: Served, method: str) -> None:
+async def test_put_and_post_are_equivalent(one: Served, method: str) -> None:
     """http-11"""
     texts = {
         "/v1/agent/join": "missing address to join",
@@ -141,7 +139,7 @@ async def test_pretty_indents_by_four(one: Served, query: str) -> None:
     assert response.text == json.dumps(response.json, indent=4, ensure_ascii=False) + "\n"
 
 
-async def test_the_first_of_two_values_counts(one: Served) -> None:
+async def test_repeated_parameter_uses_first_value(one: Served) -> None:
     """http-29"""
     assert "\n" not in (await one.get("/v1/agent/self?pretty=0&pretty=1")).text
 
@@ -168,7 +166,7 @@ async def test_bodies_are_compressed_errors_included(one: Served, path: str) -> 
 
 
 @pytest.mark.parametrize("accept", ["gzip;q=0", "gzip; q=0.0", "*", "deflate, br", "x-gzip"])
-async def test_nothing_is_compressed_unasked(one: Served, accept: str) -> None:
+async def test_no_compression_without_accept_encoding(one: Served, accept: str) -> None:
     """http-18"""
     response = await one.get("/v1/agent/members", accept_encoding=accept)
     assert "content-encoding" not in response.headers
@@ -179,7 +177,7 @@ async def test_an_empty_body_is_not_compressed(one: Served) -> None:
     assert (response.raw, response.headers["content-length"]) == (b"", "0")
 
 
-async def test_every_answer_varies_by_encoding(one: Served) -> None:
+async def test_every_response_has_vary_accept_encoding(one: Served) -> None:
     """http-20, http-22"""
     for path in ("/", "/nope", "/v1//x", "/v1/agent/join", *(one.path for one in PLAIN)):
         response = await one.get(path)
@@ -190,7 +188,7 @@ async def test_every_answer_varies_by_encoding(one: Served) -> None:
             assert not [name for name in response.headers if name.startswith("x-nomad")]
 
 
-async def test_configured_headers_are_on_every_answer_of_the_api() -> None:
+async def test_configured_headers_are_on_every_api_response() -> None:
     """http-21"""
     config = msgspec.structs.replace(server(1), http_api_response_headers={"X-Foo": "bar"})
     one = alone(config)
@@ -205,14 +203,14 @@ CHECKED = ["/v1/agent/members", "/v1/agent/health", "/v1/status/leader", "/v1/re
 
 @pytest.mark.parametrize("path", CHECKED)
 @pytest.mark.parametrize("wait", ["60foo", "10", "s", "-"])
-async def test_a_wait_that_is_no_duration_is_refused(one: Served, path: str, wait: str) -> None:
+async def test_invalid_wait_is_rejected(one: Served, path: str, wait: str) -> None:
     """http-23"""
     response = await one.get(f"{path}?wait={wait}")
     assert (response.status, response.text) == (400, "Invalid wait time")
 
 
 @pytest.mark.parametrize("index", ["foo", "-1", "%2B1", "18446744073709551616", "1.0"])
-async def test_an_index_that_is_no_number_is_refused(one: Served, index: str) -> None:
+async def test_non_numeric_index_is_rejected(one: Served, index: str) -> None:
     """http-24"""
     response = await one.get(f"/v1/agent/members?index={index}")
     assert (response.status, response.text) == (400, "Invalid index")
@@ -229,7 +227,7 @@ async def test_valid_blocking_parameters_have_no_effect(one: Served, query: str)
     assert one.agent.services.world.now == before
 
 
-async def test_self_never_looks_at_wait(one: Served) -> None:
+async def test_agent_self_ignores_wait(one: Served) -> None:
     """http-26"""
     assert (await one.get("/v1/agent/self?wait=60foo&index=x")).status == 200
 
@@ -240,13 +238,13 @@ async def test_other_parameters_are_ignored(one: Served) -> None:
     assert (await one.get("/v1/agent/members?foo=bar&&=&%zz")).status == 200
 
 
-async def test_our_own_region_is_meant_unless_another_is_named(one: Served) -> None:
+async def test_region_defaults_to_local_region(one: Served) -> None:
     """http-28"""
     for query in ("stale", "stale&region=", "stale&region=global"):
         assert (await one.get(f"/v1/status/leader?{query}")).json == ""
 
 
-async def test_tokens_change_nothing(one: Served) -> None:
+async def test_tokens_are_ignored_without_acls(one: Served) -> None:
     """http-30, acl-26"""
     response = await one.get("/v1/agent/members?token=abc", x_nomad_token="zz")
     assert response.status == 200
@@ -263,7 +261,7 @@ async def test_tokens_change_nothing(one: Served) -> None:
         (RequestFailed("coded", status=418), 418, "coded"),
     ],
 )
-def test_failures_find_their_status(error: RequestFailed, status: int, text: str) -> None:
+def test_errors_map_to_status_codes(error: RequestFailed, status: int, text: str) -> None:
     """http-31, http-32, http-33, http-34"""
     answer = failure_answer(error)
     assert (answer.status, answer.body) == (status, text.encode())
@@ -287,7 +285,7 @@ async def test_paths_are_cleaned_by_a_redirect(one: Served, path: str, location:
     assert response.text == f'<a href="{location}">Moved Permanently</a>.\n\n'
 
 
-async def test_names_that_are_not_text_are_shown_all_the_same() -> None:
+async def test_non_utf8_names_are_still_listed() -> None:
     one = alone(server(1))
     config = msgspec.structs.replace(server(1), name="s\udcff1", datacenter="d<&>é")
     services = one.agent.services
@@ -298,7 +296,7 @@ async def test_names_that_are_not_text_are_shown_all_the_same() -> None:
     assert '"ServerDC":"d<&>é"' in answer
 
 
-async def test_a_handler_that_breaks_answers_and_takes_nothing_down(
+async def test_handler_exception_returns_error_and_agent_survives(
     one: Served, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def broken(request: object) -> None:

@@ -13,7 +13,7 @@ from tests.nomad.state.state_support import uuid
 PATH = "/v1/event/stream"
 
 
-async def test_past_and_new_changes_of_a_node_come_without_its_secret():
+async def test_stream_sends_past_and_new_node_events_without_secret():
     one = JobSite()
     async with stream(one.app, f"{PATH}?topic=Node:{uuid(2)}") as answer:
         assert await answer.event() == {}
@@ -27,16 +27,16 @@ async def test_past_and_new_changes_of_a_node_come_without_its_secret():
             assert event["Payload"]["Node"]["SecretID"] == ""
 
 
-async def test_a_stream_begins_at_its_index_and_has_heartbeats():
+async def test_stream_starts_at_index_and_sends_heartbeats():
     one = JobSite(3)
     async with stream(one.app, f"{PATH}?index=3&topic=Node") as answer:
         assert [(await answer.event()).get("Index") for _ in range(2)] == [None, 3]
         await one.services.sleep(30)
-        one.token_for("")  # wakes it
+        one.token_for("")  # wakes the stream
         assert await answer.event() == {}
 
 
-async def test_a_deployment_is_followed_by_the_name_of_its_job():
+async def test_deployment_events_can_be_filtered_by_job_name():
     one = JobSite()
     await one.write("jobs", job(ID="other"))
     await one.write("jobs", job(Update={"MinHealthyTime": 0}))
@@ -50,7 +50,7 @@ async def test_a_deployment_is_followed_by_the_name_of_its_job():
     ]
 
 
-async def test_a_token_reads_its_topics_as_long_as_it_may():
+async def test_stream_ends_when_token_loses_permission():
     one = JobSite(0, acl=True)
     secret = one.token_for('node { policy = "read" }')
     for query in ("", "?topic=Job", "?topic=Node&topic=ACLToken"):
@@ -62,7 +62,7 @@ async def test_a_token_reads_its_topics_as_long_as_it_may():
         assert b"".join([piece async for piece in answer.pieces]) == b"Permission denied"
 
 
-async def test_a_reader_that_falls_behind_is_cut_off():
+async def test_slow_reader_is_disconnected():
     one = JobSite(0)
     async with stream(one.app, PATH) as answer:
         assert await answer.event() == {}

@@ -27,7 +27,7 @@ from tests.nomad.state.state_support import uuid
 
 
 async def told(events: Stream, word: str) -> dict[str, Json]:
-    """The next event of that kind."""
+    """Return the next event of this kind."""
     while (event := await events.event())["event"] != word:
         pass
     return event
@@ -55,7 +55,7 @@ async def test_gossip_shows_every_node_with_state_and_incarnation() -> None:
     assert (await second.get("/v1/swimnomad/gossip")).json["Checksum"] == shown["Checksum"]
 
 
-async def test_gossip_shows_who_accuses_a_suspect_and_its_time() -> None:
+async def test_gossip_shows_accusers_and_timeout_of_suspect() -> None:
     world, (first, second, _) = await several(server(1), server(2), server(3))
     async with stream(first.app, "/v1/swimnomad/events") as events:
         await events.pieces.receive()
@@ -77,7 +77,7 @@ async def node_at(one: Served, name: str) -> dict[str, Json]:
     return next(node for node in nodes if node["Name"] == name)
 
 
-async def test_callers_learn_their_rights_without_being_refused() -> None:
+async def test_caller_can_read_own_permissions() -> None:
     everything = sorted(right.value for right in Right)
     open_to_all = (await alone(server(1)).get("/v1/swimnomad/rights")).json
     assert sorted(open_to_all.pop("rights")) == everything
@@ -110,14 +110,14 @@ async def test_checksums_differ_as_long_as_agents_disagree() -> None:
     world, (first, second) = await several(server(1), server(2))
     before = (await first.get("/v1/swimnomad/gossip")).json["Checksum"]
     world.kill(second.agent)
-    # Later the gossip layer forgets the dead, and only the Serf layer remembers them.
+    # Later the gossip layer drops dead nodes, and only the Serf layer keeps them.
     world.world.run_for(12.0)
     after = (await first.get("/v1/swimnomad/gossip")).json
     assert after["Checksum"] != before
     assert {node["State"] for node in after["Nodes"]} == {"alive", "dead"}
 
 
-async def test_events_are_told_as_they_happen() -> None:
+async def test_events_are_streamed_as_they_happen() -> None:
     world, (first, second) = await several(server(1), server(2))
     async with stream(first.app, "/v1/swimnomad/events") as events:
         assert events.status == 200
@@ -134,7 +134,7 @@ async def test_events_are_told_as_they_happen() -> None:
         assert failed["incarnation"] == suspected["incarnation"] == 1
 
 
-async def test_joins_leaves_and_user_events_are_told() -> None:
+async def test_joins_leaves_and_user_events_are_streamed() -> None:
     world, (first, _) = await several(server(1), server(2))
     third = Served(world.start(server(3)), first.app)
     async with stream(first.app, "/v1/swimnomad/events") as events:
@@ -151,7 +151,7 @@ async def test_joins_leaves_and_user_events_are_told() -> None:
         assert (deploy["name"], deploy["payload"]) == ("deploy", "/wE=")
 
 
-async def test_an_agent_that_joins_again_misses_no_event_that_is_on_its_way() -> None:
+async def test_rejoining_agent_receives_in_flight_events() -> None:
     _, (first, second) = await several(server(1), server(2))
     async with stream(second.app, "/v1/swimnomad/events") as events:
         await events.pieces.receive()
@@ -163,7 +163,9 @@ async def test_an_agent_that_joins_again_misses_no_event_that_is_on_its_way() ->
         assert names == ["deploy", "later"]
 
 
-async def test_an_idle_stream_beats_once_a_second(autojump_clock: trio.testing.MockClock) -> None:
+async def test_idle_stream_sends_heartbeat_every_second(
+    autojump_clock: trio.testing.MockClock,
+) -> None:
     one = alone(server(1))
     async with stream(one.app, "/v1/swimnomad/events") as events:
         await events.pieces.receive()
@@ -226,15 +228,15 @@ async def test_a_stream_ends_when_the_agent_stops() -> None:
         ),
     ],
 )
-def test_every_kind_of_event_has_a_word(event: Event, words: dict[str, object]) -> None:
+def test_every_event_type_has_a_name(event: Event, words: dict[str, object]) -> None:
     assert describe_event(event, "me") == words
 
 
-def test_what_concerns_nobody_outside_is_not_told() -> None:
+def test_internal_events_are_not_streamed() -> None:
     assert describe_event(ExchangeFailed(Address("127.0.0.1", 1), "no"), "me") is None
 
 
-async def test_leaving_answers_when_left_and_then_stops_the_agent() -> None:
+async def test_leave_responds_after_leaving_and_then_stops_agent() -> None:
     world, (first, second) = await several(server(1), server(2))
     response = await second.put("/v1/swimnomad/leave")
     assert (response.status, response.json) == (200, {"heard": True})
@@ -243,7 +245,7 @@ async def test_leaving_answers_when_left_and_then_stops_the_agent() -> None:
     assert (await first.statuses())["s2.global"] == "left"
 
 
-async def test_what_is_asked_of_an_agent_that_left_still_has_an_answer() -> None:
+async def test_agent_still_responds_after_leaving() -> None:
     _, (first, second) = await several(server(1), server(2))
     for _ in range(2):
         assert (await second.put("/v1/swimnomad/leave")).status == 200
@@ -297,19 +299,19 @@ async def test_faults_are_set_shown_and_removed() -> None:
         (b"\xff", "invalid link fault: "),
     ],
 )
-async def test_a_wrong_fault_is_refused_with_a_sentence(body: bytes, text: str) -> None:
+async def test_invalid_fault_is_rejected_with_reason(body: bytes, text: str) -> None:
     response = await alone(server(1)).put("/v1/swimnomad/faults/x", body)
     assert response.status == 400
     assert response.text.startswith(text)
 
 
-async def test_a_body_without_end_is_refused() -> None:
+async def test_endless_body_is_rejected() -> None:
     response = await alone(server(1)).put("/v1/swimnomad/faults/x", b" " * (1024 * 1024 + 1))
     assert (response.status, response.text) == (413, "the body must not exceed 1048576 bytes")
 
 
 @pytest.mark.parametrize("method", ["GET", "DELETE", "PUT"])
-async def test_faults_are_forbidden_unless_allowed_at_the_start(method: str) -> None:
+async def test_faults_are_forbidden_unless_enabled_at_startup(method: str) -> None:
     config = msgspec.structs.replace(server(1), gossip=GossipConfig())
     response = await alone(config).send(method, "/v1/swimnomad/faults/x")
     assert response.status == 403
@@ -332,7 +334,7 @@ async def test_hostile_datagrams_show_up_in_the_counters() -> None:
     assert (await one.get("/v1/swimnomad/gossip")).json["Counters"] != before
 
 
-async def test_a_user_event_reaches_everybody() -> None:
+async def test_user_event_reaches_all_members() -> None:
     world, (first, second) = await several(server(1), server(2))
     async with stream(second.app, "/v1/swimnomad/events") as events:
         await events.pieces.receive()
@@ -349,7 +351,7 @@ async def test_a_user_event_reaches_everybody() -> None:
     assert (await first.put("/v1/swimnomad/event")).text == "missing name"
 
 
-async def test_a_query_tells_who_acknowledged_it() -> None:
+async def test_query_reports_acks() -> None:
     _, (first, _, _) = await several(server(1), server(2), server(3, "eu"))
     everybody = (await first.put("/v1/swimnomad/query?name=load")).json
     assert sorted(everybody["acks"]) == ["s1.global", "s2.global", "s3.eu"]
@@ -360,7 +362,7 @@ async def test_a_query_tells_who_acknowledged_it() -> None:
     assert (await first.put(target)).json["acks"] == ["s2.global"]
 
 
-async def test_a_query_is_told_with_all_that_an_answer_needs() -> None:
+async def test_query_event_has_fields_needed_to_respond() -> None:
     world, (first, second) = await several(server(1), server(2))
     async with stream(second.app, "/v1/swimnomad/events") as events:
         await events.pieces.receive()
@@ -385,19 +387,19 @@ async def test_a_query_is_told_with_all_that_an_answer_needs() -> None:
         ("answer?ltime=1&id=2", "no such query"),
     ],
 )
-async def test_a_malformed_question_is_refused(target: str, error: str) -> None:
+async def test_malformed_query_is_rejected(target: str, error: str) -> None:
     answer = await alone(server(1)).put(f"/v1/swimnomad/{target}")
     assert answer.status == 400
     assert answer.text.startswith(error)
 
 
 @pytest.mark.parametrize("path", ["event", "query", "answer"])
-async def test_a_client_neither_sends_events_nor_asks(path: str) -> None:
+async def test_client_rejects_user_events_and_queries(path: str) -> None:
     answer = await alone(client()).put(f"/v1/swimnomad/{path}?name=x")
     assert (answer.status, answer.text) == (501, "Invalid method")
 
 
-async def test_round_trips_are_estimated_unless_the_agent_keeps_no_coordinates() -> None:
+async def test_rtt_is_estimated_unless_coordinates_are_disabled() -> None:
     gossip = GossipConfig(profile="local")
     configs = [msgspec.structs.replace(server(number), gossip=gossip) for number in (1, 2, 3)]
     world, (first, *_) = await several(*configs)

@@ -56,7 +56,7 @@ ROW = {
         ("Drain == false or Unknown == 1", "Drain == true and Unknown == 1"),
     ],
 )
-def test_expression(true, false):
+def test_expression_evaluates_to_expected_result(true, false):
     assert compile_filter(true)(ROW) is True
     assert compile_filter(false)(ROW) is False
 
@@ -99,7 +99,7 @@ def test_invalid_expression_is_refused_with_the_reason(expression, reason):
         (PATTERNS_MAX, lambda n: " and ".join(["Name matches w"] * n)),
     ],
 )
-def test_limits(limit, build):
+def test_expression_limits_are_enforced(limit, build):
     assert compile_filter(build(limit))(ROW)
     with pytest.raises(RequestFailed, match=f"more than {limit}"):
         compile_filter(build(limit + 1))
@@ -109,7 +109,7 @@ OPERANDS = st.sampled_from(list(ROW)) | st.text().map('"{}"'.format) | st.text('
 
 
 @given(OPERANDS, st.sampled_from(["==", "in", "contains", "matches", "is empty"]), OPERANDS)
-def test_any_input_gives_a_verdict_or_status_400(left, operator, right):
+def test_any_input_evaluates_or_returns_400(left, operator, right):
     try:
         outcome = compile_filter(f"{left} {operator} {right}")(ROW)
     except RequestFailed as failure:

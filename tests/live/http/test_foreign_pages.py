@@ -1,4 +1,4 @@
-"""Pages of other sites change nothing through an agent; programs are never asked."""
+"""Cross-site pages cannot write through an agent; non-browser clients are unaffected."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ async def status_of(site: Served, method: str = "PUT", **headers: str) -> int:
 @pytest.mark.parametrize(
     "headers",
     [
-        {},  # programs
+        {},  # non-browser clients
         {"host": "nomad.example:4646"},
         {"sec_fetch_site": "same-origin", "origin": "https://nomad.example", "host": "10.0.0.1"},
         {"sec_fetch_site": "none"},
@@ -37,7 +37,7 @@ async def status_of(site: Served, method: str = "PUT", **headers: str) -> int:
         {"origin": "https://nomad.example", "host": "nomad.example"},
     ],
 )
-async def test_programs_and_own_pages_may_write(headers: dict[str, str]) -> None:
+async def test_non_browser_and_same_origin_writes_are_allowed(headers: dict[str, str]) -> None:
     assert await status_of(served(), **headers) == 200
 
 
@@ -54,15 +54,15 @@ async def test_programs_and_own_pages_may_write(headers: dict[str, str]) -> None
         {"origin": "http://", "host": ""},
     ],
 )
-async def test_other_pages_may_not(headers: dict[str, str]) -> None:
+async def test_cross_origin_writes_are_rejected(headers: dict[str, str]) -> None:
     site = served()
     for method in ("PUT", "POST", "DELETE", "PATCH"):
         assert await status_of(site, method, **headers) == 403
-    assert await status_of(site, "GET", **headers) == 405  # reads are not looked at
+    assert await status_of(site, "GET", **headers) == 405  # reads are not checked
     assert await status_of(served("*"), **headers) == 200
 
 
-async def test_an_origin_that_is_allowed_may_write() -> None:
+async def test_allowed_origin_can_write() -> None:
     site = served(TOOLS)
     assert await status_of(site, origin=TOOLS, sec_fetch_site="cross-site") == 200
     assert await status_of(site, origin="https://evil.example", sec_fetch_site="cross-site") == 403

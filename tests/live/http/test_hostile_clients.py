@@ -1,8 +1,8 @@
-"""What is no proper request, as bytes on the socket of a live agent.
+"""Malformed requests, sent as raw bytes to a live agent.
 
-Each gets a bounded answer, and the next client is served. What is no HTTP is refused by Hypercorn,
-with the status that Go's server gives, which a Nomad agent uses; all else gets the whole answer of
-Go's server. Where Go is installed, it is asked for them.
+Each gets a bounded response, and the next client is served. Hypercorn rejects invalid HTTP with the
+same status as Go's server, which Nomad uses; other requests get Go's whole response. If Go is
+installed, the expected responses are checked against it.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ TEXT, BINARY, JSON = "text/plain; charset=utf-8", "application/octet-stream", "a
 
 
 class Answer(NamedTuple):
-    """What tells answers apart; a reason on the status line says nothing that the body does not."""
+    """The compared parts of a response; the reason phrase adds nothing to the body."""
 
     status: int
     content_type: str
@@ -57,13 +57,13 @@ NOT_FOUND = Answer(404, "", b"")
 
 
 def get(target: bytes, *headers: bytes) -> bytes:
-    """A request after which the connection ends."""
+    """Build a GET request that closes the connection."""
     lines = b"GET " + target + b" HTTP/1.1", b"Host: x", b"Connection: close", *headers
     return b"\r\n".join(lines) + b"\r\n\r\n"
 
 
 def put(body: bytes, *headers: bytes) -> bytes:
-    """A request with a body, which is ignored where it goes."""
+    """Build a PUT request with a body that the endpoint ignores."""
     lines = b"PUT /v1/agent/join HTTP/1.1", b"Host: x", *headers
     return b"\r\n".join(lines) + b"\r\n\r\n" + body
 
@@ -124,7 +124,7 @@ OTHERWISE: Mapping[str, tuple[bytes, list[Answer]]] = {
 
 
 async def bytes_for(address: Address, request: bytes) -> bytes:
-    """All that comes back until the connection ends, to a client that writes on all the while."""
+    """Send data while reading, and return all bytes received until the connection closes."""
     received = bytearray()
     async with await trio.open_tcp_stream(*address) as stream, trio.open_nursery() as nursery:
 
@@ -141,7 +141,7 @@ async def bytes_for(address: Address, request: bytes) -> bytes:
 
 
 def answers_in(received: bytes) -> list[Answer]:
-    """The answers on one connection; one without a length takes all the rest."""
+    """Parse the responses on a connection; one without a length extends to the end."""
     answers = []
     while received:
         head, _, received = received.partition(b"\r\n\r\n")
@@ -157,7 +157,7 @@ def answers_in(received: bytes) -> list[Answer]:
 
 @asynccontextmanager
 async def an_agent() -> AsyncIterator[LiveAgent]:
-    """A server that serves within the time of a test, and must be well at its end."""
+    """Run a server, and check that it is still healthy at the end of the test."""
     with trio.fail_after(LIMIT):
         async with open_agent(server_config("s1")) as agent:
             yield agent
@@ -165,20 +165,20 @@ async def an_agent() -> AsyncIterator[LiveAgent]:
 
 
 async def check_health(agent: LiveAgent) -> None:
-    """Whoever comes next is served."""
+    """Check that the next client is served."""
     answers = answers_in(await bytes_for(agent.http, get(b"/v1/regions")))
     assert answers == [REGIONS]
 
 
 @pytest.mark.parametrize("what", REQUESTS)
-async def test_a_bad_request_gets_its_answer_and_the_next_client_is_served(what: str) -> None:
+async def test_bad_request_gets_response_and_next_client_is_served(what: str) -> None:
     request, answers = REQUESTS[what]
     async with an_agent() as agent:
         assert answers_in(await bytes_for(agent.http, request)) == answers
 
 
 @pytest.mark.parametrize("what", OTHERWISE)
-async def test_some_bad_requests_get_another_answer_than_from_go(what: str) -> None:
+async def test_known_differences_from_go_server(what: str) -> None:
     request, answers = OTHERWISE[what]
     async with an_agent() as agent:
         assert answers_in(await bytes_for(agent.http, request)) == answers
@@ -200,7 +200,7 @@ def go_server(folder: Path) -> Iterator[Address]:
 
 
 @pytest.mark.needs("go")
-async def test_these_answers_are_those_of_gos_server(tmp_path: Path) -> None:
+async def test_expected_responses_match_go_server(tmp_path: Path) -> None:
     with go_server(tmp_path) as address, trio.fail_after(LIMIT):
         found = {
             what: answers_in(await bytes_for(address, request))
@@ -224,7 +224,7 @@ UNFINISHED = {
 
 
 @pytest.mark.parametrize("what", UNFINISHED)
-async def test_who_goes_away_within_a_request_leaves_nothing_behind(what: str) -> None:
+async def test_disconnect_during_request_leaks_nothing(what: str) -> None:
     async with an_agent() as agent:
         tasks = agent.services.task_count()
         for _ in range(20):
@@ -239,9 +239,7 @@ def cut_off_after(seconds: float, patch: pytest.MonkeyPatch) -> None:
 
 
 @pytest.mark.parametrize("what", UNFINISHED)
-async def test_a_client_that_stops_within_a_request_is_cut_off(
-    what: str, monkeypatch: pytest.MonkeyPatch
-) -> None:
+async def test_stalled_request_times_out(what: str, monkeypatch: pytest.MonkeyPatch) -> None:
     cut_off_after(0.2, monkeypatch)
     late = [plain(408, "the body took longer than 0.2 s")] if UNFINISHED[what][:3] == b"PUT" else []
     async with an_agent() as agent:
@@ -249,7 +247,7 @@ async def test_a_client_that_stops_within_a_request_is_cut_off(
 
 
 @pytest.mark.parametrize("what", ["half a line", "half a head", "half a body"])
-async def test_a_byte_now_and_then_does_not_keep_a_request_going(
+async def test_trickled_bytes_do_not_extend_request_timeout(
     what: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     cut_off_after(0.5, monkeypatch)
@@ -264,7 +262,7 @@ async def test_a_byte_now_and_then_does_not_keep_a_request_going(
         assert 0.4 < trio.current_time() - begin < 4.0
 
 
-async def test_idle_connections_make_room_and_busy_ones_do_not(
+async def test_idle_connections_are_evicted_but_busy_ones_are_not(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(serve, "CONNECTIONS_MAX", 3)
@@ -298,12 +296,12 @@ ENDLESS = "/events", "/stream", "/leave", "/monitor"
 """How the paths end that do not answer and go on."""
 
 
-async def test_no_value_of_a_parameter_breaks_an_endpoint(caplog: pytest.LogCaptureFixture) -> None:
-    """In virtual time: some of these requests wait for what never comes."""
+async def test_no_parameter_value_crashes_an_endpoint(caplog: pytest.LogCaptureFixture) -> None:
+    """Runs in virtual time, because some of these requests block until they time out."""
     one = alone(dev())
     asked = [endpoint for endpoint in ENDPOINTS if not endpoint.path.endswith(ENDLESS)]
     for number, (endpoint, name) in enumerate(itertools.product(asked, NAMES)):
-        value = VALUES[number % len(VALUES)]  # their numbers have no factor in common: all meet
+        value = VALUES[number % len(VALUES)]  # coprime counts cover every pair
         path = re.sub(r"\{.*\}", value, endpoint.path)
         for method in {"GET", "PUT"}.intersection(endpoint.methods):
             response = await one.send(method, f"{path}?{name}={value}&{name}=1")

@@ -1,4 +1,4 @@
-"""HTTPS on real sockets of loopback: the handshake, its limits and its failures."""
+"""HTTPS on loopback sockets: the handshake, its limits and its failures."""
 
 from __future__ import annotations
 
@@ -59,7 +59,7 @@ class Listening:
 async def listening(
     config: AgentConfig, *, connections_max: int = 100, handshake_timeout: float = PATIENCE
 ) -> AsyncIterator[Listening]:
-    """Serve one agent with the `tls` of `config`; ends with the listener stopped in good order."""
+    """Serve one agent with the TLS settings of `config`, and shut down cleanly on exit."""
     served, stop, tls = alone(server(1)), trio.Event(), AgentTls(config)
     start = partial(
         serve,
@@ -86,7 +86,7 @@ def pki(tmp_path: Path) -> Pki:
 
 
 async def answer_on(stream: Secure) -> bytes:
-    """Make a request on an open connection; the answer."""
+    """Send a request on an open connection and return the response."""
     await stream.send_all(REQUEST)
     answer = b""
     while not answer.endswith(b'["global"]'):
@@ -102,21 +102,21 @@ async def everything_from(stream: trio.SocketStream) -> bytes:
 
 
 async def failure_on(stream: Secure) -> trio.BrokenResourceError:
-    """What a request ends in that must fail."""
+    """Send a request that must fail and return the error."""
     with pytest.raises(trio.BrokenResourceError) as caught:
         await answer_on(stream)
     return caught.value
 
 
 def handshake_lines(caplog: pytest.LogCaptureFixture) -> list[str]:
-    """What was logged about handshakes, without the peer's address."""
+    """Return the log lines about handshakes, without the peer's address."""
     assert all(record.name == "swimnomad.http" for record in caplog.records)
     lines = [record.getMessage() for record in caplog.records]
     assert all(line.startswith("TLS handshake error from 127.0.0.1:") for line in lines), lines
     return [line.split(": ", 1)[1] for line in lines]
 
 
-async def test_requests_are_answered_on_a_kept_connection(pki: Pki) -> None:
+async def test_keep_alive_connection_serves_several_requests(pki: Pki) -> None:
     async with (
         listening(pki.config(pki.issue())) as one,
         httpx.AsyncClient(verify=user_context(pki.ca)) as client,
@@ -128,7 +128,7 @@ async def test_requests_are_answered_on_a_kept_connection(pki: Pki) -> None:
                 assert (answer.status_code, answer.json()) == (200, ["global"])
 
 
-async def test_a_certificate_is_asked_for_with_verify_https_client(
+async def test_verify_https_client_requires_certificate(
     pki: Pki, tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
     """http-38"""
@@ -155,7 +155,7 @@ async def test_a_certificate_is_asked_for_with_verify_https_client(
     ]
 
 
-async def test_a_client_that_does_not_know_the_authority_is_one_line(
+async def test_client_with_unknown_ca_logs_one_line(
     pki: Pki, tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
     (tmp_path / "foreign").mkdir()
@@ -171,7 +171,7 @@ async def test_a_client_that_does_not_know_the_authority_is_one_line(
 
 
 @pytest.mark.parametrize("method", ["GET", "HEAD", "POST", "PUT", "OPTIONS", "PATCH", "DELETE"])
-async def test_a_plain_request_is_answered_as_go_does(
+async def test_plain_http_request_gets_same_response_as_go(
     pki: Pki, caplog: pytest.LogCaptureFixture, method: str
 ) -> None:
     async with listening(pki.config(pki.issue())) as one:
@@ -195,12 +195,12 @@ async def test_a_plain_request_is_answered_as_go_does(
         (b"\x16\x03\x01", "the peer closed the connection during the TLS handshake"),
     ],
 )
-async def test_junk_ends_its_connection_and_nothing_else(
+async def test_garbage_closes_only_its_connection(
     pki: Pki, caplog: pytest.LogCaptureFixture, junk: bytes, says: str
 ) -> None:
     async with listening(pki.config(pki.issue())) as one:
         stream = await one.connect()
-        with suppress(trio.BrokenResourceError):  # closed before we are through
+        with suppress(trio.BrokenResourceError):  # closed while still sending
             await stream.send_all(junk)
             await stream.send_eof()
             await everything_from(stream)
@@ -208,9 +208,7 @@ async def test_junk_ends_its_connection_and_nothing_else(
     assert handshake_lines(caplog) == [says]
 
 
-async def test_a_probe_of_the_port_is_not_worth_a_line(
-    pki: Pki, caplog: pytest.LogCaptureFixture
-) -> None:
+async def test_port_probe_is_not_logged(pki: Pki, caplog: pytest.LogCaptureFixture) -> None:
     async with listening(pki.config(pki.issue())) as one:
         stream = await one.connect()
         await stream.aclose()
@@ -219,7 +217,7 @@ async def test_a_probe_of_the_port_is_not_worth_a_line(
 
 
 @pytest.mark.parametrize("start", [b"", b"\x16", b"GET", b"\x16\x03\x01\x00\xff"])
-async def test_a_handshake_has_its_time(
+async def test_handshake_times_out(
     pki: Pki, caplog: pytest.LogCaptureFixture, start: bytes
 ) -> None:
     async with listening(pki.config(pki.issue()), handshake_timeout=0.05) as one:
@@ -230,7 +228,7 @@ async def test_a_handshake_has_its_time(
     assert handshake_lines(caplog) == ["the handshake timed out after 0.05 s"]
 
 
-async def test_a_timeout_of_zero_waits(pki: Pki) -> None:
+async def test_zero_handshake_timeout_waits_forever(pki: Pki) -> None:
     async with listening(pki.config(pki.issue()), handshake_timeout=0) as one:
         idle = await one.connect()
         for _ in range(3):
@@ -239,7 +237,7 @@ async def test_a_timeout_of_zero_waits(pki: Pki) -> None:
         assert await answer_on(stream)
 
 
-async def test_connections_in_their_handshake_count_for_their_address(pki: Pki) -> None:
+async def test_pending_handshakes_count_towards_connection_limit(pki: Pki) -> None:
     """http-35"""
     async with listening(pki.config(pki.issue()), connections_max=2) as one:
         await one.connect()
@@ -249,7 +247,7 @@ async def test_connections_in_their_handshake_count_for_their_address(pki: Pki) 
         assert await third.receive_some() == b""
 
 
-async def test_stopping_ends_handshakes_and_idle_connections_at_once(
+async def test_shutdown_closes_handshakes_and_idle_connections_immediately(
     pki: Pki, caplog: pytest.LogCaptureFixture
 ) -> None:
     async with listening(pki.config(pki.issue())) as one:
@@ -259,7 +257,7 @@ async def test_stopping_ends_handshakes_and_idle_connections_at_once(
         assert await answer_on(idle)
         started = trio.current_time()
         one.stop.set()
-        # With a close_notify: the client can tell an end from a cut.
+        # close_notify lets the client distinguish a clean close from truncation.
         assert await idle.receive_some() == b""
         with suppress(trio.BrokenResourceError):
             assert await halfway.receive_some() == b""
@@ -267,7 +265,7 @@ async def test_stopping_ends_handshakes_and_idle_connections_at_once(
     assert handshake_lines(caplog) == []
 
 
-async def test_stopping_does_not_wait_for_ever_for_a_client_that_reads_nothing(
+async def test_shutdown_is_not_blocked_by_client_that_never_reads(
     pki: Pki, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
     monkeypatch.setattr(serve_module, "GRACE", 0.1)
@@ -294,20 +292,20 @@ async def test_events_arrive_one_by_one(pki: Pki) -> None:
                 answer += await stream.receive_some()
 
 
-async def test_a_reload_counts_for_the_next_connection_and_leaves_others_alone(pki: Pki) -> None:
+async def test_reload_affects_only_new_connections(pki: Pki) -> None:
     config = pki.config(pki.issue())
     async with listening(config) as one:
         user = user_context(pki.ca)
         standing = await one.secure(user)
         assert await answer_on(standing)
-        pki.issue(region="eu", name="server-global")  # the same file
+        pki.issue(region="eu", name="server-global")  # overwrites the same file
         one.tls.reload(config)
         later = await one.secure(user, "server.eu.nomad")
         assert await answer_on(later)
         assert await answer_on(standing)
 
 
-async def test_switched_off_tls_is_plain_http(pki: Pki) -> None:
+async def test_disabled_tls_serves_plain_http(pki: Pki) -> None:
     async with listening(AgentConfig()) as one, httpx.AsyncClient() as client:
         assert (await client.get(f"http://{one.address}/v1/regions")).json() == ["global"]
         one.tls.reload(pki.config(pki.issue()))

@@ -1,4 +1,4 @@
-"""Small applications behind the listener: what Hypercorn alone would get wrong."""
+"""The listener's workarounds for Hypercorn, tested with minimal applications."""
 
 import socket
 import struct
@@ -30,7 +30,7 @@ MEGABYTE = 1 << 20
 
 
 class App:
-    """Counts its calls, and answers with a short text as soon as it may."""
+    """Counts its calls, and responds with a short text once released."""
 
     def __init__(self):
         self.scopes = []
@@ -56,9 +56,9 @@ class Listening:
         return await trio.open_tcp_stream(*self.address)
 
     async def exchange(self, request):
-        """One answer on a connection of its own, as soon as the server has room for it."""
+        """Get one response on a new connection, waiting for a free connection slot."""
         answer = b""
-        while not answer:  # a connection too many is closed unanswered
+        while not answer:  # connections over the limit are closed without a response
             with suppress(trio.BrokenResourceError):
                 async with await self.connect() as stream:
                     await stream.send_all(request)
@@ -91,27 +91,27 @@ async def read_until(stream, end):
     return data
 
 
-async def test_a_client_that_is_gone_makes_room_at_once():
+async def test_disconnect_frees_connection_slot_immediately():
     async with listening(App(), connections_max=1) as one:
         for _ in range(3):
             assert (await one.exchange(GET)).endswith(END)
 
 
-async def test_a_client_that_is_gone_before_it_is_served_leaves_nothing_behind():
+async def test_disconnect_before_accept_leaks_nothing():
     with trio.fail_after(PATIENCE):
         (listener,) = await trio.open_tcp_listeners(0, host="127.0.0.1")
         async with listener:
             client = await trio.open_tcp_stream(*listener.socket.getsockname())
             stream = await listener.accept()
             client.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
-            await client.aclose()  # with a reset, as this option says
+            await client.aclose()  # this option makes it send a reset
             with pytest.raises(trio.BrokenResourceError):
                 await stream.receive_some()
             await HypercornConnection(App(), Config(), WorkerContext(None), stream)
             assert stream.socket.fileno() == -1
 
 
-async def test_requests_that_a_client_sent_ahead_are_forgotten_when_it_is_gone():
+async def test_pipelined_requests_are_dropped_on_disconnect():
     app = App()
     app.may_answer = trio.Event()
     async with listening(app, connections_max=1) as one:
@@ -124,7 +124,7 @@ async def test_requests_that_a_client_sent_ahead_are_forgotten_when_it_is_gone()
         assert len(app.scopes) < 10
 
 
-async def test_requests_sent_ahead_do_not_hold_up_the_end_of_the_server():
+async def test_pipelined_requests_do_not_delay_shutdown():
     app = App()
     app.may_answer = trio.Event()
     async with listening(app) as one:
@@ -140,7 +140,7 @@ async def test_requests_sent_ahead_do_not_hold_up_the_end_of_the_server():
     assert trio.current_time() - started < serve_module.GRACE / 2
 
 
-async def test_a_client_that_sends_ahead_and_never_reads_costs_little_memory():
+async def test_pipelining_client_that_never_reads_uses_bounded_memory():
     app, clients = App(), 50
     app.may_answer = trio.Event()
     async with listening(app, connections_max=0) as one:
@@ -161,17 +161,17 @@ async def test_a_client_that_sends_ahead_and_never_reads_costs_little_memory():
         app.may_answer.set()
 
 
-async def test_a_refusal_reaches_a_client_that_is_still_sending():
+async def test_error_response_reaches_client_that_is_still_sending():
     async with listening(App()) as one, await one.connect() as stream:
         head = b"PUT / HTTP/1.1\r\nHost: x\r\nContent-Length: %d\r\n\r\n" % (4 * MEGABYTE)
         await stream.send_all(head + b"x" * 3 * MEGABYTE)
         assert (await rest_of(stream)).endswith(END)
 
 
-async def test_a_body_that_nobody_reads_does_not_keep_the_connection():
+async def test_unread_body_does_not_hold_connection_open():
     class Late(App):
         async def __call__(self, scope, receive, send):
-            await trio.testing.wait_all_tasks_blocked(0.05)  # until no more of the body is read
+            await trio.testing.wait_all_tasks_blocked(0.05)  # until reading stops
             await self.answer(send, b"plain")
 
     chunked = b"PUT / HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n"
@@ -181,7 +181,7 @@ async def test_a_body_that_nobody_reads_does_not_keep_the_connection():
 
 
 @pytest.mark.parametrize("target", [b"http://agent:4646/a%20b?c", b"/a%20b?c"])
-async def test_a_target_may_name_the_server(target):
+async def test_absolute_form_target_is_accepted(target):
     app = App()
     async with listening(app) as one, await one.connect() as stream:
         await stream.send_all(GET.replace(b"/ ", target + b" ", 1))
@@ -200,7 +200,7 @@ HTTP_2 = (
 
 
 @pytest.mark.parametrize("wish", [WEBSOCKET, HTTP_2])
-async def test_a_wish_for_another_protocol_is_ignored(wish):
+async def test_upgrade_header_is_ignored(wish):
     app = App()
     async with listening(app) as one, await one.connect() as stream:
         await stream.send_all(GET.replace(b"Host", wish + b"Host"))
@@ -209,7 +209,7 @@ async def test_a_wish_for_another_protocol_is_ignored(wish):
     assert app.scopes[0]["method"] == "GET"
 
 
-async def test_a_stream_may_last_longer_than_an_idle_connection(monkeypatch):
+async def test_stream_outlives_idle_timeout(monkeypatch):
     monkeypatch.setattr(serve_module, "IDLE_MAX", 0.1)
 
     class Streaming(App):
@@ -226,14 +226,14 @@ async def test_a_stream_may_last_longer_than_an_idle_connection(monkeypatch):
         assert trio.current_time() - started < LINGER_MAX
 
 
-async def test_a_client_may_say_that_it_sends_no_more_and_still_gets_its_answer():
+async def test_half_closed_client_still_gets_response():
     async with listening(App()) as one, await one.connect() as stream:
         await stream.send_all(GET)
         await stream.send_eof()
         assert (await rest_of(stream)).endswith(END)
 
 
-async def test_a_client_that_takes_no_answer_is_cut_off(monkeypatch):
+async def test_client_that_never_reads_is_disconnected(monkeypatch):
     monkeypatch.setattr(sending, "ANSWER_SECONDS_MAX", 0.1)
     given_up = trio.Event()
 

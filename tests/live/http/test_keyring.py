@@ -1,4 +1,4 @@
-"""`/v1/agent/keyring/`, as recorded and row by row."""
+"""`/v1/agent/keyring/`, checked against the recording and each conformance rule."""
 
 from __future__ import annotations
 
@@ -54,7 +54,7 @@ async def keys_of(served: Served) -> dict[str, int]:
 async def test_agents_without_keys_answer_as_recorded(
     exchange: dict[str, Any], tmp_path: Path
 ) -> None:
-    if exchange["node"] == "g1":  # recorded when the other region was not there
+    if exchange["node"] == "g1":  # recorded before the other region joined
         exchange = {**exchange, "name": f"{exchange['name']} [before join]"}
     assert not why_different(exchange, await ask(exchange, tmp_path))
 
@@ -86,7 +86,7 @@ async def test_a_key_is_listed_installed_and_removed() -> None:
     assert await keys_of(one) == {KEY: 1}
 
 
-async def test_the_primary_stays_and_a_missing_key_cannot_be_used() -> None:
+async def test_primary_key_cannot_be_removed_and_missing_key_cannot_be_used() -> None:
     """keyring-4, keyring-5"""
     one = alone(encrypted(1))
     for operation, key in (("remove", KEY), ("use", OTHER)):
@@ -134,7 +134,7 @@ async def test_a_client_has_no_keyring_and_unknown_operations_are_not_found() ->
     assert (answer.status, answer.text) == (404, "resource not found")
 
 
-async def test_a_member_that_does_not_answer_is_missing() -> None:
+async def test_unresponsive_member_is_missing_from_result() -> None:
     world, (one, two) = await several(encrypted(1), encrypted(2))
     world.kill(two.agent)
     answer = await change(one, "install", OTHER)

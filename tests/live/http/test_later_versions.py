@@ -95,7 +95,7 @@ async def test_unsupported_parameters_and_job_fields_are_rejected_by_name():
     assert (await one.read("job/web"))["Priority"] == 50
 
 
-async def test_later_fields_without_an_effect_are_stored():
+async def test_newer_fields_without_effect_are_stored():
     one = JobSite()
     config = {"MemoryOversubscriptionEnabled": True, "PauseEvalBroker": False}
     await one.write(SCHEDULER, config | {"PreemptionConfig": {"SysBatchSchedulerEnabled": True}})
@@ -172,7 +172,7 @@ async def test_a_policy_grants_node_pools_by_name():
     assert [policy["Name"] for policy in (await get("/v1/acl/policy/self")).json] == ["only"]
 
 
-def test_a_later_capability_is_accepted_only_if_it_needs_no_enforcement():
+def test_newer_capability_is_accepted_only_if_it_needs_no_enforcement():
     assert not rules_problem('namespace "default" { capabilities = ["parse-job"] }')
     assert "'register-job'" in rules_problem('namespace "*" { capabilities = ["register-job"] }')
     assert '"capabilities"' in rules_problem(

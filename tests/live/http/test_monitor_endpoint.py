@@ -1,4 +1,4 @@
-"""Logs and hosts over HTTP: what is refused, and how a stream looks, in virtual time."""
+"""Errors and stream format of the monitor and host endpoints, in virtual time."""
 
 from __future__ import annotations
 
@@ -50,7 +50,7 @@ def one() -> Served:
         ("index=-1", "Invalid index"),
     ],
 )
-async def test_bad_parameters_are_refused_in_this_order(one: Served, query: str, text: str) -> None:
+async def test_parameters_are_validated_in_order(one: Served, query: str, text: str) -> None:
     """monitor-1, monitor-2, monitor-3, monitor-4"""
     response = await one.get(f"{PATH}?{query}")
     assert (response.status, response.text) == (400, text)
@@ -65,7 +65,7 @@ async def test_every_method_is_served(one: Served, method: str) -> None:
     assert response.headers["content-type"] == "application/json"
 
 
-async def test_the_log_comes_in_frames_between_signs_of_life(one: Served) -> None:
+async def test_log_is_streamed_in_frames_with_heartbeats(one: Served) -> None:
     """monitor-7, monitor-11, monitor-12, monitor-14"""
     async with stream(one.app, f"{PATH}?log_level=%20DEBUG%20&log_json=t") as log:
         assert log.headers["content-type"] == "application/json"
@@ -79,7 +79,7 @@ async def test_the_log_comes_in_frames_between_signs_of_life(one: Served) -> Non
         assert piece == b'{"Data":"PHNjcmlwdD4K","FileEvent":"log"}'
 
 
-async def test_a_log_is_compressed_piece_by_piece(one: Served) -> None:
+async def test_log_is_compressed_per_chunk(one: Served) -> None:
     """http-18"""
     async with stream(one.app, PATH, headers={"Accept-Encoding": "gzip"}) as log:
         assert log.headers["content-encoding"] == "gzip"
@@ -94,7 +94,7 @@ Sent = list[MutableMapping[str, Any]]
 async def sent_for(
     pieces: Callable[[Sent], AsyncIterator[bytes | None]], *, plain: bool = False
 ) -> tuple[Sent, RemoteStreamFailed | None]:
-    """What is sent for a log of these pieces, and how it failed."""
+    """Return the data sent for these log chunks, and the error if any."""
     sent: Sent = []
 
     async def send(message: MutableMapping[str, Any]) -> None:
@@ -112,7 +112,7 @@ async def sent_for(
     return sent, failure
 
 
-async def test_a_plain_log_has_no_head_before_its_first_line() -> None:
+async def test_plain_log_sends_no_headers_before_first_line() -> None:
     """monitor-8, monitor-13"""
 
     async def pieces(sent: Sent) -> AsyncIterator[bytes | None]:
@@ -128,7 +128,7 @@ async def test_a_plain_log_has_no_head_before_its_first_line() -> None:
     assert [part["body"] for part in parts] == [b"<script>\n", b""]
 
 
-async def test_an_error_after_the_first_piece_stands_behind_it() -> None:
+async def test_error_after_first_chunk_is_appended() -> None:
     async def pieces(sent: Sent) -> AsyncIterator[bytes | None]:
         yield b"{}"
         raise RemoteStreamFailed("session shutdown", code=500)
@@ -143,7 +143,7 @@ async def test_an_error_after_the_first_piece_stands_behind_it() -> None:
     ]
 
 
-async def test_an_error_without_a_number_only_ends_the_log() -> None:
+async def test_error_without_status_code_only_ends_stream() -> None:
     async def pieces(sent: Sent) -> AsyncIterator[bytes | None]:
         if sent:
             yield b""
@@ -160,17 +160,19 @@ async def test_an_error_without_a_number_only_ends_the_log() -> None:
         ("node_id=a&server_id=b", 400, "Can only forward to either client node or server"),
         ("node_id=x", 500, "node lookup failed: index error: UUID must be 36 characters"),
         ("server_id=nope", 500, "unknown Nomad server nope"),
-        # Nobody looks at these here.
+        # This endpoint ignores these parameters.
         (f"server_id=nope&wait=soon&index={'9' * 5000}", 500, "unknown Nomad server nope"),
     ],
 )
-async def test_hosts_that_cannot_be_asked(one: Served, query: str, status: int, text: str) -> None:
+async def test_host_endpoint_rejects_invalid_targets(
+    one: Served, query: str, status: int, text: str
+) -> None:
     """host-6, host-8, host-9"""
     response = await one.get(f"/v1/agent/host?{query}")
     assert (response.status, response.text) == (status, text)
 
 
-async def test_nodes_that_cannot_be_asked_for_their_host() -> None:
+async def test_host_endpoint_reports_unavailable_nodes() -> None:
     """host-7, host-15, host-16"""
     found = await region(debug=True)
     app = create_app(found.agents[0].agent)
@@ -187,7 +189,7 @@ async def test_nodes_that_cannot_be_asked_for_their_host() -> None:
         assert (response.status, response.text) == answer
 
 
-async def test_a_server_shows_nothing_to_an_unknown_token() -> None:
+async def test_server_streams_nothing_to_unknown_token() -> None:
     """monitor-27"""
     response = await call(served(acl=True), "GET", PATH, headers={"X-Nomad-Token": uuid(90)})
     assert (response.status, response.raw) == (200, b"")

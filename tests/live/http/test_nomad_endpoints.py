@@ -1,4 +1,4 @@
-"""What each of Nomad's endpoints says, and when."""
+"""The responses of Nomad's agent and status endpoints."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from tests.agent_world import AgentWorld
 from tests.live.http.http_support import Served, alone, client, dev, serve, server, several
 
 
-async def test_members_name_the_server_that_answers() -> None:
+async def test_members_response_names_responding_server() -> None:
     """members-1, members-2, members-3, members-13"""
     answer = (await alone(server(1)).get("/v1/agent/members")).json
     assert (answer["ServerName"], answer["ServerRegion"], answer["ServerDC"]) == (
@@ -29,7 +29,7 @@ async def test_members_name_the_server_that_answers() -> None:
     assert (member["Name"], member["Addr"], member["Port"]) == ("s1.global", "127.0.61.1", 4648)
 
 
-async def test_a_member_shows_what_a_nomad_server_shows() -> None:
+async def test_member_fields_match_nomad() -> None:
     """members-4, members-5, members-6"""
     (member,) = (await alone(server(1, expect=1)).get("/v1/agent/members")).json["Members"]
     tags = member["Tags"]
@@ -81,7 +81,7 @@ async def test_a_killed_member_fails_and_stays_listed() -> None:
     assert (stats["members"], stats["failed"], stats["left"]) == ("2", "1", "0")
 
 
-async def test_a_member_that_leaves_is_left_and_stays_listed() -> None:
+async def test_departed_member_stays_listed_as_left() -> None:
     """members-9, region-2"""
     world, (first, second) = await several(server(1), server(2, "eu"))
     assert (await second.put("/v1/swimnomad/leave")).json == {"heard": True}
@@ -104,7 +104,7 @@ async def test_a_dev_agent_knows_its_own_server() -> None:
 
 
 @pytest.mark.parametrize("method", ["GET", "PUT", "POST"])
-async def test_a_server_keeps_no_list_of_servers(method: str) -> None:
+async def test_server_has_no_server_list(method: str) -> None:
     """servers-2"""
     response = await alone(server(1)).send(method, "/v1/agent/servers?address=127.0.0.1")
     assert (response.status, response.text) == (501, "Invalid method")
@@ -122,7 +122,7 @@ async def test_a_client_shows_its_servers_sorted_with_ports() -> None:
     ]
 
 
-async def test_self_has_three_parts() -> None:
+async def test_agent_self_has_three_sections() -> None:
     """self-1, self-2, self-10"""
     answer = (await alone(server(1)).get("/v1/agent/self")).json
     assert list(answer) == ["config", "member", "stats"]
@@ -137,7 +137,7 @@ async def test_self_has_three_parts() -> None:
     }
 
 
-async def test_the_gossip_key_is_nowhere() -> None:
+async def test_gossip_key_is_never_exposed() -> None:
     """self-8"""
     key = "cg8StVXbQJ0gPvMd9o7yrg=="
     one = alone(AgentConfig(name="k1", server=ServerConfig(enabled=True, encrypt=key)))
@@ -154,7 +154,7 @@ async def test_the_gossip_key_is_nowhere() -> None:
         {"acl": AclConfig(replication_token="s3cret")},
     ],
 )
-async def test_secrets_are_masked_and_stay_what_they_are(secret: dict[str, Any]) -> None:
+async def test_secrets_are_masked_without_changing_config(secret: dict[str, Any]) -> None:
     """self-3, self-4, self-5, self-6, self-7"""
     config = msgspec.structs.replace(server(1), **secret)
     response = await alone(config).get("/v1/agent/self")
@@ -173,7 +173,7 @@ async def test_durations_are_nanoseconds_and_floats_keep_a_fraction() -> None:
     assert '"GCDiskUsageThreshold":80.0' in response.text
 
 
-async def test_statistics_are_strings_of_what_runs() -> None:
+async def test_stats_are_strings_for_running_components() -> None:
     """self-11, self-12, self-15"""
     for config in (server(1), dev()):
         stats = (await alone(config).get("/v1/agent/self")).json["stats"]
@@ -209,7 +209,7 @@ async def two_strangers() -> tuple[AgentWorld, Served, Served]:
     return world, serve(world.start(server(1))), serve(world.start(server(2)))
 
 
-async def test_joining_counts_contacts() -> None:
+async def test_join_counts_contacted_nodes() -> None:
     """join-1, join-5, join-6, join-7, join-9, join-12"""
     world, first, second = await two_strangers()
     target = "/v1/agent/join?address=127.0.61.2&address=127.0.61.2:4648"
@@ -222,7 +222,7 @@ async def test_joining_counts_contacts() -> None:
     assert await first.statuses() == await second.statuses() == everyone
 
 
-async def test_joining_needs_an_address_even_an_empty_one() -> None:
+async def test_join_requires_address_parameter_even_if_empty() -> None:
     """join-2"""
     one = alone(server(1))
     response = await one.put("/v1/agent/join")
@@ -230,7 +230,7 @@ async def test_joining_needs_an_address_even_an_empty_one() -> None:
     assert (await one.put("/v1/agent/join?address=")).json["num_joined"] == 0
 
 
-async def test_joins_that_fail_are_reported_in_order_in_a_good_answer() -> None:
+async def test_failed_joins_are_reported_in_order_with_status_200() -> None:
     """join-3, join-4"""
     one = alone(server(1))
     targets = ("nope.test", "127.0.0.99", "both.test:99", "127.0.0.1:99999", "127.0.0.1:x", "/x")
@@ -250,7 +250,7 @@ async def test_joins_that_fail_are_reported_in_order_in_a_good_answer() -> None:
     }
 
 
-async def test_clients_neither_join_nor_force() -> None:
+async def test_clients_reject_join_and_force_leave() -> None:
     """join-8, force-leave-10"""
     one = alone(client())
     for path in ("join?address=127.0.0.1", "join", "force-leave?node=x", "force-leave"):
@@ -258,7 +258,7 @@ async def test_clients_neither_join_nor_force() -> None:
         assert (response.status, response.text) == (501, "Invalid method")
 
 
-async def test_a_pool_with_a_stranger_is_not_joined() -> None:
+async def test_join_rejects_pool_with_non_nomad_member() -> None:
     """join-10"""
     world = AgentWorld()
     anyone = msgspec.structs.replace(
@@ -303,7 +303,7 @@ async def test_encrypted_and_plain_pools_do_not_mix(ours: str, theirs: str, text
     assert text in error
 
 
-async def test_nothing_is_joined_after_leaving() -> None:
+async def test_join_fails_after_leave() -> None:
     _, (first, _) = await several(server(1), server(2))
     await first.put("/v1/swimnomad/leave")
     response = await first.put("/v1/agent/join?address=127.0.61.2")
@@ -311,7 +311,7 @@ async def test_nothing_is_joined_after_leaving() -> None:
 
 
 @pytest.mark.parametrize("node", ["foo", "s3", "%00x", "s1.global%20"])
-async def test_forcing_an_unknown_node_is_no_error(node: str) -> None:
+async def test_force_leave_of_unknown_node_succeeds(node: str) -> None:
     """force-leave-1, force-leave-5"""
     one = alone(server(1))
     response = await one.put(f"/v1/agent/force-leave?node={node}")
@@ -320,7 +320,7 @@ async def test_forcing_an_unknown_node_is_no_error(node: str) -> None:
     assert await one.statuses() == {"s1.global": "alive"}
 
 
-async def test_forcing_needs_a_node() -> None:
+async def test_force_leave_requires_node() -> None:
     """force-leave-2"""
     for query in ("", "?node="):
         response = await alone(server(1)).put(f"/v1/agent/force-leave{query}")
@@ -340,7 +340,7 @@ def failed(one: Served) -> bool:
     return one.agent.core.serf.members["s3.global"].status is Status.FAILED
 
 
-async def test_a_failed_member_is_left_here_at_once_and_soon_elsewhere() -> None:
+async def test_force_leave_marks_failed_member_left_locally_then_everywhere() -> None:
     """force-leave-3, force-leave-11"""
     world, first, second = await a_failed_one()
     await first.put("/v1/agent/force-leave?node=s3.global")
@@ -351,7 +351,7 @@ async def test_a_failed_member_is_left_here_at_once_and_soon_elsewhere() -> None
     assert (await first.statuses())["s3.global"] == "left"
 
 
-async def test_pruning_forgets_the_member_as_newer_nomads_do() -> None:
+async def test_prune_removes_member_like_newer_nomad() -> None:
     """force-leave-9"""
     world, first, second = await a_failed_one()
     await first.put("/v1/agent/force-leave?node=s3.global&prune=true")
@@ -360,14 +360,14 @@ async def test_pruning_forgets_the_member_as_newer_nomads_do() -> None:
         assert await one.statuses() == {"s1.global": "alive", "s2.global": "alive"}
 
 
-async def test_pruning_is_asked_for_by_a_true_value() -> None:
+async def test_prune_requires_true_value() -> None:
     world, first, _ = await a_failed_one()
     await first.put("/v1/agent/force-leave?node=s3.global&prune=false")
     world.world.run_for(5.0)
     assert (await first.statuses())["s3.global"] == "left"
 
 
-async def test_a_live_member_refutes_being_forced() -> None:
+async def test_live_member_refutes_force_leave() -> None:
     """force-leave-6"""
     world, (first, *_) = await several(server(1), server(2), server(3))
     await first.put("/v1/agent/force-leave?node=s3.global")
@@ -375,7 +375,7 @@ async def test_a_live_member_refutes_being_forced() -> None:
     assert (await first.statuses())["s3.global"] == "alive"
 
 
-async def test_the_only_other_member_stays_leaving_here() -> None:
+async def test_force_leave_of_only_peer_stays_leaving() -> None:
     """force-leave-7"""
     _, (first, second) = await several(server(1), server(2))
     await first.put("/v1/agent/force-leave?node=s2.global")
@@ -383,7 +383,7 @@ async def test_the_only_other_member_stays_leaving_here() -> None:
     assert (await second.statuses())["s2.global"] == "alive"
 
 
-async def test_the_agent_itself_stays_alive() -> None:
+async def test_force_leave_of_self_keeps_agent_alive() -> None:
     """force-leave-8"""
     world, (first, _) = await several(server(1), server(2))
     await first.put("/v1/agent/force-leave?node=s1.global")
@@ -391,7 +391,7 @@ async def test_the_agent_itself_stays_alive() -> None:
     assert (await first.statuses())["s1.global"] == "alive"
 
 
-async def test_health_reports_the_roles_asked_about() -> None:
+async def test_health_reports_requested_roles() -> None:
     """health-2, health-5, health-9"""
     one = alone(dev())
     for query, roles in (
@@ -406,7 +406,7 @@ async def test_health_reports_the_roles_asked_about() -> None:
         assert set((await one.get(f"/v1/agent/health?{query}")).json) == roles
 
 
-async def test_a_role_that_does_not_run_is_unhealthy() -> None:
+async def test_disabled_role_is_unhealthy() -> None:
     """health-3, health-4, health-5"""
     response = await alone(server(1)).get("/v1/agent/health?type=client")
     assert response.status == 500
@@ -419,7 +419,7 @@ async def test_a_role_that_does_not_run_is_unhealthy() -> None:
     }
 
 
-async def test_without_a_leader_health_is_held_and_then_refused() -> None:
+async def test_health_blocks_then_fails_without_leader() -> None:
     """health-6, health-7"""
     one = alone(server(1))
     response = await one.get("/v1/agent/health")
@@ -451,12 +451,12 @@ async def test_there_is_no_path_to_an_unknown_region(stale: str) -> None:
     assert (response.status, response.text) == (500, "No path to region")
 
 
-async def test_another_region_answers_for_itself() -> None:
+async def test_request_is_forwarded_to_other_region() -> None:
     world, (near, far) = await several(server(1), server(2, "eu"))
     assert (await near.get("/v1/status/peers?region=eu&stale")).json == []
     assert world.calls == [(Address("127.0.61.2", 4647), "eu", "Status.Peers")]
     assert not near.agent.services.slept
-    # The other region waits for its leader; the words are the same at each step, with a prefix.
+    # The other region times out waiting for a leader; each hop adds a prefix to the error.
     response = await near.get("/v1/status/leader?region=eu")
     assert (response.status, response.text) == (500, "rpc error: No cluster leader")
     assert far.agent.services.slept
@@ -479,7 +479,7 @@ async def test_a_region_whose_servers_failed_has_no_path() -> None:
     assert response.text == "No path to region"
 
 
-async def test_the_leader_is_waited_for_unless_the_question_is_stale() -> None:
+async def test_request_waits_for_leader_unless_stale() -> None:
     """status-3, rpc-21"""
     one = alone(server(1))
     for path, stale in (("leader", '""'), ("peers", "[]")):
@@ -504,7 +504,7 @@ async def test_a_client_forwards_to_one_of_its_servers() -> None:
     assert (response.status, response.text) == (500, "rpc error: No path to region")
 
 
-async def test_a_client_asks_the_next_server_if_one_is_gone() -> None:
+async def test_client_fails_over_to_next_server() -> None:
     world, (first, second, _) = await several(server(1), server(2), server(3))
     world.kill(first.agent)
     world.kill(second.agent)
@@ -512,12 +512,12 @@ async def test_a_client_asks_the_next_server_if_one_is_gone() -> None:
     for _ in range(3):
         assert (await one.get("/v1/agent/members")).json["ServerName"] == "s3"
     asked = [to.host for to, *_ in world.calls]
-    # Those that did not answer were moved to the end, so nobody asks them again.
+    # Unresponsive servers moved to the end of the list, so they are not tried again.
     assert asked[-3:] == ["127.0.61.3"] * 3
     assert len(asked) <= 5
 
 
-async def test_a_client_whose_servers_are_all_gone_says_why() -> None:
+async def test_client_reports_error_when_all_servers_are_down() -> None:
     """members-11"""
     one = alone(client("127.0.61.1"))
     for path in ("/v1/agent/members", "/v1/status/leader", "/v1/regions"):

@@ -1,4 +1,4 @@
-"""The description of the API: what it says of request bodies is what the endpoints take."""
+"""The request bodies in the OpenAPI description match what the endpoints accept."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ def test_the_description_is_plain_json() -> None:
     assert json.loads(json.dumps(DOCUMENT)) == DOCUMENT
 
 
-def test_the_examples_are_taken() -> None:
+def test_example_bodies_are_accepted() -> None:
     def example(path: str) -> bytes:
         return json.dumps(BODIES[path].example).encode()
 
@@ -41,14 +41,14 @@ def test_the_examples_are_taken() -> None:
     assert read_autopilot(example("/v1/operator/autopilot/configuration")).cleanup_dead_servers
 
 
-async def test_a_fault_as_in_the_example_is_set() -> None:
+async def test_example_fault_is_applied() -> None:
     example = BODIES["/v1/swimnomad/faults/{name}"].example
     answer = await alone(server(1)).put("/v1/swimnomad/faults/x", json.dumps(example).encode())
     assert answer.status == 200
     assert answer.json["loss"] == 0.2
 
 
-def test_parameters_that_are_needed_say_so() -> None:
+def test_required_parameters_are_marked() -> None:
     parameters = DOCUMENT["paths"]["/v1/swimnomad/answer"]["put"]["parameters"]
     needed = {one["name"]: one.get("required", False) for one in parameters}
     assert needed == {"ltime": True, "id": False, "pretty": False}

@@ -1,4 +1,4 @@
-"""Drains, eligibility and the scheduler's settings, and details of what operators are refused."""
+"""Drains, eligibility, scheduler configuration and operator errors."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ SCHEDULER = "operator/scheduler/configuration"
 AUTOPILOT = "operator/autopilot/configuration"
 
 
-async def test_a_drain_outlasts_a_registration_and_keeps_its_node_ineligible():
+async def test_drain_survives_reregistration_and_keeps_node_ineligible():
     one = JobSite()
     await one.ask("PUT", f"{NODE}/drain", {"drainspec": {"deadline": 10**9}})
     first = (await one.get(NODE)).json["DrainStrategy"]
@@ -37,7 +37,7 @@ async def test_a_drain_outlasts_a_registration_and_keeps_its_node_ineligible():
     assert (node["DrainStrategy"], node["SchedulingEligibility"]) == (None, "eligible")
 
 
-async def test_the_settings_of_the_scheduler_are_kept_and_changed_on_condition():
+async def test_scheduler_config_is_stored_and_supports_cas():
     one, spread = JobSite(), {"SchedulerAlgorithm": "spread"}
     first = (await one.read(SCHEDULER))["SchedulerConfig"]
     assert first["SchedulerAlgorithm"] == "binpack"
@@ -46,7 +46,9 @@ async def test_the_settings_of_the_scheduler_are_kept_and_changed_on_condition()
     restored = StateStore()
     restored.restore(one.state.snapshot())
     assert restored.scheduler.scheduler_algorithm == "spread"
-    assert list(read_image(one.state.snapshot()).indexes) == ["nodes"]  # as version 0.1.0 knows
+    assert list(read_image(one.state.snapshot()).indexes) == [
+        "nodes"
+    ]  # only the tables of version 0.1.0
 
 
 @pytest.mark.parametrize(
@@ -72,7 +74,7 @@ async def test_the_settings_of_the_scheduler_are_kept_and_changed_on_condition()
         ("PUT", "search", {"Context": "x"}, 500, "context must be one of [allocs jobs nodes "),
     ],
 )
-async def test_refusals_are_those_of_nomad(method, path, body, status, text):
+async def test_errors_match_nomad(method, path, body, status, text):
     found = await refused(JobSite(), method, f"/v1/{path}", body)
     assert (found[0], found[1][: len(text)]) == (status, text)
 

@@ -1,4 +1,4 @@
-"""What is looked at first where several things are wrong, with ACLs on."""
+"""Which error takes precedence when a request has several, with ACLs enabled."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from tests.vectors.recorded_tokens import SECRETS, hand_out_tokens
 
 
 async def guarded() -> Site:
-    """A server that obeys the recorded tokens."""
+    """A server that enforces the recorded tokens."""
     found = await site(acl_enabled=True, enforced=True)
     hand_out_tokens(found.region.state)
     return found
@@ -25,21 +25,21 @@ async def answer(found: Site, target: str, role: str = "") -> tuple[int, str]:
     return response.status, response.text
 
 
-async def test_a_profile_of_two_at_once_is_refused_before_the_token() -> None:
+async def test_profile_with_two_targets_is_rejected_before_acl_check() -> None:
     """acl-14"""
     target = "/v1/agent/pprof/cmdline?node_id=a&server_id=b"
     both = 400, "Cannot target node and server simultaneously"
     assert await answer(await guarded(), target) == both
 
 
-async def test_an_unknown_log_level_is_refused_before_the_token() -> None:
+async def test_unknown_log_level_is_rejected_before_acl_check() -> None:
     """acl-12"""
     unknown = 400, "Unknown log level: bad"
     assert await answer(await guarded(), "/v1/agent/monitor?log_level=bad") == unknown
     assert await answer(await guarded(), "/v1/agent/monitor") == (403, "Permission denied")
 
 
-async def test_an_unknown_operation_on_keys_is_refused_after_the_token() -> None:
+async def test_unknown_keyring_operation_is_rejected_after_acl_check() -> None:
     """acl-16"""
     found = await guarded()
     assert await answer(found, "/v1/agent/keyring/bogus") == (403, "Permission denied")
@@ -47,7 +47,7 @@ async def test_an_unknown_operation_on_keys_is_refused_after_the_token() -> None
     assert unknown == (404, "resource not found")
 
 
-async def test_members_over_rpc_need_the_same_right_as_over_http() -> None:
+async def test_members_needs_same_permission_over_rpc_and_http() -> None:
     """rpc-17"""
     agent = (await guarded()).region.agents[0].agent
     for role in ("", "agent-write"):
@@ -59,7 +59,7 @@ async def test_members_over_rpc_need_the_same_right_as_over_http() -> None:
 
 
 @pytest.mark.parametrize("name", ["pprof", "keyring"])
-async def test_what_lies_below_a_path_is_reached_with_a_slash(name: str) -> None:
+async def test_subpaths_require_a_slash(name: str) -> None:
     """http-5"""
     response = await alone(server(1)).get(f"/v1/agent/{name}")
     assert response.status == 301

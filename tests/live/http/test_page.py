@@ -1,4 +1,4 @@
-"""The files of the page under /ui/: they belong together, and know all that an agent tells."""
+"""The web UI's files are consistent and cover every event that an agent emits."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ def test_no_file_of_the_page_hides_a_shared_one() -> None:
     assert not own & {path.name for path in FOLDER.iterdir() if path.suffix != ".py"}
 
 
-def test_the_page_has_a_sentence_for_every_event() -> None:
+def test_ui_has_description_for_every_event() -> None:
     source = page.page_files()["events.js"].read_text()
     sentences = set(re.findall(r'^  "?([a-z-]+)"?: \(', source, re.M))
     told = set(gossip_view._MEMBER_EVENTS.values()) | {"events-lost"}

@@ -1,4 +1,4 @@
-"""Profiles over HTTP: names, parameters, headers, and who is allowed to take them."""
+"""The pprof endpoints: names, parameters, headers and permissions."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ async def test_the_command_line_is_separated_by_nul(one: Served) -> None:
 
 
 @pytest.mark.parametrize("name", ["profile", "trace"])
-async def test_what_takes_time_is_an_attachment(one: Served, name: str) -> None:
+async def test_timed_profiles_are_attachments(one: Served, name: str) -> None:
     """pprof-4, pprof-5"""
     answer = await one.get(f"/v1/agent/pprof/{name}")
     assert answer.status == 200
@@ -64,7 +64,7 @@ async def test_named_profiles_are_files_or_text(one: Served, name: str) -> None:
         assert answer.text.isprintable() or "\n" in answer.text
 
 
-async def test_tasks_are_counted_by_place_or_told_one_by_one(one: Served) -> None:
+async def test_tasks_are_grouped_by_stack_or_listed_individually(one: Served) -> None:
     """pprof-6"""
     counted = (await one.get("/v1/agent/pprof/goroutine?debug=1")).text
     assert counted.startswith("goroutine profile: total 3\n2 @ 0x1\n#\t0x1\tswimnomad.live.run+0x0")
@@ -77,21 +77,21 @@ async def test_tasks_are_counted_by_place_or_told_one_by_one(one: Served) -> Non
     )
 
 
-async def test_heap_collects_first_if_asked(one: Served) -> None:
+async def test_heap_profile_runs_gc_on_request(one: Served) -> None:
     for query in ("gc=1", "gc=0", "seconds=3"):
         await one.get(f"/v1/agent/pprof/heap?{query}")
     assert profiler(one).looks == [("collected heap", 1), ("heap", 1), ("heap", 3)]
 
 
 @pytest.mark.parametrize("name", ["unknown", "latency", "symbol", "Heap", "goroutine/", "a/b"])
-async def test_other_names_are_not_found(one: Served, name: str) -> None:
+async def test_unknown_profile_is_not_found(one: Served, name: str) -> None:
     """pprof-8"""
     answer = await one.get(f"/v1/agent/pprof/{name}")
     assert (answer.status, answer.text) == (404, f"Pprof profile not found profile: {name}")
     assert answer.headers["content-type"] == TEXT
 
 
-async def test_without_a_name_there_is_nothing(one: Served) -> None:
+async def test_profile_name_is_required(one: Served) -> None:
     """pprof-9"""
     answer = await one.get("/v1/agent/pprof/")
     assert (answer.status, answer.text) == (404, "Invalid method")
@@ -112,20 +112,22 @@ async def test_without_a_name_there_is_nothing(one: Served) -> None:
         ),
     ],
 )
-async def test_who_cannot_be_asked_is_told(one: Served, query: str, status: int, text: str) -> None:
+async def test_unavailable_target_returns_error(
+    one: Served, query: str, status: int, text: str
+) -> None:
     """pprof-10, pprof-13, pprof-14, pprof-15"""
     answer = await one.get(f"/v1/agent/pprof/cmdline?{query}")
     assert (answer.status, answer.text) == (status, text)
 
 
-async def test_another_region_answers_for_itself() -> None:
+async def test_request_is_forwarded_to_other_region() -> None:
     """pprof-14"""
     _, (one, other) = await several(server(1), debuggable(2, "eu"))
     assert (await one.get("/v1/agent/pprof/profile?region=eu")).status == 200
     assert (profiler(one).looks, profiler(other).looks) == ([], [("cpu", 1)])
 
 
-async def test_a_client_alone_has_a_server_profiled() -> None:
+async def test_client_only_agent_profiles_a_server() -> None:
     """pprof-16"""
     world = AgentWorld()
     first = serve(world.start(debuggable(1)))
@@ -146,9 +148,7 @@ async def test_a_client_alone_has_a_server_profiled() -> None:
         ("&seconds=5", 5),
     ],
 )
-async def test_numbers_that_are_none_count_as_nothing(
-    one: Served, query: str, seconds: int
-) -> None:
+async def test_invalid_numbers_are_treated_as_zero(one: Served, query: str, seconds: int) -> None:
     """pprof-18, pprof-21"""
     answer = await one.get(f"/v1/agent/pprof/profile?{query}")
     assert (answer.status, answer.headers["content-type"]) == (200, BINARY)
@@ -161,7 +161,7 @@ async def test_a_parameter_may_name_another_profile(one: Served) -> None:
     assert answer.headers["content-disposition"] == 'attachment; filename="heap"'
 
 
-async def test_malformed_waits_are_complained_of_in_front(one: Served) -> None:
+async def test_malformed_wait_error_precedes_the_body(one: Served) -> None:
     answer = await one.get("/v1/agent/pprof/cmdline?wait=bogus")
     assert answer.status == 400
     assert answer.text == "Invalid wait time" + "\0".join(COMMAND_LINE)
@@ -172,13 +172,13 @@ async def test_malformed_waits_are_complained_of_in_front(one: Served) -> None:
 
 
 @pytest.mark.parametrize("name", ["profile", "trace"])
-async def test_the_paths_of_the_documentation_work(one: Served, name: str) -> None:
+async def test_documented_paths_work(one: Served, name: str) -> None:
     answer = await one.get(f"/v1/agent/{name}?seconds=2")
     assert answer.headers["content-disposition"] == f'attachment; filename="{name}"'
     assert profiler(one).looks[0][1] == 2
 
 
-async def test_without_debugging_there_are_no_profiles() -> None:
+async def test_profiles_require_enable_debug() -> None:
     """pprof-2, http-39"""
     one = alone(server(1))
     for name in ("cmdline", "profile", "heap", "unknown"):
@@ -190,14 +190,14 @@ async def test_without_debugging_there_are_no_profiles() -> None:
     assert profiler(one).looks == []
 
 
-async def test_configured_headers_are_for_the_api() -> None:
+async def test_configured_headers_apply_only_to_api() -> None:
     config = msgspec.structs.replace(debuggable(1), http_api_response_headers={"X-Foo": "bar"})
     one = alone(config)
     assert (await one.get("/v1/agent/pprof/cmdline")).headers["x-foo"] == "bar"
     assert "x-foo" not in (await one.get("/debug/pprof/cmdline")).headers
 
 
-async def test_debugging_opens_the_process_to_pprof(one: Served) -> None:
+async def test_enable_debug_exposes_debug_pprof(one: Served) -> None:
     """http-39"""
     assert (await one.get("/debug/pprof/cmdline")).text == "\0".join(COMMAND_LINE)
     assert gzip.decompress((await one.get("/debug/pprof/profile")).body)
@@ -230,7 +230,7 @@ async def test_profiles_need_debugging_or_a_token(has_acl: bool, has_debug: bool
             found = await one.get(f"/v1/agent/pprof/{name}", x_nomad_token=SECRETS[role])
             statuses.setdefault(role, set()).add(found.status)
     nobody = (await one.get("/v1/agent/pprof/profile")).status
-    # Go's own endpoint knows no tokens.
+    # Go's pprof endpoint ignores tokens.
     assert (await one.get("/debug/pprof/cmdline")).status == (200 if has_debug else 404)
     if has_acl:
         assert statuses == {
@@ -245,7 +245,7 @@ async def test_profiles_need_debugging_or_a_token(has_acl: bool, has_debug: bool
         assert all(found == {nobody} for found in statuses.values())
 
 
-async def test_a_server_is_named_in_three_ways() -> None:
+async def test_server_can_be_selected_in_three_ways() -> None:
     """pprof-12"""
     world = AgentWorld()
     leader = FakeRaft.alone(server(2).bind("rpc"))
@@ -265,7 +265,7 @@ async def test_a_server_is_named_in_three_ways() -> None:
 
 
 @pytest.mark.parametrize("path", ["/v1/agent/pprof/trace", "/v1/agent/trace", "/debug/pprof/trace"])
-async def test_a_trace_has_gos_format_on_request(one: Served, path: str) -> None:
+async def test_trace_uses_go_format_on_request(one: Served, path: str) -> None:
     await one.get(path)
     await one.get(f"{path}?format=go&seconds=2")
     assert profiler(one).looks == [("trace", 1), ("go trace", 2)]

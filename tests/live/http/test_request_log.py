@@ -1,4 +1,4 @@
-"""What an agent logs of requests: a failure besides the end, as Nomad does."""
+"""Request logging: like Nomad, an agent logs a failure as well as the completion."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from tests.live.http.http_support import alone, server
 
 
 def logged(caplog: pytest.LogCaptureFixture) -> list[tuple[str, dict[str, Any]]]:
-    """Texts and values of the lines about requests, without times."""
+    """Return the messages and values of request log lines, without durations."""
     found = []
     for record in caplog.records:
         if record.name == "swimnomad.http":
@@ -21,7 +21,7 @@ def logged(caplog: pytest.LogCaptureFixture) -> list[tuple[str, dict[str, Any]]]
     return found
 
 
-async def test_a_wrong_method_is_a_failure(caplog: pytest.LogCaptureFixture) -> None:
+async def test_wrong_method_is_logged_as_failure(caplog: pytest.LogCaptureFixture) -> None:
     caplog.set_level(logging.DEBUG, "swimnomad.http")
     one = alone(server(1))
     assert (await one.send("DELETE", "/v1/agent/members?stale")).status == 405

@@ -1,4 +1,4 @@
-"""Who may ask what: the documented table is what agents answer, and what Nomad's document says."""
+"""The documented ACL table matches our agents and Nomad's documentation."""
 
 from __future__ import annotations
 
@@ -30,13 +30,13 @@ NOMAD = {
 
 
 def documented() -> dict[str, str]:
-    """Request to the right it needs, as the document has it."""
+    """Map each request to its documented permission."""
     rows = re.findall(r"^\| (\w+) `(.+?)` \| (.+?) \|", DOCUMENT.read_text(), re.MULTILINE)
     return {f"{method} {path}": needed for method, path, needed in rows}
 
 
 @pytest.mark.needs("time")
-async def test_the_documented_roles_are_the_real_ones() -> None:
+async def test_documented_permissions_match_agent() -> None:
     """acl-1, acl-2, acl-3, acl-4, acl-6, acl-8, acl-9, acl-10, \
 acl-11, acl-15, acl-17, acl-18"""
     text = DOCUMENT.read_text()
@@ -45,5 +45,5 @@ acl-11, acl-15, acl-17, acl-18"""
 
 
 @pytest.mark.parametrize(("request_line", "right"), NOMAD.items())
-def test_rights_are_those_of_nomad(request_line: str, right: str) -> None:
+def test_permissions_match_nomad(request_line: str, right: str) -> None:
     assert documented()[request_line] == right

@@ -1,4 +1,4 @@
-"""What the rules of a policy say."""
+"""The JSON form of a policy's rules."""
 
 from __future__ import annotations
 

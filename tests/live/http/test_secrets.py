@@ -1,4 +1,4 @@
-"""A secret that an agent was told is found nowhere but where it is asked for."""
+"""Secrets appear only in responses that are meant to return them."""
 
 from __future__ import annotations
 
@@ -52,7 +52,7 @@ def printed() -> Iterator[str]:
     yield repr(Call("GET", QueryParameters(b""), token=SECRET))
 
 
-def test_values_keep_their_secrets_when_they_are_printed() -> None:
+def test_printed_values_hide_secrets() -> None:
     for text in printed():
         assert SECRET not in text
         assert KEY not in text
@@ -61,7 +61,7 @@ def test_values_keep_their_secrets_when_they_are_printed() -> None:
 
 
 @pytest.mark.parametrize("is_obeyed", [True, False])
-async def test_no_answer_and_no_log_line_has_the_callers_secret(
+async def test_responses_and_logs_never_contain_caller_secret(
     is_obeyed: bool, caplog: pytest.LogCaptureFixture
 ) -> None:
     caplog.set_level(logging.DEBUG)

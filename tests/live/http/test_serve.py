@@ -1,4 +1,4 @@
-"""The listener on real sockets of loopback."""
+"""The HTTP listener on loopback sockets."""
 
 from __future__ import annotations
 
@@ -46,7 +46,7 @@ class Listening:
 
 @asynccontextmanager
 async def listening(connections_max: int = 100) -> AsyncIterator[Listening]:
-    """Serve one agent; ends with the listener stopped in good order."""
+    """Serve one agent, and shut down cleanly on exit."""
     served, stop = alone(server(1)), trio.Event()
     start = partial(serve, served.app, LOOPBACK, connections_max=connections_max)
     with trio.fail_after(PATIENCE):
@@ -64,7 +64,7 @@ REQUEST = b"GET /v1/regions HTTP/1.1\r\nHost: x\r\n\r\n"
 
 
 async def answer_on(stream: trio.SocketStream) -> bytes:
-    """Make a request on an open connection; the answer, or nothing if there is none."""
+    """Send a request on an open connection and return the response, which may be empty."""
     answer = b""
     try:
         await stream.send_all(REQUEST)
@@ -78,7 +78,7 @@ async def answer_on(stream: trio.SocketStream) -> bytes:
     return answer
 
 
-async def test_requests_are_answered_on_a_kept_connection() -> None:
+async def test_keep_alive_connection_serves_several_requests() -> None:
     plain = {"Accept-Encoding": "identity"}
     async with listening() as one, httpx.AsyncClient(headers=plain) as client:
         url = f"http://{one.address}"
@@ -90,7 +90,7 @@ async def test_requests_are_answered_on_a_kept_connection() -> None:
         assert (await client.head(f"{url}/v1/regions")).status_code == 405
 
 
-async def test_port_0_becomes_a_port_of_its_own() -> None:
+async def test_port_0_binds_an_ephemeral_port() -> None:
     async with listening() as one:
         assert one.address.host == "127.0.0.1"
         assert one.address.port > 0
@@ -113,7 +113,7 @@ async def test_a_port_in_use_is_a_usage_error_that_names_it() -> None:
         (Address("::ffff:0:0:1", 0), "cannot assign requested address"),
     ],
 )
-async def test_a_foreign_address_is_a_usage_error(address: Address, why: str) -> None:
+async def test_non_local_address_is_a_usage_error(address: Address, why: str) -> None:
     app = alone(server(1)).app
     with pytest.raises(UsageError) as caught:
         await serve(app, address, shutdown_trigger=trio.sleep_forever)
@@ -130,7 +130,7 @@ async def test_connections_per_client_address_are_limited() -> None:
         assert await answer_on(third) == b""
         await first.aclose()
         answer = b""
-        while not answer:  # until the listener has seen the end of the first
+        while not answer:  # until the listener notices the first one closing
             fourth = await one.connect()
             answer = await answer_on(fourth)
         assert answer.startswith(b"HTTP/1.1 200")
@@ -147,7 +147,7 @@ async def test_zero_connections_means_no_limit() -> None:
     "junk",
     [b"\x00" * 100, b"GET / HTTP/9.9\r\n\r\n", b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\nxxxxxxxxxxxxxxxx"],
 )
-async def test_junk_ends_its_connection_and_nothing_else(junk: bytes) -> None:
+async def test_garbage_closes_only_its_connection(junk: bytes) -> None:
     async with listening() as one:
         stream = await one.connect()
         await stream.send_all(junk)
@@ -167,7 +167,7 @@ async def test_stopping_closes_idle_connections_at_once() -> None:
         assert trio.current_time() - started < serve_module.GRACE / 2
 
 
-async def test_stopping_does_not_wait_for_ever_for_a_reader_of_events() -> None:
+async def test_shutdown_is_not_blocked_by_event_stream_reader() -> None:
     async with listening() as one:
         stream = await one.connect()
         await stream.send_all(REQUEST.replace(b"regions", b"swimnomad/events"))
@@ -179,7 +179,7 @@ async def test_stopping_does_not_wait_for_ever_for_a_reader_of_events() -> None:
         assert trio.current_time() - started < serve_module.GRACE + 3
 
 
-async def test_a_client_that_reads_nothing_cannot_hold_up_the_end(
+async def test_shutdown_is_not_blocked_by_client_that_never_reads(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(serve_module, "GRACE", 0.1)

@@ -1,4 +1,4 @@
-"""Nodes, Raft, autopilot and ACLs over HTTP: the recorded answers, and what each can refuse."""
+"""The node, Raft, autopilot and ACL endpoints: recorded responses and errors."""
 
 from __future__ import annotations
 
@@ -47,7 +47,7 @@ class Site:
         self.app: Starlette = create_app(found.agents[0].agent)
 
     async def ask(self, method: str, target: str, body: object = None, **headers: str) -> Response:
-        """Any request; the body as JSON, unless it is bytes."""
+        """Send a request; the body is encoded as JSON unless it is bytes."""
         data = (
             b"" if body is None else body if isinstance(body, bytes) else msgspec.json.encode(body)
         )
@@ -110,7 +110,7 @@ async def test_nodes_are_listed_as_recorded() -> None:
     assert (await found.get("/v1/nodes?pretty")).text.startswith('[\n    {\n        "Address"')
 
 
-async def test_a_server_without_leader_lists_nothing_if_it_may_be_stale() -> None:
+async def test_stale_list_without_leader_is_empty() -> None:
     world = AgentWorld()
     app = create_app(world.start(server(1)).agent)
     response = await call(app, "GET", "/v1/nodes?stale")
@@ -127,7 +127,7 @@ async def test_a_server_without_leader_lists_nothing_if_it_may_be_stale() -> Non
     assert (response.status, response.text) == (400, "ACL support disabled")
 
 
-async def test_one_node_is_shown_with_all_that_is_known() -> None:
+async def test_node_read_returns_all_fields() -> None:
     found = await site()
     apply(found.region.state, RegisterNode(node(1, details={**DRIVERS, "Links": None})), 7)
     response = await found.get(f"/v1/node/{uuid(1)}")
@@ -237,7 +237,7 @@ async def test_a_node_is_purged() -> None:
         ("GET", f"/v1/node/{uuid(1)}/purge", 405, "Invalid method"),
     ],
 )
-async def test_what_nodes_refuse(method: str, target: str, status: int, text: str) -> None:
+async def test_node_endpoint_errors(method: str, target: str, status: int, text: str) -> None:
     assert await refused(await site(), method, target) == (status, text)
 
 
@@ -257,7 +257,7 @@ async def test_a_list_of_nodes_waits_for_a_change() -> None:
     assert await refused(found, "GET", "/v1/nodes?index=2&wait=10s") == (500, "No cluster leader")
 
 
-async def test_nobody_waits_for_a_caller_who_is_gone() -> None:
+async def test_blocking_query_is_cancelled_on_disconnect() -> None:
     found = await site()
     apply(found.region.state, RegisterNode(node(1)))
 
@@ -315,7 +315,7 @@ async def test_a_peer_is_removed() -> None:
     assert [action for action, _ in found.region.rafts[0].calls] == ["remove", "remove"]
 
 
-async def test_leadership_is_handed_over() -> None:
+async def test_leadership_is_transferred() -> None:
     found = await site(2)
     target = "/v1/operator/raft/transfer-leadership?id=127.0.61.2:4647"
     response = await found.ask("PUT", target)
@@ -368,12 +368,12 @@ async def test_leadership_is_handed_over() -> None:
         ("GET", "autopilot/configuration", 500, "autopilot config not initialized yet"),
     ],
 )
-async def test_what_operators_are_refused(method: str, target: str, status: int, text: str) -> None:
+async def test_operator_endpoint_errors(method: str, target: str, status: int, text: str) -> None:
     """status-7, status-8, status-9"""
     assert await refused(await site(), method, f"/v1/operator/{target}") == (status, text)
 
 
-async def test_autopilot_is_shown_as_recorded_and_told() -> None:
+async def test_autopilot_config_matches_recording_and_can_be_set() -> None:
     found = await site()
     apply(found.region.state, SetAutopilot(AutopilotConfig(), initial=True), 4)
     response = await found.get("/v1/operator/autopilot/configuration")
@@ -392,8 +392,8 @@ async def test_autopilot_is_shown_as_recorded_and_told() -> None:
     assert (config.min_quorum, config.last_contact_threshold) == (3, 1.0)
 
 
-async def test_names_in_a_body_are_taken_in_any_case_and_null_as_nothing() -> None:
-    """As Go does. Else a leader would be told the contrary of what was sent, without a word."""
+async def test_body_keys_are_case_insensitive_and_null_is_ignored() -> None:
+    """As in Go. Otherwise the leader would silently get the opposite of what was sent."""
     found = await site()
     body = {"cleanupDeadServers": True, "minquorum": 5, "LastContactThreshold": None}
     assert (await found.ask("PUT", "/v1/operator/autopilot/configuration", body)).text == "true"
@@ -412,7 +412,7 @@ async def test_names_in_a_body_are_taken_in_any_case_and_null_as_nothing() -> No
         ("", b"{", "Error parsing autopilot config: unexpected EOF"),
     ],
 )
-async def test_autopilot_does_not_take_anything(cas: str, body: object, text: str) -> None:
+async def test_autopilot_rejects_invalid_config(cas: str, body: object, text: str) -> None:
     found = await site()
     target = f"/v1/operator/autopilot/configuration{cas}"
     status, answer = await refused(found, "PUT", target, body)
@@ -449,7 +449,7 @@ async def test_health_is_shown_as_recorded() -> None:
     assert (await found.get("/v1/operator/autopilot/health")).status == 429
 
 
-async def test_a_collection_forgets_the_nodes_that_are_down() -> None:
+async def test_garbage_collection_removes_down_nodes() -> None:
     found = await site()
     apply(found.region.state, RegisterNode(node(1, status="down")))
     response = await found.ask("PUT", "/v1/system/gc")
@@ -465,7 +465,7 @@ async def guarded() -> Site:
     return await site(acl_enabled=True)
 
 
-async def test_the_first_token_is_made_as_recorded() -> None:
+async def test_acl_bootstrap_matches_recording() -> None:
     found = await guarded()
     response = await found.ask("PUT", "/v1/acl/bootstrap")
     assert response.headers["x-nomad-index"] == "1"
@@ -523,7 +523,7 @@ async def test_tokens_are_written_as_recorded() -> None:
     assert (await found.get(f"/v1/acl/token/{accessor}")).json == made
     (listed,) = (await found.get("/v1/acl/tokens")).json
     assert listed == {key: value for key, value in made.items() if key != "SecretID"}
-    assert (await found.get("/v1/acl/tokens?global=true")).json == [listed]  # so Nomad 1.0
+    assert (await found.get("/v1/acl/tokens?global=true")).json == [listed]  # as in Nomad 1.0
     changed = await found.ask(
         "PUT", f"/v1/acl/token/{accessor}", {**body, "AccessorID": accessor, "Name": "new"}
     )
@@ -588,7 +588,7 @@ async def test_tokens_are_written_as_recorded() -> None:
         ),
     ],
 )
-async def test_what_acls_refuse(
+async def test_acl_endpoint_errors(
     method: str, target: str, body: object, status: int, text: str
 ) -> None:
     assert await refused(await guarded(), method, f"/v1/acl/{target}", body) == (status, text)
@@ -597,7 +597,7 @@ async def test_what_acls_refuse(
 # --- all ------------------------------------------------------------------------------------------
 
 
-async def test_an_agent_that_is_no_server_asks_one() -> None:
+async def test_client_agent_forwards_to_server() -> None:
     found = await region(acl_enabled=True)
     apply(found.state, RegisterNode(node(1)))
     app = create_app(found.world.start(client("127.0.61.1")).agent)
@@ -610,14 +610,14 @@ async def test_an_agent_that_is_no_server_asks_one() -> None:
     assert response.text.startswith("rpc error: all servers must have raft_protocol")
 
 
-def test_times_are_written_as_go_writes_them() -> None:
+def test_times_are_formatted_like_go() -> None:
     assert time_text(0) == "0001-01-01T00:00:00Z"
     assert time_text(1_795_426_750_625_905_420) == "2026-11-23T09:39:10.62590542Z"
     assert time_text(1_000_000_000) == "1970-01-01T00:00:01Z"
     assert time_text(2**63 - 1).startswith("2262-")
 
 
-def test_details_become_json_whatever_they_are() -> None:
+def test_details_of_any_type_convert_to_json() -> None:
     odd = {"a": [b"\xff", None, 1.5, ("x", UPDATED)], "b": "\x01\0\0\0\x0eabcdefghij"}
     shown = plain_detail(odd)
     assert json.loads(json.dumps(shown)) == {
@@ -634,7 +634,7 @@ def test_details_become_json_whatever_they_are() -> None:
 # --- backups --------------------------------------------------------------------------------------
 
 
-async def test_a_backup_comes_with_its_checksum_and_goes_back() -> None:
+async def test_snapshot_has_checksum_and_can_be_restored() -> None:
     found = await site()
     apply(found.region.state, RegisterNode(node(1)))
     response = await found.ask("GET", "/v1/operator/snapshot", accept_encoding="gzip")
@@ -651,11 +651,11 @@ async def test_a_backup_comes_with_its_checksum_and_goes_back() -> None:
     assert (status, text[:47]) == (400, "failed to restore from snapshot: not a snapshot")
 
 
-async def test_only_uploads_may_be_long(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_only_snapshot_uploads_may_have_large_bodies(monkeypatch: pytest.MonkeyPatch) -> None:
     found = await site(acl_enabled=True, enforced=True)
     much = bytes(bodies.BODY_BYTES_MAX + 1)
     assert (await refused(found, "PUT", "/v1/system/gc", much))[0] == 413
-    # Nobody is asked for a long body in vain.
+    # Reject the request before the client uploads a large body.
     assert (await refused(found, "PUT", "/v1/operator/snapshot", much))[0] == 403
     found = await site()
     assert (await refused(found, "PUT", "/v1/operator/snapshot", much))[0] == 400

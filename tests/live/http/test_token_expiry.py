@@ -41,7 +41,7 @@ class AclSite(JobSite):
 
 
 @pytest.mark.parametrize("ttl", ["2m", 120 * NANOSECONDS])
-async def test_a_token_works_until_its_ttl_is_over(ttl):
+async def test_token_works_until_ttl_expires(ttl):
     one = AclSite()
     made = (await one.create(ExpirationTTL=ttl)).json
     assert made["ExpirationTTL"] == "2m0s"

@@ -1,4 +1,4 @@
-"""A client of the agent RPC that shares no code with ours, and agents for it to talk to."""
+"""An independent client for Serf's agent RPC, and agents to test it against."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ Record = dict[str, Any]
 
 
 def config(name: str = "s1", *, auth: str = "", **changes: object) -> AgentConfig:
-    """A server that answers Serf's clients, on an address of its own."""
+    """Return the configuration of a server with Serf RPC enabled on a unique address."""
     host = fresh_host()
     gossip = GossipConfig(
         profile="local", coordinates=True, serf_rpc=f"{host}:0", serf_rpc_auth=auth
@@ -51,10 +51,10 @@ class IpcClient:
         await self._connection.send_all(b"".join(map(msgpack.packb, objects)))
 
     async def send_bytes(self, data: bytes) -> None:
-        """Send whatever it is."""
+        """Send raw bytes."""
         await self._connection.send_all(data)
 
-    async def read(self) -> Any:  # whatever comes
+    async def read(self) -> Any:  # any MessagePack value
         """The next object; None if the agent has closed the connection."""
         while not self._objects:
             try:
@@ -68,7 +68,7 @@ class IpcClient:
         return self._objects.popleft()
 
     async def ask(self, command: str, **body: object) -> tuple[int, str]:
-        """Make a request; return its number and the error of the answer."""
+        """Send a request; return its sequence number and the response's error."""
         self._last += 1
         header = {"Command": command, "Seq": self._last}
         await self.send(header, *([body] if body else []))
@@ -77,20 +77,20 @@ class IpcClient:
         return self._last, answer["Error"]
 
     async def fetch(self, command: str, **body: object) -> Record:
-        """Make a request that is done, and return the body of its answer."""
+        """Send a request, which must succeed, and return the response body."""
         assert (await self.ask(command, **body))[1] == ""
         found: Record = await self.read()
         return found
 
     async def record(self, seq: int) -> Record:
-        """The next record, which must be one of the stream `seq`."""
+        """Return the next record, which must belong to the stream `seq`."""
         assert await self.read() == {"Error": "", "Seq": seq}
         found: Record = await self.read()
         return found
 
 
 def ipc_port(agent: LiveAgent) -> int:
-    """Where an agent answers Serf's clients."""
+    """Return the agent's Serf RPC port."""
     address = agent.config.gossip.serf_rpc_address
     assert address is not None
     return address.port
@@ -98,7 +98,7 @@ def ipc_port(agent: LiveAgent) -> int:
 
 @asynccontextmanager
 async def connected(agent: LiveAgent, *, greets: bool = True) -> AsyncIterator[IpcClient]:
-    """A client of the agent for the length of the block, after the handshake if it `greets`."""
+    """Connect to the agent for the duration of the block, with a handshake if `greets`."""
     stream = await trio.open_tcp_stream(agent.config.bind_addr, ipc_port(agent))
     async with stream:
         client = IpcClient(stream)
@@ -111,7 +111,7 @@ async def connected(agent: LiveAgent, *, greets: bool = True) -> AsyncIterator[I
 async def pair(
     log: AgentLog | None = None, *, auth: str = "", **changes: object
 ) -> AsyncIterator[tuple[LiveAgent, LiveAgent]]:
-    """Two servers that know each other."""
+    """Start two joined servers."""
     async with (
         open_agent(config("s1", auth=auth, **changes), log) as one,
         open_agent(config("s2", auth=auth, **changes)) as other,

@@ -1,4 +1,4 @@
-"""Events in batches, as Serf agents send them."""
+"""Event coalescing, as in Serf agents."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ def batch(kind: type[MemberEvent], *names: str) -> MemberBatch:
     return MemberBatch(kind, tuple(map(member, names)))
 
 
-def test_a_batch_ends_with_its_period() -> None:
+def test_batch_is_flushed_after_coalesce_period() -> None:
     """serf-50: basic sum per period"""
     gatherer = MemberGatherer(period=3.0, quiet=1.0)
     assert gatherer.deadline == inf
@@ -51,7 +51,7 @@ def test_a_batch_ends_with_its_period() -> None:
     assert not gatherer.flush()
 
 
-def test_quiet_ends_a_batch_early() -> None:
+def test_quiescence_flushes_batch_early() -> None:
     """serf-50: quiescence flushes early"""
     gatherer = UserEventGatherer(period=3.0, quiet=1.0)
     gatherer.take(user("deploy", 1), 10.0)
@@ -71,7 +71,7 @@ def test_events_that_are_not_coalesced_are_delivered_at_once() -> None:
     assert Batches().receive(MemberJoined(member("a")), 0.0) == [batch(MemberJoined, "a")]
 
 
-def test_of_each_member_the_last_event_counts() -> None:
+def test_member_events_coalesce_to_last_per_member() -> None:
     """serf-50: member events reduce to the last per name, repeats suppressed except updates"""
     gatherer = MemberGatherer()
     story = [(MemberJoined, "a"), (MemberJoined, "b"), (MemberFailed, "a"), (MemberJoined, "c")]
@@ -86,7 +86,7 @@ def test_of_each_member_the_last_event_counts() -> None:
     assert gatherer.flush() == [batch(MemberUpdated, "b")]
 
 
-def test_of_each_user_event_the_newest_counts() -> None:
+def test_user_events_coalesce_to_newest_per_name() -> None:
     """serf-50: user events keep only the newest ltime per name"""
     gatherer = UserEventGatherer()
     told = [user("deploy", 7, b"of one"), user("deploy", 7, b"of another"), user("restart", 3)]

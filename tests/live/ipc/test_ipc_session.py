@@ -1,4 +1,4 @@
-"""What an agent answers the clients of Serf's agent RPC."""
+"""Sessions of Serf's agent RPC."""
 
 from __future__ import annotations
 
@@ -23,12 +23,12 @@ RAW = {one["name"]: one for one in load("serf-ipc")}
 
 
 def answers(exchange: str) -> list[Decoded]:
-    """The headers with which a real agent answered."""
+    """Return the response headers recorded from a real agent."""
     return [one["header"] for one in RAW[f"{exchange}/agent"]["decoded"]]
 
 
 @pytest.mark.parametrize("exchange", ["raw-no-handshake", "raw-handshake-errors"])
-async def test_mistakes_are_answered_as_by_a_real_agent(exchange: str) -> None:
+async def test_errors_match_real_agent(exchange: str) -> None:
     """serf-54"""
     with trio.fail_after(LIMIT):
         async with open_agent(config()) as agent, connected(agent, greets=False) as client:
@@ -38,11 +38,11 @@ async def test_mistakes_are_answered_as_by_a_real_agent(exchange: str) -> None:
             assert await client.read() is None
 
 
-async def test_without_its_key_a_client_is_told_nothing() -> None:
+async def test_requests_require_auth_key() -> None:
     """serf-54"""
     with trio.fail_after(LIMIT):
         async with open_agent(config(auth="s3cret")) as agent, connected(agent) as client:
-            # The body of what is refused is read: a real agent takes it for the next header.
+            # We consume the body of a rejected request; a real agent parses it as the next header.
             refused = "Authentication required"
             assert (await client.ask("event", Name="x", Payload=b"", Coalesce=True))[1] == refused
             wrong = await client.ask("auth", AuthKey="wrong")
@@ -53,7 +53,7 @@ async def test_without_its_key_a_client_is_told_nothing() -> None:
             assert [one["Name"] for one in members] == ["s1.global"]
 
 
-async def test_streams_tell_of_what_their_filters_let_through() -> None:
+async def test_streams_deliver_events_matching_filter() -> None:
     """serf-54"""
     with trio.fail_after(LIMIT):
         async with pair() as (one, other), connected(one) as client, connected(other) as caller:
@@ -75,7 +75,7 @@ async def test_streams_tell_of_what_their_filters_let_through() -> None:
             assert (event["Name"], event["Payload"], event["Coalesce"]) == ("wanted", None, True)
 
 
-async def test_a_query_that_a_stream_does_not_tell_of_cannot_be_answered_there() -> None:
+async def test_query_filtered_from_stream_cannot_be_answered() -> None:
     with trio.fail_after(LIMIT):
         async with open_agent(config()) as agent, connected(agent) as client:
             seq, _ = await client.ask("stream", Type="user")
@@ -87,7 +87,7 @@ async def test_a_query_that_a_stream_does_not_tell_of_cannot_be_answered_there()
             assert refused == "No pending queries matching ID"
 
 
-async def test_streams_tell_of_members() -> None:
+async def test_streams_deliver_member_events() -> None:
     """serf-54"""
     with trio.fail_after(LIMIT):
         async with pair() as (one, other), connected(one) as client:
@@ -136,7 +136,7 @@ async def test_a_query_is_answered_by_the_client_of_another_agent() -> None:
         ({"FilterTags": {"role": "("}}, "expression for tag 'role' is not valid"),
     ],
 )
-async def test_a_query_that_is_refused_is_over(change: Decoded, error: str) -> None:
+async def test_rejected_query_is_closed(change: Decoded, error: str) -> None:
     """serf-54"""
     with trio.fail_after(LIMIT):
         async with open_agent(config()) as agent, connected(agent) as client:
@@ -144,7 +144,7 @@ async def test_a_query_that_is_refused_is_over(change: Decoded, error: str) -> N
             assert len((await client.fetch("members"))["Members"]) == 1
 
 
-async def test_a_monitor_begins_with_the_last_lines() -> None:
+async def test_monitor_starts_with_recent_lines() -> None:
     """serf-54"""
     log = AgentLog(Level.INFO)
     with trio.fail_after(LIMIT):
@@ -163,7 +163,7 @@ async def test_a_monitor_begins_with_the_last_lines() -> None:
             assert (await client.ask("monitor", LogLevel="info"))[1] == ""
 
 
-async def test_a_filter_that_cannot_be_read_ends_the_connection() -> None:
+async def test_invalid_filter_closes_connection() -> None:
     """serf-54"""
     with trio.fail_after(LIMIT):
         async with open_agent(config()) as agent, connected(agent) as client:
@@ -178,19 +178,19 @@ async def test_a_filter_that_cannot_be_read_ends_the_connection() -> None:
             assert await client.read() is None
 
 
-async def test_what_is_no_request_ends_the_connection_and_nothing_else() -> None:
+async def test_malformed_request_closes_only_its_connection() -> None:
     with trio.fail_after(LIMIT):
         async with open_agent(config()) as agent, connected(agent) as patient:
             for junk in (b"\xc1", b"GET / HTTP/1.1\r\n\r\n", b"\xdf\xff\xff\xff\xff", b"\x93" * 99):
                 async with connected(agent, greets=False) as client:
-                    with suppress(trio.BrokenResourceError):  # refused before all was sent
+                    with suppress(trio.BrokenResourceError):  # closed while still sending
                         await client.send_bytes(junk + bytes(2_000_000))
                     while await client.read() is not None:
                         pass
             assert len((await patient.fetch("members"))["Members"]) == 1
 
 
-async def test_a_client_that_reads_nothing_stalls_nobody() -> None:
+async def test_client_that_never_reads_does_not_block_others() -> None:
     with trio.fail_after(LIMIT):
         async with open_agent(config()) as agent:
             stream = await trio.open_tcp_stream(agent.config.bind_addr, ipc_port(agent))
@@ -215,12 +215,12 @@ async def test_a_client_that_reads_nothing_stalls_nobody() -> None:
         ),
     ],
 )
-def test_settings_that_cannot_work_are_refused(changes: Decoded, error: str) -> None:
+def test_invalid_settings_are_rejected(changes: Decoded, error: str) -> None:
     with pytest.raises(ConfigError, match=error):
         config(**changes).validate()
 
 
-async def test_a_port_that_is_taken_is_named() -> None:
+async def test_port_in_use_error_names_port() -> None:
     with trio.fail_after(LIMIT):
         async with open_agent(config()) as agent:
             taken = msgspec.structs.replace(
@@ -233,7 +233,7 @@ async def test_a_port_that_is_taken_is_named() -> None:
                     pass
 
 
-async def test_streams_end_with_their_client() -> None:
+async def test_streams_close_on_disconnect() -> None:
     with trio.fail_after(LIMIT):
         async with open_agent(config()) as agent:
             async with connected(agent) as client:
@@ -260,8 +260,8 @@ ODD: tuple[object, ...] = (
 """Values that some field of some request cannot have."""
 
 
-async def test_whatever_a_request_says_the_agent_lives() -> None:
-    """Each field of every recorded request has each odd value once; connections may end."""
+async def test_agent_survives_invalid_request_fields() -> None:
+    """Try each invalid value in each field of every recorded request; connections may close."""
     requests = {
         one["header"]["Command"]: one["body"]
         for name, vector in RAW.items()
@@ -280,7 +280,7 @@ async def test_whatever_a_request_says_the_agent_lives() -> None:
             assert len((await patient.fetch("members"))["Members"]) == 1
 
 
-async def test_an_agent_may_gather_events_as_serf_does() -> None:
+async def test_agent_can_coalesce_events_like_serf() -> None:
     basis = config()
     gossip = msgspec.structs.replace(basis.gossip, serf_rpc_gathers=True)
     with trio.fail_after(LIMIT):
@@ -291,5 +291,5 @@ async def test_an_agent_may_gather_events_as_serf_does() -> None:
             seq, _ = await client.ask("stream", Type="user")
             for payload in (b"v1", b"v2"):
                 await client.ask("event", Name="deploy", Payload=payload, Coalesce=True)
-            # Both were sent within a moment: only the second is told.
+            # Both were sent in one coalescing period, so only the second is delivered.
             assert (await client.record(seq))["Payload"] == b"v2"

@@ -1,4 +1,4 @@
-"""Trouble with the network as the log tells it: in the reference's words, and not too often."""
+"""Network warnings in the log use the reference implementation's wording and are rate-limited."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ class Written:
         self._log = EventLog("me.global", log.write, lambda: self.now)
 
     def lines(self, *events: Value) -> list[str]:
-        """What is written about events that come now."""
+        """Log these events now and return the new lines."""
         self._lines.clear()
         for event in events:
             self._log.note(event)
@@ -90,7 +90,7 @@ EXPOSED = (
     TROUBLE,
     ids=lambda value: type(value).__name__ if isinstance(value, Value) else "",
 )
-def test_trouble_is_told_once_an_interval(event: Value, line: str) -> None:
+def test_warning_is_logged_once_per_interval(event: Value, line: str) -> None:
     log = Written()
     assert log.lines(event, event, event) == [line]
     log.now = TROUBLE_INTERVAL
@@ -100,11 +100,11 @@ def test_trouble_is_told_once_an_interval(event: Value, line: str) -> None:
     assert again == f"{text} (2 more since the last such line){colon}{pairs}"
 
 
-def test_an_agent_in_the_open_says_so() -> None:
+def test_exposed_agent_logs_a_warning() -> None:
     assert Written().lines(EXPOSED[0]) == [EXPOSED[1]]
 
 
-def test_the_page_on_warnings_has_a_row_for_each_line_and_no_other() -> None:
+def test_warnings_page_lists_exactly_the_logged_warnings() -> None:
     page = Path(__file__).resolve().parents[3] / "docs" / "reference" / "warnings.md"
     rows = re.findall(r"^\| `((?:memberlist|serf): [^`]+)`", page.read_text(), re.MULTILINE)
     patterns = [re.sub(r"\b(?:N|[A-Z]{4,})\b", ".+", re.escape(row)) for row in rows]
@@ -114,10 +114,10 @@ def test_the_page_on_warnings_has_a_row_for_each_line_and_no_other() -> None:
         assert any(re.fullmatch(pattern, line) for pattern in patterns), line
 
 
-def test_each_cause_has_its_line_and_half_a_pool_out_of_reach_no_flood() -> None:
+def test_each_cause_is_logged_without_flooding_during_partition() -> None:
     log = Written()
     assert len(log.lines(QueueTooLong("event", 130, 0), QueueTooLong("query", 130, 0))) == 2
-    # First it grows, then it is cut: the second is news.
+    # The queue first grows and is then truncated, which is a separate warning.
     assert len(log.lines(QueueTooLong("event", 5000, 904))) == 1
     lost = [SendFailed(Address(f"10.0.{n // 250}.{n % 250}", 4648), "no route") for n in range(999)]
     assert len(log.lines(*lost)) == CAUSES_MAX + 1

@@ -38,7 +38,7 @@ def lines_of(*events: Event) -> list[str]:
     return [text_form(line).partition(" ")[2] for line in lines]
 
 
-def test_member_events_are_worded_as_by_serf() -> None:
+def test_member_event_messages_match_serf() -> None:
     assert lines_of(
         MemberJoined(MEMBER), MemberFailed(MEMBER), MemberLeft(MEMBER), MemberLeft(MEMBER, True)
     ) == [
@@ -49,7 +49,7 @@ def test_member_events_are_worded_as_by_serf() -> None:
     ]
 
 
-def test_a_suspicion_is_logged_by_the_node_whose_probe_failed_only() -> None:
+def test_suspicion_is_logged_only_by_probing_node() -> None:
     node = ("s2.global", bytes(4), 4648, b"", VERSIONS, 1)
     assert lines_of(NodeSuspected(*node, accuser="other.global")) == []
     assert lines_of(NodeSuspected(*node, accuser="me.global")) == [
@@ -57,12 +57,12 @@ def test_a_suspicion_is_logged_by_the_node_whose_probe_failed_only() -> None:
     ]
 
 
-def test_pairs_are_quoted_where_a_reader_would_stumble() -> None:
+def test_ambiguous_values_are_quoted() -> None:
     line = LogLine(0.0, Level.WARN, "agent.joiner", "join failed", {"a": "b c", "n": 3, "e": ""})
     assert text_form(line).endswith('[WARN]  agent.joiner: join failed: a="b c" n=3 e=""')
 
 
-def test_json_lines_carry_the_keys_of_nomad() -> None:
+def test_json_log_keys_match_nomad() -> None:
     line = LogLine(1614119386.123456, Level.INFO, "nomad", "serf: hello", {"server": "s1"})
     record = json.loads(json_form(line))
     assert record["@level"] == "info"
@@ -75,7 +75,7 @@ def test_json_lines_carry_the_keys_of_nomad() -> None:
 
 
 @given(st.text(any_char), st.text(any_char))
-def test_words_of_peers_never_make_up_a_line_or_drive_a_terminal(message: str, value: str) -> None:
+def test_peer_text_cannot_inject_lines_or_terminal_escapes(message: str, value: str) -> None:
     lines: list[LogLine] = []
     AgentLog(Level.INFO, lines.append).write(Level.INFO, "nomad", message, key=value)
     assert text_form(lines[0]).isprintable()
@@ -91,7 +91,7 @@ def test_lines_below_the_level_are_not_written() -> None:
     assert [line.message for line in lines] == ["loud"]
 
 
-def test_a_hostile_source_is_logged_once_an_interval_with_what_was_swallowed() -> None:
+def test_hostile_source_is_logged_once_per_interval_with_suppressed_count() -> None:
     log = HostileLog(interval=10.0)
     assert log.note("10.0.0.1", "bad checksum", now=0.0) == (
         "dropped input from 10.0.0.1: bad checksum"
@@ -110,7 +110,7 @@ def test_forged_sources_share_one_entry_once_the_table_is_full() -> None:
     assert sum(line is not None for line in logged) == 101
     assert len(log) == 101
     assert log.note("192.0.2.1", "junk", now=20.0) is not None
-    assert len(log) == 1  # entries whose silence is over make room
+    assert len(log) == 1  # expired entries are evicted
 
 
 def test_a_flood_of_dropped_input_is_one_line() -> None:
@@ -120,7 +120,7 @@ def test_a_flood_of_dropped_input_is_one_line() -> None:
     ]
 
 
-def test_server_table_changes_are_worded_as_by_nomad() -> None:
+def test_server_table_messages_match_nomad() -> None:
     server = next(iter(_servers()))
     assert lines_of(ServerAdded(server)) == [
         '[INFO]  nomad: adding server: server="s1.global (Addr: 10.0.0.1:4647) (DC: dc1)"'
@@ -165,7 +165,7 @@ def test_json_output_has_no_decoration() -> None:
     assert [json.loads(line)["@message"] for line in out.getvalue().splitlines()] == ["hello"]
 
 
-async def test_a_reader_that_stops_costs_lines_and_never_time() -> None:
+async def test_stalled_reader_drops_lines_without_blocking() -> None:
     """A pager, or a terminal after Ctrl-S."""
     reader, writer = os.pipe()
     with open(reader, "rb", buffering=0) as reading, open(writer, "w") as writing:  # noqa: ASYNC230
@@ -189,7 +189,7 @@ async def test_a_reader_that_stops_costs_lines_and_never_time() -> None:
 
 
 async def read_some(reading: io.FileIO, wanted: int) -> bytes:
-    """At least so many bytes of a pipe."""
+    """Read at least the given number of bytes from a pipe."""
     received = b""
     while len(received) < wanted:
         await trio.lowlevel.wait_readable(reading)
@@ -197,7 +197,7 @@ async def read_some(reading: io.FileIO, wanted: int) -> bytes:
     return received
 
 
-def test_the_colons_of_the_configuration_block_stand_in_one_column() -> None:
+def test_configuration_block_aligns_colons() -> None:
     block = configuration_block(dev_config(), None).splitlines()
     assert len({line.index(":") for line in block}) == 1
     assert "       Advertise Addrs: HTTP: 127.0.0.1:4646; RPC: 127.0.0.1:4647;" in block[0]

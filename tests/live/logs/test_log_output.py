@@ -1,4 +1,4 @@
-"""The log in files and in the system's log, and what happens if either does not work."""
+"""Logging to files and syslog, including failures of either."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ def files(folder: Path) -> list[Path]:
         ("", r"nomad-\d{19}\.log"),
     ],
 )
-def test_files_are_called_as_by_nomad(tmp_path: Path, log_file: str, pattern: str) -> None:
+def test_log_file_names_match_nomad(tmp_path: Path, log_file: str, pattern: str) -> None:
     log = LogFile(f"{tmp_path}/{log_file}")
     log.write(line())
     log.close()
@@ -58,7 +58,7 @@ def _umask() -> int:
     return mask
 
 
-def test_a_file_that_is_large_enough_is_followed_by_another(tmp_path: Path) -> None:
+def test_log_file_rotates_at_size_limit(tmp_path: Path) -> None:
     size = len(text_form(line("0"))) + 1
     log = LogFile(f"{tmp_path}/a.log", bytes_max=2 * size)
     for number in range(5):
@@ -68,7 +68,9 @@ def test_a_file_that_is_large_enough_is_followed_by_another(tmp_path: Path) -> N
 
 
 @pytest.mark.parametrize(("older_max", "left"), [(0, 6), (2, 3), (9, 6), (-1, 1)])
-def test_so_many_older_files_stay(tmp_path: Path, older_max: int, left: int) -> None:
+def test_rotation_keeps_configured_number_of_files(
+    tmp_path: Path, older_max: int, left: int
+) -> None:
     others = [tmp_path / name for name in ("a-1.txt", "a-old.log", "b-1.log")]
     for other in others:
         other.touch()
@@ -81,7 +83,7 @@ def test_so_many_older_files_stay(tmp_path: Path, older_max: int, left: int) -> 
     assert all(other.exists() for other in others)
 
 
-def test_a_file_that_was_removed_is_not_written_to_for_ever(tmp_path: Path) -> None:
+def test_deleted_log_file_is_recreated(tmp_path: Path) -> None:
     log = LogFile(f"{tmp_path}/a.log")
     log.write(line("lost"))
     files(tmp_path)[0].unlink()
@@ -90,7 +92,7 @@ def test_a_file_that_was_removed_is_not_written_to_for_ever(tmp_path: Path) -> N
     assert [messages(path) for path in files(tmp_path)] == [["kept"]]
 
 
-def test_the_configuration_is_obeyed(tmp_path: Path) -> None:
+def test_log_configuration_is_applied(tmp_path: Path) -> None:
     assert log_file_of(AgentConfig()) is None
     config = AgentConfig(log_file=f"{tmp_path}/", log_json=True, log_rotate_duration="1ns")
     log = log_file_of(config)
@@ -103,16 +105,14 @@ def test_the_configuration_is_obeyed(tmp_path: Path) -> None:
 
 @pytest.fixture
 def system_log(tmp_path: Path) -> socket.socket:
-    """What listens where a system has its log."""
+    """A socket that stands in for the syslog daemon."""
     listener = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
     listener.bind(f"{tmp_path}/log")
     listener.settimeout(5)
     return listener
 
 
-def test_syslog_gets_lines_under_the_name_and_with_the_priorities_of_nomad(
-    tmp_path: Path, system_log: socket.socket
-) -> None:
+def test_syslog_tag_and_priorities_match_nomad(tmp_path: Path, system_log: socket.socket) -> None:
     log = Syslog("Local3", sockets=(f"{tmp_path}/none", f"{tmp_path}/log"))
     found = []
     with system_log:
@@ -127,15 +127,13 @@ def test_syslog_gets_lines_under_the_name_and_with_the_priorities_of_nomad(
     ]
 
 
-def test_a_system_without_a_log_is_told_from_one_with_a_folder_of_that_name(tmp_path: Path) -> None:
+def test_missing_syslog_socket_is_distinguished_from_directory(tmp_path: Path) -> None:
     log = Syslog("LOCAL0", sockets=(str(tmp_path), f"{tmp_path}/none"))
     with pytest.raises(OSError, match=f"no syslog socket at {tmp_path} or {tmp_path}/none"):
         log.write(line())
 
 
-def test_a_log_daemon_that_starts_again_gets_lines_again(
-    tmp_path: Path, system_log: socket.socket
-) -> None:
+def test_syslog_reconnects_after_daemon_restart(tmp_path: Path, system_log: socket.socket) -> None:
     log = Syslog("LOCAL0", sockets=(f"{tmp_path}/log",))
     log.write(line())
     system_log.close()
@@ -151,7 +149,7 @@ def test_a_log_daemon_that_starts_again_gets_lines_again(
 
 
 class Hanging:
-    """A target that does nothing until it is told to go on."""
+    """A log target that blocks until it is released."""
 
     name = "hanging"
 
@@ -172,7 +170,7 @@ class Hanging:
         """Nothing is open."""
 
 
-def test_a_target_that_hangs_stops_nobody_and_is_told_what_it_missed() -> None:
+def test_blocked_target_does_not_block_logging_and_gets_drop_count() -> None:
     target = Hanging()
     output = LogOutput(target, print)
     for number in range(HELD_LINES_MAX + 3):
@@ -209,5 +207,5 @@ async def test_a_log_file_that_cannot_be_written_is_reported_once_in_the_log(
     [file] = files(path.parent)
     *written, last = messages(file)
     assert last == lines[-1].message == "log output recovered"
-    # How many lines came too early is up to the threads.
+    # The number of early lines depends on thread scheduling.
     assert written == [each.message for each in lines[:-1]][lines[-1].pairs["lost"] :]

@@ -21,7 +21,7 @@ from swimnomad.live.logs.log_tail import LogReader, last_lines
     ],
 )
 @pytest.mark.parametrize("block", [1, 2, 65536])
-def test_the_last_lines_of_a_log(
+def test_tail_returns_last_lines(
     text: str, count: int, expected: list[str], block: int, tmp_path: Path, monkeypatch
 ) -> None:
     monkeypatch.setattr(log_tail, "_BLOCK_BYTES", block)
@@ -29,12 +29,12 @@ def test_the_last_lines_of_a_log(
     assert last_lines(tmp_path / "log", count) == expected
 
 
-def test_what_could_drive_a_terminal_is_escaped(tmp_path: Path) -> None:
+def test_terminal_control_characters_are_escaped(tmp_path: Path) -> None:
     (tmp_path / "log").write_bytes(b"\x1b[2J\tred\x07 \xff \xc3\xa9 \xe2\x80\xae\r\n")
     assert last_lines(tmp_path / "log", 1) == ["\\x1b[2J\tred\\x07 \\xff é \\u202e"]
 
 
-def test_new_lines_are_read_once_each_is_finished(tmp_path: Path) -> None:
+def test_new_lines_are_read_only_when_complete(tmp_path: Path) -> None:
     with (tmp_path / "log").open("w") as log, LogReader(tmp_path / "log", 0) as reader:
 
         def after(text: str) -> list[str]:
@@ -48,7 +48,7 @@ def test_new_lines_are_read_once_each_is_finished(tmp_path: Path) -> None:
         assert list(reader.last_line()) == ["three"]
 
 
-def test_a_line_without_end_is_shown_in_pieces(tmp_path: Path, monkeypatch) -> None:
+def test_unterminated_line_is_shown_in_chunks(tmp_path: Path, monkeypatch) -> None:
     monkeypatch.setattr(log_tail, "_LINE_BYTES_MAX", 3)
     (tmp_path / "log").write_text("abcdef")
     with LogReader(tmp_path / "log", 1) as reader:

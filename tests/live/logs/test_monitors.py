@@ -1,4 +1,4 @@
-"""Logs over HTTP between live agents: whose they are, and what a slow reader gets."""
+"""Log streaming between live agents: routing, limits and slow readers."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ PATIENCE = 30.0
 
 @asynccontextmanager
 async def reading(agent: LiveAgent, query: str) -> AsyncIterator[trio.SocketStream]:
-    """A connection that has asked for the log and whose system keeps little for it."""
+    """Open a monitor connection with a small receive buffer."""
     with trio.socket.socket() as one:
         one.setsockopt(trio.socket.SOL_SOCKET, trio.socket.SO_RCVBUF, 2048)
         await one.connect(tuple(agent.http))
@@ -39,7 +39,7 @@ async def reading(agent: LiveAgent, query: str) -> AsyncIterator[trio.SocketStre
 
 
 async def text_until(stream: trio.SocketStream, wanted: bytes) -> re.Match[bytes]:
-    """What matches in all that came so far, which is in pieces as HTTP sends them."""
+    """Read the chunked response until the pattern matches, and return the match."""
     found = b""
     while not (match := re.search(wanted, found)):
         found += await stream.receive_some()
@@ -47,7 +47,7 @@ async def text_until(stream: trio.SocketStream, wanted: bytes) -> re.Match[bytes
 
 
 async def name_in(reader: LiveAgent, query: str, *writers: LiveAgent) -> str:
-    """Whose log `reader` shows, while every writer says its name."""
+    """Make each agent log its name, and return the name that `reader` receives."""
 
     async def write() -> None:
         while True:
@@ -64,7 +64,7 @@ async def name_in(reader: LiveAgent, query: str, *writers: LiveAgent) -> str:
     return found[1].decode()
 
 
-async def test_every_agent_can_be_watched_through_every_other() -> None:
+async def test_any_agent_can_monitor_any_other() -> None:
     """monitor-6, monitor-18, monitor-19, monitor-20, monitor-23, monitor-26"""
     async with open_agent(a_server("s1"), AgentLog(Level.INFO)) as first:
         assert first.endpoint is not None
@@ -96,12 +96,12 @@ async def test_every_agent_can_be_watched_through_every_other() -> None:
                 assert found == "lead"
 
 
-async def test_a_reader_that_does_not_read_loses_lines_and_is_told() -> None:
+async def test_slow_reader_loses_lines_and_gets_drop_notice() -> None:
     """monitor-24"""
     async with open_agent(server_config("s1")) as agent, reading(agent, "plain=1") as stream:
         with trio.fail_after(PATIENCE):
             await until(lambda: bool(agent.log.readers))
-            for _ in range(200):  # megabytes: more than the system keeps for both ends
+            for _ in range(200):  # enough to overflow both socket buffers
                 for _ in range(LINES_MAX):
                     agent.log.write(Level.WARN, "test", "x" * 100)
                 await trio.lowlevel.checkpoint()
@@ -110,7 +110,7 @@ async def test_a_reader_that_does_not_read_loses_lines_and_is_told() -> None:
                 found = found[-200:] + await stream.receive_some()
 
 
-async def test_a_reader_that_goes_away_is_forgotten() -> None:
+async def test_disconnected_reader_is_unsubscribed() -> None:
     """monitor-25"""
     async with open_agent(server_config("s1")) as agent:
         with trio.fail_after(PATIENCE):
@@ -119,7 +119,7 @@ async def test_a_reader_that_goes_away_is_forgotten() -> None:
             await until(lambda: agent.log.readers == 0)
 
 
-async def test_only_so_many_logs_are_shown_whoever_asks() -> None:
+async def test_monitor_limit_applies_to_local_and_forwarded_readers() -> None:
     limits = Limits(monitors_max=2)
     async with (
         open_agent(server_config("s1", limits=limits)) as s1,
@@ -140,7 +140,7 @@ async def test_only_so_many_logs_are_shown_whoever_asks() -> None:
                         async with reading(agent, query) as refused:
                             answer = b"HTTP/1.1 429 [^{]*" + refusal
                             await text_until(refused, answer)
-                    async with reading(s2, "") as another:  # whose own log nobody reads yet
+                    async with reading(s2, "") as another:  # s2 has no readers of its own log yet
                         await text_until(another, b"{}")
                 await until(lambda: s1.log.readers == 1)
                 async with reading(s1, "") as next_one:
@@ -150,7 +150,7 @@ async def test_only_so_many_logs_are_shown_whoever_asks() -> None:
                         assert (await client.get(url)).status_code == 429
 
 
-async def test_a_client_node_has_a_limit_of_its_own() -> None:
+async def test_client_node_has_separate_monitor_limit() -> None:
     async with open_agent(a_server("s1")) as s1:
         client = msgspec.structs.replace(a_client("c1", s1), limits=Limits(monitors_max=1))
         async with open_agent(client) as c1:
@@ -167,7 +167,7 @@ async def test_a_client_node_has_a_limit_of_its_own() -> None:
                             )
 
 
-async def test_lines_come_as_objects_if_asked_for() -> None:
+async def test_log_lines_are_json_on_request() -> None:
     """monitor-5, monitor-9, monitor-10"""
     async with open_agent(server_config("s1")) as agent:
         with trio.fail_after(PATIENCE):
@@ -181,7 +181,7 @@ async def test_lines_come_as_objects_if_asked_for() -> None:
     assert line == {"@level": "info", "@message": "hello", "@module": "test", "number": 7}
 
 
-async def test_the_host_of_another_region_is_asked_through_our_own() -> None:
+async def test_host_request_is_forwarded_to_other_region() -> None:
     """host-10"""
     async with (
         open_agent(a_server("g1", debug=True)) as first,

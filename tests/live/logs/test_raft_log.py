@@ -1,4 +1,4 @@
-"""What the log says of Raft: causes are named once, and again if they last."""
+"""Raft warnings are logged once, and repeated if the cause persists."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ class Lines:
         return taken
 
 
-def test_a_cause_is_named_once_and_again_if_it_lasts() -> None:
+def test_warning_is_logged_once_and_repeated_if_cause_persists() -> None:
     written = Lines()
     cause = ElectionAborted("not part of stable configuration")
     written.log.note(cause)
@@ -49,7 +49,7 @@ def test_a_cause_is_named_once_and_again_if_it_lasts() -> None:
     assert len(written.take()) == 1
 
 
-def test_each_voter_that_does_not_answer_is_a_cause() -> None:
+def test_each_unresponsive_voter_gets_a_warning() -> None:
     written = Lines()
     for voter, reason in (("b", "refused"), ("c", "no route"), ("b", "no answer within 1 s")):
         written.log.note(VoteFailed(voter, 2, reason))
@@ -64,14 +64,14 @@ def test_each_voter_that_does_not_answer_is_a_cause() -> None:
     assert len(written.take()) == 1
 
 
-def test_causes_take_bounded_room() -> None:
+def test_warning_table_is_bounded() -> None:
     written = Lines()
     for number in range(3 * CAUSES_MAX):
         written.log.note(VoteFailed(f"voter{number}", 2, "refused"))
     assert len(written.log._causes) <= CAUSES_MAX
 
 
-def test_a_server_whose_disk_is_an_older_copy_says_what_it_does_not_do() -> None:
+def test_server_with_stale_disk_logs_its_restrictions() -> None:
     written = Lines()
     written.log.note(EntriesLost(9, 4))
     written.log.note(CaughtUp(12))
@@ -82,7 +82,7 @@ def test_a_server_whose_disk_is_an_older_copy_says_what_it_does_not_do() -> None
     assert back[::2] == (Level.INFO, {"index": 12})
 
 
-async def test_a_server_without_a_quorum_names_whom_it_misses(autojump_clock: MockClock) -> None:
+async def test_server_without_quorum_logs_missing_voters(autojump_clock: MockClock) -> None:
     async with cluster("abc") as made:
         leader = await made.leader()
         left, *gone = sorted(made.members.values(), key=lambda member: member is leader)

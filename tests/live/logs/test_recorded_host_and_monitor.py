@@ -1,8 +1,8 @@
-"""What real Nomad agents answered about their hosts and logs, against ours to the same requests.
+"""Compare our host and monitor responses with those recorded from real Nomad agents.
 
-The agents stand in for the recorded ones: `dev1` runs both roles; `d1`, `dc1n` and `dc2n` are a
-server and two clients of which the last is closed to debugging; `s1` and `c1` are closed both; `g1`
-and `e1` are servers of two regions.
+The agents mirror the recorded ones. `dev1` has both roles. `d1`, `dc1n` and `dc2n` are a server and
+two clients, the last with debugging disabled. `s1` and `c1` both have debugging disabled. `g1` and
+`e1` are servers in two regions.
 """
 
 from __future__ import annotations
@@ -54,7 +54,7 @@ def a_client(name: str, server: LiveAgent, *, debug: bool = False) -> AgentConfi
 
 @asynccontextmanager
 async def agents_of(group: str) -> AsyncIterator[dict[str, LiveAgent]]:
-    """The agents of a group by name; servers lead and know their clients."""
+    """Start a group's agents, wait until they are ready, and return them by name."""
     found: dict[str, LiveAgent] = {}
     async with AsyncExitStack() as stack:
 
@@ -102,7 +102,7 @@ def is_ready(agent: LiveAgent, all_agents: Any) -> bool:
 
 
 def ours(text: str, agents: dict[str, LiveAgent]) -> str:
-    """A recorded text with the ids of our agents in place of those that were recorded."""
+    """Replace the recorded IDs in a text with those of our agents."""
     for name, recorded in VECTORS["nodes"].items():
         if (agent := agents.get(name)) is not None and agent.client is not None:
             text = text.replace(recorded, agent.client.node.node.id)
@@ -115,7 +115,7 @@ def ours(text: str, agents: dict[str, LiveAgent]) -> str:
 def why_different(
     exchange: dict[str, Any], response: httpx.Response, agents: dict[str, LiveAgent]
 ) -> str:
-    """What is not as recorded; empty if all that matters is the same."""
+    """Describe the difference from the recording; empty if there is none."""
     recorded = exchange["response"]
     if response.status_code != recorded["status"]:
         return f"status {response.status_code}, not {recorded['status']}: {response.text[:100]}"
@@ -136,7 +136,7 @@ def why_different(
 
 
 def shape(value: Any) -> Any:
-    """An answer about a host without what depends on the host."""
+    """Remove the machine-specific values from a host response."""
     data = value.get("HostData", value)
     first = next(one for one in data["Network"] if one["type"] == "IPv4")
     return {
@@ -149,7 +149,7 @@ def shape(value: Any) -> Any:
 
 
 @pytest.mark.parametrize(("group", "names"), GROUPS.items(), ids=GROUPS)
-async def test_hosts_and_logs_are_answered_as_recorded(
+async def test_host_and_monitor_responses_match_recording(
     group: str, names: Sequence[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """host-1, host-2, host-3, host-4, host-5, host-11, host-14, monitor-21"""
@@ -172,7 +172,7 @@ async def test_hosts_and_logs_are_answered_as_recorded(
     assert not differences
 
 
-def test_every_exchange_is_made() -> None:
+def test_every_recorded_exchange_is_replayed() -> None:
     assert {one["node"] for one in EXCHANGES} == {
         name for names in GROUPS.values() for name in names
     }

@@ -22,7 +22,7 @@ def saved(trace, folder):
     return path
 
 
-async def test_states_and_times_are_those_of_the_task(tmp_path):
+async def test_trace_states_and_times_match_task(tmp_path):
     woken, times = trio.Event(), []
 
     async def worker():
@@ -74,7 +74,7 @@ async def test_blocking_is_attributed_to_its_cause(tmp_path):
     assert b'Reason="chan receive"' in trace_tool(path, "-d=parsed")
 
 
-async def test_a_trace_of_several_batches_ends_at_its_limit_and_says_so(tmp_path):
+async def test_multi_batch_trace_is_truncated_at_limit_with_notice(tmp_path):
     limit = 2 * BATCH_BYTES_MAX
     with GoroutineTrace(limit) as trace:
         for _ in range(limit // 6):  # A step takes at least eight bytes.

@@ -1,4 +1,4 @@
-"""Profiles of running agents, over HTTP, read by the tools they are for."""
+"""Profiles of running agents, fetched over HTTP and read with the standard tools."""
 
 from __future__ import annotations
 
@@ -46,7 +46,7 @@ async def server() -> AsyncIterator[tuple[LiveAgent, httpx.AsyncClient]]:
 
 async def keep_busy(http: httpx.AsyncClient) -> None:
     while True:
-        # Each on a connection of its own, which is a task of its own.
+        # Use a new connection, and therefore a new task, for each request.
         answer = await http.get("/v1/agent/self?pretty", headers={"Connection": "close"})
         answer.raise_for_status()
 
@@ -57,7 +57,7 @@ async def test_go_lists_the_functions_of_a_busy_agent(tmp_path: Path, path: str)
     """pprof-4"""
     async with server() as (_, http), trio.open_nursery() as nursery:
         nursery.start_soon(keep_busy, http)
-        # Samples come with CPU time, of which two seconds on a busy machine hold too little.
+        # Sampling follows CPU time, and on a busy machine two seconds give too few samples.
         profiles, enough = [], time.process_time() + 2
         while time.process_time() < enough:
             begin = trio.current_time()
@@ -79,7 +79,7 @@ async def test_go_lists_the_functions_of_a_busy_agent(tmp_path: Path, path: str)
     ("name", "text"),
     [("profile", "cpu profiling already in use"), ("trace", "tracing is already enabled")],
 )
-async def test_only_one_looks_at_a_time(name: str, text: str) -> None:
+async def test_only_one_profile_runs_at_a_time(name: str, text: str) -> None:
     """pprof-19"""
     path = f"/v1/agent/pprof/{name}"
     statuses = []
@@ -97,7 +97,7 @@ async def test_only_one_looks_at_a_time(name: str, text: str) -> None:
         assert statuses[2] == (200, "")
 
 
-async def test_a_profile_ends_when_nobody_waits_for_it() -> None:
+async def test_profile_stops_on_disconnect() -> None:
     async with server() as (_, http):
         with trio.move_on_after(0.3):
             await http.get("/v1/agent/pprof/profile", params={"seconds": 1000})
@@ -105,10 +105,10 @@ async def test_a_profile_ends_when_nobody_waits_for_it() -> None:
         assert (await http.get("/v1/agent/pprof/profile")).status_code == 200
 
 
-async def test_a_trace_tells_what_tasks_did() -> None:
+async def test_trace_records_task_activity() -> None:
     """pprof-5"""
     async with server() as (_, http), trio.open_nursery() as nursery:
-        nursery.start_soon(keep_busy, http)  # an idle agent may begin no task for a second
+        nursery.start_soon(keep_busy, http)  # an idle agent may start no task for a second
         began = trio.current_time()
         answer = await http.get("/v1/agent/pprof/trace", params={"seconds": 1})
         waited_us = 1e6 * (trio.current_time() - began)
@@ -121,9 +121,9 @@ async def test_a_trace_tells_what_tasks_did() -> None:
     ends = [begin + duration for begin, duration in spans]
     assert 0.9e6 < ends[-1] <= waited_us
     gaps = [begin - end for end, (begin, _) in zip(ends, spans[1:], strict=False)]
-    # One thread does one thing at a time; times are rounded to nanoseconds.
+    # Spans on one thread cannot overlap, except through rounding to nanoseconds.
     assert min(gaps) > -0.01
-    # In between is only the loop itself, though a busy machine may take the processor from it.
+    # Gaps are only event loop overhead, but a busy machine may preempt the process.
     assert median(gaps) < 100
 
 
@@ -139,7 +139,7 @@ async def test_go_reads_the_trace_of_a_busy_agent(tmp_path: Path) -> None:
     assert "swimnomad.live.http." in trace_profile(path, "sched")
 
 
-async def test_tasks_threads_and_memory_are_told_with_functions() -> None:
+async def test_task_thread_and_heap_profiles_name_functions() -> None:
     """pprof-6, pprof-7"""
     async with server() as (_, http):
         tasks = (await http.get("/v1/agent/pprof/goroutine?debug=2")).text
@@ -154,7 +154,7 @@ async def test_tasks_threads_and_memory_are_told_with_functions() -> None:
     assert not tracemalloc.is_tracing()
 
 
-async def test_any_agent_has_a_client_profiled() -> None:
+async def test_client_can_be_profiled_through_any_agent() -> None:
     """pprof-11, pprof-17"""
     async with server() as (agent, http):
         config = client_config("c1", [str(agent.config.advertised("rpc"))])
@@ -179,7 +179,7 @@ async def test_only_the_main_thread_can_be_sampled() -> None:
     assert (await trio.to_thread.run_sync(elsewhere)).startswith("RPC Error:: 500,")
 
 
-def test_functions_that_look_alike_are_counted_together() -> None:
+def test_identical_functions_are_merged() -> None:
     def made_of(source: str) -> Callable[[], int]:
         found: dict[str, Callable[[], int]] = {}
         exec(f"def spin():\n    for _ in range(20_000): {source}\n    return 0", found)
@@ -196,7 +196,7 @@ def test_functions_that_look_alike_are_counted_together() -> None:
     assert sum(spinning) > 0.25e9
 
 
-def test_allocations_are_told_once_for_all_who_ask() -> None:
+def test_concurrent_requests_share_one_allocation_profile() -> None:
     with Allocations() as first:
         with Allocations() as second:
             kept = [bytes(1000) for _ in range(50)]
@@ -208,6 +208,6 @@ def test_allocations_are_told_once_for_all_who_ask() -> None:
     assert len(kept) == 50
 
 
-def test_lines_outside_functions_and_files_are_named_for_their_module() -> None:
+def test_frames_without_function_or_file_use_module_name() -> None:
     assert frame_at(__file__, 1, "tests.here") == ("tests.here", __file__, 1, 0)
     assert frame_at("<string>", 7, "") == ("<string>", "<string>", 7, 0)

@@ -1,7 +1,7 @@
-"""What real Nomad agents answered about profiles and metrics, against ours to the same requests.
+"""Compare our profile and metrics responses with those recorded from real Nomad agents.
 
-Agents of the same roles stand in for the recorded ones: `dev1` has both; `d1`, `dc1n` and `dc2n`
-are a server and two clients, of which the last is closed to debugging; all others are closed, too.
+The agents mirror the recorded ones. `dev1` has both roles. `d1`, `dc1n` and `dc2n` are a server and
+two clients. Debugging is disabled on `dc2n` and on all agents not listed here.
 """
 
 from __future__ import annotations
@@ -44,7 +44,7 @@ HEADERS = ("content-type", "content-disposition", "location", "vary", "x-content
 
 
 def config_of(name: str, agents: dict[str, LiveAgent]) -> AgentConfig:
-    """What an agent is told; clients come after their server."""
+    """Return an agent's configuration; a client's server must be started first."""
     is_open = name in ("d1", "dc1n")
     region = "eu" if name in ("e1", "ec1") else "global"
     if name == "dev1":
@@ -59,7 +59,7 @@ def config_of(name: str, agents: dict[str, LiveAgent]) -> AgentConfig:
 
 
 def is_ready(agent: LiveAgent, server: LiveAgent) -> bool:
-    """Whether the server leads, and knows the agent's node if it has one."""
+    """Return whether the server is the leader and the agent's node, if any, is registered."""
     assert server.raft is not None
     if not server.raft.consensus.is_ready or agent.client is None:
         return server.raft.consensus.is_ready
@@ -69,7 +69,7 @@ def is_ready(agent: LiveAgent, server: LiveAgent) -> bool:
 
 @asynccontextmanager
 async def agents_of(names: list[str]) -> AsyncIterator[dict[str, LiveAgent]]:
-    """Agents by name; every server leads its region, and knows its clients and the others."""
+    """Start the agents, wait for leaders and registrations, and return the agents by name."""
     agents: dict[str, LiveAgent] = {}
     async with AsyncExitStack() as stack:
         for name in names:
@@ -97,7 +97,7 @@ def in_our_names(text: str, agents: dict[str, LiveAgent]) -> str:
 def difference(
     recorded: dict[str, Any], answer: httpx.Response, agents: dict[str, LiveAgent]
 ) -> str:
-    """What is not as recorded; empty if all that does not change from run to run is."""
+    """Describe the difference from the recording, ignoring volatile values; empty if none."""
     if answer.status_code != recorded["status"]:
         return f"status {answer.status_code} and not {recorded['status']}: {answer.text[:80]}"
     expected = {name.lower(): value for name, value in recorded["headers"].items()}
@@ -117,7 +117,7 @@ def difference(
 
 
 @pytest.mark.parametrize("names", GROUPS.values(), ids=GROUPS)
-async def test_profiles_and_metrics_are_answered_as_recorded(names: list[str]) -> None:
+async def test_profile_and_metrics_responses_match_recording(names: list[str]) -> None:
     """pprof-2, pprof-3, pprof-8, pprof-11, pprof-12, pprof-15, pprof-17, status-12"""
     asked = [one for one in EXCHANGES if STAND_INS.get(one["node"], one["node"]) in names]
     assert asked

@@ -1,4 +1,4 @@
-"""Authorities and certificates for tests, made anew for each of them."""
+"""Certificate authorities and certificates, generated for each test."""
 
 from __future__ import annotations
 
@@ -25,14 +25,14 @@ NOT_YET_VALID = Validity(NOW + timedelta(days=1), NOW + timedelta(days=3))
 
 
 class Files(NamedTuple):
-    """Where a certificate and its key are."""
+    """The paths of a certificate and its key."""
 
     certificate: str
     key: str
 
 
 class Pki:
-    """An authority and the files it makes, all in one directory."""
+    """A CA and the files that it issues, in one directory."""
 
     def __init__(self, directory: Path, name: str = "ca") -> None:
         self._directory = directory
@@ -48,12 +48,12 @@ class Pki:
         validity: Validity = VALID,
         name: str = "",
     ) -> Files:
-        """A certificate and its key; `name` is that of the file."""
+        """Issue a certificate and its key; `name` is the file name."""
         pair = create_certificate(self.pair, validity, role=role, region=region, domain=domain)
         return self._write(name or f"{role.value}-{region}", pair)
 
     def config(self, files: Files, **tls: object) -> AgentConfig:
-        """A configuration with TLS for RPC and HTTP, which may be changed."""
+        """Return a configuration with TLS for RPC and HTTP, with optional overrides."""
         given = {"http": True, "rpc": True, "ca_file": self.ca, **tls}
         block = TlsConfig(cert_file=files.certificate, key_file=files.key, **given)  # type: ignore[arg-type]
         return AgentConfig(tls=block)
@@ -66,7 +66,7 @@ class Pki:
 
 
 def user_context(ca: str, files: Files | None = None) -> ssl.SSLContext:
-    """What a user's client has: an authority, and perhaps a certificate."""
+    """Return a client context with a CA and an optional certificate."""
     context = ssl.create_default_context(cafile=ca)
     if files:
         context.load_cert_chain(files.certificate, files.key)
@@ -85,11 +85,11 @@ class Side:
         self._steps: list[Callable[[], object]] = [self.tls.do_handshake]
 
     def also(self, step: Callable[[], object]) -> None:
-        """Something to do after the handshake."""
+        """Schedule an action for after the handshake."""
         self._steps.append(step)
 
     def go_on(self) -> bool:
-        """Do what can be done; whether anything came of it."""
+        """Advance the connection and return whether it made progress."""
         if self.error or not self._steps:
             return False
         try:
@@ -104,7 +104,7 @@ class Side:
 
 
 def shake_hands(dialler: Side, listener: Side) -> None:
-    """Let both go on until neither can; their errors are kept in them."""
+    """Advance both sides until neither makes progress; each side stores its error."""
     moved = True
     while moved:
         moved = False

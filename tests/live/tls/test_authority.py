@@ -1,4 +1,4 @@
-"""Certificates that OpenSSL accepts, and what is refused before one is made."""
+"""Issued certificates are valid for OpenSSL, and invalid requests are rejected."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ from tests.live.tls.pki import EXPIRED, NOW, VALID, Pki
 
 
 def verify(pki: Pki, certificate: str, *options: str) -> str:
-    """What `openssl verify` says, the name of the file left out."""
+    """Return the output of `openssl verify` without the file name."""
     done = subprocess.run(
         ["openssl", "verify", "-x509_strict", *options, "-CAfile", pki.ca, certificate],
         capture_output=True,
@@ -57,7 +57,7 @@ def test_openssl_accepts_the_certificate_of_each_role(
 
 
 @pytest.mark.needs("openssl")
-def test_an_authority_of_the_same_name_did_not_sign(tmp_path: Path) -> None:
+def test_different_ca_with_same_name_fails_verification(tmp_path: Path) -> None:
     (tmp_path / "other").mkdir()
     pki, other = Pki(tmp_path), Pki(tmp_path / "other")
     assert "error" in verify(other, pki.issue().certificate)
@@ -67,7 +67,7 @@ def load(pair: KeyPair) -> x509.Certificate:
     return x509.load_pem_x509_certificate(pair.certificate)
 
 
-def test_additional_names_and_addresses_come_after_its_own_and_once() -> None:
+def test_extra_sans_follow_default_ones_without_duplicates() -> None:
     made = create_certificate(
         create_authority(VALID),
         VALID,
@@ -87,7 +87,7 @@ def test_additional_names_and_addresses_come_after_its_own_and_once() -> None:
     assert [str(address) for address in found] == ["127.0.0.1", "::1", "10.0.0.1"]
 
 
-def test_authorities_without_a_name_can_be_told_apart() -> None:
+def test_unnamed_cas_get_distinct_names() -> None:
     subjects = {load(create_authority(VALID)).subject.rfc4514_string() for _ in range(3)}
     assert len(subjects) == 3
     assert all(subject.startswith("CN=Nomad Agent CA ") for subject in subjects)
@@ -112,7 +112,7 @@ def test_a_certificate_does_not_outlive_its_authority() -> None:
         ("global", (), ("127.0.0",), "'127.0.0' is not an IP address"),
     ],
 )
-def test_names_and_addresses_must_be_such(
+def test_invalid_names_and_addresses_are_rejected(
     role_region: str, names: tuple[str, ...], addresses: tuple[str, ...], words: str
 ) -> None:
     with pytest.raises(UsageError) as caught:
@@ -128,12 +128,12 @@ def test_names_and_addresses_must_be_such(
 
 
 @pytest.mark.parametrize("name", ["x" * 65, "a\nb"])
-def test_the_name_of_an_authority_is_a_line(name: str) -> None:
+def test_ca_name_must_be_a_single_line(name: str) -> None:
     with pytest.raises(UsageError, match="at most 64 printable characters"):
         create_authority(VALID, common_name=name)
 
 
-def test_days_end_with_the_calendar() -> None:
+def test_validity_beyond_maximum_date_is_rejected() -> None:
     with pytest.raises(UsageError, match="beyond the year 9999"):
         Validity.days(NOW, 10_000_000)
 
@@ -149,7 +149,7 @@ def refusal(authority: KeyPair) -> str:
     return str(caught.value)
 
 
-def test_what_cannot_sign_is_named() -> None:
+def test_unusable_ca_is_rejected_with_reason() -> None:
     authority, other = create_authority(VALID), create_authority(VALID)
     leaf = create_certificate(authority, VALID, role=CertificateRole.SERVER)
     key = ed25519.Ed25519PrivateKey.generate()
@@ -171,9 +171,7 @@ def test_what_cannot_sign_is_named() -> None:
 
 @pytest.mark.needs("openssl")
 @pytest.mark.parametrize("kind", ["rsa", "ed25519"])
-def test_an_authority_made_elsewhere_signs_with_its_own_kind_of_key(
-    tmp_path: Path, kind: str
-) -> None:
+def test_external_ca_signs_with_its_key_type(tmp_path: Path, kind: str) -> None:
     key: rsa.RSAPrivateKey | ed25519.Ed25519PrivateKey
     if kind == "rsa":
         key = rsa.generate_private_key(65537, 2048)
@@ -198,7 +196,7 @@ def test_an_authority_made_elsewhere_signs_with_its_own_kind_of_key(
     assert verify(pki, made) == ": OK"
 
 
-def test_an_authority_without_a_key_identifier_is_good_enough(tmp_path: Path) -> None:
+def test_ca_without_key_identifier_is_accepted(tmp_path: Path) -> None:
     key = ed25519.Ed25519PrivateKey.generate()
     name = x509.Name([x509.NameAttribute(x509.NameOID.COMMON_NAME, "Bare")])
     bare = (
@@ -218,7 +216,7 @@ def test_an_authority_without_a_key_identifier_is_good_enough(tmp_path: Path) ->
     load(made).verify_directly_issued_by(bare)
 
 
-def test_a_certificate_without_constraints_is_no_authority() -> None:
+def test_certificate_without_basic_constraints_is_not_a_ca() -> None:
     key, name = ed25519.Ed25519PrivateKey.generate(), x509.Name([])
     plain = (
         x509.CertificateBuilder(name, name, key.public_key(), 7)

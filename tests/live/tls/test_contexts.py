@@ -1,4 +1,4 @@
-"""What contexts let through, and the sentence at each end about what they do not."""
+"""Which connections TLS contexts accept, and the error at each end for the rest."""
 
 from __future__ import annotations
 
@@ -58,14 +58,14 @@ CLOSED = "the peer closed the connection during the TLS handshake"
 
 
 def rpc_call(dialler: AgentTls, listener: AgentTls, region: str = "global") -> tuple[str, str]:
-    """Dial a server of a region; what went wrong at the dialler and at the listener."""
+    """Dial a region's server; return the errors of the dialler and the listener."""
     dialling = dialler.rpc_client.context_for(region)
     assert dialling is not None
     assert listener.rpc_server.context is not None
     name = dialling.server_hostname
     near = Side(dialling.context, name=name, is_server=False)
     far = Side(listener.rpc_server.context, name=None, is_server=True)
-    near.also(lambda: near.tls.read(1))  # with TLS 1.3 a refusal comes after the handshake
+    near.also(lambda: near.tls.read(1))  # with TLS 1.3, rejection follows the handshake
     shake_hands(near, far)
     says = [
         "" if side.error is None else describe_failure(side.error, name=name or "")
@@ -86,16 +86,16 @@ def test_servers_and_clients_of_a_region_reach_a_server(pki: Pki) -> None:
     assert rpc_call(client, server) == ("", "")
 
 
-def test_the_other_ends_authority_must_be_known(pki: Pki, foreign: Pki) -> None:
+def test_peer_ca_must_be_trusted(pki: Pki, foreign: Pki) -> None:
     ours = AgentTls(pki.config(pki.issue()))
     theirs = AgentTls(foreign.config(foreign.issue()))
     assert rpc_call(ours, theirs) == (UNKNOWN, UNKNOWN_OVER_THERE)
     files = foreign.issue(CertificateRole.CLIENT)
-    half = AgentTls(pki.config(files))  # knows our authority, and is of theirs
+    half = AgentTls(pki.config(files))  # trusts our CA, but is signed by theirs
     assert rpc_call(half, ours) == (UNKNOWN_OVER_THERE, UNKNOWN)
 
 
-def test_expired_certificates_are_named_at_both_ends(pki: Pki) -> None:
+def test_expired_certificate_is_reported_at_both_ends(pki: Pki) -> None:
     good = AgentTls(pki.config(pki.issue()))
     old = AgentTls(pki.config(pki.issue(validity=EXPIRED, name="old")))
     expired = "the peer's certificate has expired"
@@ -107,7 +107,7 @@ def test_expired_certificates_are_named_at_both_ends(pki: Pki) -> None:
     assert rpc_call(good, early) == (not_yet, "the peer refused our certificate")
 
 
-def test_a_dialler_wants_the_name_of_the_region(pki: Pki) -> None:
+def test_dialler_verifies_region_name(pki: Pki) -> None:
     dialler = AgentTls(pki.config(pki.issue(), **STRICT))
     eu = AgentTls(pki.config(pki.issue(region="eu"), **STRICT))
     client = AgentTls(pki.config(pki.issue(CertificateRole.CLIENT), **STRICT))
@@ -120,7 +120,7 @@ def test_a_dialler_wants_the_name_of_the_region(pki: Pki) -> None:
     assert rpc_call(careless, client, "global")[0] == ""
 
 
-def test_a_listener_wants_a_role_of_its_region(pki: Pki) -> None:
+def test_listener_requires_role_in_its_region(pki: Pki) -> None:
     listener = AgentTls(pki.config(pki.issue(), **STRICT))
     wrong = "invalid role or region for certificate"
     for files, outcome in (
@@ -133,7 +133,7 @@ def test_a_listener_wants_a_role_of_its_region(pki: Pki) -> None:
     assert rpc_call(AgentTls(pki.config(pki.issue(CertificateRole.CLI))), careless) == ("", "")
 
 
-def test_a_dialler_without_a_certificate_is_turned_away(pki: Pki) -> None:
+def test_dialler_without_certificate_is_rejected(pki: Pki) -> None:
     listener = AgentTls(pki.config(pki.issue()))
     assert listener.rpc_server.context is not None
     near = Side(user_context(pki.ca), name="localhost", is_server=False)
@@ -148,7 +148,7 @@ def test_a_dialler_without_a_certificate_is_turned_away(pki: Pki) -> None:
     assert not is_refusal(far.error)
 
 
-def test_a_certificate_for_commands_cannot_listen(pki: Pki) -> None:
+def test_cli_certificate_cannot_be_used_by_listener(pki: Pki) -> None:
     listener = AgentTls(pki.config(pki.issue(CertificateRole.CLI)))
     near, far = rpc_call(AgentTls(pki.config(pki.issue())), listener)
     assert "extended key usage" in near
@@ -166,7 +166,7 @@ def test_a_certificate_for_commands_cannot_listen(pki: Pki) -> None:
         (b"\x16\x03\x01\x00\x05hello" * 9, ""),
     ],
 )
-def test_what_is_no_handshake_is_named(pki: Pki, data: bytes, says: str) -> None:
+def test_non_tls_input_is_reported(pki: Pki, data: bytes, says: str) -> None:
     context = AgentTls(pki.config(pki.issue())).http.context
     assert context is not None
     far = Side(context, name=None, is_server=True)
@@ -182,7 +182,7 @@ def test_what_is_no_handshake_is_named(pki: Pki, data: bytes, says: str) -> None
     ("data", "says"),
     [(b"HTTP/1.1 400 Bad Request\r\n\r\n", "the peer does not speak TLS"), (b"", CLOSED)],
 )
-def test_a_plain_listener_is_named(pki: Pki, data: bytes, says: str) -> None:
+def test_plaintext_listener_is_reported(pki: Pki, data: bytes, says: str) -> None:
     dialling = AgentTls(pki.config(pki.issue())).rpc_client.context_for("global")
     assert dialling is not None
     near = Side(dialling.context, name=None, is_server=False)
@@ -193,7 +193,7 @@ def test_a_plain_listener_is_named(pki: Pki, data: bytes, says: str) -> None:
     assert describe_failure(near.error).startswith(says)
 
 
-def test_a_client_of_https_shows_a_certificate_only_if_asked(pki: Pki, foreign: Pki) -> None:
+def test_https_client_sends_certificate_only_on_request(pki: Pki, foreign: Pki) -> None:
     files = pki.issue()
 
     def outcome(user: Files | None, **tls: bool) -> str:
@@ -224,7 +224,7 @@ def test_a_client_of_https_shows_a_certificate_only_if_asked(pki: Pki, foreign: 
     ],
 )
 @pytest.mark.filterwarnings("ignore:ssl.TLSVersion.TLSv1:DeprecationWarning")
-def test_the_minimum_version(
+def test_minimum_tls_version_is_enforced(
     pki: Pki, minimum: str, offered: ssl.TLSVersion, allowed: bool
 ) -> None:
     context = AgentTls(pki.config(pki.issue(), tls_min_version=minimum)).http.context
@@ -244,7 +244,7 @@ def test_the_minimum_version(
 
 
 def suite_chosen(pki: Pki, user_suites: str, **tls: object) -> str:
-    """The suite of TLS 1.2 on which both agree; empty for none."""
+    """Return the negotiated TLS 1.2 cipher suite; empty if there is none."""
     context = AgentTls(pki.config(pki.issue(), **tls)).http.context
     assert context is not None
     user = user_context(pki.ca)
@@ -260,13 +260,13 @@ A, B = "ECDHE-ECDSA-AES128-GCM-SHA256", "ECDHE-ECDSA-AES256-GCM-SHA384"
 A_THEN_B = "TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256,TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384"
 
 
-def test_suites_are_those_that_are_named(pki: Pki) -> None:
+def test_only_configured_cipher_suites_are_used(pki: Pki) -> None:
     only = {"tls_cipher_suites": A_THEN_B.partition(",")[0]}
     assert suite_chosen(pki, f"{B}:{A}", **only) == A
     assert suite_chosen(pki, B, **only) == ""
 
 
-def test_the_order_of_suites_is_the_clients_unless_the_server_prefers(pki: Pki) -> None:
+def test_client_cipher_order_wins_unless_server_order_is_preferred(pki: Pki) -> None:
     suites = {"tls_cipher_suites": A_THEN_B}
     assert suite_chosen(pki, f"{B}:{A}", **suites) == B
     assert suite_chosen(pki, f"{B}:{A}", **suites, tls_prefer_server_cipher_suites=True) == A
@@ -297,7 +297,7 @@ def test_upgrade_mode_does_not_require_tls(pki: Pki) -> None:
 
 
 @pytest.mark.parametrize("region", ["", "a..b", "x" * 64])
-def test_a_region_that_no_certificate_can_name_cannot_be_called(pki: Pki, region: str) -> None:
+def test_region_with_invalid_dns_name_cannot_be_dialled(pki: Pki, region: str) -> None:
     strict = AgentTls(pki.config(pki.issue(), **STRICT)).rpc_client
     with pytest.raises(CertificateRefused, match="is not valid in a certificate"):
         strict.context_for(region)
@@ -313,7 +313,7 @@ def problem(config: AgentConfig) -> str:
     return text
 
 
-def test_files_that_cannot_be_used_are_named_with_their_key(pki: Pki, tmp_path: Path) -> None:
+def test_unusable_file_error_names_config_key(pki: Pki, tmp_path: Path) -> None:
     good = pki.issue()
     junk, missing = tmp_path / "junk.pem", str(tmp_path / "missing.pem")
     junk.write_text("junk")
@@ -344,7 +344,7 @@ def test_files_that_cannot_be_used_are_named_with_their_key(pki: Pki, tmp_path: 
         assert problem(found).startswith(expected)
 
 
-def test_authorities_may_have_a_mark_and_names_that_are_not_ascii(pki: Pki) -> None:
+def test_ca_file_may_have_bom_and_non_ascii_names(pki: Pki) -> None:
     path = Path(pki.ca)
     path.write_bytes("\ufeff# Zoës Behörde\r\n".encode() + path.read_bytes())
     agent = AgentTls(pki.config(pki.issue()))
@@ -355,7 +355,7 @@ def test_authorities_may_have_a_mark_and_names_that_are_not_ascii(pki: Pki) -> N
     ("encoding", "end", "found"),
     [("utf-16", "\n", "UTF-16 encoding"), ("ascii", "\r", "CR line endings")],
 )
-def test_files_that_openssl_cannot_read_are_named_with_the_cause(
+def test_unreadable_file_error_includes_openssl_reason(
     pki: Pki, encoding: str, end: str, found: str
 ) -> None:
     path = Path(pki.ca)
@@ -365,7 +365,7 @@ def test_files_that_openssl_cannot_read_are_named_with_the_cause(
     )
 
 
-def test_an_encrypted_key_is_refused_and_no_password_asked_for(pki: Pki) -> None:
+def test_encrypted_key_is_rejected_without_password_prompt(pki: Pki) -> None:
     files = pki.issue()
     key = load_pem_private_key(Path(files.key).read_bytes(), None)
     Path(files.key).write_bytes(
@@ -397,7 +397,7 @@ def test_a_key_that_openssl_finds_too_short_is_refused(pki: Pki, tmp_path: Path)
     assert problem(pki.config(files)) == text
 
 
-def test_a_reload_serves_the_next_connection_with_what_the_files_hold(pki: Pki) -> None:
+def test_reload_applies_new_files_to_next_connection(pki: Pki) -> None:
     files = pki.issue()
     config = pki.config(files, **STRICT)
     listener, dialler = AgentTls(config), AgentTls(pki.config(pki.issue(name="own"), **STRICT))
@@ -405,14 +405,14 @@ def test_a_reload_serves_the_next_connection_with_what_the_files_hold(pki: Pki) 
     standing = listener.rpc_server.context
     assert not listener.reload(config)
     assert listener.rpc_server.context is standing
-    pki.issue(region="eu", name="server-global")  # the same file
+    pki.issue(region="eu", name="server-global")  # overwrites the same file
     assert listener.reload(config)
     assert listener.rpc_server.context is not standing
     assert listener.checksum != before
     assert rpc_call(dialler, listener, "eu") == ("", "")
 
 
-def test_a_bad_reload_leaves_everything_as_it_was(pki: Pki) -> None:
+def test_failed_reload_keeps_previous_state(pki: Pki) -> None:
     files = pki.issue()
     config = pki.config(files)
     tls = AgentTls(config)
@@ -439,20 +439,20 @@ def test_a_reload_can_switch_tls_off_and_on(pki: Pki) -> None:
     assert tls.rpc_client.context_for("global") is None
 
 
-def test_the_checksum_is_that_of_all_three_files(pki: Pki) -> None:
+def test_checksum_covers_all_three_files(pki: Pki) -> None:
     files = pki.issue()
     data = b"".join(Path(path).read_bytes() for path in (pki.ca, files.certificate, files.key))
     assert AgentTls(pki.config(files)).checksum == hashlib.md5(data).hexdigest()
 
 
-def test_an_intermediate_authority_is_enough(pki: Pki, tmp_path: Path) -> None:
-    """Whatever is in ca_file is trusted, as Go does: here a certificate trusts itself."""
+def test_intermediate_ca_is_accepted_as_trust_anchor(pki: Pki, tmp_path: Path) -> None:
+    """As in Go, everything in ca_file is trusted; here it is the certificate itself."""
     files = pki.issue()
     tls = AgentTls(pki.config(files, ca_file=files.certificate))
     assert rpc_call(tls, tls) == ("", "")
 
 
-def test_agents_without_tls_do_not_load_the_library_for_certificates() -> None:
+def test_agent_without_tls_does_not_import_cryptography() -> None:
     program = (
         "import sys; from swimnomad.live.tls.contexts import AgentTls; "
         "from swimnomad.nomad.config.agent import AgentConfig; AgentTls(AgentConfig()); "

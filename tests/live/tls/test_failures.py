@@ -1,4 +1,4 @@
-"""Sentences about errors that wrap others."""
+"""Messages for chained TLS errors."""
 
 from __future__ import annotations
 
@@ -45,26 +45,26 @@ def tls_error(reason: str) -> ssl.SSLError:
         (ValueError(), "ValueError"),
     ],
 )
-def test_the_cause_is_what_is_told(error: BaseException, text: str) -> None:
+def test_message_describes_underlying_cause(error: BaseException, text: str) -> None:
     assert describe_failure(error).startswith(text)
 
 
-def test_a_loop_of_causes_ends() -> None:
+def test_cyclic_cause_chain_terminates() -> None:
     first, second = RuntimeError("first"), RuntimeError("second")
     first.__cause__, second.__cause__ = second, first
     assert describe_failure(first) == "first"
     assert tls_error_in(first) is None
 
 
-def test_a_hidden_context_is_a_cause_all_the_same() -> None:
-    """As in what httpcore raises."""
+def test_suppressed_context_counts_as_cause() -> None:
+    """httpcore raises its errors this way."""
     error = RuntimeError("other")
     error.__context__ = tls_error("NO_SHARED_CIPHER")
     error.__suppress_context__ = True
     assert tls_error_in(error) is error.__context__
 
 
-def test_a_verification_error_that_is_not_in_the_table_is_in_openssls_words() -> None:
+def test_unknown_verification_error_uses_openssl_message() -> None:
     error = ssl.SSLCertVerificationError(1, "[SSL: CERTIFICATE_VERIFY_FAILED]")
     error.verify_code, error.verify_message = 53, "unsupported name constraint type"
     text = "the peer's certificate is not valid: unsupported name constraint type"
@@ -73,7 +73,7 @@ def test_a_verification_error_that_is_not_in_the_table_is_in_openssls_words() ->
     assert describe_failure(error).endswith("for the name: IP address mismatch, for 'a'")
 
 
-def test_alerts_are_refusals_and_a_closed_connection_is_no_tls_error() -> None:
+def test_alert_is_a_rejection_and_closed_connection_is_not_a_tls_error() -> None:
     alert = tls_error("TLSV1_ALERT_UNKNOWN_CA")
     assert is_refusal(caused(alert))
     assert tls_error_in(caused(alert)) is alert
@@ -81,5 +81,5 @@ def test_alerts_are_refusals_and_a_closed_connection_is_no_tls_error() -> None:
     assert tls_error_in(ssl.SSLEOFError(8, "eof")) is None
 
 
-def test_only_a_broken_stream_has_last_words() -> None:
+def test_pending_alert_is_read_only_from_broken_stream() -> None:
     assert unsent_alert(object()) == b""

@@ -30,7 +30,7 @@ def test_servers_may_call_any_region_and_clients_their_own(name: str, allowed: b
     assert may_call(["localhost", name], "global") is allowed
 
 
-def test_dns_names_come_before_common_names() -> None:
+def test_dns_names_take_precedence_over_common_names() -> None:
     certificate = {
         "subject": ((("countryName", "DE"),), (("commonName", "server.global.nomad"),)),
         "subjectAltName": (("DNS", "localhost"), ("IP Address", "127.0.0.1"), ("DNS", "a")),
@@ -39,9 +39,11 @@ def test_dns_names_come_before_common_names() -> None:
 
 
 @pytest.mark.parametrize("certificate", [None, {}, {"subject": 3, "subjectAltName": (1, ("a",))}])
-def test_a_certificate_without_names_has_none(certificate: dict[str, object] | None) -> None:
+def test_certificate_without_names_returns_empty_list(
+    certificate: dict[str, object] | None,
+) -> None:
     assert list(names_of(certificate)) == []
 
 
-def test_the_name_of_a_role() -> None:
+def test_role_name_format() -> None:
     assert role_name("server", "eu") == "server.eu.nomad"

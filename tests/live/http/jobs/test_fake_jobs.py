@@ -27,7 +27,7 @@ async def deployed(**fields):
     return one
 
 
-async def test_without_the_option_a_job_is_refused_in_one_sentence():
+async def test_job_is_rejected_without_fake_jobs_option():
     assert await refused(await site(), "PUT", "/v1/jobs", job()) == (501, NO_JOBS)
 
 
@@ -64,7 +64,7 @@ async def test_a_job_is_evaluated_placed_started_and_deployed():
     assert await one.scheduler.run_round()
 
 
-async def test_a_job_without_a_node_waits_for_one():
+async def test_job_is_blocked_until_a_node_is_available():
     one = JobSite(0)
     made = await one.write("jobs", job())
     evaluation = await one.read(f"evaluation/{made['EvalID']}")
@@ -87,7 +87,7 @@ async def test_allocations_move_when_their_node_fails():
     assert len(await one.read("deployments")) == 1
 
 
-async def test_a_drain_moves_allocations_and_ends_by_itself():
+async def test_drain_moves_allocations_and_completes():
     one = await deployed()
     await one.write("jobs", job(1, ID="agent", Type="system"))
     await one.write(f"node/{uuid(1)}/drain", {"DrainSpec": {"IgnoreSystemJobs": True}})
@@ -98,7 +98,7 @@ async def test_a_drain_moves_allocations_and_ends_by_itself():
     assert len((await one.write(f"node/{uuid(2)}/evaluate"))["EvalIDs"]) == 2
 
 
-async def test_an_update_replaces_one_allocation_after_another_and_can_be_paused():
+async def test_rolling_update_replaces_allocations_and_can_be_paused():
     one = await deployed()
     await one.write("jobs", job(image="v2"))
     assert await one.running("JobVersion") == [0, 0, 1]
@@ -116,7 +116,7 @@ async def test_an_update_replaces_one_allocation_after_another_and_can_be_paused
     )
 
 
-async def test_a_new_count_keeps_allocations_and_the_same_job_is_no_new_version():
+async def test_count_change_keeps_allocations_and_unchanged_job_keeps_version():
     one = await deployed()
     before = set(await one.running("ID"))
     await one.write("jobs", job())
@@ -140,7 +140,7 @@ async def test_an_unhealthy_allocation_fails_the_deployment_and_reverts_the_job(
     assert (await one.read("job/web"))["TaskGroups"][0]["Tasks"][0]["Config"] == {"image": "v1"}
 
 
-async def test_a_group_is_scaled_but_not_during_a_deployment():
+async def test_group_can_be_scaled_except_during_deployment():
     one = await deployed(ID="shop/web")
     path, body = "job/shop/web/scale", {"Target": {"Group": "app"}, "Count": 5}
     assert (await refused(one, "PUT", f"/v1/{path}", {**body, "Count": 999}))[0] == 400
@@ -162,7 +162,7 @@ async def test_a_batch_job_runs_once():
 
 
 @pytest.mark.parametrize(("query", "statuses"), [("", ["dead"]), ("?purge=true", [])])
-async def test_a_stopped_job_ends_and_is_collected(query, statuses):
+async def test_stopped_job_is_garbage_collected(query, statuses):
     one = await deployed()
     await one.write(f"job/web{query}", method="DELETE")
     assert not await one.running()
@@ -171,7 +171,7 @@ async def test_a_stopped_job_ends_and_is_collected(query, statuses):
     assert not one.state.work.job_ids()
 
 
-async def test_registrations_at_the_same_time_all_count_and_six_versions_are_kept():
+async def test_concurrent_registrations_all_apply_and_six_versions_are_kept():
     one = await deployed()
     async with trio.open_nursery() as nursery:
         for number in range(9):
@@ -211,7 +211,7 @@ async def test_the_largest_job_can_be_replaced_at_once():
         ({**job(), "EnforceIndex": True, "JobModifyIndex": 5}, 500, "5: job does not exist"),
     ],
 )
-async def test_a_bad_job_is_refused_with_its_cause(body, status, text):
+async def test_invalid_job_is_rejected_with_reason(body, status, text):
     one = JobSite()
     found = await refused(one, "PUT", "/v1/jobs", body)
     assert (found[0], text in found[1]) == (status, True), found
@@ -219,7 +219,7 @@ async def test_a_bad_job_is_refused_with_its_cause(body, status, text):
 
 
 @pytest.mark.parametrize("seed", range(8))
-async def test_whatever_happened_before_a_job_ends_up_running_as_it_says(seed):
+async def test_job_converges_to_its_spec_after_random_operations(seed):
     one, rng = JobSite(3), random.Random(seed)
     for _ in range(40):
         node = uuid(rng.randint(1, 3))

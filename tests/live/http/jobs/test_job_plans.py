@@ -40,7 +40,7 @@ async def test_a_new_job_is_added_and_placed():
     assert group["Tasks"][0]["Annotations"] == ["forces create"]
 
 
-async def test_without_nodes_the_plan_names_the_group_and_a_blocked_evaluation():
+async def test_plan_without_nodes_reports_failed_group_and_blocked_evaluation():
     planned = await plan(JobSite(0), job())
     assert (updates(planned), list(planned["FailedTGAllocs"])) == ({"Place": 3}, ["app"])
     assert [(one["Status"], one["CreateIndex"]) for one in planned["CreatedEvals"]] == [
@@ -62,7 +62,7 @@ async def test_without_nodes_the_plan_names_the_group_and_a_blocked_evaluation()
         ),
     ],
 )
-async def test_the_plan_counts_what_a_new_version_does(body, expected, kind):
+async def test_plan_counts_updates_of_new_version(body, expected, kind):
     one = JobSite()
     written = await one.write("jobs", job(Update=AT_ONCE))
     planned = await plan(one, body)
@@ -79,7 +79,7 @@ async def test_the_plan_counts_what_a_new_version_does(body, expected, kind):
         ("system", True, {"Stop": 1}),
     ],
 )
-async def test_the_plan_counts_allocations_that_must_leave_their_node(kind, is_down, expected):
+async def test_plan_counts_migrations(kind, is_down, expected):
     one, body = JobSite(1), job(1, Type=kind, Update=AT_ONCE)
     await one.write("jobs", body)
     if is_down:
@@ -106,7 +106,7 @@ async def test_a_diff_shows_fields_lists_and_nested_blocks():
     assert (config["Name"], changes(config)) == ("Config", {"image": ("Edited", "v1", "v2")})
 
 
-async def test_versions_come_with_diffs_if_asked():
+async def test_versions_include_diffs_on_request():
     one = JobSite()
     for count in (1, 2, 3):
         await one.write("jobs", job(count))
@@ -118,13 +118,13 @@ async def test_versions_come_with_diffs_if_asked():
     ]
 
 
-async def test_a_plan_is_refused_as_the_job_would_be():
+async def test_plan_rejects_invalid_job_like_registration():
     one = JobSite()
     assert (await refused(one, "PUT", "/v1/job/other/plan", job()))[0] == 400
     assert "count can't be negative" in (await refused(one, "PUT", "/v1/job/web/plan", job(-1)))[1]
 
 
-async def test_the_diff_of_the_deepest_job_can_travel_over_rpc():
+async def test_diff_of_most_deeply_nested_job_fits_rpc():
     body, config = job(), {"leaf": 1}
     for _ in range(DETAIL_DEPTH_MAX - 2):
         config = {"inner": config}

@@ -79,7 +79,7 @@ async def test_a_list_in_chunks_equals_the_list_encoded_at_once(query, encoding)
     assert found.headers["x-nomad-index"] == str(image.last_index)
 
 
-async def test_a_list_shows_one_index_although_jobs_are_purged_meanwhile(monkeypatch):
+async def test_list_is_consistent_while_jobs_are_purged(monkeypatch):
     site = await site_with(await large_image(4))
     before = await site.get("/v1/allocations")
     purged, scanning, by_prefix = [], trio.Event(), reads._by_prefix
@@ -123,7 +123,7 @@ async def test_rpc_replies_in_rows_equal_those_encoded_at_once():
         assert to_json(decoded) == to_json(reply)
 
 
-async def test_a_list_that_is_too_large_to_forward_names_the_alternative(monkeypatch):
+async def test_list_too_large_to_forward_error_suggests_alternative(monkeypatch):
     monkeypatch.setattr(long_replies, "REPLY_BYTES_MAX", 1 << 20)
     site = await follower_with(await large_image(10))
     found = await site.get("/v1/allocations")

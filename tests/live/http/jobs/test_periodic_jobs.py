@@ -35,11 +35,11 @@ async def children(site):
         ("5 4 * * ? *", "", "2027-03-14T04:05:00"),
         ("*/20 * * * * * *", "", "2027-03-13T12:00:20"),
         ("0 0 L * *", "", "2027-03-31T00:00:00"),
-        # Summer time begins that night.
+        # Daylight saving time starts that night.
         pytest.param("0 6 * * *", "America/New_York", "2027-03-14T10:00:00", marks=WITH_ZONES),
     ],
 )
-def test_cron_expressions_are_read_as_nomad_reads_them(spec, zone, expected):
+def test_cron_expressions_match_nomad(spec, zone, expected):
     now, due = (
         int(datetime.datetime.fromisoformat(f"{text}Z").timestamp()) * NANOSECONDS
         for text in ("2027-03-13T12:00:00", expected)
@@ -153,7 +153,7 @@ async def test_only_the_latest_finished_children_are_kept(monkeypatch):
     assert len(one.state.work.job_ids()) == 4  # the parent, two old children and the last one
 
 
-async def test_a_refused_child_waits_for_the_next_time(monkeypatch):
+async def test_rejected_child_is_retried_at_next_launch(monkeypatch):
     monkeypatch.setattr(registration, "JOBS_MAX", 1)
     one = JobSite()
     await one.write("jobs", periodic("@hourly"))
@@ -205,7 +205,7 @@ async def test_periodic_and_other_jobs_do_not_mix():
         (job(ID="x" * 45, Type="batch", Periodic={"Spec": EACH_MINUTE}), "longer than 44 bytes"),
     ],
 )
-async def test_a_bad_periodic_job_is_refused_with_its_cause(body, text):
+async def test_invalid_periodic_job_is_rejected_with_reason(body, text):
     status, said = await refused(JobSite(), "PUT", "/v1/jobs", body)
     assert (status, text in said) == (500, True), said
 

@@ -32,7 +32,7 @@ async def test_a_policy_gets_defaults_and_keeps_its_id_until_the_job_stops():
     )
 
 
-async def test_the_same_job_with_a_policy_is_no_new_version():
+async def test_unchanged_job_with_policy_keeps_its_version():
     one = JobSite()
     await one.write("jobs", scaled({"Max": 5}))
     await one.write("jobs", scaled({"Max": 5}))
@@ -60,7 +60,7 @@ async def test_policies_are_listed_by_job_and_type():
         ({"Max": 9, "Type": "vertical_cpu"}, '"vertical_cpu" is not supported'),
     ],
 )
-async def test_a_bad_policy_is_refused_with_its_cause(scaling, text):
+async def test_invalid_policy_is_rejected_with_reason(scaling, text):
     status, said = await refused(JobSite(), "PUT", "/v1/jobs", scaled(scaling))
     assert (status, text in said) == (500, True), said
 
@@ -70,8 +70,8 @@ async def test_a_policy_of_the_wrong_type_is_a_bad_request(scaling):
     assert (await refused(JobSite(), "PUT", "/v1/jobs", scaled(scaling)))[0] == 400
 
 
-async def test_a_policy_has_its_target_before_it_goes_to_a_server(monkeypatch):
-    """Nomad's servers leave that to the agent that takes the request."""
+async def test_policy_target_is_set_before_forwarding(monkeypatch):
+    """Nomad's servers expect the agent that receives the request to set it."""
     one, asked, ask = JobSite(), [], Agent.ask
     monkeypatch.setattr(Agent, "ask", lambda self, sent: asked.append(sent) or ask(self, sent))
     await one.write("jobs", scaled({"Max": 5}))

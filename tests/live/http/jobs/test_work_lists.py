@@ -1,4 +1,4 @@
-"""Lists of jobs and their like, search, and the rights for them."""
+"""Lists of jobs and related objects, search, and their ACL permissions."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from tests.nomad.consensus_fakes import apply
 from tests.nomad.state.state_support import node, uuid
 
 
-async def test_lists_of_work_are_empty_and_say_who_leads() -> None:
+async def test_empty_lists_include_leader_headers() -> None:
     found = await site()
     for kind in ("jobs", "deployments", "evaluations", "allocations", "plugins", "volumes"):
         response = await found.get(f"/v1/{kind}?type=csi")
@@ -23,20 +23,20 @@ async def test_lists_of_work_are_empty_and_say_who_leads() -> None:
         assert response.headers["x-nomad-knownleader"] == "true"
 
 
-async def test_without_a_leader_nobody_knows_what_runs() -> None:
+async def test_lists_fail_without_leader() -> None:
     one = alone(server(1))
     response = await one.get("/v1/jobs")
     assert (response.status, response.text) == (500, "No cluster leader")
     assert (await one.get("/v1/jobs?region=nowhere")).text == "No path to region"
 
 
-async def test_there_is_no_licence() -> None:
+async def test_license_endpoint_returns_no_content() -> None:
     response = await alone(server(1)).get("/v1/operator/license")
     assert (response.status, response.raw) == (204, b"")
-    assert "content-length" not in response.headers  # as RFC 9110 demands of this status
+    assert "content-length" not in response.headers  # RFC 9110 forbids it for this status
 
 
-async def test_a_search_finds_nodes_by_the_beginning_of_their_ids() -> None:
+async def test_search_finds_nodes_by_id_prefix() -> None:
     found = await site()
     for number in range(1, 23):
         apply(found.region.state, RegisterNode(node(number)))
@@ -53,7 +53,7 @@ async def test_a_search_finds_nodes_by_the_beginning_of_their_ids() -> None:
 
 
 @pytest.mark.parametrize("body", [b"", b"{", b'{"Prefix": 1}', b'"\xff"'])
-async def test_a_search_for_nonsense_is_refused(body: bytes) -> None:
+async def test_invalid_search_is_rejected(body: bytes) -> None:
     assert (await (await site()).ask("PUT", "/v1/search", body)).status == 400
 
 
@@ -73,7 +73,7 @@ async def test_a_blocking_query_waits_for_a_change(path):
     assert found
 
 
-async def test_a_list_comes_filtered_and_in_pages():
+async def test_list_supports_filter_and_pagination():
     one = JobSite(4)
     first = await one.get("/v1/nodes?per_page=2&filter=Name!=c2")
     rest = await one.read(f"nodes?next_token={first.headers['x-nomad-nexttoken']}")
@@ -102,7 +102,7 @@ async def test_jobs_need_the_capabilities_of_their_namespace(rules, statuses):
     assert [(await one.ask(*each, X_Nomad_Token=secret)).status for each in asked] == statuses
 
 
-async def test_rights_in_another_namespace_show_no_job():
+async def test_permissions_in_another_namespace_show_no_jobs():
     one = JobSite(acl=True)
     secret = one.token_for('namespace "default" { policy = "write" }')
     assert (await one.ask("PUT", "/v1/jobs", job(), X_Nomad_Token=secret)).status == 200
@@ -128,7 +128,7 @@ def test_a_policy_with_an_unknown_capability_is_refused():
     assert rules_problem('plugin { policy = "write" }').startswith("Invalid plugin policy")
 
 
-async def test_nodes_in_a_list_have_resources_only_if_these_are_asked_for():
+async def test_node_list_includes_resources_only_on_request():
     """Nomad 1.0.4 leaves them out (structs.NodeListStub, `omitempty`); its clients read null."""
     one = JobSite(0)
     details = {"NodeResources": {"Cpu": {"CpuShares": 1}}, "ReservedResources": {"Cpu": {}}}
@@ -139,7 +139,7 @@ async def test_nodes_in_a_list_have_resources_only_if_these_are_asked_for():
 
 
 @pytest.mark.parametrize("body", [{}, {"Prefix": "0000"}, {"Context": ""}, b"null"])
-async def test_a_search_without_a_context_searches_all(body):
+async def test_search_without_context_covers_all_contexts(body):
     one = JobSite(1)
     matches = (await one.write("search", body))["Matches"]
     assert (matches["nodes"], matches["jobs"]) == ([uuid(1)], None)

@@ -1,4 +1,4 @@
-"""GET /v1/metrics: what an agent measures of itself."""
+"""An agent's telemetry at GET /v1/metrics."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ def bytes_sent(served: Served) -> int:
 
 
 def families_of(text: str) -> dict[str, Metric]:
-    """What Prometheus reads; its names are told apart."""
+    """Parse the Prometheus metric families and check that their names are unique."""
     families = list(text_string_to_metric_families(text))
     found = {family.name: family for family in families}
     assert len(found) == len(families)
@@ -52,7 +52,7 @@ def families_of(text: str) -> dict[str, Metric]:
 
 
 async def summary(served: Served, name: str) -> dict[str, float]:
-    """The numbers of a summary: quantiles by their share, the others by their endings."""
+    """Return a summary's values: quantiles by quantile, the rest by name suffix."""
     text = (await served.get("/v1/metrics?format=prometheus")).text
     return {
         one.labels.get("quantile") or one.name.removeprefix(name): one.value
@@ -61,13 +61,13 @@ async def summary(served: Served, name: str) -> dict[str, float]:
 
 
 def samples_of(served: Served) -> dict[str, Aggregate]:
-    """What was sampled since the start."""
+    """Return the samples recorded since the start."""
     gathered = served.agent.agent.meter.metrics.since_start().samples
     return {metric.name: found for metric, found in gathered.items()}
 
 
 async def read(served: Served) -> Json:
-    """What is shown once everything has been read, and the span is over."""
+    """Return the metrics after one collection and the end of the interval."""
     served.agent.agent.meter.read()
     served.agent.services.world.run_for(10.0)
     return (await served.get("/v1/metrics")).json
@@ -91,19 +91,19 @@ async def test_the_gossip_layer_is_measured() -> None:
     }
     assert named(found["Samples"])["nomad.serf.queue.Intent"]["Count"] == 1
     assert found["Points"] == []
-    # A counter goes on from where it was read last.
+    # A counter continues from its last reading.
     bytes_later = bytes_sent(one)
     again = named((await read(one))["Counters"])["nomad.memberlist.udp.sent"]["Sum"]
     assert again == bytes_later - bytes_before > 0
 
 
-async def test_probes_and_exchanges_are_timed() -> None:
-    """In milliseconds; without an answer a probe takes an interval or more."""
+async def test_probes_and_push_pulls_are_timed() -> None:
+    """Times are in milliseconds; an unanswered probe takes at least one interval."""
     world, (one, other) = await several(server(1), server(2))
     assert one.agent.core is not None
     interval = one.agent.core.serf.swim.config.probe_interval * 1000
     times = samples_of(other)
-    assert 0 < times["nomad.memberlist.pushPullNode"].low < 100  # the join, for one
+    assert 0 < times["nomad.memberlist.pushPullNode"].low < 100  # includes the join
     assert times["nomad.memberlist.probeNode"].count >= 2
     assert times["nomad.memberlist.probeNode"].high < interval
     world.kill(other.agent)
@@ -147,7 +147,7 @@ async def test_elections_are_counted_and_commits_timed() -> None:
         LostLeadership(2, "no quorum was heard"),
         LeaderChanged(other, 3),
         ElectionStarted(4, True),
-        LeaderChanged(other, 3),  # it was only late
+        LeaderChanged(other, 3),  # the heartbeat was only late
     ):
         one.agent.agent.meter.note(event)
     counters = named((await read(one))["Counters"])
@@ -160,7 +160,7 @@ async def test_elections_are_counted_and_commits_timed() -> None:
     }
 
 
-async def test_prometheus_finds_the_names_of_nomad() -> None:
+async def test_prometheus_names_match_nomad() -> None:
     """status-12"""
     _, (one, _) = await several(server(1), server(2))
     bytes_before = bytes_sent(one)
@@ -198,8 +198,8 @@ async def test_summaries_have_the_quantiles_of_the_last_ten_seconds() -> None:
     assert later["_count"] == 200.0
 
 
-async def test_names_that_are_one_for_prometheus_are_counted_together() -> None:
-    """A family that holds a sample twice is refused by Prometheus, and all others with it."""
+async def test_metrics_with_same_prometheus_name_are_merged() -> None:
+    """Prometheus rejects the whole scrape if a family has a duplicate sample."""
     one = serve(AgentWorld().start(server(1)))
     names = ("web-1", "web.1", "caf\u00e9", "a\x1b[0m\n# TYPE x untyped", 'say "hi"\\')
     for name in names:
@@ -227,7 +227,7 @@ async def test_members_are_counted_by_state() -> None:
     } == {"alive": 2, "suspect": 0, "dead": 1, "left": 0}
 
 
-async def test_a_client_tells_what_jobs_could_get() -> None:
+async def test_client_reports_allocatable_resources() -> None:
     identity = NodeIdentity(
         id=uuid(1), secret_id=uuid(2), name="c1", datacenter="dc1", http=Address("127.0.61.11", 1)
     )
@@ -250,7 +250,7 @@ async def test_a_client_tells_what_jobs_could_get() -> None:
     }
 
 
-async def test_telemetry_settings_are_heeded() -> None:
+async def test_telemetry_settings_are_applied() -> None:
     config = msgspec.structs.replace(
         server(1),
         foreign={
@@ -267,7 +267,7 @@ async def test_telemetry_settings_are_heeded() -> None:
     assert found["Gauges"][0]["Labels"] == {"host": "s1"}
 
 
-async def test_metrics_are_only_read() -> None:
+async def test_metrics_endpoint_is_read_only() -> None:
     world = AgentWorld()
     one = serve(world.start(server(1)))
     for method in ("PUT", "OPTIONS", "HEAD"):

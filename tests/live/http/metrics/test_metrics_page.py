@@ -1,4 +1,4 @@
-"""docs/reference/metrics.md tells of every metric that agents give, and of no other."""
+"""docs/reference/metrics.md lists exactly the metrics that agents emit."""
 
 from __future__ import annotations
 
@@ -46,13 +46,13 @@ VERSIONS = bytes((1, 5, 2, 2, 5, 4))
 
 
 def busy_process() -> Readings:
-    """This process, with a driver that has counted everything there is."""
+    """This process, with a driver whose counters are all non-zero."""
     names = EndpointCounters().as_dict()
     return read_process(EndpointCounters(**dict.fromkeys(names, 1)))
 
 
 class Pool:
-    """Five servers, of which the first is told a lot of nonsense, and a client."""
+    """Five servers and a client; the first server receives malformed input."""
 
     def __init__(self) -> None:
         self.world = AgentWorld()
@@ -85,7 +85,7 @@ class Pool:
                 agent.agent.meter.note(event)
 
     def tell(self, *messages: PacketMessage | bytes) -> None:
-        """Somebody sends datagrams to the first server."""
+        """Send UDP packets to the first server."""
         host = self.first.services.host
         assert host is not None
         for message in messages:
@@ -93,7 +93,7 @@ class Pool:
             host.give(DatagramReceived(data, PEER))
 
     async def gossip(self) -> None:
-        """Events, a query, new tags, members that leave, fail and return, lies, a cut network."""
+        """Exercise events, queries, tags, membership changes, false claims and a partition."""
         world, first = self.world, self.first
         assert first.core is not None
         assert first.services.host is not None
@@ -124,7 +124,7 @@ class Pool:
             world.world.run_for(30.0)
 
     async def serve(self) -> None:
-        """Requests, elections, writes, and what drivers measure."""
+        """Exercise requests, elections, writes and driver metrics."""
         agent, meter = self.first.agent, self.first.agent.meter
         meter.read()
         self.raft.status = msgspec.structs.replace(self.raft.status, commit_index=7)
@@ -140,15 +140,15 @@ class Pool:
         meter.note_snapshot("compact", 0.001)
 
     async def measure(self) -> None:
-        """Have every agent read everything once."""
+        """Make every agent collect its metrics once."""
         for agent in self.agents:
             with trio.CancelScope() as reading:
-                # A shorter pause lies between two looks at the processors.
+                # Shorter sleeps separate two CPU samples.
                 agent.services.on_sleep = lambda pause: pause < 1 or reading.cancel()  # type: ignore[assignment,func-returns-value]
                 await agent.agent.meter.keep_reading()
 
 
-async def test_the_page_tells_of_all_metrics_and_of_no_other() -> None:
+async def test_metrics_page_lists_exactly_the_emitted_metrics() -> None:
     pool = Pool()
     await pool.gossip()
     await pool.serve()

@@ -1,8 +1,8 @@
-"""A whole session with real Nomad agents that had ACLs on, played again with ours.
+"""Replay a session recorded from real Nomad agents with ACLs against our agents.
 
-The requests are made in the recorded order; the first ones make the first token and the policies,
-whose identifiers are those of the recording. Status, type and body must be as recorded, but for the
-values that the recording itself calls volatile.
+Requests are sent in the recorded order. The first ones create the bootstrap token and the policies,
+with the recorded IDs. Status, content type and body must match, except for values that the
+recording marks as volatile.
 """
 
 from __future__ import annotations
@@ -45,7 +45,7 @@ _logs: dict[str, tuple[Stream, list[bytes]]] = {}
 
 
 def recorded_ids(exchanges: list[dict[str, Any]]) -> list[str]:
-    """Accessors and secrets in the order in which they were drawn."""
+    """Return the accessor and secret IDs in the order in which they were generated."""
     found: list[str] = []
     for exchange in exchanges:
         body = exchange["response"]["body"]
@@ -80,7 +80,7 @@ class Session:
         self.apps = {name: create_app(agent.agent) for name, agent in self.agents.items()}
 
     async def play(self) -> None:
-        """Make all requests, once."""
+        """Send all requests, once."""
         for exchange in self.exchanges:
             if exchange["name"] == LISTING:
                 self.make_unrecorded_token(exchange["response"]["body"][-1])
@@ -96,7 +96,7 @@ class Session:
             )
 
     def make_unrecorded_token(self, shown: dict[str, Any]) -> None:
-        """The recording left out the request that made this one."""
+        """Create the token whose request is missing from the recording."""
         token = Token(
             accessor_id=shown["AccessorID"],
             secret_id=uuid(1),
@@ -108,7 +108,7 @@ class Session:
         apply(self.raft.state, UpsertTokens((token,)))
 
     async def read_log(self, exchange: dict[str, Any], target: str) -> tuple[Stream, list[bytes]]:
-        """As many pieces of a log as were recorded, of an agent that logs what was recorded."""
+        """Feed the recorded lines to an agent's log, and read as many frames as were recorded."""
         world, agent = self.world.world, self.agents[exchange["node"]]
         texts = LOGS[exchange["name"]]
 
@@ -119,7 +119,7 @@ class Session:
         for number, text in enumerate(texts):
             world.schedule.at(world.now + 0.01 + number * LOG_INTERVAL, write, text)
         app, headers = self.apps[exchange["node"]], exchange["request"]["headers"]
-        with trio.fail_after(10.0):  # a log has no end
+        with trio.fail_after(10.0):  # a log stream never ends
             async with stream(app, target, headers=headers) as log:
                 body = exchange["response"]["body"]
                 count = len(texts) if isinstance(body, str) else len(body)
@@ -127,14 +127,14 @@ class Session:
 
 
 def recorded_config(name: str, folder: Path) -> AgentConfig:
-    """What a recorded agent was told."""
+    """Return the configuration of a recorded agent."""
     path = folder / f"{name}.hcl"
     path.write_text(VECTORS["agents"][name].replace("<data_dir>", "/var/lib/nomad"))
     return load_config([str(path)]).config
 
 
 def texts_of(body: str | list[dict[str, Any]]) -> list[str]:
-    """What was logged for each request, of which every one is two lines."""
+    """Return the logged text of each request, which logs two lines."""
     if isinstance(body, list):
         return [piece["Data_decoded"] for piece in body if "Data_decoded" in piece]
     lines = body.splitlines(keepends=True)
@@ -150,7 +150,7 @@ LOGS = {
 
 
 async def play_all(folder: Path) -> None:
-    """Make every recorded request, unless that was done."""
+    """Replay all recorded requests, unless already done."""
     if not _answers:
         for setup in SETUPS:
             await Session(setup, folder).play()
@@ -175,7 +175,7 @@ def comparable(body: Json, volatile: set[str], pointer: str = "/body") -> Json:
     [exchange for exchange in EXCHANGES if exchange["name"] not in LOGS],
     ids=lambda exchange: exchange["name"],
 )
-async def test_the_answer_is_the_recorded_one(exchange: dict[str, Any], tmp_path: Path) -> None:
+async def test_response_matches_recording(exchange: dict[str, Any], tmp_path: Path) -> None:
     """acl-5, acl-7, acl-19, acl-20, acl-21, acl-23, acl-24"""
     await play_all(tmp_path)
     ours, recorded = _answers[exchange["name"]], exchange["response"]
@@ -196,7 +196,7 @@ async def test_the_answer_is_the_recorded_one(exchange: dict[str, Any], tmp_path
 
 
 @pytest.mark.parametrize("name", LOGS)
-async def test_the_log_is_the_recorded_one(name: str, tmp_path: Path) -> None:
+async def test_log_matches_recording(name: str, tmp_path: Path) -> None:
     await play_all(tmp_path)
     log, pieces = _logs[name]
     (recorded,) = (each["response"] for each in EXCHANGES if each["name"] == name)

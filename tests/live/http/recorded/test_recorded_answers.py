@@ -1,8 +1,7 @@
-"""The answers of real Nomad agents, recorded, against ours to the same requests.
+"""Compare our responses with those recorded from real Nomad agents.
 
-Every exchange of `vectors/nomad-http.json` is made. What this version cannot answer alike is listed
-below with the reason; everything else must be equal, but for the values the recording itself calls
-volatile.
+Every exchange in `vectors/nomad-http.json` is replayed. Known differences are listed below with
+their reasons. Everything else must match, except for values that the recording marks as volatile.
 """
 
 from __future__ import annotations
@@ -85,12 +84,12 @@ _worlds: dict[str, Agents] = {}
 
 
 def state_of(exchange: dict[str, Any]) -> tuple[str, str]:
-    """Set-up of an exchange, and what had been done to it by then."""
+    """Return an exchange's set-up and the state that it was in."""
     setup, name = exchange["setup"], exchange["name"]
     if "[before join]" in name:
         return setup, "before join"
     if setup == "cluster3" and "/servers [after]" in name:
-        return setup, "one server"  # the recording left out the request that did it
+        return setup, "one server"  # the request that caused this was not recorded
     return "tls" if setup == "tls-verify-client" else setup, ""
 
 
@@ -123,7 +122,7 @@ async def ask(exchange: dict[str, Any], folder: Path) -> Response:
 
 
 def why_different(exchange: dict[str, Any], ours: Response) -> str:
-    """What is not as recorded; empty if all that matters is the same."""
+    """Describe the difference from the recording; empty if there is none."""
     recorded = exchange["response"]
     if ours.status != recorded["status"]:
         return f"status {ours.status} and not {recorded['status']}"
@@ -137,16 +136,16 @@ def why_different(exchange: dict[str, Any], ours: Response) -> str:
 
 
 def comparable(body: Json, exchange: dict[str, Any], kind: str) -> Json:
-    """A body without what changes from run to run."""
+    """Return a body without its volatile values."""
     if kind == "empty":
         return ""
     if kind == "text":
         try:
             value = json.loads(body)
         except ValueError:
-            # A client may ask the leader, or a server that has to.
+            # A client may reach the leader directly or through a forwarding server.
             return re.sub("^(rpc error: )+", "rpc error: ", body)
-        # The recorded layout, but for the order of maps, is part of what is compared.
+        # Compare the JSON formatting too, except for the order of map keys.
         layout = "pretty" if body.endswith(("}\n", "]\n")) else "compact"
         if exchange["response"]["body_kind"] == "text":
             return [layout, comparable(value, exchange, "json")]
@@ -155,10 +154,10 @@ def comparable(body: Json, exchange: dict[str, Any], kind: str) -> Json:
     if path == "/v1/agent/members" and isinstance(body, dict):
         found = {**body, "Members": sorted(map(without_id, body["Members"]), key=by_name)}
         if exchange["node"] in CLIENTS:
-            del found["ServerName"]  # whom a client asks is a matter of chance
+            del found["ServerName"]  # a client picks its server at random
         return found
     if path == "/v1/agent/join" and isinstance(body, dict):
-        # Where a connection was tried, and which resolver was asked, is for the driver to say.
+        # The dial address and the resolver depend on the driver.
         words = re.sub(r" on [0-9.]+:53|dial tcp [0-9.:]+: connect: ", "", body["error"])
         return {**body, "error": words}
     if path == "/v1/agent/self" and isinstance(body, dict):
@@ -178,7 +177,7 @@ def comparable(body: Json, exchange: dict[str, Any], kind: str) -> Json:
 
 
 def in_voters_order(found: dict[str, Any]) -> dict[str, Any]:
-    """An agent whose voters, which stand in the order of their coming, are sorted."""
+    """Sort an agent's voters, which are listed in join order."""
     raft = found["stats"].get("raft")
     if raft is None:
         return found
@@ -187,7 +186,7 @@ def in_voters_order(found: dict[str, Any]) -> dict[str, Any]:
 
 
 def kinds(value: Json) -> Json:
-    """A measurement: what is measured, and not what was found."""
+    """Reduce metrics to their structure, without the values."""
     if isinstance(value, dict):
         return {key: kinds(item) for key, item in value.items()}
     if isinstance(value, list):
@@ -202,7 +201,7 @@ def by_name(member: dict[str, Any]) -> str:
 
 
 def without_id(member: dict[str, Any]) -> dict[str, Any]:
-    """A member without its identifier, which must be a UUID; a client has neither."""
+    """Remove a member's ID after checking that it is a UUID; clients have no ID."""
     if member["Tags"] is None:
         return member
     tags = dict(member["Tags"])
@@ -211,7 +210,7 @@ def without_id(member: dict[str, Any]) -> dict[str, Any]:
 
 
 def without(value: Json, pointer: str, absent: set[str]) -> Json:
-    """A value without what the pointers point at."""
+    """Remove the values at these JSON pointers."""
     if isinstance(value, list):
         return [without(item, f"{pointer}/*", absent) for item in value]
     if not isinstance(value, dict):
@@ -227,15 +226,15 @@ REASONS = {name: reason for reason, names in DIFFERENT.items() for name in names
 
 
 @pytest.mark.parametrize("exchange", EXCHANGES, ids=lambda exchange: exchange["name"])
-async def test_the_answer_is_the_recorded_one(exchange: dict[str, Any], tmp_path: Path) -> None:
+async def test_response_matches_recording(exchange: dict[str, Any], tmp_path: Path) -> None:
     response = await ask(exchange, tmp_path)
     difference = why_different(exchange, response)
     if exchange["name"] in REASONS:
-        # An exception that is none any more must be taken off the list.
+        # A known difference that has disappeared must be removed from the list.
         assert difference, REASONS[exchange["name"]]
     else:
         assert not difference
 
 
-def test_exceptions_name_recorded_exchanges() -> None:
+def test_known_differences_refer_to_recorded_exchanges() -> None:
     assert set(REASONS) <= {exchange["name"] for exchange in EXCHANGES}

@@ -1,7 +1,7 @@
-"""What the real command `nomad` asks for, run by run: our agents answer as its own did.
+"""Replay the requests of real `nomad` commands against our agents.
 
-The command itself is not here. Every request that it makes gets the status that it got from a real
-agent, so that it goes on as it did then; the answers are held by `test_recorded_answers.py`.
+The command itself is not run. Each request must get the recorded status, so the command would
+proceed in the same way. `test_recorded_answers.py` checks the bodies.
 """
 
 from __future__ import annotations
@@ -28,9 +28,7 @@ DIFFERENT = {
 
 
 @pytest.mark.parametrize("run", RUNS, ids=lambda run: run["name"])
-async def test_every_request_gets_the_status_that_it_got(
-    run: dict[str, Any], tmp_path: Path
-) -> None:
+async def test_command_requests_get_recorded_status(run: dict[str, Any], tmp_path: Path) -> None:
     """client-1, client-2, client-4, client-5, client-6, client-8, client-9, client-11"""
     agents = await start_setup(SETUP_OF[run["node"]], tmp_path)
     _, app = agents[run["node"]]

@@ -1,4 +1,4 @@
-"""The life of a server as two others saw it in real Nomad, lived again by ours."""
+"""Replay a server's lifecycle as two real Nomad servers observed it."""
 
 from __future__ import annotations
 
@@ -20,12 +20,12 @@ DETECTION = (20.0, 65.0)
 
 
 def recorded_changes(run: dict[str, Any], watcher: str) -> list[str]:
-    """What one server showed of s3, change by change."""
+    """Return the successive states that one server reported for s3."""
     return [seen["members"]["s3.global"] for seen in run["seen"] if seen["by"] == watcher]
 
 
 class Watch:
-    """Looks at s3 through s1 and s2 twice a second of virtual time, as the recording did."""
+    """Polls s1 and s2 for s3's state twice per virtual second, as the recording did."""
 
     def __init__(self, world: AgentWorld, watchers: dict[str, Served]) -> None:
         self.changes: dict[str, list[str]] = {name: [] for name in watchers}
@@ -42,7 +42,7 @@ class Watch:
             self._world.world.run_for(0.5)
 
 
-async def test_kill_force_leave_return_and_leave_look_as_recorded() -> None:
+async def test_kill_force_leave_rejoin_and_leave_match_recording() -> None:
     """members-8, members-9, force-leave-3, force-leave-6, force-leave-11, region-21"""
     (run,) = json.loads(VECTORS.read_text())["runs"]
     configs = [

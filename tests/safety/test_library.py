@@ -98,3 +98,8 @@ def test_run_file_accepts_strings(tmp_path):
     (tmp_path / "a.yaml").write_text("cluster: {nodes: 2}\nduration: 1s\n")
     assert run_file(str(tmp_path / "a.yaml"), journal_path=str(tmp_path / "journal")).passed
     assert (tmp_path / "journal").stat().st_size
+
+
+def test_script_result_lists_the_assumptions_about_its_product():
+    summary = Simulation(3, product="serf", raft=True).result().summary
+    assert any("Raft had Nomad's timings" in sentence for sentence in summary)

@@ -223,6 +223,9 @@ class HostsBackend(AgentsBackend):
                 try:
                     if self._facts.lives[name] == "running":
                         await self._poll_once(node)
+                    elif self._facts.lives[name] == "left":  # It steps down before it exits.
+                        with suppress(ProgramFailed):
+                            await self._poll_leader(name)
                     replied = self.now
                 except ProgramFailed as error:
                     node.failure = error
@@ -240,6 +243,9 @@ class HostsBackend(AgentsBackend):
         name = node.name
         if not node.logs_members:
             self._note_members(name, await node.members())
+        await self._poll_leader(name)
+
+    async def _poll_leader(self, name: str) -> None:
         if self._is_server(name):
             view = await self._raft_info(name)
             self._note_leadership(self.now, name, is_leader=view.leader == name)

@@ -61,7 +61,6 @@ nav:
       - explanation/tuning.md
       - explanation/speed.md
       - explanation/starved-members.md
-      - explanation/compared.md
       - explanation/reproduction.md
   - Reference:
       - reference/commands.md

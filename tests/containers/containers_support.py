@@ -20,7 +20,7 @@ PORTS: Mapping[str, int] = {
     **{f"s{number}": 4650 + number for number in range(1, 6)},
     **{f"c{number}": 4660 + number for number in range(1, 3)},
 }
-"""Published ports of the HTTP APIs, as docs/how-to/containers.md says."""
+"""Published HTTP ports, as documented in docs/how-to/containers.md."""
 
 
 def docker(*words: str) -> str:

@@ -64,7 +64,7 @@ def swimnomad(*words: str) -> subprocess.CompletedProcess[str]:
     return done
 
 
-def things_of_runs() -> list[str]:
+def leftover_resources() -> list[str]:
     """Return the Docker resources that runs have left behind."""
     listings = (("ps", "--all"), ("network", "ls"), ("volume", "ls"))
     label = f"label={OWNER_LABEL}"
@@ -75,7 +75,7 @@ def things_of_runs() -> list[str]:
 @pytest.fixture(autouse=True)
 def _nothing_is_left() -> Iterator[None]:
     yield
-    assert things_of_runs() == []
+    assert leftover_resources() == []
 
 
 def test_partition_heals_and_report_includes_agent_logs(tmp_path: Path) -> None:
@@ -120,7 +120,7 @@ def test_runs_in_one_process_do_not_interfere() -> None:
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
 def test_interrupted_run_cleans_up(number: signal.Signals) -> None:
     with subprocess.Popen(RUN, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as run:
-        wait_for("containers are being made", lambda: bool(things_of_runs()))
+        wait_for("containers are being made", lambda: bool(leftover_resources()))
         run.send_signal(number)
         assert run.wait(60) != 0
 
@@ -128,6 +128,6 @@ def test_interrupted_run_cleans_up(number: signal.Signals) -> None:
 def test_next_run_removes_leftovers_of_killed_run() -> None:
     with subprocess.Popen(RUN, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as run:
         # Two containers and one volume per node, plus the network.
-        wait_for("all is made", lambda: len(things_of_runs()) == 5 * 3 + 1)
+        wait_for("all is made", lambda: len(leftover_resources()) == 5 * 3 + 1)
         run.kill()
     assert "removed the Docker resources of killed run" in swimnomad(*RUN[3:]).stderr

@@ -14,7 +14,7 @@ from swimnomad.nomad.config.load import load_config
 
 MANIFESTS = Path(__file__).resolve().parents[2] / "deploy" / "kubernetes"
 VERSIONS = ("1.25", "1.34")
-"""Of Kubernetes: the oldest that has all kinds as they are used here, and a recent one."""
+"""The oldest Kubernetes version that supports all these resources, and a recent one."""
 
 OBJECTS = [
     (path.name, one)

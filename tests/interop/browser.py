@@ -39,9 +39,9 @@ class Tab:
         self._last = 0
         self._is_loaded = False
         self.complaints: list[str] = []
-        """What scripts raised, and what the page's own rules forbade."""
+        """Script exceptions and Content Security Policy violations."""
         self.failed_requests: list[str] = []
-        """Answers that were none or no success: the browser's console lists them too."""
+        """Requests that failed or got an error status; the browser's console lists them too."""
 
     async def call(self, method: str, **parameters: object) -> Any:
         """Send a DevTools command and return its result."""

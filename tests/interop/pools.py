@@ -54,12 +54,15 @@ RPC_PORT = 7373
 POLL_INTERVAL = 0.1
 
 PATIENCE = 60.0
-"""Seconds until what must be seen is seen, by default."""
+"""Default timeout, in seconds."""
 
 NUDGE_INTERVAL = 6.0
-"""Gossip takes one or two seconds, but in a pool of six it misses one member in every few dozen
-messages: each member sends a message four times only, also to the recently dead. The push/pulls
-that mend it come every 30 s; who cannot wait joins again, or repeats what he said."""
+"""Seconds between nudges, which rejoin a member or repeat a broadcast.
+
+Gossip takes one or two seconds, but in a pool of six, one message in a few dozen misses a member:
+each member transmits it only four times, including to recently dead members. The push/pull that
+repairs this runs only every 30 s.
+"""
 
 _hosts = itertools.count(1)
 
@@ -354,7 +357,7 @@ class MixedPool:
         await self._nursery.start(node.run)
         return node
 
-    def give_address_up(self, name: str) -> None:
+    def release_address(self, name: str) -> None:
         """Release a name's address, so that its next user is a different member."""
         del self._hosts[name]
 

@@ -16,7 +16,7 @@ from tests.live.live_support import until
 from tests.live.rpc_clusters import server_config
 
 LIMIT = 90.0
-"""Seconds for everything that a test does here; far more than it needs on a busy machine."""
+"""Timeout of a whole test in seconds, with ample margin for a busy machine."""
 
 
 class Place:

@@ -35,10 +35,10 @@ curl -O -J --header "X-Nomad-Token: 8176afd3-772d-0b71-8f85-7fa5d903e9d4" https:
 """.strip().splitlines()
 
 STREAM_SECONDS = 3
-"""How long a log is read that never ends."""
+"""How long to read an endless log stream."""
 
 CUT_OFF = 28
-"""Exit status of curl when the time is up."""
+"""curl's exit status on timeout."""
 
 
 def shell_words(line: str, one: Place, other: Place) -> list[str]:

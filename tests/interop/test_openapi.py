@@ -39,12 +39,12 @@ async def test_read_responses_match_openapi_schema() -> None:
     async with region() as (one, _), httpx.AsyncClient(base_url=one.url, timeout=30) as client:
         served = (await client.get("/v1/swimnomad/openapi.json")).json()
         assert served == describe_api(ENDPOINTS)
-        operations = await trio.to_thread.run_sync(ask_for_everything, served, one.url)
+        operations = await trio.to_thread.run_sync(request_all_reads, served, one.url)
         assert operations > 25
         assert (await client.get("/v1/agent/health")).status_code == 200
 
 
-def ask_for_everything(document: dict[str, Any], url: str) -> int:
+def request_all_reads(document: dict[str, Any], url: str) -> int:
     """Send requests for every read operation and return the number of operations."""
     # Imported here because it is slow, and every pytest-xdist worker imports all test files.
     import schemathesis

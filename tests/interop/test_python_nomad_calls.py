@@ -42,7 +42,7 @@ REFUSALS = {
     (400, "ACL bootstrap already done"): "acl.generate",
     (500, 'address "x" was not found in the Raft configuration'): "operator.delete_peer",
 }
-"""Answers, with how the names of the calls begin that get them. All other calls succeed."""
+"""Expected errors, with the name prefixes of the calls that get them. All other calls succeed."""
 
 
 def calls_of(holder, prefix=""):

@@ -61,7 +61,7 @@ async def join_both_ways(peers: dict[str, Peer]) -> None:
     await until_seen(list(peers.values()), ALL_ALIVE)
 
 
-async def tell_tags_and_events(peers: dict[str, Peer]) -> None:
+async def check_tags_and_events(peers: dict[str, Peer]) -> None:
     """Check that tags and user events from both implementations reach all members."""
     await all_of(
         partial(peers["real-1"].set_tag, "role", "web"),
@@ -111,7 +111,7 @@ async def leave_while_others_return(pool: MixedPool, peers: dict[str, Peer]) -> 
     await until_seen(rest, ALL_ALIVE | {"real-2": "left", "ours-2": "left"})
 
 
-async def nothing_is_passed_on(peers: Mapping[str, Peer]) -> bool:
+async def intents_are_drained(peers: Mapping[str, Peer]) -> bool:
     """Return whether all join and leave intents have been gossiped.
 
     A real agent that receives a prune after the member has rejoined erases it permanently.
@@ -131,7 +131,7 @@ async def prune_and_return(pool: MixedPool, peers: dict[str, Peer]) -> None:
 
     await prune()
     await until_seen(list(peers.values()), dict.fromkeys(peers, "alive"), nudge=prune)
-    await until("no prune is on its way any more", partial(nothing_is_passed_on, peers))
+    await until("no prune is on its way any more", partial(intents_are_drained, peers))
     peers["real-2"] = await pool.real("real-2")
     peers["ours-2"] = await pool.ours("ours-2")
     await all_of(
@@ -153,7 +153,7 @@ async def test_mixed_pool_converges_through_member_lifecycle(
         async with mixed_pool(tmp_path, protocol=protocol, key=key) as pool:
             peers = await start_all(pool)
             await join_both_ways(peers)
-            await tell_tags_and_events(peers)
+            await check_tags_and_events(peers)
             await fail_and_force_leave(peers)
             await leave_while_others_return(pool, peers)
             await prune_and_return(pool, peers)
@@ -208,8 +208,8 @@ async def test_duplicate_name_shuts_down_newer_node_in_mixed_pool(tmp_path: Path
         known = dict.fromkeys(("real-1", "real-2", "ours-2"), "alive")
         await until_seen([first, real, ours], known)
 
-        pool.give_address_up("real-2")
-        pool.give_address_up("ours-2")
+        pool.release_address("real-2")
+        pool.release_address("ours-2")
         second_real, second_ours = await pool.real("ours-2"), await pool.ours("real-2")
         await all_of(partial(second_real.join, first), partial(second_ours.join, first))
 

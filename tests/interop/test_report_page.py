@@ -1,4 +1,4 @@
-"""The page of a run in a real browser: what the record tells can be read there."""
+"""The HTML report of a run, in a real browser."""
 
 from __future__ import annotations
 
@@ -53,7 +53,7 @@ STORIES = {
     "udp-blocked": {"#warnings": ["over TCP but UDP probes failed"]},
     "two-clusters-labels": {"#sees": ["a-1 (running) is unknown to b-1, b-2 and b-3"]},
 }
-"""What the heads of shipped scenarios tell readers to look at, as it stands in the page."""
+"""Report text that the descriptions of the built-in scenarios refer to."""
 CLOSE_CALLS = """document.querySelector("#calls .wide > button")?.click();
 [...document.querySelectorAll("#calls td:nth-child(4)")]
   .reduce((sum, cell) => sum + Number(cell.textContent), 0)"""
@@ -94,7 +94,7 @@ EVIL = '</script><img src="x" onerror="document.title = 1">'
 
 
 async def text_of(tab: Tab, selector: str) -> str:
-    """What can be read in a part of the page, without breaks."""
+    """Return the visible text of an element, without line breaks."""
     found = await tab.evaluate(f"document.querySelector({selector!r}).innerText")
     return " ".join(found.split())
 
@@ -119,7 +119,7 @@ async def open_page_of(tab: Tab, record: Path) -> None:
     assert await tab.evaluate(DRAWN) == "drawn", tab.complaints
 
 
-async def test_a_frozen_leader_is_told(tmp_path: Path) -> None:
+async def test_report_shows_paused_leader(tmp_path: Path) -> None:
     record = tmp_path / "in-time.jsonl"
     write_frozen_leader(record, EVIL)
     with trio.fail_after(LIMIT):
@@ -137,9 +137,9 @@ async def test_a_frozen_leader_is_told(tmp_path: Path) -> None:
             messages = await text_of(tab, "#messages")
             for told in ("indirect-ping node-1 #17", "nack #17", "ping node-1 #4, lost"):
                 assert told in messages
-            assert "ping node-5 #9" not in messages  # It has nothing to do with node-1.
+            assert "ping node-5 #9" not in messages  # It does not involve node-1.
 
-            # The slider and its buttons move the moment that all pictures show.
+            # The slider and its buttons set the time that all charts show.
             await tab.evaluate("document.getElementById('before').click()")
             assert "node-5 is elected in term 3" in await text_of(tab, ".moment")
             await tab.until("document.querySelector('#sees').innerText.includes('At 6.50 s')")
@@ -162,7 +162,7 @@ async def test_a_frozen_leader_is_told(tmp_path: Path) -> None:
             assert not tab.complaints
 
 
-async def test_pages_tell_what_the_heads_of_scenarios_say(tmp_path: Path) -> None:
+async def test_reports_match_scenario_descriptions(tmp_path: Path) -> None:
     with trio.fail_after(LIMIT):
         async with open_tab("about:blank", tmp_path / "browser", "--window-size=1400,900") as tab:
             for name, story in STORIES.items():
@@ -184,7 +184,7 @@ async def test_pages_tell_what_the_heads_of_scenarios_say(tmp_path: Path) -> Non
                         assert told in text, name
                 assert await tab.evaluate("document.body.scrollWidth <= innerWidth"), name
 
-            # What was done to a node is shown before what others thought of many.
+            # Faults on a node are listed before status changes of many other nodes.
             write_crowd(tmp_path / "crowd.jsonl")
             await open_page_of(tab, tmp_path / "crowd.jsonl")
             timeline = await text_of(tab, "#timeline")

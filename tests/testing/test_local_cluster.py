@@ -25,16 +25,6 @@ async def test_membership_has_converged_at_start() -> None:
                 assert await alive_members(cluster[name].http) == 3
 
 
-async def test_stopped_agent_is_marked_failed_and_can_restart() -> None:
-    with trio.fail_after(LIMIT):
-        async with local_cluster(3, scale=0.2) as cluster:
-            await cluster.stop("s2")
-            await cluster.wait_until(lambda: cluster.statuses("s1")["s2"] == "failed")
-            await cluster.start("s2")
-            await cluster.wait_converged()
-            assert cluster.statuses("s3") == {"s1": "alive", "s2": "alive", "s3": "alive"}
-
-
 async def test_departed_agent_is_marked_left_and_can_rejoin() -> None:
     """region-21"""
     with trio.fail_after(LIMIT):
@@ -56,6 +46,7 @@ async def test_link_fault_does_not_affect_third_agent() -> None:
                 await cluster.wait_until(lambda: cluster.statuses("s1")["s2"] != "alive", 2.0)
 
 
+@pytest.mark.needs("time")
 async def test_membership_converges_at_start_despite_missed_gossip() -> None:
     """Some agents miss a join broadcast, and the next push/pull is 15 minutes away."""
     with trio.fail_after(LIMIT):

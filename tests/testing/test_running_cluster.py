@@ -80,7 +80,8 @@ def test_errors_are_descriptive() -> None:
 
 def test_pytest_fixture_follows_cluster_marker(tmp_path: Path) -> None:
     (tmp_path / "test_of_a_user.py").write_text(USERS_TEST)
-    command = [sys.executable, "-m", "pytest", "--strict-markers", "-q", "--rootdir=.", "."]
+    options = ["--strict-markers", "-q", "--rootdir=.", "--disable-plugin-autoload"]
+    command = [sys.executable, "-m", "pytest", *options, "-p", "swimnomad.testing.plugin", "."]
     done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=False)
     assert "2 passed" in done.stdout, done.stdout + done.stderr
 

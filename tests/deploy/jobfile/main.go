@@ -1,10 +1,10 @@
-// Jobfile reads a Nomad job file and holds it against HashiCorp's own description of jobs: the types
-// of their client library, whose tags name every block and argument that a file may have.
+// Jobfile validates a Nomad job file against the types of HashiCorp's client library, whose struct
+// tags list every allowed block and argument.
 //
 // Usage: jobfile FILE
 //
 // The output is one JSON object: `job`, with arguments as values and blocks as lists of objects, and
-// `errors`, a line each. What only Nomad knows when it runs the job, as ${NOMAD_IP_http}, stays text.
+// `errors`, one per line. Runtime variables such as ${NOMAD_IP_http} are left as text.
 package main
 
 import (
@@ -36,7 +36,7 @@ func (r *reader) fail(at hcl.Range, text string, values ...any) {
 	r.errors = append(r.errors, fmt.Sprintf("%s:%d: ", at.Filename, at.Start.Line)+fmt.Sprintf(text, values...))
 }
 
-// value is what an argument says; text if it depends on where the job runs.
+// value evaluates an argument; runtime variables are left as text.
 func (r *reader) value(expression hclsyntax.Expression) (cty.Value, bool) {
 	for _, traversal := range expression.Variables() {
 		if traversal.RootName() != "var" {
@@ -52,7 +52,7 @@ func (r *reader) value(expression hclsyntax.Expression) (cty.Value, bool) {
 	return value, true
 }
 
-// wanted is the type of the values that a field takes; any if it takes all.
+// wanted returns the value type of a field, which may be dynamic.
 func wanted(kind reflect.Type) cty.Type {
 	switch kind.Kind() {
 	case reflect.Pointer:
@@ -99,7 +99,7 @@ func plain(value cty.Value) any {
 	return found
 }
 
-// block reads a block whose content is of a kind: a structure with tags, or a map of anything.
+// block decodes a block as the given type: a tagged struct or a map.
 func (r *reader) block(body *hclsyntax.Body, labels []string, kind reflect.Type) map[string]any {
 	for kind.Kind() == reflect.Pointer || kind.Kind() == reflect.Slice {
 		kind = kind.Elem()

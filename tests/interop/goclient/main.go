@@ -1,4 +1,4 @@
-// Goclient asks one agent through HashiCorp's own client library, and prints what came of it.
+// Goclient calls one agent through HashiCorp's client library and prints the results.
 //
 // Usage: goclient ADDRESS OTHER NODE
 //
@@ -138,7 +138,7 @@ func aboutProcess(found outcomes, agent *api.Agent) {
 	found.add("invalid profile", invalid, err)
 }
 
-// firstDebugLine follows the log until a line of level debug comes; its own request makes one.
+// firstDebugLine follows the log until the first debug line, which its own request triggers.
 func firstDebugLine(agent *api.Agent) (string, error) {
 	stop := make(chan struct{})
 	defer close(stop)

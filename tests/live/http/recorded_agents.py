@@ -36,13 +36,16 @@ SETUPS = {
 }
 
 LEADERS = {"dev1", "s2", "k1", "hd1", "g1", "e1", "t1"}
-"""Who led its region when the answers were recorded; nl1 waits for others that never come."""
+"""The region leaders in the recording; nl1 never reaches its bootstrap quorum."""
 
 Agents = dict[str, tuple[SimAgent, Starlette]]
 """The agents of a set-up, with their HTTP API, by node name."""
 
 AUTOPILOT_SET_AT, NODES_REGISTERED_AT, NODES_READY_AT = 4, 7, 9
-"""Indexes at which this had happened in the recording."""
+"""Raft indexes of these events in the recording."""
+
+_configs: dict[str, list[AgentConfig]] = {}
+"""Parsed configurations by set-up; they are immutable, so tests can share them."""
 
 
 def recorded_config(name: str, folder: Path, *, dev: bool = False) -> AgentConfig:
@@ -55,11 +58,13 @@ def recorded_config(name: str, folder: Path, *, dev: bool = False) -> AgentConfi
 async def start_setup(setup: str, folder: Path, *, joined: bool = True) -> Agents:
     """Start the agents of a set-up, with the recorded leader in each region."""
     world = AgentWorld(f"recorded {setup}")
-    configs = [recorded_config(name, folder, dev=setup == "dev") for name in SETUPS[setup]]
+    if setup not in _configs:
+        _configs[setup] = [recorded_config(n, folder, dev=setup == "dev") for n in SETUPS[setup]]
+    configs = _configs[setup]
     rafts = _rafts_of(configs)
     agents: Agents = {}
     for config in configs:
-        kept = _kept_by(config, rafts, world)
+        kept = _state_of_server(config, rafts, world)
         agent = world.start(config, None, kept, _node_of(config))
         agents[config.name] = agent, create_app(agent.agent)
     servers = [agent for agent, _ in agents.values() if agent.core is not None]
@@ -90,7 +95,7 @@ def _rafts_of(configs: list[AgentConfig]) -> dict[str, LoneRaft]:
     return rafts
 
 
-def _kept_by(
+def _state_of_server(
     config: AgentConfig, rafts: dict[str, LoneRaft], world: AgentWorld
 ) -> Replicated | None:
     """Return a server's copy of the region state; None for a client or without a leader."""

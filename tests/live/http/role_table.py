@@ -44,19 +44,19 @@ ROLES: Mapping[str, str] = {
     "write token": uuid(3),
     "management token": uuid(4),
 }
-"""Kinds of callers with their secrets. `anonymous` has none, and the policy of that name exists."""
+"""Secrets by kind of caller. `anonymous` has no token, but the anonymous policy exists."""
 
 SINGLE = {right: uuid(20 + number) for number, right in enumerate(Right)}
-"""Secrets of tokens that allow one thing, and what it implies."""
+"""Secrets of tokens with a single permission and those that it implies."""
 
 BOTH = {
     "/v1/node/pool/NAME/nodes": "node_pool:read and node:read",
     "/v1/node/pool/NAME/jobs": "node_pool:read and namespace:list-jobs",
 }
-"""Requests that need two permissions, which no single token above shows."""
+"""Requests that need two permissions, so no single-permission token passes."""
 
 STREAMS = ("/v1/swimnomad/events", "/v1/agent/monitor", "/v1/event/stream?topic=Node")
-"""Answers without an end."""
+"""Endpoints that stream indefinitely."""
 
 
 AUTOPILOT = "/v1/operator/autopilot/configuration"
@@ -125,7 +125,7 @@ SAMPLES: Mapping[str, Sequence[Sample]] = {
         for method in ("GET", "PUT", "DELETE")
     ),
 }
-"""Endpoints whose path says more than one thing."""
+"""Endpoints that need several sample requests."""
 
 PARAMETERS = {
     "/v1/event/stream": "topic=Node",

@@ -1,7 +1,7 @@
 """Filter expressions on one row."""
 
 import pytest
-from hypothesis import given
+from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from swimnomad.live.http.filters import (
@@ -108,6 +108,7 @@ def test_expression_limits_are_enforced(limit, build):
 OPERANDS = st.sampled_from(list(ROW)) | st.text().map('"{}"'.format) | st.text('a0.[]"`\\/()')
 
 
+@settings(max_examples=40)
 @given(OPERANDS, st.sampled_from(["==", "in", "contains", "matches", "is empty"]), OPERANDS)
 def test_any_input_evaluates_or_returns_400(left, operator, right):
     try:

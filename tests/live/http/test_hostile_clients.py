@@ -50,7 +50,7 @@ def bad_level(level: bytes) -> Answer:
 
 
 BAD, ENCODED, TOO_LARGE = Answer(400, "", b""), Answer(501, "", b""), Answer(431, "", b"")
-"""Hypercorn's answers to what is no HTTP: Go's status, without its text."""
+"""Hypercorn's responses to invalid HTTP: Go's status, without its body."""
 REGIONS = Answer(200, JSON, b'["global"]')
 NO_ADDRESS = plain(400, "missing address to join")
 NOT_FOUND = Answer(404, "", b"")
@@ -85,7 +85,7 @@ HEADS: Mapping[str, tuple[bytes, list[Answer]]] = {
         [BAD],
     ),
 }
-"""What is wrong before a body could begin."""
+"""Malformed request lines and headers."""
 
 BODIES: Mapping[str, tuple[bytes, list[Answer]]] = {
     "an unknown encoding": (put(b"abc", b"Transfer-Encoding: gzip"), [ENCODED]),
@@ -98,7 +98,7 @@ BODIES: Mapping[str, tuple[bytes, list[Answer]]] = {
         [NO_ADDRESS, BAD],
     ),
 }
-"""What is wrong with the length of a body, or with what comes behind it."""
+"""Invalid body lengths, and trailing data after the body."""
 
 PARAMETERS: Mapping[str, tuple[bytes, list[Answer]]] = {
     "not UTF-8": (get(b"/v1/agent/monitor?log_level=%ffx"), [bad_level(b"\xffx")]),
@@ -111,7 +111,7 @@ PARAMETERS: Mapping[str, tuple[bytes, list[Answer]]] = {
     "blanks": (get(b"/v1/agent/monitor?log_level=a+b%20c"), [bad_level(b"a b c")]),
     "a thousand empty ones": (get(b"/v1/regions?" + b"&" * 1000), [REGIONS]),
 }
-"""Parameters as nobody should write them."""
+"""Malformed query parameters."""
 
 REQUESTS = {**HEADS, **BODIES, **PARAMETERS}
 
@@ -120,7 +120,7 @@ OTHERWISE: Mapping[str, tuple[bytes, list[Answer]]] = {
     "a chunk without a size": (put(b"zz\r\nab\r\n0\r\n\r\n", CHUNKED), [BAD]),
     "bytes that ought to be escaped": (get(b"/v1/regions?x=\xff"), [BAD]),
 }
-"""Bad requests that Go takes in another way."""
+"""Bad requests that Go handles differently."""
 
 
 async def bytes_for(address: Address, request: bytes) -> bytes:
@@ -285,7 +285,7 @@ async def test_idle_connections_are_evicted_but_busy_ones_are_not(
 
 
 VALUES = ("%00", "%ff", "%F0%9F%92%A5", "..", "-1", "NaN", "9" * 400, "x" * 5000, "%0d%0aX:y")
-"""What no parameter wants to be."""
+"""Invalid parameter values."""
 NAMES = (
     *("address", "cas", "debug", "gc", "id", "index", "log_level", "ltime", "name", "namespace"),
     *("node", "node_id", "prefix", "prune", "region", "relay", "resources", "server_id", "tag"),
@@ -293,7 +293,7 @@ NAMES = (
 )
 """Parameters of all endpoints."""
 ENDLESS = "/events", "/stream", "/leave", "/monitor"
-"""How the paths end that do not answer and go on."""
+"""Path suffixes of endpoints that stream indefinitely or stop the agent."""
 
 
 async def test_no_parameter_value_crashes_an_endpoint(caplog: pytest.LogCaptureFixture) -> None:

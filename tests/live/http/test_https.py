@@ -26,7 +26,7 @@ from tests.live.tls.pki import EXPIRED, Pki, user_context
 pytestmark = pytest.mark.live
 
 PATIENCE = 20.0
-"""Real seconds after which something that should happen has not."""
+"""Timeout in wall-clock seconds."""
 REQUEST = b"GET /v1/regions HTTP/1.1\r\nHost: x\r\n\r\n"
 
 Secure = trio.SSLStream[trio.SocketStream]

@@ -11,20 +11,25 @@ import pytest
 
 from tests.live.http.asgi_client import Response, call
 from tests.live.http.http_support import Served, alone, client, server, several
-from tests.live.http.recorded.test_recorded_answers import ask, why_different
+from tests.live.http.recorded.test_recorded_answers import (
+    agents_of,
+    ask,
+    describe_difference,
+    state_of,
+)
 from tests.live.http.recorded_agents import start_setup
 
 VECTORS = Path(__file__).parents[2] / "vectors" / "nomad-keyring.json"
 EXCHANGES: list[dict[str, Any]] = json.loads(VECTORS.read_text())["exchanges"]
 CHANGING = "gossip-encrypted"
-"""The set-up whose requests change what the next ones see."""
+"""The set-up whose requests depend on earlier ones."""
 
 KEY, OTHER = "cg8StVXbQJ0gPvMd9o7yrg==", "5K9OtfP7efFrNKe5WCQvXg=="
 LEFT_OUT = {
     "k1/GET /v1/agent/keyring/list [after install]": ("install", OTHER),
     "k1/GET /v1/agent/keyring/list [after use]": ("use", OTHER),
 }
-"""What was done before an exchange, and is not in the record: its answer was there already."""
+"""Steps that preceded an exchange but were omitted from the recording as duplicates."""
 
 
 def encrypted(number: int) -> Any:
@@ -56,7 +61,8 @@ async def test_agents_without_keys_answer_as_recorded(
 ) -> None:
     if exchange["node"] == "g1":  # recorded before the other region joined
         exchange = {**exchange, "name": f"{exchange['name']} [before join]"}
-    assert not why_different(exchange, await ask(exchange, tmp_path))
+    agents = await agents_of(*state_of(exchange), tmp_path)
+    assert not describe_difference(exchange, await ask(exchange, agents))
 
 
 async def test_keys_are_changed_as_recorded(tmp_path: Path) -> None:
@@ -72,7 +78,7 @@ async def test_keys_are_changed_as_recorded(tmp_path: Path) -> None:
         target = "?".join(filter(None, (request["path"], request["query"])))
         body = (request["body"] or "").encode()
         answer = await call(app, request["method"], target, headers=request["headers"], body=body)
-        assert not why_different(exchange, answer), exchange["name"]
+        assert not describe_difference(exchange, answer), exchange["name"]
 
 
 async def test_a_key_is_listed_installed_and_removed() -> None:

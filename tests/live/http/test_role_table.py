@@ -26,7 +26,7 @@ NOMAD = {
     "GET /v1/operator/autopilot/health": "operator:read",
     "GET /v1/operator/autopilot/configuration": "operator:read",
 }
-"""What Nomad's API asks for."""
+"""The permissions that Nomad's API requires."""
 
 
 def documented() -> dict[str, str]:

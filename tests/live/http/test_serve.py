@@ -22,7 +22,7 @@ pytestmark = pytest.mark.live
 
 LOOPBACK = Address("127.0.0.1", 0)
 PATIENCE = 10.0
-"""Real seconds after which something that should happen has not."""
+"""Timeout in wall-clock seconds."""
 
 
 class Listening:

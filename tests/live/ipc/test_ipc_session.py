@@ -257,7 +257,7 @@ ODD: tuple[object, ...] = (
     ["a", None],
     {"a": "b"},
 )
-"""Values that some field of some request cannot have."""
+"""Values that are invalid for at least one request field."""
 
 
 async def test_agent_survives_invalid_request_fields() -> None:

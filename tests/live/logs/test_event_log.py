@@ -77,7 +77,7 @@ TROUBLE: list[tuple[Value, str]] = [
         "dropping messages!: dropped=12",
     ),
 ]
-"""Each kind of trouble, and its line."""
+"""Each warning event and its log line."""
 EXPOSED = (
     PublicWithoutKey(Address("8.8.8.8", 4648)),
     "[WARN]  nomad: memberlist: Binding to public address without encryption!: "

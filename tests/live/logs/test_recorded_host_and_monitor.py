@@ -112,7 +112,7 @@ def ours(text: str, agents: dict[str, LiveAgent]) -> str:
     return text
 
 
-def why_different(
+def describe_difference(
     exchange: dict[str, Any], response: httpx.Response, agents: dict[str, LiveAgent]
 ) -> str:
     """Describe the difference from the recording; empty if there is none."""
@@ -167,7 +167,7 @@ async def test_host_and_monitor_responses_match_recording(
                 response = await client.request(
                     request["method"], agent.http_url + target, headers=headers
                 )
-                if difference := why_different(exchange, response, agents):
+                if difference := describe_difference(exchange, response, agents):
                     differences.append(f"{exchange['name']}: {difference}")
     assert not differences
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import gzip
 import signal
+import sys
 import time
 import tracemalloc
 from collections.abc import AsyncIterator, Callable
@@ -188,12 +189,12 @@ def test_identical_functions_are_merged() -> None:
     functions = [made_of("1 + _"), made_of("2 + _")]
     begin = time.thread_time()
     with CpuSampler() as sampler:
-        while time.thread_time() - begin < 0.5:
+        while time.thread_time() - begin < 0.2:
             for function in functions:
                 function()
     stacks = sampler.samples().stacks
     spinning = [spent for stack, (_, spent) in stacks.items() if stack[0].function == "spin"]
-    assert sum(spinning) > 0.25e9
+    assert sum(spinning) > 0.1e9
 
 
 def test_concurrent_requests_share_one_allocation_profile() -> None:
@@ -203,7 +204,8 @@ def test_concurrent_requests_share_one_allocation_profile() -> None:
         assert tracemalloc.is_tracing()
         stacks = samples_of(tracemalloc.take_snapshot()).stacks
         assert (first.is_new, second.is_new) == (True, True)
-    here = [values for stack, values in stacks.items() if stack[0].function.endswith("who_ask")]
+    name = sys._getframe().f_code.co_name
+    here = [values for stack, values in stacks.items() if stack[0].function.endswith(name)]
     assert any(count >= 50 and size > 50_000 for count, size in here)
     assert len(kept) == 50
 

@@ -38,7 +38,7 @@ GROUPS = {
 }
 SERVER_OF = {"dc1n": "d1", "dc2n": "d1", "c1": "s1", "ec1": "e1"}
 STAND_INS = {"s2": "s1", "s3": "s1", "nl1": "s1", "g1": "s1", "gc1": "c1"}
-"""Who answers for those that are recorded with the same configuration."""
+"""Substitutes for recorded agents that have the same configuration."""
 
 HEADERS = ("content-type", "content-disposition", "location", "vary", "x-content-type-options")
 
@@ -82,7 +82,7 @@ async def agents_of(names: list[str]) -> AsyncIterator[dict[str, LiveAgent]]:
         yield agents
 
 
-def in_our_names(text: str, agents: dict[str, LiveAgent]) -> str:
+def with_our_ids(text: str, agents: dict[str, LiveAgent]) -> str:
     """A recorded text with the identifiers of our agents."""
     for recorded, identifier in VECTORS["nodes"].items():
         agent = agents.get(STAND_INS.get(recorded, recorded))
@@ -105,7 +105,7 @@ def difference(
         if answer.headers.get(name) != expected.get(name):
             return f"{name} {answer.headers.get(name)!r} and not {expected.get(name)!r}"
     match recorded["body_kind"]:
-        case "text" if answer.text != in_our_names(recorded["body"], agents):
+        case "text" if answer.text != with_our_ids(recorded["body"], agents):
             return f"{answer.text!r} and not {recorded['body']!r}"
         case "keys" if sorted(answer.json()) != recorded["body"]:
             return f"{sorted(answer.json())}"
@@ -127,7 +127,7 @@ async def test_profile_and_metrics_responses_match_recording(names: list[str]) -
             for exchange in asked:
                 agent = agents[STAND_INS.get(exchange["node"], exchange["node"])]
                 request = exchange["request"]
-                query = in_our_names(request["query"], agents)
+                query = with_our_ids(request["query"], agents)
                 answer = await client.request(
                     request["method"],
                     f"{agent.http_url}{request['path']}{'?' * bool(query)}{query}",

@@ -1,9 +1,9 @@
-// Serves three paths as a Nomad agent does, on Go's own HTTP server: what that makes of bad
-// requests is what an agent has to make of them.
+// Serves three of Nomad's paths on Go's HTTP server, as the reference for how an agent must
+// respond to malformed requests.
 //
 //	goserver ADDRESS
 //
-// prints where it listens, and ends when its standard input does.
+// prints its address, and exits when standard input closes.
 package main
 
 import (

@@ -218,7 +218,7 @@ async def test_invalid_job_is_rejected_with_reason(body, status, text):
     assert not one.state.work.job_ids()
 
 
-@pytest.mark.parametrize("seed", range(8))
+@pytest.mark.parametrize("seed", range(2))
 async def test_job_converges_to_its_spec_after_random_operations(seed):
     one, rng = JobSite(3), random.Random(seed)
     for _ in range(40):

@@ -40,7 +40,7 @@ RARE = {
     "nomad.serf.query_duplicate_acks",
     "nomad.serf.query_duplicate_responses",
 }
-"""What the agents below do not meet; tests of the gossip layers count these."""
+"""Metrics that these agents never emit; the gossip tests cover them."""
 PEER = Address("127.0.61.99", 4648)
 VERSIONS = bytes((1, 5, 2, 2, 5, 4))
 

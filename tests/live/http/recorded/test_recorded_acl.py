@@ -30,7 +30,7 @@ from tests.nomad.state.state_support import node, uuid
 from tests.vectors.recorded_tokens import VECTORS
 
 HOST = ("Disk", "Environment", "Hosts", "Network", "OS", "ResolvConf")
-"""What a host tells of itself: another one tells other things under the same keys."""
+"""Keys whose values depend on the machine."""
 
 EXCHANGES: list[dict[str, Any]] = VECTORS["exchanges"]
 SETUPS = {"acl": ("a1", "ac1"), "debug-on-acl-on": ("d2",)}
@@ -38,7 +38,7 @@ SETUPS = {"acl": ("a1", "ac1"), "debug-on-acl-on": ("d2",)}
 
 LISTING = "a1/GET /v1/acl/tokens [token: management]"
 LOG_INTERVAL = 0.242
-"""Seconds between two requests of whoever made the recorded logs."""
+"""Seconds between the requests that produced the recorded logs."""
 
 _answers: dict[str, Response] = {}
 _logs: dict[str, tuple[Stream, list[bytes]]] = {}
@@ -146,7 +146,7 @@ LOGS = {
     for exchange in EXCHANGES
     if "chunk_lengths" in exchange["response"]
 }
-"""Exchanges whose answer is a log without an end, and what the agent logged meanwhile."""
+"""Exchanges that stream a log, and the lines that the agent logged meanwhile."""
 
 
 async def play_all(folder: Path) -> None:
@@ -170,14 +170,19 @@ def comparable(body: Json, volatile: set[str], pointer: str = "/body") -> Json:
     return body
 
 
-@pytest.mark.parametrize(
-    "exchange",
-    [exchange for exchange in EXCHANGES if exchange["name"] not in LOGS],
-    ids=lambda exchange: exchange["name"],
-)
-async def test_response_matches_recording(exchange: dict[str, Any], tmp_path: Path) -> None:
+async def test_responses_match_recording(tmp_path):
     """acl-5, acl-7, acl-19, acl-20, acl-21, acl-23, acl-24"""
     await play_all(tmp_path)
+    for exchange in EXCHANGES:
+        if exchange["name"] not in LOGS:
+            try:
+                check_response(exchange)
+            except AssertionError as error:
+                error.add_note(f"exchange: {exchange['name']}")
+                raise
+
+
+def check_response(exchange):
     ours, recorded = _answers[exchange["name"]], exchange["response"]
     assert ours.status == recorded["status"], ours.text
     assert ours.headers.get("content-type") == recorded["headers"].get("Content-Type")

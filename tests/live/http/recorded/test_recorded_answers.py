@@ -38,7 +38,7 @@ DIFFERENT: dict[str, tuple[str, ...]] = {
     EMPTY_HOST: ("c1/POST /v1/agent/servers?address=",),
     "the page for people is another one": ("hd1/GET /ui/", "dev1/GET /ui/nope"),
 }
-"""Reason to the names of the exchanges whose answer is another one here."""
+"""Known differences: the names of the affected exchanges, by reason."""
 
 TASKS = "this version runs no client tasks, and so describes no drivers and resources"
 
@@ -78,9 +78,7 @@ ABSENT = {
         )
     },
 }
-"""By path: pointers into the answer whose values differ, and why. `*` is any place in a list."""
-
-_worlds: dict[str, Agents] = {}
+"""JSON pointers to values that differ, with reasons, by path. `*` matches any list index."""
 
 
 def state_of(exchange: dict[str, Any]) -> tuple[str, str]:
@@ -94,18 +92,16 @@ def state_of(exchange: dict[str, Any]) -> tuple[str, str]:
 
 
 async def agents_of(setup: str, state: str, folder: Path) -> Agents:
-    """The agents of a recorded set-up, started once."""
-    known = f"{setup} {state}"
-    if known not in _worlds:
-        _worlds[known] = agents = await start_setup(setup, folder, joined=state != "before join")
-        if state == "one server":
-            await agents["c1"][0].agent.set_servers(["127.0.61.1:4647"])
-    return _worlds[known]
+    """Start the agents of a recorded set-up in the given state."""
+    agents = await start_setup(setup, folder, joined=state != "before join")
+    if state == "one server":
+        await agents["c1"][0].agent.set_servers(["127.0.61.1:4647"])
+    return agents
 
 
-async def ask(exchange: dict[str, Any], folder: Path) -> Response:
-    """Make a recorded request to our agent."""
-    agent, app = (await agents_of(*state_of(exchange), folder))[exchange["node"]]
+async def ask(exchange: dict[str, Any], agents: Agents) -> Response:
+    """Send a recorded request to our agent."""
+    agent, app = agents[exchange["node"]]
     request = exchange["request"]
     target = request["path"] + (f"?{request['query']}" if request["query"] else "")
     before = agent.services.world.now
@@ -121,7 +117,7 @@ async def ask(exchange: dict[str, Any], folder: Path) -> Response:
     return response
 
 
-def why_different(exchange: dict[str, Any], ours: Response) -> str:
+def describe_difference(exchange: dict[str, Any], ours: Response) -> str:
     """Describe the difference from the recording; empty if there is none."""
     recorded = exchange["response"]
     if ours.status != recorded["status"]:
@@ -161,7 +157,7 @@ def comparable(body: Json, exchange: dict[str, Any], kind: str) -> Json:
         words = re.sub(r" on [0-9.]+:53|dial tcp [0-9.:]+: connect: ", "", body["error"])
         return {**body, "error": words}
     if path == "/v1/agent/self" and isinstance(body, dict):
-        body = in_voters_order({**body, "member": without_id(body["member"])})
+        body = with_sorted_voters({**body, "member": without_id(body["member"])})
     if path == "/v1/status/peers" and isinstance(body, list):
         return sorted(body)
     if path == "/v1/operator/raft/configuration" and isinstance(body, dict):
@@ -176,7 +172,7 @@ def comparable(body: Json, exchange: dict[str, Any], kind: str) -> Json:
     return without(body, "", {*ABSENT.get(topic, ()), *ADDED.get(topic, ()), *volatile})
 
 
-def in_voters_order(found: dict[str, Any]) -> dict[str, Any]:
+def with_sorted_voters(found: dict[str, Any]) -> dict[str, Any]:
     """Sort an agent's voters, which are listed in join order."""
     raft = found["stats"].get("raft")
     if raft is None:
@@ -225,15 +221,19 @@ def without(value: Json, pointer: str, absent: set[str]) -> Json:
 REASONS = {name: reason for reason, names in DIFFERENT.items() for name in names}
 
 
-@pytest.mark.parametrize("exchange", EXCHANGES, ids=lambda exchange: exchange["name"])
-async def test_response_matches_recording(exchange: dict[str, Any], tmp_path: Path) -> None:
-    response = await ask(exchange, tmp_path)
-    difference = why_different(exchange, response)
-    if exchange["name"] in REASONS:
-        # A known difference that has disappeared must be removed from the list.
-        assert difference, REASONS[exchange["name"]]
-    else:
-        assert not difference
+@pytest.mark.parametrize(("setup", "state"), sorted({state_of(each) for each in EXCHANGES}))
+async def test_responses_match_recording(setup, state, tmp_path):
+    agents = await agents_of(setup, state, tmp_path)
+    differences = {}
+    for exchange in EXCHANGES:
+        if state_of(exchange) == (setup, state):
+            name = exchange["name"]
+            difference = describe_difference(exchange, await ask(exchange, agents))
+            if name in REASONS:
+                assert difference, f"{name} now matches; remove it from DIFFERENT"
+            elif difference:
+                differences[name] = difference
+    assert not differences
 
 
 def test_known_differences_refer_to_recorded_exchanges() -> None:

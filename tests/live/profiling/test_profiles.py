@@ -117,7 +117,9 @@ async def test_trace_records_task_activity() -> None:
     events = msgspec.json.decode(answer.content)["traceEvents"]
     assert {event["ph"] for event in events} == {"M", "X", "i"}
     steps = [event for event in events if event.get("cat") == "step"]
-    assert any("swimnomad.live.gossip.endpoint" in event["name"] for event in steps)
+    # The gossip timers of a server without peers run in the alarm clock's task.
+    assert any(event["name"] == "alarm clock" for event in steps)
+    assert any(event["name"].startswith("swimnomad.live.") for event in steps)
     spans = [(event["ts"], event["dur"]) for event in events if event["ph"] == "X"]
     ends = [begin + duration for begin, duration in spans]
     assert 0.9e6 < ends[-1] <= waited_us

@@ -21,9 +21,9 @@ RUNS: list[dict[str, Any]] = json.loads(VECTORS.read_text())["runs"]
 SETUP_OF = {node: setup for setup, nodes in SETUPS.items() for node in nodes}
 
 DIFFERENT = {
-    "/v1/operator/scheduler/configuration": "nothing is scheduled here; the command goes on",
-    "/v1/client/stats": "simulated clients keep no connections; real ones are asked live",
-    "/v1/agent/monitor": "a stream without an end; shown by tests of its own",
+    "/v1/operator/scheduler/configuration": "nothing is scheduled here; the command continues",
+    "/v1/client/stats": "simulated clients keep no connections; tested with live agents",
+    "/v1/agent/monitor": "an endless stream; tested separately",
 }
 
 

@@ -56,10 +56,10 @@ $(DOCS): requirements/docs.txt $(RUNTIME)
 demo: $(CHECKOUT)  ## five agents on loopback: kill, force-leave, leave, return
 	@$(BIN)/swimnomad demo
 
-test: $(DEV)  ## what this machine lacks for a test is named at the end
-	$(BIN)/python -m pytest -n $(TEST_WORKERS) --dist worksteal -q
+test: $(DEV)  ## the tests that need only Python; the others are listed as skipped
+	$(BIN)/python -m pytest -n $(TEST_WORKERS) --dist worksteal -q --quick
 
-test-needed: $(DEV)  ## what `make test` skips where something is missing; here that is an error
+test-needed: $(DEV)  ## what `make test` skips; a missing program is an error
 	$(BIN)/python -m pytest -n $(TEST_WORKERS) --dist worksteal -q --needed
 
 test-oldest:  ## `make test` with each dependency at its lower bound

@@ -99,6 +99,8 @@ def needs_of(item: pytest.Item) -> list[str]:
 def pytest_addoption(parser: pytest.Parser) -> None:
     text = "run only the tests that need more than Python; an error if what they need is missing"
     parser.addoption("--needed", action="store_true", help=text)
+    text = "skip the tests that need more than Python, even if what they need is installed"
+    parser.addoption("--quick", action="store_true", help=text)
 
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
@@ -112,6 +114,8 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
     needs = needs_of(item)
     if "time" in needs and not item.config.option.needed:
         pytest.skip("too slow for `make test`: run `make test-needed`")
+    if needs and item.config.option.quick:
+        pytest.skip(f"needs {', '.join(dict.fromkeys(needs))}: run `make test-needed`")
     missing = {need: why for need in needs if need != "time" and (why := why_missing(need))}
     if not missing:
         return

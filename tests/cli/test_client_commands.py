@@ -115,6 +115,7 @@ def test_long_rows_are_not_folded_or_cut_in_a_pipe(swimnomad: CommandLine) -> No
     assert len(outcome.out.splitlines()) == 2
 
 
+@pytest.mark.needs("time")
 def test_long_rows_are_not_wrapped_in_a_narrow_terminal() -> None:
     terminal, its_end = os.openpty()
     environment = {**os.environ, "COLUMNS": "30", "NO_COLOR": "1", "TERM": "xterm"}

@@ -66,6 +66,7 @@ def cluster(
     machine.kill_agents()
 
 
+@pytest.mark.needs("time")
 def test_killed_agents_restart_with_their_settings(cluster: Commands) -> None:
     up = cluster.done("up -n 2 --clients 1 --base 127.0.121.1 --detach")
     assert "http://127.0.121.3:4646  ready" in up
@@ -113,6 +114,7 @@ def test_killed_agents_restart_with_their_settings(cluster: Commands) -> None:
     assert cluster.machine.agents() == []
 
 
+@pytest.mark.needs("time")
 def test_logs_start_from_the_last_lines(cluster: Commands) -> None:
     cluster.done("up -n 1 --clients 1 --base 127.0.122.1 --detach")
     [log] = (cluster.machine.home / "state").glob("**/s1/log")
@@ -165,6 +167,7 @@ def test_clusters_run_side_by_side(cluster: Commands) -> None:
     assert cluster.machine.agents() == []
 
 
+@pytest.mark.needs("time")
 def test_a_cluster_that_an_older_version_started_is_found(cluster: Commands) -> None:
     """The state file is from version 0.1.0, except for the node's command and process."""
     directory = cluster.machine.home / "state" / "swimnomad" / "cluster"

@@ -46,6 +46,7 @@ def scenario(tmp_path: Path, text: str) -> str:
     return str(path)
 
 
+@pytest.mark.needs("time")
 def test_matching_runs_exit_with_0(
     swimnomad: CommandLine, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -195,6 +195,7 @@ def test_cluster_survives_a_crash_and_a_force_leave(machine: Machine) -> None:
     assert "no cluster is up" in again.stderr
 
 
+@pytest.mark.needs("time")
 def test_foreground_cluster_stops_on_sigterm(machine: Machine) -> None:
     with machine.running("cluster", "up", "-n", "2", "--base", "127.0.104.1") as process:
         lines_until(process, "Ctrl-C")
@@ -234,6 +235,7 @@ def test_agent_retries_joining_until_its_peer_is_up(machine: Machine) -> None:
             assert statuses("127.0.113.1") == {"a1.global": "alive", "a2.global": "alive"}
 
 
+@pytest.mark.needs("time")
 def test_single_server_becomes_leader_and_stores_writes(machine: Machine, run: CommandLine) -> None:
     """self-17, health-1, status-1, status-2, status-6, status-11, status-13"""
     config = machine.home / "acl.hcl"
@@ -356,6 +358,7 @@ def test_interrupted_scenario_cleans_up_and_exits_with_1(
     assert machine.agents() == []
 
 
+@pytest.mark.needs("time")
 def test_demo_reports_an_address_in_use(machine: Machine) -> None:
     words = ("agent", "--server", "--node", "a1", "--bind", "127.0.112.3")
     with machine.running(*words) as process:

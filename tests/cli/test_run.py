@@ -214,6 +214,7 @@ def test_aborted_run_still_writes_its_report(
     assert '"end"' not in (folder / "record.jsonl").read_text()
 
 
+@pytest.mark.needs("time")
 def test_seeds_are_summarized_in_order(swimnomad: CommandLine, tmp_path: Path) -> None:
     folder = tmp_path / "report"
     outcome = swimnomad(
@@ -283,6 +284,7 @@ def test_json_of_several_runs_is_a_list_in_the_order_of_the_seeds(
     assert {run["passed"] for run in runs} == {True, False}
 
 
+@pytest.mark.needs("time")
 def test_results_do_not_depend_on_the_number_of_processes(
     swimnomad: CommandLine, tmp_path: Path
 ) -> None:
@@ -387,6 +389,7 @@ expect:
 """
 
 
+@pytest.mark.needs("time")
 def test_ctrl_c_prints_partial_results_and_leaves_no_process(tmp_path: Path) -> None:
     short, long = scenario(tmp_path, HOLDS, "short.yaml"), scenario(tmp_path, ENDLESS, "long.yaml")
     target = tmp_path / "out.json"

@@ -40,6 +40,7 @@ def median_failover(cluster):
         ("profile: lan", 1.0, 1.6),
     ],
 )
+@pytest.mark.needs("time")
 def test_failover_time_follows_the_products_raft(cluster, low, high):
     assert low <= median_failover(cluster) <= high
 

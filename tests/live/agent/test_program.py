@@ -125,6 +125,7 @@ async def peer_of(agent: Program, started: str = STARTED) -> AsyncIterator[Logge
         yield peer
 
 
+@pytest.mark.needs("time")
 async def test_process_prints_banner_raises_file_limit_and_exits_1_on_sigterm(
     tmp_path: Path,
 ) -> None:

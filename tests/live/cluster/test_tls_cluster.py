@@ -84,6 +84,7 @@ async def test_client_with_client_role_certificate_is_served(pki: Pki) -> None:
                 assert (await get(client, "/v1/status/leader?stale")).json() == ""
 
 
+@pytest.mark.needs("time")
 async def test_each_tls_rejection_has_distinct_log_message(pki: Pki, tmp_path: Path) -> None:
     (tmp_path / "other").mkdir()
     stranger = Pki(tmp_path / "other", "other ca")

@@ -296,6 +296,7 @@ ENDLESS = "/events", "/stream", "/leave", "/monitor"
 """Path suffixes of endpoints that stream indefinitely or stop the agent."""
 
 
+@pytest.mark.needs("time")
 async def test_no_parameter_value_crashes_an_endpoint(caplog: pytest.LogCaptureFixture) -> None:
     """Runs in virtual time, because some of these requests block until they time out."""
     one = alone(dev())

@@ -21,6 +21,7 @@ Break = Callable[[RaftNode], None]
 @pytest.mark.parametrize(
     ("first", "count"), [(0, 30), pytest.param(30, 150, marks=pytest.mark.needs("time"))]
 )
+@pytest.mark.needs("time")
 def test_random_schedules_preserve_invariants(first: int, count: int) -> None:
     counts = run_many(first, count)
     assert counts["writes acknowledged"] > 10 * count

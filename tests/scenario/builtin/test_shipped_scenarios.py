@@ -68,6 +68,7 @@ def test_upstream_bug_scenario_fails_in_upstream_mode(name: str, tmp_path: Path)
     assert not simulate(path).passed
 
 
+@pytest.mark.needs("time")
 def test_leave_intents_are_lost_only_with_a_short_queue(tmp_path: Path) -> None:
     # With the short queue, a push/pull repairs the loss in time in about one run in twenty.
     def runs_that_lose(depth: int) -> int:

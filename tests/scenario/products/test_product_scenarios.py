@@ -43,6 +43,7 @@ def detection(scenario):
     return median(run.detection.max_s for run in runs)
 
 
+@pytest.mark.needs("time")
 def test_tempo_detection_time_follows_its_fixed_timings(tmp_path):
     assert detection(load_scenario(INPUTS / "by-names.yaml")) == pytest.approx(6.4, abs=0.5)
     assert detection(load_scenario(INPUTS / "as-it-is.yaml")) == pytest.approx(28.7, abs=1)

@@ -15,6 +15,7 @@ FEW = ["--runs", "12", "--seed", "11", "--jobs", "1"]
 """Options whose runs violate two invariants with `--compat upstream`."""
 
 
+@pytest.mark.needs("time")
 def test_each_violation_gets_a_file_and_a_command_that_reproduces_it(
     tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:

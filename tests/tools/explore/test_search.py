@@ -53,6 +53,7 @@ class ReversedEngine(SerialEngine):
         yield from reversed(list(super().run(work, jobs)))
 
 
+@pytest.mark.needs("time")
 def test_ctrl_c_keeps_reproducible_findings_in_any_result_order() -> None:
     report = search(base("upstream"), RUNS, SEED, SerialEngine(), on_shrink=ctrl_c_at(10))
     assert (report.was_interrupted, report.runs) == (True, RUNS)

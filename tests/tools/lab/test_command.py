@@ -41,6 +41,7 @@ def until(condition: Callable[[], object], seconds: float = 60.0) -> None:
         time.sleep(0.1)
 
 
+@pytest.mark.needs("time")
 def test_lab_serves_page_and_event_stream(capsys: pytest.CaptureFixture[str]) -> None:
     with running_lab("kill-one") as client:
         assert "<h1>Gossip lab</h1>" in client.get("/").text

@@ -70,6 +70,7 @@ async def test_refutation_lesson() -> None:
     assert session.describe_summary()["flaps"] == 1
 
 
+@pytest.mark.needs("time")
 async def test_lifeguard_lesson() -> None:
     session = await start("lifeguard")
     await go_to(session, 2)

@@ -62,6 +62,7 @@ def table_of(*rows, seeds=20):
     return outcomes.table()
 
 
+@pytest.mark.needs("time")
 def test_gc_pause_sweep_shows_5_5_and_0_flaps_everywhere(swimnomad):
     words = f"sweep gc.yaml --set {KEY}=2,4,10 --seeds 1..1 --jobs 1 --keep cache"
     outcome = swimnomad(*words.split(), "--json", "out.json", "--csv", "out.csv")

@@ -33,6 +33,7 @@ def swimnomad(
     return CommandLine(capsys, monkeypatch)
 
 
+@pytest.mark.needs("time")
 def test_the_table_is_the_same_with_any_number_of_processes(swimnomad: CommandLine) -> None:
     words = ("sweep", "lab.yaml", "--set", PROBES, "--seeds", "1..7", "--json", "-")
     one = swimnomad(*words, "--jobs", "1", "--keep", "one")

@@ -43,6 +43,7 @@ def targeted_figures(option, targets):
     return [figure for figure, target in pairs if target]
 
 
+@pytest.mark.needs("time")
 def test_no_offered_settings_are_dominated_by_the_current_ones(tmp_path):
     outcomes = set()
     for seed in range(16):

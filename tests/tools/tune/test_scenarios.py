@@ -90,6 +90,7 @@ def test_a_slow_first_election_does_not_hide_a_fault(targets_of):
     assert not result.has_failed_step
 
 
+@pytest.mark.needs("time")
 def test_a_paused_leader_gets_a_raft_multiplier_and_a_slower_failover(targets_of):
     advice = advised(targets_of(SERVERS, "after: leader, pause: {target: leader, for: 1s}", "4s"))
     best, current = advice.options

@@ -69,7 +69,7 @@ FACTS = HostFacts(
     environment={"PATH": "/usr/bin:/bin", "VAULT_TOKEN": "s3cret", "EMPTY": ""},
     file_systems=(FileSystem("/", 10_000 << 20, 8_000 << 20),),
 )
-"""The host of every simulated agent."""
+"""The host that all simulated agents run on."""
 
 COMMAND_LINE = ("swimnomad", "agent", "--dev")
 
@@ -186,7 +186,7 @@ class SimServices:
         return self._outcomes.pop(operation)
 
     async def resolve(self, host: str, port: int) -> list[str]:
-        """Look a name up in `NAMES`."""
+        """Look up a name in `NAMES`."""
         await trio.lowlevel.checkpoint()
         if host not in NAMES:
             raise OSError(-2, "Name or service not known")
@@ -200,7 +200,7 @@ class SimServices:
         self.world.run_for(seconds)
 
     async def all_of(self, calls: Sequence[Callable[[], Awaitable[T]]]) -> list[T]:
-        """Make the calls one by one."""
+        """Run the calls sequentially."""
         return [await call() for call in calls]
 
     async def compute(self, work: Callable[[], T]) -> T:
@@ -292,7 +292,7 @@ class SimServices:
 
 @dataclass
 class SimAgent:
-    """One agent of the world."""
+    """A simulated agent."""
 
     agent: Agent
     core: NomadCore | None
@@ -425,7 +425,7 @@ class SimTransfer:
     receiver: trio.MemoryReceiveChannel[bytes]
 
     async def receive(self) -> bytes:
-        """Return the next bytes, or none at the end."""
+        """Return the next chunk, or empty bytes at EOF."""
         try:
             return await self.receiver.receive()
         except trio.EndOfChannel:

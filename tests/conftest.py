@@ -1,4 +1,4 @@
-"""Settings that all tests share."""
+"""Shared test configuration."""
 
 from __future__ import annotations
 
@@ -32,8 +32,8 @@ settings.register_profile(
     suppress_health_check=[HealthCheck.too_slow],
 )
 
-# A shell's background jobs ignore SIGINT, and so would every program that the tests start and
-# then interrupt.
+# Background shell jobs ignore SIGINT. Child processes would inherit that,
+# and tests could not interrupt them.
 if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:
     signal.signal(signal.SIGINT, signal.default_int_handler)
 
@@ -65,6 +65,6 @@ def pytest_begin_with_long_tests(items: list[pytest.Item]) -> None:
 
 
 def pytest_collection_finish() -> None:
-    """Freeze the collected tests, which would add 0.2 s to each garbage collection."""
+    """Call gc.freeze() on collected tests, which otherwise add 0.2 s to each GC pass."""
     gc.freeze()
-    gc.set_threshold(50_000, 50, 100)  # The same thresholds as in agents.
+    gc.set_threshold(50_000, 50, 100)  # Same GC thresholds as agents.

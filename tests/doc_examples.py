@@ -37,7 +37,7 @@ class Example(NamedTuple):
 
     @property
     def status(self) -> int:
-        """The exit status that the output on the page implies."""
+        """Return the exit status implied by the documented output."""
         return int("FAILED" in self.output)
 
 
@@ -52,7 +52,7 @@ def save_files(page: str, directory: Path) -> None:
 
 
 def run(page: str, command: str, directory: Path) -> subprocess.CompletedProcess[str]:
-    """Run a command in a directory that holds the files of its page."""
+    """Run a command in a directory containing its page's files."""
     save_files(page, directory)
     return subprocess.run(
         [sys.executable, "-m", *shlex.split(command)],
@@ -65,7 +65,7 @@ def run(page: str, command: str, directory: Path) -> subprocess.CompletedProcess
 
 
 def comparable(output: str) -> list[str]:
-    """Return the lines of an output without the real time that the run took."""
+    """Return the output lines with the wall-clock duration removed."""
     return [line.rstrip() for line in _REAL_TIME.sub("", output).splitlines()]
 
 

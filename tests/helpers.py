@@ -80,7 +80,7 @@ class Host:
         return effects
 
     def announced(self, kind: type[E]) -> list[E]:
-        """The events of one kind so far."""
+        """Return the events of one kind recorded so far."""
         return [event for _, event in self.events if isinstance(event, kind)]
 
     def states(self) -> dict[str, NodeState]:
@@ -127,7 +127,7 @@ class Host:
             self.feed(TimerFired(timer))
 
     def connect(self, stream: Stream, other: Host) -> Stream:
-        """Open a stream to a running host, and return that host's name for it."""
+        """Open a stream to a running host, and return the stream's ID on that host."""
         far = Stream(inbound=True, number=next(other._inbound))
         self._streams[stream] = (other, far)
         other._streams[far] = (self, stream)
@@ -162,7 +162,7 @@ class Net:
         return self.hosts[name]
 
     def __iter__(self) -> Iterator[Host]:
-        """The hosts that are up."""
+        """The running hosts."""
         return (host for host in self.hosts.values() if host.is_up)
 
     def add(
@@ -206,7 +206,7 @@ class Net:
         self.blocks = lambda a, b, _transport: (a.address in inside) != (b.address in inside)
 
     def heal(self) -> None:
-        """Remove every block and all loss."""
+        """Remove all link blocks and packet loss."""
         self.blocks = lambda _from, _to, _transport: False
         self.loss = 0.0
 
@@ -254,7 +254,7 @@ class Net:
             self.at(self.now + self.latency, lambda: source.feed(refused))
             return
         far = source.connect(stream, target)
-        # An accepted stream comes from any port of its host.
+        # Accepted streams have an arbitrary source port.
         peer = Address(source.address.host, 40_000 + far.number)
         self.carry(source, target, StreamOpened(far, peer))
         self.carry(source, target, StreamReceived(far, data))

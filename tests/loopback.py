@@ -12,7 +12,7 @@ HOSTS = ipaddress.ip_network("10.77.0.0/16")
 
 
 def is_here(host):
-    """Return whether a host is a local address or a name, which is resolved before it is used."""
+    """Return whether a host is a local address or a name (resolved before use)."""
     try:
         address = ipaddress.ip_address(host.partition("%")[0])
     except ValueError:
@@ -22,7 +22,7 @@ def is_here(host):
 
 
 def refuse_elsewhere(event, arguments):
-    """Reject connections and packets to other machines; this is an audit hook."""
+    """Audit hook that blocks connections and packets to other machines."""
     if event in EVENTS:
         to = arguments[1]
         if isinstance(to, tuple) and not is_here(to[0]):

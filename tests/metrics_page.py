@@ -1,4 +1,4 @@
-"""Parses docs/reference/metrics.md, and finds the metrics that it lacks."""
+"""Parses docs/reference/metrics.md and finds undocumented metrics."""
 
 from __future__ import annotations
 
@@ -18,11 +18,11 @@ NODE_LABELS = {
     "node_status",
     "node_scheduling_eligibility",
 }
-"""The labels common to all client node metrics, which the page lists above their table."""
+"""Labels shared by all client node metrics, listed above their table on the page."""
 
 
 class Row(NamedTuple):
-    """A documented metric. A part of its name in angle brackets is a wildcard."""
+    """A documented metric. Name segments in angle brackets are wildcards."""
 
     name: str
     kind: str
@@ -56,7 +56,7 @@ def _written_out(name: str) -> Iterator[str]:
 
 
 def given_rows(found: Iterable[Gathered]) -> set[Row]:
-    """The metrics that agents have gathered."""
+    """Metrics collected from agents."""
     return {
         Row(name, kind, frozenset(label for label, _ in labels) - {"host"})
         for one in found

@@ -23,7 +23,7 @@ class Stalls(trio.abc.Instrument):
 
 @contextmanager
 def measure_stalls():
-    """Measure the block, without collecting the garbage of earlier tests."""
+    """Measure the block, excluding garbage collection left over from earlier tests."""
     gc.freeze()
     stalls = Stalls()
     trio.lowlevel.add_instrument(stalls)

@@ -1,4 +1,4 @@
-"""The commands in the README and the tutorial work, and print what these pages show."""
+"""README and tutorial commands work and print the documented output."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ def marks(example: Example) -> list[pytest.MarkDecorator]:
         for example in examples(page)
     ],
 )
-def test_a_command_prints_what_the_page_shows(example, tmp_path):
+def test_command_output_matches_the_docs(example, tmp_path):
     done = run(example.page, example.command, tmp_path)
     assert done.returncode == example.status, done.stdout + done.stderr
     if example.output != VARIES:

@@ -1,4 +1,4 @@
-"""Links and files that the documentation names exist."""
+"""Links and files referenced in the documentation exist."""
 
 from __future__ import annotations
 
@@ -49,12 +49,12 @@ def test_links_are_not_broken() -> None:
     assert not [problem for page in pages for problem in dead_links(page)]
 
 
-def test_files_named_in_docs_and_sources_exist() -> None:
+def test_files_referenced_in_docs_and_sources_exist() -> None:
     paths = tracked("*.md", "swimnomad/*.py")
     assert not [problem for path in paths for problem in missing_files(path)]
 
 
-def test_a_dead_link_and_a_missing_file_are_found(tmp_path: Path) -> None:
+def test_broken_link_and_missing_file_are_detected(tmp_path: Path) -> None:
     page = ROOT / "docs" / "how-to" / "recovery.md"
     assert "a-damaged-log" in anchors(page)
     assert LINK.findall("[a](b.md#c) [d](#e) [f](https://g.h)") == [("b.md", "c"), ("", "e")]

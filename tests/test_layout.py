@@ -43,7 +43,7 @@ WORDS_OF_CORES = (
 """Class names that each core defines. Most are stored in journals, and so cannot change."""
 
 
-def test_no_two_public_classes_have_one_name() -> None:
+def test_public_class_names_are_unique() -> None:
     places: dict[str, list[str]] = {}
     for path in SOURCES:
         for node in ast.parse(path.read_text()).body:
@@ -54,7 +54,7 @@ def test_no_two_public_classes_have_one_name() -> None:
     assert {name: places for name, places in shared.items() if name not in known} == {}
 
 
-def test_nothing_tracked_refers_outside_the_project() -> None:
+def test_tracked_files_have_no_references_outside_the_project() -> None:
     listing = subprocess.run(
         ["git", "ls-files", "-z"], cwd=ROOT, capture_output=True, text=True, check=True
     )

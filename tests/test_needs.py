@@ -32,19 +32,19 @@ def run(pytester: pytest.Pytester, monkeypatch: pytest.MonkeyPatch):
     why_missing.cache_clear()
 
 
-def test_the_reason_of_a_skipped_test_names_what_is_missing(run) -> None:
+def test_skip_reason_includes_the_missing_requirement(run) -> None:
     result = run()
     result.assert_outcomes(passed=1, skipped=1)
     result.stdout.fnmatch_lines("*the program serf is missing: install the Debian package serf")
 
 
-def test_missing_requirement_fails_under_needed(run) -> None:
+def test_missing_requirement_fails_with_needed_flag(run) -> None:
     result = run("--needed")
     result.assert_outcomes(errors=1, deselected=1)
     result.stdout.fnmatch_lines("*the program serf is missing: install the Debian package serf")
 
 
-def test_a_slow_test_runs_only_with_needed(run, pytester) -> None:
+def test_slow_test_runs_only_with_needed_flag(run, pytester) -> None:
     pytester.makepyfile("import pytest\n@pytest.mark.needs('time')\ndef test_slow(): pass")
     skipped = run("-k", "test_slow")
     skipped.assert_outcomes(skipped=1)

@@ -60,7 +60,7 @@ def install(home: Path, *source: str) -> Installed:
     names = {"base": str(environment), "platbase": str(environment)}
     packages = Path(sysconfig.get_path("purelib", vars=names))
     (packages / "lent.pth").write_text(sysconfig.get_path("purelib") + "\n")
-    # This environment has swimnomad too, which must not count as installed.
+    # Ignore the copy of swimnomad installed in this environment.
     options = ["--quiet", "--no-deps", "--no-build-isolation", "--ignore-installed"]
     python = str(environment / "bin" / "python")
     subprocess.run([*PIP, "--python", python, "install", *options, *source], check=True)
@@ -73,7 +73,7 @@ def swimnomad(tmp_path_factory: pytest.TempPathFactory) -> Installed:
 
 
 @pytest.mark.needs("time")
-def test_the_wheel_has_every_scenario_and_the_schema(swimnomad: Installed) -> None:
+def test_wheel_contains_all_scenarios_and_the_schema(swimnomad: Installed) -> None:
     listed = json.loads(swimnomad("scenarios", "--json"))
     assert [one["name"] for one in listed if one["topic"] == "bad networks"]
     assert sorted(one["name"] for one in listed) == sorted(scenario_names())
@@ -85,7 +85,7 @@ def test_the_wheel_has_every_scenario_and_the_schema(swimnomad: Installed) -> No
 
 
 @pytest.mark.needs("time")
-def test_an_installed_scenario_runs_by_name_and_finds_its_trace(swimnomad: Installed) -> None:
+def test_installed_scenario_runs_by_name_and_finds_its_trace(swimnomad: Installed) -> None:
     assert json.loads(swimnomad("run", "kill-one", "--json", "-"))["passed"]
     swimnomad("scenarios", "copy", "filling-buffer", "copied.yaml")
     runs = json.loads(
@@ -96,7 +96,7 @@ def test_an_installed_scenario_runs_by_name_and_finds_its_trace(swimnomad: Insta
 
 @pytest.mark.live
 @pytest.mark.needs("time")
-def test_an_installed_agent_shows_its_page(swimnomad: Installed) -> None:
+def test_installed_agent_serves_the_web_ui(swimnomad: Installed) -> None:
     swimnomad("cluster", "up", "-n", "1", "--detach", "--base", "127.0.111.1")
     try:
         with urlopen("http://127.0.111.1:4646/ui/page.js") as answer:
@@ -106,14 +106,14 @@ def test_an_installed_agent_shows_its_page(swimnomad: Installed) -> None:
 
 
 @pytest.mark.needs("time")
-def test_an_editable_install_reads_the_files_of_the_checkout(tmp_path: Path) -> None:
+def test_editable_install_reads_files_from_the_checkout(tmp_path: Path) -> None:
     editable = install(tmp_path, "--no-index", "--editable", str(ROOT))
     listed = json.loads(editable("scenarios", "--json"))
     assert {Path(one["path"]).is_relative_to(ROOT / "scenarios") for one in listed} == {True}
 
 
 @pytest.mark.needs("time")
-def test_the_command_that_make_installs_runs_on_all_cores(tmp_path: Path) -> None:
+def test_command_installed_by_make_supports_parallel_jobs(tmp_path: Path) -> None:
     environment = tmp_path / "venv"
     venv.create(environment, with_pip=False, symlinks=True)
     names = {"base": str(environment), "platbase": str(environment)}
@@ -136,14 +136,14 @@ def assert_same_journals(installed: Installed, *names: str) -> None:
 
 
 @pytest.mark.needs("compiler", "time")
-def test_c_modules_are_built_if_there_is_a_compiler(swimnomad: Installed) -> None:
+def test_c_modules_are_built_when_a_compiler_is_available(swimnomad: Installed) -> None:
     assert sorted(compiled_files(swimnomad)) == sorted(
         one.stem for one in ROOT.glob("swimnomad/**/*.c")
     )
 
 
 @pytest.mark.needs("compiler", "time")
-def test_a_wheel_with_c_modules_is_tagged_for_all_later_pythons(swimnomad: Installed) -> None:
+def test_binary_wheel_is_tagged_for_all_later_python_versions(swimnomad: Installed) -> None:
     (wheel,) = (swimnomad.home / "venv" / "lib").rglob("WHEEL")
     assert "Tag: cp311-abi3-" in wheel.read_text()
     for source in ROOT.glob("swimnomad/**/*.c"):
@@ -161,7 +161,9 @@ def test_plugin(request):
 
 @pytest.mark.parametrize("conftest", ["", 'pytest_plugins = ["swimnomad.testing.plugin"]'])
 @pytest.mark.needs("time")
-def test_pytest_loads_the_plugin_once_and_without_the_agent(swimnomad, tmp_path, conftest) -> None:
+def test_pytest_loads_plugin_once_without_importing_the_agent(
+    swimnomad, tmp_path, conftest
+) -> None:
     (tmp_path / "conftest.py").write_text(conftest)
     (tmp_path / "test_plugin.py").write_text(PLUGIN_TEST)
     python = swimnomad.program.with_name("python")
@@ -178,7 +180,7 @@ def test_re2_is_imported_only_for_a_tag_filter() -> None:
 
 @pytest.mark.parametrize("setting", [("CC", "no-such-compiler"), ("SWIMNOMAD_COMPILE", "none")])
 @pytest.mark.needs("time")
-def test_a_wheel_in_pure_python_gives_the_same_journals(tmp_path, monkeypatch, setting) -> None:
+def test_pure_python_wheel_produces_identical_journals(tmp_path, monkeypatch, setting) -> None:
     monkeypatch.setenv(*setting)
     installed = install(tmp_path, "--no-index", str(ROOT))
     assert compiled_files(installed) == []
@@ -188,7 +190,7 @@ def test_a_wheel_in_pure_python_gives_the_same_journals(tmp_path, monkeypatch, s
 
 
 @pytest.mark.needs("time")
-def test_the_library_runs_from_the_wheel_and_is_marked_as_typed(swimnomad: Installed) -> None:
+def test_library_runs_from_the_wheel_and_is_marked_as_typed(swimnomad: Installed) -> None:
     code = """
 import pathlib, runpy, sys, swimnomad
 package = pathlib.Path(swimnomad.__file__).parent
@@ -201,7 +203,7 @@ runpy.run_path(sys.argv[1])
     assert (swimnomad.folder / "pause.html").exists()
 
 
-def test_the_program_has_the_version_of_the_package_and_the_changelog():
+def test_cli_version_matches_package_and_changelog():
     project = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf-8"))["project"]
     assert __version__ == project["version"]
     assert f"\n## {__version__} (" in (ROOT / "CHANGELOG.md").read_text(encoding="utf-8")
@@ -209,7 +211,7 @@ def test_the_program_has_the_version_of_the_package_and_the_changelog():
 
 @pytest.mark.live
 @pytest.mark.needs("time")
-def test_the_join_example_runs_from_the_wheel(swimnomad: Installed) -> None:
+def test_join_example_runs_from_the_wheel(swimnomad: Installed) -> None:
     guide = (ROOT / "docs" / "how-to" / "embed.md").read_text()
     example = re.findall(r"```python\n(.*?)```", guide, re.DOTALL)[0]
     # A test run in the background inherits an ignored SIGINT.

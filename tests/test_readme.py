@@ -47,7 +47,7 @@ def run_sessions():
 
 @pytest.mark.long
 @pytest.mark.needs("time", "namespaces", "ip", "curl", "jq")
-def test_commands_print_what_the_readme_shows(tmp_path):
+def test_command_output_matches_the_readme(tmp_path):
     save_files("README.md", tmp_path)
     script = f"ip link set lo up && {sys.executable} -m {__name__}"
     path = f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}"

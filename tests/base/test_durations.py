@@ -55,6 +55,6 @@ def test_durations_are_formatted_like_go(seconds: float, text: str) -> None:
 
 @settings(deadline=None)
 @given(st.integers(-(10**15), 10**15))
-def test_formatted_duration_parses_back(nanoseconds: int) -> None:
+def test_formatted_duration_round_trips(nanoseconds: int) -> None:
     seconds = nanoseconds / 1e9
     assert parse_duration(duration_text(seconds)) == pytest.approx(seconds, abs=1e-9, rel=1e-12)

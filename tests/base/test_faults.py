@@ -96,14 +96,14 @@ def test_loss_rate_matches_configuration() -> None:
     assert 3_800 < lost < 4_200
 
 
-def test_duplicate_is_delivered_twice_each_with_its_own_delay() -> None:
+def test_duplicates_are_delayed_independently() -> None:
     fault = LinkFault(duplicate=1.0, latency=Latency("uniform", 0.1, 0.2))
     first, second = table_of(fault).deliveries("udp", True, "h", DATA, random.Random(3))
     assert first.data == second.data == DATA
     assert first.delay != second.delay
 
 
-def test_reordering_holds_a_datagram_back_for_at_most_the_reorder_delay() -> None:
+def test_reordering_is_bounded_by_reorder_delay() -> None:
     table, rng = table_of(LinkFault(reorder=0.5, reorder_delay=0.3)), random.Random(3)
     delays = [table.deliveries("udp", True, "h", DATA, rng)[0].delay for _ in range(1000)]
     assert 400 < sum(delay > 0 for delay in delays) < 600
@@ -134,7 +134,7 @@ def test_streams_are_affected_only_by_blocking_and_latency() -> None:
     )
 
 
-def test_delays_of_several_faults_add_up() -> None:
+def test_delays_from_multiple_faults_are_summed() -> None:
     table = table_of(
         LinkFault(latency=Latency("constant", 0.5)), LinkFault(latency=Latency("constant", 0.25))
     )
@@ -185,7 +185,7 @@ def test_latency_samples_match_configured_mean(latency: Latency, mean: float) ->
     assert drawn == pytest.approx(mean, rel=0.02)
 
 
-def test_delays_are_never_negative_and_never_above_the_limit() -> None:
+def test_delays_stay_between_zero_and_limit() -> None:
     rng = random.Random(5)
     assert min(Latency("normal", 0.0, 1.0).sample(rng) for _ in range(100)) == 0.0
     assert max(Latency("pareto", 3600.0, 0.1).sample(rng) for _ in range(100)) == DELAY_MAX
@@ -288,7 +288,7 @@ def losses(table: FaultTable, remote: str, count: int, rng: random.Random) -> li
     return [not table.deliveries("udp", False, remote, DATA, rng) for _ in range(count)]
 
 
-def test_each_host_has_its_own_link_state_unless_shared() -> None:
+def test_link_state_is_per_host_unless_shared() -> None:
     """An endless burst affects one host, or all hosts if the link is shared."""
     for shared in (False, True):
         rng = random.Random(2)
@@ -330,7 +330,7 @@ def test_bandwidth_limit_needs_clock_and_can_be_shared() -> None:
     assert set(SIMULATED_ONLY) <= set(LinkFault.__struct_fields__)
 
 
-def test_datagrams_above_the_mtu_are_lost_and_streams_are_not() -> None:
+def test_mtu_drops_oversized_datagrams_but_not_streams() -> None:
     rng = random.Random(1)
     table = table_of(LinkFault(mtu=92))
     assert table.deliveries("udp", False, "10.0.0.1", DATA, rng)
@@ -353,7 +353,7 @@ def test_trace_is_replayed_per_host_in_order_or_shuffled() -> None:
     assert {round(one, 1) for one in delays("10.0.0.1", 60)} == {0.1, 0.2, 0.3}
 
 
-def test_hosts_beyond_the_limit_share_one_link_state(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_hosts_over_limit_share_link_state(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(faults, "LINES_MAX", 2)
     table = table_of(LinkFault(burst=Burst(0.5, 0.5)))
     for number in range(50):
@@ -379,14 +379,12 @@ def test_hosts_beyond_the_limit_share_one_link_state(monkeypatch: pytest.MonkeyP
         ({"latency": {"values": [1]}}, "latency.values and shuffled must be omitted"),
     ],
 )
-def test_invalid_burst_bandwidth_mtu_and_trace_errors_name_the_field(
-    value: object, problem: str
-) -> None:
+def test_invalid_link_setting_error_names_the_field(value: object, problem: str) -> None:
     with pytest.raises(UsageError, match=problem):
         fault_from_json(json.dumps(value).encode())
 
 
-def test_fault_with_every_field_survives_json() -> None:
+def test_fully_populated_fault_json_round_trip() -> None:
     fault = LinkFault(
         burst=Burst(0.1, 0.2, 0.9, 0.01),
         bandwidth=Bandwidth(1000.0, 5),

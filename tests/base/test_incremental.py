@@ -41,7 +41,7 @@ async def test_concurrent_computations_share_one_slice_per_turn():
     assert stalls.longest < 6 * SLICE
 
 
-async def test_concurrent_atomic_calls_get_a_turn_each():
+async def test_concurrent_atomic_calls_run_in_separate_turns():
     with measure_stalls() as stalls:
         async with trio.open_nursery() as nursery:
             for _ in range(20):
@@ -49,7 +49,7 @@ async def test_concurrent_atomic_calls_get_a_turn_each():
     assert stalls.longest < 0.05
 
 
-async def test_short_computation_runs_immediately_although_a_long_one_is_queued():
+async def test_short_computation_is_not_blocked_by_queued_long_one():
     async with trio.open_nursery() as nursery:
         nursery.start_soon(run_sliced, spin(60))
         await trio.sleep(0.05)
@@ -58,14 +58,14 @@ async def test_short_computation_runs_immediately_although_a_long_one_is_queued(
         nursery.cancel_scope.cancel()
 
 
-async def test_computation_can_be_cancelled_and_releases_the_queue():
+async def test_cancelled_computation_releases_the_queue():
     with trio.move_on_after(0.02) as scope:
         await run_sliced(spin(60))
     assert scope.cancelled_caught
     assert await run_sliced(spin(0.01)) == 0.01
 
 
-async def test_error_reaches_the_caller():
+async def test_error_propagates_to_caller():
     def fail():
         yield from spin(0.01)
         raise KeyError("late")

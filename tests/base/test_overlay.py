@@ -1,4 +1,4 @@
-"""A mapping that stores its differences from a shared one."""
+"""A copy-on-write overlay on a shared mapping."""
 
 from __future__ import annotations
 

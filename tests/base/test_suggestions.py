@@ -15,7 +15,7 @@ def test_closest_known_word_is_suggested(word, meant):
     assert did_you_mean(word, KNOWN) == f"; did you mean {meant!r}?"
 
 
-def test_nothing_is_suggested_for_a_word_unlike_all_known_ones():
+def test_dissimilar_word_gets_no_suggestion():
     assert did_you_mean("bandwidth", KNOWN) == ""
 
 
@@ -26,7 +26,7 @@ def test_name_differing_only_in_number_is_not_suggested():
     assert did_you_mean("nod-4", names) == "; did you mean 'node-4'?"
 
 
-def test_megabyte_long_word_is_not_compared():
+def test_huge_word_skips_similarity_check():
     compared = []
     assert did_you_mean("kill" * 250_000, (compared.append(name) or name for name in KNOWN)) == ""
     assert not compared

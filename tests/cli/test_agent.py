@@ -33,7 +33,7 @@ def config_of(*words: str) -> AgentConfig:
     return load_config(files, flag_settings(given), dev=dev).config
 
 
-def test_client_only_agent_looks_for_servers_and_does_not_join() -> None:
+def test_client_only_agent_discovers_servers_instead_of_joining() -> None:
     config = config_of(
         *("--client", "--servers", "a, b:1", "--join", "c", "--servers", "d"),
         *("--retry-join", "e", "--retry-max", "4", "--retry-interval", "2s"),
@@ -47,7 +47,7 @@ def test_client_only_agent_looks_for_servers_and_does_not_join() -> None:
     assert (both.server.joining.start_join, both.client.servers) == (("c",), ("a",))
 
 
-def test_every_flag_reaches_the_configuration() -> None:
+def test_every_flag_is_applied_to_config() -> None:
     config = config_of(
         *("--server", "--node", "n1", "--region", "eu", "--dc", "dc7", "--bind", "127.0.0.9"),
         *("--http-port", "1", "--rpc-port", "2", "--serf-port", "3", "--bootstrap-expect", "3"),
@@ -114,7 +114,7 @@ def test_dev_runs_both_roles_on_loopback() -> None:
     assert config.bind("http") == ("127.0.0.1", 4646)
 
 
-def test_flags_win_over_files_and_later_files_over_earlier(tmp_path: Path) -> None:
+def test_flags_override_files_and_later_files_override_earlier_ones(tmp_path: Path) -> None:
     first, second = tmp_path / "first.hcl", tmp_path / "second.json"
     first.write_text('datacenter = "one"\nregion = "one"\nname = "one"\nserver { enabled = true }')
     second.write_text('{"region": "two", "name": "two"}')
@@ -127,13 +127,13 @@ def test_options_and_config_keys_match() -> None:
     assert options == set(KEYS) | {"files", "dev"}
 
 
-def test_help_names_every_profile_and_log_level(swimnomad: CommandLine) -> None:
+def test_help_lists_all_profiles_and_log_levels(swimnomad: CommandLine) -> None:
     text = swimnomad("agent", "--help").out
     for word in (*PROFILES, *LOG_LEVELS):
         assert word in text
 
 
-def test_help_names_the_label(swimnomad: CommandLine) -> None:
+def test_help_lists_label_option(swimnomad: CommandLine) -> None:
     assert "--label TEXT" in swimnomad("agent", "--help").out
 
 
@@ -161,7 +161,7 @@ def test_help_names_the_label(swimnomad: CommandLine) -> None:
         (["--server", "extra"], ["extra"]),
     ],
 )
-def test_invalid_usage_prints_one_line(
+def test_usage_error_is_one_line(
     swimnomad: CommandLine, words: list[str], named: list[str]
 ) -> None:
     swimnomad("agent", *words).assert_usage_error(*named)
@@ -176,7 +176,7 @@ def test_invalid_usage_prints_one_line(
         ("client {\n  enabled = true\n  servrs = []\n}\n", ["servrs"]),
     ],
 )
-def test_invalid_config_file_is_reported_with_its_error(
+def test_invalid_config_file_error_is_reported(
     swimnomad: CommandLine, tmp_path: Path, text: str, named: list[str]
 ) -> None:
     file = tmp_path / "agent.hcl"

@@ -108,7 +108,7 @@ def test_members_json_is_the_raw_response(swimnomad: CommandLine) -> None:
     assert outcome.json() == RECORDED["members"]["body"]
 
 
-def test_long_rows_are_not_folded_or_cut_in_a_pipe(swimnomad: CommandLine) -> None:
+def test_long_rows_are_not_wrapped_or_truncated_when_piped(swimnomad: CommandLine) -> None:
     with fake_agent({MEMBERS: members_reply(**{"n" * 300: "alive"})}) as agent:
         outcome = swimnomad("members", "--address", agent.address)
     assert "n" * 300 + ".global" in outcome.out
@@ -183,7 +183,7 @@ def test_whitespace_around_a_token_is_stripped(swimnomad: CommandLine) -> None:
         assert agent.requests[0].headers["X-Nomad-Token"] == "698faf48"
 
 
-def test_flags_override_the_environment_and_accept_one_dash(
+def test_flags_override_environment_and_accept_single_dash(
     swimnomad: CommandLine,
 ) -> None:
     with fake_agent({MEMBERS: recorded("members")}) as agent:
@@ -245,7 +245,7 @@ def test_broken_connection_after_the_request_is_indeterminate(
 
 
 @pytest.mark.parametrize("words", [["members"], ["members", "--json"], ["info"], ["health"]])
-def test_response_from_another_kind_of_server_is_rejected(
+def test_response_from_non_agent_server_is_rejected(
     swimnomad: CommandLine, words: list[str]
 ) -> None:
     page = Reply(200, b"<html>hello</html>", "text/html")
@@ -270,7 +270,7 @@ def test_missing_and_extra_response_fields_are_tolerated(swimnomad: CommandLine)
     assert outcome.out.splitlines()[1].split() == ["s1.global", "0", "alive", "0", "false"]
 
 
-def test_join_sends_every_address_and_says_how_many_answered(swimnomad: CommandLine) -> None:
+def test_join_sends_all_addresses_and_reports_success_count(swimnomad: CommandLine) -> None:
     with fake_agent({JOIN: recorded("join")}) as agent:
         outcome = swimnomad("join", "127.0.61.2", "127.0.61.3:4648", "--address", agent.address)
         [request] = agent.requests
@@ -304,14 +304,14 @@ def test_interrupted_join_is_indeterminate(swimnomad: CommandLine) -> None:
     outcome.assert_one_line("refused; Failed to join 127.0.2.1: Remote", "outcome unknown")
 
 
-def test_a_failed_join_as_json_prints_the_answer_and_still_fails(swimnomad: CommandLine) -> None:
+def test_failed_join_prints_json_response_and_exits_nonzero(swimnomad: CommandLine) -> None:
     with fake_agent({JOIN: recorded("join-refused")}) as agent:
         outcome = swimnomad("join", "127.0.61.99", "--json", "--address", agent.address)
     assert outcome.status == 1
     assert outcome.json() == RECORDED["join-refused"]["body"]
 
 
-def test_join_through_a_client_agent_prints_its_error(
+def test_join_via_client_agent_prints_agent_error(
     swimnomad: CommandLine,
 ) -> None:
     with fake_agent({JOIN: recorded("join-wrong-role")}) as agent:
@@ -320,7 +320,7 @@ def test_join_through_a_client_agent_prints_its_error(
     outcome.assert_refusal("501 Invalid method")
 
 
-def test_error_page_of_another_web_server_is_not_quoted(swimnomad: CommandLine) -> None:
+def test_non_agent_error_page_is_not_echoed(swimnomad: CommandLine) -> None:
     page = Reply(404, b"<!DOCTYPE html>\n<h1>Not here</h1>", "text/html; charset=utf-8")
     with fake_agent({MEMBERS: page}) as agent:
         outcome = swimnomad("members", "--address", agent.address)
@@ -337,7 +337,7 @@ def test_force_leave_checks_the_status_before_and_after(swimnomad: CommandLine) 
     assert asked[1] == ("PUT", "/v1/agent/force-leave", [("node", "s9.global")])
 
 
-def test_force_leave_json_has_both_statuses(swimnomad: CommandLine) -> None:
+def test_force_leave_json_includes_old_and_new_status(swimnomad: CommandLine) -> None:
     before, after = members_reply(s9="failed"), members_reply(s9="left")
     with fake_agent({MEMBERS: [before, after], FORCE_LEAVE: recorded("force-leave")}) as agent:
         outcome = swimnomad("force-leave", "s9.global", "--json", "--address", agent.address)
@@ -345,7 +345,7 @@ def test_force_leave_json_has_both_statuses(swimnomad: CommandLine) -> None:
     assert outcome.json() == {"node": "s9.global", "before": "failed", "after": "left"}
 
 
-def test_force_leave_of_an_unknown_name_lists_the_members(
+def test_force_leave_with_unknown_name_lists_members(
     swimnomad: CommandLine,
 ) -> None:
     with fake_agent({MEMBERS: members_reply(s1="alive", s9="failed")}) as agent:
@@ -425,7 +425,7 @@ def test_leave_is_unsupported_on_real_nomad(swimnomad: CommandLine) -> None:
     outcome.assert_refusal("404")
 
 
-def test_info_prints_the_statistics_block_by_block(swimnomad: CommandLine) -> None:
+def test_info_prints_stats_by_section(swimnomad: CommandLine) -> None:
     with fake_agent({SELF: recorded("self")}) as agent:
         outcome = swimnomad("info", "--address", agent.address)
         as_json = swimnomad("info", "--json", "--address", agent.address)
@@ -446,7 +446,7 @@ def test_healthy_agent_exits_with_0(swimnomad: CommandLine) -> None:
     assert (as_json.status, as_json.json()) == (0, RECORDED["health"]["body"])
 
 
-def test_unhealthy_agent_exits_with_1_and_the_reason(swimnomad: CommandLine) -> None:
+def test_unhealthy_agent_prints_reason_and_exits_with_1(swimnomad: CommandLine) -> None:
     with fake_agent({HEALTH: recorded("health-sick")}) as agent:
         outcome = swimnomad("health", "--address", agent.address)
         as_json = swimnomad("health", "--json", "--address", agent.address)
@@ -456,14 +456,14 @@ def test_unhealthy_agent_exits_with_1_and_the_reason(swimnomad: CommandLine) -> 
     assert as_json.json() == {"server": {"ok": False, "message": "No cluster leader"}}
 
 
-def test_servers_of_a_client_agent_are_listed(swimnomad: CommandLine) -> None:
+def test_servers_command_lists_client_agents_servers(swimnomad: CommandLine) -> None:
     with fake_agent({SERVERS: recorded("servers")}) as agent:
         outcome = swimnomad("servers", "--address", agent.address)
         as_json = swimnomad("servers", "--json", "--address", agent.address)
     assert outcome.out.split() == as_json.json() == RECORDED["servers"]["body"]
 
 
-def test_servers_on_a_server_agent_prints_its_error(swimnomad: CommandLine) -> None:
+def test_servers_command_fails_on_server_agent(swimnomad: CommandLine) -> None:
     replies = {
         SERVERS: recorded("servers-wrong-role"),
         SET_SERVERS: recorded("servers-set-wrong-role"),
@@ -498,7 +498,7 @@ def test_unreachable_servers_print_the_agents_error(swimnomad: CommandLine) -> N
 MONITOR = "GET /v1/agent/monitor"
 
 
-def test_a_log_is_shown_as_text(swimnomad: CommandLine) -> None:
+def test_monitor_prints_log_as_text(swimnomad: CommandLine) -> None:
     frames = b'{}{"Data":"b25lCg==","FileEvent":"log"}{}'
     with fake_agent({MONITOR: Reply(200, frames, "application/json")}) as agent:
         outcome = swimnomad("monitor", "--address", agent.address)
@@ -527,7 +527,7 @@ def test_monitor_finds_a_node_by_id_prefix(swimnomad: CommandLine) -> None:
     ]
 
 
-def test_keys_are_32_random_bytes_in_base64(swimnomad: CommandLine) -> None:
+def test_generated_keys_are_32_random_bytes_in_base64(swimnomad: CommandLine) -> None:
     """client-10"""
     first, second = swimnomad("keygen"), swimnomad("keygen", "--json")
     assert first.status == second.status == 0

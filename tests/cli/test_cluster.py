@@ -44,14 +44,14 @@ def swimnomad(
         (["logs", "-n", "-1"], ["--lines", "-1"]),
     ],
 )
-def test_invalid_usage_prints_one_line(
+def test_usage_error_is_one_line(
     swimnomad: CommandLine, words: list[str], named: list[str]
 ) -> None:
     swimnomad("cluster", *words).assert_usage_error(*named)
 
 
 @pytest.mark.parametrize("words", ["status", "down", "start s1", "kill s1", "logs s1"])
-def test_status_and_down_report_that_no_cluster_is_up(swimnomad: CommandLine, words: str) -> None:
+def test_status_and_down_report_no_running_cluster(swimnomad: CommandLine, words: str) -> None:
     outcome = swimnomad("cluster", *words.split())
     assert (outcome.status, outcome.out) == (1, "")
     outcome.assert_one_line("no cluster is up: start one with `swimnomad cluster up --detach`\n")
@@ -66,11 +66,11 @@ from swimnomad.cli import main
 status = main(json.loads(sys.argv[1]))
 print(json.dumps([status, sorted({one for one in events if one.startswith(("socket", "subpr"))})]))
 """
-"""Runs a command line and prints what it did with sockets and processes."""
+"""Runs a command line and prints its socket and process activity."""
 
 
 @pytest.mark.parametrize("words", [["cluster", "up"], ["demo"]], ids=" ".join)
-def test_non_local_address_is_rejected_without_sending_to_it(
+def test_non_local_address_is_rejected_without_network_traffic(
     words: list[str], tmp_path: Path
 ) -> None:
     line = json.dumps([*words, "--base", "192.0.2.7"])  # reserved for documentation
@@ -107,7 +107,7 @@ def test_unwritable_home_directory_is_reported(
     outcome.assert_refusal("cannot write to the cluster state directory /proc/nowhere/swimnomad")
 
 
-def test_help_shows_the_real_node_limit() -> None:
+def test_help_shows_actual_node_limit() -> None:
     assert NODES_MAX == cluster.NODES_MAX
 
 

@@ -1,4 +1,4 @@
-"""`swimnomad cluster` with real agents: each test ends every process it started."""
+"""`swimnomad cluster` with real agents; each test stops the processes it starts."""
 
 from __future__ import annotations
 
@@ -92,7 +92,7 @@ def test_killed_agents_restart_with_their_settings(cluster: Commands) -> None:
     assert "s2 is already stopped" in cluster.refused("kill s1 s2")
     assert cluster.states()["s1"] == "running"
 
-    # Concurrently, so that neither command may overwrite the other's state.
+    # Run concurrently: neither command may overwrite the other's state.
     starts = [cluster.machine.running("cluster", "start", name) for name in ("s2", "c1")]
     with starts[0] as one, starts[1] as other:
         for process in (one, other):
@@ -115,7 +115,7 @@ def test_killed_agents_restart_with_their_settings(cluster: Commands) -> None:
 
 
 @pytest.mark.needs("time")
-def test_logs_start_from_the_last_lines(cluster: Commands) -> None:
+def test_logs_command_tails_the_log(cluster: Commands) -> None:
     cluster.done("up -n 1 --clients 1 --base 127.0.122.1 --detach")
     [log] = (cluster.machine.home / "state").glob("**/s1/log")
     with log.open("ab") as file:
@@ -141,7 +141,7 @@ def test_logs_start_from_the_last_lines(cluster: Commands) -> None:
 
 
 @pytest.mark.needs("time")
-def test_clusters_run_side_by_side(cluster: Commands) -> None:
+def test_multiple_clusters_run_concurrently(cluster: Commands) -> None:
     one, other = "--base 127.0.123.1", "--base 127.0.124.1"
     cluster.done(f"up -n 2 {one} --detach")
     overlap = cluster.refused("up -n 2 --base 127.0.123.2 --detach")
@@ -168,7 +168,7 @@ def test_clusters_run_side_by_side(cluster: Commands) -> None:
 
 
 @pytest.mark.needs("time")
-def test_a_cluster_that_an_older_version_started_is_found(cluster: Commands) -> None:
+def test_cluster_started_by_older_version_is_found(cluster: Commands) -> None:
     """The state file is from version 0.1.0, except for the node's command and process."""
     directory = cluster.machine.home / "state" / "swimnomad" / "cluster"
     data = directory / "nodes" / "s1" / "data"
@@ -202,7 +202,7 @@ def test_a_cluster_that_an_older_version_started_is_found(cluster: Commands) -> 
 
 
 @pytest.mark.needs("time")
-def test_ctrl_c_also_stops_agents_that_were_restarted_meanwhile(cluster: Commands) -> None:
+def test_ctrl_c_also_stops_restarted_agents(cluster: Commands) -> None:
     with cluster.machine.running("cluster", "up", "-n", "1", "--base", "127.0.128.1") as process:
         lines_until(process, "Ctrl-C")
         cluster.done("kill s1")
@@ -226,7 +226,7 @@ def test_foreground_cluster_exits_on_cluster_down(
 
 
 @pytest.mark.needs("time")
-def test_failed_start_leaves_no_process(cluster: Commands) -> None:
+def test_failed_start_leaks_no_processes(cluster: Commands) -> None:
     with socket.socket() as taken:
         taken.bind(("127.0.130.2", 7373))
         taken.listen()

@@ -80,7 +80,7 @@ def test_real_cluster_is_compared_with_the_simulator(
     measured = {row["name"]: row["cells"]["live"] for row in table["rows"]}
     for name in ("detection, p50", "flaps", "false positives", "messages sent by a node"):
         assert measured[name]["middle"] is not None
-    # On a busy machine, real timers are late and results differ. The output must then say so.
+    # On a busy machine, late timers skew the results. The output must report that.
     differing = [row["name"] for row in table["rows"] if row["cells"]["live"]["differs"]]
     said = [row.split(": ")[1] for row in rows if row.startswith("live differs: ")]
     assert said == differing

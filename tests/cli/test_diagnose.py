@@ -45,7 +45,7 @@ def test_output_has_input_summary_cause_evidence_and_advice(swimnomad):
         assert Path(file).read_text().splitlines()[int(number) - 1].endswith(message)
 
 
-def test_json_on_stdout_suppresses_other_output(swimnomad):
+def test_json_on_stdout_suppresses_text_output(swimnomad):
     save("consul-kill")
     outcome = swimnomad("diagnose", "logs", "--json", "-", "--scenario", "a.yaml", "--report", "r")
     [finding] = json.loads(outcome.out)["findings"]
@@ -57,7 +57,7 @@ def test_json_on_stdout_suppresses_other_output(swimnomad):
     assert Path("r/diagnosis.json").read_text() == outcome.out
 
 
-def test_a_healthy_cluster_has_no_finding_and_no_scenario(swimnomad):
+def test_healthy_cluster_produces_no_findings_or_scenario(swimnomad):
     save("consul-healthy-debug")
     outcome = swimnomad("diagnose", "logs", "--scenario", "a.yaml", "--report", "r")
     assert (outcome.status, Path("a.yaml").exists()) == (0, False)
@@ -74,7 +74,7 @@ def test_logs_are_read_from_stdin(swimnomad, monkeypatch, words):
     assert (finding["nodes"], finding["evidence"][0]["file"]) == (["n4"], "stdin")
 
 
-def test_the_scenario_runs_and_its_logs_give_the_same_diagnosis(swimnomad):
+def test_generated_scenario_reproduces_the_diagnosis(swimnomad):
     save("consul-kill")
     outcome = swimnomad("diagnose", "logs", "--scenario", "incident.yaml")
     assert re.search(r"failure events for n7 +6 +6", outcome.out)
@@ -82,7 +82,7 @@ def test_the_scenario_runs_and_its_logs_give_the_same_diagnosis(swimnomad):
     assert "Cause: crash (n7" in swimnomad("diagnose", "simulated").out
 
 
-def test_the_report_marks_what_is_inferred(swimnomad):
+def test_report_marks_inferred_values(swimnomad):
     save("consul-deaf")
     Path("logs/n3.log").unlink()
     swimnomad("diagnose", "logs", "--report", "report")
@@ -93,7 +93,7 @@ def test_the_report_marks_what_is_inferred(swimnomad):
     assert re.search(r'<rect [^>]*class="inferred"><title>inferred: inbound-blocked', page)
 
 
-def test_text_from_logs_stays_text(swimnomad):
+def test_untrusted_log_text_is_escaped(swimnomad):
     save("consul-kill", lambda text: text.replace("n7", HOSTILE))
     outcome = swimnomad("diagnose", "logs", "--scenario", "a.yaml", "--report", "r")
     files = [
@@ -110,7 +110,7 @@ def test_text_from_logs_stays_text(swimnomad):
     assert json.loads(files[2])["findings"][0]["nodes"] == [HOSTILE]
 
 
-def test_output_can_be_written_twice_into_the_log_directory(swimnomad):
+def test_rerun_can_write_output_to_log_directory(swimnomad):
     save("consul-kill")
     words = ("diagnose", "logs", "--report", "logs", "--json", "logs/result.json")
     first, second = swimnomad(*words), swimnomad(*words)
@@ -153,7 +153,7 @@ def paste(swimnomad, monkeypatch, text, *words):
         "[INFO] serf: EventMemberJoin: db 10.0.0.1",
     ],
 )
-def test_a_single_pasted_line_is_explained(swimnomad, monkeypatch, line):
+def test_single_pasted_log_line_is_explained(swimnomad, monkeypatch, line):
     outcome = paste(swimnomad, monkeypatch, line)
     (event,) = read_texts({"a": line}).events
     assert outcome.status == 0
@@ -161,7 +161,7 @@ def test_a_single_pasted_line_is_explained(swimnomad, monkeypatch, line):
     assert event.meaning in " ".join(outcome.out.split())
 
 
-def test_an_unknown_error_prevents_the_all_clear(swimnomad, monkeypatch):
+def test_unrecognized_error_is_reported_as_unexplained(swimnomad, monkeypatch):
     save("consul-healthy-debug", lambda text: f"{text}[ERROR] agent: {HOSTILE} is on fire\n")
     outcome = swimnomad("diagnose", "logs", "--report", "r")
     assert "No cause was identified, but the logs have 7 warnings or errors." in outcome.out
@@ -172,7 +172,7 @@ def test_an_unknown_error_prevents_the_all_clear(swimnomad, monkeypatch):
     assert len(group["writers"]) == 7
 
 
-def test_an_outage_comes_first(swimnomad):
+def test_outage_is_listed_first(swimnomad):
     path = str(MIXED / "consul-quorum-lost.tar.gz")
     outcome = swimnomad("diagnose", path, "--json", "a.json")
     assert outcome.out.startswith("Outage: The cluster had no leader")
@@ -180,7 +180,7 @@ def test_an_outage_comes_first(swimnomad):
     assert (impact["outage"], impact["ongoing"]) == (True, True)
 
 
-def test_since_and_until_select_a_period(swimnomad):
+def test_since_and_until_filter_by_time_range(swimnomad):
     path = str(MIXED / "consul-leader-kills.tar.gz")
     period = ("--since", "2026-12-26 11:57:55", "--until", "2026-12-26T12:58:20+01:00")
     findings = json.loads(swimnomad("diagnose", path, *period, "--json", "-").out)["findings"]

@@ -1,4 +1,4 @@
-"""The program as users run it: real processes on loopback, every wait with a deadline."""
+"""End-to-end tests with real processes on loopback. Every wait has a timeout."""
 
 from __future__ import annotations
 
@@ -57,7 +57,7 @@ class Machine:
     def running(
         self, *words: str, stderr: int = subprocess.STDOUT
     ) -> Iterator[subprocess.Popen[str]]:
-        """Run a command during the block, and kill it afterwards if it is still running."""
+        """Run a command in the background, and kill it when the block exits."""
         with subprocess.Popen(
             [*PROGRAM, *words],
             env=self._environment,
@@ -208,7 +208,7 @@ def test_foreground_cluster_stops_on_sigterm(machine: Machine) -> None:
 
 
 @pytest.mark.needs("time")
-def test_agent_leaves_on_an_http_request(machine: Machine) -> None:
+def test_agent_leaves_on_http_request(machine: Machine) -> None:
     words = ("agent", "--server", "--profile", "local", "--node")
     first = (*words, "a1", "--bind", "127.0.106.1")
     second = (*words, "a2", "--bind", "127.0.106.2", "--join", "127.0.106.1")
@@ -306,7 +306,7 @@ def test_single_server_becomes_leader_and_stores_writes(machine: Machine, run: C
 
 
 @pytest.mark.needs("time")
-def test_demo_runs_and_leaves_no_process(machine: Machine) -> None:
+def test_demo_runs_without_leaking_processes(machine: Machine) -> None:
     begin = time.monotonic()
     demo = machine.run("demo", "--base", "127.0.109.1", seconds=90)
     assert demo.returncode == 0, demo.stdout + demo.stderr

@@ -51,7 +51,7 @@ def config(*, allow_faults: bool) -> AgentConfig:
 
 
 @pytest.mark.live
-async def test_faults_of_a_live_agent_are_set_listed_and_cleared(swimnomad: CommandLine) -> None:
+async def test_faults_are_set_listed_and_cleared_on_live_agent(swimnomad: CommandLine) -> None:
     with trio.fail_after(60):
         async with open_agent(config(allow_faults=True)) as agent:
             address = f"http://{agent.http}"
@@ -84,7 +84,7 @@ async def test_faults_of_a_live_agent_are_set_listed_and_cleared(swimnomad: Comm
 
 
 @pytest.mark.live
-async def test_an_agent_without_fault_injection_says_how_to_start_it(
+async def test_disabled_fault_injection_error_explains_how_to_enable_it(
     swimnomad: CommandLine,
 ) -> None:
     with trio.fail_after(60):
@@ -124,7 +124,7 @@ def test_group_options_apply_to_the_subcommand(swimnomad: CommandLine) -> None:
         ),
     ],
 )
-def test_options_define_the_fault(
+def test_fault_is_built_from_options(
     swimnomad: CommandLine, words: list[str], fault: LinkFault
 ) -> None:
     replies = {SET: reply({}), MEMBERS: members_reply(s2="alive")}

@@ -24,7 +24,7 @@ def as_json(value: object) -> Reply:
     return Reply(200, json.dumps(value).encode(), "application/json")
 
 
-def test_an_event_is_sent_with_its_payload(swimnomad: CommandLine) -> None:
+def test_event_is_sent_with_payload(swimnomad: CommandLine) -> None:
     with fake_agent({EVENT: Reply(200)}) as agent:
         outcome = swimnomad("event", "deploy", "v1", "--coalesce", "--address", agent.address)
         assert (outcome.status, outcome.out) == (0, "Sent event deploy\n")
@@ -69,7 +69,7 @@ def test_query_timeout_cannot_exceed_the_command_timeout(
     swimnomad("query", "load", "--timeout", timeout).assert_usage_error("--timeout", timeout)
 
 
-def test_keys_are_listed_with_the_members_that_have_them(swimnomad: CommandLine) -> None:
+def test_key_list_shows_member_count_per_key(swimnomad: CommandLine) -> None:
     keys = {"Keys": {KEY: 2}, "Messages": {"b": "truncated"}, "NumNodes": 3}
     with fake_agent({KEYS: as_json(keys)}) as agent:
         outcome = swimnomad("keyring", "list", "--address", agent.address)
@@ -94,7 +94,7 @@ def test_key_change_applies_to_all_members(swimnomad: CommandLine, operation: st
     ("text", "is_certain"),
     [("3/3 nodes reported failure", True), ("1/3 nodes reported failure", False)],
 )
-def test_key_failure_says_whether_it_may_be_partial(
+def test_key_change_error_warns_if_possibly_applied(
     swimnomad: CommandLine, text: str, is_certain: bool
 ) -> None:
     with fake_agent({INSTALL: Reply(500, text.encode(), "text/plain")}) as agent:
@@ -119,7 +119,7 @@ def test_missing_keyring_is_explained(swimnomad: CommandLine) -> None:
     )
 
 
-def test_round_trips_are_listed_nearest_first(swimnomad: CommandLine) -> None:
+def test_rtts_are_sorted_nearest_first(swimnomad: CommandLine) -> None:
     times = {"node": "a", "rtt_ms": {"far": 80.5, "near": 0.25}}
     with fake_agent({"GET /v1/swimnomad/rtt": as_json(times)}) as agent:
         outcome = swimnomad("rtt", "a", "--address", agent.address)

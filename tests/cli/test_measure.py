@@ -1,4 +1,4 @@
-"""`swimnomad measure`, whose output is a description that scenarios read."""
+"""`swimnomad measure`, which writes a network description for use in scenarios."""
 
 from __future__ import annotations
 
@@ -45,7 +45,7 @@ def test_other_encodings_and_stdin_are_accepted(
     assert "3 pings to 10.0.0.2" in swimnomad("measure", "--ping", "-").out
 
 
-def test_json_has_the_network_and_its_source(swimnomad: CommandLine) -> None:
+def test_json_includes_network_and_source(swimnomad: CommandLine) -> None:
     found = json.loads(swimnomad("measure", "--capture", "capture.txt", "--json").out)
     assert found["network"]["loss"] == 0.2
     assert "TCP handshakes" in found["notes"][0]
@@ -80,7 +80,7 @@ def test_unreachable_agent_is_reported(swimnomad: CommandLine, agent: str) -> No
     outcome.assert_one_line("cannot query ", "127.0.0.1:9: cannot connect")
 
 
-def test_unknown_lines_are_reported_with_the_result(swimnomad, tmp_path):
+def test_unrecognized_lines_are_reported_with_result(swimnomad, tmp_path):
     (tmp_path / "noted.txt").write_text(f"\x1b[2Jfrom the office\n{IPUTILS}")
     outcome = swimnomad("measure", "--ping", "noted.txt")
     warning = "noted.txt: 1 line was not understood (line 1: '\\x1b[2Jfrom the office')"
@@ -88,7 +88,7 @@ def test_unknown_lines_are_reported_with_the_result(swimnomad, tmp_path):
     assert warning in outcome.out
 
 
-def test_coordinates_from_a_file_combine_with_pings(swimnomad):
+def test_coordinate_file_is_combined_with_ping_data(swimnomad):
     found = json.loads(
         swimnomad("measure", "--from", str(NODES), "--ping", "ping.txt", "--json").out
     )
@@ -97,5 +97,5 @@ def test_coordinates_from_a_file_combine_with_pings(swimnomad):
 
 
 @pytest.mark.parametrize("address", ["127.0.0.1:8500", "127.0.0.1:4646"])
-def test_the_http_ports_need_no_scheme(address: str) -> None:
+def test_scheme_is_optional_for_http_ports(address: str) -> None:
     assert _read_agent(address) == f"http://{address}"

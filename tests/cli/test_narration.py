@@ -46,7 +46,7 @@ def screen(width: int = 80) -> tuple[Console, io.StringIO]:
 
 
 def told(swimnomad: CommandLine, *words: str) -> list[str]:
-    """The lines that a run prints, without their times and the report."""
+    """Return a run's output lines, without timestamps or the report."""
     outcome = swimnomad("run", *words, "--tell")
     assert outcome.status == 0, outcome
     return [line[10:] for line in outcome.out.splitlines() if line[6:10] == " s  "]
@@ -105,7 +105,7 @@ def test_failed_step_is_not_narrated_as_done() -> None:
 
 
 @pytest.mark.parametrize("words", [["--seeds", "1..2"], ["--json", "-"]], ids=" ".join)
-def test_narration_requires_one_run_without_json_on_stdout(
+def test_narration_requires_single_run_and_no_json_on_stdout(
     swimnomad: CommandLine, words: list[str]
 ) -> None:
     swimnomad("run", "demo", "--tell", *words).assert_usage_error("--narrate requires a single run")
@@ -143,7 +143,7 @@ def test_control_characters_in_member_names_are_escaped() -> None:
     assert "expected: this" in drawn.getvalue()
 
 
-def test_demo_is_short_but_not_with_the_local_profile() -> None:
+def test_demo_finishes_quickly_except_with_local_profile() -> None:
     """As the file's comment says, gossip with `local` often misses one of the five nodes."""
     local = msgspec.structs.replace(DEMO.cluster, profile="local")
     slow = msgspec.structs.replace(DEMO, cluster=local)

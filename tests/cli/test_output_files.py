@@ -93,7 +93,7 @@ def test_two_outputs_cannot_share_a_file(swimnomad):
     outcome.assert_usage_error("--json and --journal would both write to out")
 
 
-def test_report_prints_its_path_and_can_omit_the_journal(swimnomad):
+def test_report_path_is_printed_and_journal_is_optional(swimnomad):
     Path("s.yaml").write_text(HOUR.replace("60m", "20s"))
     first = swimnomad("run", "s.yaml", "--report", "r", "--json", "-")
     size = round(Path("r/journal").stat().st_size / 1e6)
@@ -104,7 +104,7 @@ def test_report_prints_its_path_and_can_omit_the_journal(swimnomad):
     assert second.json()["journal_sha256"] == first.json()["journal_sha256"]
 
 
-def test_reused_report_directory_keeps_no_stale_seeds(swimnomad):
+def test_reusing_report_directory_removes_stale_seeds(swimnomad):
     def run(*words):
         assert swimnomad("run", *words, "--jobs", "1", "--no-journal").status == 0
 
@@ -123,7 +123,7 @@ def test_reused_report_directory_keeps_no_stale_seeds(swimnomad):
     assert Path("r/separate/seed-1/result.json").exists()
 
 
-def test_report_in_own_directory_keeps_files_it_does_not_write(swimnomad):
+def test_report_in_current_directory_preserves_unrelated_files(swimnomad):
     for name in ("index.html", "journal"):
         Path(name).write_text("mine")
     assert swimnomad("run", "s.yaml", "--report", ".", "--no-journal").status == 0
@@ -144,7 +144,7 @@ def run_with_size_limit(limit, *words):
 
 @pytest.mark.needs("time")
 @pytest.mark.parametrize("words", [(), ("--seeds", "1..2", "--jobs", "2")])
-def test_full_disk_during_the_journal_keeps_result_and_report(words):
+def test_full_disk_during_journal_write_keeps_result_and_report(words):
     Path("s.yaml").write_text(HOUR.replace("60m", "15s"))
     done = run_with_size_limit(800_000, "--json", "out.json", *words)
     assert done.returncode == 1
@@ -156,7 +156,7 @@ def test_full_disk_during_the_journal_keeps_result_and_report(words):
 
 
 @pytest.mark.needs("time")
-def test_thousand_nodes_fit_a_small_disk_without_the_journal():
+def test_thousand_node_run_without_journal_fits_on_small_disk():
     Path("s.yaml").write_text(THOUSAND)
     done = run_with_size_limit(5_000_000, "--no-journal")
     assert (done.returncode, done.stderr) == (0, "report: r/report.html\n")
@@ -190,7 +190,7 @@ def test_set_accepts_unambiguous_lists(values):
 
 
 def final_screen(output):
-    """Return the lines that a terminal shows after the cursor movements that rich uses."""
+    """Return the visible terminal lines after applying rich's cursor movements."""
     lines, row = [""], 0
     for token in re.findall(r"\x1b\[[\d;?]*\w|\n|[^\x1b\r\n]+", output):
         if token == "\n":

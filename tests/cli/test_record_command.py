@@ -65,7 +65,7 @@ def swimnomad(capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatc
 
 
 @pytest.mark.usefixtures("_stops_when_followed")
-def test_record_is_written_and_the_next_command_is_suggested(
+def test_record_writes_file_and_suggests_next_command(
     swimnomad: CommandLine, tmp_path: Path
 ) -> None:
     path = tmp_path / "record.jsonl"
@@ -139,7 +139,7 @@ def test_unwritable_file_is_reported(swimnomad: CommandLine, tmp_path: Path) -> 
         (("--serf", "10.0.0.5:x"), "expected the HOST or HOST:PORT"),
     ],
 )
-def test_bad_options_are_refused(
+def test_invalid_options_are_rejected(
     swimnomad: CommandLine, words: tuple[str, ...], named: str
 ) -> None:
     swimnomad("record", *words).assert_usage_error(named)

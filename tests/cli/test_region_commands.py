@@ -78,7 +78,7 @@ def body_of(name: str) -> Any:
 # --- nodes ----------------------------------------------------------------------------------------
 
 
-def test_nodes_table_matches_nomads(site: Site) -> None:
+def test_nodes_table_matches_nomad_format(site: Site) -> None:
     outcome = site.ask({NODES: recorded("nodes")}, "nodes")
     assert (outcome.status, outcome.err) == (0, "")
     assert lines(outcome.out) == [
@@ -107,12 +107,12 @@ def test_nodes_are_sorted_by_datacenter_and_name(site: Site) -> None:
     assert [row[2] for row in lines(outcome.out)[1:]] == ["b", "c", "a"]
 
 
-def test_a_region_without_nodes_says_so(site: Site) -> None:
+def test_empty_region_reports_no_nodes(site: Site) -> None:
     assert site.ask({NODES: reply([])}, "nodes").out == "No nodes registered\n"
     assert site.ask({NODES: reply([])}, "nodes", "--json").json() == []
 
 
-def test_without_a_leader_nothing_is_listed(site: Site) -> None:
+def test_nothing_is_listed_without_a_leader(site: Site) -> None:
     outcome = site.ask({NODES: recorded("nodes-no-leader")}, "nodes")
     assert (outcome.status, outcome.out) == (1, "")
     outcome.assert_one_line("500 No cluster leader")
@@ -188,7 +188,7 @@ def nodes_called(*pairs: tuple[str, str], **statuses: str) -> list[dict[str, Any
     return [{**one, "ID": ids(n), "Name": name, "Status": status} for n, (name, status) in named]
 
 
-def test_live_node_is_preferred_among_equal_names(site: Site) -> None:
+def test_live_node_is_preferred_for_duplicate_name(site: Site) -> None:
     listed = reply(nodes_called(("c1", "down"), ("c1", "ready"), ("c2", "ready")))
     living = f"GET /v1/node/{ids(1)}"
     outcome = site.ask({NODES: listed, living: recorded("node")}, "node", "c1", "--json")
@@ -223,7 +223,7 @@ def test_long_candidate_list_is_truncated(site: Site) -> None:
 # --- Raft -----------------------------------------------------------------------------------------
 
 
-def test_peers_table_matches_nomads(site: Site) -> None:
+def test_peers_table_matches_nomad_format(site: Site) -> None:
     outcome = site.ask({RAFT: recorded("raft")}, "operator", "raft", "list-peers")
     assert (outcome.status, outcome.err) == (0, "")
     assert lines(outcome.out) == [
@@ -249,7 +249,7 @@ def test_list_peers_supports_stale_and_json(site: Site) -> None:
     ("flag", "what", "value"),
     [("--peer-address", "address", "127.0.61.9:4647"), ("-peer-id", "id", ACCESSOR)],
 )
-def test_a_peer_is_removed(site: Site, flag: str, what: str, value: str) -> None:
+def test_remove_peer_succeeds(site: Site, flag: str, what: str, value: str) -> None:
     words = ("operator", "raft", "remove-peer", flag, value)
     outcome = site.ask({PEER: Reply(200)}, *words)
     assert (outcome.status, outcome.out) == (0, f"Removed peer with {what} {value}\n")
@@ -295,7 +295,7 @@ def test_leadership_is_transferred_to_a_live_voter(site: Site) -> None:
 # --- autopilot ------------------------------------------------------------------------------------
 
 
-def test_autopilot_config_output_matches_nomads(site: Site) -> None:
+def test_autopilot_config_output_matches_nomad_format(site: Site) -> None:
     words = ("operator", "autopilot", "get-config")
     outcome = site.ask({AUTOPILOT: recorded("autopilot")}, *words)
     assert outcome.status == 0
@@ -385,7 +385,7 @@ def test_autopilot_health_requires_raft_protocol_3(site: Site) -> None:
 # --- ACL ------------------------------------------------------------------------------------------
 
 
-def test_bootstrap_token_output_matches_nomads(site: Site) -> None:
+def test_bootstrap_token_output_matches_nomad_format(site: Site) -> None:
     outcome = site.ask({BOOTSTRAP: recorded("acl-bootstrap")}, "acl", "bootstrap")
     assert outcome.status == 0
     assert outcome.out.splitlines() == [
@@ -412,7 +412,7 @@ def test_help_explains_how_to_pass_a_token(swimnomad: CommandLine) -> None:
     assert "Pass a token with `--token` or NOMAD_TOKEN" in " ".join(outcome.out.split())
 
 
-def test_a_policy_is_written_from_a_file(site: Site, tmp_path: Path) -> None:
+def test_policy_is_applied_from_file(site: Site, tmp_path: Path) -> None:
     rules = tmp_path / "rules.hcl"
     rules.write_text('agent { policy = "read" }')
     words = ("acl", "policy", "apply", "-description", "x y", "agent-read", str(rules))
@@ -426,9 +426,7 @@ def test_a_policy_is_written_from_a_file(site: Site, tmp_path: Path) -> None:
     }
 
 
-def test_a_policy_is_written_from_standard_input(
-    site: Site, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_policy_is_applied_from_stdin(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(sys, "stdin", io.TextIOWrapper(io.BytesIO(b"node {}")))
     replies = {"PUT /v1/acl/policy/a": Reply(200)}
     assert site.ask(replies, "acl", "policy", "apply", "a", "-", "--json").json() == {}
@@ -514,7 +512,7 @@ def test_token_is_created_with_its_policies(site: Site) -> None:
     assert site.agent.requests[0].json()["Policies"] is None
 
 
-def test_a_token_is_created_with_a_ttl(site: Site) -> None:
+def test_token_is_created_with_ttl(site: Site) -> None:
     answers = {"PUT /v1/acl/token": recorded("acl-token")}
     words = ("acl", "token", "create", "--policy", "a", "--ttl")
     assert site.ask(answers, *words, "90m").status == 0
@@ -535,7 +533,7 @@ def test_tokens_are_listed_without_secrets(site: Site) -> None:
     assert as_json.json() == body_of("acl-tokens")
 
 
-def test_a_token_is_shown_by_its_accessor_or_its_secret(site: Site) -> None:
+def test_token_is_looked_up_by_accessor_or_secret(site: Site) -> None:
     by_accessor = site.ask(
         {f"GET {TOKEN}": recorded("acl-token-self")}, "acl", "token", "info", ACCESSOR
     )
@@ -588,5 +586,5 @@ def test_invalid_usage_prints_one_line_and_sends_no_request(
     [("node", ""), ("acl", "token", "info", ""), ("acl", "policy", "delete", "")],
     ids=" ".join,
 )
-def test_an_empty_name_is_bad_usage(site: Site, words: tuple[str, ...]) -> None:
+def test_empty_name_is_a_usage_error(site: Site, words: tuple[str, ...]) -> None:
     site.ask({}, *words).assert_usage_error("is empty")

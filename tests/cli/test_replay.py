@@ -32,7 +32,7 @@ def journal(tmp_path: Path) -> Path:
     return path
 
 
-def test_journal_of_this_version_replays_as_equal(swimnomad: CommandLine, journal: Path) -> None:
+def test_current_version_journal_replays_identically(swimnomad: CommandLine, journal: Path) -> None:
     outcome = swimnomad("replay", str(journal), "--node", "node-2")
     assert (outcome.status, outcome.err) == (0, "")
     assert outcome.out.startswith("node-2: equal, ")
@@ -42,7 +42,7 @@ def test_journal_of_this_version_replays_as_equal(swimnomad: CommandLine, journa
     assert told["inputs"] > 20
 
 
-def test_the_first_difference_is_shown_with_its_line(swimnomad: CommandLine, journal: Path) -> None:
+def test_first_difference_is_shown_with_line_number(swimnomad: CommandLine, journal: Path) -> None:
     lines = journal.read_text().splitlines()
     number = next(
         at for at, line in enumerate(lines) if '"node":"node-2","effect":"SendDatagram"' in line
@@ -91,7 +91,7 @@ def test_journal_saved_by_an_editor_is_read(swimnomad: CommandLine, journal: Pat
         ("{\n", "a", "line 1: invalid journal line"),
     ],
 )
-def test_unreplayable_journal_is_a_usage_error_with_the_reason(
+def test_unreplayable_journal_gives_usage_error_with_reason(
     swimnomad: CommandLine, journal: Path, text: str | None, node: str, problem: str
 ) -> None:
     if text is not None:
@@ -108,7 +108,7 @@ def test_binary_file_is_rejected(swimnomad: CommandLine, journal: Path) -> None:
     assert "expected UTF-8 text" in outcome.err
 
 
-def test_a_gzipped_journal_is_read_unless_damaged(swimnomad: CommandLine, journal: Path) -> None:
+def test_gzipped_journal_is_read_unless_corrupt(swimnomad: CommandLine, journal: Path) -> None:
     words = ("replay", str(journal), "--node", "node-2")
     plain = swimnomad(*words)
     packed = gzip.compress(journal.read_bytes())

@@ -110,7 +110,7 @@ def test_passing_scenario_prints_its_result_and_exits_with_0(
     assert "journal: sha256" in swimnomad("run", scenario(tmp_path, HOLDS), "--verbose").out
 
 
-def test_the_journal_is_rendered_only_if_its_hash_is_shown_or_stored(
+def test_journal_is_rendered_only_when_hash_is_needed(
     swimnomad: CommandLine, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     hashes = []
@@ -132,16 +132,14 @@ def test_markup_in_a_name_is_printed_literally(swimnomad: CommandLine, tmp_path:
     assert "a [red] [/b] on sim, seed 1" in outcome.out
 
 
-def test_failed_check_is_named_and_exits_with_1(swimnomad: CommandLine, tmp_path: Path) -> None:
+def test_failed_check_is_reported_and_exits_with_1(swimnomad: CommandLine, tmp_path: Path) -> None:
     outcome = swimnomad("run", scenario(tmp_path, FAILS))
     assert outcome.status == 1
     assert "FAILED" in outcome.out
     assert "status" in outcome.out
 
 
-def test_json_on_standard_output_is_exactly_one_object(
-    swimnomad: CommandLine, tmp_path: Path
-) -> None:
+def test_json_on_stdout_is_a_single_object(swimnomad: CommandLine, tmp_path: Path) -> None:
     for text, status in ((HOLDS, 0), (FAILS, 1)):
         outcome = swimnomad("run", scenario(tmp_path, text), "--seed", "7", "--json", "-")
         assert (outcome.status, outcome.err) == (status, "")
@@ -160,9 +158,7 @@ def test_json_on_standard_output_is_exactly_one_object(
         }
 
 
-def test_json_to_a_file_leaves_the_report_on_standard_output(
-    swimnomad: CommandLine, tmp_path: Path
-) -> None:
+def test_json_to_file_still_prints_report_to_stdout(swimnomad: CommandLine, tmp_path: Path) -> None:
     target = tmp_path / "out.json"
     outcome = swimnomad("run", scenario(tmp_path, HOLDS), "--json", str(target))
     assert "case on sim" in outcome.out
@@ -180,9 +176,7 @@ def test_journal_depends_only_on_the_seed(swimnomad: CommandLine, tmp_path: Path
     assert len(journals[0]) > 1000
 
 
-def test_report_directory_has_page_record_result_text_and_journal(
-    swimnomad: CommandLine, tmp_path: Path
-) -> None:
+def test_report_directory_contains_all_output_files(swimnomad: CommandLine, tmp_path: Path) -> None:
     folder = tmp_path / "deep" / "report"
     outcome = swimnomad("run", scenario(tmp_path, HOLDS), "--report", str(folder))
     assert outcome.status == 0
@@ -257,7 +251,7 @@ def test_failed_and_slowest_runs_keep_their_record_and_page(
     assert len(kept) < len(runs)
 
 
-def test_the_lowest_failing_seed_comes_with_the_command_that_repeats_it(
+def test_repro_command_is_printed_for_lowest_failing_seed(
     swimnomad: CommandLine, tmp_path: Path
 ) -> None:
     path = scenario(tmp_path, FAILS, "with a blank.yaml")
@@ -271,9 +265,7 @@ def test_the_lowest_failing_seed_comes_with_the_command_that_repeats_it(
     assert swimnomad(*words[1:]).status == 1
 
 
-def test_json_of_several_runs_is_a_list_in_the_order_of_the_seeds(
-    swimnomad: CommandLine, tmp_path: Path
-) -> None:
+def test_multi_run_json_is_a_list_in_seed_order(swimnomad: CommandLine, tmp_path: Path) -> None:
     path = scenario(tmp_path, DEPENDS)
     outcome = swimnomad("run", path, "--seeds", "1..8", "--jobs", "1", "--json", "-")
     assert outcome.status == 1
@@ -285,9 +277,7 @@ def test_json_of_several_runs_is_a_list_in_the_order_of_the_seeds(
 
 
 @pytest.mark.needs("time")
-def test_results_do_not_depend_on_the_number_of_processes(
-    swimnomad: CommandLine, tmp_path: Path
-) -> None:
+def test_results_are_independent_of_process_count(swimnomad: CommandLine, tmp_path: Path) -> None:
     path = scenario(tmp_path, DEPENDS)
 
     def hashes(*words: str) -> list[tuple[int, str]]:
@@ -297,7 +287,7 @@ def test_results_do_not_depend_on_the_number_of_processes(
     assert hashes("--jobs", "1") == hashes("--jobs", "3")
 
 
-def test_results_of_several_files_are_labelled(swimnomad: CommandLine, tmp_path: Path) -> None:
+def test_multi_file_results_are_labelled(swimnomad: CommandLine, tmp_path: Path) -> None:
     good, bad = scenario(tmp_path, HOLDS, "good.yaml"), scenario(tmp_path, FAILS, "bad.yaml")
     folder = tmp_path / "report"
     target = tmp_path / "out.json"
@@ -322,7 +312,7 @@ def test_results_of_several_files_are_labelled(swimnomad: CommandLine, tmp_path:
     ]
 
 
-def test_several_files_end_with_the_failures_and_the_total(
+def test_multi_file_output_ends_with_failures_and_total(
     swimnomad: CommandLine, tmp_path: Path
 ) -> None:
     texts = {"a b.yaml": FAILS, "b.yaml": HOLDS, "c.yaml": FAILS, "d.yaml": HOLDS}
@@ -346,14 +336,18 @@ def test_several_files_end_with_the_failures_and_the_total(
     ]
 
 
-def test_several_files_with_one_seed_are_a_list_too(swimnomad: CommandLine, tmp_path: Path) -> None:
+def test_multi_file_json_is_a_list_even_with_one_seed(
+    swimnomad: CommandLine, tmp_path: Path
+) -> None:
     paths = [scenario(tmp_path, HOLDS, name) for name in ("a.yaml", "b.yaml")]
     outcome = swimnomad("run", *paths, "--seed", "9", "--jobs", "1", "--json", "-")
     assert outcome.status == 0
     assert [(run["scenario"], run["seed"]) for run in outcome.json()] == [("a", 9), ("b", 9)]
 
 
-def test_detection_over_many_runs_has_intervals(swimnomad: CommandLine, tmp_path: Path) -> None:
+def test_multi_run_detection_times_have_confidence_intervals(
+    swimnomad: CommandLine, tmp_path: Path
+) -> None:
     path = scenario(tmp_path, DETECTS)
     lines = swimnomad("run", path, "--seeds", "1..8", "--jobs", "1").out.splitlines()
     median, _, p99 = lines[lines.index("detection by the median peer, over runs:") + 1 :][:3]
@@ -367,7 +361,7 @@ def test_detection_over_many_runs_has_intervals(swimnomad: CommandLine, tmp_path
     assert max(map(len, lines)) <= 80
 
 
-def test_summary_of_seeds_starts_with_the_flaps(swimnomad: CommandLine, tmp_path: Path) -> None:
+def test_seed_summary_lists_flaps_first(swimnomad: CommandLine, tmp_path: Path) -> None:
     text = """\
 cluster: {nodes: 5, profile: lan, start: converged}
 duration: 30s
@@ -390,7 +384,7 @@ expect:
 
 
 @pytest.mark.needs("time")
-def test_ctrl_c_prints_partial_results_and_leaves_no_process(tmp_path: Path) -> None:
+def test_ctrl_c_prints_partial_results_and_leaks_no_processes(tmp_path: Path) -> None:
     short, long = scenario(tmp_path, HOLDS, "short.yaml"), scenario(tmp_path, ENDLESS, "long.yaml")
     target = tmp_path / "out.json"
     words = [short, long, "--seeds", "1..2", "--jobs", "2", "--json", str(target)]
@@ -435,7 +429,7 @@ def test_ctrl_c_prints_partial_results_and_leaves_no_process(tmp_path: Path) -> 
         (["extra"], ["extra"]),
     ],
 )
-def test_invalid_usage_prints_one_line(
+def test_usage_error_is_one_line(
     swimnomad: CommandLine, tmp_path: Path, words: list[str], named: list[str]
 ) -> None:
     swimnomad("run", scenario(tmp_path, HOLDS), *words).assert_usage_error(*named)
@@ -466,7 +460,7 @@ def test_missing_scenario_is_reported(swimnomad: CommandLine) -> None:
     swimnomad("run", "/no/such.yaml").assert_usage_error("/no/such.yaml", "No such file")
 
 
-def test_invalid_file_is_reported_with_its_line_and_leaves_no_directory(
+def test_invalid_file_reports_line_number_and_creates_no_directory(
     swimnomad: CommandLine, tmp_path: Path
 ) -> None:
     path = scenario(tmp_path, "cluster: {nodes: 3}\nsteps:\n  - at: 1s\n    explode: node-1\n")

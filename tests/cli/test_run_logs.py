@@ -31,7 +31,7 @@ def read(directory: str) -> dict[str, str]:
     return {path.stem: path.read_text() for path in sorted(Path(directory).iterdir())}
 
 
-def test_each_node_logs_what_memberlist_would(run):
+def test_node_logs_match_memberlist_output(run):
     run("--logs", "logs")
     logs = read("logs")
     everything = "".join(logs.values())
@@ -53,7 +53,7 @@ def test_logs_do_not_change_the_journal(run):
     assert plain.json()["journal_sha256"] == logged.json()["journal_sha256"]
 
 
-def test_a_second_run_replaces_the_logs(run, monkeypatch):
+def test_rerun_overwrites_logs(run, monkeypatch):
     run("--logs", "logs")
     first = read("logs")
     Path("logs/node-9.log").write_text(first["node-1"])
@@ -62,12 +62,12 @@ def test_a_second_run_replaces_the_logs(run, monkeypatch):
     assert read("logs") == first
 
 
-def test_real_logs_are_never_replaced(run):
+def test_real_logs_are_never_overwritten(run):
     Path("node-1.log").write_text("precious")
     run("--logs", ".").assert_refusal("node-1.log is not from a simulation")
     assert Path("node-1.log").read_text() == "precious"
 
 
 @pytest.mark.parametrize("words", [("--seeds", "1..2"), ("--on", "model")])
-def test_logs_require_one_simulated_run(run, words):
+def test_logs_require_a_single_simulated_run(run, words):
     run("--logs", "logs", *words).assert_usage_error("--logs requires a single local run on sim")

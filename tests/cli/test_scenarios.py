@@ -42,7 +42,7 @@ def swimnomad(
     return CommandLine(capsys, monkeypatch)
 
 
-def test_the_list_has_every_scenario_with_its_lesson(swimnomad: CommandLine) -> None:
+def test_list_shows_every_scenario_and_its_lesson(swimnomad: CommandLine) -> None:
     outcome = swimnomad("scenarios")
     assert (outcome.status, outcome.err) == (0, "")
     rows = [line.split(maxsplit=1) for line in outcome.out.splitlines() if line.startswith("  ")]
@@ -53,7 +53,7 @@ def test_the_list_has_every_scenario_with_its_lesson(swimnomad: CommandLine) -> 
     assert outcome.out.startswith("Crashes and restarts:\n")
 
 
-def test_json_has_a_path_for_each(swimnomad: CommandLine) -> None:
+def test_json_includes_each_scenario_path(swimnomad: CommandLine) -> None:
     found = swimnomad("scenarios", "--json").json()
     assert [one["name"] for one in found if one["topic"] == "clusters to explore"] == [
         "explore-base",
@@ -62,7 +62,7 @@ def test_json_has_a_path_for_each(swimnomad: CommandLine) -> None:
     assert all(Path(one["path"]).is_file() for one in found)
 
 
-def test_show_prints_networks_too(swimnomad: CommandLine) -> None:
+def test_show_also_prints_network_files(swimnomad: CommandLine) -> None:
     assert "stalls: " in swimnomad("scenarios", "show", "stalling-mesh").out
     assert swimnomad("scenarios", "copy", "stalling-mesh").status == 2
 
@@ -73,7 +73,7 @@ def test_show_prints_the_file(swimnomad: CommandLine) -> None:
     )
 
 
-def test_copy_runs_and_includes_the_schema(swimnomad: CommandLine, tmp_path: Path) -> None:
+def test_copied_scenario_runs_and_includes_schema(swimnomad: CommandLine, tmp_path: Path) -> None:
     outcome = swimnomad("scenarios", "copy", "filling-buffer")
     assert (outcome.status, outcome.err) == (0, "")
     assert sorted(str(one.relative_to(tmp_path)) for one in tmp_path.rglob("*.*")) == [
@@ -112,7 +112,7 @@ def test_copy_never_overwrites_a_file(swimnomad: CommandLine, tmp_path: Path) ->
     assert (tmp_path / "kill-one.yaml").read_text() == "mine"
 
 
-def test_an_unknown_name_gets_a_suggestion(swimnomad: CommandLine) -> None:
+def test_unknown_name_gets_a_suggestion(swimnomad: CommandLine) -> None:
     for words in (["run"], ["compare"], ["explore"], ["scenarios", "copy"], ["scenarios", "show"]):
         swimnomad(*words, "kil-one").assert_usage_error("kil-one", "did you mean 'kill-one'?")
 
@@ -123,7 +123,7 @@ def test_missing_file_suggests_a_built_in_scenario(swimnomad: CommandLine, path:
 
 
 @pytest.mark.parametrize("name", ["kill-one", "kill-one.yaml"])
-def test_run_finds_a_scenario_by_name_unless_there_is_a_file(
+def test_run_falls_back_to_built_in_scenario_if_no_file_exists(
     swimnomad: CommandLine, tmp_path: Path, name: str
 ) -> None:
     result = swimnomad("run", name, "--json", "-").json()
@@ -139,7 +139,7 @@ def test_directory_takes_precedence_over_a_built_in_name(
     swimnomad("run", "kill-one").assert_usage_error("kill-one: Is a directory")
 
 
-def test_repeat_command_uses_the_built_in_name(
+def test_repro_command_uses_built_in_name(
     swimnomad: CommandLine, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     shipped = tmp_path / "shipped"
@@ -162,7 +162,7 @@ def completions(*words: str) -> list[str]:
     ]
 
 
-def test_commands_are_completed() -> None:
+def test_completion_offers_commands() -> None:
     assert completions("") == list(LINES)
     assert completions("sce") == ["scenarios"]
     assert completions("scenarios", "c") == ["copy"]
@@ -170,7 +170,7 @@ def test_commands_are_completed() -> None:
 
 
 @pytest.mark.parametrize("command", ["run", "compare", "explore"])
-def test_scenarios_are_completed_beside_files(
+def test_completion_offers_scenarios_and_files(
     command: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.chdir(tmp_path)
@@ -183,7 +183,7 @@ def test_scenarios_are_completed_beside_files(
     assert completions(command, "") == [*scenario_names(), "kill-mine.yaml", "kittens/"]
 
 
-def test_arguments_that_take_only_names_complete_no_files() -> None:
+def test_name_only_arguments_have_no_file_completion() -> None:
     assert completions("scenarios", "copy", "two-c") == [
         "two-clusters-labels",
         "two-clusters-merge",
@@ -191,7 +191,7 @@ def test_arguments_that_take_only_names_complete_no_files() -> None:
     assert completions("scenarios", "show", "nope") == []
 
 
-def test_shell_completion_works_through_the_program() -> None:
+def test_shell_completion_works_end_to_end() -> None:
     """Request completions the way the generated Bash completion script does."""
     words = {"COMP_WORDS": "swimnomad run kil", "COMP_CWORD": "2"}
     done = subprocess.run(

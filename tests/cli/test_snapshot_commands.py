@@ -54,7 +54,7 @@ def test_snapshot_is_readable_only_by_its_owner(swimnomad: CommandLine, tmp_path
     assert [request.query for request in agent.requests] == [[("stale", "")], []]
 
 
-def test_default_snapshot_name_matches_nomads(
+def test_default_snapshot_name_matches_nomad_format(
     swimnomad: CommandLine, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.chdir(tmp_path)
@@ -86,7 +86,7 @@ def test_incomplete_snapshot_is_not_written(
     assert not list(tmp_path.iterdir())
 
 
-def test_a_file_is_inspected_without_an_agent(swimnomad: CommandLine, tmp_path: Path) -> None:
+def test_snapshot_inspect_needs_no_agent(swimnomad: CommandLine, tmp_path: Path) -> None:
     file = tmp_path / "backup.snap"
     file.write_bytes(ARCHIVE)
     shown = swimnomad(*GROUP, "inspect", str(file)).out
@@ -101,7 +101,7 @@ def test_a_file_is_inspected_without_an_agent(swimnomad: CommandLine, tmp_path: 
     swimnomad(*GROUP, "inspect", str(tmp_path / "x")).assert_usage_error("cannot be read")
 
 
-def test_only_an_intact_snapshot_is_restored(swimnomad: CommandLine, tmp_path: Path) -> None:
+def test_restore_requires_intact_snapshot(swimnomad: CommandLine, tmp_path: Path) -> None:
     file = tmp_path / "backup.snap"
     file.write_bytes(ARCHIVE)
     with fake_agent({PUT: Reply(200)}) as agent:

@@ -47,7 +47,7 @@ def test_generated_certificates_let_agents_start(swimnomad: CommandLine, tmp_pat
         assert path.stat().st_mode & 0o777 == (0o600 if secret else 0o644), path
 
 
-def test_json_has_the_paths_and_expiry(swimnomad: CommandLine, tmp_path: Path) -> None:
+def test_json_includes_paths_and_expiry(swimnomad: CommandLine, tmp_path: Path) -> None:
     out = str(tmp_path)
     swimnomad("tls", "ca", "create", "--out", out, "--days", "10", "--common-name", "Own")
     made = swimnomad("tls", "cert", "create", "--cli", "--out", out, "--json").json()
@@ -59,7 +59,7 @@ def test_json_has_the_paths_and_expiry(swimnomad: CommandLine, tmp_path: Path) -
     assert certificate.not_valid_after_utc <= authority.not_valid_after_utc
 
 
-def test_ca_can_have_another_path_and_domain(swimnomad: CommandLine, tmp_path: Path) -> None:
+def test_ca_path_and_domain_are_configurable(swimnomad: CommandLine, tmp_path: Path) -> None:
     swimnomad("tls", "ca", "create", "--out", f"{tmp_path}/ca", "--domain", "consul")
     assert names_in(tmp_path / "ca") == {"consul-agent-ca.pem", "consul-agent-ca-key.pem"}
     line = ["tls", "cert", "create", "--server", "--domain", "consul", "--out", f"{tmp_path}/own"]
@@ -99,7 +99,7 @@ def test_unwritable_directory_is_reported(swimnomad: CommandLine, tmp_path: Path
     outcome.assert_refusal(f"{tmp_path}/file/under", "not a directory")
 
 
-def test_a_certificate_without_its_key_is_not_left_behind(
+def test_failed_write_leaves_no_partial_key_pair(
     swimnomad: CommandLine, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     from swimnomad.cli.agents import tls

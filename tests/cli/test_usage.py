@@ -41,7 +41,7 @@ def test_command_help_starts_with_its_summary(swimnomad: CommandLine, name: str)
 
 
 @pytest.mark.parametrize("name", LINES)
-def test_command_names_match_the_table(name: str) -> None:
+def test_command_names_match_command_table(name: str) -> None:
     assert root.get_command(click.Context(root), name).name == name
 
 
@@ -51,18 +51,18 @@ def test_version_matches_the_package(swimnomad: CommandLine, flag: str) -> None:
     assert (outcome.status, outcome.out) == (0, f"swimnomad {__version__}\n")
 
 
-def test_no_command_prints_the_help_and_is_bad_usage(swimnomad: CommandLine) -> None:
+def test_missing_command_prints_help_and_exits_with_2(swimnomad: CommandLine) -> None:
     outcome = swimnomad()
     assert (outcome.status, outcome.out) == (2, "")
     assert outcome.err == swimnomad("--help").out
 
 
-def test_unknown_command_lists_the_valid_ones(swimnomad: CommandLine) -> None:
+def test_unknown_command_error_lists_valid_commands(swimnomad: CommandLine) -> None:
     swimnomad("membres").assert_usage_error("'membres'", *LINES, "did you mean 'members'?")
 
 
 @pytest.mark.parametrize("flag", ["--nope", "-nope", "--nope=3"])
-def test_unknown_option_lists_the_valid_ones(swimnomad: CommandLine, flag: str) -> None:
+def test_unknown_option_error_lists_valid_options(swimnomad: CommandLine, flag: str) -> None:
     outcome = swimnomad("members", flag)
     outcome.assert_usage_error("swimnomad members:", flag.partition("=")[0], "--address", "--json")
 
@@ -106,9 +106,7 @@ def test_hidden_options_are_not_listed(swimnomad: CommandLine) -> None:
         (["members", "--token", "two\nlines"], "--token: a token must be printable ASCII"),
     ],
 )
-def test_invalid_usage_prints_one_line(
-    swimnomad: CommandLine, words: list[str], named: str
-) -> None:
+def test_usage_error_is_one_line(swimnomad: CommandLine, words: list[str], named: str) -> None:
     swimnomad(*words).assert_usage_error(named)
 
 
@@ -159,7 +157,7 @@ def seconds_of(*words: str) -> float:
     return min(runs)
 
 
-def test_help_adds_little_to_pythons_startup_time() -> None:
+def test_help_has_low_startup_overhead() -> None:
     bare = seconds_of("-c", "pass")
     assert seconds_of("-m", "swimnomad", "--help") - bare < HELP_SECONDS_MAX
 
@@ -172,7 +170,7 @@ def test_help_adds_little_to_pythons_startup_time() -> None:
         ["keygen"],
     ],
 )
-def test_help_imports_nothing_heavy(words: list[str]) -> None:
+def test_help_avoids_heavy_imports(words: list[str]) -> None:
     script = (
         "import sys; from swimnomad.cli import main; main(sys.argv[1:]);"
         "print(*sys.modules, file=sys.stderr)"

@@ -1,4 +1,4 @@
-"""A cluster from `docker-compose.yml`, for tests that look at real containers."""
+"""A `docker-compose.yml` cluster for tests against real containers."""
 
 from __future__ import annotations
 
@@ -47,7 +47,7 @@ def composed(*words: str, **variables: str) -> str:
 
 
 def container_of(service: str) -> str:
-    """The container of a service."""
+    """Return a service's container."""
     return composed("ps", "--quiet", service)
 
 

@@ -43,11 +43,11 @@ def cluster() -> Iterator[None]:
 
 
 @pytest.mark.parametrize("service", PORTS)
-def test_every_published_port_shows_all_alive(service: str) -> None:
+def test_every_published_port_reports_all_members_alive(service: str) -> None:
     wait_until_seen(service, ALL_ALIVE)
 
 
-def test_the_image_has_the_c_modules() -> None:
+def test_image_includes_c_extensions() -> None:
     code = "import swimnomad.protocol.wire._lzw, swimnomad.sim._schedule as c; print(c.__file__)"
     assert docker("exec", container_of("s1"), "python3", "-c", code).strip().endswith(".abi3.so")
 
@@ -105,7 +105,7 @@ def test_image_has_no_compiler_root_user_or_build_host_settings() -> None:
     assert "PIP_" not in docker("history", "--no-trunc", "swimnomad")
 
 
-def test_agent_configured_to_leave_does_so_on_sigterm() -> None:
+def test_agent_leaves_on_sigterm_when_configured() -> None:
     # Keep this test last: the guest remains in the member list.
     flags = "--config /etc/swimnomad --server --node guest --retry-join s1 --leave-on-terminate"
     network = f"{PROJECT}_default"

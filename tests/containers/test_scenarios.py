@@ -105,7 +105,7 @@ def test_every_action_is_supported(tmp_path: Path) -> None:
     assert {line.subject for line in lines if isinstance(line, SuspicionLine)} >= {0, 1}
 
 
-def test_runs_in_one_process_do_not_interfere() -> None:
+def test_runs_in_same_process_are_isolated() -> None:
     text = """
         cluster: {nodes: 2}
         steps: [{after: SOME TIME, join: {target: node-1, to: node-2}}]
@@ -125,7 +125,7 @@ def test_interrupted_run_cleans_up(number: signal.Signals) -> None:
         assert run.wait(60) != 0
 
 
-def test_next_run_removes_leftovers_of_killed_run() -> None:
+def test_next_run_cleans_up_after_killed_run() -> None:
     with subprocess.Popen(RUN, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as run:
         # Two containers and one volume per node, plus the network.
         wait_for("all is made", lambda: len(leftover_resources()) == 5 * 3 + 1)

@@ -31,7 +31,7 @@ from tests.live.server_processes import until
 ROOT = Path(__file__).resolve().parents[2]
 MANIFEST = ROOT / "deploy" / "kubernetes" / "servers.yaml"
 ADDRESSES = 10
-"""Pod addresses for all steps together; none is used twice."""
+"""Pod address pool shared by all steps; addresses are never reused."""
 READY_TIME = 200.0
 SAMPLE_INTERVAL = 0.1
 
@@ -80,7 +80,7 @@ class StatefulSet:
         (self._directory / "hosts").write_text("".join(lines))
 
     def create(self, ordinal: int) -> None:
-        """Start a pod at a new address, with the volume of its predecessor."""
+        """Start a pod at a new address, reusing its predecessor's volume."""
         name, host = f"{self._name}-{ordinal}", next(self._unused_hosts)
         home = self._directory / name
 
@@ -106,7 +106,7 @@ class StatefulSet:
         self._publish()
 
     async def delete(self, ordinal: int, first: signal.Signals = signal.SIGTERM) -> None:
-        """Signal a pod, kill it after the grace period, and take its address off the network."""
+        """Signal a pod, kill it after the grace period, and remove its address."""
         pod = self._pods[ordinal]
         pod.process.send_signal(first)
         with trio.move_on_after(self._spec["template"]["spec"]["terminationGracePeriodSeconds"]):
@@ -126,7 +126,7 @@ class StatefulSet:
         return answer.json() if answer.is_success else None
 
     async def wait_ready(self, ordinal: int) -> None:
-        """Run the readiness probe until it passes, then ask the leader whether the pod votes."""
+        """Poll the readiness probe, then ask the leader whether the pod is a voter."""
         pod, probe = self._pods[ordinal], self._container["readinessProbe"]
         request = probe["httpGet"]
 
@@ -187,7 +187,7 @@ async def rolling_update(pods: StatefulSet) -> None:
 
 
 async def leader_crash(pods: StatefulSet) -> None:
-    """Kill the leader's pod without a chance to leave, and replace it at once."""
+    """Force-kill the leader's pod and replace it immediately."""
     ordinal = await pods.leader()
     assert ordinal is not None
     await pods.delete(ordinal, signal.SIGKILL)

@@ -16,7 +16,7 @@ def services_of(file: str) -> list[dict[str, Any]]:
 
 
 @pytest.mark.parametrize("file", ["docker-compose.yml", "deploy/dask/compose.yaml"])
-def test_one_service_builds_the_image_for_all(file: str) -> None:
+def test_single_service_builds_shared_image(file: str) -> None:
     services = services_of(file)
     (builder,) = [service for service in services if "build" in service]
     for service in services:
@@ -26,7 +26,7 @@ def test_one_service_builds_the_image_for_all(file: str) -> None:
         assert set(service.get("profiles", ())) - {"faults"} <= set(builder.get("profiles", ()))
 
 
-def test_one_variable_selects_the_raft_protocol_of_every_server() -> None:
+def test_single_variable_sets_raft_protocol_on_all_servers() -> None:
     commands = [service["command"] for service in services_of("docker-compose.yml")]
     servers = [command for command in commands if " --server " in command]
     assert len(servers) == 8

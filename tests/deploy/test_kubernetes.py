@@ -57,7 +57,7 @@ def test_objects_match_kubernetes_schemas(file: str, one: dict[str, Any], versio
     kubernetes_validate.validate(one, version, strict=True)
 
 
-def test_workloads_select_their_own_pods_and_no_others() -> None:
+def test_workloads_select_only_their_own_pods() -> None:
     for workload in WORKLOADS:
         selector = workload["spec"]["selector"]["matchLabels"]
         assert pods_of(selector) == [workload["spec"]["template"]]

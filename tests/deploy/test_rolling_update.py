@@ -12,7 +12,7 @@ pytestmark = [pytest.mark.live, pytest.mark.needs("time", "namespaces", "ip", "n
 
 WITHOUT_LEADER_MAX = 5.0
 READY_MAX = 45.0
-"""Seconds. Autopilot promotes only every 10 s; with a name conflict it took 95 s or more."""
+"""Seconds. Autopilot promotes every 10 s; a name conflict took at least 95 s."""
 
 
 def test_pods_are_replaced_without_losing_the_leader(tmp_path: Path) -> None:

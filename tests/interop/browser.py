@@ -91,7 +91,7 @@ class Tab:
         await self.evaluate(WAIT % f"return {condition}")
 
     async def until_shown(self, text: str) -> None:
-        """Wait until the page shows a text."""
+        """Wait until the page shows the given text."""
         await self.until(f"document.body?.innerText.includes({json.dumps(text)})")
 
 

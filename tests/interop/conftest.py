@@ -11,12 +11,12 @@ from typing import Any
 import pytest
 
 Ask = Callable[..., dict[str, dict[str, Any]]]
-"""Runs the program with these arguments; returns the outcome of each call by its name."""
+"""Runs the program with these arguments; returns each call's outcome by name."""
 
 
 @pytest.fixture(scope="session")
 def ask_in_go(tmp_path_factory: pytest.TempPathFactory) -> Ask:
-    """A program around HashiCorp's client library, built from `goclient`."""
+    """A wrapper program for HashiCorp's client library, built from `goclient`."""
     program = tmp_path_factory.mktemp("go") / "goclient"
     source = Path(__file__).parent / "goclient"
     built = subprocess.run(

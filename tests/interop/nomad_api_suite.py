@@ -27,9 +27,9 @@ if [ "$1" = agent ]; then set -- "$@" -config {config} --fake-jobs; fi
 exec {python} -m swimnomad "$@"
 """
 
-# The tests use ports 8000 to 8999 and look up a host name, so each gets a network that has only
-# loopback. The PID namespace ends the agents that a failed test leaves behind.
-# The sandbox sets its own PATH, so the directory of the `nomad` wrapper is put first inside it.
+# The tests use ports 8000 to 8999 and resolve a host name, so each gets a
+# loopback-only network. The PID namespace kills agents left by a failed test.
+# The sandbox resets PATH, so prepend the `nomad` wrapper's directory inside it.
 ISOLATED = sandboxed("sh", "-c", 'ip link set lo up && PATH="$PWD:$PATH" exec "$@"', "sh")
 
 
@@ -56,13 +56,13 @@ class ApiSuite:
         return re.findall(r"^func (Test\w+)\(", source, re.MULTILINE)
 
     def run(self, name: str) -> str:
-        """Run one test. Empty if it passed; its output if it failed or was skipped."""
+        """Run one test; return its output if it failed or was skipped, else an empty string."""
         inherited = {
             key: value for key, value in os.environ.items() if not key.startswith("NOMAD_")
         }
         environment = inherited | {
             "TMPDIR": str(self._folder),
-            "CI": "1",  # The suite's own switch for slow machines: it waits four times as long.
+            "CI": "1",  # The suite's setting for slow machines, which quadruples its timeouts.
         }
         done = subprocess.run(
             [*ISOLATED, self._program, "-test.v", "-test.timeout=2m", f"-test.run=^{name}$"],

@@ -114,7 +114,7 @@ class Peer(Protocol):
         ...
 
     async def keys(self) -> dict[str, int]:
-        """Each key and how many members have it."""
+        """Return the number of members that have each key."""
         ...
 
 
@@ -220,7 +220,7 @@ class RealAgent:
 
 
 class OurNode:
-    """A `SerfNode` on a `GossipEndpoint`, in a task of its own."""
+    """A `SerfNode` on a `GossipEndpoint`, running in its own task."""
 
     def __init__(
         self, config: SerfConfig, host: str, key: bytes | None, known: Rejoin | None = None
@@ -337,7 +337,7 @@ class MixedPool:
         self.started: list[Peer] = []
 
     async def real(self, name: str, *more_flags: str) -> RealAgent:
-        """Start a `serf agent`; a name that was used before keeps its address."""
+        """Start a `serf agent`; a reused name keeps its address."""
         agent = RealAgent(name, self._host(name), self._folder)
         self.started.append(agent)
         flags = [f"-protocol={self._protocol}", f"-event-handler=query=printf {name}"]
@@ -347,7 +347,7 @@ class MixedPool:
         return agent
 
     async def ours(self, name: str, known: Rejoin | None = None) -> OurNode:
-        """Start one of our nodes; a name that was used before keeps its address."""
+        """Start one of our nodes; a reused name keeps its address."""
         swim = msgspec.convert({**profile_settings("lan"), "name": name}, SwimConfig)
         config = SerfConfig(
             swim, protocol_version=self._protocol, coordinates=True, name_conflict_vote=True

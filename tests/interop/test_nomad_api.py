@@ -23,7 +23,7 @@ LEFT_OUT = {
     "TestNamespaces_Delete": ONE_NAMESPACE,
     "TestNamespaces_List": ONE_NAMESPACE,
 }
-"""Tests of these subjects that are not run, and why."""
+"""Skipped tests for these subjects, with the reasons."""
 
 
 @pytest.fixture(scope="module")

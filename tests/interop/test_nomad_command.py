@@ -85,7 +85,7 @@ def command_for(directory, count, **options):
 
 @pytest.mark.long
 @pytest.mark.parametrize("form", ["", "-short"])
-def test_the_example_job_runs(tmp_path, form):
+def test_example_job_runs(tmp_path, form):
     with command_for(tmp_path, 1, clients=1, fake_jobs=True) as nomad:
         nomad(f"job init {form}", "example.nomad.hcl")
         nomad("job validate example.nomad.hcl", r"\AJob validation successful\s*\Z")
@@ -227,7 +227,7 @@ def test_acl_commands(tmp_path):
         nomad("acl policy delete viewer", "Successfully deleted")
 
 
-def test_unsupported_features_are_named(tmp_path):
+def test_unsupported_feature_errors_name_the_feature(tmp_path):
     with command_for(tmp_path, 1, clients=1, fake_jobs=True, acl={}) as nomad:
         nomad("job run -detach web.hcl", "Job registration successful")
         node = nomad.json("node status -json")[0]["ID"]

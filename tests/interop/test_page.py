@@ -133,7 +133,7 @@ def as_client(of: AgentConfig, server: str) -> AgentConfig:
     return msgspec.structs.replace(of, server=ServerConfig(), client=client, gossip=gossip)
 
 
-async def test_ui_of_client_shows_data_from_its_servers(tmp_path: Path) -> None:
+async def test_client_ui_shows_data_from_servers(tmp_path: Path) -> None:
     with trio.fail_after(LIMIT):
         async with local_cluster(1) as cluster:
             rpc = str(cluster["s1"].config.bind("rpc"))

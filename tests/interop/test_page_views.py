@@ -1,4 +1,4 @@
-"""The page under /ui/ in a real browser: members' pages, agents without a leader, and faults."""
+"""The web UI in a real browser: member pages, leaderless agents and faults."""
 
 from __future__ import annotations
 
@@ -107,7 +107,7 @@ async def test_ui_loads_promptly_without_leader(tmp_path: Path) -> None:
                 await tab.until('document.querySelector("#timeline .leads")')
 
 
-async def test_a_hundred_members_fit_on_a_phone(tmp_path: Path) -> None:
+async def test_hundred_members_fit_on_mobile_screen(tmp_path: Path) -> None:
     with trio.fail_after(LIMIT):
         async with (
             open_agent(server_config("s1")) as agent,
@@ -171,7 +171,7 @@ async def test_ui_offers_faults_only_when_permitted(tmp_path: Path) -> None:
             async with open_agent(guarded) as other:
                 await tab.open(f"{other.http_url}/ui/")
                 await tab.until_shown("Enter an ACL token")
-                assert not tab.failed_requests  # They are errors in the browser's console.
+                assert not tab.failed_requests  # These would be browser console errors.
                 token = await tab.evaluate(BOOTSTRAP)
                 reader = await tab.evaluate(READER % token)
                 await tab.evaluate(USE_TOKEN % reader)

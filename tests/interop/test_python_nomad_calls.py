@@ -66,7 +66,7 @@ def outcome_of(call, arguments):
     return None
 
 
-def test_every_call_is_answered():
+def test_every_call_gets_a_response():
     with running_cluster(1, clients=1, acl={}) as cluster, requests.Session() as session:
         server, client = (
             library.Nomad(
@@ -146,7 +146,7 @@ def test_job_is_rescheduled_after_failover_and_client_streams_its_events():
 TEXT_FRAME = b"\x81\x82\0\0\0\0{}"
 
 
-def test_exec_closes_its_websocket_with_the_reason():
+def test_exec_closes_websocket_with_reason():
     def refusal(alloc_id):
         """Return the close code and reason received by a client that sends a lot of input."""
         url, client = http.base_url, wsproto.WSConnection(wsproto.ConnectionType.CLIENT)

@@ -9,7 +9,7 @@ from reproduce.reading import ping, real_agent, suspicion
 pytestmark = pytest.mark.needs("serf")
 
 
-def test_real_agent_spends_time_on_each_queued_message() -> None:
+def test_real_agent_processing_time_grows_with_queue_length() -> None:
     with real_agent() as agent:
         few, many = (min(agent.read_after_stop(n, ping) for _ in range(3)) for n in (10, 150))
         gossip = min(agent.read_after_stop(150, suspicion) for _ in range(3))

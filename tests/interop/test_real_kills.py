@@ -23,7 +23,7 @@ def test_confidence_interval_counts_kills_not_failure_events() -> None:
 
 
 @pytest.mark.needs("namespaces", "tun", "ip", "nft", "serf")
-def test_each_other_agent_reports_a_kill() -> None:
+def test_every_surviving_agent_detects_a_kill() -> None:
     done = subprocess.run(
         [*COMMAND, "--kills", "1", "--quiet", "0"],
         capture_output=True,

@@ -50,7 +50,7 @@ async def start_all(pool: MixedPool) -> dict[str, Peer]:
 
 
 async def join_both_ways(peers: dict[str, Peer]) -> None:
-    """Real agents join through ours, ours through real ones."""
+    """Join real agents through our nodes, and vice versa."""
     await peers["ours-1"].join(peers["real-1"])
     await all_of(
         partial(peers["real-2"].join, peers["ours-1"]),

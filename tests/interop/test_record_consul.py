@@ -1,4 +1,4 @@
-"""`swimnomad record` against real Consul agents with ACLs, in a sandbox without a route out."""
+"""`swimnomad record` against real Consul agents with ACLs, in an isolated network."""
 
 import json
 import signal
@@ -23,7 +23,7 @@ ADDRESS = f"http://{address_of(0)}:8500"
 
 @pytest.mark.live
 @pytest.mark.needs("consul", "namespaces", "ip", "nft")
-def test_a_pause_and_a_crash_are_recorded(tmp_path):
+def test_pause_and_crash_are_recorded(tmp_path):
     command = isolated(__name__, str(tmp_path))
     root = Path(__file__).resolve().parents[2]
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, cwd=root) as run:
@@ -46,7 +46,7 @@ def test_a_pause_and_a_crash_are_recorded(tmp_path):
 
 
 def statuses(record, observer, subject):
-    """Return the successive statuses that one node had for another."""
+    """Return one node's status history as seen by another."""
     found = []
     for line in record.lines:
         if isinstance(line, SeesLine | MeetsLine) and record.names[line.observer] == observer:

@@ -53,11 +53,11 @@ STORIES = {
     "udp-blocked": {"#warnings": ["over TCP but UDP probes failed"]},
     "two-clusters-labels": {"#sees": ["a-1 (running) is unknown to b-1, b-2 and b-3"]},
 }
-"""Report text that the descriptions of the built-in scenarios refer to."""
+"""Report text referenced by the built-in scenario descriptions."""
 CLOSE_CALLS = """document.querySelector("#calls .wide > button")?.click();
 [...document.querySelectorAll("#calls td:nth-child(4)")]
   .reduce((sum, cell) => sum + Number(cell.textContent), 0)"""
-"""The sum over all rows of the table of close calls."""
+"""The total of the close calls table."""
 FIGURES = "Flaps {flaps} False positives {false_positives} Close calls {close_calls}"
 LEADERLESS = "[...document.querySelectorAll('.leaderless + text')].map((one) => one.textContent)"
 LANES = """Object.fromEntries([...document.querySelectorAll("#timeline .lane")].map((lane) => [
@@ -88,7 +88,7 @@ FAULT_LABELS = {
 }
 NOT_FAULTS = {"start", "join", "restart", "resume", "heal", "event", "query", "key-rotate", "tags"}
 NOT_FAULTS |= {"write", "repeat", "rolling", "churn"}
-"""Steps that inject no fault, or only through other steps."""
+"""Steps that do not inject a fault directly."""
 RELEASED = Path(__file__).parents[1] / "released" / "2" / "record.jsonl.gz"
 EVIL = '</script><img src="x" onerror="document.title = 1">'
 
@@ -111,7 +111,7 @@ def record_of(name: str, folder: Path, text: str = "") -> Path:
 
 
 async def open_page_of(tab: Tab, record: Path) -> None:
-    """Show the page of a record, and wait until it is drawn."""
+    """Open a record's report page, and wait until it is rendered."""
     page = record.with_suffix(".html")
     write_page(record, page)
     await tab.open(page.as_uri())
@@ -137,7 +137,7 @@ async def test_report_shows_paused_leader(tmp_path: Path) -> None:
             messages = await text_of(tab, "#messages")
             for told in ("indirect-ping node-1 #17", "nack #17", "ping node-1 #4, lost"):
                 assert told in messages
-            assert "ping node-5 #9" not in messages  # It does not involve node-1.
+            assert "ping node-5 #9" not in messages  # unrelated to node-1
 
             # The slider and its buttons set the time that all charts show.
             await tab.evaluate("document.getElementById('before').click()")
@@ -191,7 +191,7 @@ async def test_reports_match_scenario_descriptions(tmp_path: Path) -> None:
             assert "node-77" in timeline
             assert "60 less affected nodes are collapsed" in timeline
 
-            # Many targets of a fault do not crowd out all suspected nodes.
+            # A fault with many targets must not crowd out all suspected nodes.
             write_crowd(tmp_path / "crowd.jsonl", lossy=50)
             await open_page_of(tab, tmp_path / "crowd.jsonl")
             lanes = await tab.evaluate(LANES)
@@ -199,7 +199,7 @@ async def test_reports_match_scenario_descriptions(tmp_path: Path) -> None:
             assert not tab.complaints
 
 
-async def test_every_fault_is_drawn_on_the_lane_of_its_node(tmp_path: Path) -> None:
+async def test_every_fault_is_drawn_on_its_nodes_lane(tmp_path: Path) -> None:
     assert {step.partition(":")[0] for step in FAULT_LABELS} == STEPS.keys() - NOT_FAULTS
     nodes = {step: f"node-{number}" for number, step in enumerate(FAULT_LABELS, 1)}
     steps = "".join(f"  - {step.replace('NODE', node)}\n" for step, node in nodes.items())
@@ -226,14 +226,14 @@ expect: [converged: ]
     with trio.fail_after(LIMIT):
         async with open_tab("about:blank", tmp_path / "browser", "--window-size=1400,900") as tab:
             await open_page_of(tab, record_of("many", tmp_path, text))
-            # A fault on the whole cluster does not expand the other ten lanes.
+            # A cluster-wide fault does not expand the other ten lanes.
             lanes = (await tab.evaluate(LANES)).keys() - {"checks"}
             assert lanes == {f"node-{number}" for number in range(10, 60)}
             assert (await text_of(tab, "#faults tbody tr")).startswith("1.00 s 3 s ")
             assert "until the end" in await text_of(tab, "#faults tbody tr:last-child")
 
 
-async def test_records_without_a_summary_get_one_from_their_events(tmp_path: Path) -> None:
+async def test_missing_summary_is_computed_from_events(tmp_path: Path) -> None:
     record = tmp_path / "record.jsonl"
     with trio.fail_after(LIMIT):
         async with open_tab("about:blank", tmp_path / "browser", "--window-size=1400,900") as tab:

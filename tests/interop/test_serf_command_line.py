@@ -117,7 +117,7 @@ async def test_joining_and_leaving() -> None:
             assert len((await line.json("members"))["members"]) == 1
 
 
-async def test_keys_are_changed_everywhere() -> None:
+async def test_key_changes_apply_to_all_members() -> None:
     """serf-54"""
     server = ServerConfig(enabled=True, encrypt=KEY)
     with trio.fail_after(LIMIT):
@@ -146,7 +146,7 @@ async def test_listing_keys_fails_without_encryption() -> None:
             assert "Invalid authentication token" in text
 
 
-async def test_the_monitor_shows_the_log() -> None:
+async def test_monitor_streams_the_log() -> None:
     """serf-54"""
     with trio.fail_after(LIMIT):
         async with pair() as (one, _), trio.open_nursery() as nursery:

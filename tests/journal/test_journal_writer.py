@@ -69,7 +69,7 @@ def test_journal_is_determined_by_seed() -> None:
 
 
 @pytest.mark.parametrize("hash_seed", ["4242"])
-def test_journal_is_the_same_in_another_process_with_another_hash_seed(hash_seed: str) -> None:
+def test_journal_is_independent_of_process_and_hash_seed(hash_seed: str) -> None:
     here = Path(__file__).parent
     program = "import test_journal_writer; print(test_journal_writer.journal_hash(7))"
     environment = {**os.environ, "PYTHONHASHSEED": hash_seed, "PYTHONPATH": f"{here}"}
@@ -113,7 +113,7 @@ def test_file_matches_hash_and_has_one_json_object_per_line(tmp_path: Path) -> N
     }
 
 
-def test_line_shows_time_node_and_fields_in_the_order_of_the_class(tmp_path: Path) -> None:
+def test_line_has_time_node_and_fields_in_declaration_order(tmp_path: Path) -> None:
     path = tmp_path / "journal.jsonl"
     journal = Journal("s", path)
     journal.input(0.5, "a", Start(Address("10.0.0.1", 4648), 1))
@@ -188,6 +188,6 @@ def test_values_have_one_canonical_encoding(value: object, text: str) -> None:
 
 @given(st.text())
 @settings(max_examples=25)
-def test_any_text_is_written_as_json_in_ascii(text: str) -> None:
+def test_arbitrary_text_is_written_as_ascii_json(text: str) -> None:
     assert render(text).isascii()
     assert json.loads(render(text)) == text

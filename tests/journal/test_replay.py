@@ -145,7 +145,7 @@ Json = st.recursive(
 
 @given(data=st.data())
 @settings(max_examples=40)
-def test_damaged_line_gives_difference_or_usage_error(
+def test_corrupt_line_causes_difference_or_usage_error(
     eventful: list[str], data: st.DataObject
 ) -> None:
     of_node = [at for at, line in enumerate(eventful) if '"node":"node-2"' in line[:100]]
@@ -162,7 +162,7 @@ def test_damaged_line_gives_difference_or_usage_error(
         replay([*eventful[:at], damaged, *eventful[at + 1 : at + 30]], "node-2")
     except UsageError as error:
         message = str(error)
-    # A damaged boot line is detected at the next input, if there is one.
+    # A corrupt boot line is detected at the next input, if there is one.
     assert re.match(r"line \d+: |no node 'node-2' boots", message)
 
 
@@ -187,7 +187,7 @@ def test_rejected_input_is_reported_with_line_number(eventful: list[str]) -> Non
         replay(twice, "node-2")
 
 
-def test_values_are_read_by_their_annotations() -> None:
+def test_values_are_decoded_by_type_annotation() -> None:
     assert read([[], 1], tuple[tuple[int, ...], int]) == ((), 1)
     assert read("inf", float) == float("inf")
     with pytest.raises(UsageError, match="is not a"):
@@ -208,7 +208,7 @@ def test_class_names_in_released_journals_still_exist() -> None:
     assert set(names) - set(schema["$defs"]) - set(kinds) == set()
 
 
-def test_every_line_of_a_journal_has_the_keys_of_the_schema_in_their_order(
+def test_journal_line_keys_match_schema_order(
     eventful: list[str],
 ) -> None:
     schema = journal_schema()

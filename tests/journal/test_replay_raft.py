@@ -17,7 +17,7 @@ from tests.sim.server_schedules import SETTINGS
 
 @pytest.fixture(scope="module")
 def lines(tmp_path_factory: pytest.TempPathFactory) -> list[str]:
-    """A journal with elections, snapshots, a slow clock, and restarts with a log and without."""
+    """A journal with elections, snapshots, a slow clock, and restarts with and without a log."""
     path = tmp_path_factory.mktemp("journal") / "journal"
     journal = Journal(3, path)
     region = Region(3, 3, SETTINGS, journal)
@@ -65,7 +65,7 @@ def test_unknown_raft_input_is_rejected(lines: list[str]) -> None:
         replay(broken, "node-1")
 
 
-def test_raft_lines_have_the_keys_of_the_schema(lines: list[str]) -> None:
+def test_raft_line_keys_match_schema(lines: list[str]) -> None:
     schema = journal_schema()
     kinds = {
         (what, line["properties"][what]["const"]): line
@@ -90,7 +90,7 @@ def test_raft_lines_have_the_keys_of_the_schema(lines: list[str]) -> None:
     assert {"RequestReceived", "TakeSnapshot", "PersistEntries", "StorageFailed"} <= seen
 
 
-def test_reasons_are_compared_only_in_journals_of_the_same_version(lines: list[str]) -> None:
+def test_reasons_are_compared_only_for_same_version_journals(lines: list[str]) -> None:
     at = next(at for at, line in enumerate(lines) if '"type":"NodeStopped"' in line)
     node = json.loads(lines[at])["node"]
     reworded = [*lines[:at], lines[at].replace("storage failed", r"\"disk\" error")]

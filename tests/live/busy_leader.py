@@ -29,7 +29,7 @@ from tests.nomad.large_state import large_image
 from tests.nomad.state.state_support import uuid
 
 SETTINGS = 'fake_jobs = true\n  failover_heartbeat_ttl = "1h"'
-"""The nodes of the backup send no heartbeats."""
+"""Nodes restored from the backup send no heartbeats."""
 REQUEST_SECONDS = 600.0
 LONG_FILTER = quote(" or ".join(f"Type == t{number}" for number in range(200)))
 LISTS = (

@@ -95,7 +95,7 @@ class Toy:
         return reaction(incoming, now) if reaction is not None else []
 
     def seen(self, kind: type[Any]) -> list[Any]:
-        """Inputs of one type so far."""
+        """Return the inputs of this type received so far."""
         return [one for one in self.inputs if isinstance(one, kind)]
 
     async def wait_for(self, kind: type[Any], count: int = 1) -> Any:

@@ -26,7 +26,7 @@ OF_FIRST_RELEASE = frozenset({"Status"})
 
 
 class OtherProgram:
-    """An RPC server that has these services but implements only the peer list."""
+    """An RPC server that exposes these services but implements only the peer list."""
 
     def __init__(self, services: frozenset[str]) -> None:
         self._services = services

@@ -204,7 +204,7 @@ def peers(names: str) -> list[RaftPeer]:
 
 @asynccontextmanager
 async def cluster(names: str = "abc", **config: Any) -> AsyncIterator[Cluster]:
-    """Start a bootstrapped cluster in which the first eligible server runs for election."""
+    """Start a bootstrapped cluster; the first eligible server starts an election."""
     async with trio.open_nursery() as nursery:
         made = Cluster(nursery)
         for name in names:

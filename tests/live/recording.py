@@ -64,7 +64,7 @@ class Recording:
         self.made: list[KeyAccess] = []
         self.renamed: list[KeyAccess] = []
         self.reasons: Counter[tuple[AccessOutcome, str]] = Counter()
-        """Why writes were not acknowledged."""
+        """Failure reasons for unacknowledged writes."""
 
     @property
     def acknowledged(self) -> int:
@@ -178,7 +178,7 @@ class Recording:
         return await until(all_agree)
 
     async def problems(self) -> list[str]:
-        """Return one sentence per violation. All writers must have stopped."""
+        """Return one message per violation. All writers must have stopped."""
         found = await self._tokens(await self._region.leader(), "")
         made = [
             name if self._accessors.get(name, accessor) == accessor else accessor

@@ -54,7 +54,7 @@ TIMINGS: dict[str, Any] = {
     "trailing_entries": 20,
 }
 OUTCOME_TIME = 5.0
-"""Seconds that a write may take."""
+"""Write timeout in seconds."""
 
 
 def digest_of(texts: Sequence[str]) -> str:
@@ -62,7 +62,7 @@ def digest_of(texts: Sequence[str]) -> str:
 
 
 class Notes:
-    """One server's record of operations, which survives when its process is killed."""
+    """A server's operation log, which persists when its process is killed."""
 
     def __init__(self, path: Path) -> None:
         self._file = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o600)
@@ -89,7 +89,7 @@ class NotedStore(DiskStore):
 
 
 class Server:
-    """One process of the region, and the only client while it leads."""
+    """A server process, which also acts as the only client while it is leader."""
 
     def __init__(self, name: str, block: str, place: Path, boot: int) -> None:
         self.name, self.boot = name, boot
@@ -175,7 +175,7 @@ class Server:
 
 
 class Region:
-    """The processes, and the disks that outlive them."""
+    """The server processes and their persistent disks."""
 
     def __init__(self, place: Path, rng: random.Random) -> None:
         self._place = place
@@ -268,7 +268,7 @@ class Region:
         return sum(path.read_bytes().count(b"\n") for path in self._place.glob("*.notes"))
 
     def _leads(self, name: str) -> bool:
-        """Return whether a server's notes show that it has been leader since it started."""
+        """Return whether a server's records show that it has been leader since startup."""
         path = self._place / f"{name}.notes"
         notes = path.read_text() if path.exists() else ""
         return "lead " in notes[notes.rfind("end\n") + 1 :]
@@ -278,7 +278,7 @@ class Region:
 
 
 def terms_of(place: Path) -> dict[int, list[list[str]]]:
-    """The notes of every leader, by term."""
+    """Each leader's records, by term."""
     terms: dict[int, list[list[str]]] = {}
     for path in sorted(place.glob("*.notes")):
         notes: list[list[str]] = []

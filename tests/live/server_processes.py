@@ -68,7 +68,7 @@ class AgentProcess:
     """An agent process whose data directory survives restarts."""
 
     def __init__(self, name: str, host: str, directory: Path, role: str) -> None:
-        """Write its configuration; `role` is the part that makes it a server or a client."""
+        """Write the agent's configuration; `role` is the server or client section."""
         self.name, self.host = name, host
         self.data_dir = directory / "data"
         self._directory = directory

@@ -40,7 +40,7 @@ class LoneRaft:
 
     @classmethod
     def at(cls, *addresses: Address, state: StateStore | None = None) -> LoneRaft:
-        """Return the leader of a region, which is the first of the given peers."""
+        """Return a region's leader, the first of the given peers."""
         peers = tuple(RaftPeer(str(address), address) for address in addresses)
         return cls(state or StateStore(), leader=addresses[0], configuration=peers)
 

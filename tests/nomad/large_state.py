@@ -17,7 +17,7 @@ NODES_IN_USE = 10
 
 
 async def large_image(jobs=0, allocations=200, *, nodes=NODES_IN_USE, tokens=0, policies=0):
-    """Return a state with copies of one job, `job-0` and so on, whose deployment has succeeded."""
+    """Return a state with copies of a successfully deployed job, named `job-0` and so on."""
     site, rng = JobSite(NODES_IN_USE), random.Random(1)
     spec = job(allocations)
     spec["Job"]["TaskGroups"][0]["Scaling"] = {"Max": 200}

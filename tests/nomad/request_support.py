@@ -48,7 +48,7 @@ class Region:
         return await self.agents[at - 1].agent.ask(request)
 
     async def refusal(self, request: Request[Any], at: int = 1) -> str:
-        """Return the error message with which the n-th server rejects a request."""
+        """Return the n-th server's error message for a rejected request."""
         with pytest.raises(OperationError) as caught:
             await self.ask(request, at)
         return str(caught.value)

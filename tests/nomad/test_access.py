@@ -31,8 +31,8 @@ READ = 'agent { policy = "read" }'
 TOKEN = Token(accessor_id=uuid(1), secret_id=uuid(2), type="client", policies=("reader",))
 
 
-def test_only_listed_operations_need_no_permission() -> None:
-    """These are region status and node operations, and those whose handlers check permissions."""
+def test_only_allowlisted_operations_skip_permission_check() -> None:
+    """These are region status and node operations, plus those checked by their handlers."""
     free = {each.name for each in OPERATIONS.values() if each.right is None}
     assert free == {
         "ACL.Bootstrap",
@@ -77,7 +77,7 @@ def test_only_listed_operations_need_no_permission() -> None:
         (["agent {", 'agent { policy = "scale" }', ""], set()),
     ],
 )
-def test_merged_policies_grant_the_maximum_unless_one_denies(
+def test_policy_merge_grants_highest_permission_unless_denied(
     rules: list[str], allowed: set[Right]
 ) -> None:
     """acl-22"""
@@ -86,7 +86,7 @@ def test_merged_policies_grant_the_maximum_unless_one_denies(
 
 
 class Servers:
-    """Fake servers with one token and some policies, which can become unreachable."""
+    """Fake servers that hold a token and some policies, and can be made unreachable."""
 
     def __init__(self) -> None:
         self.now = 0.0
@@ -167,7 +167,7 @@ async def test_client_token_cache_is_bounded() -> None:
     assert len(servers.asked[0].names) == 10
 
 
-async def test_without_acls_everything_but_debugging_is_allowed() -> None:
+async def test_disabled_acls_allow_everything_except_debugging() -> None:
     """acl-26"""
     access = Access(None, None, is_debug_open=False)
     assert await access.rights_of("abc") is EVERYTHING
@@ -178,13 +178,13 @@ async def test_without_acls_everything_but_debugging_is_allowed() -> None:
     Servers().access().check_debug()
 
 
-async def test_cached_token_expires_without_servers() -> None:
+async def test_cached_token_expires_while_servers_are_unreachable() -> None:
     servers = Servers()
     servers.token = msgspec.structs.replace(TOKEN, expiration_time_ns=10 * 10**9)
     access = servers.access()
     await access.require(TOKEN.secret_id, Right.AGENT_READ)
     servers.are_there = False
-    for now in (11.0, 100.0):  # Within the cache TTL, and after it.
+    for now in (11.0, 100.0):  # Before and after the cache TTL.
         servers.now = now
         with pytest.raises(OperationError, match="ACL token expired"):
             await access.require(TOKEN.secret_id, Right.AGENT_READ)

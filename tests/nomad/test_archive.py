@@ -72,7 +72,7 @@ def test_archive_metadata_matches_raft_format() -> None:
         "ConfigurationIndex": 0,
         "Size": len(SAVED.data),
     }
-    # Nomad rejects data after the two empty blocks at the end.
+    # Nomad rejects data after the two trailing empty blocks.
     blocks = sum(1 + -(-len(data) // 512) for data in files.values())
     assert len(gzip.decompress(PACKED)) == 512 * (blocks + 2)
     backup = unpack(PACKED)

@@ -33,7 +33,7 @@ SECRET = token(1).secret_id
 
 @dataclass
 class Pair:
-    """The leaders of `eu`, which receives the requests, and of the authoritative `global`."""
+    """Leaders of `eu` (which receives the requests) and `global` (authoritative)."""
 
     eu: SimAgent
     here: StateStore

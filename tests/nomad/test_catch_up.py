@@ -102,7 +102,7 @@ async def test_unknown_token_is_not_denied_without_leader() -> None:
     assert (await region.ask(MEMBERS, at=2)).members
 
 
-async def test_caught_up_server_stays_caught_up_without_leader() -> None:
+async def test_server_stays_caught_up_after_losing_leader() -> None:
     region = await restarted()
     catch_up(region)
     await region.ask(MEMBERS, at=2)
@@ -139,7 +139,7 @@ async def test_stale_read_fails_before_any_state_is_applied(request_: Any) -> No
 
 
 async def test_server_detects_catch_up_without_a_request() -> None:
-    """The leader may have died unnoticed since, so querying it would fail."""
+    """The leader may since have failed undetected, so querying it would fail."""
     region = await restarted(enforced=False)
     request = NodeList(region="global", stale=True)
     expected = await region.ask(request)

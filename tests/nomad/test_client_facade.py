@@ -49,7 +49,7 @@ async def first_piece(agent: Agent, request: AgentMonitor) -> bytes | None:
     raise AssertionError("no piece")
 
 
-async def test_client_answers_for_its_own_node() -> None:
+async def test_client_handles_own_node_requests_locally() -> None:
     client = client_in(AgentWorld())
     for request in (AgentHost(), AgentHost(region="global", node_id=uuid(1).upper())):
         assert (await client.ask(request)).agent_id == uuid(1)
@@ -155,7 +155,7 @@ async def test_servers_from_heartbeat_replace_configured_servers() -> None:
     assert client._known.known[1] == first
 
 
-async def test_server_names_are_resolved_again_when_all_are_unreachable(
+async def test_server_names_are_re_resolved_when_all_are_unreachable(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     world = AgentWorld()

@@ -87,7 +87,7 @@ class Client:
         return effects
 
     def until(self, call: NodeCall) -> float:
-        """Fire the timer of a call and return the elapsed time."""
+        """Fire a call's timer and return the elapsed time."""
         at = self.timers.pop(call)
         passed, self.now = at - self.now, at
         self.feed(TimerFired(call))
@@ -109,7 +109,7 @@ def only(kind: type[E], effects: list[NodeEffect]) -> list[E]:
     return [effect for effect in effects if isinstance(effect, kind)]
 
 
-def test_node_registers_and_polls_at_the_start() -> None:
+def test_node_registers_and_polls_on_startup() -> None:
     client = Client()
     first, second = only(CallServers, client.feed(Started()))
     assert first.request == NodeRegister(region="global", node=node())
@@ -119,7 +119,7 @@ def test_node_registers_and_polls_at_the_start() -> None:
     assert not client.node.is_registered
 
 
-def test_first_heartbeat_comes_within_ten_seconds() -> None:
+def test_first_heartbeat_is_sent_within_ten_seconds() -> None:
     """client-node-11"""
     waits = set()
     for seed in range(30):
@@ -151,7 +151,7 @@ def test_next_heartbeat_is_sent_one_ttl_after_reply() -> None:
     assert client.node.node.status == "ready"
 
 
-def test_servers_are_taken_from_heartbeats_only() -> None:
+def test_server_list_is_updated_only_by_heartbeats() -> None:
     client = Client()
     client.feed(Started())
     assert not only(UseServers, client.feed(Registered(REPLY)))
@@ -161,7 +161,7 @@ def test_servers_are_taken_from_heartbeats_only() -> None:
 
 
 @pytest.mark.parametrize("servers", [None, (), (ServerInfo("", "dc1"), ServerInfo("x:y", ""))])
-def test_reply_without_servers_is_a_failure(servers: tuple[ServerInfo, ...] | None) -> None:
+def test_reply_without_servers_counts_as_failure(servers: tuple[ServerInfo, ...] | None) -> None:
     """client-node-12"""
     client = Client()
     client.register()
@@ -212,7 +212,7 @@ def test_deregistered_node_registers_again() -> None:
         (4000.0, 1.0, 30.0),
     ],
 )
-def test_failed_heartbeat_is_retried_in_time(late: float, low: float, high: float) -> None:
+def test_failed_heartbeat_is_retried_before_deadline(late: float, low: float, high: float) -> None:
     """The heartbeat fails `late` seconds after the TTL expired."""
     waits = []
     for seed in range(50):
@@ -279,7 +279,7 @@ def test_successful_call_triggers_immediate_heartbeat() -> None:
     assert BEAT in client.under_way
 
 
-def test_successful_call_retries_failed_calls() -> None:
+def test_successful_call_triggers_retry_of_failed_calls() -> None:
     client = Client()
     client.feed(Started())
     client.feed(CallFailed(REGISTER, LOST))
@@ -351,7 +351,7 @@ _STEPS = st.one_of(
 def test_random_inputs_never_stall_node(
     steps: list[tuple[str, object]], choice: random.Random
 ) -> None:
-    """Each type of call is either in flight once or scheduled."""
+    """Each call type is either scheduled or has exactly one call in flight."""
     client = Client()
     client.feed(Started())
     for kind, what in steps:

@@ -16,7 +16,7 @@ KNOWN = node(1, status="ready", http_addr="127.0.0.1:4646")
 COPY = node(1, status="ready", http_addr="127.0.0.2:4646")
 
 
-async def test_duplicate_node_id_logs_both_nodes() -> None:
+async def test_duplicate_node_id_warning_lists_both_nodes() -> None:
     lines: list[str] = []
     found = await region(warn=lines.append)
     for each in (KNOWN, KNOWN, COPY):
@@ -41,7 +41,7 @@ async def test_duplicate_with_different_secret_is_rejected_and_logged() -> None:
     [
         (None, KNOWN),
         (KNOWN, KNOWN),
-        (node(1, status="down"), COPY),  # it came back at another address
+        (node(1, status="down"), COPY),  # it restarted at another address
     ],
 )
 def test_normal_reregistration_is_not_logged_as_duplicate(known: Any, newcomer: Any) -> None:

@@ -81,7 +81,7 @@ async def test_follower_forwards_to_leader_once() -> None:
     assert len(world.calls) == 1
 
 
-async def test_forwarded_error_gets_prefix() -> None:
+async def test_forwarded_error_is_prefixed() -> None:
     world, (first, second) = await region_of(FakeRaft(leader=S2), FakeRaft())
     assert await refusal(first, StatusLeader()) == "rpc error: No cluster leader"
     world.kill(second)
@@ -121,7 +121,7 @@ async def test_request_is_forwarded_to_newly_elected_leader() -> None:
     assert len(first.services.slept) == 1
 
 
-async def test_leader_missing_from_member_list_counts_as_no_leader() -> None:
+async def test_leader_missing_from_member_list_is_treated_as_no_leader() -> None:
     _, (one,) = await region_of(FakeRaft(leader=Address("127.0.61.9", 4647)))
     assert await refusal(one, StatusLeader()) == "No cluster leader"
 
@@ -149,7 +149,7 @@ async def test_local_only_requests_are_never_forwarded() -> None:
     assert not world.calls
 
 
-async def test_target_server_is_found_by_name_id_or_leader() -> None:
+async def test_target_server_is_resolved_by_name_id_or_leader() -> None:
     """rpc-22, rpc-26"""
     world, (first, second) = await region_of(FakeRaft(leader=S2), FakeRaft.alone(S2))
     assert second.core is not None
@@ -164,7 +164,7 @@ async def test_target_server_is_found_by_name_id_or_leader() -> None:
     assert host.host_data.environment["VAULT_TOKEN"] == "<redacted>"
 
 
-async def test_target_in_another_region_is_resolved_there() -> None:
+async def test_cross_region_target_is_resolved_remotely() -> None:
     """rpc-24"""
     world = AgentWorld()
     near, far = world.start(debuggable(server(1))), world.start(debuggable(server(2, "eu")))
@@ -281,7 +281,7 @@ async def test_monitor_request_checks_run_in_order() -> None:
         assert await monitor_refusal(one, request) == failure
 
 
-async def test_monitor_stream_of_another_server_is_proxied() -> None:
+async def test_remote_server_monitor_stream_is_proxied() -> None:
     world, (first, second) = await region_of(None, None)
     request = AgentMonitor(region="global", level="debug", plain=True, server_id="s2.global")
     async with first.agent.monitor(request) as pieces:
@@ -296,7 +296,7 @@ async def test_monitor_stream_of_another_server_is_proxied() -> None:
     assert (asked.server_id, asked.forwarded) == ("", True)
 
 
-async def test_region_alone_does_not_forward_monitor() -> None:
+async def test_monitor_with_only_region_is_not_forwarded() -> None:
     _, (one,) = await region_of(None)
     async with one.agent.monitor(AgentMonitor(region="nowhere")) as pieces:
         assert await anext(pieces) == b"{}"
@@ -318,7 +318,7 @@ async def test_client_without_node_rejects_monitor() -> None:
         one.agent.monitor(AgentMonitor())
 
 
-async def test_without_rpc_nothing_is_forwarded() -> None:
+async def test_nothing_is_forwarded_without_rpc() -> None:
     _, (first, _) = await region_of(FakeRaft(leader=S2), None)
     first.services.remote = None
     words = "rpc error: this agent cannot forward requests to other agents"

@@ -10,7 +10,7 @@ from swimnomad.nomad.interfaces.host import FileSystem, describe_host, describe_
 from tests.agent_world import FACTS
 
 
-def test_only_secrets_are_hidden() -> None:
+def test_only_secrets_are_redacted() -> None:
     """host-12, host-13"""
     hidden = (
         "VAULT_TOKEN",
@@ -37,7 +37,7 @@ def test_os_description_is_one_line() -> None:
     assert describe_host(FACTS).os == "x86_64 host-1 5.10.0 Linux #1 SMP"
 
 
-def test_interfaces_are_described_as_recorded() -> None:
+def test_interface_description_matches_recording() -> None:
     assert describe_interface("127.0.0.1", 8) == {
         "string": "127.0.0.1/8",
         "network": "127.0.0.0",

@@ -1,4 +1,4 @@
-"""Host statistics: usage computed from two readings, and when readings are taken."""
+"""Host statistics: usage computed from two samples, and sampling times."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ def reading(*cpus: CpuTimes, mhz: int = 1000) -> HostReading:
     return HostReading(7, 60, mhz, cpus, MemoryStats(total=1), (), DiskStats(size=2))
 
 
-def test_cpu_usage_is_computed_from_two_readings() -> None:
+def test_cpu_usage_is_computed_from_two_samples() -> None:
     before = reading(CpuTimes(10.0, 10.0, 80.0, 100.0), CpuTimes(0.0, 0.0, 50.0, 50.0))
     after = reading(CpuTimes(11.0, 10.5, 82.5, 104.0), CpuTimes(0.0, 0.0, 54.0, 54.0), mhz=2000)
     found = compare(before, after)
@@ -38,7 +38,7 @@ def test_hotplugged_or_unchanged_cpu_is_tolerated() -> None:
     )
 
 
-async def test_host_is_read_on_demand_with_rate_limit() -> None:
+async def test_host_stats_are_sampled_on_demand_and_rate_limited() -> None:
     services = AgentWorld().start(server(1)).services
     meter = HostMeter(services, "/")
     first = await meter.measure()

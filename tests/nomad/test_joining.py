@@ -49,7 +49,7 @@ def test_address_is_split_into_name_host_and_port(text: str, parts: tuple[str, s
         ("host:" + "9" * 30, f'strconv.ParseUint: parsing "{"9" * 30}": value out of range'),
     ],
 )
-def test_invalid_address_gives_upstream_error_message(text: str, words: str) -> None:
+def test_invalid_address_error_matches_upstream(text: str, words: str) -> None:
     with pytest.raises(BadAddress) as caught:
         split_address(text, 4648)
     assert str(caught.value) == words
@@ -80,7 +80,7 @@ async def resolve(host: str, port: int) -> list[str]:
             raise OSError(-2, "Name or service not known")
 
 
-async def test_every_resolved_address_is_a_target() -> None:
+async def test_every_resolved_address_is_a_join_target() -> None:
     found = await find_targets(["n/two.test:7", "::1"], 4648, resolve)
     assert found == [
         JoinTarget(Address("10.0.0.1", 7), "n"),
@@ -104,7 +104,7 @@ async def test_unresolvable_name_reports_reason() -> None:
 FIRST, SECOND = JoinTarget(Address("10.0.0.1", 1)), JoinTarget(Address("::1", 1))
 
 
-def test_one_success_hides_the_failures() -> None:
+def test_one_successful_join_suppresses_errors() -> None:
     """join-5"""
     outcome = JoinFinished(1, 1, ((FIRST, "refused"),))
     assert report([FIRST, "bad", SECOND], outcome) == JoinReport(1, "")

@@ -64,7 +64,7 @@ class Region(LoneRaft):
 
 
 def region(*addresses: Address) -> Region:
-    """Return a region as seen by its leader, the first of the given peers."""
+    """Return the leader's view of a region; the leader is the first of the given peers."""
     peers = tuple(RaftPeer(str(address), address) for address in addresses)
     return Region(StateStore(), leader=addresses[0], configuration=peers)
 
@@ -117,7 +117,7 @@ async def test_follower_waits_for_removal_until_timeout(
     assert caplog.messages == ["failed to leave raft configuration gracefully, timeout"]
 
 
-async def test_leadership_gained_while_leaving_is_given_up() -> None:
+async def test_leadership_acquired_while_leaving_is_relinquished() -> None:
     """Two servers that leave together must not pass leadership back and forth."""
     raft = region(OWN, OTHER)
     raft.leads = False

@@ -18,7 +18,7 @@ from tests.nomad.state.state_support import policy
 
 
 def apply(applier: Applier, entry: LogEntry) -> object:
-    """Apply an entry as drivers do."""
+    """Apply an entry the way drivers do."""
     outcome = applier.apply(entry)
     return outcome.prepare().finish() if isinstance(outcome, Replacement) else outcome
 
@@ -69,7 +69,7 @@ def test_restore_replaces_earlier_writes_but_not_later_ones() -> None:
     assert log.names == ["after", "kept"]
 
 
-def test_writes_between_restore_chunks_are_replaced() -> None:
+def test_restore_overwrites_writes_between_chunks() -> None:
     log = Log()
     first, *others = pieces_of(saved("kept"))
     log.add(first, EntryKind.RESTORE)
@@ -116,7 +116,7 @@ def test_missing_chunk_is_detected() -> None:
     assert log.names == []
 
 
-def test_invalid_snapshot_changes_nothing() -> None:
+def test_invalid_snapshot_leaves_state_unchanged() -> None:
     log = Log()
     log.write("before")
     with pytest.raises(DamagedSnapshot):
@@ -163,7 +163,7 @@ def test_server_started_from_snapshot_has_same_indexes_as_peers(
         other.applier.read(log.applier.capture()()[:12])
 
 
-def test_log_replay_gives_same_state() -> None:
+def test_log_replay_reproduces_state() -> None:
     log = Log()
     log.write("before")
     log.restore(saved("kept", "also"))
@@ -174,6 +174,6 @@ def test_log_replay_gives_same_state() -> None:
     assert again.capture()() == log.applier.capture()()
 
 
-def test_there_is_nothing_to_save_before_the_first_write() -> None:
+def test_nothing_to_save_before_first_write() -> None:
     with pytest.raises(OperationError, match="nothing new to snapshot"):
         Log().applier.save(())()

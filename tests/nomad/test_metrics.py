@@ -13,7 +13,7 @@ from swimnomad.nomad.telemetry.metrics import Metrics
 BEGIN = 1_700_000_000.0
 
 
-def test_counters_are_aggregated_as_recorded() -> None:
+def test_counter_aggregation_matches_recording() -> None:
     found = Metrics({"host": "h"})
     for value in (150, 75, 75, 150):
         found.count(BEGIN + 1, "memberlist.udp.sent", value)

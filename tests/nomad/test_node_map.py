@@ -1,4 +1,4 @@
-"""The node that a client registers."""
+"""The node record that a client registers."""
 
 from __future__ import annotations
 
@@ -66,7 +66,7 @@ def test_node_round_trips() -> None:
     assert codec.decode_untrusted(codec.encode(request)) == request
 
 
-def test_settings_come_from_the_configuration() -> None:
+def test_settings_are_derived_from_config() -> None:
     plain = AgentConfig()
     assert heartbeat_settings(plain) == HeartbeatSettings()
     assert autopilot_config(plain) == AutopilotConfig()

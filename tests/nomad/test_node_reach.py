@@ -72,7 +72,7 @@ async def test_invalid_node_ids_are_rejected() -> None:
     assert await found.refusal(AgentHost(region="global", node_id=uuid(1))) == "Permission denied"
 
 
-async def test_unresponsive_server_is_named_in_error() -> None:
+async def test_error_identifies_unresponsive_server() -> None:
     """rpc-29"""
     found = await region(2)
     await found.ask(register())
@@ -123,7 +123,7 @@ async def log_of(found: Region, number: int) -> list[bytes | None]:
         return [piece async for piece in pieces]
 
 
-async def test_log_of_a_connected_node_is_streamed() -> None:
+async def test_connected_node_log_is_streamed() -> None:
     found = await region()
     await found.agents[0].agent.ask(register(), Link(5.0))
     assert await log_of(found, 1) == [b"a line"]
@@ -138,7 +138,7 @@ async def test_node_log_is_proxied_through_connected_server() -> None:
     assert (asked.node_id, asked.forwarded) == (uuid(1), True)
 
 
-async def test_monitor_of_unreachable_node_returns_error() -> None:
+async def test_monitoring_unreachable_node_returns_error() -> None:
     found = await region()
     await found.ask(register())
     with pytest.raises(RemoteStreamFailed, match="404,No path to node") as caught:
@@ -148,7 +148,7 @@ async def test_monitor_of_unreachable_node_returns_error() -> None:
         await log_of(found, 7)
 
 
-async def test_closed_connection_is_no_longer_used() -> None:
+async def test_closed_connection_is_not_reused() -> None:
     found = await region()
     link = Link(5.0)
     agent = found.agents[0].agent

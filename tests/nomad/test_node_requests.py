@@ -103,7 +103,7 @@ async def test_clients_receive_advertised_server_addresses() -> None:
 NODE = "Node.Register"
 
 
-async def test_node_id_cannot_be_taken_by_another_node() -> None:
+async def test_node_id_cannot_be_claimed_by_another_node() -> None:
     """client-node-2"""
     found = await region()
     await found.ask(register())
@@ -179,7 +179,7 @@ async def test_node_is_deregistered() -> None:
     assert not found.kept[0].heartbeats.overdue(1e9)
 
 
-async def test_nodes_are_shown_without_their_secrets() -> None:
+async def test_node_secrets_are_omitted_from_responses() -> None:
     found = await region()
     details = {"Drivers": {"exec": {}}, "NodeResources": {"Cpu": 1}}
     await found.ask(register(2, http_addr="[::1]:4646", details=details))
@@ -203,7 +203,7 @@ async def test_forced_gc_removes_all_down_nodes() -> None:
     found = await region(2)
     for number, status in enumerate(("ready", "down", "initializing", "down"), 1):
         apply(found.state, RegisterNode(node(number, status=status)))
-    for _ in range(2):  # the second time there is nothing to do
+    for _ in range(2):  # the second run is a no-op
         assert await found.ask(SystemGarbageCollect(region="global"), at=2) == Done()
         assert [each.name for each in found.state.nodes()] == ["c1", "c3"]
 
@@ -212,7 +212,7 @@ async def test_any_server_answers_stale_read_and_reports_staleness() -> None:
     found = await region(2)
     for _ in range(2):
         stale = await found.ask(listing(stale=True), at=2)
-    # One call is needed to check how far behind the server is after starting.
+    # After startup, the server needs one call to check its lag.
     assert [method for *_, method in found.world.calls] == ["Status.RaftStats"]
     assert (stale.index, stale.known_leader, stale.last_contact) == (0, True, 0.02)
     assert found.rafts[0].reads == found.rafts[1].reads == 0
@@ -220,7 +220,7 @@ async def test_any_server_answers_stale_read_and_reports_staleness() -> None:
     assert found.rafts[0].reads == 1
 
 
-async def test_without_raft_stale_reads_are_empty_and_other_requests_fail() -> None:
+async def test_stale_reads_are_empty_and_other_requests_fail_without_raft() -> None:
     world = AgentWorld()
     lonely = Region(world, [world.start(server(1))], [], [])
     empty = await lonely.ask(listing(stale=True))
@@ -243,7 +243,7 @@ async def test_blocking_query_waits_for_change() -> None:
     assert found.rafts[0].reads == before + 1
 
 
-async def test_blocking_query_returns_at_timeout() -> None:
+async def test_blocking_query_returns_on_timeout() -> None:
     found = await region()
     await found.ask(register())
     for wait, least in ((5.0, 5.0), (0.0, BLOCK_MAX), (-1.0, BLOCK_MAX), (1e9, BLOCK_MAX)):
@@ -342,7 +342,7 @@ async def test_server_tracks_connected_nodes() -> None:
     assert not (await found.ask(question, at=2)).connected
 
 
-async def test_rejected_or_forwarded_call_connects_no_client() -> None:
+async def test_rejected_or_forwarded_call_does_not_register_connection() -> None:
     """client-node-10"""
     found = await region()
     link = Link(7.0)

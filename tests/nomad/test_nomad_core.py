@@ -25,7 +25,7 @@ def config(number: int, region: str = "global", *, any_serf: bool = False) -> Ag
 
 
 def told(world: AgentWorld, node: str) -> list[Event]:
-    """Collect one node's events from now on."""
+    """Start collecting one node's events."""
     events: list[Event] = []
     world.world.observers.append(
         lambda now, name, event: events.append(event) if name.startswith(node) else None
@@ -33,7 +33,7 @@ def told(world: AgentWorld, node: str) -> list[Event]:
     return events
 
 
-async def test_server_is_in_its_own_tables_at_startup() -> None:
+async def test_server_tables_include_self_at_startup() -> None:
     world = AgentWorld()
     core = world.start(config(1)).core
     assert core is not None
@@ -41,7 +41,7 @@ async def test_server_is_in_its_own_tables_at_startup() -> None:
     assert list(core.servers.local_peers) == [Address("127.0.61.1", 4647)]
 
 
-async def test_table_changes_follow_their_member_events() -> None:
+async def test_table_changes_are_emitted_after_member_events() -> None:
     """region-1, region-2"""
     world = AgentWorld()
     events = told(world, "s1")
@@ -70,7 +70,7 @@ async def test_table_changes_follow_their_member_events() -> None:
     assert first.core.servers.regions == ["global"]
 
 
-async def test_open_pool_accepts_non_server_member_without_listing_it_as_server() -> None:
+async def test_open_pool_accepts_non_server_without_listing_it() -> None:
     world = AgentWorld()
     events = told(world, "s1")
     first, second = world.start(config(1, any_serf=True)), world.start(config(2, any_serf=True))
@@ -83,7 +83,7 @@ async def test_open_pool_accepts_non_server_member_without_listing_it_as_server(
     assert list(first.core.servers.peers["global"]) == ["s1.global"]
 
 
-async def test_server_that_returns_is_in_the_tables_again() -> None:
+async def test_rejoining_server_is_restored_to_tables() -> None:
     """region-20, region-22"""
     world = AgentWorld()
     first, second = await world.cluster(config(1), config(2))

@@ -100,7 +100,7 @@ def test_arbitrary_tags_never_raise(tags: dict[str, str], ip: bytes) -> None:
     parse_server(member({**TAGS, **tags}, ip=ip))
 
 
-def test_one_non_server_member_rejects_pool_merge() -> None:
+def test_single_non_server_member_aborts_pool_merge() -> None:
     """join-10"""
     stranger = member({"role": "web"}, name="web-1")
     assert ServersOnly().refuse([member()]) == ""
@@ -121,7 +121,7 @@ def test_servers_are_listed_by_region_until_they_leave_or_fail() -> None:
     assert (tables.regions, dict(tables.local_peers)) == ([], {})
 
 
-def test_server_with_new_address_replaces_its_entry() -> None:
+def test_address_change_replaces_server_entry() -> None:
     """region-22"""
     tables = ServerTables("aws")
     tables.apply(MemberJoined(member()))
@@ -130,7 +130,7 @@ def test_server_with_new_address_replaces_its_entry() -> None:
     assert len(tables.peers["aws"]) == 1
 
 
-def test_server_that_changes_its_region_leaves_the_old_one() -> None:
+def test_region_change_removes_server_from_old_region() -> None:
     tables = ServerTables("aws")
     tables.apply(MemberJoined(member()))
     tables.apply(MemberJoined(member({**TAGS, "region": "gcp"})))
@@ -138,7 +138,7 @@ def test_server_that_changes_its_region_leaves_the_old_one() -> None:
     assert dict(tables.local_peers) == {}
 
 
-def test_address_is_foreign_while_only_other_regions_use_it() -> None:
+def test_address_used_only_by_other_regions_is_foreign() -> None:
     tables = ServerTables("aws")
     tables.apply(MemberJoined(member({**TAGS, "region": "gcp"}, "s1.gcp")))
     assert tables.foreign == {Address("127.0.0.1", 10_000)}
@@ -146,7 +146,7 @@ def test_address_is_foreign_while_only_other_regions_use_it() -> None:
     assert tables.foreign == frozenset()
 
 
-def test_non_servers_updates_and_reaps_do_not_change_tables() -> None:
+def test_tables_ignore_non_servers_updates_and_reaps() -> None:
     tables = ServerTables("aws")
     stranger = member({"role": "web"}, name="web-1")
     assert tables.apply(MemberJoined(stranger)) == NonServerSeen("web-1")
@@ -158,7 +158,7 @@ def test_non_servers_updates_and_reaps_do_not_change_tables() -> None:
     assert tables.peers["aws"]["s1.aws"].datacenter == "east-aws"
 
 
-def test_server_that_changes_its_region_changes_tables() -> None:
+def test_region_change_updates_tables() -> None:
     tables = ServerTables("global")
     own, other = ({**TAGS, "region": each} for each in ("global", "global.swimnomad"))
     tables.apply(MemberJoined(member(other)))

@@ -29,7 +29,7 @@ CPU = Samples(
 
 
 @pytest.mark.needs("go")
-def test_go_reads_functions_times_and_duration(tmp_path: Path) -> None:
+def test_go_pprof_reads_functions_times_and_duration(tmp_path: Path) -> None:
     (tmp_path / "profile").write_bytes(encode_samples(CPU))
     shown = pprof_top(tmp_path / "profile")
     assert "Type: cpu" in shown
@@ -43,7 +43,7 @@ def test_go_reads_functions_times_and_duration(tmp_path: Path) -> None:
 
 
 @pytest.mark.needs("go")
-def test_go_reads_text_count_profile(tmp_path: Path) -> None:
+def test_go_pprof_reads_text_count_profile(tmp_path: Path) -> None:
     tasks = Samples((("goroutine", "count"),), {(WORK, MAIN): (3,)}, ("goroutine", "count"))
     (tmp_path / "goroutine").write_text(samples_text("goroutine", tasks))
     assert "accounting for 3, 100% of 3 total" in pprof_top(tmp_path / "goroutine")

@@ -7,7 +7,7 @@ from tests.live.http.http_support import server, several
 
 
 @pytest.mark.parametrize("is_dead", [True, False])
-async def test_wait_ends_when_the_member_is_gone_or_has_refuted(is_dead):
+async def test_wait_ends_when_member_is_pruned_or_refutes(is_dead):
     world, (first, _, third) = await several(server(1), server(2), server(3))
     if is_dead:
         world.kill(third.agent)

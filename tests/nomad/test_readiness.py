@@ -28,7 +28,7 @@ LEADER, OWN, FORMER = (Address(f"10.0.0.{number}", 4647) for number in (1, 2, 3)
         ({"configuration": (RaftPeer("own", FORMER),)}, "not a voter"),
     ],
 )
-def test_only_an_up_to_date_voter_is_ready(changes: dict[str, object], problem: str) -> None:
+def test_only_caught_up_voter_is_ready(changes: dict[str, object], problem: str) -> None:
     fields = {
         "leader": LEADER,
         "configuration": (RaftPeer("leader", LEADER), RaftPeer("own", OWN)),

@@ -1,4 +1,4 @@
-"""The order in which a client asks its servers."""
+"""The order in which a client tries its servers."""
 
 from __future__ import annotations
 
@@ -48,7 +48,7 @@ def test_clients_with_same_list_use_different_servers() -> None:
     assert {servers.in_order[0] for servers in many} == {A, B, C}
 
 
-def test_order_for_outdated_server_set_is_ignored() -> None:
+def test_stale_server_order_is_ignored() -> None:
     servers = ServerList([A, B], random.Random("order"))
     order = servers.candidates()
     servers.replace([A, B, C])
@@ -197,7 +197,7 @@ class Stop(Exception):
     pass
 
 
-async def test_rebalancing_happens_every_few_minutes() -> None:
+async def test_rebalancing_runs_every_few_minutes() -> None:
     known, remote, services = client_of({A: ["yes"], B: ["yes"]})
     firsts: list[Address] = []
 

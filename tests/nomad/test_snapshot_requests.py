@@ -47,7 +47,7 @@ async def test_stale_snapshot_needs_no_leader() -> None:
     assert await found.refusal(SAVE, at=2) == "No cluster leader"
 
 
-async def test_invalid_snapshot_changes_nothing() -> None:
+async def test_invalid_snapshot_leaves_state_unchanged() -> None:
     found = await region()
     apply(found.state, RegisterNode(node(1)))
     before = found.state.snapshot()

@@ -31,7 +31,7 @@ termios time tty"""
 
 
 def declared(body, platform):
-    """Yield the names that the statements of a stub declare on a platform."""
+    """Yield the names that a stub's statements declare for a platform."""
     for node in body:
         match node:
             case ast.If():
@@ -62,7 +62,7 @@ def missing_on(platform):
 
 
 class Machine:
-    """Runs commands in a disguise, in a temporary directory."""
+    """Runs commands on an emulated platform, in a temporary directory."""
 
     def __init__(self, disguise, directory):
         self.directory = directory

@@ -1,4 +1,4 @@
-"""Real agents on macOS, and the refusals where a platform lacks a feature; see `conftest.py`."""
+"""Real agents on macOS, and errors for unsupported platform features; see `conftest.py`."""
 
 from __future__ import annotations
 
@@ -49,7 +49,7 @@ def test_demo_works_on_macos(macos):
 
 
 @pytest.mark.needs("namespaces", "ip")
-def test_a_link_fault_between_agents_on_one_address_is_refused(macos):
+def test_link_fault_between_agents_sharing_an_address_is_rejected(macos):
     (macos.directory / "cut.yaml").write_text("cluster: {nodes: 2}\nsteps: [{partition: node-1}]")
     assert "ifconfig lo0 alias" in macos.shell("swimnomad run cut.yaml --on live", status=1)
 
@@ -62,7 +62,7 @@ def test_a_link_fault_between_agents_on_one_address_is_refused(macos):
         "compare kill-one --on sim,hosts",
     ],
 )
-def test_emulated_hosts_need_linux(machine, command):
+def test_emulated_hosts_require_linux(machine, command):
     (line,) = machine.swimnomad(*command.split(), status=2).splitlines()
     assert "needs Linux;" in line
 
@@ -81,6 +81,6 @@ def test_emulated_hosts_need_linux(machine, command):
 def test_real_agents_do_not_run_on_windows(windows, command):
     windows.environment["PATH"] = str(
         windows.directory
-    )  # Nothing may start even if the platform check fails.
+    )  # Nothing must start, even if the platform check fails.
     (line,) = windows.swimnomad(*command.split(), status=2).splitlines()
     assert "needs Linux or macOS" in line

@@ -25,7 +25,7 @@ def test_undefined_python_symbols_are_allowed_only_on_macos(
     assert ("-undefined dynamic_lookup" in str(failure.value)) == is_deferred
 
 
-def test_a_failure_is_reported_with_all_of_the_compilers_output(tmp_path, monkeypatch, capsys):
+def test_build_failure_includes_full_compiler_output(tmp_path, monkeypatch, capsys):
     copy = tmp_path / "scripts" / SCRIPT.name  # In the checkout, it would delete the built modules.
     for path, text in ((copy, SCRIPT.read_text()), (tmp_path / "swimnomad" / "_one.c", "")):
         path.parent.mkdir()

@@ -1,4 +1,4 @@
-"""The simulator and its tools, with macOS's and Windows's differences; see `conftest.py`."""
+"""The simulator and its tools on emulated macOS and Windows; see `conftest.py`."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ print([code for code in sys.argv[1:] if not fails(code)])
 """
 
 
-def test_disguises_hide_the_missing_features(macos, windows):
+def test_platform_emulation_hides_unavailable_features(macos, windows):
     both = ["import os; os.sched_getaffinity", "open('/proc/self/stat')"]
     only_macos = ["import socket; socket.socket().bind(('127.0.0.2', 0))"]
     only_windows = [
@@ -55,7 +55,7 @@ def test_disguises_hide_the_missing_features(macos, windows):
     assert windows.python("-c", PROBE, *both, *only_windows, "1") == "['1']\n"
 
 
-def test_a_run_writes_its_files_on_windows(windows, scenario):
+def test_run_writes_output_files_on_windows(windows, scenario):
     words = "--report", "out", "--journal", "journal", "--logs", "logs", "--narrate"
     assert "passed: Grüße 世界" in windows.swimnomad("run", scenario, *words)
     assert "Grüße 世界" in (windows.directory / "out" / "report.txt").read_text(encoding="utf-8")
@@ -161,7 +161,7 @@ def test_simulated_lab_works(machine):
 
 
 @slow
-def test_every_command_has_its_help(machine):
+def test_every_command_supports_help(machine):
     code = """
 from swimnomad.cli import main
 from swimnomad.cli.root import LINES

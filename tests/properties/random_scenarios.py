@@ -14,9 +14,9 @@ from hypothesis import strategies as st
 ZONES = ("az-a", "az-b", "az-c")
 STEPS_MAX = 8
 DELAY_MAX = 10
-"""Seconds for which a packet may be delayed."""
+"""Maximum packet delay in seconds."""
 ROLLED_MAX = 6
-"""Nodes in one `rolling` step; more only repeat the same transitions."""
+"""Maximum nodes per `rolling` step; more would only repeat the same transitions."""
 
 SETTINGS = {
     "probe_interval": ["500ms", "1s", "2s"],
@@ -37,12 +37,12 @@ SETTINGS = {
     "packet_bytes_max": [512, 1400],
     "compression": [True, False],
 }
-"""Plausible values. None of them disables a mechanism that convergence needs."""
+"""Plausible settings that do not disable any mechanism required for convergence."""
 
 overrides = st.fixed_dictionaries(
     {}, optional={name: st.sampled_from(values) for name, values in SETTINGS.items()}
 )
-# From shorter than a probe to longer than any suspicion plus the gossip to dead members.
+# From under one probe to over any suspicion timeout plus gossip-to-dead time.
 lengths = st.sampled_from([0.5, 3, 8, 20, 60])
 gaps = st.sampled_from([0.1, 1, 5, 20])
 rates = st.sampled_from(["10%", "30%", "60%", "90%"])
@@ -63,7 +63,7 @@ class Schedule:
         self.steps = []
         self.now = 0.0
         self.end = 0.0
-        """When the last fault ends."""
+        """End time of the last fault."""
         self.down_until = dict.fromkeys(self.nodes, -1.0)
 
     def add_step(self, fault):
@@ -114,8 +114,8 @@ class Schedule:
         return {word: {"target": target, **self.timing(target)}} if target else None
 
     def removal(self):
-        # Serf reconnects to a random failed member. If most of those were gone for good, no time
-        # limit would be safe from bad luck.
+        # Serf reconnects to a random failed member. If most never came back,
+        # any time limit would be flaky.
         gone = sum(until == math.inf for until in self.down_until.values())
         target = self.victims(1) if gone < max(len(self.nodes) // 4, 1) else []
         self.down_until |= dict.fromkeys(target, math.inf)
@@ -201,8 +201,8 @@ def scenarios(draw, nodes_max):
     schedule = Schedule(draw, zones)
     for _ in range(draw(st.sampled_from(range(1, STEPS_MAX + 1)))):
         schedule.add_step(draw(st.sampled_from(FAULTS)))
-    # Packets to a receiver that the sender has not looked up carry no checksum. Without encryption,
-    # a bit flipped in one can change a member's tags until that member hears of it by chance.
+    # Packets to unresolved peers have no checksum. Without encryption, a bit flip
+    # can corrupt a member's tags until that member happens to notice.
     if any("corrupt" in step for step in schedule.steps):
         cluster["encrypt"] = True
     # The last step marks the end of the faults.

@@ -121,7 +121,7 @@ def test_claims_in_any_order_converge_to_the_same_table(
 
 @given(data=st.data(), claims=histories())
 @settings(max_examples=20)
-def test_final_alive_makes_tables_equal_in_every_field(
+def test_final_alive_message_makes_member_tables_identical(
     data: st.DataObject, claims: list[Claim]
 ) -> None:
     last = [Claim(name, INCARNATIONS_MAX + 1, NodeState.ALIVE, False) for name in NAMES]
@@ -144,7 +144,7 @@ def test_final_alive_makes_tables_equal_in_every_field(
     is_known=st.booleans(),
 )
 @settings(max_examples=30)
-def test_intents_in_any_order_end_in_the_same_status(
+def test_intents_in_any_order_converge_to_the_same_status(
     data: st.DataObject, kinds: dict[int, bool], is_known: bool
 ) -> None:
     """This also applies if intents arrive before the member's alive message."""

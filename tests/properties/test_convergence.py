@@ -21,13 +21,13 @@ from swimnomad.scenario.runtime.facts import Facts
 from tests.properties.random_scenarios import DELAY_MAX, scenarios
 
 DEEP_NODES_MAX = 30
-# --hypothesis-verbosity appends to the name of the profile.
+# --hypothesis-verbosity adds a suffix to the profile name.
 IS_DEEP = settings.get_current_profile_name().startswith("deep")
 seeds = st.integers(1, 1000)
 
 
 def stale_tags(cluster):
-    """Yield each live member whose tags a running node has wrong."""
+    """Yield the live members whose tags are incorrect on any running node."""
     hosts = cluster.world.hosts
     nodes = [cluster.core(name).serf for name in hosts if hosts[name].is_running]
     for observer, subject in permutations(nodes, 2):
@@ -37,7 +37,7 @@ def stale_tags(cluster):
 
 
 def check_convergence(document, seed):
-    """Run the faults, then wait until every node has the right members and tags."""
+    """Inject the faults, then wait for members and tags to converge on every node."""
     text = yaml.safe_dump(document, sort_keys=False, default_flow_style=None)
     note(f"# To reproduce: swimnomad run FILE --seed {seed}\n{text}")
     scenario, facts = load_text(text), Facts(0.0)
@@ -49,7 +49,7 @@ def check_convergence(document, seed):
     cluster, invariants = backend.cluster, backend.invariants
     world = cluster.world
     deadline = world.now + backend.patience(result.nodes)
-    # Give delayed packets time to do harm before the member lists count as correct.
+    # Let delayed packets take effect before checking the member lists.
     world.run_for(DELAY_MAX)
     while wrong := [*invariants.disagreements(), *stale_tags(cluster)]:
         assert world.now < deadline, f"no convergence: {wrong[0]}"

@@ -19,12 +19,12 @@ from tests.properties.test_convergence import DEEP_NODES_MAX, check_convergence,
 
 
 def never_reconnects(monkeypatch):
-    """Needs a partition that outlasts the gossip to dead members."""
+    """Needs a partition longer than the gossip-to-the-dead time."""
     monkeypatch.setattr(SerfJoins, "reconnect", lambda self: None)
 
 
 def truncates_push_pull(monkeypatch):
-    """Needs more than 16 nodes, and news that gossip did not deliver."""
+    """Needs more than 16 nodes and an update that gossip failed to deliver."""
     merge = Exchanger._merge_records
     monkeypatch.setattr(
         Exchanger, "_merge_records", lambda self, records, peer: merge(self, records[:16], peer)

@@ -161,7 +161,7 @@ def feed(rig: Rig, incoming: RaftInput | None) -> None:
 
 @given(st.sampled_from(("new", "follower", "candidate", "leader")), STEPS)
 @settings(max_examples=80)
-def test_no_input_raises_or_lowers_term_or_commit_index(
+def test_arbitrary_input_never_raises_or_lowers_term_or_commit_index(
     state: str, steps: list[RaftInput | None]
 ) -> None:
     rig = rig_in(state)

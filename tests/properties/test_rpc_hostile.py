@@ -157,7 +157,7 @@ def test_reader_result_is_independent_of_chunk_boundaries(
     whole, refusal = outcome(READERS[name](), [data])
     parts, other_refusal = outcome(READERS[name](), pieces(data, cuts))
     assert parts == whole
-    if "too long" not in (refusal, other_refusal):  # when this is detected depends on chunking
+    if "too long" not in (refusal, other_refusal):  # detection time depends on chunking
         assert refusal == other_refusal
 
 
@@ -247,7 +247,7 @@ MSGPACK = st.recursive(
 
 @given(MSGPACK)
 @settings(max_examples=25)
-def test_fields_decode_or_reject_any_object(value: object) -> None:
+def test_field_decoders_accept_or_reject_any_object(value: object) -> None:
     for kind in KINDS:
         try:
             kind.read(value)

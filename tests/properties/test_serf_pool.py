@@ -127,7 +127,7 @@ class SerfPool(RuleBasedStateMachine):
         for host in live[1:]:
             host.join(live[0])
         self.net.run(QUIET_TIME)
-        # A pruned live member learns of the prune only from the node that pruned it.
+        # Only the pruning node can notify a live member that it was pruned.
         self.net.until(lambda: not any(has_ghosts(host) for host in live), within=PUSH_PULL_BOUND)
         self.net.run(1.0)  # Let its refutation propagate.
         for host in live:

@@ -138,7 +138,7 @@ def test_arbitrary_streams_terminate_without_raising(data: st.DataObject) -> Non
     assert (rig.node._streams._inbound, rig.node._streams._partial) == (0, 0)
 
 
-def test_long_run_of_mutated_datagrams_leaves_a_working_node() -> None:
+def test_node_survives_many_mutated_datagrams() -> None:
     rng = random.Random("mutations")
     rig = Rig(nodes_max=50)
     for _ in range(3000):

@@ -110,7 +110,7 @@ class Cluster(RuleBasedStateMachine):
 
     def teardown(self) -> None:
         self.heal()
-        # If a partition outlasts the retention of dead members, nodes must rejoin.
+        # Nodes must rejoin if a partition outlasts dead-member retention.
         for host in self.up():
             self.operations += 1
             targets = tuple(JoinTarget(h.address) for h in self.up() if h is not host)

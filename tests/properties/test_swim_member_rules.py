@@ -106,7 +106,7 @@ MemberRules.TestCase.settings = settings(max_examples=20, stateful_step_count=40
 test_member_rules = MemberRules.TestCase
 
 
-def test_two_newer_claims_commute() -> None:
+def test_newer_claims_commute() -> None:
     claims: list[Alive | Dead | Suspect] = [
         alive("b", 3, meta=b"x"),
         Dead("b", 2, "c"),

@@ -281,7 +281,7 @@ def test_truncated_compound_yields_its_complete_parts(parts: list[bytes], cut: i
 
 @given(compressible)
 @settings(max_examples=25)
-def test_compression_round_trips_and_is_used_only_if_smaller(data: bytes) -> None:
+def test_compression_round_trips_and_never_increases_size(data: bytes) -> None:
     stream = lzw.compress(data)
     assert lzw.decompress_untrusted(stream, len(data)) == data
     if data:
@@ -298,7 +298,7 @@ def test_compressed_size_limit_is_exact(data: bytes, limit: int) -> None:
 
 @settings(max_examples=10)
 @given(st.integers(0, 2**32), st.sampled_from([2, 16, 256]), st.integers(3000, 12_000))
-def test_long_data_survives_compression(seed: int, letters: int, size: int) -> None:
+def test_large_payloads_round_trip_through_compression(seed: int, letters: int, size: int) -> None:
     import random
 
     rng = random.Random(seed)

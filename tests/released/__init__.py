@@ -1,4 +1,4 @@
-"""Files that released versions wrote, and the tests that open them."""
+"""Files written by released versions, and their compatibility tests."""
 
 from pathlib import Path
 

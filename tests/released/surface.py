@@ -1,4 +1,4 @@
-"""Today's public interface, in the form of `1/surface.json`."""
+"""The current public interface, in the format of `1/surface.json`."""
 
 from __future__ import annotations
 

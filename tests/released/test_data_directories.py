@@ -1,4 +1,4 @@
-"""Data directories and backups of released versions open with everything that they held."""
+"""Data directories and backups from released versions load without data loss."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ LIMIT = 60.0
 def unpack(release: Path, directory: Path) -> dict[str, Any]:
     """Extract a release's data directories and return its `expected.json`."""
     with tarfile.open(release / "servers.tar.gz") as archive:
-        # The parameter `filter` came with 3.11.4; Debian 12 has 3.11.2.
+        # `filter` was added in Python 3.11.4; Debian 12 has 3.11.2.
         archive.extraction_filter = getattr(tarfile, "data_filter", None)
         archive.extractall(directory)
     return json.loads((directory / "expected.json").read_text())
@@ -38,7 +38,7 @@ def unpack(release: Path, directory: Path) -> dict[str, Any]:
 async def servers(
     directory: Path, network: str, settings: dict[str, object]
 ) -> AsyncIterator[list[LiveAgent]]:
-    """Start s1 to s3 without join addresses: they must find each other from their disks."""
+    """Start s1 to s3 without join addresses, so they must rejoin from persisted state."""
     async with AsyncExitStack() as stack:
         agents = []
         for number in (1, 2, 3):
@@ -74,7 +74,7 @@ async def listed(http: AsyncClient, agent: LiveAgent, what: str, count: int) -> 
 
 
 async def assert_holds(http: AsyncClient, agent: LiveAgent, what: str, expected: list[Any]) -> None:
-    """Assert that a list has exactly these records, compared by the fields that they have."""
+    """Assert that a list has exactly these records, comparing only the given fields."""
 
     def rows(records: Iterable[Any]) -> list[str]:
         return sorted(json.dumps([one[key] for key in expected[0]]) for one in records)
@@ -83,7 +83,7 @@ async def assert_holds(http: AsyncClient, agent: LiveAgent, what: str, expected:
 
 
 @pytest.mark.live
-async def test_servers_of_the_first_release_keep_all_data(tmp_path: Path) -> None:
+async def test_first_release_server_data_is_preserved(tmp_path: Path) -> None:
     expected = unpack(FIRST, tmp_path)
     assert [len(expected[what]) for what in ("tokens", "policies", "nodes")] == [66, 2, 1]
     with trio.fail_after(LIMIT):
@@ -98,7 +98,7 @@ async def test_servers_of_the_first_release_keep_all_data(tmp_path: Path) -> Non
 
 
 @pytest.mark.live
-async def test_servers_of_the_second_release_keep_all_data(tmp_path: Path) -> None:
+async def test_second_release_server_data_is_preserved(tmp_path: Path) -> None:
     expected = unpack(SECOND, tmp_path)
     settings = {"server.fake_jobs": True, "server.raft_protocol": 3}
     with trio.fail_after(LIMIT):
@@ -132,7 +132,7 @@ async def assert_holds_third_release(
 
 
 @pytest.mark.live
-async def test_servers_of_the_third_release_keep_all_data(tmp_path: Path) -> None:
+async def test_third_release_server_data_is_preserved(tmp_path: Path) -> None:
     expected = unpack(THIRD, tmp_path)
     settings = {"server.fake_jobs": True, "server.raft_protocol": 3}
     with trio.fail_after(LIMIT):
@@ -145,7 +145,7 @@ async def test_servers_of_the_third_release_keep_all_data(tmp_path: Path) -> Non
 
 
 @pytest.mark.live
-async def test_backup_of_the_third_release_restores(tmp_path: Path) -> None:
+async def test_third_release_backup_can_be_restored(tmp_path: Path) -> None:
     expected, backup = unpack(THIRD, tmp_path), (THIRD / "backup.snap").read_bytes()
     with trio.fail_after(LIMIT):
         async with local_cluster(1, fake_jobs=True, acl={}) as cluster:
@@ -162,7 +162,7 @@ async def test_backup_of_the_third_release_restores(tmp_path: Path) -> None:
     [(FIRST, lambda nodes: nodes[0]["ID"]), (SECOND, itemgetter(0)), (THIRD, itemgetter(0))],
     ids=["1", "2", "3"],
 )
-def test_a_client_keeps_its_identity(
+def test_client_identity_is_preserved(
     release: Path, node_id: Callable[[list[Any]], str], tmp_path: Path
 ) -> None:
     expected = unpack(release, tmp_path)
@@ -173,7 +173,7 @@ def test_a_client_keeps_its_identity(
 
 
 @pytest.mark.live
-async def test_a_backup_restores_into_a_new_cluster(tmp_path: Path) -> None:
+async def test_backup_restores_into_new_cluster(tmp_path: Path) -> None:
     expected = unpack(SECOND, tmp_path)
     tokens = [one for one in expected["tokens"] if not one["Name"].startswith("after-")]
     assert len(tokens) == 11

@@ -1,4 +1,4 @@
-"""Journals and records of released versions open, and today's output keeps their fields."""
+"""Journals and records from released versions load, and current output keeps their fields."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ def swimnomad(
     ],
     ids=["1-gossip", "1-raft", "2-raft", "3-raft"],
 )
-def test_a_journal_replays_as_in_the_version_that_wrote_it(
+def test_released_journal_replays_identically(
     swimnomad: CommandLine, journal: Path, counts: list[int]
 ) -> None:
     found = swimnomad("replay", str(journal), "--node", "node-1", "--json").json()
@@ -47,7 +47,7 @@ def test_a_journal_replays_as_in_the_version_that_wrote_it(
         assert swimnomad("replay", str(journal), "--node", node).status == 0
 
 
-def test_every_raft_scenario_of_the_first_release_replays() -> None:
+def test_first_release_raft_scenarios_replay() -> None:
     with tarfile.open(FIRST / "raft-scenarios.tar.xz") as archive:
         for member in archive:
             lines = archive.extractfile(member).read().decode().splitlines(keepends=True)
@@ -58,7 +58,7 @@ def test_every_raft_scenario_of_the_first_release_replays() -> None:
 
 
 @pytest.mark.parametrize(("release", "commit"), [(FIRST, "08ce260"), (SECOND, "c984ef2")])
-def test_a_difference_names_the_line_and_the_release(
+def test_replay_mismatch_reports_line_and_release(
     swimnomad: CommandLine, release: Path, commit: str
 ) -> None:
     lines = gzip.decompress((release / "raft-journal.jsonl.gz").read_bytes()).decode().split("\n")
@@ -72,7 +72,7 @@ def test_a_difference_names_the_line_and_the_release(
 
 
 @pytest.mark.parametrize(("release", "scenario"), [(SECOND, "leader-frozen"), (THIRD, "raft")])
-def test_record_is_read_completely_and_renders(
+def test_released_record_loads_fully_and_renders(
     swimnomad: CommandLine, release: Path, scenario: str
 ) -> None:
     data = gzip.decompress((release / "record.jsonl.gz").read_bytes())
@@ -80,7 +80,7 @@ def test_record_is_read_completely_and_renders(
     record = read_record(Path("record.jsonl"))
     assert record.header.scenario == scenario
     assert record.ending is not None
-    assert len(record.lines) == len(data.splitlines()) - 2  # all but the header and the ending
+    assert len(record.lines) == len(data.splitlines()) - 2  # excluding the header and footer
     assert swimnomad("report", "record.jsonl", "-o", "page.html").status == 0
     assert scenario in Path("page.html").read_text()
 
@@ -100,14 +100,14 @@ def lost_fields(released: Path, today: object) -> set[str]:
     return set(field_paths(json.loads(released.read_text()))) - set(field_paths(today))
 
 
-def test_run_keeps_its_fields(swimnomad: CommandLine) -> None:
+def test_run_output_keeps_released_fields(swimnomad: CommandLine) -> None:
     outcome = swimnomad("run", str(SECOND / "raft.yaml"), "--seed", "7", "--json", "-")
     assert outcome.status == 0, outcome
     for release in (FIRST, SECOND, THIRD):
         assert lost_fields(release / "result.json", outcome.json()) == set()
 
 
-def test_seed_gives_the_result_of_the_third_release(swimnomad: CommandLine) -> None:
+def test_seeded_result_matches_third_release(swimnomad: CommandLine) -> None:
     released = json.loads((THIRD / "result.json").read_text())
     today = swimnomad("run", str(SECOND / "raft.yaml"), "--seed", "7", "--json", "-").json()
     for field in ("cluster_seconds", "detection", "messages", "bytes"):
@@ -121,13 +121,13 @@ def test_files_written_by_diagnose_and_measure_still_run(swimnomad: CommandLine)
     assert swimnomad("run", "stalls.yaml").status == 0
 
 
-def test_diagnose_keeps_its_fields(swimnomad: CommandLine) -> None:
+def test_diagnose_output_keeps_released_fields(swimnomad: CommandLine) -> None:
     logs = THIRD.parents[1] / "tools" / "diagnose" / "incidents" / "consul-freeze-debug.tar.gz"
     today = swimnomad("diagnose", str(logs), "--scenario", "incident.yaml", "--json", "-").json()
     assert lost_fields(THIRD / "diagnose.json", today) == set()
 
 
-def test_sweep_keeps_its_fields_and_columns(swimnomad: CommandLine) -> None:
+def test_sweep_output_keeps_released_fields_and_columns(swimnomad: CommandLine) -> None:
     grid = ("--set", "cluster.overrides.probe_interval=500ms,1s", "--seeds", "1..3", "--jobs", "1")
     outcome = swimnomad("sweep", "kill-one", *grid, "--json", "-", "--csv", "sweep.csv")
     for release in (SECOND, THIRD):
@@ -139,7 +139,9 @@ def test_sweep_keeps_its_fields_and_columns(swimnomad: CommandLine) -> None:
         assert released <= today
 
 
-def test_tune_keeps_its_fields(swimnomad: CommandLine, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_tune_output_keeps_released_fields(
+    swimnomad: CommandLine, monkeypatch: pytest.MonkeyPatch
+) -> None:
     # The fields do not depend on the figures, so formulas replace the 976 simulated runs.
     monkeypatch.setattr(
         "swimnomad.cli.simulate.tune.opened_engine", lambda *_: nullcontext(FormulaEngine())

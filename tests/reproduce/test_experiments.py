@@ -42,7 +42,7 @@ from reproduce.rows import Verdict, judge
 from swimnomad.protocol.swim.suspicion import suspicion_timeout_min
 
 
-def test_pool_of_two_probes_the_failed_node_in_the_first_round() -> None:
+def test_two_node_pool_probes_failed_node_in_first_round() -> None:
     assert wait_in_step(Trials(2, 20, "two")) == [1.0] * 20
 
 
@@ -55,7 +55,7 @@ def test_synchronized_detection_takes_whole_periods_with_the_expected_mean(watch
     assert mean(waits) == pytest.approx(1.53, rel=0.2)
 
 
-def test_unsynchronized_detection_is_fractional_and_suspicion_follows_one_period_later() -> None:
+def test_unsynchronized_detection_is_fractional_with_suspicion_one_period_later() -> None:
     probed = waits_free_running(Trials(20, 100, "free"))
     suspected = [
         wait for n in range(4) for wait in suspicions_free_running(Trials(20, 20, f"late{n}"))
@@ -82,7 +82,7 @@ def test_indirect_probes_reduce_false_suspicions() -> None:
     assert helped < alone / 5
 
 
-def test_infecting_most_nodes_takes_longer_than_half() -> None:
+def test_infecting_most_nodes_takes_longer_than_infecting_half() -> None:
     half, most = infection_times(Spread(50, "infect"))
     assert 0 < half < most < 12
 
@@ -121,7 +121,7 @@ def test_healthy_cluster_has_no_false_positives() -> None:
     assert calm.false_positives == 0
 
 
-def test_a_grid_runs_every_configuration_on_the_same_anomalies() -> None:
+def test_grid_uses_same_anomalies_for_every_configuration() -> None:
     grid = Grid((1, 2), ((4.0, 0.5), (4.0, 1.0)), 2)
     runs = anomalies(grid, 7)
     assert len(runs) == 2 * 2 * 2 * len(SWITCHES)
@@ -150,7 +150,7 @@ def test_ratio_with_too_few_events_is_a_miss() -> None:
     assert judge(EXPECTATIONS["lifeguard-healthy"], healthy) is Verdict.MISS
 
 
-def test_configurations_out_of_order_are_counted() -> None:
+def test_out_of_order_configurations_are_counted() -> None:
     assert out_of_order([15, 30, 600, 900, 1000]) == 0
     assert out_of_order([15, 30, 600, 1001, 1000]) == 1
     assert out_of_order([30, 15, 40, 40, 39]) == 4
@@ -164,7 +164,7 @@ def test_non_increasing_dose_response_is_counted() -> None:
     assert apart.value == pytest.approx(110 / 3)
 
 
-def test_false_positives_need_starvation_as_well_as_loss() -> None:
+def test_false_positives_require_both_starvation_and_loss() -> None:
     assert count_false_deaths(Weather(10, 0.05, "drizzle", 30.0)) == 0
     storm = Weather(10, 0.3, "storm", 60.0, retransmit_mult=1, starved=3, pause=9.0, gap=0.1)
     assert count_false_deaths(storm) > 0
@@ -177,6 +177,6 @@ def test_flapping_links_make_views_oscillate() -> None:
     assert views.returns > 0
 
 
-def test_results_do_not_depend_on_the_number_of_processes() -> None:
+def test_results_are_independent_of_process_count() -> None:
     cases = [Trials(5, 20, f"spread{n}") for n in range(3)]
     assert Effort(jobs=1).spread(wait_in_step, cases) == Effort(jobs=2).spread(wait_in_step, cases)

@@ -67,7 +67,7 @@ def test_is_as_published_compares_three_significant_digits() -> None:
     assert not is_as_published(8.1, 8)
 
 
-def test_all_published_formulas_are_in_band() -> None:
+def test_published_formulas_are_within_tolerance() -> None:
     for row in published_formulas(Effort(quick=True)):
         assert judge(EXPECTATIONS[row.key], row) is Verdict.IN_BAND, row
 

@@ -1,4 +1,4 @@
-"""The simulator against Grafana's dskit: recorded runs, and a short one of the real library."""
+"""The simulator compared with Grafana's dskit: recorded runs and one short live run."""
 
 import json
 import statistics
@@ -23,7 +23,7 @@ def test_every_experiment_has_recorded_runs():
 
 
 @pytest.mark.parametrize("name", ["kill", "loss", "loss-mimir"])
-def test_the_median_is_within_25_percent_of_the_recorded_runs(name):
+def test_median_is_within_25_percent_of_recorded_runs(name):
     (figure,) = EXPERIMENTS[name].measures
     real = statistics.median(run[figure] for run in RECORDED[name])
     assert simulated(EXPERIMENTS[name], figure, 3) == pytest.approx(real, rel=0.25)
@@ -31,7 +31,7 @@ def test_the_median_is_within_25_percent_of_the_recorded_runs(name):
 
 @pytest.mark.live
 @pytest.mark.needs("dskit-node", "namespaces", "ip", "nft")
-def test_dskit_fails_about_as_many_probes_under_loss():
+def test_probe_failures_under_loss_roughly_match_dskit():
     loss = EXPERIMENTS["loss"]
     short = replace(loss, scenario=loss.scenario.replace("duration: 130s", "duration: 90s"))
     expected = simulated(short, "failed probes", 9)
@@ -41,7 +41,7 @@ def test_dskit_fails_about_as_many_probes_under_loss():
 
 @pytest.mark.live
 @pytest.mark.needs("dskit-node", "namespaces", "ip", "nft")
-def test_the_example_program_leaves_gracefully(tmp_path):
+def test_example_program_leaves_gracefully(tmp_path):
     (tmp_path / "leave.yaml").write_text("""
         cluster: {nodes: 3, product: dskit}
         steps: [{after: converged, leave: node-2, id: left}]

@@ -59,7 +59,7 @@ def test_band_formatting(band: Band, text: str) -> None:
     assert str(band) == text
 
 
-def test_a_miss_is_marked_on_the_page_with_its_reason() -> None:
+def test_page_shows_miss_with_reason() -> None:
     key = "kill-100-p50"
     run = run_of("memberlist-kill", measured(20.0, key), measured(12.0, "kill-100-p99"))
     text = page(Session((run,), 1))
@@ -71,7 +71,7 @@ def test_a_miss_is_marked_on_the_page_with_its_reason() -> None:
     assert "MISS     kill-100-p50" in "\n".join(terminal_lines(run))
 
 
-def test_a_row_in_band_gives_no_reason() -> None:
+def test_row_within_tolerance_shows_no_reason() -> None:
     run = run_of("memberlist-kill", measured(12.0, "kill-100-p99"))
     assert "MISS" not in page(Session((run,), 1))
 
@@ -81,7 +81,7 @@ def test_reasons_and_setups_refer_to_existing_rows_and_experiments() -> None:
     assert list(SETUPS) == list(EXPERIMENTS)
 
 
-def test_only_a_full_run_writes_the_page_by_default() -> None:
+def test_only_full_run_writes_page_by_default() -> None:
     assert parse([]).keep
     assert not parse(["--quick"]).keep
     assert not parse(["formulas"]).keep

@@ -1,4 +1,4 @@
-"""The comparison of the model with the exact simulator, on a small part of its trials."""
+"""Compare the model with the exact simulator on a small subset of trials."""
 
 from __future__ import annotations
 
@@ -12,21 +12,21 @@ from reproduce.scale.stored import read_stored, write_stored
 from reproduce.scale.trials import Case, Figures, trial_of
 
 
-def test_stored_figures_are_up_to_date_and_not_computed_twice(tmp_path) -> None:
+def test_stored_figures_are_current_and_not_recomputed(tmp_path) -> None:
     case, file, marked = Case(100, "random", 2), tmp_path / "exact.json", Figures(*range(8))
     write_stored({case.key: [marked]}, file)
     complete([case], file)
     assert read_stored(file) == {case.key: [marked, read_stored()[case.key][1]]}
 
 
-def test_the_model_agrees_with_stored_figures() -> None:
+def test_model_agrees_with_stored_figures() -> None:
     case = Case(100, "random", 4)
     exact = enumerate(read_stored()[case.key][: case.seeds])
     found = agreements([(its, run_modelled(trial_of(case, seed), seed)) for seed, its in exact])
     assert {name: one for name, one in found.items() if not one.holds} == {}
 
 
-def test_a_miss_is_printed() -> None:
+def test_miss_is_printed() -> None:
     exact = Figures(*[10.0] * 8)
     pairs = [(exact, exact._replace(detected=10.6, spread=10.4))] * 2
     text = "\n".join(comparison_lines({Case(100, "lan", 2): pairs}))
@@ -34,7 +34,7 @@ def test_a_miss_is_printed() -> None:
     assert "| **10.60 (10.00 ± 0.50) miss** | 10.40 (10.00 ± 0.50) |" in text
 
 
-def test_a_table_replaces_its_section(tmp_path) -> None:
+def test_generated_table_replaces_page_section(tmp_path) -> None:
     page = tmp_path / "page.md"
     page.write_text("head\n<!-- growth -->\nold\n<!-- end -->\nfoot\n")
     write_section(page, "growth", growth_lines([(10, 3)]))

@@ -1,4 +1,4 @@
-"""A small version of the comparison of runs with and without `skip-idle`."""
+"""A short statistical comparison with and without `skip-idle`."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ import pytest
 from reproduce.skip_idle import MEASURES, SCENARIOS, p_value, run_seeds
 
 
-def test_p_value_detects_a_shift_but_not_equal_samples():
+def test_p_value_distinguishes_shifted_from_equal_samples():
     counts = [0, 0, 1, 1, 1, 2] * 10
     assert p_value(counts, counts) == 1
     assert p_value(counts, [count + 1 for count in counts]) < 0.001

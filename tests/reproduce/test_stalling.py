@@ -10,14 +10,14 @@ READING = 0.02
 
 
 def stalled_pool(**changes: object) -> Pool:
-    """Return a pool of five in which `n0` has just stalled."""
+    """Return a five-node pool in which `n0` has just stalled."""
     pool = Pool(5, settings_of("paper", **changes), "stall", reading=READING)
     pool.world.run_for(5.0)
     pool.world.hosts["n0"].give(Stall())
     return pool
 
 
-def test_a_stalled_member_neither_sends_nor_reads() -> None:
+def test_stalled_member_neither_sends_nor_receives() -> None:
     pool = stalled_pool()
     host = pool.world.hosts["n0"]
     pings: list[float] = []

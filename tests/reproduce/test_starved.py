@@ -16,7 +16,7 @@ def test_failure_events_are_classified_by_starved_reporter_and_subject() -> None
     assert counter.outcome() == Outcome(case, 3, 2, 1, 5.0)
 
 
-def test_the_table_has_real_and_simulated_runs_side_by_side() -> None:
+def test_table_shows_real_and_simulated_runs_side_by_side() -> None:
     case = Case(8, 0.02, rivals=16)
     assert case.own_share == pytest.approx(0.02 / 17)
     simulated = [Outcome(case, 1000, 1, 0, 12.0), Outcome(case, 1500, 2, 0, None)]

@@ -1,1 +1,1 @@
-"""Tests of what SECURITY.md promises, and of safe use as a library."""
+"""Tests of the guarantees in SECURITY.md and of safe library use."""

@@ -14,7 +14,7 @@ import swimnomad
 from swimnomad.cli.common.interrupts import endings_as_interrupts
 from swimnomad.scenario.backends.agents.interrupts import interrupts_deferred
 
-# Like the installed program, this has no current directory on its own import path.
+# As when installed, the current directory is not on the import path.
 PROGRAM = [sys.executable, "-P", "-c", "from swimnomad.cli import main; raise SystemExit(main())"]
 
 
@@ -47,10 +47,10 @@ def test_every_interpreter_is_started_through_one_module():
 
 
 @pytest.mark.needs("time")
-def test_repeated_ctrl_c_leaves_no_process_directory_or_traceback(tmp_path):
+def test_repeated_ctrl_c_cleans_up_without_traceback(tmp_path):
     (tmp_path / "s.yaml").write_text("cluster: {nodes: 2}\nduration: 100s\n")
     (tmp_path / "tmp").mkdir()
-    # Each time that the command stops an agent or deletes a directory, Ctrl-C is pressed again.
+    # Send another Ctrl-C whenever an agent is stopped or a directory deleted.
     script = """
 import os, signal, sys
 from swimnomad.cli import main

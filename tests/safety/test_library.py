@@ -18,7 +18,7 @@ from swimnomad.tools.scripting.events import event_records
 
 
 @pytest.mark.parametrize("size", [16, 24, 32])
-def test_key_is_the_same_as_raw_bytes_base64_bytes_or_text(size):
+def test_key_accepts_raw_bytes_base64_bytes_or_text(size):
     raw = bytes(range(size))
     text = base64.b64encode(raw)
     assert {checked_key(key) for key in (raw, text, text + b"\r\n", text.decode())} == {raw}
@@ -30,7 +30,7 @@ def test_member_decodes_a_24_byte_key_from_base64_bytes():
         assert member.keys == [text.decode()]
 
 
-def test_forked_child_does_not_keep_the_port_of_a_member():
+def test_forked_child_does_not_hold_member_port():
     script = """
 import os, swimnomad
 member = swimnomad.join(name="web", bind="127.0.0.1:0").start()
@@ -75,7 +75,7 @@ def test_saved_file_replays_simultaneous_actions_after_a_rejected_step(seed, tmp
 
 
 @pytest.mark.parametrize("seconds", [0, 1])
-def test_saved_file_ends_where_the_script_ended(seconds, tmp_path):
+def test_saved_file_and_script_end_at_same_time(seconds, tmp_path):
     sim = Simulation(4, start="converged")
     sim.pause("node-3", duration="30s")
     sim.run(seconds)
@@ -83,7 +83,7 @@ def test_saved_file_ends_where_the_script_ended(seconds, tmp_path):
     assert_saved_file_replays(sim, 1, tmp_path)
 
 
-def test_events_list_each_delivery_of_a_user_event():
+def test_events_include_every_user_event_delivery():
     sim = Simulation(3, start="converged")
     for _ in range(2):
         sim.event("deploy")
@@ -100,6 +100,6 @@ def test_run_file_accepts_strings(tmp_path):
     assert (tmp_path / "journal").stat().st_size
 
 
-def test_script_result_lists_the_assumptions_about_its_product():
+def test_script_result_lists_product_assumptions():
     summary = Simulation(3, product="serf", raft=True).result().summary
     assert any("Raft had Nomad's timings" in sentence for sentence in summary)

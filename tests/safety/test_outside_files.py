@@ -53,14 +53,14 @@ def test_only_files_in_the_scenario_directory_are_quoted(bundle, template, name,
     assert "CANARY" in error_of(bundle, template % name)
 
 
-def test_error_gives_the_line_and_the_remedy(bundle):
+def test_error_includes_line_and_remedy(bundle):
     (bundle.parent / "note.txt").write_text("0.1\nCANARY\n")
     error = error_of(bundle, TRACE % "../note.txt")
     assert f"note.txt:2: not a valid trace; to see why, copy note.txt into {bundle}" in error
     assert "No such file" in error_of(bundle, TRACE % "../missing.txt")
 
 
-def test_indirectly_named_files_are_not_quoted(bundle):
+def test_indirectly_referenced_files_are_not_quoted(bundle):
     secret = bundle.parent / "note.hcl"
     secret.write_text('gossip_lan { probe_interval = "CANARY" }\n')
     (bundle / "net.yaml").write_text("latency: {trace: ../note.hcl}\n")
@@ -83,7 +83,7 @@ def test_valid_outside_files_still_load(bundle, caplog):
     assert "assumed that a variable is unset" in caplog.text
 
 
-def test_files_that_a_script_names_are_quoted(tmp_path):
+def test_files_referenced_by_a_script_are_quoted(tmp_path):
     (tmp_path / "net.yaml").write_text("loss: CANARY\n")
     with pytest.raises(ConfigError, match="CANARY"):
         Simulation(2, network=str(tmp_path / "net.yaml"))

@@ -26,6 +26,6 @@ def accepts(text, backend):
 
 
 @pytest.mark.parametrize("feature", FEATURES)
-def test_only_backends_with_a_feature_accept_it(feature):
+def test_feature_is_accepted_only_by_supporting_backends(feature):
     text, expected = FEATURES[feature]
     assert {backend for backend in ALL_BACKENDS if accepts(text, backend)} == expected

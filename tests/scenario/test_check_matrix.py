@@ -1,4 +1,4 @@
-"""Checks with `within` after a fault: the state before the fault never satisfies them."""
+"""Pre-fault state never satisfies a `within` check that follows a fault."""
 
 from __future__ import annotations
 
@@ -47,19 +47,19 @@ def failed(steps, within, checks=CHECKS, **options):
 
 
 @pytest.mark.parametrize(("fault", "broken"), LASTING_FAULTS.items())
-def test_lasting_fault_fails_exactly_the_expected_checks(fault, broken):
+def test_permanent_fault_fails_exactly_the_expected_checks(fault, broken):
     assert failed(f"{{after: peers, {fault}}}", "25s") == broken
 
 
 @pytest.mark.parametrize("word", ["kill", "pause"])
-def test_a_leader_that_has_lost_its_quorum_does_not_count(word):
+def test_leader_without_quorum_is_not_counted(word):
     steps = (
         f"{{after: peers, tags: {{target: leader, set: {{a: b}}}}, id: x}}, {{{word}: not of x}}"
     )
     assert failed(steps, "25s", ["leader"]) == {"leader"}
 
 
-def test_a_limit_shorter_than_the_detection_time_does_not_hide_the_fault():
+def test_limit_below_detection_time_does_not_mask_the_fault():
     assert failed("{after: peers, partition: node-3}", "500ms") == ALL
 
 
@@ -83,7 +83,7 @@ def test_model_backend_also_waits_for_a_fault():
     assert failed("{partition: node-3}", "25s", **options) == set(checks)
 
 
-def test_state_before_a_repair_does_not_satisfy_a_check():
+def test_pre_repair_state_does_not_satisfy_a_check():
     steps = "{after: converged, partition: node-3}, {after: 40s, heal: }"
     (check,) = run(steps, "{status: {of: node-3, as: failed}, within: 5s}", "{nodes: 3}").checks
     assert not check.passed
@@ -97,13 +97,13 @@ def test_state_before_a_repair_does_not_satisfy_a_check():
         ("{kill: {target: node-3, for: 9s}}", 9),
     ],
 )
-def test_the_limit_starts_when_the_last_fault_has_ended(steps, end):
+def test_time_limit_starts_after_the_last_fault_ends(steps, end):
     result = run(steps, "{converged: , within: 3s}", "{nodes: 3, start: converged}")
     assert result.passed
     assert result.cluster_seconds >= end
 
 
-def test_agree_after_a_kill_waits_for_the_detection():
+def test_agree_check_waits_for_failure_detection_after_kill():
     result = run("{after: converged, kill: node-3}", "{agree: , within: 30s}", "{nodes: 3}")
     assert result.detection.max_s <= result.checks[0].after_s <= result.detection.max_s + 1
 

@@ -16,7 +16,7 @@ def hashed(tmp_path_factory):
     return run_scenario(load_scenario(path, "sim"))
 
 
-def test_the_run_is_repeated_once_and_only_if_the_hash_is_read(hashed):
+def test_reading_the_hash_lazily_triggers_a_single_rerun(hashed):
     repeats = []
     result = with_deferred_hash(
         replace(hashed, journal_sha256=None), lambda: repeats.append(1) or hashed
@@ -37,7 +37,7 @@ def test_the_run_is_repeated_once_and_only_if_the_hash_is_read(hashed):
         msgspec.to_builtins,
     ],
 )
-def test_deferred_result_equals_a_complete_one(hashed, read):
+def test_deferred_result_equals_eager_result(hashed, read):
     def deferred():
         return with_deferred_hash(replace(hashed, journal_sha256=None), lambda: hashed)
 

@@ -1,4 +1,4 @@
-"""A leader's graceful leave follows the product."""
+"""Graceful leave of a leader matches each product's behaviour."""
 
 import pytest
 

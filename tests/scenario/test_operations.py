@@ -33,7 +33,7 @@ def median_failover(cluster):
 @pytest.mark.parametrize(
     ("cluster", "low", "high"),
     [
-        ("product: consul", 10.7, 17.7),  # The range of six kills on Consul 1.7.3.
+        ("product: consul", 10.7, 17.7),  # Range over six kills on Consul 1.7.3.
         ("product: nomad", 1.6, 2.4),  # Six kills on Nomad 1.11.3 had a median of 2 s.
         ("product: consul, overrides: {raft_multiplier: 1}", 2.1, 3.6),
         ("product: consul, overrides: {raft_prevote_disabled: false}", 8.5, 12),
@@ -41,7 +41,7 @@ def median_failover(cluster):
     ],
 )
 @pytest.mark.needs("time")
-def test_failover_time_follows_the_products_raft(cluster, low, high):
+def test_failover_time_depends_on_product_raft_settings(cluster, low, high):
     assert low <= median_failover(cluster) <= high
 
 
@@ -53,7 +53,7 @@ def test_consul_removes_dead_servers_by_default(cleanup, failed):
     assert result.settings == ({"cleanup_dead_servers": "false"} if cleanup else {})
 
 
-def test_result_lists_changed_settings_but_no_key():
+def test_result_lists_changed_settings_but_omits_the_key():
     overrides = f"{{suspicion_mult: 4, encrypt_verify_incoming: false, encrypt: {OTHER_KEY}}}"
     result = run(f"cluster: {{product: consul, overrides: {overrides}}}\nduration: 1s")
     assert result.settings == {"encrypt_verify_incoming": "false", "encrypt": "true"}
@@ -82,7 +82,7 @@ def test_launchers_do_not_change_timing_or_cleanup_settings(product, tmp_path):
         assert word not in text
 
 
-def test_nomads_leave_on_terminate_is_listed_only_with_a_leave():
+def test_nomad_leave_on_terminate_is_listed_only_with_a_leave_step():
     start = "cluster: {program: nomad, raft: true}\nsteps:\n  - "
     assert "leave_on_terminate" in launch_changes(load_text(f"{start}leave: node-1", "hosts"))
     assert "leave_on_terminate" not in launch_changes(load_text(f"{start}kill: node-1", "hosts"))
@@ -99,7 +99,7 @@ def test_nomads_leave_on_terminate_is_listed_only_with_a_leave():
         ("servers: 3, clients: 2", "node-1 node-2 node-3", 5),
     ],
 )
-def test_servers_are_selected_and_survive_writing(cluster, servers, nodes):
+def test_server_selection_is_correct_and_round_trips(cluster, servers, nodes):
     scenario = load_text(f"cluster: {{product: consul, {cluster}}}\nduration: 1s")
     assert scenario.cluster.server_names == tuple(servers.split())
     assert len(scenario.cluster.node_regions) == nodes
@@ -151,7 +151,7 @@ expect: [{{status: {{of: node-*-r2, as: alive}}, within: 1m}}, {{converged: , wi
     assert bool(result.failed_members) == failed
 
 
-def test_replacement_inherits_the_zone_its_partition_and_the_role():
+def test_replacement_inherits_zone_partition_and_role():
     result = run("""
 cluster: {zones: {b: 3, a: 2}, servers: 3, profile: lan, cleanup: true}
 steps:
@@ -194,7 +194,7 @@ def test_replacement_gets_the_rotated_key():
 
 
 @pytest.mark.parametrize(("multiplier", "changes"), [(3, 4), (5, 1)])
-def test_slow_leader_disk_needs_a_multiplier_of_five(multiplier, changes):
+def test_slow_leader_disk_requires_raft_multiplier_of_five(multiplier, changes):
     text = (SCENARIOS / "slow-leader-disk.yaml").read_text()
     result = run(text.replace("raft_multiplier: 5", f"raft_multiplier: {multiplier}"))
     assert result.leader_changes == changes
@@ -232,7 +232,7 @@ def test_operator_scenarios_have_at_most_15_lines(name):
         ),
     ],
 )
-def test_invalid_scenario_is_rejected_with_the_remedy(text, on, message):
+def test_invalid_scenario_error_suggests_a_fix(text, on, message):
     with pytest.raises(ConfigError) as raised:
         load_text(f"{text}\nduration: 1s", on)
     assert message in str(raised.value)

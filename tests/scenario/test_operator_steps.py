@@ -1,4 +1,4 @@
-"""Rolling steps, faults with `for` and `every`, zones, and the transport of a loss."""
+"""Rolling steps, faults with `for` and `every`, zones, and per-transport packet loss."""
 
 from __future__ import annotations
 
@@ -54,7 +54,7 @@ def test_recurring_fault_runs_the_expected_number_of_times(fault, times, duratio
     assert [time for time, _, _ in log.steps] == starts
 
 
-def test_a_heal_stops_a_recurring_fault():
+def test_heal_stops_a_recurring_fault():
     log = run(FOUR + "steps: [{stall: {for: 1s, every: 2s}}, {at: 3s, heal: }]\nduration: 9s")
     assert [(time, word) for time, word, _ in log.steps] == [
         (0, "stall"),
@@ -63,7 +63,7 @@ def test_a_heal_stops_a_recurring_fault():
     ]
 
 
-def test_a_recurring_fault_skips_a_round_in_which_its_target_is_down():
+def test_recurring_fault_skips_rounds_while_target_is_down():
     steps = (
         "{pause: {target: node-2, for: 1s, every: 3s}}, {at: 2s, kill: {target: node-2, for: 2s}}"
     )
@@ -100,7 +100,7 @@ def test_rolling_stops_if_its_condition_times_out():
 
 @pytest.mark.parametrize("on", ["sim", "model"])
 @pytest.mark.parametrize("kind", ["zones", "regions"])
-def test_a_zone_or_region_is_a_target_in_steps_and_checks(kind, on):
+def test_steps_and_checks_can_target_a_zone_or_region(kind, on):
     text = """
 steps: [{kill: c-1}, {kill: c}]
 expect: [{status: {of: c, as: failed, seen-by: a}, within: 30s}]

@@ -1,4 +1,4 @@
-"""Files that operators wrote for real questions; the first lines of the result must answer them."""
+"""Operator-written scenarios: the first lines of each result must answer its question."""
 
 from __future__ import annotations
 
@@ -25,14 +25,14 @@ def run(text):
     return run_scenario(load_text(text), 1, has_journal=False)
 
 
-def test_a_gc_pause_is_reported_in_the_first_line():
+def test_gc_pause_is_reported_in_the_first_line():
     result = run(text_of("gc-pause"))
     first = report_lines(result)[0]
     assert first.startswith("node-3 was marked failed 5 times while paused, by all 9 peers")
     assert (result.flaps, result.false_positives, result.passed) == (5, 0, True)
 
 
-def test_the_one_line_gc_pause_is_the_same_as_the_repeat():
+def test_gc_pause_shorthand_is_equivalent_to_repeat():
     short = """
 cluster: {nodes: 10, profile: lan}
 steps: [{pause: {target: node-3, for: 8s, every: 1m}}]
@@ -41,7 +41,7 @@ steps: [{pause: {target: node-3, for: 8s, every: 1m}}]
 
 
 @pytest.mark.parametrize(("name", "node"), [("permanent", "node-5"), ("repeated", "node-3")])
-def test_a_lasting_partition_fails_converged_and_names_the_nodes(name, node):
+def test_ongoing_partition_fails_converged_check_and_lists_nodes(name, node):
     (check,) = run(text_of(name)).checks
     assert not check.passed
     assert f"list {node} as failed" in check.measured
@@ -50,20 +50,20 @@ def test_a_lasting_partition_fails_converged_and_names_the_nodes(name, node):
 
 @pytest.mark.parametrize("duration", ["duration: 3m\n", ""])
 @pytest.mark.parametrize("check", ["converged", "agree"])
-def test_a_node_at_a_new_address_is_waited_for(duration, check):
+def test_check_waits_for_address_change_to_propagate(duration, check):
     text = text_of("new-address").replace("duration: 3m\n", duration)
     (result,) = run(text.replace("{converged: ,", f"{{{check}: ,")).checks
     assert result.passed
     assert result.after_s == pytest.approx(43.8, abs=0.1 if check == "converged" else 1)
 
 
-def test_an_outdated_address_is_named():
+def test_outdated_address_is_reported():
     (check,) = run(text_of("new-address").replace("within: 10m", "within: 2s")).checks
     assert check.measured == "node-2 lists node-1 as alive at an outdated address"
 
 
 @pytest.mark.needs("time")
-def test_graceful_leaves_that_a_peer_saw_as_failures_are_reported():
+def test_graceful_leaves_seen_as_failures_are_reported():
     result = run(text_of("rolling"))
     assert result.summary[0].startswith(
         "node-12, node-17 and node-22 were marked failed once each despite a graceful leave"
@@ -88,7 +88,7 @@ def test_loss_step_reports_that_tcp_is_unaffected():
 
 
 @pytest.mark.needs("time")
-def test_a_loss_step_on_both_transports_agrees_with_the_network_form():
+def test_loss_step_on_both_transports_matches_network_loss():
     step = run(text_of("as-step").replace("for: 5m", "for: 5m, transport: both"))
     network = run(text_of("as-network"))
     assert network.close_calls == 1840
@@ -100,7 +100,7 @@ def test_a_loss_step_on_both_transports_agrees_with_the_network_form():
 @pytest.mark.parametrize(
     "name", ["rolling-restart-30", "gc-pause", "zone-loss", "udp-blocked-inbound", "zone-isolated"]
 )
-def test_the_common_questions_take_at_most_twelve_lines(name):
+def test_common_scenarios_fit_in_twelve_lines(name):
     path = find_scenario(name)
     assert len(re.findall(r"^[^#\n]", path.read_text(), re.MULTILINE)) <= 12
     assert load_scenario(path).steps

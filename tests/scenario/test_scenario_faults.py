@@ -233,7 +233,7 @@ expect:
     assert p50("{probe_interval: 200ms, probe_timeout: 100ms}") < p50("{}") / 2
 
 
-def test_check_fails_if_it_never_had_anything_to_check() -> None:
+def test_vacuous_check_fails() -> None:
     text = """
 cluster: {nodes: 3, profile: local}
 steps:

@@ -1,4 +1,4 @@
-"""Messages of failed checks: which nodes are wrong, and whether the run ended too soon."""
+"""Failed check messages: the offending nodes, and whether the run ended too soon."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ TOO_SOON = {
 
 
 @pytest.mark.parametrize("word", TOO_SOON)
-def test_check_that_ends_too_soon_suggests_a_working_fix(word: str) -> None:
+def test_premature_check_suggests_a_working_fix(word: str) -> None:
     text = f"""
 cluster: {{nodes: 5, raft: true, cleanup: {"true" if word == "peers" else "false"}}}
 steps: [{{after: leader, kill: node-3}}, {{kill: leader}}, {{event: news}}]
@@ -99,7 +99,7 @@ expect:
 """
 
 
-def test_failed_check_names_the_wrong_nodes_and_their_views() -> None:
+def test_failed_check_lists_offending_nodes_and_their_views() -> None:
     found = {check.name: check.measured for check in checks(CUT_OFF)}
     assert found["leader"] == "node-6 follows no leader"
     others = "node-1, node-2, node-3 and 3 more"
@@ -122,7 +122,7 @@ def test_only_unexpected_transitions_are_reported() -> None:
     assert checks(text)[-1].measured == "node-2, node-3, node-4 and 2 more saw alive"
 
 
-def test_failed_load_check_names_the_node() -> None:
+def test_failed_load_check_identifies_the_node() -> None:
     (check,) = checks("""
 duration: 20s
 steps: [{after: converged, event: {name: big, payload: 'PAYLOAD', target: node-4}, id: sent}]
@@ -133,7 +133,7 @@ expect: [{load: {bytes-per-second: 1}, at: 20s}]
     )
 
 
-def test_late_detection_names_the_slowest_observer() -> None:
+def test_late_detection_reports_the_slowest_observer() -> None:
     (check,) = checks("""
 cluster: {nodes: 8}
 steps: [{after: converged, kill: node-8, id: crash}]
@@ -145,7 +145,7 @@ expect: [{dissemination: {of: node-8, as: failed, max: 1ms}, of: crash, at: 60s}
     )
 
 
-def test_views_are_grouped_into_few_phrases() -> None:
+def test_views_are_grouped_concisely() -> None:
     claims = [(f"n{one}", "x", " as left") for one in range(5)]
     assert grouped(claims, "{} sees {}{}", "{} see {}{}") == "n0, n1, n2 and 2 more see x as left"
     claims = [("x", f"n{one}", "") for one in range(5)]

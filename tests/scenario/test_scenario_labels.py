@@ -1,4 +1,4 @@
-"""Gossip labels keep clusters on one network apart, on the simulator and on live agents."""
+"""Gossip labels isolate clusters on a shared network, both simulated and live."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ def errors_of(text: str) -> list[str]:
     return [f"{node}: {error}" for _, node, error in facts.errors]
 
 
-def test_labels_are_read_and_written() -> None:
+def test_labels_round_trip() -> None:
     text = f"""
 cluster: {{{TWO}}}
 steps:
@@ -113,7 +113,7 @@ def test_labels_match_nodes_by_name_and_glob() -> None:
         ("cluster:\n  overrides: {compat: safe}\n", 2, "cannot be set here; use cluster.compat"),
     ],
 )
-def test_label_error_names_its_line(text: str, line: int, message: str) -> None:
+def test_label_error_includes_line_number(text: str, line: int, message: str) -> None:
     with pytest.raises(ConfigError) as caught:
         load_text(text + EXPECT)
     assert str(caught.value).startswith(f"scenario:{line}: ")
@@ -212,7 +212,7 @@ expect:{APART}
     )
 
 
-def test_a_node_without_a_label_is_in_neither_cluster() -> None:
+def test_unlabelled_node_is_in_neither_cluster() -> None:
     text = MOVE.replace("label: blue", "label: ''")
     result = run_scenario(load_text(f"{text}expect:{APART}\n  - converged:\n"))
     assert result.passed, result.checks
@@ -293,7 +293,7 @@ def test_local_cluster_needs_labels_for_all_nodes_or_none(tmp_path: Path) -> Non
 
 @pytest.mark.live
 @pytest.mark.needs("time")
-def test_labels_keep_real_agents_apart(tmp_path: Path) -> None:
+def test_labels_isolate_real_agents(tmp_path: Path) -> None:
     """A restarted agent uses its new label, and its old cluster can no longer reach it."""
     path = tmp_path / "apart.yaml"
     path.write_text(f"""

@@ -184,7 +184,7 @@ def test_dead_servers_stay_raft_peers_without_cleanup(cleanup: str, passed: bool
     assert passed or "unexpected Raft peers: node-3" in check.measured
 
 
-def test_a_server_whose_disk_is_full_counts_as_killed() -> None:
+def test_server_with_full_disk_counts_as_killed() -> None:
     result = run(
         THREE
         + """
@@ -283,7 +283,7 @@ expect:
 @pytest.mark.live
 @pytest.mark.needs("time")
 @pytest.mark.long
-def test_real_agents_elect_another_leader_and_lose_no_write() -> None:
+def test_real_agents_fail_over_without_losing_writes() -> None:
     text = (
         THREE
         + """
@@ -306,7 +306,7 @@ expect:
     assert result.passed, result.checks
 
 
-def test_copied_server_that_exits_while_leaving_counts_as_left(
+def test_cloned_server_exiting_during_leave_counts_as_left(
     capfd: pytest.CaptureFixture[str],
 ) -> None:
     text = """

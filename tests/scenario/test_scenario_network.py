@@ -68,7 +68,7 @@ def test_network_round_trips() -> None:
     assert load_text(to_yaml(scenario)) == scenario
 
 
-def test_faults_that_links_cannot_model_are_installed_on_receivers(tmp_path: Path) -> None:
+def test_faults_unsupported_by_links_are_installed_on_receivers(tmp_path: Path) -> None:
     lines = journal_of(NETWORK, tmp_path)
     rules = [line for line in lines if line.get("fault") == "set-fault"]
     everywhere = [line for line in rules if line["rule"]["duplicate"] == 0.02]
@@ -300,7 +300,7 @@ def test_invalid_clock_skew_is_rejected(skew: str, message: str) -> None:
     assert message in str(caught.value)
 
 
-def test_signed_durations_and_bytes_are_read_and_written() -> None:
+def test_signed_durations_and_byte_sizes_round_trip() -> None:
     for seconds in (-2.5, 0.0, 0.25, -1 / 3, 86400.0):
         assert parse_signed(write_signed(seconds)) == seconds
     for count in (1.0, 1_250_000.0, 64_000.0, math.pi):

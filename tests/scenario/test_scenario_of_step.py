@@ -57,7 +57,7 @@ expect:
     assert [check.passed for check in checks(text)] == [False, True, False, False, False]
 
 
-def test_transitions_of_several_nodes_name_each_node() -> None:
+def test_multi_node_transitions_identify_each_node() -> None:
     (check,) = checks("""
 cluster: {nodes: 5}
 steps: [{after: converged, kill: [node-1, node-2], id: crash}]
@@ -78,7 +78,7 @@ expect:
         assert check.passed, check
 
 
-def test_repeat_targets_include_all_targets_of_its_steps() -> None:
+def test_repeat_targets_are_the_union_of_its_step_targets() -> None:
     text = """
 steps:
   - {after: converged, repeat: {times: 2, every: 1s, steps: [{kill: random}]}, id: crashes}

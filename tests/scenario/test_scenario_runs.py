@@ -141,7 +141,7 @@ expect:
     assert result.cluster_seconds == pytest.approx(7.0, abs=0.2)
 
 
-def test_a_step_on_a_node_in_the_wrong_state_fails_with_the_reason(lab: Lab) -> None:
+def test_step_fails_with_a_reason_if_node_is_in_wrong_state(lab: Lab) -> None:
     result = lab.run("""
 cluster: {nodes: 3, profile: local}
 duration: 1s
@@ -155,7 +155,7 @@ expect:
     assert "node-3 is killed; it must be running" in result.checks[0].measured
 
 
-def test_steps_happen_at_their_times_and_in_order(lab: Lab, tmp_path: Path) -> None:
+def test_steps_run_on_schedule_and_in_order(lab: Lab, tmp_path: Path) -> None:
     lab.path.write_text("""
 cluster: {nodes: 3, profile: local}
 duration: 20s
@@ -367,7 +367,7 @@ expect:
     assert result.nodes == 4
 
 
-def test_the_report_shows_every_check_and_the_figures(lab: Lab) -> None:
+def test_report_shows_all_checks_and_metrics(lab: Lab) -> None:
     result = lab.run(KILL.replace("WITHIN", "60s"))
     out = StringIO()
     print_report(result, Console(file=out, width=160), verbose=True)
@@ -437,13 +437,13 @@ TOO_LARGE = "cluster: {nodes: 251}\nexpect:\n  - converged:\n"
 
 
 @pytest.mark.parametrize("backend", ["live", "hosts"])
-def test_cluster_too_large_for_one_machine_is_rejected_at_load(backend: str) -> None:
+def test_oversized_cluster_is_rejected_at_load_time(backend: str) -> None:
     """A comparison must fail before it spends time on its simulated runs."""
     with pytest.raises(ConfigError, match=r"scenario:1: cluster: expected 1 to 250 nodes, got 251"):
         load_text(TOO_LARGE, on=backend)
 
 
-def test_a_cluster_too_large_for_processes_is_a_plain_usage_error() -> None:
+def test_oversized_live_cluster_is_a_plain_usage_error() -> None:
     """No process starts, and the live backend raises no exception group."""
     with pytest.raises(UsageError, match="1 to 250 nodes, got 251"):
         run_scenario(load_text(TOO_LARGE), on="live")
@@ -499,7 +499,7 @@ def test_exception_in_an_observer_ends_the_run() -> None:
         run_scenario(load_text(KILL.replace("WITHIN", "60s")), observe=observe)
 
 
-def test_a_run_without_a_journal_has_the_same_outcome() -> None:
+def test_disabling_the_journal_does_not_change_the_outcome() -> None:
     scenario = load_text(KILL.replace("WITHIN", "60s"))
     with_journal, without = run_scenario(scenario, 3), run_scenario(scenario, 3, has_journal=False)
     assert without.journal_sha256 is None

@@ -49,13 +49,13 @@ def test_stalls_have_seeded_random_times_and_the_configured_duration() -> None:
     assert run(text)[1].seen == stalls.seen != run(text, 2)[1].seen
 
 
-def test_stall_of_one_picks_a_random_node_each_time() -> None:
+def test_single_node_stall_picks_a_random_node() -> None:
     _, stalls = run("duration: 2m\nnetwork: {stalls: {every: 4s, for: 100ms, of: one}}\n")
     assert {len(nodes) for _, _, nodes in stalls.seen} == {1}
     assert len({nodes for _, _, nodes in stalls.seen}) == 5
 
 
-def test_stall_between_sites_drops_only_their_mutual_traffic() -> None:
+def test_inter_site_stall_drops_only_traffic_between_those_sites() -> None:
     text = """
 duration: 30s
 network:
@@ -82,7 +82,7 @@ def test_overlapping_stalls_are_merged(tmp_path: Path) -> None:
     assert len(set_at) - len(cleared_at) in (0, 5)
 
 
-def test_stalls_are_recorded_as_stalls() -> None:
+def test_stalls_are_described_as_network_stalls() -> None:
     lines = []
     text = "duration: 20s\nnetwork: {stalls: {every: 1s, for: 100ms}}\n"
     run_scenario(load_text(HEAD + text), watched_by=LineMaker(lines.append))
@@ -121,9 +121,7 @@ def received(path: Path, start: float, end: float) -> int:
 
 
 @pytest.mark.parametrize("packets", ["lost", "late"])
-def test_stall_holds_back_packets_and_delivers_late_ones_afterwards(
-    tmp_path: Path, packets: str
-) -> None:
+def test_stall_delays_packets_and_delivers_them_afterwards(tmp_path: Path, packets: str) -> None:
     path = tmp_path / "journal"
     text = f"duration: 20s\nsteps: [{{at: 10s, stall: {{for: 2s, packets: {packets}}}}}]\n"
     run(text, path=path)

@@ -33,7 +33,7 @@ def test_result_has_no_skipped_time_by_default():
     assert run(CONSUL + "duration: 20s", skip_idle=False).skipped is None
 
 
-def test_quiet_week_is_one_jump():
+def test_idle_week_is_skipped_in_one_jump():
     result = run(CONSUL + "duration: 7d\nexpect: [{converged: , always: true}, invariants]")
     assert result.passed
     assert result.cluster_seconds == 168 * HOUR
@@ -63,7 +63,7 @@ def test_step_waits_for_a_condition_across_jumps():
     assert 72 * HOUR < result.cluster_seconds < 72 * HOUR + 120
 
 
-def test_check_with_reaction_time_ends_at_the_same_time_with_skipping():
+def test_skipping_preserves_end_time_of_check_with_reaction_time():
     text = CONSUL + "steps: [{at: 30s, pause: {target: node-1, for: 100ms}}]\n"
     text += "expect: [{converged: , within: 1d}]"
     assert run(text).cluster_seconds == pytest.approx(
@@ -71,7 +71,7 @@ def test_check_with_reaction_time_ends_at_the_same_time_with_skipping():
     )
 
 
-def test_timed_checks_are_decided_during_a_jump():
+def test_timed_checks_are_evaluated_during_idle_skipping():
     expect = "expect: [{agree: , at: 2h}, {status: {of: node-1, as: failed}, within: 3h}]"
     result = run(CONSUL + expect)
     assert [check.passed for check in result.checks] == [True, False]
@@ -89,7 +89,7 @@ def test_timed_checks_are_decided_during_a_jump():
         ("{corrupt: 0.01%}", idle.FAULT),
     ],
 )
-def test_unreliable_network_skips_nothing(network, reason):
+def test_unreliable_network_disables_idle_skipping(network, reason):
     text = f"{CONSUL}network: {network}\nduration: 30s"
     result = run(text, has_journal=True)
     assert (result.skipped.seconds, result.skipped.reason) == (0, reason)
@@ -108,36 +108,36 @@ def test_unreliable_network_skips_nothing(network, reason):
         "partition: {side: node-1}",
     ],
 )
-def test_fault_ends_a_jump_and_prevents_the_next(fault):
+def test_fault_interrupts_and_suspends_idle_skipping(fault):
     result = run(f"{CONSUL}duration: 3660s\nsteps: [{{at: 1h, {fault}}}]")
     assert result.skipped.jumps == 1
     assert HOUR - 60 < result.skipped.seconds < HOUR
 
 
-def test_dskit_skips_nothing_if_its_writers_can_run_out():
+def test_possible_dskit_writer_exhaustion_disables_idle_skipping():
     result = run("cluster: {nodes: 3, product: loki}\nnetwork: {latency: 100ms}\nduration: 5m")
     assert result.skipped.reason == idle.SLOW
 
 
-def test_raft_cluster_skips_nothing():
+def test_raft_disables_idle_skipping():
     result = run("cluster: {nodes: 3, raft: true}\nduration: 10s")
     assert result.skipped.reason == idle.RAFT
 
 
-def test_other_backend_reports_that_it_cannot_skip():
+def test_unsupported_backend_reports_that_it_cannot_skip():
     result = run("cluster: {nodes: 50, start: converged}\nduration: 5s", on="model")
     assert (
         result.summary[-1] == "No idle time was skipped, because only the sim backend can do that."
     )
 
 
-def test_reaping_follows_a_clock_that_has_jumped():
+def test_reaping_accounts_for_clock_jumps():
     steps = "steps: [{kill: node-5}, {at: 1h, skew: {target: node-1, jump: 10h}}]\n"
     gone = "expect: [{status: {of: node-5, as: none, seen-by: node-1}, within: 4d}]"
     assert run(CONSUL + steps + gone).checks[0].after_s == pytest.approx(61 * HOUR, abs=30)
 
 
-def test_background_step_and_recurring_fault_end_jumps():
+def test_background_step_and_recurring_fault_interrupt_idle_skipping():
     result = run(
         CONSUL
         + """steps:
@@ -152,30 +152,30 @@ expect: [converged, invariants]"""
     assert result.detection.max_s < 15
 
 
-def test_stalls_of_the_network_end_jumps():
+def test_network_stall_interrupts_idle_skipping():
     text = CONSUL + "network: {stalls: {every: 1h, for: 30s, of: one}}\nduration: 5h"
     result = run(text)
     assert result.flaps >= result.skipped.jumps - 1 > 0
 
 
-def test_packets_from_outside_end_a_jump():
+def test_external_packets_interrupt_idle_skipping():
     flood = "steps: [{at: 1h, flood: {target: node-1, rate: 10, for: 5s}}]\nduration: 2h"
     assert run(CONSUL + flood).warnings["dropped-message"] >= 45
 
 
-def test_healed_partition_is_reconnected_before_a_jump():
+def test_healed_partition_reconnects_before_idle_skipping():
     steps = "steps: [{partition: {side: [node-1, node-2], for: 90s}}]\n"
     result = run(CONSUL + steps + "duration: 1d\nexpect: [converged]")
     assert result.passed
     assert result.skipped.seconds > 23 * HOUR
 
 
-def test_node_that_restarts_without_joining_is_reconnected_before_a_jump():
+def test_node_restarted_without_join_reconnects_before_idle_skipping():
     steps = "steps: [{kill: node-1}, {at: 1h, restart: {target: node-1, data: empty, join: false}}]"
     assert run(CONSUL + steps + "\nduration: 1d\nexpect: [converged]").passed
 
 
-def test_event_that_gossip_missed_is_delivered_before_a_jump():
+def test_event_missed_by_gossip_is_delivered_before_idle_skipping():
     result = run(
         CONSUL
         + """steps:
@@ -187,13 +187,13 @@ expect: [{event-delivered: deploy, within: 1d}]"""
     assert result.checks[0].after_s > 3
 
 
-def test_separate_clusters_are_skipped_together():
+def test_idle_skipping_works_with_disjoint_clusters():
     cluster = "cluster: {nodes: 4, labels: {blue: [node-1, node-2]}}\n"
     assert run(cluster + "duration: 1d").skipped.seconds > 23.9 * HOUR
 
 
 @pytest.mark.parametrize("how", ["kill", "leave"])
-def test_new_nodes_need_not_list_the_members_that_they_replaced(how):
+def test_replacement_nodes_need_not_list_replaced_members(how):
     step = f"{{replace: {{target: random, how: {how}}}}}"
     steps = f"steps: [{{repeat: {{times: 3, every: 2h, steps: [{step}]}}}}]\n"
     result = run(CONSUL + steps + "duration: 4d\nexpect: [converged, agree]")
@@ -205,7 +205,7 @@ def test_new_nodes_need_not_list_the_members_that_they_replaced(how):
 @pytest.mark.parametrize(
     "overrides", ["{encrypt: MDEyMzQ1Njc4OWFiY2RlZg==}", "{advertise_addr: 172.17.0.2}"]
 )
-def test_misconfigured_node_is_not_hidden_by_a_jump(overrides):
+def test_idle_skipping_does_not_mask_a_misconfigured_node(overrides):
     restart = f"{{restart: {{target: node-5, overrides: {overrides}}}}}"
     result = run(f"{CONSUL}steps: [{{at: 1h, kill: node-5}}, {restart}]\nduration: 3720s")
     assert result.warnings
@@ -232,7 +232,7 @@ def test_journal_with_jumps_replays(tmp_path):
         assert replay(lines, "node-1").difference is None
 
 
-def test_simulation_does_not_depend_on_how_waits_are_divided(tmp_path):
+def test_splitting_waits_does_not_change_the_simulation(tmp_path):
     def simulate(parts):
         sim = swimnomad.Simulation(5, product="consul", skip_idle=True)
         for step in (sim.kill, sim.restart):
@@ -264,5 +264,5 @@ def test_simulation_does_not_depend_on_how_waits_are_divided(tmp_path):
         ("duration: 1d\nnetwork: {loss: 1%}", False),
     ],
 )
-def test_skipping_is_suggested_only_for_long_runs_that_can_use_it(text, is_suggested):
+def test_skipping_is_suggested_only_for_long_eligible_runs(text, is_suggested):
     assert ("--skip-idle" in skipping_hint(load_text(CONSUL + text))) == is_suggested

@@ -1,4 +1,4 @@
-"""The opening sentences of a result, and its text in a terminal."""
+"""Result summaries and their terminal output."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ def run(text):
     return run_scenario(load_text(text), 1)
 
 
-def test_a_file_without_checks_describes_detection_and_recovery():
+def test_summary_without_checks_describes_detection_and_recovery():
     result = run("steps: [{after: converged, kill: {target: node-2, for: 20s}}]")
     longest = show_seconds(result.detection.max_s)
     done, detected, flaps, recovered = result.summary
@@ -29,7 +29,7 @@ def test_a_file_without_checks_describes_detection_and_recovery():
     )
 
 
-def test_the_time_without_a_leader_matches_the_leader_check():
+def test_leaderless_time_matches_the_leader_check():
     result = run("""
 cluster: {nodes: 3, raft: true}
 steps: [{after: peers, pause: {target: leader, for: 5s}}]
@@ -57,7 +57,7 @@ def test_summary_reports_a_run_that_ends_too_soon():
     assert "ended before the last fault could take effect" in result.summary[-1]
 
 
-def test_a_busy_run_still_has_five_sentences_in_80_columns():
+def test_busy_run_summary_fits_five_sentences_and_80_columns():
     result = run("""
 cluster: {nodes: [a-rather-long-name-1, a-rather-long-name-2, x, y, z], raft: true}
 steps:
@@ -75,7 +75,7 @@ expect: [{flaps: 0}, no-lost-writes, {converged: , within: 1s}]
         assert max(map(len, report_lines(result, verbose=verbose))) <= 80
 
 
-def test_the_journal_hash_and_traffic_need_verbose():
+def test_journal_hash_and_traffic_are_shown_only_in_verbose_mode():
     result = run("duration: 1s")
     plain, verbose = ("\n".join(report_lines(result, verbose=one)) for one in (False, True))
     for detail in (result.journal_sha256, f"{result.bytes} bytes"):
@@ -98,7 +98,7 @@ def test_durations_have_three_significant_digits(seconds, text):
     assert show_seconds(seconds) == text
 
 
-def test_a_node_that_is_still_paused_is_not_counted_as_converged():
+def test_paused_node_is_not_counted_as_converged():
     result = run("""
 steps:
   - {after: converged, pause: {target: node-3, for: 1s}}
@@ -122,7 +122,7 @@ duration: 30s
         (["[a, b]", "b"], "up to 2 nodes for 1 s (twice, across a and b)"),
     ],
 )
-def test_nodes_of_separate_steps_are_not_described_as_hit_at_once(targets, text):
+def test_faults_from_separate_steps_are_not_described_as_simultaneous(targets, text):
     steps = ", ".join(f"{{after: 2s, pause: {{target: {one}, for: 1s}}}}" for one in targets)
     result = run(f"cluster: {{nodes: [a, b, c]}}\nsteps: [{steps}]\nduration: 10s")
     assert result.summary[0].endswith(f"the scenario paused {text}.")

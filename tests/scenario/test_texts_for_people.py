@@ -118,7 +118,7 @@ def test_every_step_has_a_description(word):
         (tuple("abcdefg"), "kill 7 nodes"),
     ],
 )
-def test_description_names_nodes_only_if_there_are_few(nodes, text):
+def test_description_lists_node_names_only_for_small_sets(nodes, text):
     assert TimedStep(KillStep(nodes)).text(nodes) == text
 
 

@@ -18,7 +18,7 @@ from swimnomad.sim.servers.settings import RaftSettings
 from swimnomad.sim.world import World
 
 LEADER_SECONDS = 20.0
-"""Time within which a healthy region has a ready leader."""
+"""Time limit for a healthy region to have a ready leader."""
 PATIENCE = 3.0
 
 

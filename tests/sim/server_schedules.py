@@ -52,7 +52,7 @@ WAKE_TIME = 1.0
 SERVERS_MAX = 7
 PATIENCE = (0.1, 0.3, 1.0, 3.0)
 WAIT_MAX = max(PATIENCE) + DEADLINE_GRACE
-"""Seconds within which every write returns an outcome."""
+"""Time limit in seconds for a write to return an outcome."""
 
 
 class Broken(AssertionError):
@@ -408,7 +408,7 @@ class Schedule:
             self.cluster.command(by.name, lambda number: ForceLeave(number, member, False))
 
     def _announce(self) -> None:
-        """Gossip forged members for servers that do not exist."""
+        """Gossip forged member entries for nonexistent servers."""
         if server := self._some():
             to = self.cluster.host(server.name).address
             self.stranger.announce(to, "global", self.rng.randint(1, 4))

@@ -16,13 +16,13 @@ Reaction = Callable[[Any, float], list[Effect]]
 
 
 class Alarm(Timer, frozen=True):
-    """A timer with a number."""
+    """A numbered timer."""
 
     number: int = 0
 
 
 class Tick(Timer, frozen=True):
-    """The gossiper's round."""
+    """The timer for a gossip round."""
 
 
 class Noted(Event, frozen=True):
@@ -83,7 +83,7 @@ class Gossiper:
 def two_hosts(
     world: World, first: Toy | None = None, second: Toy | None = None
 ) -> tuple[Host, Toy, Host, Toy]:
-    """Two booted hosts `a` and `b` with their toys."""
+    """Two booted hosts, `a` and `b`, with their toy cores."""
     one, other = first or Toy(), second or Toy()
     a, b = world.add_host("a"), world.add_host("b")
     a.boot(one)

@@ -46,7 +46,7 @@ def test_work_beyond_quota_waits_for_later_periods() -> None:
     assert 1.5 * read < len(toy.inputs(DatagramReceived)) < 2.5 * read
 
 
-def test_timers_and_streams_do_not_wait_for_all_datagrams() -> None:
+def test_datagram_backlog_does_not_block_timers_and_streams() -> None:
     world = quiet_world()
     a, _, b, toy = two_hosts(world)
     b.limit_cpu(QUOTA, PERIOD)

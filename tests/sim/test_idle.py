@@ -1,4 +1,4 @@
-"""Skipping idle time leaves each node in the same state as running through it."""
+"""Skipping idle time leaves each node in the same state as simulating it."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ def cluster_of(size, *, skips):
 
 
 def probes_after(seconds, *, skips):
-    """Return the routine timers at a time, and node-1's next probe targets."""
+    """Return the periodic timers at the given time, and node-1's next probe targets."""
     cluster, skipper = cluster_of(6, skips=skips)
     world, targets = cluster.world, []
     world.run_until(seconds)
@@ -52,7 +52,7 @@ def test_timers_and_probe_passes_keep_their_phase(seconds):
         assert len(set(targets[start : start + 5])) == 5
 
 
-def test_jump_shuffles_the_probe_order_and_forgets_dead_members():
+def test_idle_skip_shuffles_probe_order_and_drops_dead_members():
     cluster, skipper = cluster_of(10, skips=True)
     swim = cluster.core("node-1").serf.swim
     cluster.kill("node-10")

@@ -277,7 +277,7 @@ def test_every_limit_is_checked(overfill: Callable[[SerfNode], None], expected: 
     assert invariants.violations[0].expected == expected
 
 
-def test_core_that_raises_is_reported_and_gets_no_more_input() -> None:
+def test_crashed_core_is_reported_and_gets_no_more_input() -> None:
     cores: list[Raiser] = []
 
     def make(spec: NodeSpec, rng: random.Random) -> GossipCore:
@@ -430,7 +430,7 @@ def test_node_marked_as_disturbed_is_exempt() -> None:
     assert invariants.violations == []
 
 
-def test_pool_not_converged_by_deadline_is_reported() -> None:
+def test_missed_convergence_deadline_is_reported() -> None:
     world, cluster, invariants = pool()
     # Planted bug: Serf loses a member that SWIM still has.
     serf_of(cluster, "node-2")._context.table.erase("node-3.global")
@@ -494,7 +494,7 @@ def move_to_another_label() -> tuple[World, SimCluster, Invariants]:
     return world, cluster, invariants
 
 
-def test_nodes_of_different_labels_need_not_agree() -> None:
+def test_nodes_with_different_labels_need_not_agree() -> None:
     world, cluster, invariants = move_to_another_label()
     world.run_for(BOUND + 5.0)
     # It is still listed as failed at its current address.
@@ -504,7 +504,7 @@ def test_nodes_of_different_labels_need_not_agree() -> None:
     assert invariants.violations == []
 
 
-def test_node_of_another_label_listed_as_alive_is_a_disagreement() -> None:
+def test_differently_labelled_node_listed_as_alive_is_a_disagreement() -> None:
     _world, _cluster, invariants = move_to_another_label()
     assert list(invariants.disagreements()) == [
         "node-1 sees node-3 as alive, but it has a different label",
@@ -520,7 +520,7 @@ def test_disagreement_within_one_label_is_reported_in_mixed_pool() -> None:
     assert only(invariants).found == "node-1 sees node-2 as unknown"
 
 
-def test_marking_node_of_another_label_failed_is_allowed() -> None:
+def test_differently_labelled_node_may_be_marked_failed() -> None:
     world, cluster, invariants = move_to_another_label()
     world.run_for(BOUND + 5.0)
     invariants.on_death("node-1", "node-3.global")
@@ -530,7 +530,7 @@ def test_marking_node_of_another_label_failed_is_allowed() -> None:
     assert only(invariants).invariant == "false-death"
 
 
-def test_violations_beyond_the_limit_are_not_kept() -> None:
+def test_excess_violations_are_discarded() -> None:
     _world, _cluster, invariants = pool()
     for _ in range(VIOLATIONS_MAX + 5):
         invariants.report("limits", "node-1", "less", "x" * 5000)
@@ -567,7 +567,7 @@ def apply_all_faults(world: World, cluster: SimCluster) -> None:
     world.run_for(BOUND + 40.0)
 
 
-def test_correct_core_keeps_all_invariants_under_faults() -> None:
+def test_correct_core_satisfies_all_invariants_under_faults() -> None:
     world, cluster, invariants = pool()
     apply_all_faults(world, cluster)
     assert [str(one) for one in invariants.violations] == []

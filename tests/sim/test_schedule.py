@@ -35,7 +35,7 @@ def test_actions_are_never_compared_with_each_other(schedule) -> None:
     assert len(done) == 3
 
 
-def test_past_action_runs_now_after_those_already_due(schedule) -> None:
+def test_overdue_action_runs_immediately_after_those_already_due(schedule) -> None:
     done = list[str]()
 
     def late() -> None:
@@ -69,7 +69,7 @@ def test_timers_and_actions_interleave_in_time_order(schedule) -> None:
     assert done == [Alarm(0), 0, Alarm(2), 2, Alarm(3), 3, Alarm(1), 1]
 
 
-def test_cancelled_or_reset_timers_do_not_take_a_step(schedule) -> None:
+def test_cancelled_or_reset_timers_do_not_consume_a_step(schedule) -> None:
     done = list[SetTimer]()
     timers = schedule.timers(done.append)
     timers.set(SetTimer(Alarm(1), 0.25), 0.25)
@@ -83,7 +83,7 @@ def test_cancelled_or_reset_timers_do_not_take_a_step(schedule) -> None:
     assert (done, schedule.executed) == ([SetTimer(Alarm(3), 100)], 1)
 
 
-def test_raising_action_is_removed_and_others_remain(schedule) -> None:
+def test_failing_action_is_removed_and_others_remain(schedule) -> None:
     done = list[str]()
     schedule.at(1.0, int, "no number")
     schedule.at(2.0, done.append, "later")

@@ -1,4 +1,4 @@
-"""Random schedules keep every Raft invariant, and each invariant detects a planted bug."""
+"""Random schedules satisfy all Raft invariants, and each invariant detects a planted bug."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ BROKEN: dict[str, tuple[Callable[[RaftNode], None], int]] = {
 
 @pytest.mark.parametrize("first", [0, CHUNK])
 @pytest.mark.needs("time")
-def test_random_schedules_keep_every_invariant(first: int) -> None:
+def test_random_schedules_satisfy_all_invariants(first: int) -> None:
     counts = run_many(first, CHUNK)
     assert counts["Written"] > 5 * CHUNK
     assert counts["certainly not"] > CHUNK // 2
@@ -62,7 +62,7 @@ def test_planted_raft_bug_is_detected(invariant: str) -> None:
 
 
 def read_from_resumed_leader(broken: Callable[[RaftNode], None] | None) -> Region:
-    """Read from a resumed leader that has not yet heard of its successor."""
+    """Read from a resumed leader that is not yet aware of its successor."""
     region = Region(3, sabotage=broken)
     old = region.leader()
     region.cluster.host(old.name).pause()

@@ -64,7 +64,7 @@ def test_invalid_clock_rates_are_rejected(rate: float) -> None:
 
 
 @pytest.mark.parametrize("seconds", [1e6, float("nan")])
-def test_jumps_of_more_than_a_day_are_refused(seconds: float) -> None:
+def test_clock_jumps_over_one_day_are_rejected(seconds: float) -> None:
     with pytest.raises(UsageError, match="jump must be -86400 to 86400 s"):
         Clock().jump(seconds, 0.0)
 

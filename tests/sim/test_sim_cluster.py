@@ -16,7 +16,7 @@ from swimnomad.sim.world import World
 
 
 def cluster_of(size: int, seed: int = 1, journal: Journal | None = None) -> SimCluster:
-    """A converged cluster of the profile `local`."""
+    """A converged cluster with the `local` profile."""
     cluster = SimCluster(World(seed, journal))
     cluster.build({"global": size}, "local")
     assert cluster.world.run_while(lambda: not all_nodes_see(cluster, size), until=30)
@@ -115,8 +115,8 @@ def test_restarted_node_without_data_or_join_stays_alone() -> None:
     assert statuses(cluster, "node-3") == statuses(cluster, "node-2") == [Status.ALIVE]
 
 
-def test_node_restarted_at_a_new_address_is_refused_while_its_name_is_failed() -> None:
-    """As memberlist does with a dead-node reclaim time of 0, which Serf and Nomad run."""
+def test_failed_node_cannot_rejoin_from_a_new_address() -> None:
+    """Matches memberlist with a dead-node reclaim time of 0, as used by Serf and Nomad."""
     cluster = cluster_of(4)
     before = cluster.host("node-4").address
     cluster.kill("node-4")
@@ -128,7 +128,7 @@ def test_node_restarted_at_a_new_address_is_refused_while_its_name_is_failed() -
     assert status_of(cluster, "node-1", "node-4") is Status.FAILED
 
 
-def test_node_that_left_may_come_back_at_a_new_address() -> None:
+def test_left_node_can_rejoin_from_a_new_address() -> None:
     cluster = cluster_of(4)
     world = cluster.world
     leave = cluster.command("node-4", Leave)
@@ -165,7 +165,7 @@ def test_commands_report_their_outcome_by_operation() -> None:
     assert cluster.members("node-3") == {}
 
 
-def test_force_leave_turns_a_failed_node_into_a_left_one_everywhere() -> None:
+def test_force_leave_marks_failed_node_as_left_on_all_peers() -> None:
     cluster = cluster_of(4)
     cluster.kill("node-4")
     cluster.world.run_for(20)
@@ -175,6 +175,6 @@ def test_force_leave_turns_a_failed_node_into_a_left_one_everywhere() -> None:
     assert status_of(cluster, "node-3", "node-4") is Status.LEFT
 
 
-def test_unknown_node_is_refused() -> None:
+def test_unknown_node_is_rejected() -> None:
     with pytest.raises(UsageError, match="unknown node 'node-9'"):
         cluster_of(1).host("node-9")

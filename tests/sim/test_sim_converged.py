@@ -79,7 +79,7 @@ def test_converged_start_requires_gossip_layer() -> None:
         converge([world.add_host("b")])
 
 
-def test_building_restores_garbage_collector_state() -> None:
+def test_cluster_construction_restores_garbage_collector_state() -> None:
     gc.disable()
     try:
         swim_nodes(World(1), 2)
@@ -126,7 +126,7 @@ def eventful_life(rests: bool, path: Path) -> str:
     return "".join(line for line in lines if not ticks.search(line))
 
 
-def test_skipping_empty_ticks_changes_nothing_else(tmp_path: Path) -> None:
+def test_skipping_empty_ticks_has_no_side_effects(tmp_path: Path) -> None:
     """Times, random samples and bytes are identical, even if a fault delays ticks."""
     resting = eventful_life(True, tmp_path / "resting")
     restless = eventful_life(False, tmp_path / "restless")
@@ -181,7 +181,7 @@ def test_converged_cluster_uses_few_bytes_per_node_pair() -> None:
             tracemalloc.stop()
 
     bytes_per_node(120)  # warm the name and address caches, so that test order does not matter
-    assert (bytes_per_node(120) - bytes_per_node(40)) / 80 < 16  # copied tables took over 200
+    assert (bytes_per_node(120) - bytes_per_node(40)) / 80 < 16  # over 200 with copied tables
 
 
 def test_crash_changes_one_entry_per_table_and_updates_checksums() -> None:

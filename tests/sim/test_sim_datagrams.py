@@ -18,7 +18,7 @@ def constant(seconds: float, loss: float = 0.0) -> Link:
     return Link(Latency("constant", seconds), loss)
 
 
-def test_datagram_arrives_after_the_latency_of_the_link() -> None:
+def test_datagram_arrives_after_link_latency() -> None:
     world = World(1)
     world.network.default_link = constant(0.25)
     a, _, b, toy = two_hosts(world)
@@ -92,7 +92,7 @@ def test_empty_datagram_is_ignored() -> None:
     assert toy.inputs(DatagramReceived) == []
 
 
-def test_faults_of_sender_and_receiver_both_apply() -> None:
+def test_sender_and_receiver_faults_both_apply() -> None:
     world = World(1)
     world.network.default_link = constant(0.0)
     a, _, b, toy = two_hosts(world)
@@ -180,7 +180,7 @@ def test_resumed_process_receives_queued_datagrams_in_order() -> None:
     ]
 
 
-def test_receive_buffer_of_a_paused_process_is_bounded() -> None:
+def test_paused_process_has_bounded_receive_buffer() -> None:
     world = World(1)
     a, _, b, toy = two_hosts(world)
     b.pause()

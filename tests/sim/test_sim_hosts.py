@@ -16,7 +16,7 @@ def test_first_input_is_start_with_host_address() -> None:
     assert toy.inputs() == [Start(a.address, 1)]
 
 
-def test_timer_fires_at_its_time() -> None:
+def test_timer_fires_at_its_deadline() -> None:
     world = World(1)
     a, toy, _, _ = two_hosts(world)
     a.give(Command((SetTimer(Alarm(1), 2.5),)))
@@ -24,7 +24,7 @@ def test_timer_fires_at_its_time() -> None:
     assert toy.times(TimerFired) == [2.5]
 
 
-def test_past_timer_fires_right_after_current_input() -> None:
+def test_overdue_timer_fires_right_after_current_input() -> None:
     world = World(1)
     a, toy, _, _ = two_hosts(world)
     world.run_until(5)
@@ -47,7 +47,7 @@ def test_resetting_timer_replaces_it(later: float) -> None:
     )
 
 
-def test_cancelled_timer_never_fires_and_cancelling_an_unknown_one_is_fine() -> None:
+def test_cancelled_timer_never_fires_and_unknown_timer_cancel_is_a_no_op() -> None:
     world = World(1)
     a, toy, _, _ = two_hosts(world)
     a.give(Command((SetTimer(Alarm(1), 2.0), CancelTimer(Alarm(1)), CancelTimer(Alarm(9)))))
@@ -108,7 +108,7 @@ def test_killed_paused_process_does_not_resume() -> None:
     assert not b.is_paused
 
 
-def test_restarted_host_has_a_new_core_and_no_timers_of_the_old_one() -> None:
+def test_restart_creates_a_new_core_and_cancels_stale_timers() -> None:
     world = World(1)
     a, _, b, old = two_hosts(world)
     b.give(Command((SetTimer(Alarm(1), 2.0),)))
@@ -135,7 +135,7 @@ def test_moved_host_is_reachable_only_at_new_address() -> None:
     assert toy.inputs(DatagramReceived) == [DatagramReceived(b"new", a.address)]
 
 
-def test_stopping_lets_the_core_shut_down_first() -> None:
+def test_stop_shuts_down_the_core_first() -> None:
     world = World(1)
     _, _, b, toy = two_hosts(world)
     b.stop()
@@ -154,7 +154,7 @@ def test_observers_receive_events_with_time_and_node() -> None:
     assert told == [(3.0, "a", Noted("seen"))]
 
 
-def test_error_in_a_core_names_node_time_and_input() -> None:
+def test_core_error_includes_node_time_and_input() -> None:
     def fail(_: object, __: float) -> list[object]:
         raise AssertionError("broken")
 
@@ -167,7 +167,7 @@ def test_error_in_a_core_names_node_time_and_input() -> None:
     assert "node a at 2.0 s, handling TimerFired" in caught.value.__notes__[0]
 
 
-def test_conditional_run_stops_after_action_that_ends_condition() -> None:
+def test_conditional_run_stops_as_soon_as_condition_is_false() -> None:
     world = World(1)
     a, toy, _, _ = two_hosts(world)
     a.give(Command((SetTimer(Alarm(1), 2.0), SetTimer(Alarm(2), 4.0))))

@@ -1,4 +1,4 @@
-"""Links with bursts, bandwidth, MTU and traces, by direction, by pair of nodes, by transport."""
+"""Link burst loss, bandwidth, MTU and traces, per direction, node pair and transport."""
 
 from __future__ import annotations
 
@@ -56,7 +56,7 @@ def test_bandwidth_limit_queues_datagrams_in_bounded_queue() -> None:
     assert toy.times(DatagramReceived)[-1] == pytest.approx(10.2)
 
 
-def test_tcp_waits_for_bandwidth_and_loses_nothing() -> None:
+def test_bandwidth_limit_delays_tcp_without_loss() -> None:
     world, a, _, b, toy = pair(Link(AT_ONCE, bandwidth=Bandwidth(1000.0, queue_bytes=1), mtu=100))
     a.give(Command((OpenStream(outbound(1), b.address, bytes(5000)),)))
     world.run_for(10)
@@ -64,7 +64,7 @@ def test_tcp_waits_for_bandwidth_and_loses_nothing() -> None:
 
 
 @pytest.mark.parametrize(("size", "passes"), [(1472, True), (1473, False)])
-def test_datagram_above_the_mtu_is_lost(size: int, passes: bool) -> None:
+def test_datagram_exceeding_mtu_is_dropped(size: int, passes: bool) -> None:
     world, a, _, b, toy = pair(Link(AT_ONCE, mtu=1500))
     send(a, b.address, 1, size)
     world.run_for(1)
@@ -121,7 +121,7 @@ def test_burst_loss_delays_tcp_segment_by_retransmissions() -> None:
 
 
 @pytest.mark.parametrize("where", ["link", "fault"])
-def test_lost_syn_costs_one_second_and_lost_final_ack_costs_nothing(where) -> None:
+def test_lost_syn_adds_one_second_and_lost_final_ack_adds_no_delay(where) -> None:
     world, a, _, b, toy = pair(Link(AT_ONCE, loss=0.2 if where == "link" else 0.0))
     if where == "fault":
         world.set_fault("a", "loss", LinkFault(transport="tcp", direction="out", loss=0.2))
@@ -153,7 +153,7 @@ def test_node_fault_can_limit_bandwidth() -> None:
         (Link(Latency("uniform", 2.0, 1.0)), "latency.b must be 2 to 3600, got 1"),
     ],
 )
-def test_invalid_link_error_names_field(link: Link, text: str) -> None:
+def test_invalid_link_error_includes_field_name(link: Link, text: str) -> None:
     world = World(1)
     with pytest.raises(UsageError, match=text):
         world.set_link("a", "b", link)

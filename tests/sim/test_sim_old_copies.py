@@ -52,7 +52,7 @@ def test_stale_disk_does_not_elect_leader_missing_a_write(is_empty: bool) -> Non
     assert [event for _, _, event in region.events if isinstance(event, CaughtUp)]
 
 
-def test_write_is_lost_without_peers_record_of_progress() -> None:
+def test_write_is_lost_without_peer_progress_records() -> None:
     """Shows why the rule is needed: the lagging server never learned the others' progress."""
     region = elections_with_an_older_copy(others_remember=False)
     assert not any(has(server, "last") for server in region.running())
@@ -133,7 +133,7 @@ def test_two_server_region_recovers_after_disk_loss() -> None:
     assert all(has(server, "kept") for server in region.running())
 
 
-def test_disk_from_single_server_period_does_not_become_leader() -> None:
+def test_server_with_stale_single_server_disk_does_not_become_leader() -> None:
     region = Region(1)
     region.written("first")
     copy = region.cluster.disk("node-1").copy()
@@ -152,7 +152,7 @@ def test_disk_from_single_server_period_does_not_become_leader() -> None:
     assert has(region.server("node-1"), "second")
 
 
-def test_complete_region_elects_leader_with_any_stale_disks() -> None:
+def test_region_with_all_servers_up_elects_leader_despite_stale_disks() -> None:
     for seed in range(3):
         rng = random.Random(seed)
         region = Region(rng.choice((2, 3, 5)), seed=seed)

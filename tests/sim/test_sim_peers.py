@@ -55,7 +55,7 @@ def test_forged_servers_do_not_block_bootstrap() -> None:
 
 
 @pytest.mark.parametrize("size", [1, 3])
-def test_clone_does_not_use_vote_of_original(size: int) -> None:
+def test_clone_cannot_vote_as_the_original(size: int) -> None:
     """Otherwise a single-voter region would have two leaders with diverging writes."""
     region = Region(size, settings=BY_ID)
     leader = region.leader()
@@ -183,7 +183,7 @@ def test_region_survives_all_servers_changing_address_at_once(size: int) -> None
     assert not region.violations
 
 
-def test_server_of_another_cluster_in_same_region_is_not_admitted() -> None:
+def test_foreign_cluster_server_in_same_region_is_rejected() -> None:
     region, other = Region(3), Region(3, seed=2)
     leader = region.leader()
     other.run_until(lambda: other.server("node-2").state.cluster)

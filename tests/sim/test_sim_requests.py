@@ -92,7 +92,7 @@ def test_dying_process_resets_pending_requests() -> None:
     assert failures(a) == [Failure.LOST]
 
 
-def test_silent_process_times_out_like_live_server() -> None:
+def test_unresponsive_process_times_out_like_live_server() -> None:
     world, a, b = two()
     b.is_silent = True
     a.ask(b.port.address)
@@ -102,7 +102,7 @@ def test_silent_process_times_out_like_live_server() -> None:
     assert failures(a) == [Failure.LOST]
 
 
-def test_undelivered_request_fails_definitely() -> None:
+def test_undelivered_request_is_a_definite_failure() -> None:
     world, a, b = two()
     world.partition(["a"], ["b"])
     a.ask(b.port.address)

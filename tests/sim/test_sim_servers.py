@@ -78,7 +78,7 @@ def test_write_is_applied_everywhere() -> None:
         assert server.applied_index >= index
 
 
-def test_follower_refuses_a_write_and_a_read() -> None:
+def test_follower_rejects_writes_and_reads() -> None:
     region = Region(3)
     follower = region.followers()[0]
     write = region.write(follower, "one")
@@ -116,7 +116,7 @@ def test_killed_leader_is_replaced_and_rejoins() -> None:
     assert not region.violations
 
 
-def test_minority_rejects_writes_and_none_is_duplicated() -> None:
+def test_minority_rejects_writes_and_no_write_is_duplicated() -> None:
     region = Region(5)
     old = region.leader()
     others = [one.name for one in region.followers()]
@@ -160,7 +160,7 @@ def test_follower_reads_queued_messages_before_election_timeout() -> None:
     assert [one.term for one in region.running()] == [term] * 3
 
 
-def test_starved_follower_still_follows() -> None:
+def test_starved_follower_keeps_its_leader() -> None:
     region = Region(3, profile="lan")
     follower = region.followers()[0]
     region.cluster.host(follower.name).starve(Latency("uniform", 0.0, 0.1))
@@ -205,7 +205,7 @@ def test_moved_server_participates_at_new_address() -> None:
     assert not region.violations
 
 
-def test_new_server_joins_a_region_that_has_a_leader() -> None:
+def test_new_server_joins_region_with_existing_leader() -> None:
     region = Region(3)
     region.written("before")
     region.cluster.start(NodeSpec("late", profile="local"), join=["node-1"])

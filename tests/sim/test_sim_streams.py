@@ -68,7 +68,7 @@ def test_request_response_and_eof_arrive_in_order(world: World) -> None:
     assert a.streams == b.streams == {}
 
 
-def test_dialling_takes_a_round_trip_before_the_data_goes_out(world: World) -> None:
+def test_dial_takes_one_round_trip_before_sending_data(world: World) -> None:
     a, at_a, b, at_b = two_hosts(world, closing(), answering())
     dial(a, b.address)
     world.run_until(10)
@@ -76,7 +76,7 @@ def test_dialling_takes_a_round_trip_before_the_data_goes_out(world: World) -> N
     assert at_a.times(StreamReceived) == [pytest.approx(4 * ONE_WAY)]
 
 
-def test_several_writes_keep_their_order_under_random_delays(world: World) -> None:
+def test_writes_stay_ordered_under_random_delays(world: World) -> None:
     world.network.default_link = Link(Latency("uniform", 0.0, 1.0))
     a, _, b, at_b = two_hosts(world)
     dial(a, b.address, b"0")
@@ -122,7 +122,7 @@ def test_dial_is_refused_without_listener(world: World, nobody: str) -> None:
     assert at_a.times(StreamFailed) == [pytest.approx(2 * ONE_WAY)]
 
 
-def test_stream_breaks_when_the_other_process_dies(world: World) -> None:
+def test_stream_breaks_when_peer_process_dies(world: World) -> None:
     a, at_a, b, _ = two_hosts(world)
     dial(a, b.address)
     world.run_until(1)
@@ -132,7 +132,7 @@ def test_stream_breaks_when_the_other_process_dies(world: World) -> None:
     assert at_a.times(StreamFailed) == [pytest.approx(1 + ONE_WAY)]
 
 
-def test_stream_to_a_process_that_died_behind_a_blocked_link_stays_silent(world: World) -> None:
+def test_peer_crash_behind_blocked_link_does_not_reset_stream(world: World) -> None:
     a, at_a, b, _ = two_hosts(world)
     dial(a, b.address)
     world.run_until(1)
@@ -190,7 +190,7 @@ def test_dial_succeeds_on_next_retry_after_link_heals(world: World) -> None:
     assert StreamReceived(STREAM, b"answer") in at_a.inputs()
 
 
-def test_data_on_a_blocked_link_waits_and_comes_in_order_after_healing(world: World) -> None:
+def test_blocked_data_is_delivered_in_order_after_heal(world: World) -> None:
     a, _, b, at_b = two_hosts(world)
     dial(a, b.address, b"1")
     world.run_until(1)
@@ -218,14 +218,14 @@ def test_undeliverable_data_eventually_fails_stream(world: World) -> None:
     assert stream_inputs(at_a) == [StreamFailed(STREAM, "connection timed out")]
 
 
-def test_closing_while_dialling_leaves_nothing_behind(world: World) -> None:
+def test_close_during_dial_leaks_no_state(world: World) -> None:
     a, at_a, b, at_b = two_hosts(world)
     a.give(Command((OpenStream(STREAM, b.address, b"x"), CloseStream(STREAM))))
     world.run_until(10)
     assert stream_inputs(at_a) == stream_inputs(at_b) == []
 
 
-def test_writing_or_closing_an_unknown_stream_is_fine(world: World) -> None:
+def test_write_or_close_on_unknown_stream_is_a_no_op(world: World) -> None:
     a, at_a, _, _ = two_hosts(world)
     a.give(Command((WriteStream(outbound(9), b"x"), CloseStream(outbound(9)))))
     world.run_until(10)
@@ -245,7 +245,7 @@ def test_paused_process_accepts_connection_and_reads_after_resume(world: World) 
     assert stream_inputs(at_a) == [StreamReceived(STREAM, b"answer"), StreamEnded(STREAM)]
 
 
-def test_full_backlog_keeps_a_dial_waiting(world: World) -> None:
+def test_dial_stays_pending_while_backlog_is_full(world: World) -> None:
     a, _, b, at_b = two_hosts(world)
     b.pause()
     for number in range(BACKLOG_MAX):

@@ -1,4 +1,4 @@
-"""The examples of docs/how-to/testing.md, as a user would run them."""
+"""The examples in docs/how-to/testing.md, run as a user would run them."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ PAGE = Path(__file__).parents[2] / "docs" / "how-to" / "testing.md"
 @pytest.mark.live
 @pytest.mark.long
 @pytest.mark.needs("time")
-def test_the_examples_with_client_nodes_acls_and_jobs_pass(tmp_path):
+def test_client_node_acl_and_job_examples_pass(tmp_path):
     section = PAGE.read_text().partition("## Client nodes, ACLs and jobs")[2]
     (tmp_path / "test_tool.py").write_text(section.partition("```python")[2].partition("```")[0])
     (tmp_path / "conftest.py").write_text('pytest_plugins = ["swimnomad.testing.plugin"]\n')

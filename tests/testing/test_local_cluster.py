@@ -1,4 +1,4 @@
-"""The cluster that users put into their own tests."""
+"""The local cluster for use in users' own tests."""
 
 from __future__ import annotations
 
@@ -54,7 +54,7 @@ async def test_membership_converges_at_start_despite_missed_gossip() -> None:
             assert all(len(cluster.statuses(name)) == 12 for name in cluster.names)
 
 
-async def test_a_partition_separates_until_it_is_healed() -> None:
+async def test_partition_separates_agents_until_healed() -> None:
     with trio.fail_after(LIMIT):
         async with local_cluster(3, scale=0.2) as cluster:
             cluster.partition("s3")
@@ -67,7 +67,7 @@ async def test_a_partition_separates_until_it_is_healed() -> None:
             await cluster.wait_until(lambda: cluster.leader is not None)
 
 
-async def test_the_configuration_of_each_agent_can_be_changed() -> None:
+async def test_per_agent_configuration_can_be_overridden() -> None:
     def elsewhere(config: AgentConfig) -> AgentConfig:
         return msgspec.structs.replace(config, datacenter=f"dc-{config.name}")
 

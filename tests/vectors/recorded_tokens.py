@@ -1,4 +1,4 @@
-"""The tokens of the recorded agents with ACLs on."""
+"""Tokens from the recorded ACL-enabled agents."""
 
 from __future__ import annotations
 

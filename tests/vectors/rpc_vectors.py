@@ -114,7 +114,7 @@ def frames_of(data: bytes) -> list[Frame]:
 
 
 def is_from_client(message: Vector) -> bool:
-    """Whether the side that opened the connection sent it."""
+    """Whether the dialing side sent it."""
     direction: str = message["direction"]
     return direction.startswith("client->")
 

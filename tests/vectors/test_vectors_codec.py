@@ -40,7 +40,7 @@ LIMIT = 40 * 1024 * 1024
 
 
 @for_each(named("codec", "lzw/"))
-def test_lzw_streams_are_written_and_read_as_recorded(vector: Decoded) -> None:
+def test_lzw_encoding_and_decoding_match_recordings(vector: Decoded) -> None:
     data = expand(vector["decoded"]["input"])
     assert hashlib.sha256(data).hexdigest() == vector["decoded"]["input_sha256"]
     stream = wire_bytes(vector)
@@ -61,7 +61,7 @@ def test_malformed_lzw_streams_decode_like_upstream(vector: Decoded) -> None:
 
 
 @for_each(named("codec", "compress-message/"))
-def test_compress_messages_are_written_and_read_as_recorded(vector: Decoded) -> None:
+def test_compress_message_encoding_and_decoding_match_recordings(vector: Decoded) -> None:
     data, message = expand(vector["decoded"]["input"]), wire_bytes(vector)
     assert wrap(data) == message
     if not data:
@@ -178,7 +178,7 @@ def test_compounds_of_any_size_are_decoded(vector: Decoded) -> None:
 
 @for_each(named("codec", "compound/"))
 def test_compounds_are_encoded_only_if_all_versions_can_decode_them(vector: Decoded) -> None:
-    """gossip-19: 2 bytes, 2 more for each part, and the parts."""
+    """gossip-19: a 2-byte header, 2 bytes per part, then the parts."""
     parts = [some(part) for part in vector["decoded"]["parts"]]
     if 0 < len(parts) <= PARTS_MAX and all(parts):
         assert make_compound(parts) == wire_bytes(vector)
@@ -205,7 +205,7 @@ def test_malformed_compounds_decode_like_upstream(vector: Decoded) -> None:
 
 
 @for_each(named("codec", "encrypt/"))
-def test_envelopes_are_sealed_and_opened_as_recorded(vector: Decoded) -> None:
+def test_envelope_encryption_and_decryption_match_recordings(vector: Decoded) -> None:
     """gossip-9: both versions, with their additional data, and their exact lengths."""
     decoded, ring = vector["decoded"], keyring(vector)
     assert ring.primary is not None

@@ -87,7 +87,7 @@ def test_embedded_serf_messages_match_vector(vector: Decoded) -> None:
 
 
 def every(key: str) -> list[Decoded]:
-    """Every object with `key` in the datagrams and streams, without repetitions."""
+    """Every distinct object with `key` in the datagrams and streams."""
     unique: dict[str, Decoded] = {}
     for file in ("gossip-udp", "gossip-tcp"):
         for vector in load(file):
@@ -124,7 +124,7 @@ def test_ack_payloads_are_coordinates() -> None:
         assert encode_coordinate(coordinate) == payload
 
 
-def test_payloads_of_internal_queries_are_serf_messages_or_a_name() -> None:
+def test_internal_query_payloads_are_serf_messages_or_names() -> None:
     for found in every("Payload_decoded"):
         payload = raw(found["body"]["Payload"])
         meaning = found["Payload_decoded"]

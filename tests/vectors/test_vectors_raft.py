@@ -138,7 +138,7 @@ def test_protocol_version_responses_match_recorded_bytes() -> None:
 
 
 @pytest.mark.parametrize("name", ["unknown rpc type", "garbage"])
-def test_requests_that_real_servers_drop_are_malformed(name: str) -> None:
+def test_requests_dropped_by_real_servers_are_malformed(name: str) -> None:
     assert OURS[name]["connection_after"] == "closed by the server"
     reader = RequestReader()
     reader.receive(bare(OURS[name]["messages"][0])[1])

@@ -43,7 +43,7 @@ FLAGS = {"SYN": SYN, "ACK": ACK, "FIN": FIN, "RST": RST}
 
 
 def messages(vector: Vector) -> list[Vector]:
-    """Return the messages of a vector that have bytes; omitted frames have none."""
+    """Return a vector's non-empty messages, skipping omitted frames."""
     listed: list[Vector] = vector.get("messages") or vector.get("frames") or []
     return [message for message in listed if message["hex"] is not None]
 
@@ -112,7 +112,7 @@ def test_frames_round_trip(vector: Vector) -> None:
 
 
 def calls() -> list[Any]:
-    """Vectors that are requests and responses on a plain connection or inside a stream."""
+    """Request/response vectors, on a plain connection or inside a stream."""
     found = []
     for param in named(FILE):
         (vector,) = param.values
@@ -177,7 +177,7 @@ def is_request(vector: Vector, message: Vector) -> bool:
 
 
 def streams() -> list[Any]:
-    """Vectors that are streaming calls outside of frames."""
+    """Vectors for unframed streaming calls."""
     found = []
     for param in named(FILE):
         (vector,) = param.values

@@ -24,7 +24,7 @@ STREAMS = named("gossip-tcp")
 
 
 def is_dialer(vector: Decoded) -> bool:
-    """Whether the recorded bytes are those of the dialing side."""
+    """Whether the recorded bytes come from the dialing side."""
     found: bool = vector["direction"] == "first message of the dialing node"
     return found
 

@@ -34,7 +34,7 @@ def vector_of(name: str) -> Vector:
 
 
 def sent_bytes(vector: Vector) -> bytes:
-    """Return the bytes that the client of a crafted session sent, without the type byte."""
+    """Return the client's bytes from a crafted session, without the type byte."""
     return b"".join(bare(message)[1] for message in vector["messages"] if is_from_client(message))
 
 
@@ -94,7 +94,7 @@ FATAL = {
     "client-ours/yamux go_away unknown code": ("unexpected go away received", b""),
     "client-ours/yamux window exceeded": ("recv window exceeded", GO_AWAY),
 }
-"""The session error and the go-away frame, which the recorded server closed too early to send."""
+"""The session error and go-away frame; the recorded server closed before sending it."""
 
 
 @pytest.mark.parametrize("name", sorted(QUIET))
@@ -144,7 +144,7 @@ def test_empty_data_frame_opens_a_stream() -> None:
     assert session.take_output() == answer
 
 
-def test_idle_session_pings_after_half_a_minute() -> None:
+def test_idle_session_pings_after_30_seconds() -> None:
     vector = vector_of("client-ours/yamux keep-alive")
     session = YamuxSession(YamuxRole.ACCEPTOR, now=100.0)
     assert session.next_deadline == 130.0

@@ -59,13 +59,13 @@ FOLDER = Path(__file__).parent
 
 @cache
 def load(file: str) -> list[Decoded]:
-    """All vectors of a file."""
+    """All vectors in a file."""
     vectors: list[Decoded] = json.loads((FOLDER / f"{file}.json").read_text())
     return vectors
 
 
 def named(file: str, prefix: str = "") -> list[ParameterSet]:
-    """Vectors whose name begins with `prefix`, as parameters of a test."""
+    """Vectors whose names start with `prefix`, as test parameters."""
     found = [vector for vector in load(file) if vector["name"].startswith(prefix)]
     assert found
     return [pytest.param(vector, id=vector["name"].removeprefix(prefix)) for vector in found]

@@ -24,7 +24,7 @@ class Comparison(NamedTuple):
     experiment: Experiment
     runs: int
     tolerances: dict[str, Tolerance | None]
-    """The figures to compare, by their name in `measure`."""
+    """The metrics to compare, keyed by their name in `measure`."""
 
 
 def percent(value):
@@ -97,7 +97,7 @@ COMPARISONS = {
             (
                 Fault("kill", tuple(range(1, 7)), 1),
                 Fault("pause", tuple(range(11, 17)), 1, 20),
-                # It lasts to the end: the traffic after a partition heals varies too much.
+                # Never healed: traffic after a partition heals varies too much.
                 Fault("partition", tuple(range(21, 27)), 1, 23),
             ),
         ),

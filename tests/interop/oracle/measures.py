@@ -1,4 +1,4 @@
-"""Computes the figures that are compared, in the same way for both sides."""
+"""Computes the compared metrics identically for both implementations."""
 
 from collections import defaultdict
 from statistics import mean, median
@@ -21,7 +21,7 @@ class Row(NamedTuple):
 
 
 def compare(program, comparison):
-    """Run both sides, and return the mean of each compared figure."""
+    """Run both implementations, and return the mean of each compared metric."""
     experiment, count = comparison.experiment, comparison.runs
     sides = [
         [measure(experiment, run) for run in runs]

@@ -1,4 +1,4 @@
-"""Runs an experiment on real memberlist or on the simulator, with results in one form."""
+"""Runs an experiment on real memberlist or the simulator, with a common result format."""
 
 import json
 import os

@@ -274,7 +274,7 @@ async def test_wrong_key_size_gives_nomad_error_message() -> None:
             pytest.fail("the agent started")
 
 
-async def test_a_client_only_agent_has_an_api_and_no_gossip() -> None:
+async def test_client_only_agent_serves_api_without_gossip() -> None:
     client = config(
         server=ServerConfig(), client=ClientConfig(enabled=True, servers=("127.0.0.250",))
     )
@@ -287,7 +287,7 @@ async def test_a_client_only_agent_has_an_api_and_no_gossip() -> None:
                 await agent.services.execute(lambda number: pytest.fail("asked for a command"))
 
 
-async def test_host_names_are_resolved_and_ip_addresses_unchanged() -> None:
+async def test_host_names_are_resolved_and_ips_pass_through() -> None:
     with trio.fail_after(LIMIT):
         async with open_agent(config()) as agent:
             assert await agent.services.resolve("127.0.0.9", 4648) == ["127.0.0.9"]

@@ -48,7 +48,7 @@ async def flood(agent: LiveAgent, count: int) -> None:
                 await trio.lowlevel.checkpoint()
 
 
-async def test_junk_datagrams_are_counted_logged_once_and_harmless() -> None:
+async def test_malformed_datagrams_are_counted_logged_once_and_harmless() -> None:
     lines: list[LogLine] = []
     log = AgentLog(Level.WARN, lines.append)
     with trio.fail_after(LIMIT):

@@ -14,7 +14,7 @@ from swimnomad.live.agent.host_counters import BusyMeter
 CpuTimes = namedtuple("CpuTimes", ["user", "idle", "iowait", "steal"])
 
 
-async def test_only_time_without_idle_cpu_counts_as_busy(
+async def test_only_cpu_saturation_counts_as_busy_time(
     monkeypatch: pytest.MonkeyPatch, autojump_clock: MockClock
 ) -> None:
     """Two CPUs: 10 s partly idle, 5 s saturated, 5 s in I/O wait."""

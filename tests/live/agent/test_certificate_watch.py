@@ -43,7 +43,7 @@ def text_of(time: datetime) -> str:
     return f'"{time:%Y-%m-%d %H:%M:%S} UTC"'
 
 
-def test_certificate_expiry_is_logged_before_and_after(tmp_path: Path) -> None:
+def test_certificate_warnings_are_logged_before_and_after_expiry(tmp_path: Path) -> None:
     pki = Pki(tmp_path)
     files = pki.issue(validity=Validity(NOW - 10 * DAY, NOW + 10 * DAY))
     agent = Watched(pki.config(files))

@@ -256,7 +256,7 @@ async def test_client_discovers_servers_after_late_join() -> None:
             assert await client.facade.ask(StatusLeader(region="global")) == str(rpc_of(agents[0]))
 
 
-async def test_combined_client_and_server_registers_with_itself() -> None:
+async def test_combined_client_server_agent_registers_with_itself() -> None:
     config = msgspec.structs.replace(
         dev_config(),
         name="d1",

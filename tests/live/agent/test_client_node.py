@@ -99,7 +99,7 @@ async def driven(servers: Servers, *, dev_mode: bool = False) -> AsyncIterator[N
     assert lines
 
 
-async def test_heartbeats_follow_ttl_alongside_one_blocking_query(
+async def test_heartbeats_follow_ttl_while_one_blocking_query_runs(
     autojump_clock: trio.testing.MockClock,
 ) -> None:
     servers = Servers()
@@ -179,7 +179,7 @@ def config(data_dir: Path | None = None, **fields: object) -> AgentConfig:
     return msgspec.structs.replace(basis, **fields)
 
 
-def test_ids_are_kept_in_the_data_directory(tmp_path: Path) -> None:
+def test_ids_are_persisted_in_data_directory(tmp_path: Path) -> None:
     ids = client_ids(config(tmp_path / "data"))
     assert client_ids(config(tmp_path / "data")) == ids
     folder = tmp_path / "data" / "client"
@@ -190,7 +190,7 @@ def test_ids_are_kept_in_the_data_directory(tmp_path: Path) -> None:
     assert client_ids(config(tmp_path / "data", dev_mode=True)) != ids
 
 
-def test_data_directory_is_locked_by_one_node(tmp_path: Path) -> None:
+def test_data_directory_lock_is_exclusive(tmp_path: Path) -> None:
     let_go = hold_client_dir(config(tmp_path))
     with pytest.raises(UsageError, match="client is in use by another process: stop it first"):
         hold_client_dir(config(tmp_path))

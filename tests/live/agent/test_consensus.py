@@ -344,7 +344,7 @@ async def test_hung_disk_does_not_block_callers_past_their_deadline() -> None:
         await member.stop()
 
 
-def test_snapshot_unreadable_by_state_machine_is_rejected(tmp_path: Path) -> None:
+def test_snapshot_is_rejected_if_state_machine_cannot_decode_it(tmp_path: Path) -> None:
     store = DiskStore(tmp_path)
     store.write([PersistTerm(1, None), PersistEntries((command(1),))])
     draft = store.draft()

@@ -30,7 +30,7 @@ def journaled(name: str, path: Path, join: tuple[str, ...] = ()) -> AgentConfig:
     return config(name, join, gossip=GossipConfig(profile="local", journal=str(path)))
 
 
-async def test_a_live_agent_replays_from_its_journal(tmp_path: Path) -> None:
+async def test_live_agent_journal_can_be_replayed(tmp_path: Path) -> None:
     path = tmp_path / "s1.jsonl"
     with trio.fail_after(LIMIT):
         async with (
@@ -59,11 +59,11 @@ async def test_sent_messages_are_journaled_before_agent_stops(tmp_path: Path) ->
     outcome = replay(lines, "s1.global")
     assert outcome.difference is None
     assert "no end mark" in str(outcome.cut)
-    # The reply to the push/pull of the joining agent.
+    # The reply to the joining agent's push/pull.
     assert any('"effect":"WriteStream"' in line for line in lines)
 
 
-async def test_replay_of_modified_journal_diverges_at_that_line(tmp_path: Path) -> None:
+async def test_replay_diverges_at_modified_journal_line(tmp_path: Path) -> None:
     path = tmp_path / "s1.jsonl"
     with trio.fail_after(LIMIT):
         async with open_agent(journaled("s1", path)):
@@ -76,7 +76,7 @@ async def test_replay_of_modified_journal_diverges_at_that_line(tmp_path: Path) 
     assert difference.line == number
 
 
-async def test_a_journal_of_encrypted_gossip_is_refused(tmp_path: Path) -> None:
+async def test_journaling_is_rejected_with_gossip_encryption(tmp_path: Path) -> None:
     wanted = journaled("s1", tmp_path / "s1.jsonl")
     key = base64.b64encode(bytes(32)).decode()
     server = msgspec.structs.replace(wanted.server, encrypt=key)

@@ -43,7 +43,7 @@ async def settled(config: AgentConfig) -> AgentConfig:
     return await settle_addresses(config, Lines().write)
 
 
-async def test_servers_advertise_rpc_and_gossip_by_address_and_http_by_name() -> None:
+async def test_servers_advertise_ip_for_rpc_and_gossip_but_hostname_for_http() -> None:
     resolver = Resolver(s1=[["fd00::1", "10.0.0.1", "10.0.0.2"]], six=[["fd00::6"]])
     config = server(advertise=Hosts("s1:80", "s1", "six:99"))
     found = await settled(config)
@@ -113,7 +113,7 @@ async def test_advertised_name_resolving_to_loopback_logs_warning() -> None:
     assert not lines.warnings
 
 
-async def test_address_change_of_advertised_name_is_logged_once(
+async def test_advertised_hostname_address_change_is_logged_once(
     autojump_clock: MockClock, nursery: trio.Nursery
 ) -> None:
     both, turned, new = ["10.0.0.1", "10.0.0.2"], ["10.0.0.2", "10.0.0.1"], ["10.0.0.3"]
@@ -130,7 +130,7 @@ async def test_address_change_of_advertised_name_is_logged_once(
     assert lines.warnings == [(CHANGED, told)]
 
 
-async def test_agent_bound_to_all_interfaces_keeps_first_advertised_address(
+async def test_wildcard_bind_keeps_initial_advertised_address(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     found = iter(["10.0.0.1", "172.17.0.1"])

@@ -66,7 +66,7 @@ async def test_server_implementation_is_detected_from_rpc_replies() -> None:
             nursery.cancel_scope.cancel()
 
 
-async def test_foreign_servers_do_not_disrupt_leader_and_older_versions_become_peers() -> None:
+async def test_foreign_servers_do_not_disrupt_leader_and_older_versions_can_join() -> None:
     with trio.fail_after(LIMIT):
         async with (
             logged_agent(by_id("s1", 1)) as leader,

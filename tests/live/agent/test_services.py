@@ -1,4 +1,4 @@
-"""Services that a live agent gives the facade: log monitors, host data and concurrent calls."""
+"""Agent services used by the facade: log monitors, host data and concurrent calls."""
 
 from __future__ import annotations
 

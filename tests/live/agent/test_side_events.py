@@ -1,4 +1,4 @@
-"""Events that an agent publishes in addition to those of its gossip core."""
+"""Events that an agent publishes in addition to gossip core events."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ def heard_by(hub: EventHub) -> list[Event]:
     return heard
 
 
-def test_end_of_suspicion_is_published() -> None:
+def test_suspicion_end_event_is_published() -> None:
     swim, hub, remarks = SwimNode(SwimConfig(name="a"), random.Random(1)), EventHub(), list[Value]()
     heard = heard_by(hub)
     publish_suspicions(swim, hub, remarks.append)

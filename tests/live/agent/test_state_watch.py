@@ -14,7 +14,7 @@ from swimnomad.nomad.state.tables import Table
 POLICY = encode_command(UpsertPolicies((Policy(name="readers", rules='node { policy = "read" }'),)))
 
 
-async def test_write_wakes_waiters_of_its_table(autojump_clock: MockClock) -> None:
+async def test_write_wakes_waiters_on_same_table(autojump_clock: MockClock) -> None:
     state = StateStore()
     watch = StateWatch(state)
     woken: list[str] = []

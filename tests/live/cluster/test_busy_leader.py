@@ -8,9 +8,9 @@ from tests.live import busy_leader
 
 @pytest.mark.live
 @pytest.mark.needs("time")
-async def test_reading_every_list_of_1000_jobs_during_writes_keeps_the_leader(tmp_path):
+async def test_leader_is_stable_while_listing_1000_jobs_during_writes(tmp_path):
     # The lease is 1 s with this multiplier, because other tests compete for the CPU and the disk.
-    # Without time slices, the lists of allocations would block the leader for several seconds.
+    # Without time slicing, listing allocations would block the leader for seconds.
     outcome = await busy_leader.run(JOBS_MAX, 20, tmp_path, multiplier=2)
     assert outcome.problems == []
     assert len(outcome.write_seconds) > 1

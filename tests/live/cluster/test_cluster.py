@@ -146,7 +146,9 @@ async def test_process_with_reused_pid_is_never_signalled(tmp_path: Path) -> Non
     assert mark_of(sleeper.mark.pid) is None
 
 
-async def test_end_kills_process_ignoring_sigterm_and_resumes_paused_one(tmp_path: Path) -> None:
+async def test_end_kills_process_that_ignores_sigterm_and_resumes_paused_process(
+    tmp_path: Path,
+) -> None:
     stubborn = OwnProcess.spawn(["sh", "-c", "trap '' TERM; echo up; sleep 60"], tmp_path / "log")
     await until(lambda: (tmp_path / "log").read_bytes() == b"up\n")
     paused = OwnProcess.spawn(["sleep", "60"], tmp_path / "other")

@@ -38,7 +38,7 @@ def test_stopped_cluster_is_ignored_when_another_is_running(home: Path) -> None:
     assert clusters.base_of(clusters.find(A)) == A
 
 
-def test_new_cluster_reuses_addresses_of_stopped_one(home: Path) -> None:
+def test_new_cluster_reuses_stopped_cluster_addresses(home: Path) -> None:
     remember_stopped(home / "clusters" / A, A)
     remember_stopped(home / "clusters" / B, B)
     assert clusters._reserve(ClusterSpec(2, base="127.0.131.3")) == home / "cluster"
@@ -46,7 +46,7 @@ def test_new_cluster_reuses_addresses_of_stopped_one(home: Path) -> None:
     assert read_state(home / "clusters" / B) is not None
 
 
-def test_several_stopped_clusters_require_a_name(home: Path) -> None:
+def test_name_is_required_with_multiple_stopped_clusters(home: Path) -> None:
     remember_stopped(home / "cluster", B)
     remember_stopped(home / "clusters" / A, A)
     with pytest.raises(ClusterRefusal) as caught:
@@ -55,7 +55,7 @@ def test_several_stopped_clusters_require_a_name(home: Path) -> None:
     assert str(caught.value) == f"there are 2 clusters, at {listed}: select one with --base"
 
 
-def test_starting_cluster_keeps_its_addresses() -> None:
+def test_addresses_stay_reserved_while_cluster_starts() -> None:
     clusters._reserve(ClusterSpec(2, base=A))
     with pytest.raises(
         ClusterRefusal, match=r"127\.0\.131\.2 overlaps .* with --base 127\.0\.1\.1"

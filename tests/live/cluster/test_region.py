@@ -191,7 +191,7 @@ async def test_writes_survive_leader_loss_and_full_restart(
 
 
 @pytest.mark.live
-async def test_sole_survivor_recovers_every_token_with_peers_json(tmp_path: Path) -> None:
+async def test_peers_json_recovery_restores_all_tokens_on_sole_survivor(tmp_path: Path) -> None:
     async with region(tmp_path) as found:
         await found.put_token(await found.leader(), "before")
         await found.until_tokens(["before"])

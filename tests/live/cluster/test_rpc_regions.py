@@ -79,7 +79,7 @@ async def test_client_fails_over_from_dead_server() -> None:
                 assert (await get(client, "/v1/agent/servers")).json() == [servers[0].rpc]
 
 
-async def test_client_without_reachable_server_names_failed_call() -> None:
+async def test_no_reachable_server_error_includes_failed_call() -> None:
     nobody = f"{fresh_host()}:4647"
     with trio.fail_after(LIMIT):
         async with logged_agent(client_config("c1", [nobody])) as client:

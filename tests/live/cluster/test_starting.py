@@ -38,7 +38,7 @@ async def test_converged_agent_joins_others_with_same_label(
     assert agents.introduced == [("s2", "s1")]
 
 
-async def test_timeout_names_agents_that_are_not_ready(
+async def test_timeout_error_lists_unready_agents(
     autojump_clock: trio.testing.MockClock,
 ):
     agents = Agents(silent=("s1",))

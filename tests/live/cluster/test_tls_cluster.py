@@ -76,7 +76,7 @@ async def test_regions_and_clients_work_over_mutual_tls(pki: Pki) -> None:
             assert (shown["EnableRPC"], shown["EnableHTTP"]) == (True, True)
 
 
-async def test_client_with_client_role_certificate_is_served(pki: Pki) -> None:
+async def test_certificate_with_client_role_is_accepted(pki: Pki) -> None:
     with trio.fail_after(LIMIT):
         async with logged_agent(secured(pki, "s1")) as server:
             mine = block(pki, pki.issue(CertificateRole.CLIENT), http=False)

@@ -34,7 +34,7 @@ def join(name, *seeds, **options):
 
 
 def wait_for(member, kind, name):
-    """Return the next membership event of a kind, or the next event of a class, with this name."""
+    """Return the next event that matches this membership kind or class and this name."""
     for event in member.events(DEADLINE):
         if isinstance(event, MembershipEvent):
             if (event.kind, event.member.name) == (kind, name):
@@ -65,7 +65,7 @@ def unused():
 
 
 @pytest.mark.parametrize("run", [trio.run, lambda main: asyncio.run(main())], ids=["trio", "aio"])
-def test_async_code_broadcasts_queries_and_leaves(seed, run):
+def test_async_api_supports_broadcast_query_and_leave(seed, run):
     async def main():
         async with join("cache", seed.address, tags={"role": "cache"}) as member:
             assert [one.name for one in member.members(tags={"role": "db"})] == ["seed"]
@@ -105,7 +105,7 @@ def test_tag_filters_match_exactly(seed):
         assert not member.reply(wait_for(member, QueryEvent, "q"))  # too late
 
 
-async def test_cancellation_in_trio_loses_no_event_and_still_leaves(seed):
+async def test_trio_cancellation_loses_no_events_and_leaves_gracefully(seed):
     with trio.CancelScope() as block:
         async with join("cache", seed.address) as member:
             events = member.events()
@@ -118,7 +118,7 @@ async def test_cancellation_in_trio_loses_no_event_and_still_leaves(seed):
     wait_for(seed, "leave", "cache")
 
 
-def test_cancellation_in_asyncio_stops_a_join_and_frees_the_port(unused):
+def test_asyncio_cancellation_aborts_join_and_frees_port(unused):
     address, free = unused
 
     async def main():
@@ -132,7 +132,7 @@ def test_cancellation_in_asyncio_stops_a_join_and_frees_the_port(unused):
         assert member.address == address
 
 
-def test_joining_is_retried_until_the_seed_starts(unused):
+def test_join_is_retried_until_seed_starts(unused):
     address, free = unused
     with join("early", address, wait=False) as early:
         assert len(early.members()) == 1
@@ -141,12 +141,12 @@ def test_joining_is_retried_until_the_seed_starts(unused):
             wait_for(early, "join", "seed")
 
 
-def test_a_join_that_times_out_names_the_cause(unused):
+def test_join_timeout_error_includes_cause(unused):
     with pytest.raises(OperationError, match=f"within 2 s: {unused[0]}: .*connection refused"):
         join("a", unused[0], timeout=2).start()
 
 
-def test_a_member_that_is_its_own_seed_starts_the_pool(unused):
+def test_self_seeded_member_bootstraps_pool(unused):
     address, free = unused
     free()
     with join("first", address, bind=address), join("second", address, bind=None) as second:
@@ -160,7 +160,7 @@ def test_duplicate_name_is_rejected_without_removing_existing_member(seed):
     assert [one.status for one in seed.members(status=None)] == ["alive"]
 
 
-def test_keys_are_rotated_and_a_wrong_key_cannot_join():
+def test_key_rotation_succeeds_and_join_with_wrong_key_fails():
     slow = {"settings": {**QUICK, "query_timeout_mult": 1000}}  # key operations end when all reply
     with join("a", keys=[KEY], **slow) as a, join("b", a.address, keys=KEY, **slow) as b:
         wait_for(a, "join", "b")
@@ -201,7 +201,7 @@ def test_slow_consumer_is_notified_of_lost_event_count():
         ({"timeout": 0}, "timeout: expected a positive number of seconds"),
     ],
 )
-def test_invalid_arguments_are_refused_before_anything_starts(options, complaint):
+def test_invalid_arguments_are_rejected_before_startup(options, complaint):
     with pytest.raises(UsageError, match=re.escape(complaint)):
         swimnomad.join(**options)
 
@@ -212,7 +212,7 @@ def test_key_may_be_base64_text_base64_bytes_or_raw_bytes(key):
         assert member.keys == [KEY]
 
 
-def test_a_seed_with_another_label_gives_a_hint(seed):
+def test_label_mismatch_error_includes_hint(seed):
     with pytest.raises(OperationError, match="keys and label match"):
         join("a", seed.address, label="other", timeout=1).start()
 
@@ -234,7 +234,7 @@ def test_failed_calls_do_not_stop_the_member(seed):
     assert wait_for(seed, BroadcastEvent, "e").payload == b"ok"
 
 
-async def test_leave_ends_pending_calls_and_the_thread():
+async def test_leave_aborts_pending_calls_and_stops_thread():
     async with join("a") as member:
         [thread] = [one for one in threading.enumerate() if one.name == "swimnomad gossip"][-1:]
         waiting = member._session.submit(trio.sleep_forever)
@@ -246,7 +246,7 @@ async def test_leave_ends_pending_calls_and_the_thread():
     assert not thread.is_alive()
 
 
-def test_an_internal_error_stops_only_its_member(seed, monkeypatch):
+def test_internal_error_stops_only_affected_member(seed, monkeypatch):
     with join("broken") as broken:
         monkeypatch.setattr(session, "pool_event", lambda event: 1 / 0)
         with pytest.raises(OperationError):
@@ -272,7 +272,7 @@ else:
 
 
 @pytest.mark.needs("time")
-def test_program_has_few_imports_can_fork_and_leaves_at_exit(seed):
+def test_embedding_program_has_few_imports_can_fork_and_leaves_on_exit(seed):
     with python(PROGRAM, seed.address) as program:
         modules = set(program.stdout.read().split())
     unwanted = {"httpx", "starlette", "hypercorn", "numpy", "click", "yaml", "re2", "asyncio"}
@@ -292,7 +292,7 @@ with swimnomad.join(name="observer", bind="127.0.0.1:0", settings=settings) as m
 
 
 @pytest.mark.needs("time")
-def test_a_busy_event_loop_does_not_get_the_member_marked_failed():
+def test_busy_event_loop_does_not_cause_false_positive():
     async def main(address):
         async with join("busy", address):
             end = time.monotonic() + 6
@@ -305,7 +305,7 @@ def test_a_busy_event_loop_does_not_get_the_member_marked_failed():
 
 
 @pytest.mark.needs("time")
-def test_the_examples_in_the_guide_pass_mypy_and_the_first_one_runs(seed, tmp_path):
+def test_guide_examples_pass_mypy_and_first_example_runs(seed, tmp_path):
     examples = re.findall(r"```python\n(import .*?)```", GUIDE.read_text(), re.DOTALL)
     assert len(examples) >= 2
     for number, example in enumerate(examples):

@@ -25,7 +25,7 @@ def test_port_0_gives_both_sockets_the_same_port() -> None:
 @pytest.mark.parametrize(
     ("kind", "protocol"), [(socket.SOCK_STREAM, "tcp"), (socket.SOCK_DGRAM, "udp")]
 )
-def test_port_in_use_error_names_address_and_protocol(
+def test_port_in_use_error_includes_address_and_protocol(
     kind: socket.SocketKind, protocol: str
 ) -> None:
     with socket.socket(type=kind) as taken:
@@ -40,12 +40,12 @@ def test_port_in_use_error_names_address_and_protocol(
     )
 
 
-def test_non_local_address_error_names_the_address() -> None:
+def test_non_local_address_error_includes_address() -> None:
     with pytest.raises(UsageError, match=r"tcp 192\.0\.2\.1:4648: bind: cannot assign requested"):
         bind_pair(Address("192.0.2.1", 4648))
 
 
-def test_the_receive_buffer_is_enlarged() -> None:
+def test_receive_buffer_is_enlarged() -> None:
     with socket.socket(type=socket.SOCK_DGRAM) as ordinary:
         usual = ordinary.getsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF)
     sockets = bind_pair(fresh_address())

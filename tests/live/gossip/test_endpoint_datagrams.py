@@ -52,7 +52,7 @@ async def test_datagrams_include_source_and_replies_use_bound_port() -> None:
                 assert core.inputs[1] == DatagramReceived(b"hello", Address(*peer.getsockname()))
 
 
-async def test_empty_datagrams_are_ignored_and_large_ones_arrive_whole() -> None:
+async def test_empty_datagrams_are_ignored_and_large_ones_are_not_truncated() -> None:
     core = echo()
     with trio.fail_after(10):
         async with open_endpoint(core, fresh_address()) as endpoint:
@@ -92,7 +92,7 @@ async def test_send_failure_is_counted_and_logged() -> None:
             assert endpoint.counters.datagrams_out == 0
 
 
-async def test_timers_fire_in_order_never_early_unless_cancelled_or_replaced() -> None:
+async def test_timers_fire_in_order_and_not_early_and_can_be_cancelled_or_replaced() -> None:
     def start(_: Start, now: float) -> list[SetTimer | CancelTimer]:
         return [
             SetTimer(Alarm("late"), now + 0.05),
@@ -141,7 +141,7 @@ async def test_buffered_datagrams_are_handled_before_overdue_timers() -> None:
     assert kinds == [Start, DatagramReceived, TimerFired, Shutdown]
 
 
-async def test_datagrams_queue_behind_other_inputs_and_a_full_inbox_drops_them() -> None:
+async def test_datagrams_are_queued_in_order_and_dropped_when_inbox_is_full() -> None:
     limits = EndpointLimits(inbox_items=9, datagrams_per_wake=64)
     core, remarks = Toy(), list[Remark]()
     with trio.fail_after(10):
@@ -158,7 +158,7 @@ async def test_datagrams_queue_behind_other_inputs_and_a_full_inbox_drops_them()
             assert endpoint.inbox_length == 0
 
 
-async def test_a_datagram_and_its_timer_do_not_wake_the_endpoint_task() -> None:
+async def test_datagram_and_timer_handling_does_not_wake_endpoint_task() -> None:
     core = Toy({DatagramReceived: lambda _, now: [SetTimer(Alarm("next"), now + 0.01)]})
     with trio.fail_after(10), socket.socket(type=socket.SOCK_DGRAM) as peer:
         async with open_endpoint(core, fresh_address()) as endpoint:
@@ -169,7 +169,7 @@ async def test_a_datagram_and_its_timer_do_not_wake_the_endpoint_task() -> None:
 
 
 @pytest.mark.parametrize("failing", [DatagramReceived, TimerFired])
-async def test_an_exception_in_a_core_stops_only_its_own_endpoint(failing) -> None:
+async def test_core_exception_stops_only_affected_endpoint(failing) -> None:
     def set_timer(_, now):
         return [SetTimer(Alarm("next"), now + 0.01)]
 
@@ -198,7 +198,7 @@ async def test_timer_grid_delays_probes_but_not_timeouts(autojump_clock) -> None
     assert core.times[1:3] == pytest.approx([10.02, 10.2], abs=0.006)
 
 
-async def test_execute_returns_the_outcome_of_its_own_command() -> None:
+async def test_execute_returns_result_of_matching_command() -> None:
     core = Toy({Ask: lambda one, _: [Emit(Answered(one.operation, one.text.upper()))]})
     answers: dict[str, str] = {}
     with trio.fail_after(10):
@@ -230,7 +230,7 @@ async def test_rejected_command_raises_in_caller_and_core_continues() -> None:
             await endpoint.execute(lambda number: Ask(number, "hello"))
 
 
-async def test_commands_wait_while_the_inbox_is_full_and_then_all_arrive() -> None:
+async def test_full_inbox_blocks_commands_without_dropping_them() -> None:
     limits = EndpointLimits(inbox_items=2)
     core = Toy({Ask: lambda one, _: [Emit(Answered(one.operation))]})
     with trio.fail_after(10):

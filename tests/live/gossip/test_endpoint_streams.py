@@ -249,7 +249,7 @@ async def test_connection_reset_is_reported_once_with_both_addresses() -> None:
     assert len(server.seen(StreamFailed)) == 1
 
 
-async def test_connections_above_the_limit_are_closed_at_once_and_counted() -> None:
+async def test_excess_connections_are_closed_immediately_and_counted() -> None:
     server = Toy({Start: lambda _, __: []})
     limits = EndpointLimits(streams=StreamLimits(streams_max=2))
     with trio.fail_after(10):

@@ -61,7 +61,7 @@ async def faulty_echo(delayed_max: int = 100) -> AsyncIterator[tuple[Toy, FaultS
                 yield core, shim, Peer(sock, endpoint.address)
 
 
-async def test_without_faults_everything_passes() -> None:
+async def test_all_traffic_passes_without_faults() -> None:
     async with faulty_echo() as (_, shim, peer):
         await peer.say(b"hello")
         assert await peer.hear() == b"hello"
@@ -92,7 +92,7 @@ async def test_blocked_datagrams_are_dropped_until_healed() -> None:
         assert [one.data for one in core.seen(DatagramReceived)] == [b"heard"]
 
 
-async def test_a_block_in_one_direction_leaves_the_other_open() -> None:
+async def test_one_way_block_does_not_affect_reverse_direction() -> None:
     async with faulty_echo() as (core, shim, peer):
         shim.set_fault("mute", LinkFault(blocked=True, direction="out", transport="udp"))
         await peer.say(b"heard")
@@ -166,7 +166,7 @@ async def test_blocked_stream_stalls_and_resumes_after_healing() -> None:
             assert await peer.receive_some(10) == b"two"
 
 
-async def test_a_blocked_connection_is_announced_only_after_healing() -> None:
+async def test_blocked_connection_reaches_core_only_after_healing() -> None:
     core, shim = echo(), FaultShim(random.Random(1))
     with trio.fail_after(20):
         async with open_endpoint(core, fresh_address(), shim=shim) as endpoint:

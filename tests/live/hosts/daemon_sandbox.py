@@ -31,7 +31,7 @@ def wait_for_statuses(host, expected):
 
 
 def has_route_out():
-    """Ask the router's routing table; connecting a UDP socket sends nothing."""
+    """Check the router's routing table; connecting a UDP socket sends no packets."""
     with socket.socket(type=socket.SOCK_DGRAM) as udp:
         return udp.connect_ex(("192.0.2.1", 9)) != errno.ENETUNREACH
 

@@ -1,4 +1,4 @@
-"""Runs Python as an ordinary user, also when the tests run as root."""
+"""Runs Python as an unprivileged user, even when the tests run as root."""
 
 import os
 import shutil
@@ -39,7 +39,7 @@ class OrdinaryUser:
         self._environment.append(f"PYTHONPATH={os.pathsep.join(map(str, imports))}")
 
     def python(self, *arguments):
-        """Return a command line whose process becomes the user's Python."""
+        """Return a command line that runs Python as this user."""
         env = ["env", "-i", f"--chdir={self.home}", *self._environment]
         return [*self._prefix, *env, self._python, *arguments]
 
@@ -51,7 +51,7 @@ def ordinary_user():
 
 
 def _readable_python():
-    """Return a Python of this version that the user can run; root's may be in its home."""
+    """Find a same-version Python that the user can run; root's may be in root's home."""
     check = f"import sys; sys.exit(sys.version_info[:2] != {sys.version_info[:2]})"
     for python in (os.path.realpath(sys.executable), "/usr/bin/python3"):
         if subprocess.run([*DROP, "env", python, "-c", check], capture_output=True).returncode == 0:

@@ -15,7 +15,7 @@ async def follow(log, chunks):
 
 
 @pytest.mark.parametrize("per_write", [1, 7, 2000])
-def test_a_flood_keeps_the_first_and_last_lines(tmp_path, per_write):
+def test_log_flood_keeps_first_and_last_lines(tmp_path, per_write):
     log = CappedLog(tmp_path / "log", 1000)
     lines = [b"line %d\n" % number for number in range(2000)]
     for start in range(0, len(lines), per_write):
@@ -27,28 +27,28 @@ def test_a_flood_keeps_the_first_and_last_lines(tmp_path, per_write):
     assert tail == lines[-len(tail) :]
 
 
-async def test_lines_are_yielded_whole_and_the_file_spans_restarts(tmp_path):
+async def test_lines_are_reassembled_and_file_is_appended_after_restart(tmp_path):
     chunks = [b"one\r\ntw", b"o \xff\nunfinished"]
     assert await follow(CappedLog(tmp_path / "log"), chunks) == ["one", "two \ufffd", "unfinished"]
     assert await follow(CappedLog(tmp_path / "log"), [b"again\n"]) == ["again"]
     assert (tmp_path / "log").read_bytes() == b"one\r\ntwo \xff\nunfinished\nagain\n"
 
 
-async def test_an_endless_line_is_bounded(tmp_path, autojump_clock):
+async def test_overlong_line_is_truncated(tmp_path, autojump_clock):
     log = CappedLog(tmp_path / "log", 1000)
     assert await follow(log, [b"x" * 50_000] * 20) == ["x" * LINE_BYTES_MAX]
     assert log.path.stat().st_size <= 1000
     assert log.path.read_bytes().count(GAP) == 1
 
 
-async def test_a_flood_is_read_at_a_limited_rate_and_loses_no_line(tmp_path, autojump_clock):
+async def test_log_flood_is_rate_limited_without_losing_lines(tmp_path, autojump_clock):
     start = trio.current_time()
     lines = await follow(CappedLog(tmp_path / "log", 1000), [b"y\n" * LINES_PER_SECOND] * 3)
     assert len(lines) == 3 * LINES_PER_SECOND
     assert trio.current_time() - start == pytest.approx(3)
 
 
-async def test_a_write_error_is_logged_once_and_lines_still_arrive(tmp_path, caplog):
+async def test_write_error_is_logged_once_and_reading_continues(tmp_path, caplog):
     assert await follow(CappedLog(tmp_path / "missing" / "log"), [b"a\n", b"b\n"]) == ["a", "b"]
     assert caplog.text.count("cannot write") == 1
 

@@ -95,7 +95,7 @@ def container(tmp_path, monkeypatch):
     return root
 
 
-def test_groups_in_a_container_are_threaded_until_the_last_run_ends(container):
+def test_container_cgroups_stay_threaded_until_last_run_ends(container):
     for run in ("one", "other"):
         cpu_groups._make(container / run)
         group = CpuGroup(container / run / "host")
@@ -108,7 +108,7 @@ def test_groups_in_a_container_are_threaded_until_the_last_run_ends(container):
     assert (container / "cgroup.type").read_text() == "domain"
 
 
-def test_a_version_1_group_is_found_below_the_mounted_subtree(tmp_path, monkeypatch):
+def test_cgroup_v1_group_is_found_under_mounted_subtree(tmp_path, monkeypatch):
     (tmp_path / "job").mkdir()
     (tmp_path / "own").write_text("3:cpu,cpuacct:/docker/abc/job\n")
     (tmp_path / "mounts").write_text(f"30 23 0:26 /docker/abc {tmp_path} rw - cgroup cgroup rw,cpu")
@@ -116,7 +116,7 @@ def test_a_version_1_group_is_found_below_the_mounted_subtree(tmp_path, monkeypa
     assert cpu_groups._parent(tmp_path / "mounts") == tmp_path / "job"
 
 
-def test_an_ordinary_user_gets_the_subtree_that_systemd_delegates(tmp_path, monkeypatch):
+def test_unprivileged_user_uses_systemd_delegated_subtree(tmp_path, monkeypatch):
     service = tmp_path / "user.slice" / "user@1000.service"
     scope = service / "app.slice" / "run.scope"
     scope.mkdir(parents=True)

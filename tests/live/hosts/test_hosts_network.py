@@ -1,4 +1,4 @@
-"""Hosts with real kernel network links, and the errors where namespaces are unavailable."""
+"""Hosts with real kernel network links, and errors when namespaces are unavailable."""
 
 from __future__ import annotations
 
@@ -77,7 +77,7 @@ def test_cleanup_stops_only_processes_orphaned_by_killed_command() -> None:
 
 
 @pytest.mark.needs("namespaces")
-def test_processes_of_command_in_container_are_not_orphans() -> None:
+def test_containerized_command_processes_are_not_treated_as_orphans() -> None:
     command = isolation.sandboxed(sys.executable, "-c", MAKER)
     with subprocess.Popen(command, stdout=subprocess.PIPE, cwd=ROOT) as maker:
         try:
@@ -115,7 +115,9 @@ place.wait()
         ("kernel/unprivileged_userns_clone", "1", "--privileged; elsewhere, run as root"),
     ],
 )
-def test_forbidden_namespaces_are_explained(setting, value, remedy, tmp_path, monkeypatch):
+def test_namespace_permission_error_includes_explanation(
+    setting, value, remedy, tmp_path, monkeypatch
+):
     (tmp_path / "kernel").mkdir()
     (tmp_path / setting).write_text(f"{value}\n")
     (tmp_path / "unshare").write_text("#!/bin/sh\necho 'unshare: not permitted' >&2; exit 1")
@@ -129,7 +131,7 @@ def test_forbidden_namespaces_are_explained(setting, value, remedy, tmp_path, mo
 
 
 @pytest.mark.parametrize("tool", ["unshare", "ip", "nft"])
-def test_missing_program_is_named_in_error(
+def test_missing_program_error_includes_program_name(
     tool: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     for other in {"unshare", "mount", "ip", "nft"} - {tool}:

@@ -45,7 +45,7 @@ def test_datagram_parsing_round_trips() -> None:
     assert read.with_payload(b"hello") == data
 
 
-def test_corrupted_datagram_has_checksum_cleared_so_that_it_is_delivered() -> None:
+def test_corrupted_datagram_checksum_is_cleared_to_allow_delivery() -> None:
     read = parse_packet(packet(b"hello"))
     assert read is not None
     damaged = read.with_payload(b"hellp")
@@ -73,7 +73,7 @@ def test_packets_matching_no_fault_pass_immediately(data: bytes) -> None:
     assert carrying.take_due(5.0) == [data]
 
 
-def test_delays_of_both_ends_add_up() -> None:
+def test_sender_and_receiver_delays_are_summed() -> None:
     carrying = forwarder(slow=LinkFault(latency=Latency("constant", 0.1)))
     carrying.change(Change(TWO, "slow", LinkFault(latency=Latency("constant", 0.2))))
     carrying.take(packet(b"x"), 1.0)
@@ -106,7 +106,7 @@ def test_fault_applies_only_to_its_direction_transport_and_hosts(
     assert (carrying.take_due(0.05) == []) == is_late
 
 
-def test_held_packets_are_released_when_neither_end_holds_them() -> None:
+def test_held_packets_are_delivered_once_both_ends_release() -> None:
     carrying = forwarder(stall=LinkFault(held=True))
     carrying.change(Change(TWO, "stall", LinkFault(held=True)))
     carrying.take(packet(b"a"), 0.0)

@@ -1,4 +1,4 @@
-"""The hosts backend as an ordinary user."""
+"""The hosts backend, run as an unprivileged user."""
 
 import json
 import subprocess
@@ -38,7 +38,7 @@ def user():
 
 @pytest.mark.live
 @needs_hosts
-def test_a_partition_is_detected(user):
+def test_partition_is_detected(user):
     (user.home / "cut.yaml").write_text(PARTITION)
     command = user.python("-m", "swimnomad", "run", "cut.yaml", "--on", "hosts")
     done = subprocess.run(command, capture_output=True, text=True, timeout=180)
@@ -72,7 +72,7 @@ def test_daemons_receive_host_signals_and_exit_when_command_is_killed(user):
 
 @pytest.mark.live
 @needs_hosts
-def test_a_system_that_forbids_user_namespaces_gives_one_error_with_the_remedy():
+def test_disabled_user_namespaces_produce_one_actionable_error():
     # The limit belongs to the new user namespace, so the machine's own is not changed.
     script = 'echo 0 >/proc/sys/user/max_user_namespaces && exec setpriv --bounding-set=-all "$@"'
     command = ["unshare", "--map-root-user", "sh", "-c", script, "sh", sys.executable]
@@ -96,7 +96,7 @@ def test_a_system_that_forbids_user_namespaces_gives_one_error_with_the_remedy()
         ("steps: [{at: 1s, partition: node-1}, {at: 2s, block: {transport: udp}}]", None),
     ],
 )
-def test_a_scenario_needs_a_tun_device_or_cgroup_only_for_some_faults(
+def test_tun_device_and_cgroup_are_required_only_for_some_faults(
     text, error, tmp_path, monkeypatch
 ):
     monkeypatch.setattr(packet_forwarder, "TUN", str(tmp_path / "missing"))

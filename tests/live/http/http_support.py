@@ -1,4 +1,4 @@
-"""Common set-ups of agents with their HTTP application."""
+"""Shared test setups for agents and their HTTP applications."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from tests.helpers import dev_config
 from tests.live.http.asgi_client import Response, call
 
 QUICK = GossipConfig(profile="local", allow_faults=True)
-"""Timings with which a test sees a failure after a few virtual seconds."""
+"""Timings that detect a failure within a few virtual seconds."""
 
 
 def server(number: int, region: str = "global", *, expect: int = 3) -> AgentConfig:
@@ -49,26 +49,26 @@ class Served:
     app: Starlette
 
     async def get(self, target: str, **headers: str) -> Response:
-        """GET; header names with underscores for dashes."""
+        """Send a GET request; underscores in header names become dashes."""
         named = {name.replace("_", "-"): value for name, value in headers.items()}
         return await call(self.app, "GET", target, headers=named)
 
     async def put(self, target: str, body: bytes = b"") -> Response:
-        """PUT."""
+        """Send a PUT request."""
         return await call(self.app, "PUT", target, body=body)
 
     async def send(self, method: str, target: str) -> Response:
-        """Any other method."""
+        """Send a request with the given method."""
         return await call(self.app, method, target)
 
     async def statuses(self) -> dict[str, str]:
-        """Member name to status, as this agent shows them."""
+        """Return the member statuses that this agent reports, by name."""
         members = (await self.get("/v1/agent/members")).json["Members"]
         return {member["Name"]: member["Status"] for member in members}
 
 
 def serve(agent: SimAgent) -> Served:
-    """The application of an agent."""
+    """Return an agent's HTTP application."""
     return Served(agent, create_app(agent.agent))
 
 
@@ -81,6 +81,6 @@ def alone(config: AgentConfig) -> Served:
 
 
 async def several(*configs: AgentConfig) -> tuple[AgentWorld, list[Served]]:
-    """Agents of one pool."""
+    """Agents in the same gossip pool."""
     world = AgentWorld()
     return world, [serve(agent) for agent in await world.cluster(*configs)]

@@ -1,4 +1,4 @@
-"""A server that fakes jobs, with client nodes, in virtual time."""
+"""A server with fake jobs and client nodes, in virtual time."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The agents of the recorded set-ups, built from the recorded configuration files."""
+"""Agents for the recorded setups, built from the recorded configuration files."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ LEADERS = {"dev1", "s2", "k1", "hd1", "g1", "e1", "t1"}
 """The region leaders in the recording; nl1 never reaches its bootstrap quorum."""
 
 Agents = dict[str, tuple[SimAgent, Starlette]]
-"""The agents of a set-up, with their HTTP API, by node name."""
+"""A setup's agents and their HTTP APIs, by node name."""
 
 AUTOPILOT_SET_AT, NODES_REGISTERED_AT, NODES_READY_AT = 4, 7, 9
 """Raft indexes of these events in the recording."""
@@ -78,7 +78,7 @@ async def start_setup(setup: str, folder: Path, *, joined: bool = True) -> Agent
 
 
 def _rafts_of(configs: list[AgentConfig]) -> dict[str, LoneRaft]:
-    """Return the Raft of each region's leader, with the region's nodes registered."""
+    """Return each region leader's Raft instance, with the region's nodes registered."""
     rafts: dict[str, LoneRaft] = {}
     for leader in configs:
         if leader.name in LEADERS:
@@ -115,7 +115,7 @@ def _state_of_server(
 
 
 def _node_of(config: AgentConfig) -> ClientNode | None:
-    """The node of a client."""
+    """Return a client's node."""
     if not config.client.enabled:
         return None
     registered = node(

@@ -47,7 +47,7 @@ ROLES: Mapping[str, str] = {
 """Secrets by kind of caller. `anonymous` has no token, but the anonymous policy exists."""
 
 SINGLE = {right: uuid(20 + number) for number, right in enumerate(Right)}
-"""Secrets of tokens with a single permission and those that it implies."""
+"""Secrets of tokens that grant one permission plus its implied permissions."""
 
 BOTH = {
     "/v1/node/pool/NAME/nodes": "node_pool:read and node:read",
@@ -61,11 +61,11 @@ STREAMS = ("/v1/swimnomad/events", "/v1/agent/monitor", "/v1/event/stream?topic=
 
 AUTOPILOT = "/v1/operator/autopilot/configuration"
 OTHERS = uuid(14)
-"""Accessor of a token that is not the caller's."""
+"""Accessor ID of another caller's token."""
 
 
 class Sample(NamedTuple):
-    """A sample request for an endpoint, in its documented and its executable form."""
+    """A sample request for an endpoint, in documented and executable form."""
 
     shown: str
     method: str

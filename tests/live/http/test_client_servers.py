@@ -62,7 +62,7 @@ async def test_replacing_servers_requires_an_address() -> None:
     assert (response.status, response.text) == (400, "missing server address")
 
 
-async def test_a_dev_agent_may_be_given_other_servers() -> None:
+async def test_dev_agent_server_list_can_be_replaced() -> None:
     world, _ = await several(server(1))
     one = serve(world.start(dev()))
     assert (await one.put("/v1/agent/servers?address=127.0.61.1")).status == 200

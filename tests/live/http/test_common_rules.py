@@ -100,12 +100,12 @@ async def test_head_returns_405_without_body(one: Served) -> None:
 
 
 @pytest.mark.parametrize("path", ["/v1/agent/join", "/v1/agent/force-leave"])
-async def test_writes_refuse_get(one: Served, path: str) -> None:
+async def test_write_endpoints_reject_get(one: Served, path: str) -> None:
     """http-8"""
     assert (await one.get(path)).status == 405
 
 
-async def test_servers_cannot_be_deleted(one: Served) -> None:
+async def test_servers_endpoint_rejects_delete(one: Served) -> None:
     """http-9"""
     response = await one.send("DELETE", "/v1/agent/servers")
     assert (response.status, response.text) == (405, "Invalid method")
@@ -133,7 +133,7 @@ async def test_json_has_no_charset_and_no_newline(one: Served) -> None:
 
 
 @pytest.mark.parametrize("query", ["pretty", "pretty=", "pretty=1", "pretty=false"])
-async def test_pretty_indents_by_four(one: Served, query: str) -> None:
+async def test_pretty_json_uses_four_space_indent(one: Served, query: str) -> None:
     """http-14, http-15, http-17"""
     response = await one.get(f"/v1/agent/self?{query}")
     assert response.text == json.dumps(response.json, indent=4, ensure_ascii=False) + "\n"
@@ -156,7 +156,7 @@ async def test_keys_are_in_alphabetical_order(one: Served) -> None:
 
 
 @pytest.mark.parametrize("path", ["/v1/agent/members", "/v1/agent/join", "/"])
-async def test_bodies_are_compressed_errors_included(one: Served, path: str) -> None:
+async def test_response_bodies_are_compressed_including_errors(one: Served, path: str) -> None:
     """http-18, http-19"""
     plain = await one.get(path)
     packed = await one.get(path, accept_encoding="deflate, gzip;q=0.5")
@@ -172,7 +172,7 @@ async def test_no_compression_without_accept_encoding(one: Served, accept: str) 
     assert "content-encoding" not in response.headers
 
 
-async def test_an_empty_body_is_not_compressed(one: Served) -> None:
+async def test_empty_body_is_not_compressed(one: Served) -> None:
     response = await one.get("/v1/nope", accept_encoding="gzip")
     assert (response.raw, response.headers["content-length"]) == (b"", "0")
 
@@ -188,7 +188,7 @@ async def test_every_response_has_vary_accept_encoding(one: Served) -> None:
             assert not [name for name in response.headers if name.startswith("x-nomad")]
 
 
-async def test_configured_headers_are_on_every_api_response() -> None:
+async def test_every_api_response_includes_configured_headers() -> None:
     """http-21"""
     config = msgspec.structs.replace(server(1), http_api_response_headers={"X-Foo": "bar"})
     one = alone(config)
@@ -279,7 +279,7 @@ def test_errors_map_to_status_codes(error: RequestFailed, status: int, text: str
         ("/v1/agent/../agent/", "/v1/agent/"),
     ],
 )
-async def test_paths_are_cleaned_by_a_redirect(one: Served, path: str, location: str) -> None:
+async def test_non_canonical_paths_are_redirected(one: Served, path: str, location: str) -> None:
     response = await one.get(path)
     assert (response.status, response.headers["location"]) == (301, location)
     assert response.text == f'<a href="{location}">Moved Permanently</a>.\n\n'

@@ -75,6 +75,6 @@ async def test_slow_reader_is_disconnected():
     ("query", "text"),
     [("index=x", "Unable to parse index"), ("topic=a:b:c", "Invalid topic query")],
 )
-async def test_a_bad_query_is_refused(query, text):
+async def test_invalid_query_is_rejected(query, text):
     status, found = await refused(JobSite(), "GET", f"{PATH}?{query}")
     assert (status, found.partition(":")[0]) == (400, text)

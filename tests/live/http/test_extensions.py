@@ -33,7 +33,7 @@ async def told(events: Stream, word: str) -> dict[str, Json]:
     return event
 
 
-async def test_gossip_shows_every_node_with_state_and_incarnation() -> None:
+async def test_gossip_endpoint_lists_nodes_with_state_and_incarnation() -> None:
     _, (first, second) = await several(server(1), server(2))
     shown = (await first.get("/v1/swimnomad/gossip")).json
     assert (shown["Name"], shown["Address"]) == ("s1.global", "127.0.61.1:4648")
@@ -55,7 +55,7 @@ async def test_gossip_shows_every_node_with_state_and_incarnation() -> None:
     assert (await second.get("/v1/swimnomad/gossip")).json["Checksum"] == shown["Checksum"]
 
 
-async def test_gossip_shows_accusers_and_timeout_of_suspect() -> None:
+async def test_gossip_endpoint_shows_suspicion_accusers_and_timeout() -> None:
     world, (first, second, _) = await several(server(1), server(2), server(3))
     async with stream(first.app, "/v1/swimnomad/events") as events:
         await events.pieces.receive()
@@ -72,7 +72,7 @@ async def test_gossip_shows_accusers_and_timeout_of_suspect() -> None:
 
 
 async def node_at(one: Served, name: str) -> dict[str, Json]:
-    """A node as an agent's gossip layer shows it."""
+    """Return an agent's gossip-layer view of a node."""
     nodes = (await one.get("/v1/swimnomad/gossip")).json["Nodes"]
     return next(node for node in nodes if node["Name"] == name)
 
@@ -106,7 +106,7 @@ async def test_caller_can_read_own_permissions() -> None:
         assert (sorted(answer.json["rights"]), answer.json["problem"]) == (rights, problem)
 
 
-async def test_checksums_differ_as_long_as_agents_disagree() -> None:
+async def test_checksums_differ_until_agents_converge() -> None:
     world, (first, second) = await several(server(1), server(2))
     before = (await first.get("/v1/swimnomad/gossip")).json["Checksum"]
     world.kill(second.agent)
@@ -175,7 +175,7 @@ async def test_idle_stream_sends_heartbeat_every_second(
         assert trio.current_time() - started == pytest.approx(3 * HEARTBEAT)
 
 
-async def test_a_compressed_stream_can_be_read_line_by_line() -> None:
+async def test_compressed_stream_can_be_read_line_by_line() -> None:
     one = alone(server(1))
     headers = {"Accept-Encoding": "gzip"}
     async with stream(one.app, "/v1/swimnomad/events", headers=headers) as events:
@@ -189,7 +189,7 @@ async def test_a_compressed_stream_can_be_read_line_by_line() -> None:
         assert line.endswith(b"}\n")
 
 
-async def test_a_stream_ends_when_the_agent_stops() -> None:
+async def test_stream_ends_on_agent_shutdown() -> None:
     one = alone(server(1))
     async with stream(one.app, "/v1/swimnomad/events") as events:
         await events.pieces.receive()
@@ -261,7 +261,7 @@ async def test_agent_still_responds_after_leaving() -> None:
     assert first.agent.core is not None
 
 
-async def test_faults_are_set_shown_and_removed() -> None:
+async def test_faults_can_be_set_listed_and_removed() -> None:
     one = alone(server(1))
     assert (await one.get("/v1/swimnomad/faults")).json == {}
     path = "/v1/swimnomad/faults/cut"
@@ -324,7 +324,7 @@ async def test_clients_do_not_gossip(path: str) -> None:
     assert (response.status, response.text) == (501, "Invalid method")
 
 
-async def test_hostile_datagrams_show_up_in_the_counters() -> None:
+async def test_hostile_datagrams_are_counted() -> None:
     one = alone(server(1))
     host = one.agent.services.host
     assert host is not None

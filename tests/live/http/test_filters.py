@@ -1,4 +1,4 @@
-"""Filter expressions on one row."""
+"""Filter expressions evaluated against a single row."""
 
 import pytest
 from hypothesis import given, settings
@@ -84,7 +84,7 @@ def test_expression_evaluates_to_expected_result(true, false):
         ("Ports matches a", "needs a string"),
     ],
 )
-def test_invalid_expression_is_refused_with_the_reason(expression, reason):
+def test_invalid_expression_is_rejected_with_reason(expression, reason):
     with pytest.raises(RequestFailed, match=reason) as raised:
         compile_filter(expression)(ROW)
     assert raised.value.status == 400

@@ -68,7 +68,7 @@ async def test_allowed_origin_can_write() -> None:
     assert await status_of(site, origin="https://evil.example", sec_fetch_site="cross-site") == 403
 
 
-async def test_the_refusal_names_the_setting() -> None:
+async def test_rejection_message_mentions_allowed_origins() -> None:
     headers = {"origin": "https://evil.example"}
     response = await call(served().app, "PUT", WRITE, headers=headers)
     assert response.text == (

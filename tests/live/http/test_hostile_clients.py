@@ -34,7 +34,7 @@ TEXT, BINARY, JSON = "text/plain; charset=utf-8", "application/octet-stream", "a
 
 
 class Answer(NamedTuple):
-    """The compared parts of a response; the reason phrase adds nothing to the body."""
+    """Response fields to compare; the reason phrase is redundant with the body."""
 
     status: int
     content_type: str
@@ -247,7 +247,7 @@ async def test_stalled_request_times_out(what: str, monkeypatch: pytest.MonkeyPa
 
 
 @pytest.mark.parametrize("what", ["half a line", "half a head", "half a body"])
-async def test_trickled_bytes_do_not_extend_request_timeout(
+async def test_slow_sender_cannot_extend_request_timeout(
     what: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     cut_off_after(0.5, monkeypatch)

@@ -155,7 +155,7 @@ async def test_verify_https_client_requires_certificate(
     ]
 
 
-async def test_client_with_unknown_ca_logs_one_line(
+async def test_unknown_ca_handshake_failure_is_logged_once(
     pki: Pki, tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
     (tmp_path / "foreign").mkdir()
@@ -195,7 +195,7 @@ async def test_plain_http_request_gets_same_response_as_go(
         (b"\x16\x03\x01", "the peer closed the connection during the TLS handshake"),
     ],
 )
-async def test_garbage_closes_only_its_connection(
+async def test_garbage_input_closes_only_offending_connection(
     pki: Pki, caplog: pytest.LogCaptureFixture, junk: bytes, says: str
 ) -> None:
     async with listening(pki.config(pki.issue())) as one:
@@ -278,7 +278,7 @@ async def test_shutdown_is_not_blocked_by_client_that_never_reads(
     assert handshake_lines(caplog) == []
 
 
-async def test_events_arrive_one_by_one(pki: Pki) -> None:
+async def test_events_are_streamed_without_buffering(pki: Pki) -> None:
     async with listening(pki.config(pki.issue())) as one:
         stream = await one.secure(user_context(pki.ca))
         await stream.send_all(REQUEST.replace(b"regions", b"swimnomad/events"))

@@ -22,7 +22,7 @@ from tests.live.http.recorded_agents import start_setup
 VECTORS = Path(__file__).parents[2] / "vectors" / "nomad-keyring.json"
 EXCHANGES: list[dict[str, Any]] = json.loads(VECTORS.read_text())["exchanges"]
 CHANGING = "gossip-encrypted"
-"""The set-up whose requests depend on earlier ones."""
+"""The setup whose requests are order-dependent."""
 
 KEY, OTHER = "cg8StVXbQJ0gPvMd9o7yrg==", "5K9OtfP7efFrNKe5WCQvXg=="
 LEFT_OUT = {
@@ -56,7 +56,7 @@ async def keys_of(served: Served) -> dict[str, int]:
     [one for one in EXCHANGES if one["setup"] != CHANGING],
     ids=lambda exchange: exchange["name"],
 )
-async def test_agents_without_keys_answer_as_recorded(
+async def test_responses_without_keys_match_recording(
     exchange: dict[str, Any], tmp_path: Path
 ) -> None:
     if exchange["node"] == "g1":  # recorded before the other region joined
@@ -65,7 +65,7 @@ async def test_agents_without_keys_answer_as_recorded(
     assert not describe_difference(exchange, await ask(exchange, agents))
 
 
-async def test_keys_are_changed_as_recorded(tmp_path: Path) -> None:
+async def test_key_changes_match_recording(tmp_path: Path) -> None:
     agents = await start_setup(CHANGING, tmp_path)
     for exchange in EXCHANGES:
         if exchange["setup"] != CHANGING:
@@ -81,7 +81,7 @@ async def test_keys_are_changed_as_recorded(tmp_path: Path) -> None:
         assert not describe_difference(exchange, answer), exchange["name"]
 
 
-async def test_a_key_is_listed_installed_and_removed() -> None:
+async def test_key_can_be_listed_installed_and_removed() -> None:
     """keyring-1, keyring-2, keyring-3"""
     one = alone(encrypted(1))
     listed = await one.get("/v1/agent/keyring/list")
@@ -117,20 +117,20 @@ async def test_primary_key_cannot_be_removed_and_missing_key_cannot_be_used() ->
         (b'{"Key":null}', "1/1 nodes reported failure"),
     ],
 )
-async def test_a_body_without_a_key_is_refused(body: bytes, error: str) -> None:
+async def test_request_without_key_is_rejected(body: bytes, error: str) -> None:
     """keyring-6, keyring-7"""
     answer = await alone(encrypted(1)).put("/v1/agent/keyring/install", body)
     assert (answer.status, answer.text) == (500, error)
 
 
-async def test_a_pool_without_encryption_has_no_keys() -> None:
+async def test_unencrypted_pool_has_no_keys() -> None:
     """keyring-8"""
     _, (one, _) = await several(server(1), server(2))
     answer = await one.get("/v1/agent/keyring/list")
     assert (answer.status, answer.text) == (500, "2/2 nodes reported failure")
 
 
-async def test_a_client_has_no_keyring_and_unknown_operations_are_not_found() -> None:
+async def test_client_has_no_keyring_and_unknown_operation_returns_404() -> None:
     """keyring-9, keyring-10"""
     for operation in ("list", "install", "use", "remove", "bogus"):
         for method in ("GET", "PUT", "DELETE"):

@@ -1,4 +1,4 @@
-"""What Nomad added after 1.0.4 is either honoured or rejected by name."""
+"""Features added after Nomad 1.0.4 are either supported or explicitly rejected."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ def rejection(feature):
     return 501, f"swimnomad does not support {feature}; it implements part of Nomad 1.0.4"
 
 
-async def test_unsupported_endpoints_name_their_feature():
+async def test_unsupported_endpoint_error_includes_feature_name():
     one = JobSite()
     for method, path, feature in [
         ("GET", "/v1/vars?prefix=a", "variables"),
@@ -59,7 +59,7 @@ async def test_unsupported_endpoints_name_their_feature():
         ),
     ],
 )
-async def test_an_unsupported_field_is_rejected_unless_zero(path, body, zero, field, feature):
+async def test_unsupported_field_is_rejected_unless_zero(path, body, zero, field, feature):
     one = JobSite(acl=True)
     secret = (await one.write("acl/bootstrap"))["SecretID"]
     before = one.state.last_index
@@ -69,7 +69,7 @@ async def test_an_unsupported_field_is_rejected_unless_zero(path, body, zero, fi
     assert (await one.ask("PUT", f"/v1/{path}", body | zero, X_Nomad_Token=secret)).status == 200
 
 
-async def test_unsupported_parameters_and_job_fields_are_rejected_by_name():
+async def test_unsupported_parameters_and_job_fields_are_listed_in_error():
     one = JobSite()
     group = job()["Job"]["TaskGroups"][0]
     for method, path, body, name in [
@@ -95,7 +95,7 @@ async def test_unsupported_parameters_and_job_fields_are_rejected_by_name():
     assert (await one.read("job/web"))["Priority"] == 50
 
 
-async def test_newer_fields_without_effect_are_stored():
+async def test_ignored_newer_fields_are_stored():
     one = JobSite()
     config = {"MemoryOversubscriptionEnabled": True, "PauseEvalBroker": False}
     await one.write(SCHEDULER, config | {"PreemptionConfig": {"SysBatchSchedulerEnabled": True}})
@@ -124,7 +124,7 @@ async def test_newer_fields_without_effect_are_stored():
         (["eu-west-?", "eu", "eu-west-1*1"], []),
     ],
 )
-async def test_datacenters_are_globs(datacenters, nodes):
+async def test_datacenters_support_glob_patterns(datacenters, nodes):
     one = JobSite(0)
     for number, name in enumerate(("eu-west-1", "eu-north-2", "us-east-1"), 1):
         one.add_node(number, datacenter=name)
@@ -134,7 +134,7 @@ async def test_datacenters_are_globs(datacenters, nodes):
     assert (await one.read("job/web"))["Datacenters"] == (datacenters or ["*"])
 
 
-async def test_the_built_in_node_pools_exist():
+async def test_built_in_node_pools_exist():
     one = JobSite()
     await one.write("jobs", job(1))
     await one.write("jobs", job(1, ID="wide", NodePool="all"))
@@ -154,14 +154,14 @@ async def test_the_built_in_node_pools_exist():
     assert 'job "web" is in nonexistent node pool "gpu"' in text
 
 
-async def test_a_job_that_is_read_and_sent_back_is_unchanged():
+async def test_job_round_trips_unchanged():
     one = JobSite()
     await one.write("jobs", job(Datacenters=None))
     await one.write("jobs", {"Job": await one.read("job/web") | {"ConsulNamespace": ""}})
     assert (await one.read("job/web"))["Version"] == 0
 
 
-async def test_a_policy_grants_node_pools_by_name():
+async def test_policy_grants_node_pool_access_by_name():
     one = JobSite(acl=True)
     rules = 'node_pool "*" { policy = "read" } node_pool "all" { policy = "deny" }'
     assert not rules_problem(rules)
@@ -195,7 +195,7 @@ async def test_validation_works_without_fake_jobs():
     assert errors == [rejection('job version tags (field "VersionTag")')[1]]
 
 
-async def test_options_of_job_writes_are_honoured():
+async def test_job_write_options_are_honoured():
     async def priority(written):
         return (await one.read(f"evaluation/{written['EvalID']}"))["Priority"]
 
@@ -217,7 +217,7 @@ async def test_options_of_job_writes_are_honoured():
     assert await priority(await one.write("job/web?eval_priority=80", method="DELETE")) == 80
 
 
-async def test_options_of_lists_are_honoured():
+async def test_list_options_are_honoured():
     one = JobSite(0)
     one.add_node(1, attributes={"os.name": "debian"})
     await one.write("jobs", job(1, Meta={"team": "a"}))
@@ -234,7 +234,7 @@ async def test_options_of_lists_are_honoured():
     assert [row["ID"] for row in related] == [blocked["ID"]]
 
 
-async def test_filters_of_current_clients_select_jobs():
+async def test_job_list_supports_current_client_filters():
     one = JobSite(0)
     await one.write("jobs", job(1, Meta={"team": "a"}))
     await one.write("jobs", job(1, ID="cron", Type="batch", Periodic={"Spec": "@daily"}))
@@ -247,7 +247,7 @@ async def test_filters_of_current_clients_select_jobs():
         assert [row["ID"] for row in await one.read(f"jobs?filter={expression}")] == [job_id]
 
 
-async def test_a_reversed_list_is_paged_newest_first():
+async def test_reversed_list_is_paginated_newest_first():
     one = JobSite(0)
     for name in "abcde":
         await one.write("jobs", job(0, ID=name, Type="batch"))
@@ -260,11 +260,11 @@ async def test_a_reversed_list_is_paged_newest_first():
 
 
 @pytest.mark.parametrize(("query", "stale"), [(b"stale", True), (b"stale=false", False)])
-def test_stale_false_asks_the_leader(query, stale):
+def test_stale_false_reads_from_leader(query, stale):
     assert QueryParameters(query).stale is stale
 
 
-async def test_the_bootstrap_secret_can_be_given_and_sent_as_a_bearer_token():
+async def test_custom_bootstrap_secret_works_as_bearer_token():
     one = JobSite(acl=True)
     with_bom = f'\ufeff{{"BootstrapSecret": "{uuid(7)}"}}'.encode()
     for body in ({"BootstrapSecret": "x"}, with_bom):

@@ -58,7 +58,7 @@ async def test_parameters_are_validated_in_order(one: Served, query: str, text: 
 
 
 @pytest.mark.parametrize("method", ["GET", "POST", "PUT", "DELETE", "PATCH", "OPTIONS"])
-async def test_every_method_is_served(one: Served, method: str) -> None:
+async def test_all_http_methods_are_accepted(one: Served, method: str) -> None:
     """http-12, monitor-22"""
     response = await one.send(method, f"{PATH}?server_id=nope")
     assert (response.status, response.text) == (400, "unknown Nomad server nope")
@@ -189,7 +189,7 @@ async def test_host_endpoint_reports_unavailable_nodes() -> None:
         assert (response.status, response.text) == answer
 
 
-async def test_server_streams_nothing_to_unknown_token() -> None:
+async def test_server_does_not_stream_logs_with_unknown_token() -> None:
     """monitor-27"""
     response = await call(served(acl=True), "GET", PATH, headers={"X-Nomad-Token": uuid(90)})
     assert (response.status, response.raw) == (200, b"")

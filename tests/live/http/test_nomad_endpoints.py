@@ -17,7 +17,7 @@ from tests.agent_world import AgentWorld
 from tests.live.http.http_support import Served, alone, client, dev, serve, server, several
 
 
-async def test_members_response_names_responding_server() -> None:
+async def test_members_response_identifies_responding_server() -> None:
     """members-1, members-2, members-3, members-13"""
     answer = (await alone(server(1)).get("/v1/agent/members")).json
     assert (answer["ServerName"], answer["ServerRegion"], answer["ServerDC"]) == (
@@ -58,7 +58,7 @@ async def test_member_fields_match_nomad() -> None:
     assert member["Status"] == "alive"
 
 
-async def test_regions_see_each_other() -> None:
+async def test_regions_discover_each_other() -> None:
     """members-7, status-5, region-1"""
     _, (near, far) = await several(server(1), server(2, "eu"))
     for one in (near, far):
@@ -71,7 +71,7 @@ async def test_regions_see_each_other() -> None:
         assert stats["nomad"]["known_regions"] == "2"
 
 
-async def test_a_killed_member_fails_and_stays_listed() -> None:
+async def test_killed_member_stays_listed_as_failed() -> None:
     """members-8, self-18"""
     world, (first, second) = await several(server(1), server(2))
     world.kill(second.agent)
@@ -90,12 +90,12 @@ async def test_departed_member_stays_listed_as_left() -> None:
     assert (await first.get("/v1/regions")).json == ["global"]
 
 
-async def test_members_ignore_the_region() -> None:
+async def test_members_endpoint_ignores_region() -> None:
     """members-12"""
     assert (await alone(server(1)).get("/v1/agent/members?region=nowhere")).status == 200
 
 
-async def test_a_dev_agent_knows_its_own_server() -> None:
+async def test_dev_agent_lists_its_own_server() -> None:
     """servers-1"""
     assert (await alone(dev()).get("/v1/agent/servers")).json == ["127.0.0.1:4647"]
     advertised = msgspec.structs.replace(dev(), advertise=Hosts(rpc="127.0.0.9:99"))
@@ -110,7 +110,7 @@ async def test_server_has_no_server_list(method: str) -> None:
     assert (response.status, response.text) == (501, "Invalid method")
 
 
-async def test_a_client_shows_its_servers_sorted_with_ports() -> None:
+async def test_client_lists_sorted_servers_with_ports() -> None:
     """servers-3, servers-4"""
     one = alone(client("127.0.61.2", "127.0.61.1:99", "::1", "[::2]", "[::3]:7"))
     assert (await one.get("/v1/agent/servers")).json == [
@@ -164,7 +164,7 @@ async def test_secrets_are_masked_without_changing_config(secret: dict[str, Any]
     assert "<redacted>" not in (await alone(server(1)).get("/v1/agent/self")).text
 
 
-async def test_durations_are_nanoseconds_and_floats_keep_a_fraction() -> None:
+async def test_durations_are_nanoseconds_and_floats_keep_decimal_point() -> None:
     """self-9, self-19"""
     response = await alone(server(1)).get("/v1/agent/self")
     config = response.json["config"]
@@ -177,14 +177,14 @@ async def test_stats_are_strings_for_running_components() -> None:
     """self-11, self-12, self-15"""
     for config in (server(1), dev()):
         stats = (await alone(config).get("/v1/agent/self")).json["stats"]
-        # Nomad's vault and client have nothing behind them here, and are absent.
+        # Nomad's vault and client sections are not implemented, so they are omitted.
         assert list(stats) == ["nomad", "raft", "runtime", "serf"]
         assert all(isinstance(value, str) for block in stats.values() for value in block.values())
         assert stats["nomad"]["server"] == "true"
         assert stats["serf"]["members"] == "1"
 
 
-async def test_a_client_has_no_member() -> None:
+async def test_client_reports_empty_member() -> None:
     """self-14"""
     answer = (await alone(client()).get("/v1/agent/self")).json
     assert answer["member"] == {
@@ -284,7 +284,7 @@ def stranger_tags(operation: int) -> SetTags:
         ("yes", "", "Encryption is configured but remote state is not encrypted"),
     ],
 )
-async def test_encrypted_and_plain_pools_do_not_mix(ours: str, theirs: str, text: str) -> None:
+async def test_encrypted_and_plaintext_pools_cannot_join(ours: str, theirs: str, text: str) -> None:
     """join-11"""
     world = AgentWorld()
     key = "cg8StVXbQJ0gPvMd9o7yrg=="
@@ -375,7 +375,7 @@ async def test_live_member_refutes_force_leave() -> None:
     assert (await first.statuses())["s3.global"] == "alive"
 
 
-async def test_force_leave_of_only_peer_stays_leaving() -> None:
+async def test_only_peer_stays_in_leaving_state_after_force_leave() -> None:
     """force-leave-7"""
     _, (first, second) = await several(server(1), server(2))
     await first.put("/v1/agent/force-leave?node=s2.global")
@@ -434,7 +434,7 @@ async def test_health_blocks_then_fails_without_leader() -> None:
     assert not one.agent.services.slept
 
 
-async def test_a_client_without_servers_is_unhealthy() -> None:
+async def test_client_without_servers_is_unhealthy() -> None:
     """health-8"""
     response = await alone(client()).get("/v1/agent/health")
     assert response.status == 500
@@ -442,7 +442,7 @@ async def test_a_client_without_servers_is_unhealthy() -> None:
 
 
 @pytest.mark.parametrize("stale", ["", "&stale"])
-async def test_there_is_no_path_to_an_unknown_region(stale: str) -> None:
+async def test_unknown_region_returns_no_path_error(stale: str) -> None:
     """health-10"""
     one = alone(server(1))
     response = await one.get(f"/v1/agent/health?region=nowhere{stale}")
@@ -466,7 +466,7 @@ async def test_request_is_forwarded_to_other_region() -> None:
     assert response.text == f'{{"server":{{"ok":false,"message":"{message}"}}}}'
 
 
-async def test_a_region_whose_servers_failed_has_no_path() -> None:
+async def test_region_with_failed_servers_returns_no_path_error() -> None:
     world, (near, far) = await several(server(1), server(2, "eu"))
     world.kill(far.agent)
     response = await near.get("/v1/status/leader?region=eu&stale")
@@ -491,7 +491,7 @@ async def test_request_waits_for_leader_unless_stale() -> None:
         assert not one.agent.services.slept
 
 
-async def test_a_client_forwards_to_one_of_its_servers() -> None:
+async def test_client_forwards_request_to_server() -> None:
     """members-10, members-12"""
     world, (first, _) = await several(server(1), server(2, "eu"))
     one = serve(world.start(client("127.0.61.1")))
@@ -529,7 +529,7 @@ async def test_client_reports_error_when_all_servers_are_down() -> None:
     assert not one.agent.services.slept
 
 
-async def test_a_client_waits_for_a_leader_too() -> None:
+async def test_client_request_waits_for_leader() -> None:
     world, _ = await several(server(1))
     one = serve(world.start(client("127.0.61.1")))
     response = await one.get("/v1/status/leader")

@@ -16,7 +16,7 @@ DOCUMENT = describe_api(ENDPOINTS)
 
 
 @pytest.mark.parametrize("path", BODIES)
-def test_every_body_is_described_with_a_schema_and_an_example(path: str) -> None:
+def test_every_request_body_has_schema_and_example(path: str) -> None:
     operation = DOCUMENT["paths"][path]["put"]
     [(kind, content)] = operation["requestBody"]["content"].items()
     assert content["example"]
@@ -26,7 +26,7 @@ def test_every_body_is_described_with_a_schema_and_an_example(path: str) -> None
         assert set(content["example"]) <= set(fields)
 
 
-def test_the_description_is_plain_json() -> None:
+def test_openapi_document_round_trips_through_json() -> None:
     assert json.loads(json.dumps(DOCUMENT)) == DOCUMENT
 
 

@@ -80,12 +80,12 @@ async def test_errors_match_nomad(method, path, body, status, text):
 
 
 @pytest.mark.parametrize(("method", "query"), [("POST", ""), ("PUT", "?cas="), ("POST", "?cas")])
-async def test_autopilot_accepts_the_requests_of_the_first_release(method, query):
+async def test_autopilot_accepts_requests_from_first_release(method, query):
     one = JobSite()
     assert await one.write(AUTOPILOT + query, {"MinQuorum": 3}, method) is True
     assert (await one.read(AUTOPILOT))["MinQuorum"] == 3
 
 
-async def test_an_empty_address_next_to_a_peer_id_is_ignored():
+async def test_empty_address_is_ignored_when_peer_id_is_given():
     found = await refused(JobSite(), "DELETE", "/v1/operator/raft/peer?id=x&address=")
     assert found == (500, 'id "x" was not found in the Raft configuration')

@@ -1,4 +1,4 @@
-"""Which error takes precedence when a request has several, with ACLs enabled."""
+"""Error precedence for requests with several errors, with ACLs enabled."""
 
 from __future__ import annotations
 

@@ -11,7 +11,7 @@ from swimnomad.nomad.gossip import gossip_view
 IMPORT = re.compile(r'^} from "\./([\w-]+\.js)";$|^import \{.*\} from "\./([\w-]+\.js)";$', re.M)
 
 
-def test_every_module_that_the_page_imports_is_served() -> None:
+def test_all_imported_ui_modules_are_served() -> None:
     files = page.page_files()
     seen, wanted = set(), {"page.js"}
     while wanted:
@@ -23,7 +23,7 @@ def test_every_module_that_the_page_imports_is_served() -> None:
     assert "record.js" in seen
 
 
-def test_no_file_of_the_page_hides_a_shared_one() -> None:
+def test_ui_files_do_not_shadow_shared_files() -> None:
     own = {path.name for path in page.page_files().values() if path.parent != FOLDER}
     assert not own & {path.name for path in FOLDER.iterdir() if path.suffix != ".py"}
 

@@ -31,12 +31,12 @@ def page_of(ids, **parameters):
         ({"per_page": 1, "filter": "ID == b"}, "b", None),
     ],
 )
-def test_page_and_next_token(parameters, page, token):
+def test_pagination_returns_page_and_next_token(parameters, page, token):
     assert page_of("abde", **parameters) == (list(page), token)
 
 
 @given(st.sets(st.text(min_size=1)).map(sorted), st.integers(1, 4))
-def test_following_the_tokens_gives_every_row_once(ids, per_page):
+def test_pagination_returns_each_row_once(ids, per_page):
     seen, token = page_of(ids, per_page=per_page)
     while token and len(seen) <= len(ids):
         assert all("!" <= character <= "~" for character in token)
@@ -48,7 +48,7 @@ def test_following_the_tokens_gives_every_row_once(ids, per_page):
 @pytest.mark.parametrize(
     ("name", "value"), [("per_page", -1), ("per_page", "x"), ("per_page", 2**31), ("filter", "(")]
 )
-def test_invalid_parameter_is_refused_even_for_an_empty_list(name, value):
+def test_invalid_parameter_is_rejected_even_for_empty_list(name, value):
     with pytest.raises(RequestFailed, match=name) as raised:
         page_of([], **{name: value})
     assert raised.value.status == 400

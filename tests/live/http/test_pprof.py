@@ -31,7 +31,7 @@ def profiler(served: Served) -> SimProfiler:
     return served.agent.services.profiler
 
 
-async def test_the_command_line_is_separated_by_nul(one: Served) -> None:
+async def test_cmdline_is_nul_separated(one: Served) -> None:
     """pprof-3"""
     answer = await one.get("/v1/agent/pprof/cmdline")
     assert (answer.status, answer.text) == (200, "\0".join(COMMAND_LINE))
@@ -51,7 +51,7 @@ async def test_timed_profiles_are_attachments(one: Served, name: str) -> None:
 
 
 @pytest.mark.parametrize("name", ["goroutine", "heap", "allocs", "threadcreate", "block", "mutex"])
-async def test_named_profiles_are_files_or_text(one: Served, name: str) -> None:
+async def test_named_profiles_are_returned_as_attachment_or_text(one: Served, name: str) -> None:
     """pprof-6, pprof-7"""
     answer = await one.get(f"/v1/agent/pprof/{name}")
     assert (answer.status, answer.headers["content-type"]) == (200, BINARY)
@@ -127,7 +127,7 @@ async def test_request_is_forwarded_to_other_region() -> None:
     assert (profiler(one).looks, profiler(other).looks) == ([], [("cpu", 1)])
 
 
-async def test_client_only_agent_profiles_a_server() -> None:
+async def test_client_only_agent_can_profile_server() -> None:
     """pprof-16"""
     world = AgentWorld()
     first = serve(world.start(debuggable(1)))
@@ -155,7 +155,7 @@ async def test_invalid_numbers_are_treated_as_zero(one: Served, query: str, seco
     assert profiler(one).looks == [("cpu", seconds)]
 
 
-async def test_a_parameter_may_name_another_profile(one: Served) -> None:
+async def test_profile_parameter_overrides_path(one: Served) -> None:
     """pprof-20"""
     answer = await one.get("/v1/agent/pprof/goroutine?profile=heap")
     assert answer.headers["content-disposition"] == 'attachment; filename="heap"'
@@ -215,7 +215,7 @@ async def test_enable_debug_exposes_debug_pprof(one: Served) -> None:
 
 @pytest.mark.parametrize("has_acl", [False, True])
 @pytest.mark.parametrize("has_debug", [False, True])
-async def test_profiles_need_debugging_or_a_token(has_acl: bool, has_debug: bool) -> None:
+async def test_profiles_require_enable_debug_or_acl_token(has_acl: bool, has_debug: bool) -> None:
     """pprof-1, acl-13, http-39"""
     config = msgspec.structs.replace(
         server(1), enable_debug=has_debug, acl=AclConfig(enabled=has_acl)

@@ -44,5 +44,5 @@ NOTHING = dict.fromkeys(
         ),
     ],
 )
-def test_rules_are_shown_by_section(rules: str, said: dict[str, object]) -> None:
+def test_rules_are_grouped_by_section(rules: str, said: dict[str, object]) -> None:
     assert rules_json(rules) == {**NOTHING, "Raw": rules, **said}

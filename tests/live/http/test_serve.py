@@ -96,7 +96,7 @@ async def test_port_0_binds_an_ephemeral_port() -> None:
         assert one.address.port > 0
 
 
-async def test_a_port_in_use_is_a_usage_error_that_names_it() -> None:
+async def test_port_in_use_is_usage_error_with_port_number() -> None:
     async with listening() as one:
         app = one.served.app
         with pytest.raises(UsageError) as caught:
@@ -136,7 +136,7 @@ async def test_connections_per_client_address_are_limited() -> None:
         assert answer.startswith(b"HTTP/1.1 200")
 
 
-async def test_zero_connections_means_no_limit() -> None:
+async def test_connection_limit_of_zero_means_unlimited() -> None:
     """http-36"""
     async with listening(connections_max=0) as one:
         streams = [await one.connect() for _ in range(120)]
@@ -147,7 +147,7 @@ async def test_zero_connections_means_no_limit() -> None:
     "junk",
     [b"\x00" * 100, b"GET / HTTP/9.9\r\n\r\n", b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\nxxxxxxxxxxxxxxxx"],
 )
-async def test_garbage_closes_only_its_connection(junk: bytes) -> None:
+async def test_malformed_request_closes_only_its_connection(junk: bytes) -> None:
     async with listening() as one:
         stream = await one.connect()
         await stream.send_all(junk)
@@ -157,7 +157,7 @@ async def test_garbage_closes_only_its_connection(junk: bytes) -> None:
         assert await answer_on(await one.connect())
 
 
-async def test_stopping_closes_idle_connections_at_once() -> None:
+async def test_shutdown_closes_idle_connections_immediately() -> None:
     async with listening() as one:
         stream = await one.connect()
         assert await answer_on(stream)
@@ -191,7 +191,7 @@ async def test_shutdown_is_not_blocked_by_client_that_never_reads(
         one.stop.set()
 
 
-async def test_cancelling_closes_every_socket() -> None:
+async def test_cancellation_closes_all_sockets() -> None:
     served = alone(server(1))
     with trio.fail_after(PATIENCE):
         async with trio.open_nursery() as nursery:
@@ -204,7 +204,7 @@ async def test_cancelling_closes_every_socket() -> None:
         await stream.aclose()
 
 
-async def test_events_arrive_one_by_one() -> None:
+async def test_events_are_streamed_incrementally() -> None:
     async with listening() as one:
         stream = await one.connect()
         await stream.send_all(REQUEST.replace(b"regions", b"swimnomad/events"))
@@ -234,7 +234,7 @@ async def test_errors_are_compressed_on_the_wire() -> None:
         assert gzip.decompress(body) == b"Invalid method"
 
 
-async def test_an_unread_body_keeps_the_connection_open() -> None:
+async def test_unread_body_keeps_connection_open() -> None:
     """join-12"""
     async with listening() as one:
         stream = await one.connect()

@@ -70,7 +70,7 @@ async def refused(found: Site, method: str, target: str, body: object = None) ->
 # --- nodes ----------------------------------------------------------------------------------------
 
 
-async def test_nodes_are_listed_as_recorded() -> None:
+async def test_node_list_matches_recording() -> None:
     """http-22, client-7"""
     found = await site()
     shown = node(1, name="c1", http_addr="127.0.61.11:4646", status="ready", details=DRIVERS)
@@ -181,7 +181,7 @@ RECORDED_FIELDS = {
 }
 
 
-async def test_a_node_is_purged() -> None:
+async def test_node_can_be_purged() -> None:
     found = await site()
     apply(found.region.state, RegisterNode(node(1)))
     response = await found.ask("PUT", f"/v1/node/{uuid(1)}/purge")
@@ -241,7 +241,7 @@ async def test_node_endpoint_errors(method: str, target: str, status: int, text:
     assert await refused(await site(), method, target) == (status, text)
 
 
-async def test_a_list_of_nodes_waits_for_a_change() -> None:
+async def test_node_list_supports_blocking_queries() -> None:
     found = await site()
     apply(found.region.state, RegisterNode(node(1)))
     found.region.watch.on_wait = lambda: apply(found.region.state, RegisterNode(node(2)))
@@ -289,7 +289,7 @@ async def test_blocking_query_is_cancelled_on_disconnect() -> None:
 # --- operators ------------------------------------------------------------------------------------
 
 
-async def test_the_raft_configuration_is_shown_as_recorded() -> None:
+async def test_raft_configuration_matches_recording() -> None:
     """status-6"""
     found = await site(2)
     response = await found.get("/v1/operator/raft/configuration")
@@ -307,7 +307,7 @@ async def test_the_raft_configuration_is_shown_as_recorded() -> None:
     assert "content-type" not in wrong.headers
 
 
-async def test_a_peer_is_removed() -> None:
+async def test_peer_can_be_removed() -> None:
     found = await site(3)
     for target in ("id=127.0.61.2:4647", "address=127.0.61.3:4647"):
         response = await found.ask("DELETE", f"/v1/operator/raft/peer?{target}")
@@ -315,7 +315,7 @@ async def test_a_peer_is_removed() -> None:
     assert [action for action, _ in found.region.rafts[0].calls] == ["remove", "remove"]
 
 
-async def test_leadership_is_transferred() -> None:
+async def test_leadership_can_be_transferred() -> None:
     found = await site(2)
     target = "/v1/operator/raft/transfer-leadership?id=127.0.61.2:4647"
     response = await found.ask("PUT", target)
@@ -393,7 +393,7 @@ async def test_autopilot_config_matches_recording_and_can_be_set() -> None:
 
 
 async def test_body_keys_are_case_insensitive_and_null_is_ignored() -> None:
-    """As in Go. Otherwise the leader would silently get the opposite of what was sent."""
+    """Matches Go; otherwise the leader could silently get the opposite of the sent value."""
     found = await site()
     body = {"cleanupDeadServers": True, "minquorum": 5, "LastContactThreshold": None}
     assert (await found.ask("PUT", "/v1/operator/autopilot/configuration", body)).text == "true"
@@ -420,7 +420,7 @@ async def test_autopilot_rejects_invalid_config(cas: str, body: object, text: st
     assert answer.startswith(text)
 
 
-async def test_health_is_shown_as_recorded() -> None:
+async def test_autopilot_health_matches_recording() -> None:
     """status-9, status-10"""
     one = ServerHealth(
         id="r3",
@@ -488,7 +488,7 @@ async def test_acl_bootstrap_matches_recording() -> None:
     assert (nobody.status, nobody.text) == (404, "ACL token not found")
 
 
-async def test_policies_are_written_as_recorded() -> None:
+async def test_policy_writes_match_recording() -> None:
     found = await guarded()
     assert (await found.get("/v1/acl/policies")).json == []
     body = {
@@ -514,7 +514,7 @@ async def test_policies_are_written_as_recorded() -> None:
     assert (await found.get("/v1/acl/policies")).json == []
 
 
-async def test_tokens_are_written_as_recorded() -> None:
+async def test_token_writes_match_recording() -> None:
     found = await guarded()
     body = {"Name": "agent-read", "Type": "client", "Policies": ["agent-read"]}
     made = (await found.ask("PUT", "/v1/acl/token", body)).json
@@ -639,7 +639,7 @@ async def test_snapshot_has_checksum_and_can_be_restored() -> None:
     apply(found.region.state, RegisterNode(node(1)))
     response = await found.ask("GET", "/v1/operator/snapshot", accept_encoding="gzip")
     assert (response.status, response.headers["content-type"]) == (200, "application/x-gzip")
-    assert "content-encoding" not in response.headers  # it is compressed already
+    assert "content-encoding" not in response.headers  # already compressed
     assert response.headers["digest"] == digest_of(response.body)
     assert response.headers["x-nomad-index"] == "1"
     apply(found.region.state, DeregisterNodes((uuid(1),)))

@@ -1,4 +1,4 @@
-"""ACL tokens that expire, in virtual time."""
+"""ACL token expiry, in virtual time."""
 
 from __future__ import annotations
 
@@ -56,7 +56,7 @@ async def test_token_works_until_ttl_expires(ttl):
     assert list(one.state.tokens()) == [one.state.token(MANAGER.accessor_id)]
 
 
-async def test_an_expiration_time_is_kept_to_the_nanosecond():
+async def test_expiration_time_keeps_nanosecond_precision():
     one = AclSite()
     time = time_text(int(one.services.wall_time() + 600) * NANOSECONDS + 123_456_789)
     assert (await one.create(ExpirationTime=time)).json["ExpirationTime"] == time
@@ -75,7 +75,7 @@ async def test_zero_values_mean_no_expiry(fields):
     assert made.keys().isdisjoint(fields)
 
 
-async def test_an_invalid_lifetime_is_rejected():
+async def test_invalid_ttl_is_rejected():
     one = AclSite()
     for fields, text in [
         ({"ExpirationTTL": "59s"}, "cannot be less than 1m0s in the future (was 59s)"),
@@ -92,7 +92,7 @@ async def test_an_invalid_lifetime_is_rejected():
     assert len(list(one.state.tokens())) == 1
 
 
-def test_the_bounds_of_the_lifetime_are_configurable(tmp_path):
+def test_ttl_limits_are_configurable(tmp_path):
     path = tmp_path / "agent.hcl"
     path.write_text('acl { token_min_expiration_ttl = "5s" token_max_expiration_ttl = "720h" }')
     loaded = load_config([str(path)], dev=True)
@@ -102,7 +102,7 @@ def test_the_bounds_of_the_lifetime_are_configurable(tmp_path):
     assert not loaded.config.foreign
 
 
-async def test_an_update_cannot_change_or_remove_the_expiry():
+async def test_update_cannot_change_or_remove_expiry():
     one = AclSite()
     made = (await one.create(ExpirationTTL="1h")).json
     path = f"acl/token/{made['AccessorID']}"
@@ -115,7 +115,7 @@ async def test_an_update_cannot_change_or_remove_the_expiry():
         assert f"cannot update expiration {name}".lower() in answer.text.lower()
 
 
-async def test_an_expired_token_is_refused_wherever_an_unknown_one_is():
+async def test_expired_token_is_rejected_like_unknown_token():
     one = AclSite()
     expired = token(1, type="management", policies=None, expiration_time_ns=1)
     apply(one.state, upsert_tokens((expired,)))
@@ -134,7 +134,7 @@ async def test_an_expired_token_is_refused_wherever_an_unknown_one_is():
         assert await one.use({"SecretID": expired.secret_id}, path) == EXPIRED, path
 
 
-async def test_an_event_stream_sends_no_event_after_the_expiry():
+async def test_event_stream_sends_no_events_after_token_expires():
     one = AclSite()
     made = (await one.create(ExpirationTTL="1m")).json
     headers = {"X-Nomad-Token": made["SecretID"]}
@@ -145,7 +145,7 @@ async def test_an_event_stream_sends_no_event_after_the_expiry():
         assert [piece async for piece in events.pieces] == [b"ACL token expired"]
 
 
-async def test_an_older_client_never_receives_an_expired_token():
+async def test_older_client_never_receives_expired_token():
     one = await region(1, acl_enabled=True)
     apply(one.state, upsert_tokens((token(1, expiration_time_ns=1),)))
     request = ACLResolveToken(region="global", secret_id=token(1).secret_id)
@@ -154,7 +154,7 @@ async def test_an_older_client_never_receives_an_expired_token():
     assert (sent.token, sent.is_expired) == (None, True)
 
 
-async def test_no_permanent_token_remains_if_the_leader_drops_the_expiry(monkeypatch):
+async def test_token_is_not_kept_if_older_leader_drops_expiry(monkeypatch):
     upsert = ACLRequests.upsert_tokens
 
     async def older_leader(self, request: ACLUpsertTokens):
@@ -167,7 +167,7 @@ async def test_no_permanent_token_remains_if_the_leader_drops_the_expiry(monkeyp
     assert (answer.status, len(list(one.state.tokens()))) == (501, 1)
 
 
-def test_the_expiry_is_stored_where_older_versions_skip_the_whole_token():
+def test_expiring_tokens_are_stored_so_older_versions_skip_them():
     expiring = token(1, expiration_time_ns=5 * NANOSECONDS, expiration_ttl=60.0)
     assert encode_command(upsert_tokens((expiring,)))[0] & IGNORABLE
     assert not encode_command(upsert_tokens((token(2),)))[0] & IGNORABLE

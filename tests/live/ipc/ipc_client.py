@@ -38,7 +38,7 @@ def config(name: str = "s1", *, auth: str = "", **changes: object) -> AgentConfi
 
 
 class IpcClient:
-    """One connection; objects are sent and read one by one."""
+    """A connection that sends and reads one object at a time."""
 
     def __init__(self, connection: trio.abc.Stream) -> None:
         self._connection = connection
@@ -55,7 +55,7 @@ class IpcClient:
         await self._connection.send_all(data)
 
     async def read(self) -> Any:  # any MessagePack value
-        """The next object; None if the agent has closed the connection."""
+        """Return the next object, or None if the agent has closed the connection."""
         while not self._objects:
             try:
                 data = await self._connection.receive_some()

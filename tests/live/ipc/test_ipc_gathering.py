@@ -59,7 +59,7 @@ def test_quiescence_flushes_batch_early() -> None:
     assert gatherer.deadline == 11.5
 
 
-def test_events_that_are_not_coalesced_are_delivered_at_once() -> None:
+def test_non_coalesced_events_are_delivered_immediately() -> None:
     """serf-50: unhandled events pass through"""
     batches = Batches(UserEventGatherer(), MemberGatherer())
     urgent = user("deploy", 1, coalesce=False)
@@ -71,7 +71,7 @@ def test_events_that_are_not_coalesced_are_delivered_at_once() -> None:
     assert Batches().receive(MemberJoined(member("a")), 0.0) == [batch(MemberJoined, "a")]
 
 
-def test_member_events_coalesce_to_last_per_member() -> None:
+def test_coalescing_keeps_last_event_per_member() -> None:
     """serf-50: member events reduce to the last per name, repeats suppressed except updates"""
     gatherer = MemberGatherer()
     story = [(MemberJoined, "a"), (MemberJoined, "b"), (MemberFailed, "a"), (MemberJoined, "c")]
@@ -86,7 +86,7 @@ def test_member_events_coalesce_to_last_per_member() -> None:
     assert gatherer.flush() == [batch(MemberUpdated, "b")]
 
 
-def test_user_events_coalesce_to_newest_per_name() -> None:
+def test_coalescing_keeps_newest_user_event_per_name() -> None:
     """serf-50: user events keep only the newest ltime per name"""
     gatherer = UserEventGatherer()
     told = [user("deploy", 7, b"of one"), user("deploy", 7, b"of another"), user("restart", 3)]

@@ -105,7 +105,7 @@ async def test_streams_deliver_member_events() -> None:
             assert (leave["Event"], leave["Members"][0]["Status"]) == ("member-leave", "left")
 
 
-async def test_a_query_is_answered_by_the_client_of_another_agent() -> None:
+async def test_query_is_answered_by_client_on_another_agent() -> None:
     """serf-54"""
     with trio.fail_after(LIMIT):
         async with pair() as (one, other), connected(one) as asker, connected(other) as answerer:
@@ -190,7 +190,7 @@ async def test_malformed_request_closes_only_its_connection() -> None:
             assert len((await patient.fetch("members"))["Members"]) == 1
 
 
-async def test_client_that_never_reads_does_not_block_others() -> None:
+async def test_stalled_reader_does_not_block_other_clients() -> None:
     with trio.fail_after(LIMIT):
         async with open_agent(config()) as agent:
             stream = await trio.open_tcp_stream(agent.config.bind_addr, ipc_port(agent))
@@ -220,7 +220,7 @@ def test_invalid_settings_are_rejected(changes: Decoded, error: str) -> None:
         config(**changes).validate()
 
 
-async def test_port_in_use_error_names_port() -> None:
+async def test_port_in_use_error_includes_port() -> None:
     with trio.fail_after(LIMIT):
         async with open_agent(config()) as agent:
             taken = msgspec.structs.replace(

@@ -104,7 +104,7 @@ def test_exposed_agent_logs_a_warning() -> None:
     assert Written().lines(EXPOSED[0]) == [EXPOSED[1]]
 
 
-def test_warnings_page_lists_exactly_the_logged_warnings() -> None:
+def test_warnings_page_matches_logged_warnings() -> None:
     page = Path(__file__).resolve().parents[3] / "docs" / "reference" / "warnings.md"
     rows = re.findall(r"^\| `((?:memberlist|serf): [^`]+)`", page.read_text(), re.MULTILINE)
     patterns = [re.sub(r"\b(?:N|[A-Z]{4,})\b", ".+", re.escape(row)) for row in rows]

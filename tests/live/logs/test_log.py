@@ -75,14 +75,14 @@ def test_json_log_keys_match_nomad() -> None:
 
 
 @given(st.text(any_char), st.text(any_char))
-def test_peer_text_cannot_inject_lines_or_terminal_escapes(message: str, value: str) -> None:
+def test_remote_text_cannot_inject_lines_or_terminal_escapes(message: str, value: str) -> None:
     lines: list[LogLine] = []
     AgentLog(Level.INFO, lines.append).write(Level.INFO, "nomad", message, key=value)
     assert text_form(lines[0]).isprintable()
     assert json_form(lines[0]).isprintable()
 
 
-def test_lines_below_the_level_are_not_written() -> None:
+def test_lines_below_log_level_are_suppressed() -> None:
     lines: list[LogLine] = []
     log = AgentLog(Level.WARN, lines.append)
     log.write(Level.INFO, "agent", "quiet")
@@ -104,7 +104,7 @@ def test_hostile_source_is_logged_once_per_interval_with_suppressed_count() -> N
     )
 
 
-def test_forged_sources_share_one_entry_once_the_table_is_full() -> None:
+def test_spoofed_sources_share_one_entry_when_table_is_full() -> None:
     log = HostileLog(interval=10.0, sources_max=100)
     logged = [log.note(f"10.0.{n // 250}.{n % 250}", "junk", now=1.0) for n in range(5000)]
     assert sum(line is not None for line in logged) == 101
@@ -113,7 +113,7 @@ def test_forged_sources_share_one_entry_once_the_table_is_full() -> None:
     assert len(log) == 1  # expired entries are evicted
 
 
-def test_a_flood_of_dropped_input_is_one_line() -> None:
+def test_dropped_input_flood_is_logged_once() -> None:
     drops = [InputDropped(Address("10.0.0.9", port), "not a message") for port in range(1, 500)]
     assert lines_of(*drops) == [
         "[WARN]  nomad: memberlist: dropped input from 10.0.0.9: not a message"
@@ -137,7 +137,7 @@ def _servers() -> list[Server]:
     return [server]
 
 
-def test_the_console_holds_log_lines_back_until_the_agent_has_started() -> None:
+def test_console_buffers_logs_until_agent_starts() -> None:
     out, errors = io.StringIO(), io.StringIO()
     console = Console(out, errors)
     log = AgentLog(Level.INFO, console.log)
@@ -166,7 +166,7 @@ def test_json_output_has_no_decoration() -> None:
 
 
 async def test_stalled_reader_drops_lines_without_blocking() -> None:
-    """A pager, or a terminal after Ctrl-S."""
+    """Simulates a pager, or a terminal paused with Ctrl-S."""
     reader, writer = os.pipe()
     with open(reader, "rb", buffering=0) as reading, open(writer, "w") as writing:  # noqa: ASYNC230
         console = Console(writing, io.StringIO(), as_json=True)

@@ -167,7 +167,7 @@ class Hanging:
             self.has_caught_up.set()
 
     def close(self) -> None:
-        """Nothing is open."""
+        """Do nothing; there is nothing to close."""
 
 
 def test_blocked_target_does_not_block_logging_and_gets_drop_count() -> None:
@@ -187,7 +187,7 @@ def test_blocked_target_does_not_block_logging_and_gets_drop_count() -> None:
     assert target.lines[-2].pairs == {"count": 3}
 
 
-async def test_a_log_file_that_cannot_be_written_is_reported_once_in_the_log(
+async def test_unwritable_log_file_is_reported_once(
     tmp_path: Path,
 ) -> None:
     lines: list[LogLine] = []

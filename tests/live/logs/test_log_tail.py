@@ -34,7 +34,7 @@ def test_terminal_control_characters_are_escaped(tmp_path: Path) -> None:
     assert last_lines(tmp_path / "log", 1) == ["\\x1b[2J\tred\\x07 \\xff é \\u202e"]
 
 
-def test_new_lines_are_read_only_when_complete(tmp_path: Path) -> None:
+def test_appended_lines_are_read_only_once_complete(tmp_path: Path) -> None:
     with (tmp_path / "log").open("w") as log, LogReader(tmp_path / "log", 0) as reader:
 
         def after(text: str) -> list[str]:

@@ -167,7 +167,7 @@ async def test_client_node_has_separate_monitor_limit() -> None:
                             )
 
 
-async def test_log_lines_are_json_on_request() -> None:
+async def test_monitor_supports_json_format() -> None:
     """monitor-5, monitor-9, monitor-10"""
     async with open_agent(server_config("s1")) as agent:
         with trio.fail_after(PATIENCE):

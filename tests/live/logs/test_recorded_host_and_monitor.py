@@ -88,7 +88,7 @@ async def agents_of(group: str) -> AsyncIterator[dict[str, LiveAgent]]:
 
 
 def is_ready(agent: LiveAgent, all_agents: Any) -> bool:
-    """Whether a server leads and is connected to every client."""
+    """Return whether a server is the leader and is connected to every client."""
     if agent.raft is None:
         return True
     if not agent.raft.consensus.is_ready:

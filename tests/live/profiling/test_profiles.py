@@ -32,7 +32,7 @@ pytestmark = pytest.mark.live
 
 @asynccontextmanager
 async def server() -> AsyncIterator[tuple[LiveAgent, httpx.AsyncClient]]:
-    """A server that leads its region, and a client of its HTTP API."""
+    """A regional leader and a client for its HTTP API."""
     block = ServerConfig(enabled=True, bootstrap_expect=1)
     quick = {"server.raft_multiplier": 0.2}
     config = server_config("s1", server=block, foreign=quick, enable_debug=True)
@@ -54,7 +54,7 @@ async def keep_busy(http: httpx.AsyncClient) -> None:
 
 @pytest.mark.needs("go")
 @pytest.mark.parametrize("path", ["/v1/agent/pprof/profile", "/debug/pprof/profile"])
-async def test_go_lists_the_functions_of_a_busy_agent(tmp_path: Path, path: str) -> None:
+async def test_go_pprof_lists_functions_for_busy_agent(tmp_path: Path, path: str) -> None:
     """pprof-4"""
     async with server() as (_, http), trio.open_nursery() as nursery:
         nursery.start_soon(keep_busy, http)
@@ -131,7 +131,7 @@ async def test_trace_records_task_activity() -> None:
 
 
 @pytest.mark.needs("go")
-async def test_go_reads_the_trace_of_a_busy_agent(tmp_path: Path) -> None:
+async def test_go_tool_trace_reads_busy_agent_trace(tmp_path: Path) -> None:
     async with server() as (_, http), trio.open_nursery() as nursery:
         nursery.start_soon(keep_busy, http)
         answer = await http.get("/v1/agent/trace?&seconds=1&server_id=s1.global&format=go")
@@ -142,7 +142,7 @@ async def test_go_reads_the_trace_of_a_busy_agent(tmp_path: Path) -> None:
     assert "swimnomad.live.http." in trace_profile(path, "sched")
 
 
-async def test_task_thread_and_heap_profiles_name_functions() -> None:
+async def test_task_thread_and_heap_profiles_include_function_names() -> None:
     """pprof-6, pprof-7"""
     async with server() as (_, http):
         tasks = (await http.get("/v1/agent/pprof/goroutine?debug=2")).text
@@ -173,7 +173,7 @@ async def test_client_can_be_profiled_through_any_agent() -> None:
                 assert b"nanoseconds" in gzip.decompress(answer.content)
 
 
-async def test_only_the_main_thread_can_be_sampled() -> None:
+async def test_cpu_profiling_requires_main_thread() -> None:
     def elsewhere() -> str:
         with pytest.raises(Exception, match="agent to run in the main thread") as caught:
             trio.run(ProcessProfiler().cpu, 1.0)

@@ -83,7 +83,7 @@ async def agents_of(names: list[str]) -> AsyncIterator[dict[str, LiveAgent]]:
 
 
 def with_our_ids(text: str, agents: dict[str, LiveAgent]) -> str:
-    """A recorded text with the identifiers of our agents."""
+    """Replace the recorded IDs in a text with our agents' IDs."""
     for recorded, identifier in VECTORS["nodes"].items():
         agent = agents.get(STAND_INS.get(recorded, recorded))
         if agent is not None and agent.client is not None:

@@ -226,7 +226,7 @@ class RawClient:
         return data
 
     async def rest(self) -> bytes:
-        """All bytes until the other side closes."""
+        """Read until the peer closes the connection."""
         data = b""
         try:
             while piece := await self.stream.receive_some():
@@ -258,7 +258,7 @@ class AcceptorHarness:
 
 @asynccontextmanager
 async def acceptor_harness(acceptor: Acceptor) -> AsyncIterator[AcceptorHarness]:
-    """An acceptor in memory."""
+    """An in-memory acceptor."""
     async with trio.open_nursery() as nursery:
         yield AcceptorHarness(acceptor, nursery)
         nursery.cancel_scope.cancel()
@@ -275,7 +275,7 @@ def plain_acceptor(
 async def listening(
     service: FakeService, limits: RpcLimits | None = None, log: RecordingLog | None = None
 ) -> AsyncIterator[Address]:
-    """A listener on loopback."""
+    """A loopback listener."""
     with trio.fail_after(PATIENCE):
         async with trio.open_nursery() as nursery:
             log = RecordingLog() if log is None else log
@@ -290,12 +290,12 @@ async def listening(
 
 
 def request_bytes(method: str, sequence: int = 1, arguments: bytes = EMPTY) -> bytes:
-    """The bytes of a request."""
+    """Return an encoded request."""
     return ClientCalls().request(sequence, method, arguments)
 
 
 def response_bytes(method: str, sequence: int = 1, body: bytes = EMPTY, error: str = "") -> bytes:
-    """The bytes of a response."""
+    """Return an encoded response."""
     data = error.encode()
     text = bytes((0xA0 + len(data),)) if len(data) < 32 else b"\xda" + len(data).to_bytes(2, "big")
     name = method.encode()

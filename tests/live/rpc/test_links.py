@@ -33,7 +33,7 @@ NODE = "2bb5f1a4-1f9a-4bd1-9d2c-8a3c6ad3f0f1"
 
 @dataclass
 class World:
-    """A server's links, and one session that a client has with the server."""
+    """A server's links and one client session."""
 
     sessions: Sessions
     links: PeerLinks
@@ -41,7 +41,7 @@ class World:
 
     @property
     def peer(self) -> Peer:
-        """The client as the server sees it."""
+        """The server's view of the client."""
         return Peer(REMOTE, self.sessions.acceptor)
 
     @property
@@ -53,7 +53,7 @@ class World:
 
 
 def client_methods(*, debug: bool = True) -> AgentMethods:
-    """A client node that can be called."""
+    """A client node that accepts reverse RPC."""
     world = AgentWorld()
     config = AgentConfig(name="c1", enable_debug=debug)
     config = msgspec.structs.replace(
@@ -94,7 +94,7 @@ async def test_client_serves_reverse_rpc_over_its_own_connection() -> None:
         profile = await one.link.ask(AgentProfile(node_id=NODE, kind="cmdline"))
         assert profile.payload == "\0".join(COMMAND_LINE).encode()
         await trio.testing.wait_all_tasks_blocked()
-        assert one.sessions.acceptor.stream_count == 0  # no stream is kept
+        assert one.sessions.acceptor.stream_count == 0  # no stream leaks
 
 
 async def test_client_errors_are_passed_through() -> None:

@@ -47,7 +47,7 @@ NOBODY = "00000000-1111-2222-3333-444444444444"
 
 
 def methods_of(config: AgentConfig | None = None) -> AgentMethods:
-    """The methods of a server that leads its region."""
+    """The RPC methods of a regional leader."""
     raft = FakeRaft.alone(Address("127.0.61.1", 4647))
     return AgentMethods(AgentWorld().start(config or server(1), raft).agent)
 
@@ -59,7 +59,7 @@ def packed(value: object) -> bytes:
 
 
 async def call(method: str, arguments: object, methods: AgentMethods | None = None) -> object:
-    """The reply to a call, unpacked."""
+    """Call a method and return the decoded reply."""
     body = await (methods or methods_of()).answer(method, packed(arguments), PEER)
     return msgpack.unpackb(body)
 
@@ -70,7 +70,7 @@ def test_agent_methods_implement_the_service_protocol() -> None:
     assert service.streaming("Status.Ping") is None
 
 
-async def test_every_method_is_answered() -> None:
+async def test_all_methods_return_expected_replies() -> None:
     assert await call("Status.Ping", {}) == {}
     assert await call("Status.Ping", None) == {}
     assert await call("Status.Leader", {}) == "127.0.61.1:4647"
@@ -118,12 +118,12 @@ async def test_non_map_arguments_close_the_connection(method: str, arguments: ob
     )
 
 
-async def test_fields_of_the_wrong_type_are_bad_arguments() -> None:
+async def test_wrong_field_type_returns_bad_arguments_error() -> None:
     with pytest.raises(BadArguments, match=r"^msgpack decode error \[pos 1\]: expected text$"):
         await call("Status.Leader", {"Region": 7})
 
 
-async def test_arguments_are_read_leniently() -> None:
+async def test_arguments_are_decoded_leniently() -> None:
     leader = "127.0.61.1:4647"
     assert await call("Status.Leader", ["global"]) == leader
     assert await call("Status.Leader", {"Region": "global", "Nope": [1, {"a": 2}]}) == leader

@@ -78,7 +78,7 @@ NOT_RECORDED = {
     "System.GarbageCollect",
     "Operator.TransferLeadershipToPeer",
 }
-"""Methods that are not among the recorded calls at these servers."""
+"""Methods with no recorded calls on these servers."""
 
 NO_NODES = "no node registers with this version"
 DIFFERENT = {
@@ -145,7 +145,7 @@ def arguments_of(name: str) -> bytes:
 
 
 NODES = {"global": "agents/Node.Register", "eu": "agents/Node.Register region eu"}
-"""The registrations of the recorded nodes, by region."""
+"""Recorded node registrations, by region."""
 
 
 def recorded_state(region: str) -> StateStore:
@@ -218,7 +218,7 @@ def recorded_calls() -> Iterator[Recorded]:
 CALLS = list(recorded_calls())
 
 
-def test_recordings_cover_the_methods() -> None:
+def test_recordings_cover_rpc_methods() -> None:
     assert len(CALLS) >= 60
     assert {call.method for call in CALLS} & set(METHODS) == set(METHODS) - NOT_RECORDED
     names = {call.name for call in CALLS} | {stream.name for stream in STREAMS}
@@ -400,7 +400,7 @@ async def test_stream_matches_recording(stream: RecordedStream) -> None:
 
 
 class Enough(Exception):
-    """Raised once as many wrappers were sent as were recorded."""
+    """Raised when the recorded number of wrappers has been sent."""
 
 
 class Recorder:

@@ -80,7 +80,7 @@ async def test_concurrent_streams_work_over_fragmented_connection() -> None:
     assert dialler.stream_count == acceptor.stream_count == 0
 
 
-async def test_large_data_flows_both_ways_through_windows() -> None:
+async def test_bidirectional_transfer_can_exceed_window_size() -> None:
     """rpc-33"""
     text = random.Random(1).randbytes(3 * WINDOW_BYTES + 17)
     async with session_pair() as (dialler, acceptor), trio.open_nursery() as nursery:
@@ -128,7 +128,7 @@ async def test_sender_resumes_when_receiver_reads() -> None:
         assert finished
 
 
-async def test_small_frames_of_many_streams_share_a_write() -> None:
+async def test_small_frames_are_batched_across_streams() -> None:
     one, two = memory_stream_pair()
     counting = ChoppingStream(one, random.Random(1), 100_000)
     async with session_pair(pair=(counting, two)) as (dialler, _):
@@ -288,7 +288,7 @@ async def test_open_fails_after_peer_sends_go_away() -> None:
         assert not dialler.ended.is_set()
 
 
-async def test_a_reset_stream_fails_at_once_on_both_sides() -> None:
+async def test_stream_reset_fails_both_sides_immediately() -> None:
     async with session_pair() as (dialler, acceptor):
         here, other = await dialler.open(), await dialler.open()
         there, its_other = await acceptor.accept(), await acceptor.accept()
@@ -305,7 +305,7 @@ async def test_a_reset_stream_fails_at_once_on_both_sides() -> None:
         assert await its_other.receive_some() == b"goes on"
 
 
-async def test_unanswered_close_becomes_a_reset(autojump_clock: MockClock) -> None:
+async def test_close_timeout_resets_stream(autojump_clock: MockClock) -> None:
     async with session_pair() as (dialler, acceptor):
         here = await dialler.open()
         there = await acceptor.accept()
@@ -316,7 +316,7 @@ async def test_unanswered_close_becomes_a_reset(autojump_clock: MockClock) -> No
         assert dialler.stream_count == acceptor.stream_count == 0
 
 
-async def test_reused_id_is_a_new_stream(autojump_clock: MockClock) -> None:
+async def test_reused_id_opens_new_stream(autojump_clock: MockClock) -> None:
     ours, theirs = memory_stream_pair()
     session = MuxSession(ours, YamuxRole.ACCEPTOR)
     async with trio.open_nursery() as nursery:
@@ -337,7 +337,7 @@ async def test_reused_id_is_a_new_stream(autojump_clock: MockClock) -> None:
         session.end()
 
 
-async def test_unread_bytes_of_all_streams_are_bounded() -> None:
+async def test_total_unread_bytes_are_bounded() -> None:
     limits = RpcLimits(unread_bytes_max=1_000_000)
     ours, theirs = memory_stream_pair()
     session = MuxSession(ours, YamuxRole.ACCEPTOR, limits)
@@ -402,7 +402,7 @@ async def test_result_is_independent_of_task_order() -> None:
     assert [session.stream_count for session in sessions] == [0, 0]
 
 
-async def test_a_syn_may_come_with_data() -> None:
+async def test_syn_can_carry_data() -> None:
     ours, theirs = memory_stream_pair()
     session = MuxSession(ours, YamuxRole.ACCEPTOR)
     async with trio.open_nursery() as nursery:

@@ -143,7 +143,7 @@ async def test_server_errors_are_raised(
     async with world() as one:
         failure = await one.failure(method)
         assert (failure.text, failure.may_have_happened, failure.code) == (text, happened, code)
-        # The server may have closed that stream; the next call must not notice.
+        # The next call must succeed even if the server closed that stream.
         assert await one.call("Status.Ping") == b"\x80"
         assert len(one.dialled) == 1
 
@@ -346,7 +346,7 @@ async def test_stream_closed_by_server_is_not_reused() -> None:
         await server.aclose()
 
 
-async def test_an_idle_connection_is_closed_after_two_minutes(autojump_clock: MockClock) -> None:
+async def test_idle_connection_is_closed_after_two_minutes(autojump_clock: MockClock) -> None:
     async with world() as one:
         await one.call("Status.Ping")
         await trio.sleep(119)
@@ -409,7 +409,7 @@ async def test_closing_stream_ends_it_on_server() -> None:
         assert await one.call("Status.Ping") == b"\x80"
 
 
-async def test_a_stream_on_a_lost_connection_fails() -> None:
+async def test_stream_fails_when_connection_is_lost() -> None:
     async with world() as one, one.pool.stream(TO, "global", "Agent.Wait", b"\x80") as stream:
         await one.service.until_waiting(1)
         await one.connections[0].aclose()
@@ -434,7 +434,7 @@ async def test_exception_in_stream_consumer_propagates() -> None:
         await one.service.until_waiting(0)
 
 
-async def test_server_can_call_back_over_our_session() -> None:
+async def test_server_can_make_reverse_calls_over_pooled_session() -> None:
     back = FakeService()
     async with world(back=back) as one:
         server = one.by_hand()
@@ -495,7 +495,7 @@ async def test_closing_pool_does_not_dial() -> None:
     assert refused.is_set()
 
 
-async def test_calls_fail_when_the_pool_is_closed() -> None:
+async def test_closing_pool_fails_pending_calls() -> None:
     async with world() as one:
         pool = Pool(dial=one.dial)
         async with trio.open_nursery() as nursery, trio.open_nursery() as holder:
@@ -537,7 +537,7 @@ async def test_loopback_call_uses_source_address() -> None:
         nursery.cancel_scope.cancel()
 
 
-async def test_unacknowledged_streams_make_calls_wait(autojump_clock: MockClock) -> None:
+async def test_calls_block_on_unacknowledged_streams(autojump_clock: MockClock) -> None:
     async with world() as one:
         server = one.by_hand()
         async with trio.open_nursery() as nursery:

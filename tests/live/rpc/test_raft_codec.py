@@ -306,7 +306,7 @@ def test_invalid_replies_are_rejected(error: bytes, body: bytes) -> None:
         decode_reply_untrusted(AppendEntries(1, A), error, body)
 
 
-def test_peer_error_text_is_bounded() -> None:
+def test_peer_error_message_length_is_limited() -> None:
     reply = decode_reply_untrusted(TimeoutNow(), pack_any(b"\xff" * 5000), b"\xc0")
     assert isinstance(reply, Refusal)
     assert len(reply.text) == 1024

@@ -111,7 +111,7 @@ async def test_up_to_three_idle_connections_are_reused() -> None:
         assert len(made.connections) == 5
 
 
-async def test_a_server_that_does_not_listen_is_unreachable() -> None:
+async def test_non_listening_server_is_unreachable() -> None:
     async with world() as made:
         made.is_refusing = True
         made.send(VOTE, 1)
@@ -155,7 +155,7 @@ async def test_request_on_broken_connection_is_indeterminate() -> None:
         assert failed.reason == f"connection to {B}: EOF"
 
 
-async def test_two_disconnects_on_pre_vote_mean_it_is_unsupported() -> None:
+async def test_pre_vote_is_marked_unsupported_after_two_disconnects() -> None:
     async with world() as made:
 
         async def as_nomad_1_0_4(stream: trio.abc.Stream) -> None:
@@ -175,7 +175,7 @@ async def test_two_disconnects_on_pre_vote_mean_it_is_unsupported() -> None:
         assert len(made.connections) == 3
 
 
-async def test_server_stopping_during_pre_vote_is_not_marked_unsupported() -> None:
+async def test_shutdown_during_pre_vote_does_not_mark_it_unsupported() -> None:
     async with world() as made:
 
         async def die(stream: trio.abc.Stream) -> None:
@@ -297,7 +297,7 @@ async def test_unsupported_version_is_rejected_before_reaching_node() -> None:
         assert found == expected
 
 
-async def test_pipelining_peer_gets_backpressure() -> None:
+async def test_backpressure_is_applied_to_pipelining_peer() -> None:
     async with world(in_flight_max=4) as made:
         guest = await guest_of(made)
         made.nursery.start_soon(guest.stream.send_all, encode_request(HEARTBEAT, 2) * 20)

@@ -76,7 +76,7 @@ async def test_server_error_is_propagated() -> None:
     assert caught.value is error
 
 
-async def test_reply_of_wrong_type_fails_the_call() -> None:
+async def test_wrong_reply_type_fails_the_call() -> None:
     with pytest.raises(RpcFailed) as caught:
         await PoolRemote(FakePool(b"\x07")).ask(THERE, "eu", StatusLeader())
     assert str(caught.value) == (

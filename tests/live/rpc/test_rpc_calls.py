@@ -8,7 +8,7 @@ from swimnomad.errors import MalformedMessage, UsageError
 from swimnomad.live.rpc.calls import CallReceived, ClientCalls, RpcReplyReceived, ServerCalls
 from swimnomad.live.rpc.failures import BadArguments, RpcFailed, unknown_method
 
-# Bytes as HashiCorp's library writes them.
+# Bytes as encoded by HashiCorp's library.
 PING = bytes.fromhex(
     "82ad536572766963654d6574686f64ab5374617475732e50696e67a3536571 01 80".replace(" ", "")
 )
@@ -50,7 +50,7 @@ def test_long_error_text_uses_two_byte_length() -> None:
     )
 
 
-def test_an_error_is_never_empty() -> None:
+def test_error_message_is_never_empty() -> None:
     client = ClientCalls()
     client.request(1, "A.B")
     (reply,) = client.receive(ServerCalls().refuse(CallReceived(1, "A.B", b"\x80"), ""))

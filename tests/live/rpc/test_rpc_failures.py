@@ -47,7 +47,7 @@ def test_uncoded_errors_are_not_parsed(text: str) -> None:
     assert RpcFailed(text).code is None
 
 
-def test_each_hop_adds_a_prefix_unless_coded() -> None:
+def test_each_hop_prefixes_uncoded_errors() -> None:
     assert relayed(relayed("No cluster leader")) == "rpc error: rpc error: No cluster leader"
     assert relayed(coded(400, "x")) == "RPC Error:: 400,x"
 

@@ -57,7 +57,7 @@ ATTACKS: tuple[bytes, ...] = (
     b"\x01" + request_bytes("Status.Ping")[:-1],
     b"\x01\xc1\xc1\xc1",  # invalid MessagePack
     b"\x01\xa1x\x80",  # a string instead of a header
-    b"\x01\xdf\xff\xff\xff\xff",  # a map of four billion entries
+    b"\x01\xdf\xff\xff\xff\xff",  # a map with 4 billion entries
     b"\x01" + request_bytes("Status.Echo", 1, b"\xdb\xff\xff\xff\xff"),  # announces 4 GB
     b"\x01" + b"\x91" * 5000,  # deep nesting
     b"\x01" + request_bytes("Nope.Nope"),
@@ -79,12 +79,12 @@ ATTACKS: tuple[bytes, ...] = (
     b"\x06" + syn() + rst(),
     b"\x06" + syn(),  # a stream without a type byte
     b"\x06" + data(b"\x09", 1, SYN),
-    b"\x06" + syn() + pack_header(0, 0, 0, 1, 262_145),  # more than the window
+    b"\x06" + syn() + pack_header(0, 0, 0, 1, 262_145),  # exceeds the window
     b"\x06" + syn() + pack_header(0, 0, 0, 1, 0xFFFF_FFFF),
-    b"\x06" + syn() + pack_header(0, 1, 0, 1, 0xFFFF_FFFF) * 2,  # credit past 32 bits
+    b"\x06" + syn() + pack_header(0, 1, 0, 1, 0xFFFF_FFFF) * 2,  # credit overflow
     b"\x06" + data(_CALL, 1, SYN) + data(b"\x01\xc1", 3, SYN),
     b"\x06" + b"".join(data(_CALL, number, SYN) for number in range(1, 40, 2)),
-    b"\x06" + b"".join(syn(number) for number in range(1, 521, 2)),  # past the backlog
+    b"\x06" + b"".join(syn(number) for number in range(1, 521, 2)),  # backlog overflow
     b"\x06" + data(_CALL, 1, SYN) + rst() + data(_CALL, 1, SYN) + rst(),
     b"\x06" + ping(1) * 300,
     b"\x06" + data(b"\x05\x81\xa6Method\xabAgent.Flood\x80", 1, SYN),
@@ -280,7 +280,7 @@ async def test_global_connection_limits_are_enforced(limits: RpcLimits, text: st
             await stream.aclose()
 
 
-async def test_silent_client_is_disconnected() -> None:
+async def test_client_that_sends_nothing_is_disconnected() -> None:
     """rpc-5"""
     async with listening(FakeService(), RpcLimits(handshake_timeout=0.05)) as address:
         stream = await trio.open_tcp_stream(*address)
@@ -288,7 +288,7 @@ async def test_silent_client_is_disconnected() -> None:
         await stream.aclose()
 
 
-async def test_peer_that_never_reads_does_not_block_others() -> None:
+async def test_stalled_reader_does_not_block_other_peers() -> None:
     service = FakeService()
     async with listening(service) as address, trio.open_nursery() as nursery:
         # Each connection has one stream with many megabytes of unread replies.

@@ -1,4 +1,4 @@
-"""Streaming calls: handshake, request, wrappers."""
+"""Streaming calls: the handshake, request and response wrappers."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from swimnomad.live.rpc.streaming import (
     encode_wrapper,
 )
 
-# Bytes as HashiCorp's library writes them.
+# Bytes as encoded by HashiCorp's library.
 HEADER = bytes.fromhex("81a64d6574686f64ad4167656e742e4d6f6e69746f72")
 YES = bytes.fromhex("81a54572726f72a0")
 HEARTBEAT = bytes.fromhex("82a54572726f72c0a75061796c6f6164a27b7d")
@@ -39,7 +39,7 @@ def test_wire_format_matches_specification() -> None:
 
 
 @pytest.mark.parametrize("cut", range(len(HEADER) + len(REQUEST) + 1))
-def test_callee_accepts_header_and_request_in_any_chunks(cut: int) -> None:
+def test_callee_accepts_fragmented_header_and_request(cut: int) -> None:
     callee = ServerHandshake()
     data = HEADER + REQUEST
     assert callee.receive(data[:cut]) + callee.receive(data[cut:]) == [

@@ -99,7 +99,7 @@ async def test_calls_and_streams_over_mutual_tls(pki: Pki) -> None:
         assert world.pool.session_count == 1
 
 
-async def test_each_region_at_same_address_gets_its_own_session(pki: Pki) -> None:
+async def test_regions_sharing_an_address_get_separate_sessions(pki: Pki) -> None:
     tls = AgentTls(pki.config(pki.issue(), **STRICT))
     async with tls_world(tls, tls) as world:
         await world.call()
@@ -111,7 +111,7 @@ async def test_each_region_at_same_address_gets_its_own_session(pki: Pki) -> Non
         assert not failure.may_have_happened
 
 
-async def test_region_that_is_invalid_as_tls_server_name_fails(pki: Pki) -> None:
+async def test_call_fails_if_region_is_invalid_tls_server_name(pki: Pki) -> None:
     tls = AgentTls(pki.config(pki.issue(), **STRICT))
     async with tls_world(tls, tls) as world:
         failure = await world.failure("x" * 70)
@@ -147,7 +147,7 @@ async def test_caller_gets_reason_for_certificate_rejection(pki: Pki) -> None:
     assert world.service.calls == []
 
 
-async def test_a_certificate_of_the_wrong_role_is_refused(pki: Pki) -> None:
+async def test_certificate_with_wrong_role_is_rejected(pki: Pki) -> None:
     """rpc-12"""
     server = AgentTls(pki.config(pki.issue(), **STRICT))
     client = AgentTls(pki.config(pki.issue(CertificateRole.CLIENT, "eu"), **STRICT))
@@ -157,7 +157,7 @@ async def test_a_certificate_of_the_wrong_role_is_refused(pki: Pki) -> None:
     assert world.service.calls == []
 
 
-async def test_plain_connections_are_refused_unless_upgrading(pki: Pki) -> None:
+async def test_plaintext_connections_are_rejected_unless_upgrading(pki: Pki) -> None:
     """rpc-10"""
     strict = AgentTls(pki.config(pki.issue()))
     async with tls_world(strict, None) as world:

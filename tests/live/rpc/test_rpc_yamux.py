@@ -44,7 +44,7 @@ def frame(kind: int, flags: int, stream: int, length: int = 0, payload: bytes = 
 
 
 def headers(data: bytes) -> list[tuple[int, int, int, int]]:
-    """Type, flags, stream and length of each frame."""
+    """Return each frame's type, flags, stream ID and length."""
     return [found.header[1:] for found in frames_of(data)]
 
 
@@ -67,7 +67,7 @@ class Pair:
         return self.a.receive(self.b.take_output(), 0.0)
 
     def opened(self) -> int:
-        """A stream of `a` that `b` has accepted."""
+        """Open a stream from `a`, accept it on `b`, and return its ID."""
         stream = self.a.open_stream()
         assert self.to_b() == [PeerOpened(stream)]
         self.b.accepted(stream)
@@ -78,7 +78,7 @@ class Pair:
 # --- streams --------------------------------------------------------------------------------------
 
 
-def test_ids_are_odd_for_the_dialler_and_even_for_the_acceptor() -> None:
+def test_dialler_uses_odd_ids_and_acceptor_uses_even_ids() -> None:
     a, b = YamuxSession(YamuxRole.DIALLER), YamuxSession(YamuxRole.ACCEPTOR)
     assert [a.open_stream() for _ in range(3)] == [1, 3, 5]
     assert [b.open_stream() for _ in range(3)] == [2, 4, 6]
@@ -91,7 +91,7 @@ def test_stream_id_used_by_peer_is_skipped() -> None:
     assert session.open_stream() == 4
 
 
-def test_data_may_come_with_the_syn_and_before_the_ack() -> None:
+def test_data_is_accepted_with_syn_and_before_ack() -> None:
     pair = Pair()
     stream = pair.a.open_stream()
     assert pair.a.send(stream, b"hello") == 5
@@ -154,7 +154,7 @@ def test_data_after_fin_is_discarded() -> None:
     assert not session.is_closed
 
 
-def test_a_second_fin_ends_the_session() -> None:
+def test_duplicate_fin_ends_the_session() -> None:
     session = YamuxSession(YamuxRole.ACCEPTOR)
     session.receive(OPEN + frame(WINDOW_UPDATE, FIN, 1), 0.0)
     assert session.receive(frame(WINDOW_UPDATE, FIN, 1), 0.0) == [SessionEnded("unexpected flag")]
@@ -188,7 +188,7 @@ def test_reset_frees_slot_of_unacknowledged_stream() -> None:
     assert pair.a.can_open
 
 
-def test_a_reset_on_a_data_frame_drops_its_payload() -> None:
+def test_reset_flag_on_data_frame_discards_payload() -> None:
     session = YamuxSession(YamuxRole.ACCEPTOR)
     session.receive(OPEN, 0.0)
     assert session.receive(frame(DATA, RST, 1, payload=b"abc"), 0.0) == [StreamReset(1)]
@@ -274,7 +274,7 @@ def test_send_accepts_any_bytes_like_object() -> None:
     ]
 
 
-def test_window_is_charged_at_frame_header() -> None:
+def test_window_is_debited_when_frame_header_arrives() -> None:
     session = YamuxSession(YamuxRole.ACCEPTOR)
     session.receive(OPEN, 0.0)
     session.receive(frame(DATA, 0, 1, payload=bytes(WINDOW_BYTES)), 0.0)
@@ -329,7 +329,7 @@ def test_cannot_consume_more_than_received() -> None:
 # --- limits ---------------------------------------------------------------------------------------
 
 
-def test_a_full_backlog_resets_further_streams() -> None:
+def test_new_streams_are_reset_when_backlog_is_full() -> None:
     session = YamuxSession(YamuxRole.ACCEPTOR, YamuxLimits(backlog=2))
     data = b"".join(frame(DATA, SYN, stream, payload=b"x") for stream in (1, 3, 5))
     events = session.receive(data, 0.0)
@@ -361,7 +361,7 @@ def test_streams_per_peer_are_limited() -> None:
     assert session.receive(frame(WINDOW_UPDATE, SYN, 5), 0.0) == [PeerOpened(5)]
 
 
-def test_unread_data_of_all_streams_has_a_limit() -> None:
+def test_total_unread_data_is_limited() -> None:
     session = YamuxSession(YamuxRole.ACCEPTOR, YamuxLimits(unread_bytes_max=1000))
     session.receive(frame(DATA, SYN, 1, payload=bytes(600)), 0.0)
     session.receive(frame(DATA, SYN, 3, payload=bytes(400)), 0.0)
@@ -415,7 +415,7 @@ def test_go_away_from_peer_prevents_new_streams() -> None:
     assert pair.to_a() == [PeerOpened(2)]
 
 
-def test_after_our_go_away_streams_are_reset() -> None:
+def test_incoming_streams_are_reset_after_sending_go_away() -> None:
     session = YamuxSession(YamuxRole.ACCEPTOR)
     session.go_away()
     assert session.receive(frame(DATA, SYN, 1, payload=b"x"), 0.0) == []
@@ -491,7 +491,7 @@ def test_unanswered_ping_ends_the_session() -> None:
 
 
 def conversation() -> tuple[bytes, bytes]:
-    """The bytes of both directions of a session with all kinds of frames."""
+    """Return the bytes sent in each direction of a session that uses every frame type."""
     pair = Pair()
     a_bytes, b_bytes = b"", b""
     first, second = pair.a.open_stream(), pair.a.open_stream()

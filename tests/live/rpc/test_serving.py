@@ -77,7 +77,7 @@ async def test_unknown_first_byte_closes_the_connection(
     assert log.lines[0].pairs["byte"] == first
 
 
-async def test_a_silent_connection_is_closed_after_the_handshake_timeout(
+async def test_silent_connection_is_closed_after_handshake_timeout(
     acceptor: Acceptor, log: RecordingLog, autojump_clock: MockClock
 ) -> None:
     """rpc-5"""
@@ -91,7 +91,7 @@ async def test_a_silent_connection_is_closed_after_the_handshake_timeout(
     assert str(log.lines[0].pairs["error"]).endswith("i/o timeout")
 
 
-async def test_timeout_of_0_disables_handshake_timeout(
+async def test_zero_disables_handshake_timeout(
     service: FakeService, autojump_clock: MockClock
 ) -> None:
     """rpc-5"""
@@ -127,7 +127,7 @@ async def test_tls_byte_on_plaintext_server_closes_the_connection(
     assert log.lines[0].level == "warn"
 
 
-async def test_raft_connections_go_to_their_handler(service: FakeService) -> None:
+async def test_raft_connections_are_routed_to_raft_handler(service: FakeService) -> None:
     seen: list[tuple[bytes | bytearray, Address]] = []
 
     async def raft(stream: trio.abc.Stream, remote: Address) -> None:
@@ -164,7 +164,7 @@ async def test_pipelined_requests_are_answered_in_order(acceptor: Acceptor) -> N
             assert await raw_client.take(len(answer)) == answer
 
 
-async def test_a_request_may_come_byte_by_byte(acceptor: Acceptor) -> None:
+async def test_request_can_arrive_byte_by_byte(acceptor: Acceptor) -> None:
     async with acceptor_harness(acceptor) as gate:
         raw_client = gate.visit()
         for byte in b"\x01" + request_bytes("Status.Ping"):
@@ -222,7 +222,7 @@ async def test_garbage_closes_connection_silently(acceptor: Acceptor, log: Recor
     assert log.messages == ["RPC error"]
 
 
-async def test_the_server_closes_when_the_client_closes(acceptor: Acceptor) -> None:
+async def test_server_closes_connection_on_client_eof(acceptor: Acceptor) -> None:
     async with acceptor_harness(acceptor) as gate:
         raw_client = gate.visit()
         await raw_client.send(b"\x01", request_bytes("Status.Ping"))
@@ -293,7 +293,7 @@ async def test_call_is_cancelled_when_caller_disconnects(
     assert service.cancelled == ["Status.Wait"]
 
 
-async def test_unfinished_requests_are_bounded_over_all_connections(
+async def test_partial_request_limit_is_shared_across_connections(
     service: FakeService, log: RecordingLog
 ) -> None:
     limits = RpcLimits(unfinished_bytes_max=100_000)
@@ -341,9 +341,7 @@ async def test_streaming_call_sends_wrappers(acceptor: Acceptor, service: FakeSe
     assert service.streaming_peers == [Peer(REMOTE)]
 
 
-async def test_an_unknown_streaming_method_is_refused(
-    acceptor: Acceptor, log: RecordingLog
-) -> None:
+async def test_unknown_streaming_method_is_rejected(acceptor: Acceptor, log: RecordingLog) -> None:
     """rpc-2"""
     async with acceptor_harness(acceptor) as gate:
         raw_client = gate.visit()
@@ -368,7 +366,7 @@ async def test_streaming_method_error_is_sent_to_caller(
         assert WrapperReader().receive(await raw_client.rest()) == [failure]
 
 
-async def test_a_streaming_call_ends_when_the_caller_closes(
+async def test_streaming_call_ends_when_caller_disconnects(
     acceptor: Acceptor, service: FakeService
 ) -> None:
     async with acceptor_harness(acceptor) as gate:
@@ -553,7 +551,7 @@ async def test_unread_stream_is_reset_and_session_continues(
 # --- reverse RPC ----------------------------------------------------------------------------------
 
 
-async def test_a_server_calls_back_on_the_session() -> None:
+async def test_server_can_make_reverse_calls_over_session() -> None:
     """rpc-31"""
     ours, theirs = FakeService(), FakeService()
     async with session_pair() as (dialler, acceptor), trio.open_nursery() as nursery:

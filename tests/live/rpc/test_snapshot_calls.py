@@ -35,7 +35,7 @@ RESTORE = OperatorSnapshotRestore(region="global", token="s3cret", archive=ARCHI
 
 
 class BackupAgent(FakeService):
-    """An agent that has a backup."""
+    """A fake agent that serves a backup."""
 
     def __init__(self, failure: OperationError | None = None) -> None:
         super().__init__()
@@ -111,7 +111,7 @@ async def test_corrupt_backup_is_rejected() -> None:
     assert "its checksum does not match" in str(await refusal(keeper, SAVE))
 
 
-async def test_endless_upload_is_rejected_early(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_unbounded_upload_is_rejected_early(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(snapshots, "ARCHIVE_BYTES_MAX", 1_000_000)
     keeper = BackupAgent()
     error = await refusal(keeper, RESTORE)
@@ -120,7 +120,7 @@ async def test_endless_upload_is_rejected_early(monkeypatch: pytest.MonkeyPatch)
     assert keeper.asked == [SAVE]
 
 
-async def test_uploads_count_towards_unfinished_request_limit() -> None:
+async def test_uploads_count_towards_partial_request_limit() -> None:
     error = await refusal(BackupAgent(), RESTORE, unfinished_bytes_max=1_000_000)
     assert error.may_have_happened
 

@@ -11,7 +11,7 @@ from swimnomad.live.runtime.alarm import DEFERRED_PER_ROUND, TICK, Alarm, AlarmC
 from swimnomad.live.runtime.inbox import Inbox
 
 
-async def test_alarm_fires_never_early_and_at_most_one_tick_late(
+async def test_alarm_is_never_early_and_at_most_one_tick_late(
     autojump_clock: trio.testing.MockClock,
 ) -> None:
     start = trio.current_time()

@@ -21,7 +21,7 @@ def test_replacement_file_has_its_own_mode(tmp_path: Path) -> None:
     assert list(tmp_path.iterdir()) == [path]
 
 
-def test_contents_are_synced_before_rename_and_directory_after(
+def test_file_is_synced_before_rename_and_directory_is_synced_after(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Otherwise a power failure could leave an empty file, or a server without its ID."""

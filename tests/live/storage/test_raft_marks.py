@@ -1,4 +1,4 @@
-"""Marks of other servers' progress are persisted; a corrupt file is ignored."""
+"""Other servers' progress marks are persisted; a corrupt file is ignored."""
 
 from __future__ import annotations
 

@@ -32,7 +32,7 @@ OLD = Configuration(tuple(Server(name, name) for name in (A, B, C)))
 
 
 class Disk:
-    """The Raft directory of a server that is stopped, and what the recovery logs."""
+    """A stopped server's Raft directory and the recovery's log output."""
 
     def __init__(self, path: Path) -> None:
         self.path = path
@@ -49,7 +49,7 @@ class Disk:
         (self.path / PEERS).write_text(text)
 
     def fill(self, *, snapshot: bool = False) -> None:
-        """Write ten entries, of which the first and the sixth are configurations."""
+        """Write ten entries; the first and sixth are configuration entries."""
         store = DiskStore(self.path)
         log = tuple(
             LogEntry(index, 2, EntryKind.CONFIGURATION, configuration=OLD)
@@ -82,7 +82,7 @@ def disk(tmp_path: Path) -> Disk:
     return Disk(tmp_path / "server" / "raft")
 
 
-def test_first_start_writes_peers_info_and_deletes_peers_json_unread(tmp_path: Path) -> None:
+def test_first_start_writes_peers_info_and_discards_peers_json(tmp_path: Path) -> None:
     (tmp_path / PEERS).write_text("this is never read")
     found = Disk(tmp_path)
     assert not (tmp_path / PEERS).exists()
@@ -134,7 +134,7 @@ def test_peers_json_replaces_configuration_and_keeps_data(disk: Disk) -> None:
     ]
 
 
-def test_with_protocol_3_servers_are_listed_with_their_ids(disk: Disk) -> None:
+def test_protocol_3_peers_json_lists_server_ids(disk: Disk) -> None:
     disk.fill()
     records = [{"id": "one", "address": A}, {"id": "two", "address": B, "non_voter": True}]
     disk.list_peers(json.dumps(records))
@@ -186,7 +186,7 @@ def test_recovery_requires_an_existing_log(disk: Disk) -> None:
     assert (disk.path / PEERS).exists()
 
 
-def test_interrupted_recovery_is_repeated(disk: Disk, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_interrupted_recovery_is_retried(disk: Disk, monkeypatch: pytest.MonkeyPatch) -> None:
     disk.fill(snapshot=True)
     disk.list_peers(json.dumps([A]))
     with monkeypatch.context() as patched:

@@ -42,7 +42,7 @@ TICKET = Ticket(1)
 
 
 class Stream:
-    """An effect stream on a store, with outgoing messages recorded."""
+    """An effect stream backed by a store; records outgoing messages."""
 
     def __init__(self, store: MemoryStore, recorder: Recorder, machine: Machine) -> None:
         self.storage = StoreWorker(store)
@@ -67,7 +67,7 @@ def said(term: int) -> Emit:
     return Emit(LeaderChanged(None, term))
 
 
-async def test_effects_after_a_write_wait_until_it_is_durable() -> None:
+async def test_effects_wait_for_preceding_write_to_be_durable() -> None:
     store, recorder, machine = SlowStore(), Recorder(), Machine()
     stream = Stream(store, recorder, machine)
     async with trio.open_nursery() as nursery:
@@ -170,7 +170,7 @@ async def test_large_entries_are_applied_in_batches_without_delaying_messages() 
         assert (len(machine.applied), recorder.done) == (3, ["send 1", "emit 1", "emit 2"])
 
 
-async def test_heartbeats_continue_while_a_restored_state_is_loaded() -> None:
+async def test_heartbeats_continue_while_loading_restored_state() -> None:
     store, recorder, machine, may_finish = MemoryStore(), Recorder(), Machine(), threading.Event()
     stream = Stream(store, recorder, machine)
 
@@ -214,7 +214,7 @@ async def test_snapshot_is_taken_stored_and_sent(store_of: Callable[[], MemorySt
         assert stream.applier.applied_index == 3
 
 
-async def test_snapshot_that_cannot_be_stored_is_discarded() -> None:
+async def test_snapshot_is_discarded_if_storing_fails() -> None:
     store, recorder = SlowStore(), Recorder()
     store.error = OSError(28, "No space left on device")
     stream = Stream(store, recorder, Machine())
@@ -227,7 +227,7 @@ async def test_snapshot_that_cannot_be_stored_is_discarded() -> None:
 
 
 @pytest.mark.parametrize("store_of", [MemoryStore, SlowStore])
-async def test_received_snapshot_replaces_the_state(
+async def test_received_snapshot_replaces_state(
     store_of: Callable[[], MemoryStore],
 ) -> None:
     store, recorder, machine = store_of(), Recorder(), Machine()

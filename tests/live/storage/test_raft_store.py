@@ -76,7 +76,7 @@ def crash_copy(path: Path, name: str = "killed") -> Path:
     return copy
 
 
-def test_a_new_store_is_empty(tmp_path: Path) -> None:
+def test_new_store_is_empty(tmp_path: Path) -> None:
     with opened(tmp_path / "raft") as (_, stored):
         assert (stored.term, stored.voted_for, stored.snapshot) == (0, None, None)
         assert (stored.log.first_index, stored.log.last_index) == (1, 0)
@@ -110,7 +110,7 @@ def test_write_is_durable_without_closing_the_store(
             assert (stored.term, stored.voted_for) == (3, B)
 
 
-def test_changes_in_one_write_are_applied_in_order(tmp_path: Path) -> None:
+def test_batched_changes_are_applied_in_order(tmp_path: Path) -> None:
     with opened(tmp_path) as (store, _):
         store.write(
             [
@@ -138,7 +138,7 @@ def test_log_compacted_past_its_end_continues_at_next_index(tmp_path: Path) -> N
         assert (stored.log.first_index, stored.log.last_index) == (21, 22)
 
 
-def test_a_large_compaction_is_spread_over_the_following_writes(tmp_path: Path) -> None:
+def test_large_compaction_is_spread_over_later_writes(tmp_path: Path) -> None:
     size = COMPACTION_BYTES // 2
     with opened(tmp_path) as (store, _):
         store.write([PersistTerm(1, None), entries(1, 6, size=size)])
@@ -287,26 +287,26 @@ def test_truncated_or_overwritten_file_is_rejected(
     assert str(tmp_path / FILE) in refused(tmp_path)
 
 
-def test_nomad_log_file_is_identified_in_error(tmp_path: Path) -> None:
+def test_error_identifies_nomad_log_file(tmp_path: Path) -> None:
     (tmp_path / FILE).write_bytes(bytes(16) + bytes.fromhex("edda0ced") + bytes(5000))
     assert "is in Nomad's format" in refused(tmp_path)
 
 
-def test_foreign_file_is_identified_in_error(tmp_path: Path) -> None:
+def test_error_identifies_unrecognized_file(tmp_path: Path) -> None:
     sqlite3.connect(tmp_path / FILE).execute("CREATE TABLE t (x)").connection.close()
     assert "belongs to another program" in refused(tmp_path)
 
 
-def test_newer_log_format_is_identified_in_error(tmp_path: Path) -> None:
+def test_error_identifies_newer_log_format(tmp_path: Path) -> None:
     filled(tmp_path)
     change(tmp_path, "PRAGMA user_version = 3")
     assert "has format 3" in refused(tmp_path)
 
 
-def test_earlier_versions_can_open_log_unless_it_had_a_restore(
+def test_log_is_backward_compatible_until_first_restore(
     tmp_path: Path,
 ) -> None:
-    """They cannot read a restore entry and would report the log as corrupt."""
+    """Older versions cannot read a restore entry and would report the log as corrupt."""
     filled(tmp_path)
     for kind, version in ((EntryKind.COMMAND, 1), (EntryKind.RESTORE, 2), (EntryKind.COMMAND, 2)):
         with opened(tmp_path) as (store, stored):
@@ -329,7 +329,7 @@ def test_unusable_directory_is_reported(tmp_path: Path) -> None:
     assert "cannot create the Raft directory" in refused(tmp_path / "raft")
 
 
-def test_log_path_that_is_not_a_file_is_reported(tmp_path: Path) -> None:
+def test_non_file_log_path_is_reported(tmp_path: Path) -> None:
     (tmp_path / FILE).mkdir()
     with pytest.raises(UsageError, match=f"cannot use the Raft log {tmp_path / FILE}: "):
         DiskStore(tmp_path)
@@ -345,13 +345,13 @@ def test_unwritable_log_is_not_reported_as_corrupt(tmp_path: Path) -> None:
         DiskStore(tmp_path)
 
 
-def test_unwritable_mark_is_reported(tmp_path: Path) -> None:
+def test_unwritable_mark_file_is_reported(tmp_path: Path) -> None:
     (tmp_path / MARK).symlink_to(tmp_path / "nowhere" / MARK)
     with pytest.raises(UsageError, match=f"cannot use the Raft log {tmp_path / FILE}: "):
         DiskStore(tmp_path)
 
 
-def test_interrupted_creation_is_restarted(tmp_path: Path) -> None:
+def test_store_creation_is_retried_after_interruption(tmp_path: Path) -> None:
     (tmp_path / f"{FILE}.new").write_bytes(b"half")
     filled(tmp_path)
     assert not (tmp_path / f"{FILE}.new").exists()
@@ -387,7 +387,7 @@ def test_write_ahead_log_missing_acknowledged_writes_is_rejected(tmp_path: Path)
 
 
 @pytest.mark.parametrize("data", [b"", b"junk", bytes(16), b"x" * 100])
-def test_unreadable_mark_is_ignored(tmp_path: Path, data: bytes) -> None:
+def test_unreadable_mark_file_is_ignored(tmp_path: Path, data: bytes) -> None:
     expected = filled(tmp_path)
     (tmp_path / MARK).write_bytes(data)
     with opened(tmp_path) as (_, stored):
@@ -424,7 +424,7 @@ def test_snapshot_persists_after_reopening(tmp_path: Path) -> None:
             assert file.read(snapshot.size) == b"state" * 1000
 
 
-def test_the_two_newest_snapshots_are_kept(tmp_path: Path) -> None:
+def test_two_newest_snapshots_are_retained(tmp_path: Path) -> None:
     with opened(tmp_path) as (store, _):
         store.write([PersistTerm(3, None), entries(1, 100)])
         for index in (9, 20, 100):
@@ -449,7 +449,7 @@ def test_the_two_newest_snapshots_are_kept(tmp_path: Path) -> None:
     ],
     ids=["contents", "description", "end", "half", "head", "name"],
 )
-def test_a_damaged_snapshot_is_refused(
+def test_corrupt_snapshot_is_rejected(
     tmp_path: Path, damage: Callable[[Path], object], what: str
 ) -> None:
     with_snapshot(tmp_path)
@@ -460,7 +460,7 @@ def test_a_damaged_snapshot_is_refused(
     assert "/snapshots/3-" in text
 
 
-def test_older_snapshot_is_not_used_as_fallback_for_corrupt_one(tmp_path: Path) -> None:
+def test_corrupt_snapshot_does_not_fall_back_to_older_one(tmp_path: Path) -> None:
     with opened(tmp_path) as (store, _):
         store.write([PersistTerm(3, None), entries(1, 100)])
         for index in (20, 100):
@@ -496,7 +496,7 @@ def test_valid_but_mismatched_snapshot_is_rejected(
     assert what in refused(tmp_path)
 
 
-def test_snapshot_path_that_is_not_a_file_is_reported(tmp_path: Path) -> None:
+def test_non_file_snapshot_path_is_reported(tmp_path: Path) -> None:
     filled(tmp_path)
     (tmp_path / DIRECTORY / "1-1.snapshot").mkdir()
     assert "cannot read the snapshot" in refused(tmp_path)
@@ -506,7 +506,7 @@ def test_snapshot_path_that_is_not_a_file_is_reported(tmp_path: Path) -> None:
     assert f"cannot use {tmp_path / DIRECTORY}" in refused(tmp_path)
 
 
-def test_foreign_entry_in_snapshot_directory_is_reported(tmp_path: Path) -> None:
+def test_unexpected_entry_in_snapshot_directory_is_reported(tmp_path: Path) -> None:
     with_snapshot(tmp_path)
     (tmp_path / DIRECTORY / "2-8195-1612345678901").mkdir()  # Nomad's naming scheme
     assert "2-8195-1612345678901 is not a swimnomad snapshot" in refused(tmp_path)
@@ -544,7 +544,7 @@ def test_discarded_draft_rejects_writes_and_is_not_stored(tmp_path: Path, is_on_
         store.close()
 
 
-def test_a_store_in_memory_keeps_the_newest_snapshot() -> None:
+def test_in_memory_store_keeps_newest_snapshot() -> None:
     store = MemoryStore()
     assert (store.load().term, store.is_instant) == (0, True)
     store.write([PersistTerm(3, B), entries(1, 10)])
@@ -561,7 +561,7 @@ def test_a_store_in_memory_keeps_the_newest_snapshot() -> None:
 
 
 @pytest.mark.live
-def test_log_survives_sigkill_of_writer(tmp_path: Path) -> None:
+def test_log_survives_writer_sigkill(tmp_path: Path) -> None:
     found = subprocess.run(
         [sys.executable, "-m", "tests.live.power_cut", "--kills", "6", "--directory", tmp_path],
         capture_output=True,

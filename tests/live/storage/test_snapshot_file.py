@@ -71,7 +71,7 @@ def quick(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(snapshot_file, "REPAIR_INTERVAL", 0.01)
 
 
-async def test_compaction_preserves_the_contents(tmp_path: Path) -> None:
+async def test_compaction_preserves_contents(tmp_path: Path) -> None:
     """serf-49: compaction preserves clocks and alive nodes."""
     path = tmp_path / "snapshot"
     old = "alive: b 127.0.0.2:7946\nevent-clock: 17\n"
@@ -103,7 +103,7 @@ async def test_truncated_line_does_not_corrupt_others(tmp_path: Path) -> None:
     assert set(again.nodes) == {"a", "b"}
 
 
-async def test_a_hung_disk_does_not_block_the_agent(
+async def test_hung_disk_does_not_block_agent(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """serf-49: a blocked consumer never blocks the writer."""
@@ -193,7 +193,7 @@ async def test_snapshot_is_complete_after_disk_recovers(tmp_path: Path) -> None:
     assert kept.lines[0].pairs["error"] == "no such file or directory"
 
 
-def test_invalid_lines_are_logged_once_and_unreadable_file_prevents_startup(tmp_path: Path) -> None:
+def test_invalid_lines_are_logged_once_and_unreadable_file_is_fatal(tmp_path: Path) -> None:
     path = tmp_path / "snapshot"
     path.write_bytes(os.urandom(4096).replace(b"#", b"+") + b"\n")
     kept = SnapshotNode(path)
@@ -262,7 +262,7 @@ async def test_server_does_not_rejoin_after_leave(tmp_path: Path) -> None:
         assert (len(known["targets"]), known["member_ltime"]) == ((0, 0) if before else (1, 7))
 
 
-async def test_leave_timeout_reports_the_pending_step(tmp_path: Path) -> None:
+async def test_leave_timeout_reports_pending_step(tmp_path: Path) -> None:
     lines: list[LogLine] = []
     with trio.fail_after(LIMIT):
         async with open_agent(config("s1", tmp_path), AgentLog(Level.ERROR, lines.append)) as agent:

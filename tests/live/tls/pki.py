@@ -32,7 +32,7 @@ class Files(NamedTuple):
 
 
 class Pki:
-    """A CA and the files that it issues, in one directory."""
+    """A CA and its issued files, stored in one directory."""
 
     def __init__(self, directory: Path, name: str = "ca") -> None:
         self._directory = directory
@@ -74,7 +74,7 @@ def user_context(ca: str, files: Files | None = None) -> ssl.SSLContext:
 
 
 class Side:
-    """One end of a TLS connection in memory."""
+    """One end of an in-memory TLS connection."""
 
     def __init__(self, context: ssl.SSLContext, *, name: str | None, is_server: bool) -> None:
         self.incoming, self.outgoing = ssl.MemoryBIO(), ssl.MemoryBIO()

@@ -1,4 +1,4 @@
-"""Issued certificates are valid for OpenSSL, and invalid requests are rejected."""
+"""OpenSSL accepts issued certificates, and invalid requests are rejected."""
 
 from __future__ import annotations
 
@@ -42,9 +42,7 @@ def verify(pki: Pki, certificate: str, *options: str) -> str:
 
 @pytest.mark.needs("openssl")
 @pytest.mark.parametrize("role", CertificateRole)
-def test_openssl_accepts_the_certificate_of_each_role(
-    tmp_path: Path, role: CertificateRole
-) -> None:
+def test_openssl_accepts_certificates_for_all_roles(tmp_path: Path, role: CertificateRole) -> None:
     pki = Pki(tmp_path)
     certificate = pki.issue(role).certificate
     for name in (f"{role.value}.global.nomad", "localhost"):
@@ -67,7 +65,7 @@ def load(pair: KeyPair) -> x509.Certificate:
     return x509.load_pem_x509_certificate(pair.certificate)
 
 
-def test_extra_sans_follow_default_ones_without_duplicates() -> None:
+def test_extra_sans_are_appended_and_deduplicated() -> None:
     made = create_certificate(
         create_authority(VALID),
         VALID,
@@ -93,7 +91,7 @@ def test_unnamed_cas_get_distinct_names() -> None:
     assert all(subject.startswith("CN=Nomad Agent CA ") for subject in subjects)
 
 
-def test_a_certificate_does_not_outlive_its_authority() -> None:
+def test_certificate_does_not_outlive_its_ca() -> None:
     authority = create_authority(Validity.days(NOW, 10))
     made = create_certificate(authority, Validity.days(NOW, 365), role=CertificateRole.SERVER)
     assert made.not_after == authority.not_after

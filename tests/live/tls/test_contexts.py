@@ -1,4 +1,4 @@
-"""Which connections TLS contexts accept, and the error at each end for the rest."""
+"""TLS contexts: accepted connections, and the errors at both ends on rejection."""
 
 from __future__ import annotations
 
@@ -79,7 +79,7 @@ def rpc_call(dialler: AgentTls, listener: AgentTls, region: str = "global") -> t
     return says[0], says[1]
 
 
-def test_servers_and_clients_of_a_region_reach_a_server(pki: Pki) -> None:
+def test_server_accepts_same_region_servers_and_clients(pki: Pki) -> None:
     server = AgentTls(pki.config(pki.issue(), **STRICT))
     client = AgentTls(pki.config(pki.issue(CertificateRole.CLIENT), **STRICT))
     assert rpc_call(server, server) == ("", "")
@@ -120,7 +120,7 @@ def test_dialler_verifies_region_name(pki: Pki) -> None:
     assert rpc_call(careless, client, "global")[0] == ""
 
 
-def test_listener_requires_role_in_its_region(pki: Pki) -> None:
+def test_listener_verifies_peer_role_and_region(pki: Pki) -> None:
     listener = AgentTls(pki.config(pki.issue(), **STRICT))
     wrong = "invalid role or region for certificate"
     for files, outcome in (
@@ -244,7 +244,7 @@ def test_minimum_tls_version_is_enforced(
 
 
 def suite_chosen(pki: Pki, user_suites: str, **tls: object) -> str:
-    """Return the negotiated TLS 1.2 cipher suite; empty if there is none."""
+    """Return the negotiated TLS 1.2 cipher suite, or an empty string."""
     context = AgentTls(pki.config(pki.issue(), **tls)).http.context
     assert context is not None
     user = user_context(pki.ca)
@@ -273,13 +273,13 @@ def test_client_cipher_order_wins_unless_server_order_is_preferred(pki: Pki) -> 
 
 
 @pytest.mark.parametrize("name", CIPHER_SUITES)
-def test_openssl_knows_every_suite(name: str) -> None:
+def test_openssl_supports_all_cipher_suites(name: str) -> None:
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.set_ciphers(CIPHER_SUITES[name])
     assert CIPHER_SUITES[name] in [cipher["name"] for cipher in context.get_ciphers()]
 
 
-def test_without_tls_there_are_no_contexts() -> None:
+def test_no_contexts_when_tls_is_disabled() -> None:
     off = AgentTls(AgentConfig(tls=TlsConfig(verify_server_hostname=True)))
     assert off.http.context is None
     assert off.rpc_server.context is None
@@ -313,7 +313,7 @@ def problem(config: AgentConfig) -> str:
     return text
 
 
-def test_unusable_file_error_names_config_key(pki: Pki, tmp_path: Path) -> None:
+def test_unusable_file_error_includes_config_key(pki: Pki, tmp_path: Path) -> None:
     good = pki.issue()
     junk, missing = tmp_path / "junk.pem", str(tmp_path / "missing.pem")
     junk.write_text("junk")
@@ -374,13 +374,13 @@ def test_encrypted_key_is_rejected_without_password_prompt(pki: Pki) -> None:
     assert problem(pki.config(files)).endswith("is encrypted with a password")
 
 
-def test_suites_must_fit_the_key_of_the_certificate(pki: Pki) -> None:
+def test_cipher_suites_must_match_certificate_key_type(pki: Pki) -> None:
     suites = "TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256"
     text = problem(pki.config(pki.issue(), tls_cipher_suites=suites))
     assert text.startswith("tls.tls_cipher_suites has no suite for an ECDSA key, as used by ")
 
 
-def test_a_key_that_openssl_finds_too_short_is_refused(pki: Pki, tmp_path: Path) -> None:
+def test_key_too_short_for_openssl_is_rejected(pki: Pki, tmp_path: Path) -> None:
     key, name = rsa.generate_private_key(65537, 1024), x509.Name([])
     certificate = (
         x509.CertificateBuilder(name, name, key.public_key(), 1)
@@ -428,7 +428,7 @@ def test_failed_reload_keeps_previous_state(pki: Pki) -> None:
     assert rpc_call(tls, tls) == ("", "")
 
 
-def test_a_reload_can_switch_tls_off_and_on(pki: Pki) -> None:
+def test_reload_can_disable_and_enable_tls(pki: Pki) -> None:
     config = pki.config(pki.issue())
     tls = AgentTls(AgentConfig())
     assert tls.reload(config)

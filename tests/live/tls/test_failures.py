@@ -73,7 +73,7 @@ def test_unknown_verification_error_uses_openssl_message() -> None:
     assert describe_failure(error).endswith("for the name: IP address mismatch, for 'a'")
 
 
-def test_alert_is_a_rejection_and_closed_connection_is_not_a_tls_error() -> None:
+def test_alert_counts_as_rejection_but_connection_close_is_not_a_tls_error() -> None:
     alert = tls_error("TLSV1_ALERT_UNKNOWN_CA")
     assert is_refusal(caused(alert))
     assert tls_error_in(caused(alert)) is alert

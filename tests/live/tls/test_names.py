@@ -1,4 +1,4 @@
-"""Roles and regions in the names of certificates."""
+"""Roles and regions in certificate names."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from swimnomad.live.tls.names import may_call, names_of, role_name
     ("name", "allowed"),
     [
         ("server.global.nomad", True),
-        ("server.eu.nomad", True),  # servers of all regions talk to each other
+        ("server.eu.nomad", True),  # servers communicate across regions
         ("server.a.b.nomad", True),
         ("client.global.nomad", True),
         ("client.eu.nomad", False),
@@ -24,7 +24,7 @@ from swimnomad.live.tls.names import may_call, names_of, role_name
         ("", False),
     ],
 )
-def test_servers_may_call_any_region_and_clients_their_own(name: str, allowed: bool) -> None:
+def test_only_servers_may_call_other_regions(name: str, allowed: bool) -> None:
     """rpc-12"""
     assert may_call([name], "global") is allowed
     assert may_call(["localhost", name], "global") is allowed

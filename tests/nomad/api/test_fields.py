@@ -1,4 +1,4 @@
-"""Encodings derived from a declared record: MessagePack, JSON and the JSON type."""
+"""Encodings derived from a record declaration: MessagePack, JSON and the JSON type."""
 
 from __future__ import annotations
 
@@ -68,14 +68,14 @@ def test_json_field_order_matches_nomad() -> None:
     assert list(to_json(Part())) == ["Hash", "NodeID"]
 
 
-def test_derived_json_type_decodes_the_json() -> None:
+def test_derived_json_type_decodes_encoded_record() -> None:
     read = msgspec.json.decode(msgspec.json.encode(to_json(WHOLE)), type=shown_type(Whole))
     assert (read.last_contact, read.parts[0].node_id, read.note) == ("250ms", "a", None)
     with pytest.raises(msgspec.ValidationError, match="Leader"):
         msgspec.convert({**to_json(WHOLE), "Leader": "yes"}, shown_type(Whole))
 
 
-def test_node_details_are_flattened_into_its_fields() -> None:
+def test_node_details_are_flattened() -> None:
     node = Node(id="x", details={"Drivers": {"exec": {"Healthy": True}}})
     assert codec_of(Node).decode_untrusted(codec_of(Node).encode(node)) == node
     assert to_json(node)["Drivers"] == {"exec": {"Healthy": True}}

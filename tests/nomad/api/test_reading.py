@@ -1,4 +1,4 @@
-"""Decoding responses from agents of other versions."""
+"""Decoding responses from other agent versions."""
 
 from __future__ import annotations
 
@@ -34,12 +34,12 @@ def test_unknown_fields_are_ignored() -> None:
 
 
 @pytest.mark.parametrize("value", [{"hello": 1}, {"Servers": [{"hello": 1}]}, {"Servers": 1}, []])
-def test_response_with_wrong_shape_is_rejected(value: object) -> None:
+def test_malformed_response_is_rejected(value: object) -> None:
     with pytest.raises(msgspec.ValidationError):
         read(value, RegionHealth)
 
 
-def test_request_body_omits_fields_set_by_servers() -> None:
+def test_request_body_omits_server_assigned_fields() -> None:
     fields = [field.encode_name for field in msgspec.structs.fields(body_type(Token))]
     expiry = ["ExpirationTTL", "ExpirationTime"]
     assert sorted(fields) == ["AccessorID", *expiry, "Global", "Name", "Policies", "Type"]

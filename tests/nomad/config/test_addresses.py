@@ -91,7 +91,7 @@ def test_empty_template_result_does_not_bind_all_interfaces() -> None:
     assert settled(text, "advertise.rpc", BARE) == ""
 
 
-def test_bind_address_with_port_points_to_ports_block() -> None:
+def test_bind_address_with_port_suggests_ports_block() -> None:
     hint = "; set the port in the ports block"
     assert problem("10.0.0.1:4646", "addresses.http").endswith(hint)
     assert problem("[::1]:4646", "addresses.http").endswith(hint)

@@ -43,7 +43,7 @@ def test_page_shows_the_example_host() -> None:
         assert ("down" in row) == ("up" not in address.interface.flags)
 
 
-def test_page_covers_whole_template_language() -> None:
+def test_page_covers_entire_template_language() -> None:
     words = set(re.findall(r"`([\w-]+)[` ]", PAGE))
     known = {*functions_of(SERVER), *BUILTINS, *CRITERIA, *KEYS, *NAMES}
     assert known - {"flag", "rfcs"} <= words

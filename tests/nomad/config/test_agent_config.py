@@ -26,7 +26,7 @@ def test_service_address_overrides_bind_address() -> None:
     assert config.bind("rpc").host == "10.0.0.1"
 
 
-def test_member_name_is_node_and_region() -> None:
+def test_member_name_combines_node_name_and_region() -> None:
     """members-3"""
     assert AgentConfig(name="s1", region="eu").member_name == "s1.eu"
     assert AgentConfig().node_name != ""
@@ -44,7 +44,7 @@ def test_member_name_is_node_and_region() -> None:
         ("s1.example.org:99", Address("s1.example.org", 99)),
     ],
 )
-def test_advertise_takes_addresses_with_and_without_port(text: str, expected: Address) -> None:
+def test_advertise_address_port_is_optional(text: str, expected: Address) -> None:
     """agent-19"""
     assert AgentConfig(advertise=Hosts(rpc=text)).advertised("rpc") == expected
 
@@ -85,13 +85,13 @@ def test_single_server_has_both_bootstrap_tags() -> None:
     assert (tags["bootstrap"], tags["expect"]) == ("1", "1")
 
 
-def test_profile_scale_and_label_reach_the_gossip_layer() -> None:
+def test_profile_scale_and_label_are_passed_to_gossip_layer() -> None:
     gossip = GossipConfig(profile="local", scale=0.5, label="blue", compat="upstream")
     swim = msgspec.structs.replace(SERVER, gossip=gossip).serf_config().swim
     assert (swim.probe_interval, swim.label, swim.compat) == (0.5, "blue", "upstream")
 
 
-def test_both_retry_join_styles_give_same_settings() -> None:
+def test_both_retry_join_styles_are_equivalent() -> None:
     old = ServerConfig(retry_join=("a",), retry_max=3)
     new = ServerConfig(server_join=ServerJoin(retry_join=("a",), retry_max=3))
     assert old.joining == new.joining == ServerJoin(retry_join=("a",), retry_max=3)

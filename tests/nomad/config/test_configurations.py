@@ -21,7 +21,7 @@ SHOWN_OTHERWISE = (
     "Plugins",
     "Server.DefaultSchedulerConfig",
 )
-"""Keys without effect, which `/v1/agent/self` returns verbatim."""
+"""Ignored keys, which `/v1/agent/self` returns verbatim."""
 
 
 def flat(value: object, path: str = "") -> Iterator[tuple[str, object]]:
@@ -32,7 +32,7 @@ def flat(value: object, path: str = "") -> Iterator[tuple[str, object]]:
         yield path, value
 
 
-def test_every_file_was_recorded() -> None:
+def test_every_config_file_has_a_recording() -> None:
     assert sorted(RECORDED) == sorted(path.name for path in FOLDER.iterdir())
     assert len(RECORDED) >= 20
 

@@ -32,7 +32,7 @@ def test_keys_may_be_quoted() -> None:
     assert plain(parse('headers { "X-Foo" = "bar" }')) == {"headers": {"X-Foo": "bar"}}
 
 
-def test_all_three_kinds_of_comments_are_skipped() -> None:
+def test_all_three_comment_styles_are_skipped() -> None:
     assert plain(parse("# a\n// b\n/* c\nd */ x = 1")) == {"x": 1}
 
 
@@ -56,7 +56,7 @@ def test_numbers_keep_their_type() -> None:
     }
 
 
-def test_strings_take_escapes_and_keep_interpolations() -> None:
+def test_strings_decode_escapes_and_preserve_interpolations() -> None:
     text = r'a = "tab\there \"q\" \u00e9 \x41 \101"' + '\nb = "${env["HOME"]}/x"'
     assert plain(parse(text)) == {"a": 'tab\there "q" é A A', "b": '${env["HOME"]}/x'}
 
@@ -126,7 +126,7 @@ def test_errors_report_line_and_column(text: str, problem: str) -> None:
 
 
 @pytest.mark.parametrize("text", ['{"a":' * 3000, '{"a": ' + "9" * 5000 + "}", '{"a": -Infinity}'])
-def test_extreme_json_is_rejected_cleanly(text: str) -> None:
+def test_pathological_json_is_rejected_cleanly(text: str) -> None:
     with pytest.raises(ConfigError):
         parse(text)
 

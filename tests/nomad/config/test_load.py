@@ -161,7 +161,7 @@ def test_numbers_in_string_fields_are_kept_verbatim(write: Write) -> None:
     assert config.foreign["client.meta"] == {"release": "2.0"}
 
 
-def test_enterprise_blocks_are_shown_but_have_no_effect(write: Write) -> None:
+def test_enterprise_blocks_are_displayed_but_ignored(write: Write) -> None:
     path = write(
         """
         audit { enabled = true sink "file" { format = "json" } }
@@ -251,7 +251,7 @@ def test_invalid_value_is_reported_with_its_location(
 
 
 @pytest.mark.parametrize("text", ["acl { enabled = false }", "tls { http = false }"])
-def test_unsupported_feature_may_be_disabled(write: Write, text: str) -> None:
+def test_disabled_unsupported_feature_is_accepted(write: Write, text: str) -> None:
     load(write(text))
 
 
@@ -277,7 +277,7 @@ def test_tls_requires_files_for_enabled_protocols(write: Write, text: str, missi
         load(path)
 
 
-def test_tls_is_displayed_like_nomad(write: Write) -> None:
+def test_tls_config_output_matches_nomad(write: Write) -> None:
     """Matches the recorded agent tc1, whose checksum is computed from the files."""
     config = load(
         write(
@@ -391,7 +391,7 @@ def test_missing_role_error_mentions_empty_file(write: Write) -> None:
     assert problem(path, dev=False).endswith(expected)
 
 
-def test_empty_files_and_directories_cause_warning(tmp_path: Path, write: Write) -> None:
+def test_empty_files_and_directories_trigger_warning(tmp_path: Path, write: Write) -> None:
     path = write("# nothing\n")
     assert load_config([path], dev=True).warnings == (f"No configuration loaded from {path}",)
     (tmp_path / "empty").mkdir()
@@ -405,13 +405,13 @@ def test_agent_requires_a_role() -> None:
     assert problem(dev=False) == text
 
 
-def test_bootstrapping_needs_the_server_role() -> None:
+def test_bootstrap_requires_server_role() -> None:
     """agent-6"""
     text = problem(dev=False, flags={"client.enabled": True, "server.bootstrap_expect": 1})
     assert text == "Bootstrap requires server mode to be enabled"
 
 
-def test_single_server_causes_warning() -> None:
+def test_single_server_triggers_warning() -> None:
     """agent-9"""
     flags = {"server.enabled": True, "server.bootstrap_expect": 1, "data_dir": "/x"}
     assert load_config(flags=flags).warnings == (
@@ -520,12 +520,12 @@ def test_start_join_and_retry_join_are_mutually_exclusive() -> None:
     assert text == "start_join is not supported for Nomad clients"
 
 
-def test_deprecated_join_style_causes_warning() -> None:
+def test_deprecated_join_style_triggers_warning() -> None:
     (warning,) = load_config(flags={"server.retry_join": ("a",)}, dev=True).warnings
     assert warning.startswith("using deprecated retry_join fields.")
 
 
-def test_unenforced_acls_cause_warning() -> None:
+def test_unenforced_acls_trigger_warning() -> None:
     flags = {"server.enabled": True, "acl.enabled": True}
     assert not load_config(flags=flags, dev=True).warnings
     (warning,) = load_config(flags=flags | {"acl.enforced": False}, dev=True).warnings

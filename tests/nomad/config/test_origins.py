@@ -1,4 +1,4 @@
-"""Validation of web origins and the setting that lists them."""
+"""Validation of web origins and the allowed origins setting."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ def test_valid_origins_are_accepted(text: str) -> None:
         ("https://[::1", ""),
     ],
 )
-def test_invalid_origin_is_rejected_with_correct_spelling(text: str, meant: str) -> None:
+def test_invalid_origin_error_suggests_correction(text: str, meant: str) -> None:
     with pytest.raises(ConfigError) as caught:
         check_origin(text, "http.allowed_origins")
     message = str(caught.value)

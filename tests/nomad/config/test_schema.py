@@ -265,7 +265,7 @@ def write(folder: Path, text: str) -> str:
     return str(path)
 
 
-def test_whole_reference_is_accepted(tmp_path: Path) -> None:
+def test_all_reference_keys_are_accepted(tmp_path: Path) -> None:
     config = load_config([write(tmp_path, REFERENCE)]).config
     assert config.log_rotate_max_files == 5
     assert config.foreign["client.host_volume"] == {
@@ -280,7 +280,7 @@ def test_every_nomad_key_appears_in_reference() -> None:
     assert {path for path in missing if not path.endswith(old_joins)} == set()
 
 
-def test_keys_of_later_versions_are_accepted(tmp_path: Path) -> None:
+def test_keys_from_newer_versions_are_accepted(tmp_path: Path) -> None:
     config = load_config([write(tmp_path, LATER)]).config
     assert config.rpc.connections_max == 4096
     assert "ui" in config.foreign
@@ -302,9 +302,7 @@ def test_keys_of_later_versions_are_accepted(tmp_path: Path) -> None:
         ('server { log_file = "/a.log" }', "server.log_file"),
     ],
 )
-def test_keys_that_nomad_1_11_accepts_are_listed_as_having_no_effect(
-    tmp_path: Path, text: str, idle: str
-) -> None:
+def test_nomad_1_11_keys_are_listed_as_ignored(tmp_path: Path, text: str, idle: str) -> None:
     config = load_config([write(tmp_path, text)], {"server.enabled": True}).config
     assert list(idle_keys(config.foreign)) == [idle]
 
@@ -343,20 +341,20 @@ def test_booleans_are_accepted_for_documented_string_fields() -> None:
     assert settings == {"telemetry.circonus_check_force_metric_activation": "true"}
 
 
-def test_json_lists_of_named_blocks_equal_hcl_blocks() -> None:
+def test_json_named_block_lists_match_hcl_blocks() -> None:
     hcl = 'plugin "a" { config { x = 1 } }\nplugin "b" { config { } }'
     json = '{"plugin": [{"a": [{"config": {"x": 1}}]}, {"b": {"config": {}}}]}'
     assert read_settings(parse(hcl), "x")[0] == read_settings(parse(json), "x")[0]
 
 
-def test_used_keys_are_not_listed_as_having_no_effect() -> None:
+def test_used_keys_are_not_listed_as_ignored() -> None:
     """Code that reads a key from `foreign` must list it in `READ_HERE`."""
     package = Path(swimnomad.__file__).parent
     sources = [
         path.read_text()
         for path in package.rglob("*.py")
         if path.name not in ("self_config.py", "rules.py", "schema.py", "nomad_flags.py")
-        # Product descriptions name keys of real Nomad agents, which ours does not read.
+        # Product descriptions refer to real Nomad keys that our agent does not read.
         and path.parent != package / "scenario" / "products"
     ]
     named = {name for text in sources for name in re.findall(r'"([a-z]+\.[a-z_]+)"', text)}

@@ -1,4 +1,4 @@
-"""docs/reference/settings.md lists every setting that Nomad lacks, with its default."""
+"""docs/reference/settings.md lists every swimnomad-only setting with its default."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ def parse_cell(cell: str, like: object) -> object:
 
 
 @pytest.mark.parametrize("profile", PROFILES)
-def test_each_gossip_setting_has_a_row_with_its_default(profile: str) -> None:
+def test_gossip_settings_are_documented_with_defaults(profile: str) -> None:
     serf = AgentConfig(gossip=GossipConfig(profile=profile)).serf_config()
     wrong = {}
     for name in AGENT_SETTINGS:
@@ -55,12 +55,12 @@ def _has_no_unit(name: str, cell: str) -> bool:
     return name not in SHARES and cell[-1].isdigit()
 
 
-def test_each_other_swimnomad_key_has_a_row_with_its_default() -> None:
+def test_other_swimnomad_keys_are_documented_with_defaults() -> None:
     wrong = {}
     for path, key in KEYS.items():
         if not key.ours or key.shown or path.removeprefix("gossip.") in AGENT_SETTINGS:
             continue
-        if path == "server.encrypt":  # a Nomad key that its API never shows
+        if path == "server.encrypt":  # a Nomad key not exposed by its API
             continue
         value: object = AgentConfig()
         for part in path.split("."):
@@ -70,5 +70,5 @@ def test_each_other_swimnomad_key_has_a_row_with_its_default() -> None:
     assert wrong == {}
 
 
-def test_no_row_documents_a_removed_setting() -> None:
+def test_removed_settings_are_not_documented() -> None:
     assert {name for name in ROWS if name not in KEYS and f"gossip.{name}" not in KEYS} == set()

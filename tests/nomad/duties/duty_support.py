@@ -159,7 +159,7 @@ class World:
         return []
 
     def resident(self, at: Address) -> ServerIdentity | None:
-        """Return the server at an address: the one set by the test, else the live member."""
+        """Return the server at an address: the test's override, or else the live member."""
         if at in self.answers:
             return self.answers[at]
         for server in self.view.servers.values():
@@ -198,7 +198,7 @@ def world(
     source: CopySource = NOWHERE,
     **view: Any,
 ) -> World:
-    """Return the duties of s1 with the given members."""
+    """Return s1's duties with the given members."""
     rng = random.Random("duties")
     heartbeats = HeartbeatDeadlines(HeartbeatSettings(), rng)
     found = FakeView(**view)

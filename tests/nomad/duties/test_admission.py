@@ -38,7 +38,7 @@ def skipped(effects: list[DutyEffect]) -> list[str]:
 
 
 def region(**tags: str) -> World:
-    """Return three servers, the first of which is the leader."""
+    """Return three servers, with the first as leader."""
     peers = UUIDS if tags.get("raft_vsn") == "3" else VOTERS
     return world(*three(**tags), peers=peers, leads=True)
 
@@ -60,7 +60,7 @@ def test_unresponsive_server_is_not_admitted_and_is_logged_once() -> None:
     assert 8 <= len(only(AskIdentity, later)) <= 16  # retries back off
 
 
-def test_server_that_responds_later_is_admitted() -> None:
+def test_server_is_admitted_once_it_responds() -> None:
     found = region()
     found.answers[address(4)] = None
     assert not changes(found.announce(MemberJoined(member(4))))
@@ -99,7 +99,7 @@ def test_many_fake_servers_do_not_cause_quadratic_scans() -> None:
         (ServerIdentity("other", 1, "s4.global"), "got other format 1"),
     ],
 )
-def test_server_of_another_cluster_is_not_admitted(who: ServerIdentity, reason: str) -> None:
+def test_server_from_another_cluster_is_not_admitted(who: ServerIdentity, reason: str) -> None:
     found = world(*three(), peers=VOTERS, leads=True, cluster_id="ours")
     found.answers[address(4)] = who
     effects = found.announce(MemberJoined(member(4)))
@@ -122,7 +122,7 @@ def test_server_with_same_or_no_cluster_id_is_admitted(who: ServerIdentity) -> N
     assert changes(found.announce(MemberJoined(member(4)))) == [("add", peer(4))]
 
 
-def test_unverified_servers_block_neither_cleanup_nor_bootstrap_mode_server() -> None:
+def test_unverified_servers_do_not_block_cleanup_or_bootstrap_mode_admission() -> None:
     found = region()
     for number in (7, 8, 9):
         found.answers[address(number)] = None
@@ -278,7 +278,7 @@ def test_moved_server_is_replaced_when_ids_are_addresses() -> None:
     assert changes(effects) == [("remove", peer(2)), ("add", peer(22))]
 
 
-def test_voter_needed_for_quorum_is_kept_although_gossip_reports_it_gone() -> None:
+def test_departed_voter_is_kept_if_needed_for_quorum() -> None:
     """With the second of three servers dead, removing the third would lose the quorum."""
     found = region()
     found.view.raft = msgspec.structs.replace(found.view.raft, voter_contacts=(13.0, 0.1))

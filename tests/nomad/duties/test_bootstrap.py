@@ -66,7 +66,7 @@ def test_all_servers_bootstrap_same_configuration() -> None:
     assert [each.id for each in configurations[0]] == ["id-1", "id-2", "id-3"]
 
 
-def test_one_old_protocol_server_forces_address_ids() -> None:
+def test_old_protocol_server_forces_address_based_ids() -> None:
     found = world(member(1, raft_vsn="3"), member(2, raft_vsn="2"), member(3, raft_vsn="3"))
     (bootstrap,) = only(BootstrapRaft, found.feed(all_empty(asked(found.feed(Started())))))
     assert bootstrap.peers == (peer(1), peer(2), peer(3))
@@ -160,8 +160,8 @@ def test_unanswered_peer_query_is_retried_with_backoff() -> None:
     assert only(BootstrapRaft, found.feed(all_empty(ask)))
 
 
-def test_unverified_servers_neither_count_nor_block_bootstrap() -> None:
-    """Forged members: one expects another count, one is in bootstrap mode, one adds a server."""
+def test_bootstrap_ignores_unverified_servers() -> None:
+    """Forged members: a different expected count, bootstrap mode, and an extra server."""
     found = world(member(1), member(2))
     found.answers = {address(number): None for number in (7, 8, 9)}
     found.feed(Started())
@@ -213,7 +213,7 @@ def test_leader_does_not_bootstrap() -> None:
     assert not found.feed(TimerFired(DutyTimer.ASK_AGAIN))
 
 
-def test_other_regions_and_other_members_are_not_counted() -> None:
+def test_other_regions_and_non_servers_are_not_counted() -> None:
     found = world(member(1), member(2))
     assert not found.announce(MemberJoined(member(3, region="eu")))
     stranger = msgspec.structs.replace(member(4), tags={})

@@ -108,7 +108,7 @@ def test_first_leader_initializes_region_state() -> None:
     assert not changes(effects)
 
 
-def test_leader_records_gossip_key_usage_without_the_keys() -> None:
+def test_leader_records_gossip_key_usage_but_not_keys() -> None:
     first, second = bytes(16), bytes(range(16))
     found = world(*three(), peers=VOTERS, gossip_keys=(first,), leads=True)
     keyring = found.view.state.keyring
@@ -140,7 +140,7 @@ def test_duties_stop_when_leadership_is_lost() -> None:
     assert not found.feed(LeadEnded())
 
 
-def test_results_from_earlier_leadership_are_ignored() -> None:
+def test_results_from_previous_leadership_are_ignored() -> None:
     found = world(*three(), peers=VOTERS, leads=True)
     (ask,) = only(AskStats, found.effects)
     found.feed(LeadEnded(), LeadBegan())
@@ -187,7 +187,7 @@ def test_leader_does_not_remove_itself() -> None:
     assert not changes(found.announce(MemberLeft(member(1, Status.LEFT))))
 
 
-def test_replacement_of_departed_server_is_kept() -> None:
+def test_departed_server_replacement_is_not_removed() -> None:
     """A server restarted with a new name at the same address."""
     found = world(*three(), peers=VOTERS, leads=True)
     heir = msgspec.structs.replace(member(2), name="new.global")
@@ -195,7 +195,7 @@ def test_replacement_of_departed_server_is_kept() -> None:
     assert not changes(found.announce(MemberLeft(member(2, Status.LEFT))))
 
 
-def test_peer_changes_run_one_at_a_time_and_are_reevaluated() -> None:
+def test_peer_changes_are_serialized_and_reevaluated() -> None:
     found = world(*three(), peers=VOTERS, leads=True)
     asked = [
         ask
@@ -263,7 +263,7 @@ def test_protocol_3_server_is_added_as_nonvoter() -> None:
 @pytest.mark.parametrize(
     ("own", "other", "count"), [("2", "3", 1), ("2", "2", 0), ("3", "3", 0), ("3", "2", 0)]
 )
-def test_protocol_2_server_warns_once_among_protocol_3_servers(
+def test_protocol_2_server_in_protocol_3_cluster_warns_once(
     own: str, other: str, count: int
 ) -> None:
     found = world(member(1, raft_vsn=own), expect=0)
@@ -291,7 +291,7 @@ def test_server_with_new_id_replaces_old_peer() -> None:
 # --- autopilot ----------------------------------------------------------------------------------
 
 
-def test_failed_server_of_three_is_forced_out_within_ten_seconds() -> None:
+def test_one_failed_server_of_three_is_removed_within_ten_seconds() -> None:
     """region-12"""
     found = world(*three(), peers=VOTERS, leads=True)
     found.announce(MemberFailed(member(2, Status.FAILED)))
@@ -344,7 +344,7 @@ def test_peers_missing_from_member_list_are_removed() -> None:
     assert changes(found.pass_time(AUTOPILOT_INTERVAL)) == [("remove", peer(9))]
 
 
-def test_cleanup_respects_disabled_setting_and_min_quorum() -> None:
+def test_cleanup_respects_disable_flag_and_min_quorum() -> None:
     """region-13"""
     found = world(*three(), peers=VOTERS, leads=True)
     found.announce(MemberFailed(member(2, Status.FAILED)))
@@ -373,7 +373,7 @@ def test_failed_nonvoter_is_always_removed() -> None:
     assert only(ForceLeave, both.pass_time(AUTOPILOT_INTERVAL)) == [ForceLeave("s3.global")]
 
 
-def test_server_close_to_leader_is_healthy() -> None:
+def test_caught_up_server_is_healthy() -> None:
     found = world(*three(raft_vsn="3"), peers=UUIDS, leads=True)
     assert not found.node.health().healthy
     (ask,) = only(AskStats, found.effects)
@@ -398,7 +398,7 @@ def test_server_close_to_leader_is_healthy() -> None:
         RaftStats("1ms", 10, 1),
     ],
 )
-def test_server_failing_a_health_criterion_is_unhealthy(stats: RaftStats | None) -> None:
+def test_any_failed_health_criterion_marks_server_unhealthy(stats: RaftStats | None) -> None:
     found = world(*three(raft_vsn="3"), peers=UUIDS, leads=True)
     (ask,) = only(AskStats, found.effects)
     answer_stats(found, ask, s2=stats)
@@ -442,7 +442,7 @@ def test_healthy_server_is_promoted_after_ten_seconds() -> None:
     assert not changes(stay_healthy(found, 20.0))
 
 
-def test_unhealthy_period_restarts_stabilization_time() -> None:
+def test_unhealthy_period_resets_stabilization_timer() -> None:
     found = world(*three(raft_vsn="3"), peers=UUIDS, leads=True)
     (ask,) = only(AskStats, found.effects)
     answer_stats(found, ask)
@@ -453,7 +453,7 @@ def test_unhealthy_period_restarts_stabilization_time() -> None:
     assert changes(stay_healthy(found, 21.0))
 
 
-def test_one_stats_request_per_server_is_in_flight() -> None:
+def test_at_most_one_stats_request_in_flight_per_server() -> None:
     found = world(*three(), peers=VOTERS, leads=True)
     assert not only(AskStats, found.pass_time(10 * HEALTH_INTERVAL))
 
@@ -495,7 +495,7 @@ def test_silent_node_is_marked_down_after_leadership_is_confirmed() -> None:
     assert not only(ConfirmLead, found.pass_time(500.0))
 
 
-def test_unconfirmed_leader_marks_no_node_down() -> None:
+def test_unconfirmed_leader_does_not_mark_nodes_down() -> None:
     """Models a leader that was partitioned or paused while another was elected."""
     found = with_nodes(3)
     effects = confirm(found, found.pass_time(301.0), "No cluster leader")
@@ -517,7 +517,7 @@ def test_heartbeat_during_leadership_check_keeps_node_up() -> None:
     assert [each.status for each in found.view.state.nodes()] == ["ready", "down"]
 
 
-def test_resumed_leader_marks_no_node_down() -> None:
+def test_resumed_leader_does_not_mark_nodes_down() -> None:
     """nomad#4666: this also applies if it is still the leader, as in a single-server region."""
     found = with_nodes(10)
     for number in range(1, 11):
@@ -552,7 +552,7 @@ def test_many_silent_nodes_are_marked_down_in_batches() -> None:
     assert len(only(Propose, second)) == 5
 
 
-def test_nodes_already_removed_or_down_are_skipped() -> None:
+def test_removed_or_down_nodes_are_skipped() -> None:
     found = with_nodes(2)
     (ask,) = only(ConfirmLead, found.pass_time(301.0))
     apply(found.view.state, SetNodeStatus(uuid(1), "down", 5))

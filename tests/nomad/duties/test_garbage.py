@@ -1,4 +1,4 @@
-"""Garbage collection of client nodes that have been down for a long time."""
+"""Garbage collection of long-down client nodes."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from tests.nomad.state.state_support import node, token, uuid
 
 
 def down_since(*ages: float) -> World:
-    """Return a leader with nodes that went down the given numbers of seconds ago."""
+    """Return a leader whose nodes have been down for the given durations in seconds."""
     found = world(member(1), expect=1, peers=(peer(1),))
     now = EPOCH + found.now
     for number, age in enumerate(ages, 1):
@@ -66,7 +66,7 @@ def test_gc_threshold_is_configurable(text: str, seconds: float) -> None:
         node_threshold(AgentConfig(foreign={"server.node_gc_threshold": "soon"}))
 
 
-def test_leader_deletes_a_token_an_hour_after_it_expires() -> None:
+def test_leader_deletes_token_one_hour_after_expiry() -> None:
     found = down_since()
     expiring = token(1, expiration_time_ns=int(EPOCH + found.now) * 10**9)
     apply(found.view.state, upsert_tokens((expiring, token(2))))

@@ -1,4 +1,4 @@
-"""A server in a region of real Nomad servers becomes a guest and stays out of their Raft."""
+"""In a real Nomad region, a server becomes a guest and does not join Raft."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ def among_nomad_servers(expect: int, *peers: RaftPeer) -> World:
 
 
 def told(found: World, effects: list[DutyEffect], *peers: str) -> list[DutyEffect]:
-    """Answer the peer query to a real server with the given peers."""
+    """Answer a real server's peer query with the given peers."""
     (ask,) = only(AskPeers, effects)
     return found.feed(PeersReported(ask.number, {ask.servers[0].name: peers}))
 
@@ -96,7 +96,7 @@ def test_guest_mode_ends_when_real_servers_leave() -> None:
     assert only(BootstrapRaft, found.announce(MemberUpdated(member(1))))
 
 
-def test_guest_mode_ends_when_swimnomad_servers_own_region() -> None:
+def test_guest_mode_ends_when_only_swimnomad_servers_remain() -> None:
     found = guest(expect=1)
     found.announce(MemberFailed(member(2, Status.FAILED)))
     found.announce(MemberFailed(member(3, Status.FAILED)))

@@ -1,4 +1,4 @@
-"""Heartbeat deadlines of client nodes, and when nodes must not be marked down."""
+"""Client node heartbeat deadlines, and when nodes must not be marked down."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ def tick(made: HeartbeatDeadlines, start: float, end: float) -> float | None:
     return None
 
 
-def test_ttl_grows_with_the_number_of_nodes() -> None:
+def test_ttl_scales_with_node_count() -> None:
     few = deadlines()
     assert all(10 <= few.reset(uuid(1), 0.0) < 20 for _ in range(100))
     many = deadlines(*range(2000))
@@ -57,7 +57,7 @@ def test_silent_node_is_overdue_after_ttl_and_grace() -> None:
     assert made.overdue(found) == ()
 
 
-def test_new_leader_gives_every_node_five_minutes() -> None:
+def test_new_leader_grants_five_minute_failover_ttl() -> None:
     """client-node-9"""
     made = deadlines(1, 2, now=50.0)
     assert tick(made, 50.0, 349.0) is None
@@ -104,7 +104,7 @@ def test_failed_status_write_is_retried() -> None:
 
 
 @pytest.mark.parametrize("first", ["tick", "heartbeat"])
-def test_resumed_leader_marks_no_node_down(first: str) -> None:
+def test_resumed_leader_does_not_mark_nodes_down(first: str) -> None:
     """nomad#4666, for any first input and any pause length."""
     made = deadlines()
     for number in range(1, 20):
@@ -114,7 +114,7 @@ def test_resumed_leader_marks_no_node_down(first: str) -> None:
     if first == "heartbeat":
         made.reset(uuid(1), woke)
     assert made.overdue(woke) == ()
-    # Each node keeps the time that it had left before the pause.
+    # Each node keeps its remaining time from before the pause.
     silent = tick(made, woke, woke + 100.0)
     assert silent is not None
     assert silent >= woke + 10.0
@@ -122,10 +122,10 @@ def test_resumed_leader_marks_no_node_down(first: str) -> None:
 
 @settings(max_examples=30)
 @given(st.lists(st.tuples(st.booleans(), st.floats(0.0, 40.0)), max_size=40))
-def test_only_running_time_counts_toward_deadline(
+def test_paused_time_does_not_count_toward_deadline(
     steps: list[tuple[bool, float]],
 ) -> None:
-    """With any pauses, a node must be silent for TTL plus grace of the server's running time."""
+    """A node must be silent for TTL plus grace, excluding time when the server was paused."""
     made = deadlines()
     now, ran, ttl = 0.0, 0.0, made.reset(uuid(1), 0.0)
     for is_heartbeat, seconds in steps:

@@ -23,7 +23,7 @@ ELSEWHERE = RaftPeer("id-1", address(9))
 
 
 def at_another_address(*, is_copy: bool) -> tuple[World, list[DutyEffect]]:
-    """Start a server at another address than in its log; return it and its first effects."""
+    """Start a server at an address not in its log; return it and its initial effects."""
     found = world(member(1, raft_vsn="3"), expect=0, peers=(ELSEWHERE,))
     found.answers[address(9)] = identity("s9.global", "id-1", voters=1) if is_copy else None
     return found, found.feed(Started())
@@ -41,7 +41,7 @@ def test_moved_server_participates_if_old_address_is_silent() -> None:
     assert not only(AskIdentity, found.pass_time(600.0))
 
 
-def test_server_at_logged_address_skips_clone_check() -> None:
+def test_unmoved_server_skips_clone_check() -> None:
     found = world(member(1), expect=0, peers=(RaftPeer("id-1", address(1)),))
     assert not only(AskIdentity, found.feed(Started()))
 
@@ -81,7 +81,7 @@ def test_clone_participates_while_original_is_silent() -> None:
 @pytest.mark.parametrize(
     ("ours", "theirs", "yields"),
     [
-        ((1, 5), (3, 9), True),  # a region, and a clone from when it had one server
+        ((1, 5), (3, 9), True),  # a region, and a clone of its single-server state
         ((3, 9), (1, 5), False),
         ((1, 9), (1, 5), True),  # two single-server leaders
         ((1, 5), (1, 9), False),
@@ -90,7 +90,7 @@ def test_clone_participates_while_original_is_silent() -> None:
         ((3, 9), (3, 5), False),
     ],
 )
-def test_one_of_two_servers_with_same_id_withdraws(
+def test_duplicate_id_makes_one_server_withdraw(
     ours: tuple[int, int], theirs: tuple[int, int], yields: bool
 ) -> None:
     found = world(member(1), expect=0, peers=(RaftPeer("id-1", address(1)),))
@@ -124,7 +124,7 @@ def test_withdrawn_clone_does_not_mask_other_servers() -> None:
     assert only(StandAside, found.announce(MemberJoined(member(8, id="id-1"))))
 
 
-def test_server_with_two_names_is_not_its_own_clone() -> None:
+def test_server_with_two_names_is_not_detected_as_clone() -> None:
     found = world(member(1), expect=0, peers=(RaftPeer("id-1", address(1)),))
     found.feed(Started())
     for number in (1, 7):

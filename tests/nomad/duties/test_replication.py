@@ -56,7 +56,7 @@ MANAGER = token(90, type=MANAGEMENT, policies=(), is_global=True)
 
 
 def copying(secret: str = MANAGER.secret_id, *here: Policy | Token) -> World:
-    """Return the new leader of `eu`, which has these records and replicates from `global`."""
+    """Return a new `eu` leader that has these records and replicates from `global`."""
     found = world(
         member(1, region="eu"), member(4), region="eu", source=CopySource("global", secret)
     )
@@ -286,7 +286,7 @@ def test_replication_stops_when_leadership_is_lost() -> None:
     assert not isinstance(first.request, ACLGetPolicies)
 
 
-async def test_global_token_is_replicated_with_its_expiry() -> None:
+async def test_global_token_is_replicated_with_expiry() -> None:
     found = await regions(MANAGER.secret_id)
     expiring = token(2, is_global=True, expiration_time_ns=2 * 10**18, expiration_ttl=60.0)
     apply(found.there.state, UpsertTokens((expiring,)))

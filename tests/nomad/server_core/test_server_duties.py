@@ -1,4 +1,4 @@
-"""Execution of the requests that a server's duties make."""
+"""Execution of requests issued by a server's duties."""
 
 from __future__ import annotations
 

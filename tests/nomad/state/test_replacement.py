@@ -1,4 +1,4 @@
-"""Which parts of a region's state a restore replaces, and which it keeps."""
+"""Region state that a restore replaces or preserves."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ def replica(number: int) -> Replica:
     return made
 
 
-def test_restore_keeps_server_identity_and_replaces_the_rest() -> None:
+def test_restore_replaces_everything_except_server_identity() -> None:
     old, new = replica(1), replica(2)
     old.apply(UpsertPolicies((policy("saved"),)))
     new.apply(UpsertPolicies((policy("replaced"),)))

@@ -82,12 +82,12 @@ def test_fields_from_newer_version_are_ignored() -> None:
     ],
     ids=["surrogate", "key", "integer", "object", "time", "length"],
 )
-def test_undecodable_command_is_not_encoded(wrong: object) -> None:
+def test_encoding_rejects_undecodable_command(wrong: object) -> None:
     with pytest.raises(UsageError):
         encode_command(RegisterNode(wrong))  # type: ignore[arg-type]
 
 
-def test_details_nesting_is_limited() -> None:
+def test_details_nesting_depth_is_limited() -> None:
     def nested(levels: int) -> object:
         return [nested(levels - 1)] if levels else 1
 

@@ -60,7 +60,7 @@ def test_every_corrupt_byte_is_detected() -> None:
     assert state.snapshot() == before
 
 
-def test_invalid_snapshot_error_gives_reason() -> None:
+def test_invalid_snapshot_error_includes_reason() -> None:
     data = filled().state.snapshot()
     for wrong, text in (
         (b"", "not a swimnomad state snapshot"),
@@ -111,7 +111,7 @@ def test_arbitrary_bytes_are_rejected(data: bytes, framed: bool) -> None:
 
 @settings(max_examples=20)
 @given(st.lists(COMMANDS, max_size=15))
-def test_snapshot_captures_whole_state(commands: list[Command]) -> None:
+def test_snapshot_captures_full_state(commands: list[Command]) -> None:
     replica = Replica()
     for command in commands:
         replica.apply(command)

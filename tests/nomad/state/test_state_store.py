@@ -84,7 +84,7 @@ def test_invalid_node_is_rejected(wrong: Node, text: str) -> None:
     assert outcome.text.startswith(text)
 
 
-def test_node_goes_down_and_comes_back() -> None:
+def test_node_goes_down_and_recovers() -> None:
     replica = Replica()
     replica.apply(RegisterNode(node(status="ready")))
     missed = NodeEvent("Node heartbeat missed", 5)
@@ -104,7 +104,7 @@ def test_node_goes_down_and_comes_back() -> None:
     assert replica.apply(SetNodeStatus(uuid(1), "odd", 1)) == Refused("invalid status for node")
 
 
-def test_only_the_latest_events_are_kept() -> None:
+def test_only_latest_events_are_retained() -> None:
     replica = Replica()
     replica.apply(RegisterNode(node()))
     for number in range(20):
@@ -251,7 +251,7 @@ def test_computed_node_class_ignores_unique_attributes() -> None:
 
 @settings(max_examples=30)
 @given(st.lists(COMMANDS, max_size=30))
-def test_same_commands_give_same_state(commands: list[Command]) -> None:
+def test_applying_commands_is_deterministic(commands: list[Command]) -> None:
     """No command raises, and all replicas are equal, including restored ones."""
     one, other = Replica(), Replica()
     for number, command in enumerate(commands):

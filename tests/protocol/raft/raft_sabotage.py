@@ -88,7 +88,7 @@ def keeps_conflicting_entries(node: Parts) -> None:
 
 
 def believes_the_whole_log(node: Parts) -> None:
-    """Commit up to the end of the log instead of the last entry that the request matched."""
+    """Commit to the end of the log instead of to the request's last matching entry."""
     context, follower = node._context, node._follower
     on_append = follower.on_append
 

@@ -27,7 +27,7 @@ SETTINGS: dict[str, Any] = {
     "trailing_entries": 4,
     "apply_entries_max": 5,
 }
-"""Small limits, so that a short run reaches all of them."""
+"""Limits small enough for a short run to hit them all."""
 
 CONVERGENCE_SECONDS = 40.0
 """Time limit for convergence after the faults stop: a few elections, snapshots and timeouts."""

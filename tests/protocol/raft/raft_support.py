@@ -159,7 +159,7 @@ class Rig:
         return [e.event for e in self.of(Emit) if isinstance(e.event, kind)]
 
     def sent(self, kind: type[F]) -> dict[str, tuple[int, F]]:
-        """Return the last request of this kind to each receiver, with its number."""
+        """Return the last request of this type per peer, with its request number."""
         return {e.to: (e.number, e.request) for e in self.of(Send) if isinstance(e.request, kind)}
 
     def appends(self) -> dict[str, tuple[int, AppendEntries]]:
@@ -204,7 +204,7 @@ class Rig:
         self.first = self.appends()
 
     def settle(self, followers: str = "bc") -> None:
-        """Have these followers accept requests until the leader has nothing left to send."""
+        """Have these followers acknowledge requests until replication is complete."""
         pending = dict(self.first) if hasattr(self, "first") else self.appends()
         for _ in range(20):
             effects: dict[str, tuple[int, AppendEntries]] = {}

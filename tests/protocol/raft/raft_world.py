@@ -477,7 +477,7 @@ class RaftWorld:
         return max(leaders, key=lambda h: h.node.term if h.node else 0, default=None)
 
     def await_leader(self, seconds: float = 20.0) -> Host:
-        """Wait until a leader has committed an entry in its term."""
+        """Wait until a leader has committed an entry in its current term."""
 
         def is_ready() -> bool:
             host = self.leader()

@@ -107,7 +107,7 @@ def read_from_a_deposed_leader(broken: Break | None) -> None:
     world.run(2.0)
 
 
-def test_read_is_confirmed_by_a_quorum() -> None:
+def test_read_requires_quorum_confirmation() -> None:
     read_from_a_deposed_leader(None)
     with pytest.raises(Broken, match="fresh-reads"):
         read_from_a_deposed_leader(sabotage.reads_without_asking)
@@ -140,7 +140,7 @@ def change_two_servers_at_once(broken: Break | None) -> None:
     world.run(0.2)
 
 
-def test_membership_changes_one_at_a_time() -> None:
+def test_membership_changes_are_serialized() -> None:
     change_two_servers_at_once(None)
     with pytest.raises(Broken, match="leader-completeness"):
         change_two_servers_at_once(sabotage.changes_two_servers_at_once)

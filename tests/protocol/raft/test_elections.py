@@ -89,7 +89,7 @@ def test_majority_elects_leader_which_appends_noop() -> None:
     assert rig.appends()["b"][1].entries == rig.of(PersistEntries)[0].entries
 
 
-def test_one_vote_of_five_is_not_enough() -> None:
+def test_one_vote_out_of_five_does_not_win_election() -> None:
     rig = Rig("abcde")
     rig.time_out()
     first = rig.sent(PreVote)
@@ -102,7 +102,7 @@ def test_one_vote_of_five_is_not_enough() -> None:
     assert rig.state() is State.CANDIDATE
 
 
-def test_unsupported_pre_vote_counts_as_granted_but_other_failures_do_not() -> None:
+def test_only_unsupported_pre_vote_error_counts_as_granted() -> None:
     rig = Rig()
     rig.time_out()
     sent = rig.sent(PreVote)
@@ -114,7 +114,7 @@ def test_unsupported_pre_vote_counts_as_granted_but_other_failures_do_not() -> N
     assert rig.state() is State.CANDIDATE
 
 
-def test_pre_vote_can_be_turned_off() -> None:
+def test_pre_vote_can_be_disabled() -> None:
     rig = Rig(pre_vote=False)
     rig.time_out()
     assert rig.state() is State.CANDIDATE
@@ -178,7 +178,7 @@ def test_nonvoter_does_not_campaign() -> None:
     assert rig.state() is State.FOLLOWER
 
 
-def test_server_with_uncommitted_removal_campaigns_without_counting_itself() -> None:
+def test_server_pending_removal_campaigns_without_its_own_vote() -> None:
     rig = Rig(entries=[*log_of("ab"), configuration_entry(2, 1, "b")])
     rig.time_out()
     assert rig.state() is State.PRE_CANDIDATE
@@ -227,7 +227,7 @@ def test_vote_requires_up_to_date_candidate_log(last: tuple[int, int], granted: 
     assert rig.ask(PreVote(6, "b", *last)) == PreVoteReply(5, granted)
 
 
-def test_vote_is_denied_and_term_unchanged_during_leader_contact() -> None:
+def test_recent_leader_contact_denies_vote_without_term_change() -> None:
     rig = Rig()
     rig.ask(AppendEntries(1, "b"))
     rig.now += 0.9
@@ -287,7 +287,7 @@ def test_granting_a_vote_resets_the_election_timeout() -> None:
     assert rig.state() is State.FOLLOWER
 
 
-def test_leader_steps_down_for_vote_request_only_in_a_transfer() -> None:
+def test_only_transfer_vote_request_makes_leader_step_down() -> None:
     rig = leading()
     assert rig.ask(vote("b", 9)) == RequestVoteReply(2, False)
     assert rig.state() is State.LEADER
@@ -372,7 +372,7 @@ def test_timeout_now_skips_pre_vote() -> None:
     assert kinds.index(PersistTerm) < kinds.index(Send)
 
 
-def test_timeout_now_is_rejected_unless_voter_is_following_a_leader() -> None:
+def test_timeout_now_requires_voting_follower_with_known_leader() -> None:
     rig = Rig()
     refused = rig.ask(TimeoutNow(), "x")
     assert refused == Refusal("no current leader to transfer leadership from")

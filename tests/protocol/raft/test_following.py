@@ -157,7 +157,7 @@ def test_introduced_server_is_accepted_as_sender() -> None:
     refused(rig, AppendEntries(9, "b"), "not a server")
 
 
-def test_servers_of_other_regions_are_rejected() -> None:
+def test_servers_from_other_regions_are_rejected() -> None:
     """A new server waits for its own region, even if another region contacts its address."""
     rig = Rig("")
     rig.feed(Introduce(frozenset(), frozenset({"x"})))
@@ -168,7 +168,7 @@ def test_servers_of_other_regions_are_rejected() -> None:
     refused(rig, AppendEntries(9, "b"), "b is a server of another region")
 
 
-def test_number_of_introduced_servers_is_limited() -> None:
+def test_introduced_server_count_is_limited() -> None:
     rig = Rig(introduced_max=2)
     rig.feed(Introduce(frozenset({"x", "y", "z"})))
     refused(rig, AppendEntries(9, "z"), "not a server")
@@ -182,7 +182,7 @@ def test_removed_server_is_rejected_once_removal_commits() -> None:
     refused(rig, AppendEntries(9, "c"), "not a server")
 
 
-def test_leader_removing_itself_is_still_accepted() -> None:
+def test_leader_is_still_accepted_during_self_removal() -> None:
     rig = Rig()
     rig.append("b", 1, (1, 1), configuration_entry(2, 1, "ac"), commit=2)
     assert rig.ask(AppendEntries(1, "b")) == AppendEntriesReply(1, 2, True)

@@ -60,7 +60,7 @@ def test_starting_server_requests_marks_from_peers() -> None:
     assert granted(rig.ask(vote("b", 4))) == (True, False)
 
 
-def test_wait_for_marks_times_out() -> None:
+def test_waiting_for_marks_times_out() -> None:
     rig = Rig(forgets=False)
     rig.now += 0.99
     assert granted(rig.ask(vote("b", 2))) == (False, True)
@@ -104,7 +104,7 @@ def test_server_with_lost_entries_does_not_campaign_and_votes_conditionally(mark
 
 
 @pytest.mark.parametrize("is_empty", [False, True])
-def test_server_with_lost_entries_denies_candidates_that_lack_them(is_empty: bool) -> None:
+def test_server_with_lost_entries_rejects_candidates_missing_them(is_empty: bool) -> None:
     rig = Rig("" if is_empty else "abc", forgets=False)
     if is_empty:
         rig.feed(Introduce(frozenset("abc")))
@@ -177,7 +177,7 @@ def test_conditional_vote_counts_only_in_unanimous_election() -> None:
     assert "lost entries" in failed.reason
 
 
-def test_candidate_that_detects_lost_entries_discounts_its_own_vote() -> None:
+def test_candidate_with_lost_entries_does_not_count_its_own_vote() -> None:
     rig = Rig()
     rig.time_out()
     rig.grant("b", pre=True)
@@ -226,7 +226,7 @@ def test_invalid_marks_are_rejected(marks: tuple[Mark, ...]) -> None:
     assert isinstance(rig.ask(Recall("b", marks)), Refusal)
 
 
-def test_number_of_stored_marks_is_bounded() -> None:
+def test_stored_marks_are_bounded() -> None:
     rig = Rig()
     for number in range(200):
         rig.ask(Recall("b", (Mark(f"gone{number}", 1, 1), Mark("c", 5, 1))))

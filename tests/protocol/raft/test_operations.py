@@ -69,7 +69,7 @@ def outcomes(rig: Rig) -> list[object]:
 
 
 def accept(rig: Rig, *followers: str) -> list[object]:
-    """Have these followers accept requests until none are left; return all outcomes."""
+    """Have these followers acknowledge all pending requests; return the outcomes."""
     found: list[object] = []
     pending = rig.appends()
     while pending:
@@ -160,7 +160,7 @@ def test_write_without_quorum_is_indeterminate_at_deadline() -> None:
     assert OperationDeadline() not in rig.timers
 
 
-def test_deposed_leaders_write_succeeds_if_new_leader_commits_it() -> None:
+def test_write_on_deposed_leader_succeeds_if_new_leader_commits_it() -> None:
     rig = leading()
     propose(rig, wait=9.0)
     rig.ask(AppendEntries(3, "c"))
@@ -169,7 +169,7 @@ def test_deposed_leaders_write_succeeds_if_new_leader_commits_it() -> None:
     assert outcomes(rig) == [ProposalDone(1, 3)]
 
 
-def test_deposed_leaders_write_fails_definitely_if_overwritten() -> None:
+def test_write_on_deposed_leader_fails_definitely_if_overwritten() -> None:
     rig = leading()
     propose(rig, wait=9.0)
     rig.append("c", 3, (2, 2), entry(3, 3))
@@ -218,7 +218,7 @@ def test_writes_at_same_index_keep_their_own_deadlines() -> None:
 # --- reads ----------------------------------------------------------------------------------------
 
 
-def test_read_waits_for_quorum_of_a_later_heartbeat_round() -> None:
+def test_read_waits_for_quorum_in_next_heartbeat_round() -> None:
     rig = leading()
     rig.fire(HeartbeatTick)
     earlier = rig.heartbeats()
@@ -251,7 +251,7 @@ def test_next_heartbeat_confirms_read_after_lost_round() -> None:
     assert beat(rig, "b") == [ReadReady(1, 2), ReadReady(2, 2)]
 
 
-def test_new_leader_reads_only_after_its_first_commit() -> None:
+def test_new_leader_defers_reads_until_first_commit() -> None:
     rig = Rig("abc", 1)
     rig.become_leader()
     first = rig.first
@@ -261,7 +261,7 @@ def test_new_leader_reads_only_after_its_first_commit() -> None:
     assert outcomes(rig) == [ReadReady(1, 3)]
 
 
-def test_sole_voter_reads_immediately() -> None:
+def test_sole_voter_serves_reads_immediately() -> None:
     rig = leading("a")
     rig.feed(ReadIndex(1, rig.now + SOON))
     assert outcomes(rig) == [ReadReady(1, 2)]
@@ -352,7 +352,7 @@ def test_transfer_fails_if_another_server_is_elected() -> None:
 # --- membership -----------------------------------------------------------------------------------
 
 
-def test_added_server_receives_the_whole_log() -> None:
+def test_added_server_receives_full_log() -> None:
     rig = leading()
     rig.feed(AddServer(1, Server("d", "d"), rig.now + SOON))
     assert rig.node.configuration == servers("abcd")
@@ -367,7 +367,7 @@ def test_added_server_receives_the_whole_log() -> None:
     assert rig.events(ConfigurationChanged) == [ConfigurationChanged(servers("abcd"), 3, True)]
 
 
-def test_nonvoter_does_not_count_until_it_is_promoted() -> None:
+def test_nonvoter_is_excluded_from_quorum_until_promoted() -> None:
     rig = leading("ab")
     rig.feed(AddServer(1, Server("c", "c", Suffrage.NONVOTER), rig.now + SOON))
     assert accept(rig, "b") == [ProposalDone(1, 3)]
@@ -415,7 +415,7 @@ def test_invalid_membership_changes_fail_definitely() -> None:
     assert outcomes(rig) == failed("cannot remove the last voter 'a'")
 
 
-def test_replication_to_removed_server_continues_until_it_sees_the_commit() -> None:
+def test_removed_server_receives_entries_until_it_learns_of_commit() -> None:
     rig = leading()
     rig.feed(RemoveServer(1, "c", rig.now + SOON))
     sent = rig.appends()
@@ -441,7 +441,7 @@ def test_replication_to_removed_server_stops_on_failure() -> None:
         assert set(rig.heartbeats()) == {"b"}
 
 
-def test_re_added_server_keeps_replicating() -> None:
+def test_replication_continues_to_re_added_server() -> None:
     rig = leading()
     rig.feed(RemoveServer(1, "c", rig.now + SOON))
     rig.yes(*rig.appends()["b"])
@@ -451,14 +451,14 @@ def test_re_added_server_keeps_replicating() -> None:
     assert set(rig.heartbeats()) == {"b", "c"}
 
 
-def test_new_address_replaces_the_old() -> None:
+def test_new_server_address_replaces_old_address() -> None:
     rig = leading()
     rig.feed(AddServer(1, Server("c", "c2"), rig.now + SOON))
     assert set(rig.appends()) == {"b", "c", "c2"}
     assert rig.node.configuration.by_id("c") == Server("c", "c2")
 
 
-def test_leader_removing_itself_steps_down_after_commit() -> None:
+def test_leader_steps_down_after_its_removal_commits() -> None:
     rig = leading()
     rig.feed(RemoveServer(1, "a", rig.now + SOON))
     assert rig.state() is State.LEADER
@@ -476,7 +476,7 @@ def test_leader_removing_itself_steps_down_after_commit() -> None:
 # --- bootstrap and shutdown -----------------------------------------------------------------------
 
 
-def test_bootstrap_writes_the_first_configuration_in_term_one() -> None:
+def test_bootstrap_writes_initial_configuration_in_term_one() -> None:
     rig = Rig("")
     rig.feed(Bootstrap(1, servers("abc")))
     kinds = [type(e).__name__ for e in rig.effects]

@@ -30,7 +30,7 @@ def test_random_schedules_preserve_invariants(first: int, count: int) -> None:
     assert counts["unknown"]
 
 
-def test_same_seed_gives_the_same_run() -> None:
+def test_same_seed_is_deterministic() -> None:
     def history(seed: int) -> object:
         world = run_schedule(seed).world
         return world.now, world.outcomes, world.invariants.committed

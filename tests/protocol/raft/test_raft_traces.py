@@ -115,7 +115,7 @@ class Player:
                 raise AssertionError(f"unknown command: {words}")
 
     def _take(self, peer: str, kind: str) -> Send:
-        """The oldest request of a kind that the peer has not answered."""
+        """Return the peer's oldest unanswered request of this type."""
         for sent in self.waiting[peer]:
             if kind_of(sent.request) == kind:
                 self.waiting[peer].remove(sent)

@@ -46,7 +46,7 @@ def test_timings_scale_nomad_defaults_by_multiplier() -> None:
         ("commit_interval", float("nan")),
     ],
 )
-def test_invalid_setting_error_names_the_setting(field: str, value: Any) -> None:
+def test_validation_error_includes_setting_name(field: str, value: Any) -> None:
     settings: dict[str, Any] = {"id": "a", "address": "a", field: value}
     with pytest.raises(UsageError, match=field):
         RaftConfig(**settings).validate()

@@ -32,7 +32,7 @@ def test_leader_replicates_in_parallel_with_its_own_write() -> None:
     assert [entry.index for entry in request.entries or ()] == [3]
 
 
-def test_majority_commits_after_leader_persists() -> None:
+def test_majority_commit_waits_for_leader_disk_write() -> None:
     rig = leading()
     propose(rig)
     rig.yes(*rig.appends()["b"])
@@ -77,7 +77,7 @@ def test_append_respects_size_limit_but_sends_at_least_one_entry() -> None:
     assert len(rig.appends()["b"][1].entries or ()) == 1
 
 
-def test_appends_in_flight_are_limited_to_the_window() -> None:
+def test_in_flight_appends_are_limited_by_window_size() -> None:
     rig = leading(append_entries_max=2, appends_in_flight_max=3)
     propose(rig, 20)
     numbers = [(e.number, e.request) for e in rig.of(Send) if e.to == "b"]
@@ -195,7 +195,7 @@ def test_refusal_counts_as_peer_failure() -> None:
     assert rig.events(PeerFailed) == [PeerFailed("b", "operation not supported")]
 
 
-def test_wiped_follower_is_sent_the_whole_log_again() -> None:
+def test_full_log_is_resent_to_wiped_follower() -> None:
     rig = leading()
     rig.now += 5.0
     rig.fire(HeartbeatTick)
@@ -259,7 +259,7 @@ def test_late_success_ends_backoff() -> None:
     assert rig.appends()["b"][1].previous_index == 3
 
 
-def test_obsolete_requests_beyond_the_window_are_dropped() -> None:
+def test_obsolete_requests_exceeding_window_are_dropped() -> None:
     rig = leading(append_entries_max=1, appends_in_flight_max=2)
     propose(rig, 2)
     for _ in range(5):

@@ -117,7 +117,7 @@ def test_unrequested_snapshot_raises_usage_error() -> None:
     assert rig.node.stats(rig.now).last_snapshot_index == 3
 
 
-def test_snapshot_has_configuration_committed_at_its_index() -> None:
+def test_snapshot_includes_committed_configuration_as_of_its_index() -> None:
     rig = follower_at(10, snapshot_threshold=5)
     rig.append("b", 1, (10, 1), configuration_entry(11, 1, "abcd"))
     rig.fire(SnapshotTick)
@@ -136,7 +136,7 @@ def compacted_leader() -> Rig:
     return rig
 
 
-def test_follower_too_far_behind_is_sent_the_snapshot() -> None:
+def test_lagging_follower_receives_snapshot() -> None:
     rig = compacted_leader()
     number, request = rig.sent(InstallSnapshot)["c"]
     assert request == InstallSnapshot(2, "a", snapshot(7, 1))
@@ -199,7 +199,7 @@ def test_snapshot_is_installed_once_its_data_arrives() -> None:
     assert rig.append("b", 3, (5, 2), entry(6, 3)) == AppendEntriesReply(3, 6, True)
 
 
-def test_log_conflicting_with_snapshot_is_discarded() -> None:
+def test_snapshot_install_discards_conflicting_log() -> None:
     rig = follower_at(2)
     rig.ask(InstallSnapshot(3, "b", snapshot(5, 2)))
     rig.feed(SnapshotReceived(Ticket(2)))
@@ -208,7 +208,7 @@ def test_log_conflicting_with_snapshot_is_discarded() -> None:
     assert (rig.node.log.first_index, rig.node.log.last_index) == (6, 5)
 
 
-def test_matching_log_keeps_entries_after_snapshot() -> None:
+def test_snapshot_install_keeps_matching_log_suffix() -> None:
     rig = follower_at(2, trailing_entries=7)
     rig.ask(InstallSnapshot(3, "b", snapshot(5, 1, "ab")))
     rig.feed(SnapshotReceived(Ticket(2)))
@@ -219,7 +219,7 @@ def test_matching_log_keeps_entries_after_snapshot() -> None:
     assert rig.node.configuration == servers("ab")
 
 
-def test_snapshot_of_committed_entries_is_skipped() -> None:
+def test_already_committed_snapshot_is_skipped() -> None:
     rig = follower_at(7)
     assert rig.ask(InstallSnapshot(1, "b", snapshot(5, 1))) == InstallSnapshotReply(1, True)
 

@@ -140,7 +140,7 @@ class Host:
             self.feed(TimerFired(timer))
 
     def accept(self, connection: Connection) -> Stream:
-        """A new inbound stream for a connection."""
+        """Return a new inbound stream for a connection."""
         stream = Stream(True, next(self._inbound_numbers))
         self.streams[stream] = connection
         return stream
@@ -323,7 +323,7 @@ class Net:
     # -- faults
 
     def partition(self, *sides: Iterable[Host]) -> None:
-        """Partition the network. Hosts that are not listed form one more side."""
+        """Partition the network. Unlisted hosts form an additional group."""
         self._sides = {host.address: i for i, side in enumerate(sides, 1) for host in side}
 
     def heal(self) -> None:
@@ -396,5 +396,5 @@ class Net:
 
 
 def all_see(hosts: Sequence[Host], name: str, status: Status) -> bool:
-    """Whether every one of these hosts sees `name` with that status."""
+    """Return whether all these hosts see `name` with the given status."""
     return all(host.status(name) == status.text for host in hosts)

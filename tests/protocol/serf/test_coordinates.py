@@ -47,7 +47,7 @@ def test_distance_includes_heights_and_valid_adjustments() -> None:
     )
 
 
-def test_force_moves_coordinate_and_coincident_points_get_random_direction() -> None:
+def test_force_moves_coordinate_and_separates_coincident_points_randomly() -> None:
     """serf-51: force 5.3 on the origin from (0,0,2.9) → (0,0,−5.3)"""
     rng = random.Random(1)
     assert push(at(0, 0, 0), 5.3, at(0, 0, 2.9), rng).vec == pytest.approx((0, 0, -5.3))
@@ -97,8 +97,8 @@ def test_invalid_update_is_rejected_without_state_change(
     assert mine.known == {"me": ORIGIN}
 
 
-def test_poisoned_coordinate_is_reset_and_counted() -> None:
-    """serf-53: a poisoned own coordinate is reset and counted"""
+def test_corrupt_coordinate_is_reset_and_counted() -> None:
+    """serf-53: a corrupt local coordinate is reset and counted"""
     mine = Coordinates("me", random.Random(1))
     assert mine.update("other", far(1e308), 0.1) == ""
     assert mine.update("other", far(-1e308), 0.1) == ""

@@ -31,7 +31,7 @@ class Recorder:
         return "bad is not welcome" if any(m.name == "bad" for m in members) else ""
 
 
-def test_without_a_filter_well_formed_nodes_are_accepted() -> None:
+def test_well_formed_nodes_are_accepted_without_filter() -> None:
     control = AdmissionControl(None, validate_names=False)
     assert control.refuse_alive(node()) == ""
     assert control.refuse_alive(node(ip=bytes(16))) == ""
@@ -53,8 +53,8 @@ def test_malformed_nodes_are_rejected_with_or_without_a_filter() -> None:
             assert member_filter.asked == [], "the filter sees only valid members"
 
 
-def test_names_are_validated_on_request() -> None:
-    """serf-35: refuses invalid node names when validation is on."""
+def test_names_are_validated_when_enabled() -> None:
+    """serf-35: rejects invalid node names when validation is enabled."""
     strict = AdmissionControl(None, validate_names=True)
     assert "other characters" in strict.refuse_alive(node("a b"))
     assert "129 characters" in strict.refuse_alive(node("x" * 129))
@@ -86,7 +86,7 @@ def test_filter_requires_alive_nodes_to_have_versions() -> None:
     assert "no protocol versions" in control.refuse_alive(node(versions=b"\1\5\2"))
 
 
-def test_cached_filter_result_is_specific_to_filter_class_and_node() -> None:
+def test_filter_results_are_cached_per_filter_class_and_node() -> None:
     class Fixed(Recorder):
         is_fixed = True
 

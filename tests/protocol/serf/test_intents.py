@@ -7,8 +7,8 @@ from swimnomad.protocol.serf.intents import IntentBuffer, IntentKind
 JOIN, LEAVE = IntentKind.JOIN, IntentKind.LEAVE
 
 
-def test_only_a_strictly_newer_intent_replaces_a_buffered_one() -> None:
-    """serf-17: newer replaces, older or equal does not, of either kind."""
+def test_buffered_intent_is_replaced_only_by_strictly_newer_intent() -> None:
+    """serf-17: only a newer intent replaces a buffered one, regardless of type."""
     buffer = IntentBuffer(limit=10)
     assert buffer.upsert("a", JOIN, 5, now=0.0)
     assert not buffer.upsert("a", JOIN, 5, now=1.0)
@@ -46,7 +46,7 @@ def test_newer_intent_refreshes_arrival_time() -> None:
     assert buffer.reap(now=150.0, timeout=100.0) == 0
 
 
-def test_intent_buffer_is_bounded_but_known_names_still_update() -> None:
+def test_full_intent_buffer_still_updates_existing_entries() -> None:
     buffer = IntentBuffer(limit=3)
     stored = [buffer.upsert(f"n{i}", JOIN, 1, now=0.0) for i in range(5)]
     assert stored == [True, True, True, False, False]

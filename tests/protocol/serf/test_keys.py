@@ -33,7 +33,7 @@ def text(key: bytes) -> str:
     return base64.b64encode(key).decode()
 
 
-def test_key_is_rotated_in_the_whole_pool() -> None:
+def test_key_rotation_is_cluster_wide() -> None:
     """serf-47: install/use/remove/list keys work cluster-wide."""
     net = Net()
     a, b, c = hosts = net.pool(3, key=OLD)
@@ -91,7 +91,7 @@ def test_key_operations_fail_without_encryption(action: KeyAction, message: str)
     assert set(outcome.messages.values()) == {message}
 
 
-def test_protocol_without_queries_cannot_change_keys() -> None:
+def test_key_operations_require_protocol_with_query_support() -> None:
     a = Net().add(serf_config("a", protocol_version=3), keyring=Keyring(primary=OLD))
     outcome = a.change_keys(INSTALL, NEW)
     assert (outcome.error, outcome.may_have_happened) == ("Feature not supported", False)
@@ -129,7 +129,7 @@ def test_keyring_is_persisted_after_each_change() -> None:
     ]
 
 
-def test_member_logs_why_it_cannot_list_keys() -> None:
+def test_list_keys_failure_reason_is_logged() -> None:
     """Operators need the log, because Nomad's responses only count the failures."""
     a = Net().add(serf_config("a"))
     a.change_keys(LIST)
@@ -164,7 +164,7 @@ def test_truncated_key_list_is_reported_to_caller() -> None:
     assert "showing first 17 of 50 keys" in outcome.messages["a"]
 
 
-def test_recorded_key_query_gets_recorded_response() -> None:
+def test_key_query_response_matches_recording() -> None:
     vectors = {vector["name"]: vector for vector in load("gossip-udp")}
     query = vectors["keyring/encrypted.has-crc.serf-query(_serf_list-keys){key-request}/2"]
     answer = vectors["keyring/encrypted.serf-query-response{key-response}/3"]

@@ -10,7 +10,7 @@ from swimnomad.protocol.serf.lamport import LTIME_MAX, LamportClock
 FORMULAS = Path(__file__).parents[2] / "vectors" / "formulas.json"
 
 
-def test_clock_follows_the_recorded_script() -> None:
+def test_clock_matches_recorded_script() -> None:
     table = next(v for v in json.loads(FORMULAS.read_text()) if v["name"] == "lamport-clock")
     clock = LamportClock()
     for step in table["decoded"]:

@@ -11,7 +11,7 @@ from swimnomad.protocol.serf.leave import (
 )
 
 
-def test_leave_goes_through_its_phases_in_order() -> None:
+def test_leave_phases_run_in_order() -> None:
     leaving = Leaving(1)
     assert leaving.phase is LeavePhase.INTENT
     phases = [leaving.advance() for _ in range(3)]

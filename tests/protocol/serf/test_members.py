@@ -26,7 +26,7 @@ def test_status_names_match_serf() -> None:
     assert [int(status) for status in Status] == [0, 1, 2, 3, 4]
 
 
-def test_member_is_only_in_the_list_for_its_status() -> None:
+def test_status_lists_contain_only_matching_members() -> None:
     table = SerfMemberTable()
     for status in (Status.ALIVE, Status.FAILED, Status.LEFT, Status.FAILED, Status.LEAVING):
         table.store(member("a", status))
@@ -70,7 +70,7 @@ def test_version_changes_when_push_pull_state_changes() -> None:
     assert table.status_ltimes() == {"a": 3}
 
 
-def test_eviction_picks_longest_departed_member_and_never_a_live_one() -> None:
+def test_eviction_picks_oldest_departed_member_and_skips_live_members() -> None:
     table = SerfMemberTable()
     table.store(member("alive"))
     assert table.oldest_gone() is None

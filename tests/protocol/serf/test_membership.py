@@ -61,7 +61,7 @@ class Bench:
         assert self.status(name) is status
 
 
-def test_new_node_is_alive_with_its_tags_and_status_time_zero() -> None:
+def test_new_node_starts_alive_with_tags_and_zero_status_time() -> None:
     bench = Bench()
     (event,) = bench.m.on_node_joined(node(meta=b"\xff\x81\xa1a\xa1b"), 1.0)
     assert isinstance(event, MemberJoined)
@@ -73,7 +73,7 @@ def test_new_node_is_alive_with_its_tags_and_status_time_zero() -> None:
 
 
 def test_joining_node_applies_buffered_join_intent() -> None:
-    """serf-39: a buffered join: alive with that ltime."""
+    """serf-39: a buffered join makes the node alive at the intent's ltime."""
     bench = Bench()
     assert bench.m.on_join_intent("b", 7, 0.0) == PASS_ON
     bench.m.on_node_joined(node(), 1.0)
@@ -81,7 +81,7 @@ def test_joining_node_applies_buffered_join_intent() -> None:
 
 
 def test_joining_node_applies_buffered_leave_intent() -> None:
-    """serf-39: a later leave: leaving with that ltime."""
+    """serf-39: a later leave marks the node leaving at the intent's ltime."""
     bench = Bench()
     bench.m.on_join_intent("b", 7, 0.0)
     assert bench.m.on_leave_intent("b", 8, 0.0) == PASS_ON
@@ -90,7 +90,7 @@ def test_joining_node_applies_buffered_leave_intent() -> None:
 
 
 @pytest.mark.parametrize("status", [Status.FAILED, Status.LEFT])
-def test_member_that_comes_back_keeps_its_status_time(status: Status) -> None:
+def test_rejoining_member_keeps_its_status_time(status: Status) -> None:
     bench = Bench()
     bench.bring("b", status)
     before = bench.ltime("b")
@@ -155,7 +155,7 @@ def test_update_replaces_tags_port_and_versions() -> None:
 
 
 def test_newer_join_intent_advances_status_time_and_cancels_leaving() -> None:
-    """serf-37: newer updates status ltime and clock (ltime+1), turns leaving into alive."""
+    """serf-37: a newer join sets status ltime and clock (ltime+1), and cancels leaving."""
     bench = Bench()
     bench.bring("b", Status.LEAVING)
     assert bench.m.on_join_intent("b", 20, 1.0) == PASS_ON
@@ -163,7 +163,7 @@ def test_newer_join_intent_advances_status_time_and_cancels_leaving() -> None:
 
 
 def test_older_or_equal_join_intent_is_dropped() -> None:
-    """serf-37: older is dropped."""
+    """serf-37: an older join intent is dropped."""
     bench = Bench()
     bench.bring("b", Status.LEAVING)
     assert bench.m.on_join_intent("b", 4, 1.0) == IGNORE
@@ -173,7 +173,7 @@ def test_older_or_equal_join_intent_is_dropped() -> None:
 
 
 def test_join_intent_for_unknown_node_is_rebroadcast_once() -> None:
-    """serf-37: unknown name is buffered, second copy not rebroadcast."""
+    """serf-37: an intent for an unknown node is buffered; duplicates are not rebroadcast."""
     bench = Bench()
     assert bench.m.on_join_intent("x", 20, 1.0) == PASS_ON
     assert bench.m.on_join_intent("x", 20, 1.0) == IGNORE
@@ -189,8 +189,8 @@ def test_join_intent_does_not_revive_departed_member(status: Status) -> None:
     assert (bench.status("b"), bench.ltime("b")) == (status, 20)
 
 
-def test_newer_leave_intent_turns_alive_into_leaving() -> None:
-    """serf-38: newer turns alive into leaving and advances the clock; older is dropped."""
+def test_newer_leave_intent_marks_alive_member_leaving() -> None:
+    """serf-38: a newer leave sets leaving and advances the clock; an older one is dropped."""
     bench = Bench()
     bench.bring("b", Status.ALIVE)
     assert bench.m.on_leave_intent("b", 30, 1.0) == PASS_ON
@@ -200,15 +200,15 @@ def test_newer_leave_intent_turns_alive_into_leaving() -> None:
     assert bench.ltime("b") == 30
 
 
-def test_leave_intent_about_an_unknown_name_is_buffered_once() -> None:
-    """serf-38: unknown is buffered once."""
+def test_leave_intent_for_unknown_node_is_buffered_once() -> None:
+    """serf-38: an intent for an unknown node is buffered once."""
     bench = Bench()
     assert bench.m.on_leave_intent("x", 30, 1.0) == PASS_ON
     assert bench.m.on_leave_intent("x", 30, 1.0) == IGNORE
     assert bench.m.intents.find("x")[:2] == (IntentKind.LEAVE, 30)
 
 
-def test_leave_intent_turns_failed_into_left_and_keeps_departure_time() -> None:
+def test_leave_intent_marks_failed_member_left_and_keeps_departure_time() -> None:
     bench = Bench()
     bench.bring("b", Status.FAILED, now=3.0)
     verdict = bench.m.on_leave_intent("b", 30, 10.0)
@@ -240,7 +240,7 @@ def test_live_node_refutes_leave_intent_about_itself() -> None:
     assert bench.status("me") is Status.LEAVING
 
 
-def test_leave_at_own_join_time_is_refuted_but_older_leave_is_not() -> None:
+def test_leave_is_refuted_unless_older_than_local_join() -> None:
     bench = Bench()
     bench.m.on_join_intent("me", 5, 0.0)
     assert bench.m.on_leave_intent("me", 5, 1.0, is_alive=True) == IntentDecision(refute=True)
@@ -254,7 +254,7 @@ def test_leave_intent_with_prune_requests_pruning_in_every_status(status: Status
     assert bench.m.on_leave_intent("b", 30, 1.0, prune=True).prune
 
 
-def test_own_record_is_never_pruned() -> None:
+def test_local_record_is_never_pruned() -> None:
     bench = Bench()
     assert not bench.m.on_leave_intent("me", 9, 1.0, prune=True).prune
 
@@ -270,7 +270,7 @@ def test_prune_erases_departed_or_leaving_member(status: Status) -> None:
     assert "b" not in bench.m.table.members
 
 
-def test_prune_skips_member_that_is_alive_again() -> None:
+def test_prune_skips_revived_member() -> None:
     bench = Bench()
     bench.bring("b", Status.ALIVE)
     assert bench.m.prune("b") is None
@@ -278,7 +278,7 @@ def test_prune_skips_member_that_is_alive_again() -> None:
     assert bench.status("b") is Status.ALIVE
 
 
-def test_pruned_live_member_returns_when_it_refutes() -> None:
+def test_pruned_live_member_is_restored_on_refutation() -> None:
     bench = Bench()
     bench.bring("b", Status.LEAVING)
     bench.m.prune("b")
@@ -293,7 +293,7 @@ def test_pruned_live_member_returns_when_it_refutes() -> None:
     assert not bench.m.ghosts
 
 
-def test_refutation_at_same_time_as_leave_restores_pruned_member() -> None:
+def test_refutation_with_same_ltime_as_leave_restores_pruned_member() -> None:
     """A later leave may have the same Lamport time as the member's refutation."""
     bench = Bench()
     bench.bring("b", Status.LEAVING)
@@ -308,7 +308,7 @@ def test_refutation_at_same_time_as_leave_restores_pruned_member() -> None:
 
 
 @pytest.mark.parametrize("fate", ["gone", "back"])
-def test_pruned_member_is_no_ghost_after_gossip_layer_update(fate: str) -> None:
+def test_gossip_layer_update_clears_ghost_of_pruned_member(fate: str) -> None:
     bench = Bench()
     bench.bring("b", Status.LEAVING)
     bench.m.prune("b")
@@ -320,7 +320,7 @@ def test_pruned_member_is_no_ghost_after_gossip_layer_update(fate: str) -> None:
     assert ("b" in bench.m.table.members) is (fate == "back")
 
 
-def test_explicit_join_wins_tie_with_leave_but_implied_join_does_not() -> None:
+def test_only_explicit_join_wins_tie_with_leave() -> None:
     bench = Bench()
     bench.bring("b", Status.LEAVING)
     assert bench.m.on_join_intent("b", 5, 1.0, is_implied=True) == IGNORE
@@ -331,7 +331,7 @@ def test_explicit_join_wins_tie_with_leave_but_implied_join_does_not() -> None:
 
 
 @pytest.mark.parametrize("is_pruned", [False, True])
-def test_leaving_members_are_found_by_leave_time(is_pruned: bool) -> None:
+def test_leaving_members_are_selected_by_leave_time(is_pruned: bool) -> None:
     bench = Bench()
     bench.bring("b", Status.LEAVING)
     if is_pruned:
@@ -359,7 +359,7 @@ def test_upstream_ignores_ties_and_prunes_live_members_permanently() -> None:
     assert isinstance(bench.m.prune("c"), MemberReaped)
 
 
-def test_only_members_older_than_the_limit_are_reaped() -> None:
+def test_only_expired_members_are_reaped() -> None:
     """serf-16: reaps only members older than the limit."""
     bench = Bench(reconnect_timeout=10.0, tombstone_timeout=20.0)
     bench.bring("f-old", Status.FAILED, now=0.0)
@@ -372,7 +372,7 @@ def test_only_members_older_than_the_limit_are_reaped() -> None:
     assert list(bench.m.table.members) == ["me", "alive"]
 
 
-def test_reaping_removes_old_buffered_intents_of_both_kinds() -> None:
+def test_reaping_removes_expired_join_and_leave_intents() -> None:
     """serf-16: reaps buffered intents older than RecentIntentTimeout, both types."""
     bench = Bench(recent_intent_timeout=10.0)
     bench.m.on_join_intent("x", 3, 0.0)
@@ -410,7 +410,7 @@ def test_local_record_is_reaped_only_after_leave_and_remains_accessible() -> Non
     assert event.member.status is Status.LEFT
 
 
-def test_full_table_evicts_longest_departed_member() -> None:
+def test_full_table_evicts_oldest_departed_member() -> None:
     bench = Bench(nodes_max=3)
     bench.bring("gone", Status.FAILED)
     bench.bring("b", Status.ALIVE)

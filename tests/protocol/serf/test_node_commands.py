@@ -41,7 +41,7 @@ def has_received(host: Host, event: tuple[str, bytes]) -> bool:
 # -- user events
 
 
-def test_user_events_reach_the_others_with_name_and_payload_in_order() -> None:
+def test_user_events_are_delivered_in_order_with_name_and_payload() -> None:
     """serf-6: delivers user events with name and payload to other nodes in order."""
     net = Net()
     a, b = net.pool(2)
@@ -53,8 +53,8 @@ def test_user_events_reach_the_others_with_name_and_payload_in_order() -> None:
     assert a.announced(UserEventFinished) == [UserEventFinished(i) for i in (1, 2, 3)]
 
 
-def test_user_events_above_the_limit_are_rejected() -> None:
-    """serf-7: refuses user events above the limit: "user event exceeds"."""
+def test_oversized_user_events_are_rejected() -> None:
+    """serf-7: rejects oversized user events with "user event exceeds"."""
     a = Net().add(serf_config("a"))
     a.user_event("n", bytes(512))
     a.user_event("n", bytes(511))  # Name and payload fit, but the encoded message does not.
@@ -90,7 +90,7 @@ def test_invalid_unicode_event_name_is_rejected() -> None:
 
 
 def test_join_replays_old_events_once_unless_ignore_old_is_set() -> None:
-    """serf-20: ignoreOld delivers none of the older events; without it once each."""
+    """serf-20: ignoreOld skips old events; otherwise each is delivered once."""
     net = Net()
     a = net.add(serf_config("a"))
     for name in ("one", "two"):
@@ -124,7 +124,7 @@ def test_tag_changes_reach_all_nodes_as_one_update() -> None:
 
 @pytest.mark.parametrize(("version", "shown"), [(2, {"role": "db"}), (3, {"role": "db", "x": "y"})])
 def test_local_member_has_local_tags(version: int, shown: dict[str, str]) -> None:
-    """serf-29: own tags before and after a change, status alive."""
+    """serf-29: the local member is alive and has the current tags before and after a change."""
     a = Net().add(serf_config("a", tags={"role": "web"}, protocol_version=version))
     member = a.node.local_member
     assert (member.tags, member.status) == ({"role": "web"}, Status.ALIVE)
@@ -134,8 +134,8 @@ def test_local_member_has_local_tags(version: int, shown: dict[str, str]) -> Non
     assert member.versions == bytes((1, 5, 2, 2, 5, version))
 
 
-def test_overlong_tags_change_nothing() -> None:
-    """serf-42: over-long metadata is an error."""
+def test_oversized_tags_are_rejected_without_state_change() -> None:
+    """serf-42: oversized metadata is an error."""
     a = Net().add(serf_config("a", tags={"role": "web"}))
     a.set_tags(role="x" * 600)
     (outcome,) = a.announced(TagsFinished)
@@ -155,7 +155,7 @@ def test_tags_take_effect_despite_broadcast_timeout() -> None:
     assert a.node.local_member.tags == {"role": "web"}
 
 
-def test_node_that_leaves_keeps_its_tags() -> None:
+def test_leaving_node_keeps_its_tags() -> None:
     a = Net().add(serf_config("a"))
     a.leave()
     a.set_tags(role="web")
@@ -174,7 +174,7 @@ def test_concurrent_joins_are_serialized() -> None:
     assert [event.joined for event in a.announced(JoinFinished)] == [1, 1]
 
 
-def test_too_many_waiting_joins_are_rejected() -> None:
+def test_pending_joins_are_limited() -> None:
     net = Net()
     a, b = net.add(serf_config("a", waits_max=1)), net.add(serf_config("b"))
     for _ in range(3):
@@ -205,7 +205,7 @@ def test_leave_fails_queued_joins() -> None:
     assert [event.joined for event in a.announced(JoinFinished)] == [1, 0]
 
 
-def test_too_many_waiting_force_leaves_are_rejected() -> None:
+def test_pending_force_leaves_are_limited() -> None:
     net = Net()
     a, _, _ = net.pool(3, waits_max=1)
     a.force_leave("x")
@@ -225,7 +225,7 @@ def test_force_leave_reports_broadcast_timeout() -> None:
     assert outcome.may_have_happened
 
 
-def test_broadcast_finishing_after_timeout_is_ignored() -> None:
+def test_late_broadcast_completion_is_ignored() -> None:
     net = Net()
     a, _b = net.pool(2, broadcast_timeout=0.01)
     a.force_leave("x")
@@ -248,8 +248,8 @@ class Bouncer:
 
 
 @pytest.mark.parametrize("refuser", ["a", "b"])
-def test_rejecting_filter_on_either_side_prevents_the_join(refuser: str) -> None:
-    """serf-32: prevents the join and is invoked on both sides."""
+def test_filter_on_either_side_can_reject_join(refuser: str) -> None:
+    """serf-32: the filter runs on both sides and prevents the join."""
     net = Net()
     filters = {
         "a": Bouncer("b" if refuser == "a" else ""),
@@ -271,7 +271,7 @@ def test_rejecting_filter_on_either_side_prevents_the_join(refuser: str) -> None
 
 
 def test_initial_stats_match_serf() -> None:
-    """serf-31: the statistics of a fresh node have Serf's names and values."""
+    """serf-31: a new node's stats match Serf's names and values."""
     assert Net().add(serf_config("a")).node.stats() == {
         "members": "1",
         "failed": "0",
@@ -313,8 +313,8 @@ def test_unstarted_node_has_only_name_and_tags() -> None:
         node.handle(Join(1, ()), 0.0)
 
 
-def test_bad_configuration_is_rejected_immediately() -> None:
-    """serf-1: refuses version 6 at start."""
+def test_invalid_configuration_is_rejected_immediately() -> None:
+    """serf-1: rejects protocol version 6 at startup."""
     config = msgspec.structs.replace(serf_config("a"), protocol_version=6)
     with pytest.raises(UsageError, match="version 6"):
         SerfNode(config, random.Random(1))

@@ -74,7 +74,7 @@ def queued(host: Host, queue: str) -> int:
 
 
 def exchange(host: Host, state: MemberState, *, is_join: bool = False) -> MemberState:
-    """A push/pull from a peer; returns the node's own Serf state."""
+    """Deliver a push/pull from a peer and return the local Serf state."""
     codec = StreamCodec(StreamSettings(), Keyring(), lambda: bytes(12))
     record = NodeRecord("peer", 1, b"\x0a\x09\x09\x09", 7946, b"\xff\x80", VERSIONS, 0)
     request = PushPull(is_join, (record,), encode_serf(state))
@@ -94,7 +94,7 @@ def exchange(host: Host, state: MemberState, *, is_join: bool = False) -> Member
 # -- intents
 
 
-def test_repeated_join_intent_is_skipped_until_its_member_is_erased(host: Host) -> None:
+def test_duplicate_join_intent_is_skipped_until_member_is_erased(host: Host) -> None:
     introduce(host, "x")
     for _ in range(3):
         deliver(host, JoinIntent(20, "x"))
@@ -106,7 +106,7 @@ def test_repeated_join_intent_is_skipped_until_its_member_is_erased(host: Host) 
     assert queued(host, "intent") == 3
 
 
-def test_repeated_join_intents_are_counted_in_the_metrics(host: Host) -> None:
+def test_duplicate_join_intents_are_counted_in_metrics(host: Host) -> None:
     samples: list[str] = []
     host.node.set_sample_listener(lambda metric, _: samples.append(metric))
     introduce(host, "x")
@@ -116,7 +116,7 @@ def test_repeated_join_intents_are_counted_in_the_metrics(host: Host) -> None:
 
 
 def test_intent_for_unknown_node_is_rebroadcast_once(host: Host) -> None:
-    """serf-37: unknown name is buffered, second copy not rebroadcast."""
+    """serf-37: an intent for an unknown node is buffered; duplicates are not rebroadcast."""
     for _ in range(2):
         deliver(host, JoinIntent(20, "x"))
         assert queued(host, "intent") == 1
@@ -163,7 +163,7 @@ def test_pruning_a_left_member_erases_it_immediately(host: Host) -> None:
     assert host.announced(MemberReaped)[0].member.status is Status.LEFT
 
 
-def test_pruning_a_leaving_member_waits_without_blocking_anything(host: Host) -> None:
+def test_pruning_a_leaving_member_is_deferred_without_blocking(host: Host) -> None:
     """serf-11: force-leave with prune removes a leaving node, 6 s later."""
     introduce(host, "x")
     deliver(host, LeaveIntent(9, "x", prune=True))
@@ -184,7 +184,7 @@ def test_pruned_member_returns_after_late_refutation(host: Host) -> None:
     assert host.status("x") == "alive"
 
 
-def test_member_that_refutes_meanwhile_is_not_pruned(host: Host) -> None:
+def test_refutation_cancels_pending_prune(host: Host) -> None:
     introduce(host, "x")
     deliver(host, LeaveIntent(9, "x", prune=True))
     deliver(host, JoinIntent(10, "x"))
@@ -196,7 +196,7 @@ def test_member_that_refutes_meanwhile_is_not_pruned(host: Host) -> None:
 
 
 def test_user_events_are_emitted_once_and_rebroadcast(host: Host) -> None:
-    """serf-41: several events with one ltime; exact repeats dropped."""
+    """serf-41: events may share an ltime; exact duplicates are dropped."""
     for payload in (b"x", b"x", b"y", b""):
         deliver(host, UserEvent(3, "deploy", payload, coalesce=True))
     deliver(host, UserEvent(3, "deploy", None))
@@ -232,7 +232,7 @@ def query(ltime: int, number: int, flags: int = 0) -> Query:
 
 
 def test_queries_are_rebroadcast_once_without_automatic_reply(host: Host) -> None:
-    """serf-41: query repeats are recognised by ltime+ID."""
+    """serf-41: duplicate queries are detected by ltime and ID."""
     for ltime, number in ((5, 1), (5, 1), (5, 2), (6, 1)):
         deliver(host, query(ltime, number, QueryFlag.ACK))
     assert queued(host, "query") == 3
@@ -279,7 +279,7 @@ def test_relay_forwards_inner_message_without_decoding_it(host: Host) -> None:
 
 
 def test_recorded_relay_is_decoded(host: Host) -> None:
-    """serf-48: the recorded message of the reference."""
+    """serf-48: a message recorded from the reference implementation."""
     recorded = bytes.fromhex(
         "080982a8446573744164647283a24950a47f00001fa4506f7274cd1f0aa45a6f6e65a0a8446573744e61"
         "6d65a37079310585a5466c61677300a446726f6da26e33a249444ea54c54696d6532a75061796c6f6164"
@@ -386,7 +386,7 @@ def test_local_state_has_local_status_and_full_event_buffer(host: Host) -> None:
     assert "me" in state.status_ltimes
 
 
-def test_merged_state_turns_failed_member_into_left(host: Host) -> None:
+def test_merged_state_marks_failed_member_left(host: Host) -> None:
     introduce(host, "x")
     bury(host, "x")
     exchange(host, MemberState(1, {"x": 3}, ("x",)))
@@ -401,7 +401,7 @@ def test_state_listing_local_node_as_left_is_refuted(host: Host) -> None:
     assert host.node.local_member.status_ltime > 5
 
 
-def test_unknown_status_time_for_local_node_is_refuted_with_join(
+def test_unexpected_local_status_time_is_refuted_with_join(
     host: Host,
 ) -> None:
     exchange(host, MemberState(5, {"me": 4}))
@@ -433,7 +433,7 @@ def test_invalid_serf_state_is_dropped_but_nodes_are_still_merged(host: Host, st
 # -- floods
 
 
-def test_intents_for_unknown_names_are_bounded() -> None:
+def test_buffered_intents_for_unknown_nodes_are_bounded() -> None:
     host = Net().add(serf_config("me", intents_max=50, queue_check_interval=1.0))
     rng = random.Random(1)
     for i in range(200):
@@ -441,7 +441,7 @@ def test_intents_for_unknown_names_are_bounded() -> None:
     assert queued(host, "intent") == 50
 
 
-def test_overlong_queue_is_pruned_at_next_check() -> None:
+def test_oversized_queue_is_pruned_at_next_check() -> None:
     host = Net().add(serf_config("me", queue_depth_max=10, queue_check_interval=5.0))
     for i in range(30):
         deliver(host, UserEvent(1, f"event-{i}", b""))

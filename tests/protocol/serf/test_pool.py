@@ -38,7 +38,7 @@ def test_joined_nodes_see_each_other_as_alive() -> None:
 
 
 def test_join_sets_status_time_and_advances_clock() -> None:
-    """serf-40: status ltime 1 for the newcomer and a clock beyond it; a leave advances it."""
+    """serf-40: a new node has status ltime 1 and a later clock; a leave advances the clock."""
     net, a, b = two()
     net.until(lambda: a.node.members["b"].status_ltime == 1)
     before = int(a.node.stats()["member_time"])
@@ -55,7 +55,7 @@ def test_killed_node_is_marked_failed_then_reaped() -> None:
     assert a.kinds("b") == ["MemberJoined", "MemberFailed", "MemberReaped"]
 
 
-def test_graceful_leave_is_marked_left() -> None:
+def test_graceful_leave_marks_node_left() -> None:
     """serf-3: member-join then member-leave; the status becomes left."""
     net, a, b = two()
     leave(b)
@@ -67,7 +67,7 @@ def test_graceful_leave_is_marked_left() -> None:
 
 
 def test_leave_rejoin_leave_converges_to_left_and_queues_drain() -> None:
-    """serf-4: all settle on left and every intent queue drains to 0."""
+    """serf-4: all nodes converge on left and every intent queue drains."""
     net = Net()
     a, b, c = net.pool(3)
     leave(c)
@@ -100,8 +100,8 @@ def test_force_leave_marks_failed_node_left_everywhere() -> None:
     assert all(host.announced(MemberLeft)[0].forced for host in (a, b))
 
 
-def test_force_leave_of_an_unknown_name_succeeds() -> None:
-    """serf-14: of an unknown name succeeds."""
+def test_force_leave_of_unknown_node_succeeds() -> None:
+    """serf-14: force-leave of an unknown node succeeds."""
     net, a, b = two()
     operation = a.force_leave("nobody")
     net.until(lambda: bool(a.announced(ForceLeaveFinished)))
@@ -119,7 +119,7 @@ def test_force_leave_of_live_node_is_refuted() -> None:
     assert all_see([a, b, c], "c", Status.ALIVE)
 
 
-def test_force_left_sole_peer_stays_leaving_until_push_pull() -> None:
+def test_force_leave_of_only_peer_stays_pending_until_push_pull() -> None:
     # With no other live member, the intent is not broadcast and spreads only by push/pull.
     net, a, b = two()
     net.run(2.0)
@@ -167,7 +167,7 @@ def test_force_leave_with_prune_erases_a_leaving_node_everywhere() -> None:
     assert a.statuses() == b.statuses() == {"a": "alive", "b": "alive"}
 
 
-def test_unknowingly_pruned_live_node_returns_after_push_pull() -> None:
+def test_live_node_that_missed_its_prune_rejoins_after_push_pull() -> None:
     """With no other live member, the leave is not broadcast and spreads only by push/pull."""
     net, a, b = two(gossip={"push_pull_interval": 30.0})
     net.until(lambda: a.node.members["b"].status_ltime == 1)  # Its join intent has arrived.
@@ -180,7 +180,7 @@ def test_unknowingly_pruned_live_node_returns_after_push_pull() -> None:
 
 
 @pytest.mark.parametrize("prune", [False, True])
-def test_leave_with_same_time_as_missed_join_is_refuted(prune: bool) -> None:
+def test_leave_with_same_ltime_as_missed_join_is_refuted(prune: bool) -> None:
     """A push/pull shows no difference, so the member is contacted directly."""
     net = Net()
     a, b = net.add(serf_config("a")), net.add(serf_config("b"))
@@ -199,7 +199,7 @@ def test_leave_with_same_time_as_missed_join_is_refuted(prune: bool) -> None:
 
 
 @pytest.mark.parametrize("prune", [False, True])
-def test_upstream_agent_that_missed_its_force_leave_returns(prune: bool) -> None:
+def test_upstream_agent_rejoins_after_missing_its_force_leave(prune: bool) -> None:
     """Serf silently adopts a status time, and then refutes only newer leaves."""
     net = Net()
     a = net.add(serf_config("a"))
@@ -215,7 +215,7 @@ def test_upstream_agent_that_missed_its_force_leave_returns(prune: bool) -> None
 
 
 def test_left_member_is_reaped_on_both_sides() -> None:
-    """serf-9: one member on both sides."""
+    """serf-9: each side ends up with one member."""
     _net, a, b = two(tombstone_timeout=0.0, reconnect_timeout=0.0)
     leave(b)
     a.net.until(lambda: list(a.node.members) == ["a"])
@@ -224,7 +224,7 @@ def test_left_member_is_reaped_on_both_sides() -> None:
 
 
 def test_rejoined_node_shows_its_new_role() -> None:
-    """serf-10: shown with the new role."""
+    """serf-10: a rejoined node is listed with its new role."""
     net = Net()
     a = net.add(serf_config("a"))
     b = net.add(serf_config("b", tags={"role": "web"}))
@@ -241,7 +241,7 @@ def test_rejoined_node_shows_its_new_role() -> None:
 
 @pytest.mark.parametrize("port", [7946, 7947])
 def test_restarted_failed_node_is_reconnected(port: int) -> None:
-    """serf-12: join, failed, join; the same with two nodes on one IP address."""
+    """serf-12: join, failed, join; also when two nodes share an IP address."""
     net = Net()
     a = net.add(serf_config("a"), address=Address("10.0.0.1", 7946))
     address = Address("10.0.0.1" if port != 7946 else "10.0.0.2", port)
@@ -257,7 +257,7 @@ def test_restarted_failed_node_is_reconnected(port: int) -> None:
     assert a.node.flap_count == 1
 
 
-def test_fast_restart_with_other_tags_and_a_lower_protocol_is_an_update() -> None:
+def test_fast_restart_with_new_tags_and_older_protocol_emits_update() -> None:
     """serf-13: join then update, with new tags and new DelegateCur."""
     net = Net()
     a = net.add(serf_config("a"))
@@ -290,7 +290,7 @@ def test_lifecycle_states_and_idempotent_leave_and_shutdown() -> None:
     assert [lifecycle.text for lifecycle in Lifecycle] == ["alive", "leaving", "left", "shutdown"]
 
 
-def test_node_that_left_and_was_shut_down_can_join_again() -> None:
+def test_node_can_rejoin_after_leave_and_shutdown() -> None:
     """serf-19: both see two alive members."""
     net, a, b = two()
     leave(b)

@@ -40,7 +40,7 @@ class Bench:
         self.writer = StateWriter(self.clocks, self.table, self.ghosts, self.events)
 
 
-def test_state_carries_clocks_status_times_left_members_and_the_whole_buffer() -> None:
+def test_state_includes_clocks_status_times_left_members_and_event_buffer() -> None:
     """serf-43: clocks, all status ltimes, left members and the full event buffer."""
     bench = Bench()
     bench.clocks.member.witness(10)
@@ -59,7 +59,7 @@ def test_state_carries_clocks_status_times_left_members_and_the_whole_buffer() -
     assert sum(slot is not None for slot in state.events) == 1
 
 
-def test_state_of_an_idle_node_has_512_empty_slots() -> None:
+def test_idle_node_state_has_512_empty_slots() -> None:
     assert b"\xdc\x02\x00" + b"\xc0" * 512 in Bench().writer.write()
 
 
@@ -72,7 +72,7 @@ def test_state_includes_pruned_live_members() -> None:
     assert state.left_members == ()
 
 
-def test_unchanged_state_is_not_encoded_again() -> None:
+def test_unchanged_state_is_not_re_encoded() -> None:
     bench = Bench()
     written = bench.writer.write()
     assert bench.writer.write() is written
@@ -133,7 +133,7 @@ def test_buffered_events_are_replayed_in_ring_order_without_coalescing() -> None
     ]
 
 
-def test_already_known_joins_are_skipped() -> None:
+def test_known_joins_are_skipped() -> None:
     table = SerfMemberTable()
     for name, status in (("same", Status.ALIVE), ("newer", Status.ALIVE), ("tie", Status.LEAVING)):
         table.store(member(name, status, 4))

@@ -30,11 +30,11 @@ def test_node_filter_matches_listed_names() -> None:
     ("expression", "matches"),
     [("e", True), ("^e", False), ("^w.b$", True), (r"\Aweb\z", True), ("(?i)WEB", True)],
 )
-def test_expression_may_match_anywhere_in_a_tag(expression: str, matches: bool) -> None:
+def test_tag_regex_is_unanchored(expression: str, matches: bool) -> None:
     assert is_for(TagFilter("role", expression)) is matches
 
 
-def test_missing_tag_reads_as_empty() -> None:
+def test_missing_tag_is_treated_as_empty() -> None:
     assert is_for(TagFilter("build", "^$"))
     assert not is_for(TagFilter("build", "."))
 
@@ -62,6 +62,6 @@ def test_pathological_regex_does_not_backtrack() -> None:
     assert time.process_time() - begin < 5
 
 
-def test_tag_that_is_not_utf_8_can_be_matched() -> None:
+def test_non_utf8_tag_can_be_matched() -> None:
     tags = {"role": b"w\xffb".decode("utf-8", "surrogateescape")}
     assert passes([encode_filter(TagFilter("role", "^w.b$"))], "n1", tags)

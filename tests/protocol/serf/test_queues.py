@@ -1,4 +1,4 @@
-"""The three broadcast queues: order of service, depth, pruning."""
+"""Priority, depth and pruning of the three broadcast queues."""
 
 from __future__ import annotations
 
@@ -19,10 +19,10 @@ def config(**settings: int) -> SerfConfig:
     ("depth_min", "members", "expected"),
     [(0, 100, 4096), (1024, 100, 1024), (16, 100, 200), (16, 101, 202)],
 )
-def test_maximum_depth_grows_with_the_pool_if_a_minimum_is_set(
+def test_max_queue_depth_scales_with_cluster_size_if_minimum_is_set(
     depth_min: int, members: int, expected: int
 ) -> None:
-    """serf-8: 4096 by default; minimum 1024: 1024; minimum 16: 200, with 101 members 202."""
+    """serf-8: default 4096; minimum 1024 gives 1024; 16 gives 200, or 202 with 101 members."""
     assert queue_depth_max(config(queue_depth_min=depth_min), members) == expected
 
 
@@ -51,7 +51,7 @@ def test_retransmit_count_scales_with_member_count() -> None:
     assert queues.take_finished() == []
 
 
-def test_long_queue_is_reported_and_overlong_queue_is_pruned() -> None:
+def test_deep_queue_is_reported_and_pruned_above_max_depth() -> None:
     queues = BroadcastQueues(config(queue_depth_warning=2, queue_depth_max=3))
     queues.intents.queue(b"1")
     assert queues.check(members=1) == []

@@ -1,4 +1,4 @@
-"""The ring of recent queries."""
+"""The ring buffer of recent queries."""
 
 from __future__ import annotations
 
@@ -6,8 +6,8 @@ from swimnomad.protocol.serf.lamport import LTIME_MAX
 from swimnomad.protocol.serf.received_queries import IDS_PER_LTIME_MAX, QueryBuffer, QueryReception
 
 
-def test_query_repeats_are_recognised_by_lamport_time_and_id() -> None:
-    """serf-41: query repeats are recognised by ltime+ID."""
+def test_duplicate_queries_are_detected_by_lamport_time_and_id() -> None:
+    """serf-41: duplicate queries are detected by ltime and ID."""
     queries = QueryBuffer(4)
     assert queries.receive(1, 77, 2) is QueryReception.NEW
     assert queries.receive(1, 78, 2) is QueryReception.NEW

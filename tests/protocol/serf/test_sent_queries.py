@@ -50,7 +50,7 @@ def answer_all(hosts: Sequence[Host], name: str) -> None:
                 assert host.answer(query, host.name.encode()) == ""
 
 
-def test_query_yields_acks_from_all_nodes_and_the_responses() -> None:
+def test_query_collects_responses_and_acks_from_all_nodes() -> None:
     """serf-24: a query with acks in a two-node pool yields two acks and the response."""
     net = Net()
     a, b = net.pool(2)
@@ -63,8 +63,8 @@ def test_query_yields_acks_from_all_nodes_and_the_responses() -> None:
     assert sorted(replies, key=str) == [("a", None), ("b", None), ("b", b"b")]
 
 
-def test_filtered_query_with_a_relay_yields_one_ack_and_one_answer() -> None:
-    """serf-25: filtered to one node with relay factor 1 it yields one ack and one response."""
+def test_filtered_query_with_relay_yields_one_ack_and_one_response() -> None:
+    """serf-25: a single-node query with relay factor 1 yields one ack and one response."""
     net = Net()
     a, b, c = net.pool(3)
     net.at(net.now + 0.5, lambda: answer_all([b, c], "load"))
@@ -93,7 +93,7 @@ def test_responses_are_relayed_when_direct_path_is_blocked() -> None:
     assert c.status("a") == "alive"
 
 
-def test_repeated_replies_are_delivered_once() -> None:
+def test_duplicate_replies_are_delivered_once() -> None:
     """serf-26: duplicate acks/responses from one node are delivered once."""
     net = Net()
     (a, b) = net.pool(2)
@@ -120,8 +120,8 @@ def test_repeated_replies_are_delivered_once() -> None:
     }
 
 
-def test_query_above_the_limit_is_rejected_and_the_limit_can_be_raised() -> None:
-    """serf-27: refuses queries above QuerySizeLimit, accepts them when it is raised."""
+def test_query_size_limit_is_enforced_and_configurable() -> None:
+    """serf-27: rejects queries above QuerySizeLimit and accepts them once it is raised."""
     net = Net()
     a = net.add(serf_config("a"))
     b = net.add(serf_config("b", query_bytes_max=2048))
@@ -214,7 +214,7 @@ def test_shutdown_finishes_open_queries_and_rejects_new_ones() -> None:
 
 
 class Asker:
-    """A node that is sent handcrafted queries, with its replies."""
+    """A node that receives handcrafted queries and records its replies."""
 
     def __init__(self) -> None:
         self.node = SerfNode(serf_config("n1"), random.Random(1))
@@ -259,7 +259,7 @@ def test_user_queries_reach_application_but_internal_ping_does_not() -> None:
     assert not events
 
 
-def test_conflict_query_is_answered_except_about_self() -> None:
+def test_conflict_query_is_answered_only_for_other_nodes() -> None:
     """serf-45: does not answer `_serf_conflict` about itself."""
     asked = Asker()
     assert asked.ask(query_of("_serf_conflict", payload=b"n1")) == ([], [])
@@ -268,7 +268,7 @@ def test_conflict_query_is_answered_except_about_self() -> None:
     assert decode_serf_untrusted(reply.payload or b"") == ConflictResponse(None)
 
 
-def test_conflict_response_has_the_members_address() -> None:
+def test_conflict_response_includes_member_address() -> None:
     net = Net()
     a, b = net.pool(2)
     outcome = a.node.members["b"]

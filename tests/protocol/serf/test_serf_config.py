@@ -22,7 +22,7 @@ def test_protocol_versions_2_to_5_are_accepted(version: int) -> None:
 
 @pytest.mark.parametrize("version", [-1, 0, 1, 6])
 def test_other_protocol_versions_are_rejected(version: int) -> None:
-    """serf-1: refuses 6."""
+    """serf-1: rejects protocol version 6."""
     with pytest.raises(UsageError, match=f"version {version} is not supported: .* 2 to 5"):
         config(protocol_version=version).validate()
 
@@ -52,14 +52,14 @@ def test_user_event_size_limit_has_a_maximum() -> None:
 
 
 @pytest.mark.parametrize("name", ["space here", "under_score", "ümlaut", "x" * 129])
-def test_invalid_node_names_are_rejected_where_validation_is_on(name: str) -> None:
-    """serf-35: refuses invalid node names when validation is on (bad characters, > 128)."""
+def test_invalid_node_names_are_rejected_when_validation_is_enabled(name: str) -> None:
+    """serf-35: validation rejects node names with invalid characters or longer than 128."""
     config(name).validate()
     with pytest.raises(UsageError, match="node name"):
         config(name, validate_node_names=True).validate()
 
 
-def test_good_node_names_pass_validation() -> None:
+def test_valid_node_names_are_accepted() -> None:
     config("Srv-1.global", validate_node_names=True).validate()
     config("x" * 128, validate_node_names=True).validate()
 
@@ -69,7 +69,7 @@ def test_invalid_unicode_node_name_is_rejected() -> None:
         config("\ud800").validate()
 
 
-def test_overlong_tags_and_bad_gossip_settings_are_rejected() -> None:
+def test_oversized_tags_and_invalid_gossip_settings_are_rejected() -> None:
     with pytest.raises(UsageError, match="tags"):
         config(tags={"a": "x" * 600}).validate()
     with pytest.raises(UsageError, match="probe_timeout"):

@@ -39,5 +39,5 @@ def test_reconnect_runs_every_round_if_most_members_failed() -> None:
     assert len(picks(table(alive=1, failed=3), 50)) == 50
 
 
-def test_zero_alive_members_counts_as_one() -> None:
+def test_zero_alive_count_is_treated_as_one() -> None:
     assert len(picks(table(failed=1), 50)) == 50

@@ -47,10 +47,10 @@ def member(name: str, address: Address, status: Status = Status.ALIVE) -> Member
         ("snapshot-compacted", True, {"a": A, SPACED[0]: SPACED[1]}, Ltimes(41, 130, 0)),
     ],
 )
-def test_files_of_real_agents_are_read(
+def test_real_agent_snapshots_are_parsed(
     name: str, rejoins: bool, nodes: dict[str, Address], ltimes: Ltimes
 ) -> None:
-    """serf-49: a leave empties nodes and clocks; with rejoin they survive."""
+    """serf-49: a leave clears nodes and clocks unless rejoin is enabled."""
     snapshot = read(TEXTS[name], rejoins=rejoins)
     assert (snapshot.nodes, snapshot.ltimes) == (nodes, ltimes)
 
@@ -64,7 +64,7 @@ def test_snapshot_format_matches_real_agents() -> None:
     text += snapshot.update(pool, Ltimes(2, 5, 1))
     assert snapshot.update(pool, Ltimes(2, 5, 1)) == ""
     real = TEXTS["snapshot-running"].splitlines()
-    # A real agent records every event, whereas ours is sampled periodically.
+    # Real agents record every event; our snapshot is sampled periodically.
     between = {f"event-clock: {number}" for number in range(1, 5)}
     assert sorted(text.splitlines()) == sorted(line for line in real if line not in between)
 

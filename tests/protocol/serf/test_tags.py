@@ -26,8 +26,8 @@ def test_later_protocols_encode_magic_byte_and_map(version: int) -> None:
     assert tags_of_meta(b"\xff\x80") == {}
 
 
-def test_overlong_tags_are_an_error() -> None:
-    """serf-42: over-long metadata is an error."""
+def test_oversized_tags_are_rejected() -> None:
+    """serf-42: oversized metadata is an error."""
     assert len(meta_of_tags({"t": "x" * 505}, 4)) == 512
     with pytest.raises(UsageError, match="513 bytes"):
         meta_of_tags({"t": "x" * 506}, 4)
@@ -43,6 +43,6 @@ def test_invalid_unicode_tags_are_rejected_except_surrogate_escapes() -> None:
     assert tags_of_meta(meta_of_tags({"t": "\udcff"}, 4)) == {"t": "\udcff"}
 
 
-def test_damaged_metadata_is_decoded_as_far_as_possible() -> None:
+def test_corrupt_metadata_is_partially_decoded() -> None:
     assert tags_of_meta(b"\xff\x82\xa1a\xa1b\xa1") == {"a": "b"}
     assert tags_of_meta(b"\xff") == {}

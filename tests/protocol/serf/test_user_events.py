@@ -1,4 +1,4 @@
-"""The ring of recent user events."""
+"""The ring buffer of recent user events."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ def buffer(size: int = 4, bytes_max: int = 1_000_000) -> UserEventBuffer:
 
 
 def test_events_with_same_lamport_time_are_distinguished_by_name_and_payload() -> None:
-    """serf-41: accepts several events with one ltime; drops exact repeats."""
+    """serf-41: accepts events that share an ltime; drops exact duplicates."""
     events = buffer()
     assert events.receive(1, "a", b"x", 2) is Reception.NEW
     assert events.receive(1, "a", b"y", 2) is Reception.NEW
@@ -34,11 +34,11 @@ def test_event_older_than_buffer_is_dropped_at_exact_boundary() -> None:
     assert events.receive(6, "a", b"", 10) is Reception.NEW
 
 
-def test_no_event_is_too_old_while_clock_is_below_buffer_size() -> None:
+def test_events_do_not_expire_while_clock_is_below_buffer_size() -> None:
     assert buffer(size=4).receive(0, "a", b"", 4) is Reception.NEW
 
 
-def test_event_before_the_minimum_is_dropped() -> None:
+def test_event_below_minimum_lamport_time_is_dropped() -> None:
     events = buffer()
     events.ltime_min = 3
     assert events.receive(2, "a", b"", 3) is Reception.BEFORE_MINIMUM
@@ -59,7 +59,7 @@ def test_events_at_maximum_lamport_time_do_not_evict_each_other() -> None:
     assert events.receive(LTIME_MAX, "a", b"", LTIME_MAX) is Reception.DUPLICATE
 
 
-def test_event_above_serf_maximum_size_is_dropped() -> None:
+def test_event_exceeding_serf_size_limit_is_dropped() -> None:
     events = buffer()
     assert events.receive(1, "a", bytes(USER_EVENT_BYTES_CAP), 2) is Reception.TOO_LARGE
     assert events.receive(1, "a", bytes(USER_EVENT_BYTES_CAP - 1), 2) is Reception.NEW

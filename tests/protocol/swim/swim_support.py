@@ -56,7 +56,7 @@ F = TypeVar("F")
 
 
 def host(number: int) -> str:
-    """Address of the n-th node, as text."""
+    """Return the address of the n-th node as a string."""
     return f"10.0.0.{number}"
 
 
@@ -152,7 +152,7 @@ class Rig:
         return self.feed(StreamReceived(stream, self._frames.pack(message, True)))
 
     def reply(self, stream: Stream, message: StreamMessage) -> list[Effect]:
-        """Deliver the reply of the dialed peer."""
+        """Deliver a reply from the dialed peer."""
         return self.feed(StreamReceived(stream, self._frames.pack(message, False)))
 
     def merge(self, *records: NodeRecord, is_join: bool = False, number: int = 1) -> list[Effect]:

@@ -16,7 +16,7 @@ def _formulas() -> dict[str, dict[str, Any]]:
 
 
 def table(name: str) -> list[dict[str, int]]:
-    """The rows of a table, each as column name to value."""
+    """Return a table's rows as mappings from column name to value."""
     vector = _formulas()[name]
     rows = [dict(zip(vector["columns"], row, strict=True)) for row in vector["rows"]]
     assert rows

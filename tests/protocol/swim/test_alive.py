@@ -32,7 +32,7 @@ def test_new_alive_adds_node_and_is_rebroadcast_once() -> None:
 
 
 @pytest.mark.parametrize("incarnation", [1, 2])
-def test_older_or_equal_alive_does_nothing(incarnation: int) -> None:
+def test_alive_with_older_or_equal_incarnation_is_ignored(incarnation: int) -> None:
     """gossip-31: an older or equal incarnation changes nothing."""
     rig = rig_with()
     rig.hear(alive("b", 2))
@@ -43,7 +43,7 @@ def test_older_or_equal_alive_does_nothing(incarnation: int) -> None:
 
 
 def test_newer_alive_ends_suspicion_without_join_event() -> None:
-    """gossip-31: a higher incarnation resets suspect to alive without join event."""
+    """gossip-31: a higher incarnation resets suspect to alive without a join event."""
     rig = rig_with("b", "c")
     rig.hear(Suspect("b", 1, "c"))
     rig.now += 1
@@ -69,7 +69,7 @@ def test_newer_alive_keeps_state_change_time_of_alive_node() -> None:
     assert not rig.events(NodeJoined)
 
 
-def test_changed_metadata_is_an_update() -> None:
+def test_metadata_change_emits_update_event() -> None:
     """gossip-32: changed metadata with a higher incarnation emits an update event."""
     rig = rig_with("b")
     rig.hear(alive("b", 2, meta=b"new"))
@@ -151,7 +151,7 @@ def test_port_zero_defaults_to_local_port() -> None:
     assert rig.entry("b").port == OWN.port
 
 
-def test_protocol_one_ignores_ports() -> None:
+def test_protocol_v1_ignores_ports() -> None:
     rig = rig_with(versions=bytes((1, 5, 1, 0, 0, 0)))
     rig.hear(alive("b", port=99))
     assert rig.entry("b").port == OWN.port
@@ -179,7 +179,7 @@ def test_ipv4_and_ipv4_mapped_address_conflict() -> None:
 
 
 def test_left_node_may_rejoin_from_another_address() -> None:
-    """gossip-34: the same name is accepted at a new address after it left."""
+    """gossip-34: a node that has left can rejoin from a new address."""
     rig = rig_with("b")
     rig.hear(Dead("b", 1, "b"))
     rig.hear(alive("b", 2, host=OTHER.host))
@@ -188,7 +188,7 @@ def test_left_node_may_rejoin_from_another_address() -> None:
 
 
 def test_dead_name_is_reclaimable_only_after_reclaim_time() -> None:
-    """gossip-34: accepted at a new address once dead longer than dead_node_reclaim_time."""
+    """gossip-34: a dead node's name can move to a new address after dead_node_reclaim_time."""
     rig = rig_with("b", dead_node_reclaim_time=10.0)
     rig.hear(Dead("b", 1, "c"))
     rig.now += 10.0
@@ -215,8 +215,8 @@ def test_full_table_rejects_new_members() -> None:
     assert rig.node.counters["dropped.full"] == 1
 
 
-def test_nodes_outside_the_allowed_networks_never_appear() -> None:
-    """gossip-47: nodes outside the allowed networks never appear."""
+def test_nodes_outside_allowed_networks_are_not_added() -> None:
+    """gossip-47: nodes outside the allowed networks are never added."""
     rig = rig_with(cidrs_allowed=("10.0.0.0/24",))
     outside = Address("192.0.2.1", 7946)
     rig.hear(alive("b"), source=outside)

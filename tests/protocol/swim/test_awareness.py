@@ -4,7 +4,7 @@ from swimnomad.protocol.swim.awareness import Awareness
 from tests.protocol.swim.swim_vectors import scripts
 
 
-def test_score_follows_upstream_for_every_recorded_delta() -> None:
+def test_score_matches_upstream_for_recorded_deltas() -> None:
     for script in scripts("awareness/"):
         awareness = Awareness(script["max"])
         for delta, score, scaled_ns in zip(

@@ -12,7 +12,7 @@ from tests.protocol.swim.swim_vectors import scripts, table
 ITEMS_MAX = 1000
 
 
-def test_retransmit_limit_equals_upstream_in_every_row() -> None:
+def test_retransmit_limit_matches_upstream_table() -> None:
     for row in table("retransmit-limit"):
         assert retransmit_limit(row["mult"], row["nodes"]) == row["limit"], row
 
@@ -23,7 +23,7 @@ def test_retransmit_limit_by_cluster_size() -> None:
 
 
 @pytest.mark.parametrize("script", scripts("broadcast-queue/"))
-def test_queue_follows_every_recorded_script(script: dict[str, Any]) -> None:
+def test_queue_matches_recorded_scripts(script: dict[str, Any]) -> None:
     queue = TransmitLimitedQueue(script["retransmit_mult"], ITEMS_MAX)
     names: dict[bytes, str] = {}
     for number, step in enumerate(script["steps"]):
@@ -69,12 +69,12 @@ def test_broadcast_with_same_name_replaces_the_queued_one() -> None:
     assert queue.take_finished() == ["old"]
     assert [queue.fetch(2, 100, 1) for _ in range(5)] == [[b"new"]] * 4 + [[]]
     assert queue.take_finished() == ["new"]
-    # The name can be reused, as can that of a finished broadcast.
+    # Replaced and finished broadcasts free their name for reuse.
     queue.queue(b"third", name="n")
     assert len(queue) == 1
 
 
-def test_unique_items_never_displace_each_other() -> None:
+def test_unique_broadcasts_never_replace_each_other() -> None:
     queue = TransmitLimitedQueue(4, ITEMS_MAX)
     queue.queue(b"same")
     queue.queue(b"same")
@@ -82,7 +82,7 @@ def test_unique_items_never_displace_each_other() -> None:
     assert queue.take_finished() == []
 
 
-def test_queue_has_a_maximum_and_drops_the_most_transmitted() -> None:
+def test_full_queue_drops_most_transmitted_broadcast() -> None:
     queue = TransmitLimitedQueue(4, 2)
     queue.queue(b"sent once", notify="sent once")
     queue.fetch(2, 100, 1)
@@ -138,7 +138,7 @@ class ModelQueue:
         max_size=60,
     )
 )
-def test_fetch_equals_a_full_sort(steps: list[bytes | tuple[int, int, int]]) -> None:
+def test_fetch_matches_full_sort_reference_model(steps: list[bytes | tuple[int, int, int]]) -> None:
     queue, model = TransmitLimitedQueue(2, ITEMS_MAX), ModelQueue(2)
     for step in steps:
         if isinstance(step, bytes):
@@ -149,7 +149,7 @@ def test_fetch_equals_a_full_sort(steps: list[bytes | tuple[int, int, int]]) -> 
         assert len(queue) == len(model.items)
 
 
-def test_names_of_finished_messages_do_not_accumulate() -> None:
+def test_finished_broadcast_names_do_not_leak() -> None:
     queue = TransmitLimitedQueue(1, 100)
     for number in range(1000):
         queue.queue(b"alive", name=f"node-{number}")

@@ -31,7 +31,7 @@ def effects_of_random_claims(seed, settings):
     "settings",
     [{"compat": "safe"}, {"compat": "upstream"}, {"cidrs_allowed": ("10.0.0.3/32", "10.0.0.1/32")}],
 )
-def test_effects_are_equal_with_and_without_the_fast_path(seed, settings, monkeypatch):
+def test_fast_path_does_not_change_effects(seed, settings, monkeypatch):
     fast = effects_of_random_claims(seed, settings)
     monkeypatch.setattr(node, "_find_claim", lambda _: None)
     assert effects_of_random_claims(seed, settings) == fast

@@ -50,7 +50,7 @@ def test_gossip_skips_left_members_and_long_dead_members() -> None:
     assert {to.host for to, _ in rig.sent()} == {host(4)}
 
 
-def test_gossip_to_a_node_with_protocol_five_has_a_checksum() -> None:
+def test_gossip_to_protocol_v5_node_has_checksum() -> None:
     """gossip-14: adds 5 bytes for a destination with PMax of 5 or more."""
     rig = gossiping("b")
     rig.fire(GossipTick)

@@ -43,7 +43,7 @@ def test_malformed_packet_is_counted_and_reported(data: bytes, kind: str) -> Non
     assert len(rig.effects) == rig.node.counters[f"dropped.{kind}"]
 
 
-def test_corrupted_checksum_drops_the_datagram() -> None:
+def test_packet_with_bad_checksum_is_dropped() -> None:
     """gossip-15: a packet with a corrupted checksum is dropped and reported."""
     rig = rig_with()
     data = bytes.fromhex("0cd99326630082a44e6f6465a26e31a55365714e6f2a")
@@ -111,6 +111,6 @@ def test_nonces_come_from_the_driver() -> None:
     assert len(calls) == 2
 
 
-def test_counters_cannot_be_changed_from_outside() -> None:
+def test_counters_are_read_only() -> None:
     with pytest.raises(TypeError):
         Rig().node.counters["x"] = 1  # type: ignore[index]  # that it cannot is the point

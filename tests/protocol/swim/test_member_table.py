@@ -35,7 +35,7 @@ def test_new_entries_are_inserted_at_random_positions() -> None:
     assert repr(entry("n")) == "<n ALIVE 1 at 10.0.0.1:1>"
 
 
-def test_live_count_follows_every_change_of_state() -> None:
+def test_live_count_tracks_state_changes() -> None:
     table = full(3)
     first = table[0]
     for state, count in (
@@ -71,8 +71,8 @@ def test_address_lookup_follows_address_change() -> None:
 
 
 @pytest.mark.parametrize("size", [3, 10, 200])
-def test_selection_returns_distinct_acceptable_nodes_only(size: int) -> None:
-    """gossip-43: distinct acceptable nodes only, and all of them when the table is small."""
+def test_selection_returns_only_distinct_eligible_nodes(size: int) -> None:
+    """gossip-43: selects only distinct eligible nodes, and all of them in a small table."""
     table = full(size)
     rng = random.Random(7)
     for _ in range(50):
@@ -81,8 +81,8 @@ def test_selection_returns_distinct_acceptable_nodes_only(size: int) -> None:
         assert not {"n0", "n1"} & {e.name for e in chosen}
 
 
-def test_selection_in_a_small_table_finds_all() -> None:
-    """gossip-43: all acceptable nodes of a small table are found."""
+def test_selection_finds_all_eligible_nodes_in_small_table() -> None:
+    """gossip-43: all eligible nodes in a small table are found."""
     table = full(5)
     rng = random.Random(7)
     for _ in range(50):
@@ -97,7 +97,7 @@ def test_selection_always_finds_sole_relay_in_three_node_cluster() -> None:
         assert helper.name == "n2"
 
 
-def test_selection_gives_up_in_a_large_table_without_acceptable_nodes() -> None:
+def test_selection_gives_up_on_large_table_with_no_eligible_nodes() -> None:
     assert select_random(full(50), 3, lambda _: False, random.Random(7)) == []
     assert select_random(MemberTable(random.Random(1)), 3, lambda _: True, random.Random(7)) == []
 

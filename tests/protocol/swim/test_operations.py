@@ -127,7 +127,7 @@ FACTS: list[SwimInput] = [
 
 
 @pytest.mark.parametrize("command", [*COMMANDS, Join(1, TARGETS)])
-def test_commands_before_the_start_are_rejected(command: SwimInput) -> None:
+def test_commands_before_start_are_rejected(command: SwimInput) -> None:
     with pytest.raises(UsageError, match="not started"):
         fresh().handle(command, 0.0)
 
@@ -161,8 +161,8 @@ def test_join_tries_every_target_in_order() -> None:
     assert rig.events(JoinFinished) == [JoinFinished(7, 1, failures)]
 
 
-def test_join_of_a_silent_listener_times_out() -> None:
-    """gossip-45: a silent TCP listener fails the join within tcp_timeout."""
+def test_join_times_out_on_unresponsive_listener() -> None:
+    """gossip-45: joining an unresponsive TCP listener fails within tcp_timeout."""
     rig = Rig(tcp_timeout=2.5)
     rig.feed(Join(7, TARGETS[:1]))
     stream = rig.opened()
@@ -174,14 +174,14 @@ def test_join_of_a_silent_listener_times_out() -> None:
 
 
 def test_join_without_addresses_returns_immediately() -> None:
-    """gossip-45: an empty list joins nobody without error."""
+    """gossip-45: joining an empty address list is a no-op, not an error."""
     rig = Rig()
     rig.feed(Join(7, ()))
     assert rig.events(JoinFinished) == [JoinFinished(7, 0, ())]
 
 
 def test_join_fails_if_local_merge_hook_rejects_it() -> None:
-    """gossip-46: a refusing merge hook on the joining side prevents the join."""
+    """gossip-46: the join fails if the joining node's merge hook rejects it."""
     hooks = Hooks()
     hooks.merge_refusal = "wrong region"
     rig = Rig(delegate=hooks)
@@ -192,7 +192,7 @@ def test_join_fails_if_local_merge_hook_rejects_it() -> None:
 
 
 def test_join_succeeds_even_if_alive_hook_rejects_peer() -> None:
-    """gossip-46: a refusing alive hook lets the join succeed but keeps the peer out."""
+    """gossip-46: if the alive hook rejects the peer, the join succeeds without adding it."""
     hooks = Hooks()
     hooks.alive_refusal = lambda node: "" if node.name == "a" else "strangers"
     rig = Rig(delegate=hooks)
@@ -263,7 +263,7 @@ def test_second_leave_completes_immediately() -> None:
 
 
 def test_node_that_left_still_answers_probes() -> None:
-    """gossip-49: the leaver keeps answering until shutdown."""
+    """gossip-49: a node that has left keeps answering probes until shutdown."""
     rig = rig_with("b")
     rig.feed(Leave(3))
     rig.hear(Ping(9, "a"))
@@ -366,7 +366,7 @@ def test_no_effects_after_shutdown() -> None:
     ]
 
 
-def test_shutdown_before_the_start_is_final() -> None:
+def test_shutdown_before_start_is_final() -> None:
     node = fresh()
     assert node.handle(Shutdown(), 0.0) == []
     with pytest.raises(UsageError, match="shut down"):

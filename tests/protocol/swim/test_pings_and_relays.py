@@ -39,7 +39,7 @@ def test_compound_of_three_pings_gets_three_acks() -> None:
 
 
 def test_ping_is_answered_only_if_target_name_is_empty_or_matches() -> None:
-    """gossip-2: an empty node name is answered, a different one is not."""
+    """gossip-2: a ping with an empty node name is answered; one for another node is not."""
     rig = rig_with()
     rig.hear(Ping(1, ""))
     assert rig.sent() == [(PEER, [Ack(1)])]
@@ -61,9 +61,7 @@ def test_ping_is_answered_only_if_target_name_is_empty_or_matches() -> None:
         (b"\1\2\3", 99, PEER),
     ],
 )
-def test_ack_goes_to_the_stated_source_if_there_is_one(
-    ip: bytes | None, port: int, to: Address
-) -> None:
+def test_ack_is_sent_to_source_fields_if_present(ip: bytes | None, port: int, to: Address) -> None:
     """gossip-3: the ack goes to SourceAddr:SourcePort if present, else to the source."""
     rig = rig_with()
     rig.hear(Ping(5, "a", ip, port, "b"))
@@ -79,7 +77,7 @@ def test_ack_carries_delegate_payload() -> None:
 
 
 def test_queued_broadcast_is_piggybacked_on_ack() -> None:
-    """gossip-8: the primary message first, one queued broadcast second."""
+    """gossip-8: the primary message comes first, followed by one queued broadcast."""
     rig = rig_with()
     rig.hear(alive("c", host=OTHER.host))
     rig.hear(Ping(5, ""))
@@ -94,7 +92,7 @@ def test_pings_and_acks_have_no_checksum() -> None:
     assert effect.data[0] == 2
 
 
-def test_success_of_an_indirect_ping_is_relayed_without_payload() -> None:
+def test_indirect_ack_is_relayed_without_payload() -> None:
     """gossip-4: the ack has the requester's sequence number and a nil payload."""
     rig = rig_with()
     rig.hear(indirect())
@@ -105,7 +103,7 @@ def test_success_of_an_indirect_ping_is_relayed_without_payload() -> None:
 
 
 def test_unanswered_indirect_ping_sends_nack_after_probe_timeout() -> None:
-    """gossip-5: a nack ProbeTimeout later, none after a success."""
+    """gossip-5: a nack is sent after ProbeTimeout, unless the ping succeeded."""
     rig = rig_with()
     rig.hear(indirect())
     assert rig.at_of(RelayTimeout) == 0.5
@@ -119,7 +117,7 @@ def test_unanswered_indirect_ping_sends_nack_after_probe_timeout() -> None:
     assert rig.feed(TimerFired(RelayTimeout(2))) == []
 
 
-def test_no_nack_if_none_was_asked_for() -> None:
+def test_nack_is_sent_only_on_request() -> None:
     """gossip-5: a nack is sent only on request."""
     rig = rig_with()
     rig.hear(indirect(wants_nack=False))
@@ -142,7 +140,7 @@ def test_ack_is_still_relayed_after_early_nack() -> None:
     assert rig.effects == []
 
 
-def test_requester_without_source_fields_is_answered_at_packet_source() -> None:
+def test_indirect_ping_reply_falls_back_to_packet_source() -> None:
     rig = rig_with()
     rig.hear(indirect(source_ip=None, source_port=0), source=Address("10.0.0.9", 5))
     rig.fire(RelayTimeout)
@@ -172,5 +170,5 @@ def test_concurrent_indirect_pings_are_limited() -> None:
     assert rig.node.counters["dropped.full"] == 1
 
 
-def test_ack_or_nack_of_an_unknown_sequence_is_ignored() -> None:
+def test_ack_or_nack_with_unknown_sequence_number_is_ignored() -> None:
     assert Rig().hear(Ack(1), Nack(1)) == []

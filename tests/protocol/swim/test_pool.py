@@ -45,7 +45,7 @@ def test_joined_nodes_all_know_each_other() -> None:
 
 
 def test_peers_see_the_advertised_address() -> None:
-    """gossip-51: the advertised address and port reach the others."""
+    """gossip-51: peers see the advertised address and port."""
     net = Net()
     net.add("n1")
     net.add("n2", address=Address("10.7.7.7", 4648))
@@ -62,7 +62,7 @@ def test_joining_self_succeeds() -> None:
 
 
 def test_join_succeeds_via_second_target_after_first_times_out() -> None:
-    """gossip-45: a silent listener fails within tcp_timeout, another target still counts."""
+    """gossip-45: an unresponsive target times out within tcp_timeout; the next one succeeds."""
     net = Net()
     for name in ("n1", "n2", "n3"):
         net.add(name, tcp_timeout=3.0)
@@ -86,8 +86,8 @@ def test_crashed_node_is_marked_dead_by_all_peers() -> None:
         assert [event.on_purpose for event in host.announced(NodeLeft)] == [False]
 
 
-def test_node_that_leaves_is_seen_as_left_not_dead() -> None:
-    """gossip-49: others show the leaver as left and drop it from the member list."""
+def test_graceful_leave_is_seen_as_left_not_dead() -> None:
+    """gossip-49: peers mark the node as left and drop it from the member list."""
     net = Net()
     net.pool(6)
     net["n3"].feed(Leave(9))
@@ -130,7 +130,7 @@ def test_tcp_fallback_prevents_false_positives_under_heavy_loss() -> None:
 
 @pytest.mark.parametrize("label", ["", "pool"])
 def test_encrypted_cluster_forms(label: str) -> None:
-    """gossip-17: the identical label joins, with and without encryption."""
+    """gossip-17: nodes with the same label can join, with and without encryption."""
     net = Net()
     for name in ("n1", "n2", "n3"):
         net.add(name, keyring=Keyring(primary=KEY_1), label=label)
@@ -143,7 +143,7 @@ def test_encrypted_cluster_forms(label: str) -> None:
         assert not [name for name in host.node.counters if name.startswith("dropped")]
 
 
-def test_join_fails_between_different_keys() -> None:
+def test_join_fails_with_mismatched_keys() -> None:
     """gossip-12: a join fails, with an error at the joining side, when the keys differ."""
     net = Net()
     net.add("n1", keyring=Keyring(primary=KEY_1))
@@ -156,7 +156,7 @@ def test_join_fails_between_different_keys() -> None:
 
 
 def test_encryption_can_be_rolled_out_in_three_steps() -> None:
-    """gossip-13: nodes one step apart join."""
+    """gossip-13: nodes at adjacent rollout steps can join each other."""
     steps = [
         (False, False, False),
         (True, False, False),
@@ -229,7 +229,7 @@ def test_user_broadcasts_state_and_messages_are_delivered() -> None:
 
 
 def test_rejecting_merge_hook_on_either_side_prevents_the_join() -> None:
-    """gossip-46: a refusing merge hook on either side prevents the join."""
+    """gossip-46: the merge hook on either side can reject the join."""
     for refusing in ("n1", "n2"):
         hooks = Hooks()
         hooks.merge_refusal = "no"
@@ -268,6 +268,6 @@ def run_of(seed: int) -> list[object]:
     return [(host.address, when, event) for host in net for when, event in host.events]
 
 
-def test_same_seed_same_events() -> None:
+def test_same_seed_produces_same_events() -> None:
     assert run_of(1) == run_of(1)
     assert run_of(1) != run_of(2)

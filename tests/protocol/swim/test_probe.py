@@ -66,8 +66,8 @@ def test_ack_completes_the_round_and_reports_rtt_and_payload() -> None:
     assert rig.hear(Ack(ping.sequence, b"again")) == []
 
 
-def test_ack_payload_of_the_delegate_reaches_the_prober() -> None:
-    """gossip-52: the ack payload reaches the ping hook of the prober, with RTT above 0."""
+def test_delegate_ack_payload_reaches_prober() -> None:
+    """gossip-52: the prober's ping hook receives the ack payload and a positive RTT."""
     hooks = Hooks()
     hooks.ack = b"where I am"
     net = Net(latency=0.01)
@@ -145,14 +145,14 @@ def test_tcp_ping_alone_keeps_node_alive() -> None:
 
 
 def test_no_stream_ping_if_disabled() -> None:
-    """gossip-23: not if stream pings are disabled."""
+    """gossip-23: no TCP fallback if stream pings are disabled."""
     rig, _ = probing(stream_pings=False)
     rig.fire(ProbeTimeout)
     assert rig.of(OpenStream) == []
 
 
-def test_no_stream_ping_to_an_old_protocol() -> None:
-    """gossip-23: not if the target's PMax is below 3."""
+def test_no_stream_ping_below_protocol_v3() -> None:
+    """gossip-23: no TCP fallback if the target's PMax is below 3."""
     rig, _ = probing()
     rig.entry("b").versions = NO_STREAM_PING
     rig.fire(ProbeTimeout)
@@ -161,7 +161,7 @@ def test_no_stream_ping_to_an_old_protocol() -> None:
 
 @pytest.mark.parametrize("answer", [Ack(77), UserMessage(b"x"), Ping(1, "b")])
 def test_wrong_tcp_ping_reply_fails_the_probe(answer: StreamMessage) -> None:
-    """gossip-6: an unequal sequence number or another type is a failure."""
+    """gossip-6: a reply with the wrong sequence number or type fails the probe."""
     rig, _ = probing()
     rig.fire(ProbeTimeout)
     rig.reply(rig.opened(), answer)
@@ -190,7 +190,7 @@ def test_tcp_ping_closed_early_fails_the_probe() -> None:
     assert rig.entry("b").state is NodeState.SUSPECT
 
 
-def test_silent_stream_is_closed_at_the_deadline_of_the_probe() -> None:
+def test_unanswered_tcp_ping_is_closed_at_probe_deadline() -> None:
     """gossip-6: the stream ping respects the deadline of its probe."""
     rig, _ = probing()
     rig.fire(ProbeTimeout)
@@ -251,7 +251,7 @@ def degraded(*others: str, **settings: object) -> Rig:
     return rig
 
 
-def test_degraded_node_waits_longer_before_it_suspects() -> None:
+def test_degraded_node_waits_longer_before_suspecting() -> None:
     """gossip-28: a degraded node waits (score+1) intervals before suspecting."""
     rig = degraded()
     rig.fire(ProbeTick)
@@ -296,7 +296,7 @@ def test_ping_to_suspect_includes_the_suspect_message() -> None:
     assert refutation.incarnation == 2
 
 
-def test_buddy_rule_can_be_turned_off() -> None:
+def test_buddy_system_can_be_disabled() -> None:
     rig = rig_with("b", buddy=False)
     rig.hear(Suspect("b", 1, "c"))
     rig.fire(ProbeTick)
@@ -391,7 +391,7 @@ def test_target_that_refutes_during_probe_is_not_suspected() -> None:
     assert not rig.has_timer(SuspicionTimeout)
 
 
-def test_timers_of_a_finished_round_do_nothing() -> None:
+def test_stale_probe_timers_are_ignored() -> None:
     rig, ping = probing()
     rig.hear(Ack(ping.sequence))
     assert rig.feed(TimerFired(ProbeTimeout(ping.sequence))) == []

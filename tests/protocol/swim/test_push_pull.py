@@ -1,4 +1,4 @@
-"""Push/pulls: schedule, answer, merge and version check."""
+"""Push/pull: scheduling, responses, merging and version checks."""
 
 from __future__ import annotations
 
@@ -45,14 +45,14 @@ from tests.protocol.swim.swim_vectors import table
 # --- schedule -------------------------------------------------------------------------------------
 
 
-def test_interval_equals_upstream_in_every_row() -> None:
+def test_interval_matches_upstream_table() -> None:
     for row in table("push-pull-scale"):
         found = push_pull_interval(row["interval_ns"] / 1e9, row["nodes"])
         assert round(found * 1e9) == row["scaled_ns"], row
 
 
-def test_interval_grows_with_the_pool() -> None:
-    """gossip-42: times 1 up to 32 nodes, 2 for 33 to 64, 3 for 65 to 128."""
+def test_interval_grows_with_cluster_size() -> None:
+    """gossip-42: the multiplier is 1 up to 32 nodes, 2 for 33 to 64, and 3 for 65 to 128."""
     for nodes, factor in ((0, 1), (32, 1), (33, 2), (64, 2), (65, 3), (128, 3), (1000, 6)):
         assert push_pull_interval(30.0, nodes) == 30.0 * factor
 
@@ -70,7 +70,7 @@ def test_first_push_pull_is_after_random_delay_plus_one_interval() -> None:
     assert not message.is_join
 
 
-def test_periodic_exchange_needs_an_alive_member() -> None:
+def test_periodic_push_pull_requires_a_live_peer() -> None:
     rig = rig_with("b")
     rig.node.table.set_state(rig.entry("b"), NodeState.SUSPECT, rig.now)
     rig.fire(PushPullTick)
@@ -83,7 +83,7 @@ def test_push_pull_can_be_turned_off() -> None:
 
 
 def exchanging(**settings: object) -> Rig:
-    """A node that has just dialed b for a periodic exchange."""
+    """A node that has just dialed b for a periodic push/pull."""
     rig = rig_with("b", **settings)
     rig.fire(PushPullTick)
     rig.fire(PushPullTick)
@@ -96,7 +96,7 @@ def test_failed_periodic_push_pull_is_reported() -> None:
     assert rig.events(ExchangeFailed) == [ExchangeFailed(PEER, "connection refused")]
 
 
-def test_answer_to_a_periodic_exchange_is_merged() -> None:
+def test_periodic_push_pull_response_is_merged() -> None:
     rig = exchanging()
     rig.reply(rig.opened(), PushPull(False, (record("c", host=host(3)),), b"state"))
     assert [event.name for event in rig.events(NodeJoined)] == ["c"]
@@ -120,8 +120,8 @@ def test_unexpected_reply_fails_push_pull(answer: Ack | ErrorReply, reason: str)
 # --- answering ------------------------------------------------------------------------------------
 
 
-def test_own_table_is_sent_before_the_received_one_is_merged() -> None:
-    """gossip-7: answers a push/pull with its own table before merging the received one."""
+def test_local_state_is_sent_before_merging_remote_state() -> None:
+    """gossip-7: the node replies with its local state before merging the remote state."""
     hooks = Hooks()
     hooks.state = b"mine"
     rig = rig_with("b", delegate=hooks, meta=b"m")
@@ -196,7 +196,7 @@ def test_record_without_port_uses_local_port() -> None:
 
 
 def test_merge_hook_runs_only_on_join_and_can_reject() -> None:
-    """gossip-46: a refusing merge hook prevents the join."""
+    """gossip-46: the merge hook can reject the join."""
     hooks = Hooks()
     hooks.merge_refusal = "not you"
     rig = rig_with(delegate=hooks)
@@ -211,7 +211,7 @@ def test_merge_hook_runs_only_on_join_and_can_reject() -> None:
     assert "c" in rig.node.table
 
 
-def test_user_state_arrives_after_the_members() -> None:
+def test_user_state_is_delivered_after_member_merge() -> None:
     rig = rig_with()
     rig.request(PushPull(True, (record("b"),), b"state"))
     kinds = [type(event) for event in rig.events(NodeJoined) + rig.events(UserStateReceived)]
@@ -246,7 +246,7 @@ Vector = tuple[int, ...]
             [(1, 4, 4)],
             False,
         ),  # one local node is above a remote node's maximum
-        ([(1, 5, 4)], [(2, 5, 4), (4, 6, 6)], False),  # transitively outside
+        ([(1, 5, 4)], [(2, 5, 4), (4, 6, 6)], False),  # indirect mismatch
     ],
 )
 def test_protocol_versions_must_be_supported_by_all_nodes(

@@ -1,4 +1,4 @@
-"""Recorded traffic of real Serf and memberlist nodes, replayed into a node."""
+"""Traffic recorded from real Serf and memberlist nodes, replayed against a node."""
 
 from __future__ import annotations
 

@@ -35,7 +35,7 @@ def own_alive(incarnation: int, **fields: object) -> Alive:
 def test_false_claim_about_self_is_refuted_once(
     claim: Alive | Suspect | Dead, word: str, accuser: str
 ) -> None:
-    """gossip-33: stays alive with its own metadata, one alive queued, score up by one."""
+    """gossip-33: the node keeps its state and metadata, queues one alive, adds 1 to its score."""
     rig = rig_with("b", meta=b"mine")
     rig.hear(claim)
     assert rig.own.state is NodeState.ALIVE
@@ -56,7 +56,7 @@ def test_refutation_exceeds_any_claimed_incarnation() -> None:
     assert rig.own.incarnation == 51
 
 
-def test_echo_of_our_own_alive_is_ignored() -> None:
+def test_echoed_own_alive_is_ignored() -> None:
     rig = rig_with("b", meta=b"mine")
     assert rig.hear(own_alive(1, meta=b"mine")) == []
     rig.hear(Suspect("a", 1, "b"))
@@ -103,7 +103,7 @@ def test_incarnation_wraps_like_memberlist_if_configured() -> None:
     assert rig.own.incarnation == 0
 
 
-def test_claims_in_a_push_pull_are_refuted_too() -> None:
+def test_false_claims_in_push_pull_are_refuted() -> None:
     for state in (NodeState.SUSPECT, NodeState.DEAD, NodeState.LEFT):
         rig = rig_with("b")
         rig.merge(record("a", 7, state, host=OWN.host))
@@ -114,7 +114,7 @@ def test_claims_in_a_push_pull_are_refuted_too() -> None:
     assert rig.own.incarnation == 8
 
 
-def test_node_that_has_left_refutes_nothing() -> None:
+def test_node_does_not_refute_after_leaving() -> None:
     rig = rig_with("b")
     rig.feed(Leave(1))
     for claim in (own_alive(9), Suspect("a", 9, "b"), Dead("a", 9, "b")):

@@ -86,9 +86,7 @@ def test_dropped_broadcasts_are_counted_and_reported_at_next_check() -> None:
         ([Dead("b", 1, "b")], "left"),
     ],
 )
-def test_end_of_suspicion_is_reported_with_remaining_time(
-    claims: list[PacketMessage], outcome: str
-) -> None:
+def test_ended_suspicion_reports_remaining_time(claims: list[PacketMessage], outcome: str) -> None:
     rig, remarks = rig_with("b", "c", "d", "e"), list[Remark]()
     rig.node.set_remark_listener(remarks.append)
     rig.hear(Suspect("b", 1, "c"))

@@ -43,7 +43,7 @@ def test_new_broadcast_resumes_ticks_in_phase() -> None:
     assert len(waker.sent()) > 0
 
 
-def test_push_pull_ticks_keep_the_suspended_tick_current_without_moving_its_phase() -> None:
+def test_push_pull_advances_suspended_gossip_tick_in_phase() -> None:
     kept, neglected = resting(), resting()
     for _ in range(5):
         kept.fire(PushPullTick)
@@ -75,7 +75,7 @@ def test_ticks_resume_when_suspension_is_disabled() -> None:
     assert rig.has_timer(GossipTick)
 
 
-def test_late_tick_is_followed_by_another() -> None:
+def test_late_tick_delays_suspension_by_one_tick() -> None:
     rig = rig_with("b", "c", compression=True)
     rig.feed(LetTicksRest(True))
     rig.now = rig.timers[GossipTick()] + INTERVAL

@@ -59,7 +59,7 @@ def test_upstream_keeps_a_dead_placeholder_for_incarnation_zero() -> None:
         (Suspect("b", 5, "c"), Suspect("b", 5, "a")),
     ],
 )
-def test_sender_of_stale_alive_is_sent_its_stored_state(
+def test_stale_alive_sender_receives_its_stored_state(
     memory: Dead | Suspect, answer: Dead | Suspect
 ) -> None:
     rig = rig_with("b", "c")
@@ -80,7 +80,7 @@ def test_one_packet_triggers_at_most_one_reminder() -> None:
     assert rig.sent() == []
 
 
-def test_stale_alive_of_live_member_triggers_no_reminder() -> None:
+def test_stale_alive_for_live_member_triggers_no_reminder() -> None:
     rig = rig_with("b")
     rig.hear(alive("b", 5))
     assert rig.hear(alive("b", 1)) == []
@@ -109,7 +109,7 @@ def restart_unnoticed(compat: str) -> Net:
     return net
 
 
-def test_restarted_member_comes_back_by_gossip_alone() -> None:
+def test_restarted_member_rejoins_without_push_pull() -> None:
     net = restart_unnoticed("safe")
     for host in net:
         if host.node.own.name != "n3":
@@ -117,7 +117,7 @@ def test_restarted_member_comes_back_by_gossip_alone() -> None:
     assert net["n3"].node.own.incarnation > 1
 
 
-def test_upstream_restarted_member_stays_dead_by_gossip_alone() -> None:
+def test_upstream_restarted_member_stays_dead_without_push_pull() -> None:
     net = restart_unnoticed("upstream")
     assert net["n1"].entry("n3").state is NodeState.DEAD
     assert net["n3"].node.own.incarnation == 1

@@ -26,7 +26,7 @@ def test_counting_is_off_by_default() -> None:
     assert not [name for name in rig.node.counters if name.startswith("sent.")]
 
 
-def test_each_kind_is_counted_with_its_bytes(counts) -> None:
+def test_messages_and_bytes_are_counted_per_type(counts) -> None:
     rig = rig_with("b", "c", "d")
     rig.node.count_kinds(counts)
     total = 0
@@ -73,7 +73,7 @@ def test_packet_bytes_are_split_among_its_messages(counts, size: int) -> None:
     assert sum(size for _, size in found.values()) == size + 9
 
 
-def test_packet_bytes_are_split_by_length_without_loss(counts) -> None:
+def test_packet_bytes_are_fully_apportioned_by_message_length(counts) -> None:
     parts = [b"\x00" + bytes(29), b"\x03" + bytes(9)]  # a ping three times as long as a suspicion
     for _ in range(1000):
         counts.add_datagram(make_compound(parts), 48, parts)

@@ -77,7 +77,7 @@ def test_undecodable_stream_gets_error_reply(data: bytes) -> None:
     assert rig.feed(StreamReceived(stream, b"more")) == []
 
 
-def test_plain_stream_is_rejected_where_encryption_is_required() -> None:
+def test_plaintext_stream_is_rejected_if_encryption_is_required() -> None:
     rig = rig_with(keyring=Keyring(primary=bytes(16)))
     stream = rig.accept()
     rig.feed(StreamReceived(stream, STATE))
@@ -95,7 +95,7 @@ def test_plain_stream_is_rejected_where_encryption_is_required() -> None:
     ],
 )
 def test_oversized_length_headers_close_the_stream(head: str) -> None:
-    """gossip-21: 10,000,000 nodes, 30,000,000 bytes of state or of message: closed."""
+    """gossip-21: 10,000,000 nodes or a 30,000,000-byte state or message closes the stream."""
     rig = rig_with()
     stream = rig.accept()
     # Oversized data is rejected as soon as its length is known, or where it would start.
@@ -114,7 +114,7 @@ def test_fragmented_request_is_served_once_complete() -> None:
     assert len(rig.events(NodeJoined)) == 1
 
 
-def test_silent_peer_is_closed_at_the_deadline() -> None:
+def test_stalled_stream_is_closed_at_deadline() -> None:
     rig = rig_with()
     stream = rig.accept()
     assert rig.at_of(StreamDeadline) == 10.0
@@ -234,7 +234,7 @@ def test_stream_numbers_are_not_reused() -> None:
     assert rig.opened() == Stream(False, first.number + 1)
 
 
-def test_peer_that_connects_is_accepted_with_its_address() -> None:
+def test_inbound_stream_records_peer_address() -> None:
     rig = rig_with()
     rig.feed(StreamOpened(Stream(True, 1), OTHER))
     rig.feed(StreamReceived(Stream(True, 1), b"\x63"))

@@ -17,7 +17,7 @@ def crowd(**settings: object) -> Rig:
     return rig_with(*"bcdefghij", **settings)
 
 
-def test_unknown_or_old_suspicion_is_ignored() -> None:
+def test_suspect_for_unknown_node_or_old_incarnation_is_ignored() -> None:
     """gossip-35: a suspicion of an unknown node or of an old incarnation is ignored."""
     rig = rig_with()
     assert rig.hear(Suspect("b", 1, "c")) == []
@@ -29,7 +29,7 @@ def test_unknown_or_old_suspicion_is_ignored() -> None:
 
 
 def test_first_suspicion_marks_node_and_is_rebroadcast_once() -> None:
-    """gossip-35: state, time stamp and one broadcast; a second identical one changes nothing."""
+    """gossip-35: sets the state and timestamp and queues one broadcast; a repeat is ignored."""
     rig = rig_with("b", "c")
     rig.now += 5
     rig.hear(Suspect("b", 1, "c"))
@@ -45,8 +45,8 @@ def test_first_suspicion_marks_node_and_is_rebroadcast_once() -> None:
     assert rig.queued() == []
 
 
-def test_expired_suspicion_turns_dead_and_replaces_the_queued_suspect() -> None:
-    """gossip-35: expiry turns it dead and replaces the queued suspect by a dead."""
+def test_expired_suspicion_marks_node_dead_and_replaces_suspect_broadcast() -> None:
+    """gossip-35: expiry marks the node dead and replaces the queued suspect message."""
     rig = rig_with("b", "c")
     rig.hear(Suspect("b", 1, "c"))
     assert rig.at_of(SuspicionTimeout) == 4.0
@@ -83,8 +83,8 @@ def test_confirmations_shorten_deadline_and_are_rebroadcast() -> None:
     assert rig.hear(Suspect("b", 1, "f")) == []
 
 
-def test_late_confirmation_fires_immediately_and_only_once() -> None:
-    """gossip-26: a confirmation that leaves no time fires at once, and only once."""
+def test_late_confirmation_expires_suspicion_immediately_and_only_once() -> None:
+    """gossip-26: if a confirmation leaves no time, the timer fires immediately and only once."""
     rig = crowd()
     rig.hear(Suspect("b", 1, "c"))
     rig.hear(Suspect("b", 1, "d"))
@@ -97,7 +97,7 @@ def test_late_confirmation_fires_immediately_and_only_once() -> None:
     assert rig.feed(TimerFired(SuspicionTimeout("b", 1))) == []
 
 
-def test_refuted_suspicion_does_not_fire() -> None:
+def test_refuted_suspicion_does_not_expire() -> None:
     rig = rig_with("b", "c")
     rig.hear(Suspect("b", 1, "c"))
     rig.hear(alive("b", 2))
@@ -111,7 +111,7 @@ def test_refuted_suspicion_does_not_fire() -> None:
 
 
 def test_unknown_or_stale_dead_message_is_ignored() -> None:
-    """gossip-36: the death of an unknown node or of an old incarnation is ignored."""
+    """gossip-36: a dead message for an unknown node or an old incarnation is ignored."""
     rig = rig_with()
     assert rig.hear(Dead("b", 1, "c")) == []
     rig.hear(alive("b", 5))
@@ -137,7 +137,7 @@ def test_dead_message_from_node_itself_means_left(accuser: str, state: NodeState
 
 @pytest.mark.parametrize("second", ["b", "c"])
 def test_duplicate_dead_message_is_ignored(second: str) -> None:
-    """gossip-36: a second dead is ignored without event."""
+    """gossip-36: a duplicate dead message is ignored and emits no event."""
     rig = rig_with("b")
     rig.hear(Dead("b", 1, "c"))
     rig.drain()
@@ -146,8 +146,8 @@ def test_duplicate_dead_message_is_ignored(second: str) -> None:
     assert rig.queued() == []
 
 
-def test_replayed_alive_does_not_revive() -> None:
-    """gossip-36: a replayed alive of equal incarnation does not revive."""
+def test_replayed_alive_does_not_revive_dead_node() -> None:
+    """gossip-36: a replayed alive with the same incarnation does not revive the node."""
     rig = rig_with("b")
     rig.hear(Dead("b", 1, "c"))
     rig.drain()

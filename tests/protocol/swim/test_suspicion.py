@@ -21,13 +21,13 @@ def build(nodes: int = 100, accuser: str | None = "a", **settings: Any) -> Suspi
     return Suspicion(config, nodes, accuser, 0.0)
 
 
-def test_shortest_timeout_equals_upstream_in_every_row() -> None:
+def test_minimum_timeout_matches_upstream_table() -> None:
     for row in table("suspicion-timeout"):
         found = suspicion_timeout_min(row["nodes"], row["probe_interval_ns"] / 1e9, row["mult"])
         assert round(found * 1e9) == row["timeout_ns"], row
 
 
-def test_remaining_time_equals_upstream_in_every_row() -> None:
+def test_remaining_time_matches_upstream_table() -> None:
     for row in table("remaining-suspicion"):
         found = remaining_suspicion(
             row["confirmations"],
@@ -52,7 +52,7 @@ def test_remaining_time_equals_upstream_in_every_row() -> None:
         ("nomad", 100, 60.0, 360.0),
     ],
 )
-def test_published_timeouts_of_the_profiles(
+def test_profile_timeouts_match_published_values(
     profile: str, nodes: int, shortest: float, longest: float
 ) -> None:
     config = SwimConfig(name="n", **profile_settings(profile))  # type: ignore[arg-type]  # by name
@@ -85,7 +85,7 @@ def test_timeouts_by_pool_size_and_confirmations() -> None:
         assert suspicion.deadline == pytest.approx(timeout, abs=0.0015)
 
 
-def test_remaining_time_of_the_worked_example() -> None:
+def test_remaining_time_matches_worked_example() -> None:
     """gossip-25: k=3, from 30 s down to 2 s; the first accuser and repeats do not count."""
     for confirmations, elapsed, remaining in ((0, 0, 30), (1, 2, 14), (2, 3, 4.810), (3, 4, -2)):
         found = remaining_suspicion(confirmations, 3, elapsed, 2, 30)
@@ -104,7 +104,7 @@ def test_remaining_time_of_the_worked_example() -> None:
 
 
 def test_small_cluster_uses_minimum_timeout_without_confirmations() -> None:
-    """gossip-25: with k=0 the minimum is used and no confirmation is new."""
+    """gossip-25: with k=0, the minimum timeout applies and confirmations are ignored."""
     suspicion = build(3)
     assert suspicion.deadline == 4.0
     assert not suspicion.confirm("b")

@@ -1,4 +1,4 @@
-"""Settings, their checks and the profiles."""
+"""Settings, validation and profiles."""
 
 from __future__ import annotations
 
@@ -64,7 +64,7 @@ def test_paper_profile_matches_published_settings() -> None:
     assert config.awareness_max_multiplier == 9
 
 
-def test_scale_multiplies_every_duration_and_nothing_else() -> None:
+def test_scale_multiplies_only_durations() -> None:
     plain, scaled = of_profile("wan"), SwimConfig(name="n", **profile_settings("wan", 0.1))  # type: ignore[arg-type]  # by name
     for field in SwimConfig.__struct_fields__:
         before, after = getattr(plain, field), getattr(scaled, field)
@@ -117,7 +117,7 @@ def test_unknown_profile_and_invalid_scale_are_rejected() -> None:
         ("compat", "best"),
     ],
 )
-def test_invalid_setting_error_names_the_setting(field: str, value: object) -> None:
+def test_validation_error_includes_setting_name(field: str, value: object) -> None:
     settings: dict[str, Any] = {"name": "n", field: value}
     with pytest.raises(UsageError, match=field):
         SwimConfig(**settings).validate()

@@ -113,7 +113,7 @@ def test_unsigned_integers_use_unsigned_encoding() -> None:
     assert pack_any(400).hex() == "cd0190"
 
 
-def test_integers_that_do_not_fit_are_rejected() -> None:
+def test_out_of_range_integers_are_rejected() -> None:
     with pytest.raises(MalformedMessage, match="integer"):
         read(INT, pack(2**63))
 
@@ -127,7 +127,7 @@ def test_durations_are_nanoseconds() -> None:
     assert read(DURATION, DURATION.pack(-0.5)) == -0.5
 
 
-def test_times_are_fifteen_raw_bytes() -> None:
+def test_times_are_encoded_as_15_raw_bytes() -> None:
     assert TIME.pack is not None
     zero = bytes.fromhex("af01000000000000000000000000ffff")
     assert TIME.pack(NO_TIME) == zero
@@ -178,7 +178,7 @@ def test_nested_records_round_trip() -> None:
     assert pack("Index") + bytes.fromhex("cd012c") in data
 
 
-def test_nil_and_empty_differ_and_empty_may_be_left_out() -> None:
+def test_nil_and_empty_are_distinct_and_empty_fields_can_be_omitted() -> None:
     data = REPLY.encode(Reply())
     assert data[:1] == b"\x87"  # Note is omitted
     assert pack("Members") + b"\xc0" in data
@@ -190,7 +190,7 @@ def test_nil_and_empty_differ_and_empty_may_be_left_out() -> None:
         assert REPLY.decode_untrusted(REPLY.encode(reply)) == reply
 
 
-def test_reading_is_lenient() -> None:
+def test_decoding_is_lenient() -> None:
     assert REPLY.decode_untrusted(b"\xc0") == Reply()
     assert REPLY.decode_untrusted(b"\x80") == Reply()
     in_order = msgpack.packb([[["a", 1, None]], None, 5], use_bin_type=True)

@@ -61,18 +61,18 @@ def test_published_node_record_encodes_and_decodes() -> None:
     assert NODE_RECORD.decode_untrusted(wire) == record
 
 
-def test_empty_and_nil_bytes_stay_different() -> None:
+def test_empty_and_nil_bytes_are_distinct() -> None:
     for payload in (None, b""):
         assert decode_untrusted(encode(Ack(1, payload))) == Ack(1, payload)
 
 
-def test_empty_source_is_left_out() -> None:
+def test_empty_source_is_omitted() -> None:
     ping = IndirectPing(1, "t", LOOPBACK, 1, True, b"", 0, "")
     assert b"Source" not in encode(ping)
     assert decode_untrusted(encode(ping)) == IndirectPing(1, "t", LOOPBACK, 1, True)
 
 
-def test_unknown_state_of_a_record_is_kept() -> None:
+def test_unknown_node_state_is_preserved() -> None:
     record = NodeRecord("n", 1, LOOPBACK, 1, None, None, 77)
     assert NODE_RECORD.decode_untrusted(NODE_RECORD.encode(record)) == record
 
@@ -95,7 +95,7 @@ def test_non_packet_message_types_are_rejected(number: int) -> None:
         decode_untrusted(bytes((number,)) + b"\x80")
 
 
-def test_type_byte_alone_is_rejected() -> None:
+def test_message_without_body_is_rejected() -> None:
     for number in (0, 1, 2, 3, 4, 5, 11):
         with pytest.raises(MalformedMessage, match="unexpected EOF"):
             decode_untrusted(bytes((number,)))

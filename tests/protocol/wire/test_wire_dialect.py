@@ -67,7 +67,7 @@ FULL = Record(True, -5, 1.5, "żółć", b"\x00\xff", ("a", "b"), {"n": 7}, Inne
 
 
 def one_field(kind: Kind) -> Schema[tuple[Any]]:
-    """A record of the one field F."""
+    """A record with a single field, F."""
     return Schema(lambda value: (value,), "F", Field("F", "value", kind))
 
 
@@ -89,11 +89,11 @@ def test_keys_are_written_in_ascending_byte_order() -> None:
 
 
 @pytest.mark.parametrize("record", [ZERO, FULL], ids=["zero", "full"])
-def test_record_with_every_kind_of_field_survives_the_round_trip(record: Record) -> None:
+def test_all_field_types_round_trip(record: Record) -> None:
     assert RECORD.decode_untrusted(RECORD.encode(record)) == record
 
 
-def test_nil_for_any_field_is_its_zero_value() -> None:
+def test_nil_field_decodes_to_zero_value() -> None:
     body = dict.fromkeys(RECORD.to_map(FULL))
     assert RECORD.decode_untrusted(msgpack.packb(body)) == ZERO
     assert RECORD.decode_untrusted(b"\x80") == ZERO
@@ -127,7 +127,7 @@ def test_integers_may_have_any_width(number: bytes) -> None:
 @pytest.mark.parametrize(
     "number", [b"\xd0\x07", b"\xd1\0\x07", b"\xd2\0\0\0\x07", b"\xd3" + b"\0" * 7 + b"\x07"]
 )
-def test_positive_integers_may_be_written_as_signed_ones(number: bytes) -> None:
+def test_positive_integers_may_use_signed_encoding(number: bytes) -> None:
     """gossip 3.3: codecs 1.1.5 and 2.x encode them this way."""
     assert one_field(U16).decode_untrusted(field(number)) == (7,)
 
@@ -195,7 +195,7 @@ def test_other_types_are_rejected_as_lists_or_maps() -> None:
         one_field(map_of(TEXT)).decode_untrusted(field(b"\x90"))
 
 
-def test_text_that_is_not_utf8_survives() -> None:
+def test_non_utf8_text_is_preserved() -> None:
     schema = one_field(TEXT)
     (text,) = schema.decode_untrusted(field(b"\xa3\xff\x80a"))
     assert dialect.pack(text) == b"\xa3\xff\x80a"
@@ -231,7 +231,7 @@ SKIPPED = {
 
 
 @pytest.mark.parametrize("value", SKIPPED.values(), ids=SKIPPED)
-def test_unknown_key_is_skipped_whatever_its_value(value: bytes) -> None:
+def test_unknown_key_is_skipped_for_any_value_type(value: bytes) -> None:
     record = b"\x82\xa1Z" + value + b"\xa1X\x07"
     assert INNER.decode_untrusted(record) == Inner(7)
     assert INNER.decode_untrusted(record + b"trailing") == Inner(7)
@@ -262,13 +262,13 @@ def test_byte_c1_is_rejected_anywhere() -> None:
             load_untrusted(data)
 
 
-def test_lengths_beyond_the_data_allocate_no_memory() -> None:
+def test_oversized_lengths_allocate_no_memory() -> None:
     for data in (b"\xdd\xff\xff\xff\xff", b"\xdf\xff\xff\xff\xff", b"\xdb\xff\xff\xff\xff"):
         with pytest.raises(MalformedMessage, match="unexpected EOF"):
             load_untrusted(data * 200)
 
 
-def test_record_of_too_many_objects_is_rejected() -> None:
+def test_record_with_too_many_objects_is_rejected() -> None:
     size = OBJECTS_MAX + 8
     with pytest.raises(MalformedMessage, match="objects"):
         load_untrusted(b"\xdd" + size.to_bytes(4, "big") + b"\x80" * size)
@@ -313,7 +313,7 @@ def test_both_parsers_agree_on_numbers() -> None:
         assert parse_untrusted(msgpack.packb(number)) == number
 
 
-def test_readable_pairs_of_a_damaged_map_are_found() -> None:
+def test_valid_pairs_are_recovered_from_corrupt_map() -> None:
     whole = b"\x82\xa1a\xa1b\xa1c\xa1d"
     assert list(parse_partial_untrusted(whole)) == [(b"a", b"b"), (b"c", b"d")]
     assert list(parse_partial_untrusted(whole[:-1])) == [(b"a", b"b")]

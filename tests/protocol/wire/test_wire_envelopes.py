@@ -61,7 +61,7 @@ def test_using_a_key_moves_it_to_the_front() -> None:
     assert ring.keys == (KEY_3, KEY_1, KEY_2)
 
 
-def test_primary_cannot_be_removed_but_any_other_key_can() -> None:
+def test_only_non_primary_keys_can_be_removed() -> None:
     """gossip-11."""
     ring = Keyring([KEY_2], primary=KEY_1)
     with pytest.raises(KeyringError, match=r"^Removing the primary key is not allowed$"):
@@ -128,7 +128,7 @@ def test_envelope_never_exceeds_declared_overhead() -> None:
 
 
 def sealed_padding(padding: bytes) -> bytes:
-    """An envelope of version 0 whose plaintext block ends as given."""
+    """A version 0 envelope whose plaintext block has the given ending."""
     block = bytes(16 - len(padding)) + padding
     return b"\0" + seal(KEY_1, NONCE, block)[1:]
 
@@ -203,7 +203,7 @@ def test_only_matching_label_is_accepted() -> None:
 
 
 def test_checksum_takes_five_bytes() -> None:
-    """gossip-14: the published example, and a wrong one is refused (gossip-15)."""
+    """gossip-14: matches the published example; a bad checksum is rejected (gossip-15)."""
     message = bytes.fromhex("0082a44e6f6465a26e31a55365714e6f2a")
     data = add_crc(message)
     assert data.hex() == "0cd9932662" + message.hex()
@@ -233,6 +233,6 @@ def test_compounds_beyond_format_limits_are_not_encoded(parts: list[bytes]) -> N
         make_compound(parts)
 
 
-def test_largest_compound_is_read_back() -> None:
+def test_largest_compound_round_trips() -> None:
     parts = [bytes((number,)) * 65_535 for number in range(127)]
     assert split_compound_untrusted(make_compound(parts)) == (parts, 0)

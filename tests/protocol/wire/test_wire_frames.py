@@ -98,14 +98,14 @@ def test_published_frames_match(label: str, frame: str) -> None:
 
 
 @pytest.mark.parametrize("length", ["cd012c", "d1012c"])
-def test_headers_of_older_and_newer_codecs_are_read(length: str) -> None:
+def test_older_and_newer_codec_headers_are_decoded(length: str) -> None:
     """gossip 3.3."""
     header = bytes.fromhex("0683a44a6f696ec3a54e6f64657300ac5573657253746174654c656e" + length)
     found = codec(PLAIN).reader(dialer=False).feed(header + bytes(300))
     assert found == PushPull(True, (), bytes(300))
 
 
-def test_streams_are_compressed_even_if_that_makes_them_longer() -> None:
+def test_streams_are_compressed_even_if_size_increases() -> None:
     message = Ack(7)
     data = codec().pack(message, dialer=False)
     assert data == wrap(encode_stream(message))
@@ -119,7 +119,7 @@ def test_trailing_bytes_are_ignored() -> None:
     reader.finish()
 
 
-def test_without_outgoing_verification_nothing_is_encrypted() -> None:
+def test_plaintext_is_sent_if_verify_outgoing_is_off() -> None:
     streams = codec(StreamSettings(compression=False, verify_outgoing=False), KEY)
     assert streams.pack(Ack(1), dialer=False) == encode_stream(Ack(1))
 
@@ -161,7 +161,7 @@ def failure(streams: StreamCodec, data: bytes, dialer: bool = False) -> Malforme
 
 
 def frame(plain: bytes, key: bytes = KEY) -> bytes:
-    """An encrypted frame around any bytes."""
+    """An encrypted frame with an arbitrary payload."""
     head = b"\x0a" + (29 + len(plain)).to_bytes(4, "big")
     return head + seal(key, bytes(12), plain, head)
 

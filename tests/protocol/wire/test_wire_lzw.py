@@ -18,12 +18,12 @@ MIB = 1024 * 1024
 
 @pytest.fixture(autouse=True)
 def in_python(monkeypatch):
-    """The encoder in C is compared with this one in `test_native_lzw.py`."""
+    """`test_native_lzw.py` compares the C encoder with this one."""
     monkeypatch.setattr(lzw, "native_compress", None)
 
 
 def bits(*codes: tuple[int, int]) -> bytes:
-    """A stream of codes given with their widths."""
+    """A stream built from the given codes and widths."""
     number = shift = 0
     for code, width in codes:
         number |= code << shift
@@ -68,7 +68,7 @@ def test_code_referring_to_the_pending_entry_is_decoded() -> None:
 
 
 @pytest.mark.parametrize("codes", [[(258, 9)], [(97, 9), (259, 9)], [(97, 9), (256, 9), (258, 9)]])
-def test_code_ahead_of_the_table_is_rejected(codes: list[tuple[int, int]]) -> None:
+def test_code_beyond_table_end_is_rejected(codes: list[tuple[int, int]]) -> None:
     with pytest.raises(MalformedMessage, match="lzw: invalid code"):
         lzw.decompress_untrusted(bits((256, 9), *codes, (257, 9)), 100)
 
@@ -93,7 +93,7 @@ def test_unknown_algorithm_is_rejected() -> None:
         unwrap_untrusted(b"\x82\xa4Algo\x01\xa3Buf\xa0", MIB)
 
 
-def test_compress_message_without_a_stream_is_rejected() -> None:
+def test_compress_message_without_lzw_stream_is_rejected() -> None:
     with pytest.raises(MalformedMessage, match="unexpected EOF"):
         unwrap_untrusted(b"\x80", MIB)
 

@@ -33,7 +33,7 @@ def codec(settings: PacketSettings = DEFAULTS, key: bytes | None = None) -> Pack
     ("compression", "label", "key", "crc", "version"),
     list(product((False, True), ("", "pool"), (None, KEY), (False, True), (0, 1))),
 )
-def test_every_combination_of_layers_survives_the_round_trip(
+def test_all_layer_combinations_round_trip(
     compression: bool, label: str, key: bytes | None, crc: bool, version: int
 ) -> None:
     """gossip-9, 40.17."""
@@ -51,7 +51,7 @@ def test_every_combination_of_layers_survives_the_round_trip(
             assert len(data) <= len(message) + 5 * crc + packets.overhead
 
 
-def test_compression_is_used_only_when_it_makes_the_datagram_shorter() -> None:
+def test_compression_is_used_only_if_it_shrinks_the_packet() -> None:
     packets = codec()
     assert packets.pack(PING) == PING
     assert packets.pack(LONG) == wrap(LONG)
@@ -132,7 +132,7 @@ def test_compounds_and_compression_nest_in_any_order() -> None:
     assert codec().unpack_untrusted(wrap(nested)) == Packet((NACK, PING, NACK, PING))
 
 
-def test_nesting_has_a_limit() -> None:
+def test_nesting_depth_is_limited() -> None:
     data = PING
     for _ in range(8):
         data = wrap(data)
@@ -167,7 +167,7 @@ def test_all_parts_of_a_packet_share_one_decompression_limit() -> None:
     assert found.problems == ("expands to more than 400 bytes",)
 
 
-def test_number_of_messages_has_a_limit() -> None:
+def test_message_count_is_limited() -> None:
     settings = PacketSettings(messages_max=10)
     assert len(codec(settings).unpack_untrusted(make_compound([NACK] * 10)).messages) == 10
     inner = make_compound([NACK] * 6)
@@ -175,7 +175,7 @@ def test_number_of_messages_has_a_limit() -> None:
     assert found == Packet((NACK,) * 10, ("more than 10 messages in a datagram",))
 
 
-def test_checksum_counts_at_the_outermost_layer_only() -> None:
+def test_checksum_is_valid_only_in_outermost_layer() -> None:
     """gossip-15."""
     assert codec().unpack_untrusted(add_crc(PING)) == Packet((PING,))
     # In an inner layer, a checksum is an unexpected message type.

@@ -116,7 +116,7 @@ def test_published_examples_encode_and_decode(message: SerfMessage, wire: str) -
 
 
 @pytest.mark.parametrize("message", OTHERS)
-def test_every_body_survives_the_round_trip(message: SerfMessage) -> None:
+def test_all_message_bodies_round_trip(message: SerfMessage) -> None:
     assert decode_serf_untrusted(encode_serf(message)) == message
 
 
@@ -128,18 +128,18 @@ def test_idle_agent_sends_512_empty_slots() -> None:
 
 
 @pytest.mark.parametrize("events", [b"\xc0", b"\x90"])
-def test_state_without_events_is_read(events: bytes) -> None:
+def test_state_without_events_is_decoded(events: bytes) -> None:
     assert decode_serf_untrusted(b"\x02\x81\xa6Events" + events) == MemberState(0)
 
 
-def test_nil_and_empty_events_decode_equally() -> None:
+def test_nil_and_empty_events_decode_identically() -> None:
     for events in (b"\xc0", b"\x90"):
         slot = b"\x81\xa6Events" + events
         state = decode_serf_untrusted(b"\x02\x81\xa6Events\x91" + slot)
         assert state == MemberState(0, events=(EventSlot(0),))
 
 
-def test_unknown_keys_of_a_relay_header_do_not_shift_its_message() -> None:
+def test_unknown_relay_header_keys_do_not_affect_payload() -> None:
     header = b"\x82\xa8DestName\xa1n\xa3New\x91\x81\x01\x02"
     assert decode_serf_untrusted(b"\x09" + header + b"\x05rest") == Relay(None, 0, "n", b"\x05rest")
 
@@ -207,13 +207,11 @@ def test_published_tags_match() -> None:
         (b"\xff\xdf\xff\xff\xff\xff\xa1a\xa1b", {"a": "b"}),
     ],
 )
-def test_damaged_tags_are_decoded_as_far_as_possible(
-    meta: bytes | None, tags: dict[str, str]
-) -> None:
+def test_corrupt_tags_are_partially_decoded(meta: bytes | None, tags: dict[str, str]) -> None:
     assert decode_tags(meta) == tags
 
 
-def test_tags_that_are_not_utf8_survive() -> None:
+def test_non_utf8_tags_are_preserved() -> None:
     meta = b"\xff\x81\xa1\x80\xa1\xff"
     assert encode_tags(decode_tags(meta)) == meta
     assert encode_tags(decode_tags(b"\x80web"), 2) == b"\x80web"
@@ -222,7 +220,7 @@ def test_tags_that_are_not_utf8_survive() -> None:
 # --- coordinates ----------------------------------------------------------------------------------
 
 
-def test_coordinate_of_a_fresh_node_has_130_bytes() -> None:
+def test_initial_coordinate_encodes_to_130_bytes() -> None:
     """serf 34: the published payload."""
     coordinate = CoordinatePayload((0.0,) * 8, error=1.5, adjustment=0.0, height=1e-5)
     payload = encode_coordinate(coordinate)
@@ -231,7 +229,7 @@ def test_coordinate_of_a_fresh_node_has_130_bytes() -> None:
     assert decode_coordinate_untrusted(payload) == coordinate
 
 
-def test_coordinate_without_dimensions_is_read() -> None:
+def test_zero_dimensional_coordinate_is_decoded() -> None:
     assert decode_coordinate_untrusted(b"\x01\x80") == CoordinatePayload((), 0.0, 0.0, 0.0)
 
 

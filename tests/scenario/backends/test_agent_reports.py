@@ -1,4 +1,4 @@
-"""Events that observers receive from the reports of real agents."""
+"""Observer events derived from real agents' reports."""
 
 from __future__ import annotations
 
@@ -47,7 +47,7 @@ def test_leaders_are_tracked_per_region() -> None:
     ]
 
 
-def test_traffic_of_restarted_agent_counts_from_the_restart() -> None:
+def test_restarted_agent_traffic_is_counted_from_restart() -> None:
     traffic = SentByKind()
     traffic.begin("a", {"sent.ping": 100, "sent.ping.bytes": 1000})
     traffic.read("a", {"sent.ping": 103, "sent.ping.bytes": 1030})

@@ -74,7 +74,7 @@ def test_missing_docker_is_reported(monkeypatch: pytest.MonkeyPatch, tmp_path: P
         ContainerEngine.find()
 
 
-async def test_agent_exit_during_startup_ends_the_wait(
+async def test_agent_exit_during_startup_aborts_wait(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     async with httpx.AsyncClient() as client:

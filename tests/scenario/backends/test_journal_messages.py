@@ -1,4 +1,4 @@
-"""Messages read from agents' journals match those that the simulator reports."""
+"""Messages read from agent journals match those reported by the simulator."""
 
 from __future__ import annotations
 

@@ -61,19 +61,19 @@ def built_in(name, program):
         (OWN % "members: {log: {alive: (, failed: (x)}}", "invalid regular expression"),
     ],
 )
-def test_unsupported_program_feature_is_rejected_by_name(text, error):
+def test_unsupported_program_feature_error_includes_feature_name(text, error):
     with pytest.raises(ConfigError) as caught:
         load_text(text + CHECK, "hosts")
     assert error in str(caught.value)
 
 
 @pytest.mark.parametrize("backend", ["sim", "model", "live", "compose"])
-def test_a_program_is_never_silently_replaced_on_another_backend(backend):
+def test_program_is_rejected_on_unsupported_backend(backend):
     with pytest.raises(ConfigError, match=f"not supported on {backend}"):
         load_text("cluster: {nodes: 20, program: consul}" + CHECK, backend)
 
 
-def test_profile_is_translated_to_the_settings_that_consul_supports():
+def test_profile_maps_to_supported_consul_settings():
     scenario = built_in("kill-one", "consul")
     cluster = as_configured(scenario).cluster
     assert (cluster.product, cluster.profile, cluster.compat) == ("consul", "lan", "upstream")
@@ -86,7 +86,7 @@ def test_profile_is_translated_to_the_settings_that_consul_supports():
     assert "except for tcp_timeout, indirect_checks" in program_notes(scenario, "hosts")[1]
 
 
-def test_default_timings_leave_a_product_at_its_own_defaults():
+def test_default_timings_do_not_override_product_defaults():
     scenario = built_in("gc-pause", "alertmanager")
     assert as_configured(scenario).cluster.overrides == {}
     assert program_notes(scenario, "hosts") == [
@@ -94,14 +94,14 @@ def test_default_timings_leave_a_product_at_its_own_defaults():
     ]
 
 
-def test_the_simulator_gets_the_fixed_timings_of_nomad():
+def test_simulator_uses_fixed_nomad_timings():
     scenario = built_in("kill-one", "nomad")
     cluster = for_simulator(scenario).cluster
     assert (cluster.product, cluster.profile, cluster.program) == ("nomad", "wan", None)
     assert "local profile was not applied" in program_notes(scenario, "hosts")[1]
 
 
-def test_programs_survive_writing_and_loading():
+def test_program_definitions_round_trip():
     scenario = load_text(
         """
         cluster:
@@ -125,7 +125,7 @@ def test_documented_scenarios_load_and_match_the_schema(page):
     assert Validator(scenario_schema()).is_valid(yaml.safe_load(text))
 
 
-def test_a_program_runs_in_the_directory_of_its_file(tmp_path):
+def test_program_runs_in_its_definition_file_directory(tmp_path):
     (tmp_path / "app").mkdir()
     (tmp_path / "app" / "program.yaml").write_text("command: [./node]")
     (tmp_path / "test.yaml").write_text("cluster: {program: app/program.yaml}" + CHECK)
@@ -145,7 +145,7 @@ def test_a_program_runs_in_the_directory_of_its_file(tmp_path):
         "steps: [rolling: {steps: [kill: each, restart: {target: each, program: x}]}]",
     ],
 )
-def test_python_runs_no_command_without_permission(tmp_path, text):
+def test_python_api_requires_permission_to_run_commands(tmp_path, text):
     path = tmp_path / "test.yaml"
     path.write_text(text + CHECK)
     with pytest.raises(UsageError, match=r"(?s)    touch started  .*allow_commands=True"):
@@ -158,7 +158,7 @@ def test_python_runs_no_command_without_permission(tmp_path, text):
 @pytest.mark.parametrize(
     "key", ["args: [-ui]", "env: {LD_PRELOAD: x.so}", "binary: ./consul", "directory: x"]
 )
-def test_every_change_to_a_product_needs_permission(key):
+def test_product_overrides_require_permission(key):
     scenario = load_text(f"cluster: {{program: {{product: consul, {key}}}}}" + CHECK, "hosts")
     with pytest.raises(UsageError, match="Nothing was started"):
         run_scenario(scenario, on="hosts")
@@ -180,7 +180,7 @@ def test_every_change_to_a_product_needs_permission(key):
         ("run kill-one --on hosts --binary consul", "--binary requires a built-in product"),
     ],
 )
-def test_no_command_line_runs_a_command_without_permission(cli, tmp_path, words, error):
+def test_cli_requires_permission_to_run_commands(cli, tmp_path, words, error):
     files = {"FILE": tmp_path / "test.yaml", "PROGRAM": tmp_path / "program.yaml"}
     files["PROGRAM"].write_text("command: [touch, started]")
     files["FILE"].write_text("cluster: {program: program.yaml}" + CHECK)
@@ -200,7 +200,7 @@ def test_no_command_line_runs_a_command_without_permission(cli, tmp_path, words,
         ({}, ""),
     ],
 )
-def test_tune_checks_a_named_product_itself(monkeypatch, tmp_path, given, program):
+def test_tune_validates_against_the_specified_product(monkeypatch, tmp_path, given, program):
     checked = []
     monkeypatch.setenv("PATH", str(tmp_path))
     monkeypatch.setattr("swimnomad.scenario.run.check_machine", lambda _, one: checked.append(one))

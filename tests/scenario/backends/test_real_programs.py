@@ -19,7 +19,7 @@ from tests.live.hosts.ordinary_user import ordinary_user
 EXAMPLES = Path(__file__).resolve().parents[3] / "examples"
 pytestmark = [pytest.mark.live, pytest.mark.needs("namespaces", "ip", "nft")]
 
-# The limits are generous, because the tests assert what happens and not how fast.
+# Limits are generous because these tests check behaviour, not speed.
 CRASH = """
 steps: [{after: converged, kill: node-2, id: crash}]
 expect: [{detected: , within: 2m, of: crash}, agree]
@@ -116,7 +116,7 @@ def test_consul_servers_are_upgraded_and_elect_a_new_leader(tmp_path):
 
 
 @pytest.mark.needs("consul")
-def test_consul_clients_write_from_their_zone_and_take_new_settings(tmp_path):
+def test_consul_clients_write_from_their_zone_and_apply_new_settings(tmp_path):
     result = run(
         """
         cluster: {program: consul, zones: {a: [server], b: [web]}, servers: server}
@@ -171,7 +171,7 @@ def test_alertmanager_is_recognized_under_a_new_name_after_a_restart():
 
 
 @pytest.mark.needs("go")
-def test_the_memberlist_example_needs_no_configuration(tmp_path):
+def test_memberlist_example_needs_no_configuration(tmp_path):
     build = ["go", "build", "-buildvcs=false", "-o", tmp_path / "node"]
     subprocess.run(build, cwd=EXAMPLES / "memberlist", check=True)
     shutil.copy(EXAMPLES / "memberlist" / "program.yaml", tmp_path)
@@ -190,7 +190,7 @@ def test_heartbeat_example_detects_a_crash_but_marks_peers_failed_after_its_own_
     assert paused.false_positives >= 3
 
 
-def test_the_scenario_of_the_how_to_guide_produces_a_report(tmp_path):
+def test_how_to_guide_scenario_produces_report(tmp_path):
     page = (EXAMPLES.parent / "docs" / "how-to" / "own-program.md").read_text(encoding="utf-8")
     text = page.partition("```yaml\n")[2].partition("```")[0]
     assert text.count("\n") <= 15
@@ -256,13 +256,13 @@ CRASHES_LATER = SERVER.replace("print(", "import signal; signal.alarm(4); print(
     ],
     ids=["exits", "never ready", "unparsable", "never joins", "crashes later"],
 )
-def test_a_broken_program_gives_one_error_with_the_end_of_its_log(tmp_path, program, error):
+def test_broken_program_reports_one_error_with_log_tail(tmp_path, program, error):
     with pytest.raises(OperationError, match=f"(?s)^node-1: .*{error}"):
         run(cluster_of(program, 2) + "duration: 1m\nexpect: [converged]", keep_in=tmp_path)
     assert (tmp_path / "node-1.log").read_text()
 
 
-def test_a_flood_of_output_is_capped(tmp_path):
+def test_excessive_output_is_capped(tmp_path):
     program = {"command": ["yes", "x" * 5000], "timeout": "6s"}
     with pytest.raises(OperationError, match="not ready") as caught:
         run(cluster_of(program, 2) + CRASH, keep_in=tmp_path)
@@ -279,6 +279,6 @@ def test_a_flood_of_output_is_capped(tmp_path):
         ({"command": ["true"], "members": {"command": ["no-such"]}}, "cannot find no-such on"),
     ],
 )
-def test_a_missing_binary_is_reported_before_the_run(program, error):
+def test_missing_binary_is_reported_before_run(program, error):
     with pytest.raises(UsageError, match=error):
         run(cluster_of(program) + CRASH)

@@ -29,7 +29,7 @@ def run(text: str, settle: float = 0.0) -> Result:
 
 @pytest.mark.live
 @pytest.mark.needs("namespaces", "tun", "ip", "nft", "serf")
-def test_real_serf_agent_and_ours_detect_failure_and_reconnect() -> None:
+def test_mixed_serf_cluster_detects_failure_and_reconnects() -> None:
     result = run(
         """
         cluster: {nodes: 4, kind: {serf: node-4}}

@@ -94,9 +94,7 @@ def test_trace_matches_the_formula_in_its_header() -> None:
 
 
 @pytest.mark.parametrize(("kind", "other"), [("shuffled", "trace"), ("trace", "shuffled")])
-def test_trace_order_decides_whether_delays_cause_false_positives(
-    kind: str, other: str, tmp_path: Path
-) -> None:
+def test_delay_false_positives_depend_on_trace_order(kind: str, other: str, tmp_path: Path) -> None:
     """In trace order the delays cause a false positive; shuffled, they do not."""
     shutil.copytree(SCENARIOS / "traces", tmp_path / "traces")
     path = changed(SCENARIOS / "filling-buffer.yaml", tmp_path, f"{{{kind}: ", f"{{{other}: ")
@@ -119,7 +117,7 @@ def test_two_clusters_merge_without_labels(tmp_path: Path) -> None:
     assert "b-1, b-2, b-3 list a-1, a-2 as alive" in failed[1]
 
 
-def test_a_node_that_kept_its_label_stays_in_its_old_cluster(tmp_path: Path) -> None:
+def test_node_with_unchanged_label_stays_in_old_cluster(tmp_path: Path) -> None:
     path = changed(SCENARIOS / "two-clusters-labels.yaml", tmp_path, ", label: blue", "")
     failed = failed_checks(path)
     assert any("a-3 lists a-1, a-2 as alive" in one for one in failed)

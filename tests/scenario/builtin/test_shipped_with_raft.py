@@ -22,7 +22,7 @@ from tests.scenario.builtin.test_shipped_scenarios import FILES, failure_message
 
 LEADER_WITHIN = 60.0
 SEEDS_TO_TRY = (16, 19, *range(1, 61))
-"""Seeds known to show the difference come first."""
+"""Seeds known to cause divergence are tried first."""
 REDUCED = {
     # Exceeds the server limit of a region.
     "one-lossy-node": 100,
@@ -31,7 +31,7 @@ REDUCED = {
     "detached-node-without-lifeguard": 20,
     "flip-flop": 30,
 }
-"""Scenarios reduced to twelve servers, with the number of the node that their faults target."""
+"""Scenarios reduced to twelve servers, with the number of the fault's target node."""
 NO_CLEANUP = {
     "mass-prune": "its steps wait for failed members, which cleanup would mark as left",
     "two-clusters-merge": "the merge needs failed members: Serf does not reconnect to left ones",
@@ -99,7 +99,7 @@ def test_raft_peers_converge_to_gossip_members(path: Path) -> None:
     ],
 )
 def test_raft_peers_can_differ_permanently_from_gossip_members(name: str, difference: str) -> None:
-    """Several seeds are tried, because a protocol change may alter which one shows it."""
+    """Try several seeds, because a protocol change may alter which one diverges."""
     assert name in DIVERGENT
     (path,) = [path for path in FILES if path.stem == name]
     scenario = with_servers(path)

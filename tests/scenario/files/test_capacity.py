@@ -42,7 +42,7 @@ def test_ten_thousand_converged_nodes_fit_into_two_gigabytes(tmp_path, monkeypat
     )  # Measured value.
 
 
-def test_a_run_is_stopped_when_memory_runs_out(tmp_path, monkeypatch):
+def test_run_stops_when_out_of_memory(tmp_path, monkeypatch):
     scenario = load_scenario(written(tmp_path, 250, "converged"), "sim")
     monkeypatch.setattr(capacity, "free_bytes", iter([1e9, 1e8]).__next__)
     with pytest.raises(OperationError, match=r"stopped at 2\.0 s of simulated time"):

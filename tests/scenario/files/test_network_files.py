@@ -26,7 +26,7 @@ EXPECT = "expect: [{converged: }]\n"
 MEASURED = Latency("quantiles", values=(0.001, 0.002, 0.01), shares=(0.5, 0.9, 1.0))
 
 
-def test_a_scenario_reads_its_network_from_a_file(tmp_path: Path) -> None:
+def test_scenario_loads_network_from_file(tmp_path: Path) -> None:
     (tmp_path / "delays").write_text("0.01\n0.02\n")
     (tmp_path / "office.yaml").write_text("latency: {trace: delays}\nloss: 1%\n")
     (tmp_path / "crash.yaml").write_text("network: office.yaml\n" + EXPECT)
@@ -203,7 +203,7 @@ expect: [{converged: }]
     assert at_node_2("node-2") == set()
 
 
-def test_network_without_links_becomes_one_fault_for_all_peers() -> None:
+def test_network_without_links_becomes_single_global_fault() -> None:
     network = load_text("network: {latency: 5ms, loss: 1%}\n" + EXPECT).network
     [rule] = link_rules(network, NAMES)
     found = rule.faults(str, tuple(NAMES))

@@ -19,7 +19,7 @@ def message(text: str) -> str:
     return str(caught.value)
 
 
-def test_a_check_or_step_that_needs_no_argument_may_be_a_bare_word() -> None:
+def test_check_or_step_without_required_argument_accepts_bare_name() -> None:
     plain = load_text("steps: [{loss: }, {heal: }]\nexpect: [{converged: }, {agree: }]")
     bare = load_text("steps: [loss, heal]\nexpect: [converged, agree]")
     assert bare == plain
@@ -34,7 +34,7 @@ def test_single_step_or_check_needs_no_list() -> None:
 @pytest.mark.parametrize(
     "word", ["converged", "agree", "false-positives", "leader", "peers", "no-errors", "invariants"]
 )
-def test_every_check_without_arguments_may_be_a_bare_word(word: str) -> None:
+def test_all_argumentless_checks_accept_bare_name(word: str) -> None:
     text = f"cluster: {{raft: true}}\nduration: 9s\nexpect: [{word}]"
     assert load_text(text) == load_text(text.replace(f"[{word}]", f"[{{{word}: }}]"))
 
@@ -176,7 +176,7 @@ def test_common_mistake_error_suggests_a_fix(text: str, found: str) -> None:
     assert found in message(text)
 
 
-def test_name_that_looks_like_a_duration_stays_a_name() -> None:
+def test_duration_like_name_is_parsed_as_name() -> None:
     load_text("""
 cluster: {nodes: [5s, all, '2', bound]}
 steps: [{event: 5s}, {event: bound}, {kill: [5s, all, '2']}]

@@ -1,4 +1,4 @@
-"""Scenario files as people write them: units, tabs, aliases and several errors at once."""
+"""Hand-written scenario files: units, tabs, aliases and multiple errors."""
 
 import pickle
 
@@ -96,7 +96,7 @@ def test_tabs_in_values_are_preserved():
         ("name:\u00a0x\nduration: 5s", "line 1 has a no-break space"),
     ],
 )
-def test_syntax_errors_from_pasted_text_name_the_cause(text, cause):
+def test_pasted_text_syntax_errors_report_the_cause(text, cause):
     assert cause in errors_of(text)[0]
 
 
@@ -114,7 +114,7 @@ def test_share_is_an_alias_of_rate():
 
 @pytest.mark.parametrize("in_file", ["10%", "{rate: 10%}", "{share: 10%}"])
 @pytest.mark.parametrize("key", ["rate", "share"])
-def test_sweep_sets_either_spelling(tmp_path, in_file, key):
+def test_sweep_accepts_both_share_and_rate(tmp_path, in_file, key):
     path = tmp_path / "s.yaml"
     path.write_text(f"steps:\n  - loss: {in_file}\n")
     grid = Grid(path, [parse_setting(f"steps[0].loss.{key}=30%")])
@@ -158,7 +158,7 @@ expect:
         ("duration: 5\nexpect: {false-positives: 0}", "1: duration"),
     ],
 )
-def test_one_mistake_causes_one_error(text, place):
+def test_single_mistake_does_not_cause_cascading_errors(text, place):
     assert places_of(text) == [f"s.yaml:{place}"]
 
 

@@ -379,7 +379,7 @@ expect:
         ),
     ],
 )
-def test_error_names_file_line_and_expected_value(
+def test_error_includes_file_line_and_expected_value(
     tmp_path: Path, text: str, line: int, message: str
 ) -> None:
     path = written(tmp_path, text)
@@ -415,7 +415,7 @@ def test_error_names_file_line_and_expected_value(
         ("steps:\n  - conflict: node-1\n" + EXPECT, "conflict: not supported on live"),
     ],
 )
-def test_feature_unsupported_by_a_backend_is_rejected_at_load_but_accepted_on_sim(
+def test_unsupported_backend_feature_is_rejected_at_load_but_accepted_on_sim(
     tmp_path: Path, text: str, message: str
 ) -> None:
     path = written(tmp_path, text)

@@ -1,4 +1,4 @@
-"""Validation before a run: impossible steps, and checks whose outcome is predetermined."""
+"""Pre-run validation rejects impossible steps and checks with a predetermined outcome."""
 
 from __future__ import annotations
 
@@ -206,7 +206,7 @@ CPU_SHARES = "expected at least 0.1% and less than 100%"
         ("{after: converged, timeout: 0s, kill: node-1}", "timeout", NO_TIME),
     ],
 )
-def test_step_without_effect_is_rejected(step: str, key: str, message: str) -> None:
+def test_no_op_step_is_rejected(step: str, key: str, message: str) -> None:
     with pytest.raises(ConfigError) as caught:
         load_text(f"steps:\n  - heal:\n  - {step}\n{EXPECT}")
     assert str(caught.value) == f"scenario:3: steps[1].{key}: {message}"

@@ -88,7 +88,7 @@ def test_containers_get_the_same_overrides(tmp_path: Path) -> None:
 
 
 def settings_at_boot(journal: Path) -> dict[str, Any]:
-    """Return the first node's settings at boot, without the node-specific ones."""
+    """Return the first node's boot settings, excluding node-specific ones."""
     for line in map(json.loads, journal.read_text().splitlines()):
         if line.get("fault") == "boot":
             serf: dict[str, Any] = line["recipe"]["serf"]

@@ -105,7 +105,7 @@ def test_trace_path_may_be_absolute_and_ignores_the_working_directory(
         ),
     ],
 )
-def test_trace_error_names_the_referring_scenario_line(
+def test_trace_error_includes_the_referencing_scenario_line(
     directory: Path, value: str, message: str
 ) -> None:
     (directory / "bad").write_text("0.1\n\nfast\n")
@@ -130,7 +130,7 @@ def test_serialized_scenario_inlines_the_trace(directory: Path) -> None:
 
 
 @pytest.mark.needs("time")
-def test_longest_trace_fits_the_size_limits_and_longer_ones_are_rejected(
+def test_maximum_length_trace_fits_size_limits_and_longer_is_rejected(
     directory: Path,
 ) -> None:
     longest = "\n".join(f"3599.{number:09d}" for number in range(traces.DELAYS_MAX))
@@ -151,9 +151,7 @@ def test_longest_trace_fits_the_size_limits_and_longer_ones_are_rejected(
             load(directory, two)
 
 
-def test_trace_file_used_repeatedly_is_read_once(
-    directory: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_reused_trace_file_is_read_once(directory: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     read: list[Path] = []
 
     def noted(path: Path) -> Latency:
@@ -201,7 +199,7 @@ def test_trace_file_may_use_utf16_or_cr_line_endings(tmp_path: Path, data: bytes
     ],
     ids=["word", "below", "nan", "above", "two", "empty", "binary", "sheet", "long"],
 )
-def test_trace_file_error_names_file_line_and_expected_value(
+def test_trace_file_error_includes_file_line_and_expected_value(
     tmp_path: Path, data: bytes, problem: str
 ) -> None:
     path = tmp_path / "trace"

@@ -1,4 +1,4 @@
-"""The catalog of log messages, and the manual's page that is generated from it."""
+"""The log message catalog and the manual page generated from it."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ def test_every_example_line_matches_its_own_entry():
 
 
 def test_routine_lines_have_no_keyword():
-    """A keyword in a frequent line would make large files slow to read."""
+    """A keyword in a common log line would slow down parsing of large files."""
     pattern = re2.compile(f"{keyword_pattern()}|{WARNING_PATTERN}")
     assert not [text for logger, text in NOISE if pattern.search(f"[DEBUG] {logger}: {text}")]
 
@@ -103,7 +103,7 @@ def test_fields_are_read_in_every_format(line):
         ),
     ],
 )
-def test_the_most_specific_error_explains_a_message(text, kind, error):
+def test_most_specific_error_takes_precedence(text, kind, error):
     message = parse_message(text)
     assert (message.kind, message.error.id) == (kind, error)
 
@@ -112,12 +112,12 @@ def test_the_most_specific_error_explains_a_message(text, kind, error):
     "server",
     [f"s1 (Addr: tcp/{PEER}) (DC: dc1)", {"Name": "s1", "Addr": {"IP": "10.0.0.2", "Port": 8300}}],
 )
-def test_a_server_is_read_as_text_or_as_an_object(server):
+def test_server_field_is_parsed_from_string_or_object(server):
     message = parse_line(json.dumps({"@message": "adding server", "server": server})).message()
     assert (message.subject, message.address) == ("s1", PEER)
 
 
-def test_a_quoted_message_with_a_cause_outranks_a_general_one():
+def test_quoted_cause_takes_precedence_over_generic_message():
     message = parse_message('memberlist not created error="Failed to start TCP listener on :1"')
     assert message.entry.id == "listen-failed"
 
@@ -148,7 +148,7 @@ def test_warnings_are_recognised_and_found_in_large_files(line, is_warning):
 
 
 @pytest.mark.parametrize("name", ["my node", "web (2)", "db 1.example.com"])
-def test_a_name_may_have_spaces_and_parentheses(name):
+def test_node_name_may_contain_spaces_and_parentheses(name):
     for text in (
         f"serf: EventMemberFailed: {name} 10.0.0.4",
         f"serf: attempting reconnect to {name} 10.0.0.4:8301",

@@ -72,7 +72,7 @@ def test_line_prefixes_are_parsed(line, source):
     assert parsed.message().subject == "b"
 
 
-def test_two_timestamps_give_the_time_zone():
+def test_time_zone_is_inferred_from_two_timestamps():
     assert parse_line(f"Mar  1 06:00:02 a consul[41]: {LINE}").utc_offset == -4 * 3600
 
 
@@ -87,6 +87,6 @@ PIECES = [TIME, TEXT, "Mar  1 10:00:01", "[pod/a/b]", "a |", '{"log":"', '"}', '
 
 @settings(max_examples=100, deadline=None)
 @given(st.lists(st.sampled_from(PIECES) | st.text(max_size=5)).map("".join))
-def test_any_text_is_accepted(line):
+def test_parser_accepts_arbitrary_text(line):
     parsed = parse_line(line)
     assert parsed.message() is None or len(parsed.text) >= len("serf: ")

@@ -120,7 +120,7 @@ def test_message_is_recognised_and_found_in_large_files(line, expected):
         "",
     ],
 )
-def test_other_lines_are_not_gossip(line):
+def test_unrelated_lines_are_not_classified_as_gossip(line):
     assert parse_line(line).message() is None
 
 

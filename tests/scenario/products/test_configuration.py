@@ -1,4 +1,4 @@
-"""Reading the gossip settings from the configuration files that operators have."""
+"""Parsing gossip settings from operators' configuration files."""
 
 from __future__ import annotations
 
@@ -172,16 +172,14 @@ FILES = [
 
 
 @pytest.mark.parametrize(("name", "text", "product", "settings"), FILES, ids=range(len(FILES)))
-def test_the_product_is_detected_and_unrelated_keys_are_ignored(
-    read, name, text, product, settings
-):
+def test_product_is_detected_and_unrelated_keys_are_ignored(read, name, text, product, settings):
     for data in (text, text.replace("\n", "\r\n").encode("utf-16"), text.encode("utf-8-sig")):
         found = read(name, data)
         assert (found.product.name, found.settings) == (product, settings)
         assert all(note.startswith("Assumed ") for note in found.notes)
 
 
-def test_a_file_that_fits_two_products_says_which_one_was_assumed(read):
+def test_ambiguous_file_reports_the_assumed_product(read):
     note = "Assumed Loki; specify the product if it is Mimir or Tempo."
     assert read("config.yaml", MERGED).notes == (note,)
     assert read("loki.yaml", MERGED).notes == read("config.yaml", MERGED, "tempo").notes == ()
@@ -190,7 +188,7 @@ def test_a_file_that_fits_two_products_says_which_one_was_assumed(read):
 @pytest.mark.parametrize(
     "product", [one for one in PRODUCTS if one.layout and one.settings], ids=lambda one: one.name
 )
-def test_rendered_settings_are_read_back(read, product):
+def test_rendered_settings_round_trip(read, product):
     defaults = product.values()
     settings = {
         name: not value if isinstance(value, bool) else value + 1
@@ -225,7 +223,7 @@ def test_rendered_settings_are_read_back(read, product):
         ("empty.yaml", "# nothing\n", "loki", "dskit"),
     ],
 )
-def test_a_file_without_gossip_settings_means_the_defaults(read, name, text, given, product):
+def test_file_without_gossip_settings_uses_defaults(read, name, text, given, product):
     found = read(name, text, given)
     assert (found.product.name, found.settings) == (product, {})
     assert f"no gossip settings, so the defaults of {found.product.title} apply" in found.notes[0]
@@ -239,22 +237,22 @@ def test_a_file_without_gossip_settings_means_the_defaults(read, name, text, giv
         ("alertmanager.yml", "alertmanager_cluster:\n  probe-timeout: 1s", "probe-timeout"),
     ],
 )
-def test_a_setting_that_was_not_read_is_reported(read, name, text, ignored):
+def test_unparsed_setting_is_reported(read, name, text, ignored):
     defaults, note = read(name, text).notes
     assert "has no readable gossip settings" in defaults
     assert f"{name}:2: ignored {ignored}," in note
 
 
-def test_alertmanager_yml_points_to_the_flags(read):
+def test_alertmanager_yml_suggests_using_flags(read):
     assert "--cluster.* flags" in read("alertmanager.yml", "route: {receiver: a}").notes[0]
 
 
-def test_a_syntax_error_names_the_expected_format(read):
+def test_syntax_error_includes_the_expected_format(read):
     with pytest.raises(UsageError, match=r"consul\.hcl\.j2:2: not HCL or JSON: "):
         read("consul.hcl.j2", "a = 1\n{% if x %}\ngossip_lan {}")
 
 
-def test_detecting_the_wan_pool_is_reported(read):
+def test_wan_pool_detection_is_reported(read):
     (note,) = read("consul.hcl", "gossip_wan { gossip_nodes = 5 }").notes
     assert note.startswith("Assumed Consul's WAN pool; specify the product consul ")
 
@@ -310,7 +308,7 @@ def test_raft_and_encryption_settings_are_read(read, text, product, settings):
 
 
 @pytest.mark.parametrize("on", ["sim", "model"])
-def test_a_servers_configuration_also_describes_a_cluster_without_raft(tmp_path, on):
+def test_server_config_can_be_used_without_raft(tmp_path, on):
     (tmp_path / "a.hcl").write_text(CONSUL_SERVER)
     (tmp_path / "a.yaml").write_text("cluster: {config: a.hcl, start: converged}\nexpect: [agree]")
     result = run_file(tmp_path / "a.yaml", on)
@@ -336,9 +334,7 @@ def test_a_servers_configuration_also_describes_a_cluster_without_raft(tmp_path,
         ("nomad", "performance { raft_multiplier = 1 }", "is a setting of Consul"),
     ],
 )
-def test_a_setting_that_could_change_the_result_is_never_dropped_silently(
-    read, product, text, note
-):
+def test_relevant_setting_is_never_silently_dropped(read, product, text, note):
     assert note in " ".join(read("config", text, product).notes)
 
 
@@ -473,6 +469,6 @@ def test_assumptions_are_reported(read, text, settings, note):
         pytest.param("a.hcl", "#" * (2**20 + 1), None, "exceeds the limit", id="large"),
     ],
 )
-def test_error_names_the_location_and_the_cause(read, name, text, given, message):
+def test_error_includes_location_and_cause(read, name, text, given, message):
     with pytest.raises(UsageError, match=re.escape(message)):
         read(name, text, given)

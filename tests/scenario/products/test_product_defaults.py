@@ -1,4 +1,4 @@
-"""The defaults of Mimir, Weaviate, MetalLB and the Helm charts, as their sources define them."""
+"""Mimir, Weaviate, MetalLB and Helm chart defaults match the upstream sources."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ def run_edited(name, old, new, on="sim"):
         ("sim", "mimir, overrides: {packet_dial_timeout: 2s}", True),
     ],
 )
-def test_a_round_trip_of_520_ms_exceeds_mimirs_dial_timeout(on, product, connects):
+def test_rtt_of_520_ms_exceeds_mimir_dial_timeout(on, product, connects):
     assert run_edited("mimir-timeouts/slow.yaml", "mimir", product, on).passed == connects
 
 
@@ -46,7 +46,7 @@ def test_mimir_has_close_calls_under_10_percent_loss():
     assert run_edited("mimir-timeouts/lossy.yaml", "10m", "3m").close_calls > 50
 
 
-def test_mimir_rollout_summary_opens_with_the_outcome():
+def test_mimir_rollout_summary_starts_with_the_outcome():
     text = find_scenario("mimir-rollout").read_text()
     smaller = load_text(text.replace("nodes: 60", "nodes: 12").replace("batch: 15", "batch: 3"))
     first, second, third = run_scenario(smaller, has_journal=False).summary[:3]
@@ -62,13 +62,13 @@ def test_weaviate_rejoins_after_a_long_partition():
 
 
 @pytest.mark.parametrize(("profile", "rejoin", "timeout"), [("lan", 30, 50), ("wan", 60, 150)])
-def test_weaviates_timings_follow_its_profile(profile, rejoin, timeout):
+def test_weaviate_timings_follow_its_profile(profile, rejoin, timeout):
     text = f"cluster: {{product: weaviate, profile: {profile}}}\nexpect: [converged]"
     settings = load_text(text).cluster.settings
     assert (settings["reconnect_interval"], settings["tcp_timeout"]) == (rejoin, timeout)
 
 
-def test_metallb_takes_overrides():
+def test_metallb_accepts_overrides():
     result = run_file(INPUTS / "metallb-settings" / "scenario.yaml")
     assert result.passed
     assert result.detection.p50_s > 8
@@ -82,7 +82,7 @@ def test_metallb_takes_overrides():
     ],
     ids=["file", "ConfigMap"],
 )
-def test_metallbs_configuration_is_read_and_rendered_with_all_fields(tmp_path, name, text):
+def test_metallb_config_is_parsed_and_rendered_with_all_fields(tmp_path, name, text):
     found = read(tmp_path, name, text)
     defaults = found.product.values()
     changed = {name: value for name, value in found.settings.items() if value != defaults[name]}
@@ -102,7 +102,7 @@ def test_metallb_has_no_defaults_for_missing_fields(tmp_path):
         without("ProbeTimeout")
 
 
-def test_a_pool_from_lokis_helm_chart_rejoins():
+def test_loki_helm_chart_pool_rejoins():
     assert run_file(INPUTS / "helm-defaults" / "scenario.yaml").passed
 
 
@@ -128,7 +128,7 @@ def test_a_pool_from_lokis_helm_chart_rejoins():
         ("tempo: {retention: 24h}", "tempo", {}),
     ],
 )
-def test_a_charts_defaults_apply_unless_the_file_replaces_them(tmp_path, text, product, settings):
+def test_chart_defaults_apply_unless_overridden_by_the_file(tmp_path, text, product, settings):
     found = read(tmp_path, "production.yaml", text)
     assert (found.product, found.settings) == (product_named(product), settings)
     assert any("Helm chart" in note for note in found.notes) == any(settings.values())
@@ -147,6 +147,6 @@ def test_a_charts_defaults_apply_unless_the_file_replaces_them(tmp_path, text, p
         ("overrides: {max_concurrent_writes: 5}", "needs the product loki, mimir or tempo"),
     ],
 )
-def test_an_override_that_cannot_be_applied_is_rejected_with_the_reason(cluster, message):
+def test_inapplicable_override_is_rejected_with_a_reason(cluster, message):
     with pytest.raises(UsageError, match=re.escape(message)):
         load_text(f"cluster: {{{cluster}}}\nexpect: [converged]")

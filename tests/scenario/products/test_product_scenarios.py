@@ -1,4 +1,4 @@
-"""Scenarios that name a product, or its configuration file."""
+"""Scenarios that specify a product or a product configuration file."""
 
 from __future__ import annotations
 
@@ -73,7 +73,7 @@ def test_every_product_runs_and_round_trips(product):
         ("product: loki, overrides: {rejoin_interval: 1m}", True),
     ],
 )
-def test_a_long_partition_heals_only_with_a_reconnect_loop(cluster, heals):
+def test_long_partition_heals_only_with_a_reconnect_loop(cluster, heals):
     rest = "steps: [{partition: {side: [node-1, node-2], for: 5m}}]\nduration: 8m\n"
     scenario = load(f"nodes: 4, {cluster}", rest + "expect: [converged]")
     assert run_scenario(scenario, has_journal=False).passed == heals
@@ -111,12 +111,12 @@ def test_explicit_keys_override_product_defaults():
         ("config: consul.hcl", "the scenario is not in a file"),
     ],
 )
-def test_setting_unsupported_by_the_product_is_rejected_by_name(cluster, message):
+def test_unsupported_product_setting_is_named_in_the_error(cluster, message):
     with pytest.raises(ConfigError, match=re.escape(message)):
         load(cluster)
 
 
-def test_a_cluster_built_in_python_is_validated_too():
+def test_cluster_built_in_python_is_validated():
     cluster = ScenarioCluster(product="tempo", overrides={"suspicion_mult": 6})
     with pytest.raises(ConfigError, match="Tempo has no setting 'suspicion_mult'"):
         check_scenario(Scenario("built", "", cluster, NetworkSpec(), steps=(), expect=()))
@@ -136,7 +136,7 @@ def test_overrides_apply_on_top_of_a_configuration_file(tmp_path):
     )
 
 
-def test_an_error_in_a_configuration_file_names_both_files(tmp_path):
+def test_config_file_error_includes_both_file_names(tmp_path):
     (tmp_path / "a.hcl").write_text("\ngossip_lan { gossip_nodes = 5 }")
     with pytest.raises(
         ConfigError, match=r"crash\.yaml:1: cluster\.config: .*a\.hcl:2: Nomad has no"
@@ -144,7 +144,7 @@ def test_an_error_in_a_configuration_file_names_both_files(tmp_path):
         load_file(tmp_path, "product: nomad, config: a.hcl")
 
 
-def test_the_summary_names_the_product_and_says_when_its_defaults_apply(tmp_path):
+def test_summary_reports_product_and_use_of_its_defaults(tmp_path):
     (tmp_path / "a.hcl").write_text('datacenter = "dc1"')
     summary = run_scenario(load_file(tmp_path, "config: a.hcl")).summary[0]
     assert summary.startswith("In a cluster of 10 nodes running Consul (default settings), ")
@@ -153,14 +153,14 @@ def test_the_summary_names_the_product_and_says_when_its_defaults_apply(tmp_path
     assert summary.startswith(f"In a cluster of 10 nodes running Consul ({changed}), ")
 
 
-def test_a_sweep_over_products_replaces_the_profile_of_the_file(tmp_path):
+def test_product_sweep_overrides_the_scenario_profile(tmp_path):
     load_file(tmp_path, "profile: local, scale: 0.5")
     grid = Grid(tmp_path / "crash.yaml", [parse_setting("cluster.product=consul,nomad")])
     clusters = [grid.scenario(values).cluster for values in grid]
     assert [(one.profile, one.scale) for one in clusters] == [("lan", 1), ("wan", 1)]
 
 
-def test_a_sweep_finds_configuration_files_in_the_working_directory(tmp_path, monkeypatch):
+def test_sweep_finds_config_files_in_the_working_directory(tmp_path, monkeypatch):
     load_file(tmp_path, "profile: local")
     monkeypatch.chdir(INPUTS)
     grid = Grid(tmp_path / "crash.yaml", [parse_setting("cluster.config=consul.hcl,tempo.yaml")])
@@ -170,7 +170,7 @@ def test_a_sweep_finds_configuration_files_in_the_working_directory(tmp_path, mo
 @pytest.mark.parametrize(
     "step", ["event: deploy", "query: load", "force-leave: node-1", "prune: node-1", "key-rotate: "]
 )
-def test_steps_that_need_serf_are_rejected_for_other_products(step):
+def test_serf_only_steps_are_rejected_for_other_products(step):
     steps = f"steps: [{{{step}}}]"
     load("product: consul, encrypt: true", steps)
     word = step.partition(":")[0]
@@ -178,7 +178,7 @@ def test_steps_that_need_serf_are_rejected_for_other_products(step):
         load("product: tempo, encrypt: true", steps)
 
 
-def test_notes_about_a_configuration_file_are_logged_once(tmp_path, caplog, monkeypatch):
+def test_config_file_notes_are_logged_once(tmp_path, caplog, monkeypatch):
     monkeypatch.setenv("HOME", str(tmp_path))
     (tmp_path / "consul.hcl").write_text("server = true")
     for _ in range(2):

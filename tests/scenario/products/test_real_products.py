@@ -23,7 +23,7 @@ GET = "curl -fsS --noproxy 127.0.0.1 http://127.0.0.1:"
 
 
 def query(directory, program, client):
-    """Start a program, and return the output of `client` once it succeeds, and the log."""
+    """Start a program; return the first successful `client` output and the program's log."""
     script = f"""
         ip link set lo up
         {program} >log 2>&1 &
@@ -44,7 +44,7 @@ def query(directory, program, client):
 
 
 def changed(product, step):
-    """Return a value other than the default for each setting of a product."""
+    """Return a non-default value for each product setting."""
     defaults = product.values()
     return {name: defaults[name] + step for name in numeric(product)}
 
@@ -74,13 +74,13 @@ def consul_settings(directory, config):
 
 
 @pytest.mark.needs("consul", "curl")
-def test_consul_runs_with_the_settings_of_both_pools(tmp_path):
+def test_consul_applies_settings_for_both_pools(tmp_path):
     lan, wan = changed(CONSUL, 1), changed(WAN, 2)
     assert consul_settings(tmp_path, CONSUL.render(lan) + WAN.render(wan)) == [lan, wan]
 
 
 @pytest.mark.needs("consul", "curl")
-def test_consul_has_our_defaults(tmp_path):
+def test_consul_defaults_match_ours(tmp_path):
     # Consul shows an unset reconnect timeout as 0.
     expected = [{**changed(pool, 0), "reconnect_timeout": 0} for pool in (CONSUL, WAN)]
     assert consul_settings(tmp_path, "") == expected
@@ -91,7 +91,7 @@ def test_consul_has_our_defaults(tmp_path):
     "settings",
     [{}, {"raft_multiplier": 2, "cleanup_dead_servers": False, "verify_incoming": False}],
 )
-def test_consul_has_our_raft_and_encryption_settings(tmp_path, settings):
+def test_consul_raft_and_encryption_settings_match_ours(tmp_path, settings):
     shown, values = consul_config(tmp_path, CONSUL.render(settings)), CONSUL.values(settings)
     assert parse_duration(shown["ConsulRaftHeartbeatTimeout"]) == values["raft_multiplier"]
     assert shown["AutopilotCleanupDeadServers"] == values["cleanup_dead_servers"]
@@ -99,7 +99,7 @@ def test_consul_has_our_raft_and_encryption_settings(tmp_path, settings):
 
 
 @pytest.mark.needs("prometheus-alertmanager", "curl")
-def test_alertmanager_runs_with_the_flags(tmp_path):
+def test_alertmanager_runs_with_rendered_flags(tmp_path):
     (tmp_path / "alerts.yml").write_text("route: {receiver: a}\nreceivers: [{name: a}]\n")
     (tmp_path / "flags").write_text(ALERTMANAGER.render(changed(ALERTMANAGER, 0.5)))
     program = (
@@ -116,7 +116,7 @@ def test_alertmanager_runs_with_the_flags(tmp_path):
 
 
 @pytest.mark.needs("prometheus-alertmanager")
-def test_alertmanager_has_our_defaults(tmp_path):
+def test_alertmanager_defaults_match_ours(tmp_path):
     text, _ = query(tmp_path, "true", "(prometheus-alertmanager --help 2>&1)")
     shown = dict(re.findall(r"--cluster\.([\w-]+)=(\d\w+)", text))
     defaults = {name: parse_duration(shown[own]) for name, own in ALERTMANAGER.settings.items()}
@@ -124,7 +124,7 @@ def test_alertmanager_has_our_defaults(tmp_path):
 
 
 @pytest.mark.needs("serf")
-def test_the_serf_agent_runs_with_the_settings(tmp_path):
+def test_serf_agent_runs_with_rendered_settings(tmp_path):
     (tmp_path / "serf.json").write_text(SERF.render(changed(SERF, 1), "wan"))
     program = "serf agent -node=a -bind=127.0.0.1 -config-file=serf.json"
     members, log = query(tmp_path, program, "serf members -rpc-addr=127.0.0.1:7373")

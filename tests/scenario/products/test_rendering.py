@@ -1,4 +1,4 @@
-"""Settings in the syntax of each product."""
+"""Rendering settings in each product's syntax."""
 
 from __future__ import annotations
 

@@ -80,7 +80,7 @@ def test_block_in_either_direction_allows_one_syn_retransmission(direction, seco
     assert receiver.arrivals == pytest.approx(expected)
 
 
-def test_data_on_an_established_connection_outlasts_a_block():
+def test_data_on_established_connection_survives_a_block():
     network, sender, receiver = pair()
     network.send_datagram(sender, receiver.address, b"ping")
     receiver.faults.set_fault("block", LinkFault(blocked=True))
@@ -113,12 +113,12 @@ def sent_with(settings, count):
         (TcpSettings(packet_dial_timeout=0.0), [3, 3, 3, 5, 5]),
     ],
 )
-def test_a_packet_waits_for_a_writer_and_then_for_its_dial(settings, arrivals):
+def test_packet_waits_for_a_free_writer_and_then_the_dial(settings, arrivals):
     assert sent_with(settings, 5) == arrivals
 
 
 @pytest.mark.parametrize(("writers", "is_refuting"), [(3, True), (100, False)])
-def test_dials_into_a_partition_starve_the_probes_within_a_side(writers, is_refuting):
+def test_cross_partition_dials_starve_same_side_probes(writers, is_refuting):
     text = f"""
     cluster: {{nodes: 6, product: loki, overrides: {{max_concurrent_writes: {writers}}}}}
     steps: [{{at: 10s, partition: {{side: [node-5, node-6]}}}}]
@@ -129,7 +129,7 @@ def test_dials_into_a_partition_starve_the_probes_within_a_side(writers, is_refu
 
 
 @pytest.mark.parametrize(("product", "seed"), [("loki", 5), ("loki", 6), ("alertmanager", 1)])
-def test_a_graceful_leave_needs_no_serf_intent(product, seed):
+def test_graceful_leave_needs_no_serf_intent(product, seed):
     text = f"""
     cluster: {{nodes: 6, product: {product}, start: converged}}
     steps:
@@ -157,12 +157,12 @@ def scenario(product, step, on="sim"):
         ("model", "nomad", "tcp", True),
     ],
 )
-def test_dskit_depends_on_tcp_alone(on, product, transport, survives):
+def test_dskit_uses_only_tcp(on, product, transport, survives):
     step = f"{{block: {{target: node-3, transport: {transport}}}}}"
     assert run_scenario(scenario(product, step, on), on=on, has_journal=False).passed == survives
 
 
-def test_the_loss_step_applies_to_tcp_by_default():
+def test_loss_step_applies_to_tcp_by_default():
     lossy = scenario("loki", "{loss: 50%}")
     assert lossy.steps[0].args.transport == "both"
     assert load_text(to_yaml(lossy)) == lossy

@@ -40,7 +40,7 @@ def test_leader_crash_interrupts_writes():
     assert "is still listed as failed" in result.summary[-1]
 
 
-def test_leader_in_a_minority_does_not_count_from_the_start_of_the_partition():
+def test_leaderless_period_starts_when_leader_is_partitioned():
     events = []
     scenario = load_text(RAFT + "steps: [{at: 5s, partition: leader}]\nduration: 12s")
     result = run_scenario(scenario, 1, watched_by=events.append)
@@ -55,7 +55,7 @@ def test_partitioned_follower_causes_no_leaderless_period():
     assert (result.leader_changes, result.leaderless_s) == (0, 0)
 
 
-def test_outage_that_lasts_to_the_end_is_counted():
+def test_ongoing_outage_is_counted_at_end_of_run():
     steps = "[{after: peers, write: {for: 10s}}, {after: 2s, kill: [node-1, node-2]}]"
     result = run(f"{RAFT}steps: {steps}")
     (outage,) = result.write_outages
@@ -85,7 +85,7 @@ steps:
     assert "slowed the disk of the leader by 2 s per write for 2 s (3 times)" in result.summary[0]
 
 
-def test_stale_claim_of_a_deposed_leader_is_not_an_election():
+def test_stale_leadership_claim_is_not_counted_as_an_election():
     leadership = Leadership()
     for now, node in enumerate("aababb"):
         leadership.elected(now, node, "eu")
@@ -113,7 +113,7 @@ def test_write_outage(writes, expected):
     assert found == WriteOutage("1", "east", *expected)
 
 
-def test_summary_gives_the_write_outage_of_each_side():
+def test_summary_reports_write_outage_per_side():
     outages = [WriteOutage("1", "a", 92.0, 5, False), WriteOutage("2", "b", 11.0, 5, False)]
     assert list(describe_writes(outages)) == [
         "the longest write outage was 92 s from a and 11 s from b"
@@ -121,14 +121,14 @@ def test_summary_gives_the_write_outage_of_each_side():
 
 
 @pytest.mark.parametrize("on", ["sim", "model"])
-def test_gossip_cluster_has_failed_members_but_no_leader_figures(on):
+def test_gossip_cluster_reports_failed_members_but_no_leader_metrics(on):
     result = run("cluster: {nodes: 8, start: converged}\nsteps: [{kill: [node-1, node-2]}]", on)
     assert (result.leader_changes, result.leaderless_s, result.write_outage_s) == (None,) * 3
     assert result.failed_members == 2
     assert "are still listed as failed" in result.summary[-1]
 
 
-def test_members_that_left_or_came_back_are_not_failed():
+def test_left_or_recovered_members_are_not_counted_as_failed():
     result = run("steps: [{after: converged, leave: node-1}, {kill: {target: node-2, for: 15s}}]")
     assert result.detection.count
     assert result.failed_members == 0
@@ -158,7 +158,7 @@ duration: 3s
     assert f"the largest had {traffic.largest_packet_bytes} bytes" in text
 
 
-def test_each_side_of_a_partition_has_its_own_write_outage():
+def test_write_outage_is_tracked_per_partition_side():
     result = run("""
 cluster: {zones: {a: 2, b: 2, c: 2}, product: consul, servers: 3, overrides: {raft_multiplier: 1}}
 steps:
@@ -175,7 +175,7 @@ steps:
     assert re.search(r"write outage was .* from a and .* from b", result.summary[1])
 
 
-def test_summary_counts_the_replaced_members_that_stay_listed():
+def test_summary_counts_replaced_members_still_listed():
     result = run("""
 cluster: {nodes: 3, product: consul, start: converged}
 steps: [{rolling: {steps: [{replace: {target: each, how: kill}}, {after: 10s, event: x}]}}]

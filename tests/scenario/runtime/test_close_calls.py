@@ -29,7 +29,7 @@ def test_each_refuted_suspicion_counts_and_the_closest_is_kept(facts: Facts) -> 
     assert facts.close_calls.closest == CloseCall(5.0, "b", "c", 1.25, 2)
 
 
-def test_reserve_is_the_time_left_with_maximum_confirmations(facts: Facts) -> None:
+def test_reserve_is_remaining_time_at_maximum_confirmations(facts: Facts) -> None:
     assert facts.close_calls.reserve is None
     facts.suspicion_ended(4.0, "a", SuspicionEnded("c", 0, 9.5, "refuted", 2.5))
     assert facts.close_calls.reserve == 9.5  # No peer confirmed the suspicion.

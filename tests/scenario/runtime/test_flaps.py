@@ -25,7 +25,7 @@ def see(facts, now, observers, subject, seen):
         facts.saw(now, observer, subject, seen)
 
 
-def test_an_episode_lasts_from_the_first_failure_event_to_the_last_recovery(facts):
+def test_episode_spans_first_failure_event_to_last_recovery(facts):
     see(facts, 1.0, "b", "a", "failed")
     see(facts, 2.0, "c", "a", "failed")
     see(facts, 3.0, "b", "a", "alive")
@@ -39,14 +39,14 @@ def test_an_episode_lasts_from_the_first_failure_event_to_the_last_recovery(fact
     )
 
 
-def test_a_slow_peer_does_not_merge_two_flaps(facts):
+def test_slow_peer_does_not_merge_two_flaps(facts):
     see(facts, 1.0, "bc", "a", "failed")
     see(facts, 2.0, "b", "a", "alive")
     see(facts, 9.0, "b", "a", "failed")
     assert facts.flaps.count == 2
 
 
-def test_an_episode_ends_with_its_only_observer(facts):
+def test_episode_ends_when_its_only_observer_stops(facts):
     see(facts, 1.0, "b", "a", "failed")
     facts.set_lives(2.0, {"b": "killed"})
     assert facts.flaps.episodes[0].end_s == 2.0
@@ -60,7 +60,7 @@ def test_crash_detection_is_not_a_flap_even_after_the_restart(facts):
     assert facts.flaps.episodes == ()
 
 
-def test_a_restart_that_is_noticed_too_late_is_a_flap(facts):
+def test_late_detected_restart_counts_as_a_flap(facts):
     facts.set_lives(1.0, {"a": "killed"})
     facts.set_lives(6.0, {"a": "running"})
     see(facts, 6.1, "bc", "a", "failed")
@@ -74,7 +74,7 @@ def test_graceful_leave_seen_as_failure_is_a_flap_but_not_a_false_positive(facts
     assert ([flap.fault for flap in facts.flaps.episodes], facts.false_positives) == (["leave"], [])
 
 
-def test_only_failures_across_a_partition_are_counted_separately(facts):
+def test_only_cross_partition_failures_are_counted_separately(facts):
     partition = facts.faults.add(Fault("partition", 1.0, {"a", "b"}, {"c", "d"}))
     see(facts, 5.0, "cd", "a", "failed")
     partition.end = 6.0
@@ -106,7 +106,7 @@ def run(text, on="sim"):
 
 
 @pytest.mark.parametrize(("on", "limit", "passed"), [("model", 1, False), ("sim", 2, True)])
-def test_the_check_counts_flaps_and_not_partitions(on, limit, passed):
+def test_flaps_check_excludes_partitions(on, limit, passed):
     result = run(
         f"""
 cluster: {{nodes: 8, start: converged}}

@@ -82,7 +82,7 @@ def test_invalid_register_history_is_not_linearizable(history: list[KeyAccess]) 
     assert len(found.counterexamples) == 1
 
 
-def test_counterexample_is_small_and_names_the_offending_read() -> None:
+def test_counterexample_is_small_and_identifies_the_offending_read() -> None:
     noise = [
         access
         for start in range(0, 1000, 10)

@@ -1,4 +1,4 @@
-"""Counting views in groups gives the same result as counting each pair."""
+"""Grouped view counts match pairwise counts."""
 
 from __future__ import annotations
 

@@ -26,7 +26,7 @@ def facts() -> Facts:
     return facts
 
 
-def test_convergence_time_is_that_of_the_last_missing_update(facts: Facts) -> None:
+def test_convergence_time_is_set_by_the_last_missing_update(facts: Facts) -> None:
     assert facts.converged.holds_since == 1.0
     assert facts.converged.wrong == 0
 
@@ -51,7 +51,7 @@ def test_failure_event_for_a_running_member_is_a_false_positive(facts: Facts) ->
     assert facts.detections == []
 
 
-def test_paused_member_is_no_false_positive_until_grace_ends_and_views_agree(facts: Facts) -> None:
+def test_paused_member_is_exempt_until_grace_period_ends_and_views_agree(facts: Facts) -> None:
     facts.set_lives(2.0, {"b": "paused"})
     facts.saw(5.0, "a", "b", "failed")
     facts.set_lives(6.0, {"b": "running"})
@@ -139,7 +139,7 @@ def test_convergence_bound_is_the_sum_of_its_terms() -> None:
     assert convergence_bound(1, "nomad").spread == pytest.approx(0.5 * 3)
 
 
-def test_the_push_pull_interval_grows_with_the_cluster() -> None:
+def test_push_pull_interval_scales_with_cluster_size() -> None:
     assert [push_pull_scale(n) for n in (1, 32, 33, 64, 65, 128, 1000)] == [1, 1, 2, 2, 3, 3, 6]
 
 

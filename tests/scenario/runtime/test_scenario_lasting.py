@@ -48,7 +48,7 @@ def test_link_fault_expires_after_its_duration(word: str, tmp_path: Path) -> Non
     assert times(faults, "clear-faults") == [15.0]
 
 
-def test_the_run_lasts_until_the_fault_has_ended() -> None:
+def test_run_continues_until_the_fault_ends() -> None:
     result = run_scenario(load_text("steps: [{loss: {share: 1%, for: 7s}}]\nexpect: [agree]"))
     assert result.cluster_seconds == pytest.approx(7.0, abs=0.1)
 
@@ -66,7 +66,7 @@ expect: [{agree: , at: 5s}]
     )
     assert times(faults, "clear-faults") == [
         10.0
-    ]  # The expiry at 25 s has no effect, also on other faults.
+    ]  # Expiry at 25 s is a no-op, even for other faults.
 
 
 def test_fault_in_each_repeat_round_expires_independently(tmp_path: Path) -> None:
@@ -82,7 +82,7 @@ expect: [{agree: , at: 5s}]
     assert times(faults, "clear-faults", "node-1") == [11.0, 15.0, 19.0]
 
 
-def test_a_heal_ends_all_rounds_of_its_step(tmp_path: Path) -> None:
+def test_heal_ends_all_rounds_of_its_step(tmp_path: Path) -> None:
     faults = faults_of(
         """
 steps:
@@ -99,7 +99,7 @@ expect: [{agree: , at: 5s}]
     )
 
 
-def test_expiry_of_an_earlier_starvation_does_not_end_a_later_one(tmp_path: Path) -> None:
+def test_earlier_starvation_expiry_does_not_end_later_starvation(tmp_path: Path) -> None:
     faults = faults_of(
         """
 steps:
@@ -113,7 +113,7 @@ expect: [{agree: , at: 5s}]
     assert 15.0 not in times(faults, "feed")
 
 
-def test_starvation_ends_for_every_node_of_a_repeat(tmp_path: Path) -> None:
+def test_repeated_starvation_ends_on_every_node(tmp_path: Path) -> None:
     faults = faults_of(
         """
 steps:
@@ -168,7 +168,7 @@ expect:
 
 
 @pytest.mark.parametrize("check", ["converged", "agree"])
-def test_recovery_is_measured_from_the_expiry_of_a_timed_fault(check: str) -> None:
+def test_recovery_is_measured_from_timed_fault_expiry(check: str) -> None:
     """Measured from the start of the fault, the check would pass before any node noticed it."""
     result = run_scenario(
         load_text(f"""

@@ -62,7 +62,7 @@ async def test_new_token_is_renamed_by_its_accessor() -> None:
     await interpret(TokenRequest("rename", "acc", "value-2"), renamed)
 
 
-async def test_missing_token_is_a_successful_read_without_a_name() -> None:
+async def test_reading_a_missing_token_succeeds_with_no_name() -> None:
     assert await interpret(READ, httpx.Response(404)) == TokenAnswer(AccessOutcome.DONE, "acc")
     there = httpx.Response(200, json={"AccessorID": "acc", "Name": "value-3", "Type": "management"})
     assert (await interpret(READ, there)).names == ("value-3",)

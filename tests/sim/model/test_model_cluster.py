@@ -110,7 +110,7 @@ def test_push_pull_spreads_message_too_large_for_udp(interval, is_spread) -> Non
 
 
 @pytest.mark.parametrize(("reconnect", "wrong"), [(0.0, 2 * 3 * 3), (5.0, 0)])
-def test_only_reconnecting_ends_a_long_partition(reconnect, wrong) -> None:
+def test_long_partition_heals_only_through_reconnect(reconnect, wrong) -> None:
     cluster = cluster_of(6, reconnect=reconnect, gossip_to_the_dead_time=1.0)
     block(cluster, 3, until=40.0)
     cluster.run_until(55.0)

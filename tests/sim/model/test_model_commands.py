@@ -43,7 +43,7 @@ def test_same_seed_gives_same_result_in_another_process(swimnomad) -> None:
 
 
 @pytest.mark.parametrize("flag", [("--journal", "file"), ("--report", "folder"), ("--narrate",)])
-def test_flags_that_need_events_are_refused(swimnomad, flag) -> None:
+def test_flags_requiring_events_are_rejected(swimnomad, flag) -> None:
     done = swimnomad("run", "large.yaml", "--on", "model", *flag)
     assert done.status == 2
     assert f"{flag[0]} is not supported by the model backend" in done.err
@@ -61,7 +61,7 @@ def test_large_sweep_uses_model_and_reports_it(swimnomad) -> None:
     assert "large-cluster model" in Path("pages/index.html").read_text()
 
 
-def test_cache_separates_results_of_the_two_simulators(swimnomad) -> None:
+def test_cache_is_separate_per_simulator(swimnomad) -> None:
     Path("large.yaml").write_text(TEXT.replace("20000", "5"))
     runs = [swimnomad(*SWEEP, "cluster.nodes=5", "--on", on) for on in ("model", "auto", "model")]
     assert [one.json()["backend"] for one in runs] == ["model", "sim", "model"]

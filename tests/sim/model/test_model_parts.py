@@ -1,4 +1,4 @@
-"""Parts of the model, compared with their counterparts in the protocol core where there is one."""
+"""Model components, compared with their protocol core counterparts where they exist."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ def test_simultaneous_acks_respect_retransmit_limit() -> None:
     assert fetched.is_sent.tolist() == [[True] * 8 + [False] * 12]
 
 
-def test_pass_probes_every_other_member_once() -> None:
+def test_probe_pass_visits_each_peer_once() -> None:
     cluster = ModelCluster(12, SwimConfig(name="any"), 1)
     order = ProbeOrder(cluster.members, cluster.views, cluster.claims)
     for _ in range(3):
@@ -52,7 +52,7 @@ def test_pass_probes_every_other_member_once() -> None:
 
 
 @pytest.mark.parametrize("spans", [100, 400, 731])
-def test_no_tick_is_lost_or_doubled(spans) -> None:
+def test_no_tick_is_lost_or_duplicated(spans) -> None:
     tickers, counts = Tickers(3000, 0.3, np.random.default_rng(1)), np.zeros(3000)
     edges = np.linspace(0, 30, spans + 1)
     for span in range(spans):
@@ -63,7 +63,7 @@ def test_no_tick_is_lost_or_doubled(spans) -> None:
     assert set(counts) == {100}
 
 
-def test_lost_syn_costs_one_second_and_lost_final_ack_costs_nothing() -> None:
+def test_lost_syn_adds_one_second_and_lost_final_ack_adds_no_delay() -> None:
     link = ModelLink(lambda _, count: np.zeros(count), loss=0.2)
     network = ModelNetwork(link, np.random.default_rng(1))
     requests, _ = network.exchanges(np.zeros(4000), np.zeros(4000, int), np.ones(4000, int))
@@ -71,7 +71,7 @@ def test_lost_syn_costs_one_second_and_lost_final_ack_costs_nothing() -> None:
     assert np.mean(requests < 1) == pytest.approx(0.8**2 * (1 - 0.2**3), abs=0.03)
 
 
-def test_regions_and_stalls_decide_when_packets_arrive() -> None:
+def test_packet_arrival_time_depends_on_regions_and_stalls() -> None:
     links = [ModelLink(lambda _, count, its=its: np.full(count, its)) for its in (0.001, 0.1)]
     table = np.array([[0, 1], [1, 0]])
     regions = Topology(links, np.array([0, 0, 1]), table, table)

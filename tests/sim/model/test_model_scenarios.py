@@ -1,4 +1,4 @@
-"""Scenarios on the model give the same results as on `sim`, or name what is unsupported."""
+"""Scenarios give the same results on the model as on `sim`, or report what is unsupported."""
 
 from __future__ import annotations
 

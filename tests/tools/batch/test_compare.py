@@ -133,7 +133,7 @@ def test_traffic_tolerance_is_5_percent() -> None:
     assert row_of(found, "bytes sent by a node").cells["live"].differs
 
 
-def test_metric_is_omitted_if_unmeasured_and_differs_if_one_backend_lacks_it() -> None:
+def test_unmeasured_metric_is_omitted_and_one_sided_metric_is_a_difference() -> None:
     found = compare_runs(SPAN, run("live"))
     assert "bytes sent by a node" not in [row.name for row in found.rows]
     found = compare_runs(SPAN, run("live", load=Load(2, None, 10.0)))

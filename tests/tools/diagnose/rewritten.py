@@ -1,4 +1,4 @@
-"""The recorded incidents, rewritten as other tools would have saved them."""
+"""Recorded incidents, converted to other tools' log formats."""
 
 from __future__ import annotations
 
@@ -68,7 +68,7 @@ def merged(texts, prefix):
 
 
 def excerpts(texts):
-    """Return the logs without the start of the cluster, and so without banners."""
+    """Return the logs with cluster startup, including the banners, removed."""
     joined = max(
         time_of(STAMP.search(text)) for name, text in texts.items() if "second" not in name
     )
@@ -84,6 +84,6 @@ def anonymous(texts):
 
 
 def old_consul(texts):
-    """Return Consul's logs as before 1.7: local time in whole seconds, and no logger names."""
+    """Return logs in Consul's pre-1.7 format: local time, whole seconds, no logger names."""
     line = re.compile(r"(\d{4})-(\d\d)-(\d\d)T([\d:]+)\.\d+Z (\[\w+\]) +agent[\w.]*: ")
     return {name: line.sub(r"\1/\2/\3 \4 \5 ", text) for name, text in texts.items()}

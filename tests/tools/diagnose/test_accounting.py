@@ -1,4 +1,4 @@
-"""Every warning supports a finding or is listed, whatever the combination of lines."""
+"""For any combination of lines, every warning either supports a finding or is listed."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Short logs, as people paste them: each gets its cause, or an explanation of its lines."""
+"""Short pasted logs: each yields a cause or an explanation of its lines."""
 
 from __future__ import annotations
 
@@ -82,24 +82,24 @@ def test_other_warnings_are_counted_and_explained(name, count, meaning):
     assert "No evidence" not in without_findings(diagnosis)
 
 
-def test_a_wan_failure_in_another_datacenter_is_its_own_finding():
+def test_remote_datacenter_wan_failure_is_a_separate_finding():
     findings = diagnose(DIRECTORY / "wan-finding-dropped").findings
     assert [(one.nodes, one.pool) for one in findings] == [(("web7",), "lan"), (("far1",), "wan")]
 
 
-def test_a_failure_without_evidence_of_a_crash_has_low_confidence():
+def test_failure_without_crash_evidence_has_low_confidence():
     (finding, _) = diagnose(DIRECTORY / "wan-finding-dropped").findings
     assert finding.confidence == "low"
     assert "no line shows which" in finding.summary
 
 
-def test_node_that_alone_marks_its_peers_failed_does_not_blame_them():
+def test_peers_are_not_blamed_if_only_one_node_marks_them_failed():
     *lines, _kernel = (DIRECTORY / "own-kernel-stall.log").read_text().splitlines()
     findings = diagnose({"input": "\n".join(lines)}).findings
     assert not any(one.cause == "crash" for one in findings)
 
 
-def test_the_product_of_old_consul_lines_is_recognised():
+def test_old_consul_log_format_is_recognised():
     diagnosis = diagnose(DIRECTORY / "scraper-read-as-wrong-key.log")
     assert diagnosis.clusters[0].logs.product == "consul"
 

@@ -131,17 +131,17 @@ EXPORTS = {
 
 
 @pytest.mark.parametrize("export", EXPORTS.values(), ids=EXPORTS)
-def test_an_export_reads_like_the_log_files(export):
+def test_export_parses_like_the_original_logs(export):
     assert events(read_texts({"export": export(ROWS)})) == events(read_texts(EXCERPTS))
 
 
-def test_evidence_in_a_csv_file_has_the_line_of_its_row():
+def test_csv_evidence_has_the_correct_line_number():
     rows = [("a", "first\nsecond"), ("a", "memberlist: Suspect b has failed, no acks received")]
     [event] = read_texts({"x.csv": table(("host", "message"), rows)}).events
     assert event.line == 4
 
 
-def test_a_damaged_or_oversized_export_is_rejected_with_the_cause(tmp_path, monkeypatch):
+def test_corrupt_or_oversized_export_is_rejected_with_a_reason(tmp_path, monkeypatch):
     path, text = tmp_path / "export.json", EXPORTS["loki"](ROWS)
     path.write_text(text[:-100])
     with pytest.raises(UsageError, match="the JSON object is damaged"):
@@ -152,12 +152,12 @@ def test_a_damaged_or_oversized_export_is_rejected_with_the_cause(tmp_path, monk
         read_logs([path])
 
 
-def test_json_lines_are_read_if_the_first_is_cut_off():
+def test_json_lines_are_parsed_despite_truncated_first_line():
     line = '{"@level":"info","@message":"memberlist: Suspect b has failed, no acks received"}\n'
     assert len(read_texts({"a.log": line[:20] + "\n" + line * 4}).events) == 4
 
 
-def test_messages_beyond_the_length_limit_of_a_line_are_reported():
+def test_line_length_truncation_is_reported():
     logs = read_texts({"a.log": "\\n".join(line for _, _, line in ROWS * 5)})
     assert "only the first 8 KiB of a.log:1 were read" in logs.notes[0]
 

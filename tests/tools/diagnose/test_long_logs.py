@@ -1,4 +1,4 @@
-"""Selecting a period, and bounded memory on logs of many nodes, long periods and floods."""
+"""Time range filtering, and bounded memory use on large, long or flooded logs."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ def test_an_invalid_time_is_rejected(text):
 
 
 @pytest.mark.parametrize("name", ["consul-kill", "nomad-kill", "alertmanager-kill-debug"])
-def test_period_keeps_its_events_and_node_names_from_earlier_lines(name, tmp_path):
+def test_time_filter_keeps_matching_events_and_earlier_node_names(name, tmp_path):
     paths = saved(tmp_path, anonymous(INCIDENTS[name].texts))
     [whole] = read_logs(paths)
     since, until = whole.events[0].time + 15, whole.events[-1].time - 10
@@ -47,13 +47,13 @@ def test_period_keeps_its_events_and_node_names_from_earlier_lines(name, tmp_pat
     assert [(e.writer, e.line) for e in part.events] == expected != []
 
 
-def test_a_period_applies_to_timestamps_without_a_year(tmp_path):
+def test_time_filter_handles_timestamps_without_a_year(tmp_path):
     text = "".join(f"Mar  1 10:00:0{second} a app: {SUSPECT}\n" for second in range(5))
     [logs] = read_logs(saved(tmp_path, {"syslog": text}), since=START + 3)
     assert [event.line for event in logs.events] == [4, 5]
 
 
-def test_an_empty_period_is_rejected_with_the_period_of_the_logs(tmp_path):
+def test_empty_time_range_error_shows_the_available_range(tmp_path):
     paths = saved(tmp_path, {"a.log": log([SUSPECT] * 3)})
     with pytest.raises(UsageError, match=r"in this period; there are some from 2024-03-01T10:00"):
         read_logs(paths, since=START + 60)
@@ -61,7 +61,7 @@ def test_an_empty_period_is_rejected_with_the_period_of_the_logs(tmp_path):
         read_logs(paths, since=START, until=START - 1)
 
 
-def test_logs_over_the_limit_are_diagnosed_from_a_common_later_time(monkeypatch):
+def test_oversized_logs_are_trimmed_to_a_common_start_time(monkeypatch):
     monkeypatch.setattr(streams, "EVENTS_MAX", 90)
     text = log(["[WARN] memberlist: Refuting a suspect message (from: c)"] * 100)
     logs = read_texts({"a.log": text, "b.log": text})
@@ -71,7 +71,7 @@ def test_logs_over_the_limit_are_diagnosed_from_a_common_later_time(monkeypatch)
     assert f"with {200 - len(logs.events)} warnings" in logs.notes[0]
 
 
-def test_first_joins_that_other_logs_show_are_only_counted(monkeypatch):
+def test_duplicate_initial_joins_are_counted_but_not_stored(monkeypatch):
     monkeypatch.setattr(streams, "_ROUTINE_MAX", 0)
     joins = [f"[INFO] serf: EventMemberJoin: n{i} 10.0.0.{i}" for i in range(1, 101)]
     text = log([*joins, joins[-1].replace("Join", "Failed"), joins[-1]])
@@ -88,7 +88,7 @@ def test_log_flood_is_aggregated_into_few_events():
     assert logs.events[-1].time + logs.events[-1].duration == START + 2999
 
 
-def test_the_number_of_topics_is_limited(monkeypatch):
+def test_topic_count_is_limited(monkeypatch):
     monkeypatch.setattr(floods, "TOPICS_MAX", 2)
     logs = read_texts({"a.log": log(f"[WARN] {word}" for word in "abcd")})
     assert [event.topic for event in logs.events] == ["a", "b", *["(other messages)"] * 2]

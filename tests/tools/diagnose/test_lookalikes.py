@@ -67,7 +67,7 @@ def test_outage_is_not_mistaken_for_a_partition():
 
 
 @pytest.mark.parametrize(("confirmations", "confidence"), [(0, "medium"), (1, "high")])
-def test_a_split_with_few_failed_probes_needs_a_peer_confirmation(confirmations, confidence):
+def test_partition_with_few_failed_probes_needs_peer_confirmation(confirmations, confidence):
     pairs = [(one, other) for one in ("n1", "n2") for other in ("n3", "n4")]
     pairs += [(other, one) for one, other in pairs]
     lines = [(second, one, suspect(other)) for second, (one, other) in enumerate(pairs)]
@@ -76,7 +76,7 @@ def test_a_split_with_few_failed_probes_needs_a_peer_confirmation(confirmations,
 
 
 def lossy_udp(node):
-    """Return the lines about a node of which a third of the probes succeed only over TCP."""
+    """Return log lines for a node where a third of probes succeed only over TCP."""
     lines = []
     for number, second in enumerate([0, 4, 5, 9, 10, 16, 17, 19, 25, 28, 29, 35, 36, 40]):
         peer = f"n{number + 1}"
@@ -84,12 +84,12 @@ def lossy_udp(node):
     return lines
 
 
-def test_a_stray_failure_does_not_turn_a_lossy_node_into_a_blocked_group():
+def test_lossy_node_with_stray_failure_is_not_diagnosed_as_blocked_group():
     (finding,) = findings_of([*lossy_udp("db"), (20, "n3", tcp_only("web"))])
     assert (finding.cause, finding.nodes) == ("packet-loss", ("db",))
 
 
-def test_two_lossy_nodes_are_not_confidently_a_blocked_group():
+def test_two_lossy_nodes_are_not_a_high_confidence_blocked_group():
     (finding,) = findings_of([*lossy_udp("db"), *lossy_udp("web")])
     assert finding.confidence == "medium"
     assert [other.cause for other in finding.alternatives] == ["packet-loss"]
@@ -110,6 +110,6 @@ def test_intermittently_reachable_node_is_diagnosed_as_packet_loss():
 @pytest.mark.parametrize(
     ("failures", "confidence"), [([], "medium"), (seen_by_all(46, "Failed", OLD), "high")]
 )
-def test_a_node_that_is_never_marked_failed_may_be_refuting(failures, confidence):
+def test_inbound_blocked_confidence_depends_on_failure_events(failures, confidence):
     (finding,) = findings_of([*ACCUSES_AND_IS_SUSPECTED, *failures])
     assert (finding.cause, finding.confidence) == ("inbound-blocked", confidence)

@@ -1,4 +1,4 @@
-"""Real incidents that are not one clean gossip fault."""
+"""Real incidents that do not reduce to a single gossip fault."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ def diagnosed(name):
 
 
 @pytest.mark.parametrize("name", INCIDENTS)
-def test_the_findings_have_the_injected_causes_and_nodes(name):
+def test_findings_match_injected_causes_and_nodes(name):
     incident, diagnosis = INCIDENTS[name], diagnosed(name)
     if incident.cause == HEALTHY:
         assert not diagnosis.findings
@@ -36,7 +36,7 @@ def test_the_findings_have_the_injected_causes_and_nodes(name):
 
 
 @pytest.mark.parametrize("name", INCIDENTS)
-def test_a_single_log_blames_no_healthy_node(name):
+def test_single_log_does_not_implicate_healthy_nodes(name):
     incident = INCIDENTS[name]
     for single in single_logs(incident):
         for finding in diagnose(single.texts).findings:
@@ -52,10 +52,10 @@ def test_one_log_cannot_distinguish_a_planned_restart_from_a_crash():
     assert all("stopped or crashed" in finding.summary for finding in findings)
 
 
-def test_time_without_a_leader_is_close_to_the_measured_time():
+def test_leaderless_time_is_close_to_the_measured_value():
     impacts = [finding.impact for finding in diagnosed("consul-leader-kills").findings]
     assert [impact.elections for impact in impacts] == [2, 2, 2]
-    # The sum of the six outages that polling the HTTP API measured.
+    # Total of the six outages measured by polling the HTTP API.
     assert sum(impact.leaderless_s for impact in impacts) == pytest.approx(84.2, rel=0.1)
 
 
@@ -93,20 +93,20 @@ def test_minority_fault_is_not_an_outage(name):
         ("loki-partition-rejoin", "It has healed"),
     ],
 )
-def test_the_finding_says_what_to_fix(name, phrase):
+def test_finding_includes_a_remedy(name, phrase):
     finding = diagnosed(name).findings[0]
     assert phrase in " ".join([finding.summary, *finding.advice])
 
 
 @pytest.mark.parametrize("name", [name for name in INCIDENTS if name.startswith("loki")])
-def test_advice_for_dskit_has_no_udp_or_suspicion_timeout(name):
+def test_dskit_advice_omits_udp_and_suspicion_timeout(name):
     for finding in diagnosed(name).findings:
         assert not re.search(
             "(?i)udp|suspicion timeout", " ".join([finding.decide, *finding.advice])
         )
 
 
-def test_a_lossy_dskit_node_is_named_although_no_line_has_its_name_and_address():
+def test_lossy_dskit_node_is_identified_without_a_name_to_address_mapping():
     incident = INCIDENTS["loki-loss-one"]
     texts = {path: re.sub(r".*Push/Pull.*\n", "", text) for path, text in incident.texts.items()}
     (finding,) = diagnose(texts).findings

@@ -1,4 +1,4 @@
-"""Incidents in the logs of products without Serf, whose members are not named after their hosts."""
+"""Incident logs from non-Serf products, where member names differ from host names."""
 
 from __future__ import annotations
 
@@ -52,7 +52,7 @@ def as_swarm(name):
     return {"syslog": "\n".join(lines)}
 
 
-def test_hosts_are_not_counted_as_further_members():
+def test_hosts_are_not_counted_as_extra_members():
     diagnosis = diagnose(as_swarm("consul-blackout"))
     assert causes(diagnosis) == [("cluster-wide",)]
     assert sorted(diagnosis.clusters[0].logs.members) == [digit * 12 for digit in "1234567"]
@@ -66,14 +66,14 @@ def test_hosts_are_not_counted_as_further_members():
         "memberlist: Failed fallback ping: read tcp 10.0.0.1:41234->10.0.0.2:7946: i/o timeout",
     ],
 )
-def test_a_swarm_id_is_matched_with_its_host(clue):
+def test_swarm_id_is_mapped_to_its_host(clue):
     messages = ["Node 0123456789ab/10.0.0.1, joined gossip cluster", clue]
     diagnosis = diagnose({"a": "\n".join(dockerd(stamp(0), "host-1", one) for one in messages)})
     assert diagnosis.notes == ("Hosts of the members: 0123456789ab is host-1.",)
 
 
 def replaced_pods(last_words):
-    """Return the logs of four pods that get a new name one after another, without leaving."""
+    """Return logs of four pods that restart in turn under new names, without leaving."""
     names = [f"loki-{pod}-0000000a" for pod in range(4)]
     lines = []
 
@@ -118,7 +118,7 @@ def test_tempo_is_recognised_by_its_names(file, member, product):
 
 
 @pytest.mark.parametrize("indent", [None, 2])
-def test_a_json_array_from_grafana(tmp_path, indent):
+def test_grafana_json_array_is_parsed(tmp_path, indent):
     entries = [
         {"line": dskit(pod, SUSPECT.format("loki-0")), "fields": {"pod": f"loki-{pod}"}}
         for pod in (1, 2, 3)
@@ -129,7 +129,7 @@ def test_a_json_array_from_grafana(tmp_path, indent):
     assert [(event.line, event.writer) for event in events] == [(n, f"loki-{n}") for n in (1, 2, 3)]
 
 
-def test_a_damaged_json_array_is_not_read_as_one_line(tmp_path):
+def test_corrupt_json_array_is_not_parsed_as_one_line(tmp_path):
     path = tmp_path / "export.json"
     path.write_text(json.dumps([{"line": dskit(0, SUSPECT.format("loki-0"))}] * 100)[:-9])
     with pytest.raises(UsageError, match="JSON array is damaged or too large"):

@@ -1,4 +1,4 @@
-"""The rules on a few lines from one node that does not name itself."""
+"""Diagnosis rules applied to a few lines from one unidentified node."""
 
 from __future__ import annotations
 
@@ -133,7 +133,7 @@ def test_most_likely_cause_comes_first_with_a_diagnostic_step(lines, cause, node
 
 
 @pytest.mark.parametrize("more", [[], [(9, marked("db", 0)), (9, member("Failed", "db"))]])
-def test_an_unconfirmed_failure_blames_neither_side(more):
+def test_unconfirmed_failure_implicates_neither_side(more):
     assert findings_of([(0, suspect("db")), *more]) == []
 
 
@@ -177,7 +177,7 @@ def test_a_local_test_cluster_may_use_loopback_addresses():
     assert finding.cause == "crash"
 
 
-def test_lines_without_timestamps_claim_no_times():
+def test_no_times_are_reported_without_timestamps():
     (finding,) = analyse(read_texts({"-": "\n".join([tcp_only("db")] * 5)}))
     assert (finding.cause, finding.start, finding.end) == ("udp-blocked", None, None)
     assert "for about" not in finding.summary

@@ -69,7 +69,7 @@ def test_writer_is_identified_by_its_startup_lines(name):
 
 
 @pytest.mark.parametrize("prefix", rewritten.PREFIXES)
-def test_a_prefix_names_the_writer_in_a_merged_file(prefix):
+def test_prefix_identifies_the_writer_in_a_merged_file(prefix):
     texts = rewritten.excerpts(DEAF)
     assert summary(read_texts(rewritten.merged(texts, prefix))) == summary(read_texts(texts))
 
@@ -84,7 +84,7 @@ def test_a_prefix_names_the_writer_in_a_merged_file(prefix):
     ],
     ids=["cat", "tail", "newest first", "duplicate"],
 )
-def test_the_arrangement_of_files_does_not_matter(rewrite):
+def test_file_layout_does_not_affect_the_result(rewrite):
     def gossip(texts):
         return [event for event in summary(read_texts(texts)) if event[3] != "started"]
 
@@ -95,7 +95,7 @@ def test_the_arrangement_of_files_does_not_matter(rewrite):
     "path",
     ["db-1.log", "consul-DB-1.log.2", "db-1/consul.log", "ip-10-0-0-1.txt", "db-1.example.com"],
 )
-def test_the_path_names_the_writer(path):
+def test_writer_is_inferred_from_the_path(path):
     peer = "2024/03/01 10:00:00 [INFO] serf: EventMemberJoin: db-1 10.0.0.1"
     logs = read_texts({path: f"2024/03/01 10:00:01 {SUSPECT.format('db-10')}", "x.log": peer})
     assert (logs.logs[0].name, logs.logs[0].named) == ("db-1", True)
@@ -148,7 +148,7 @@ def test_a_restart_with_a_random_name_starts_a_new_log():
     ]
 
 
-def test_pools_of_consul_before_1_7_are_distinguished_by_member_names():
+def test_pre_1_7_consul_pools_are_distinguished_by_member_names():
     def pools(texts):
         events = read_texts(texts).events
         return sorted((e.file, e.line, e.pool, e.subject) for e in events if e.subject)
@@ -157,7 +157,7 @@ def test_pools_of_consul_before_1_7_are_distinguished_by_member_names():
     assert pools(rewritten.old_consul(DEAF)) == pools(DEAF)
 
 
-def test_a_name_used_in_two_datacenters_keeps_its_suffix():
+def test_duplicate_name_across_datacenters_keeps_its_suffix():
     line = "2024-03-01T10:00:01Z [INFO] agent.server.serf.{}: serf: EventMemberJoin: {} 10.0.0.{}\n"
     joins = [("lan", "s1", 1), ("wan", "s1.eu", 1), ("wan", "s1.us", 2), ("wan", "s2.us", 3)]
     logs = read_texts({"a.log": "".join(line.format(*join) for join in joins)})
@@ -192,7 +192,7 @@ def test_skew_and_time_zones_are_corrected(name, skews):
     assert "Corrected for clock skew" in logs.notes[-1]
 
 
-def test_a_missing_year_comes_from_the_age_of_the_file(tmp_path):
+def test_missing_year_is_inferred_from_file_mtime(tmp_path):
     path = tmp_path / "syslog"
     times = ("Dec 31 23:59:59", "Jan  1 00:00:01")
     path.write_text("".join(f"{time} a app: {SUSPECT.format('b')}\n" for time in times))
@@ -202,7 +202,7 @@ def test_a_missing_year_comes_from_the_age_of_the_file(tmp_path):
     assert "no year" in logs.notes[0]
 
 
-def test_other_programs_on_the_host_do_not_fill_a_gap():
+def test_unrelated_program_output_does_not_hide_a_log_gap():
     lines = [
         f"Mar  1 10:00:00 a consul[4]: {SUSPECT.format('b')}",
         "Mar  1 10:00:05 a sshd[9]: Accepted publickey",
@@ -224,7 +224,7 @@ def test_start_up_noise_is_flagged():
     assert refused == [True] * 4
 
 
-def test_two_products_are_two_clusters(tmp_path):
+def test_different_products_are_treated_as_separate_clusters(tmp_path):
     for name in ("consul-kill", "nomad-udp-json"):
         for file, text in INCIDENTS[name].texts.items():
             (tmp_path / f"{name[:5]}-{file}").write_text(text)
@@ -236,7 +236,7 @@ def test_two_products_are_two_clusters(tmp_path):
 @pytest.mark.parametrize(
     "name", ["consul-freeze-debug", "alertmanager-kill-debug", "nomad-udp-json"]
 )
-def test_sampling_a_large_log_loses_no_gossip_line_and_invents_no_gap(name, monkeypatch):
+def test_large_log_sampling_keeps_all_gossip_lines_and_adds_no_gaps(name, monkeypatch):
     texts = INCIDENTS[name].texts
     complete = read_texts(texts)
     monkeypatch.setattr(scanning, "COMPLETE_BYTES", 0)
@@ -294,12 +294,12 @@ def test_duplicate_journal_message_counts_once():
     assert [event.line for event in read_texts({"syslog": text}).events] == [1]
 
 
-def test_lines_cut_by_a_pager_are_reported():
+def test_pager_truncated_lines_are_reported():
     logs = read_texts({"a.log": "2024-03-01T10:00:01Z [INFO] memberlist: Suspect b has fa>"})
     assert any(note.startswith("a.log:1 is cut off") for note in logs.notes)
 
 
-def test_logs_that_share_no_event_keep_their_clocks():
+def test_skew_is_not_corrected_without_shared_events():
     message = "[WARN] memberlist: Was able to reach n6 via TCP but not UDP"
     hours = {"a": "10:44:20", "b": "13:13:00", "c": "13:33:00"}
     text = "".join(f"Jan 10 {time} {host} consul: {message}\n" for host, time in hours.items())
@@ -322,14 +322,14 @@ def test_stray_line_in_local_time_keeps_its_position():
     assert log.last - log.first == 2
 
 
-def test_warnings_of_other_programs_are_counted_but_not_diagnosed():
+def test_unrelated_warnings_are_counted_but_not_diagnosed():
     text = f"Mar  1 10:00:00 a consul[4]: {SUSPECT.format('b')}\nMar  1 10:00:05 a cron: [WARN] x"
     logs = read_texts({"syslog": text})
     assert len(logs.events) == 1
     assert logs.notes[0] == "Ignored 1 message of other programs or documents (cron)."
 
 
-def test_notes_next_to_the_logs_are_not_read_as_a_log():
+def test_notes_file_is_not_parsed_as_a_log():
     notes = {"notes.txt": "We saw No cluster leader.", "README.md": SUSPECT.format("c")}
     logs = read_texts({"a.log": SUSPECT.format("b"), **notes})
     assert [event.file for event in logs.events] == ["a.log"]
@@ -343,12 +343,12 @@ def test_specific_error_determines_the_advice(error, check):
 
 
 @pytest.mark.parametrize("name", ["my node", "web(4)"])
-def test_an_unusual_name_is_one_member(name):
+def test_unusual_name_is_parsed_as_one_member(name):
     logs = read_texts({file: re.sub(r"\bn4\b", name, text) for file, text in FREEZE.items()})
     assert (causes(logs), len(logs.members)) == ([("pause", name)], 7)
 
 
-def test_members_that_return_late_with_new_addresses_show_no_skew():
+def test_late_rejoin_with_new_address_is_not_treated_as_skew():
     failed, joined = "EventMemberFailed: c 10.0.0.3", "EventMemberJoin: c 10.0.0.13"
     line = "2024-03-01T10:{}Z [INFO] serf: {}\n"
     texts = {

@@ -1,4 +1,4 @@
-"""The rules on logs of real Consul, Nomad, Serf and Alertmanager clusters."""
+"""Diagnosis rules applied to real Consul, Nomad, Serf and Alertmanager logs."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ each_incident = pytest.mark.parametrize("incident", INCIDENTS.values(), ids=INCI
 
 
 @each_incident
-def test_the_only_finding_has_the_injected_cause_and_node(incident):
+def test_single_finding_matches_injected_cause_and_node(incident):
     found = [(one.cause, one.nodes, one.confidence) for one in diagnose(incident).findings]
     confidence = "low" if incident.cause == "leader-loss" else "high"
     assert found == ([] if incident.cause == HEALTHY else [(*incident[1:3], confidence)])
@@ -35,7 +35,7 @@ def test_a_single_log_never_gives_a_confident_wrong_answer(incident):
 @pytest.mark.parametrize(
     "name", ["consul-deaf", "consul-udp", "consul-kill", "consul-blackout", "consul-freeze-debug"]
 )
-def test_logs_merged_without_their_writers_still_give_the_cause(name):
+def test_cause_is_found_in_merged_logs_without_writer_names(name):
     incident = INCIDENTS[name]
     lines = [line.strip() for text in incident.texts.values() for line in text.splitlines()]
     merged = "\n".join(sorted(line for line in lines if re.search("memberlist:|serf:", line)))
@@ -45,7 +45,7 @@ def test_logs_merged_without_their_writers_still_give_the_cause(name):
 
 
 @pytest.mark.parametrize("name", ["consul-freeze-debug", "serf-freeze-debug", "consul-udp"])
-def test_warnings_and_errors_alone_can_name_the_node(name):
+def test_warnings_and_errors_suffice_to_identify_the_node(name):
     incident = INCIDENTS[name]
     texts = {
         path: re.sub(r".*\[(INFO|DEBUG)].*\n", "", text) for path, text in incident.texts.items()
@@ -54,7 +54,7 @@ def test_warnings_and_errors_alone_can_name_the_node(name):
     assert result.is_top_right, str(result)
 
 
-def test_excerpts_from_unknown_writers_are_not_mistaken_for_one_side_of_a_partition():
+def test_anonymous_excerpts_are_not_mistaken_for_one_side_of_a_partition():
     incident = INCIDENTS["consul-blackout"]
     excerpts = [
         text[text.rfind("\n", 0, text.index("Suspect")) :] for text in incident.texts.values()
@@ -63,7 +63,7 @@ def test_excerpts_from_unknown_writers_are_not_mistaken_for_one_side_of_a_partit
     assert result.is_top_right, str(result)
 
 
-def test_a_finding_quotes_its_lines_and_names_the_products_port():
+def test_finding_includes_log_lines_and_product_port():
     incident = INCIDENTS["consul-udp"]
     (finding,) = diagnose(incident).findings
     for event in finding.evidence:
@@ -72,7 +72,7 @@ def test_a_finding_quotes_its_lines_and_names_the_products_port():
     assert not finding.is_tunable
 
 
-def test_the_inferred_faults_are_close_to_the_injected_ones():
+def test_inferred_faults_approximate_injected_faults():
     (pauses,) = diagnose(INCIDENTS["serf-freeze-debug"]).findings
     assert [end - start for start, end in pauses.fault.intervals] == pytest.approx(
         [10] * 3, abs=1.5
@@ -82,6 +82,6 @@ def test_the_inferred_faults_are_close_to_the_injected_ones():
 
 
 @pytest.mark.needs("consul", "namespaces", "time")
-def test_a_fresh_incident_on_consul(tmp_path):
+def test_live_consul_incident_is_diagnosed(tmp_path):
     result = diagnose(record("udp", tmp_path))
     assert result.is_top_right, str(result)

@@ -1,4 +1,4 @@
-"""The scenario that is inferred from findings."""
+"""Scenario inference from findings."""
 
 from __future__ import annotations
 
@@ -45,12 +45,12 @@ def reproduced(name):
 
 @pytest.mark.needs("time")
 @pytest.mark.parametrize("name", EXACT)
-def test_the_simulator_gives_the_main_symptom_of_each_real_incident(name):
+def test_simulator_reproduces_each_incidents_main_symptom(name):
     main = max(reproduced(name).symptoms, key=lambda symptom: symptom.logged)
     assert min(main.simulated) / 1.5 <= main.logged <= max(main.simulated) * 1.5
 
 
-def test_pauses_get_a_scenario_and_a_valid_tune_command():
+def test_pauses_produce_a_scenario_and_a_valid_tune_command():
     reproduction = reproduced("consul-freeze-debug")
     scenario = load_text(reproduction.yaml)
     assert (scenario.cluster.product, len(scenario.cluster.nodes)) == ("consul", 7)
@@ -104,7 +104,7 @@ def test_every_cause_has_a_valid_scenario(cause, intervals):
     assert incident.scenario.steps
 
 
-def test_quiet_hours_between_faults_are_left_out():
+def test_idle_hours_between_faults_are_omitted():
     pauses = finding("pause", "b", intervals=((10, 20), (7200, 7208)))
     incident = incident_of(logs_of("a", "b", "c", hours=3), [pauses, finding("crash", "c")])
     assert [step.word for step in incident.scenario.steps] == ["pause", "kill", "pause"]

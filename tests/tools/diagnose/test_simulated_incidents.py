@@ -1,4 +1,4 @@
-"""The rules on the simulator's logs."""
+"""Diagnosis rules applied to simulator logs."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ def test_every_simulated_fault_has_a_rule():
 
 
 @pytest.mark.needs("time")
-def test_a_sample_of_random_incidents_meets_the_targets():
+def test_random_incident_sample_meets_the_targets():
     results = [diagnose(simulate(seed, size_max=12)) for seed in range(1000, 1000 + len(FAULTS))]
     warned = [result for result in results if result.has_warning and result.cause != HEALTHY]
     assert len(warned) > 0.75 * len(results)
@@ -111,21 +111,21 @@ def test_a_rolling_restart_is_not_a_fault():
     assert findings_of(f"{{at: 10s, rolling: {{wait: converged, steps: {steps}}}}}") == []
 
 
-def test_a_partition_names_both_sides_and_its_duration():
+def test_partition_finding_reports_both_sides_and_duration():
     (finding,) = findings_of("{at: 10s, partition: {side: [node-1, node-2, node-3], for: 20s}}", 9)
     assert [len(side) for side in finding.fault.sides] == [3, 6]
     ((start, end),) = finding.fault.intervals
     assert end - start == pytest.approx(20, abs=3)
 
 
-def test_a_raised_probe_interval_does_not_turn_a_block_into_loss():
+def test_block_is_not_mistaken_for_loss_with_a_longer_probe_interval():
     cluster = "product: consul, overrides: {probe_interval: 3s}"
     findings = findings_of("{at: 10s, block: {target: node-2, transport: udp}}", cluster=cluster)
     assert blamed(findings) == [("udp-blocked", "node-2")]
 
 
 @pytest.mark.parametrize(("product", "port"), [("consul", 8301), ("nomad", 4648), ("serf", 7946)])
-def test_the_advice_is_for_the_simulated_product(product, port):
+def test_advice_matches_the_simulated_product(product, port):
     steps = "{at: 10s, block: {target: node-2, direction: in}}"
     (first, *_) = findings_of(steps, nodes=4, duration="1m", cluster=f"product: {product}")
     assert str(port) in first.advice[0]

@@ -1,4 +1,4 @@
-"""Encodings, compressed files and archives, intact or not."""
+"""Encodings, compressed files and archives, both valid and corrupt."""
 
 from __future__ import annotations
 
@@ -73,7 +73,7 @@ SAVED = {
 
 
 @pytest.mark.parametrize("data", SAVED.values(), ids=SAVED)
-def test_a_log_reads_the_same_however_it_was_saved(data, save, tmp_path):
+def test_log_parses_identically_in_every_file_format(data, save, tmp_path):
     [logs] = read_logs([save(data)])
     assert [(e.subject, e.line, e.time) for e in logs.events] == [("köln", 2, 1709287201)]
     assert [path.name for path in tmp_path.iterdir()] == ["input"]
@@ -120,12 +120,12 @@ BAD = {
 
 
 @pytest.mark.parametrize(("data", "cause"), BAD.values(), ids=BAD)
-def test_bad_input_is_rejected_with_its_name_and_cause(data, cause, save):
+def test_bad_input_error_includes_file_name_and_reason(data, cause, save):
     with pytest.raises(UsageError, match=f"input: .*{cause}"):
         read_logs([save(data)])
 
 
-def test_a_damaged_file_among_good_ones_is_skipped_entirely(save, tmp_path):
+def test_corrupt_file_among_valid_files_is_skipped_entirely(save, tmp_path):
     save(DATA, "a.log")
     save(ARCHIVE[:10_000], "b.tar.gz")
     [logs] = read_logs([tmp_path])
@@ -160,7 +160,7 @@ def test_too_many_gossip_lines_with_one_timestamp_are_rejected(save, monkeypatch
         read_logs([save(DATA * 10)])
 
 
-def test_progress_counts_the_bytes_on_disk(save):
+def test_progress_is_measured_in_on_disk_bytes(save):
     calls = []
     read_logs([save(ARCHIVE, "a"), save(DATA, "b")], progress=lambda *call: calls.append(call))
     assert calls[-1] == (len(ARCHIVE) + len(DATA),) * 2

@@ -18,7 +18,7 @@ ROOT = Path(__file__).resolve().parents[3]
 
 @dataclass
 class DaskCluster:
-    """A running scheduler, and the workers that were started."""
+    """A running scheduler and its workers."""
 
     folder: Path
     address: str

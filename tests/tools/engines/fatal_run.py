@@ -1,4 +1,4 @@
-"""A job that can crash its worker. It is separate so that `engine_jobs` imports quickly."""
+"""A job that can crash its worker, kept separate so that `engine_jobs` imports quickly."""
 
 from __future__ import annotations
 

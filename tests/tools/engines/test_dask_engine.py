@@ -137,7 +137,7 @@ def test_crashing_job_and_cluster_without_workers_are_reported(
 @pytest.mark.live
 @pytest.mark.needs("time")
 @pytest.mark.parametrize("seconds", [0.05, 3.0], ids=["short jobs", "long jobs"])
-def test_an_adaptive_cluster_grows_from_zero(tmp_path, seconds):
+def test_adaptive_cluster_scales_up_from_zero(tmp_path, seconds):
     """Act as `distributed.Adaptive` does: start the workers that the scheduler asks for."""
     from distributed import Client
 

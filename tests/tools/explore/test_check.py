@@ -21,7 +21,7 @@ expect:
 """
 
 
-def test_a_member_that_left_is_not_revived_from_a_new_address_under_safe_rules() -> None:
+def test_safe_rules_do_not_revive_a_departed_member_at_a_new_address() -> None:
     result = run_scenario(load_text(MOVED % "safe", on="sim"), 1)
     assert [(check.name, check.passed) for check in result.checks] == [("invariants", True)]
     assert result.checks[0].measured == "no invariant was violated"

@@ -12,11 +12,11 @@ from swimnomad.tools.explore.search import SearchReport
 
 BASE = Path(__file__).resolve().parents[3] / "scenarios" / "explore-base.yaml"
 FEW = ["--runs", "12", "--seed", "11", "--jobs", "1"]
-"""Options whose runs violate two invariants with `--compat upstream`."""
+"""Options that trigger two invariant violations with `--compat upstream`."""
 
 
 @pytest.mark.needs("time")
-def test_each_violation_gets_a_file_and_a_command_that_reproduces_it(
+def test_each_violation_produces_a_file_and_a_repro_command(
     tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("swimnomad.tools.explore.shrink.RUNS_MAX", 1)

@@ -64,13 +64,13 @@ def test_raft_schedules_cover_announcements_disk_copies_new_addresses_and_both_p
     assert any(isinstance(step.args, RestartStep) and step.args.address == "new" for step in steps)
 
 
-def test_the_same_generator_gives_the_same_schedule() -> None:
+def test_schedule_generation_is_deterministic() -> None:
     assert schedule(7) == schedule(7)
     assert schedule(7) != schedule(8)
 
 
 @pytest.mark.parametrize("seed", range(15))
-def test_every_step_is_valid_for_the_state_of_its_target(seed: int) -> None:
+def test_every_step_is_valid_for_its_target_state(seed: int) -> None:
     lives = dict.fromkeys(BASE.cluster.node_regions, "running")
     for step in schedule(seed).steps:
         for name in getattr(step.args, "target", ()):
@@ -120,7 +120,7 @@ def test_base_steps_come_first_and_base_checks_are_dropped() -> None:
         assert "pause" not in touched[:1], "the node is already paused"
 
 
-def test_a_product_without_serf_gets_no_steps_that_need_it() -> None:
+def test_serf_steps_are_omitted_for_non_serf_products() -> None:
     loki = load_text("cluster: {nodes: 3, product: loki}\nduration: 5s\nexpect: [converged: ]")
     for seed in range(8):
         check_scenario(schedule(seed, loki), "sim")

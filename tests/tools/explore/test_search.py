@@ -79,7 +79,7 @@ def test_schedules_differ_by_run_number_and_seed() -> None:
     assert all(one not in made[:place] for place, one in enumerate(made))
 
 
-def test_run_with_an_impossible_step_is_cut_short_without_a_finding() -> None:
+def test_impossible_step_aborts_the_run_without_a_finding() -> None:
     text = "steps: [{kill: node-1}, {kill: node-1}]\nexpect: [{invariants: , always: true}]"
     outcome = run_trial(load_text(f"cluster: {{nodes: 3}}\nduration: 5s\n{text}"), 1)
     assert outcome.failure is None

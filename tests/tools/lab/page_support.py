@@ -1,4 +1,4 @@
-"""The lab's page in Chromium, and helpers to operate it."""
+"""The lab page in Chromium, and helpers to drive it."""
 
 from __future__ import annotations
 
@@ -64,7 +64,7 @@ class LabTab:
         self.tab = tab
 
     async def resize(self, width: int, height: int) -> None:
-        """Set the size of the viewport."""
+        """Set the viewport size."""
         metrics = {"width": width, "height": height, "deviceScaleFactor": 1, "mobile": width < 700}
         await self.tab.call("Emulation.setDeviceMetricsOverride", **metrics)
         await self.tab.evaluate(
@@ -80,11 +80,11 @@ class LabTab:
         return await self.tab.evaluate(OVERFLOWING)
 
     async def reads(self, selector: str, words: str) -> None:
-        """Wait until the element's text contains these words."""
+        """Wait until the element contains this text."""
         await self.tab.until(f"{select(selector)}?.textContent.includes({json.dumps(words)})")
 
     async def shows_node(self, name: str, words: str) -> None:
-        """Wait until the description of a node in the ring contains these words."""
+        """Wait until a ring node's description contains this text."""
         await self.tab.until(f"{node(name)}?.ariaLabel.includes({json.dumps(words)})")
 
     async def advance(self, seconds: float) -> None:

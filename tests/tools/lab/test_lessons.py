@@ -1,4 +1,4 @@
-"""The lessons without a browser: where they pause, and whether their texts are true."""
+"""Lessons without a browser: pause points and accuracy of the text."""
 
 from __future__ import annotations
 
@@ -122,12 +122,12 @@ async def test_leader_lesson() -> None:
     assert len(session.stage.facts.running) == 3
 
 
-async def test_the_time_of_a_pause_does_not_depend_on_the_speed() -> None:
+async def test_pause_time_is_independent_of_speed() -> None:
     times = {await go_to(await start("crash"), 4, portion) for portion in (0.013, 0.05, 100.0)}
     assert len(times) == 1
 
 
-async def test_only_the_requested_action_continues_a_lesson() -> None:
+async def test_lesson_advances_only_on_the_requested_action() -> None:
     session = await start("crash")
     await go_to(session, 6)
     await session.do({"pause": "node-1"})

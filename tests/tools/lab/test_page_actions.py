@@ -1,4 +1,4 @@
-"""User actions on the lab's page."""
+"""User actions on the lab page."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ async def press(lab: LabTab, label: str, name: str) -> None:
     await lab.tab.until(f"document.querySelectorAll('#history .link').length > {count}")
 
 
-async def test_the_log_shows_a_crash_and_the_recovery(tmp_path: Path) -> None:
+async def test_log_shows_crash_and_recovery(tmp_path: Path) -> None:
     with trio.fail_after(LIMIT):
         async with open_lab(5, tmp_path) as lab:
             await press(lab, "Kill", "node-3")
@@ -83,7 +83,7 @@ async def test_partition_is_drawn_as_a_gap_until_it_heals(tmp_path: Path) -> Non
             await lab.reads("#log li", "alive again")
 
 
-async def test_a_rewind_repeats_the_same_events(tmp_path: Path) -> None:
+async def test_rewind_replays_the_same_events(tmp_path: Path) -> None:
     with trio.fail_after(LIMIT):
         async with open_lab(5, tmp_path) as lab:
             await lab.click_button("❚❚ Stop")
@@ -102,7 +102,7 @@ async def test_a_rewind_repeats_the_same_events(tmp_path: Path) -> None:
             assert views(await lab.lines(), end) == views(before, end)
 
 
-async def test_redo_repeats_an_action_at_its_time(tmp_path: Path) -> None:
+async def test_redo_replays_an_action_at_its_original_time(tmp_path: Path) -> None:
     with trio.fail_after(LIMIT):
         async with open_lab(5, tmp_path) as lab:
             await press(lab, "Pause", "node-2")
@@ -116,7 +116,7 @@ async def test_redo_repeats_an_action_at_its_time(tmp_path: Path) -> None:
             assert [line[0] for line in await lab.lines() if "paused" in line] == [paused_at]
 
 
-async def test_settings_are_compared_and_applied_by_their_real_names(tmp_path: Path) -> None:
+async def test_settings_are_compared_and_applied_by_config_key(tmp_path: Path) -> None:
     with trio.fail_after(LIMIT):
         async with open_lab(5, tmp_path) as lab:
             await press(lab, "Kill", "node-2")
@@ -213,7 +213,7 @@ async def test_discarding_unsaved_work_requires_confirmation(tmp_path: Path) -> 
             await lab.reads("#about", "4 simulated nodes")
 
 
-async def test_the_keyboard_selects_and_pauses_a_node(tmp_path: Path) -> None:
+async def test_node_can_be_selected_and_paused_by_keyboard(tmp_path: Path) -> None:
     with trio.fail_after(LIMIT):
         async with open_lab(5, tmp_path) as lab:
             await lab.tab.evaluate("document.querySelector('[data-node][tabindex=\"0\"]').focus()")

@@ -1,4 +1,4 @@
-"""The layout of the lab's page at different sizes."""
+"""Lab page layout at different viewport sizes."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ FRAMES = f"""new Promise((done) => {{
   requestAnimationFrame(count);
 }})"""
 FRAME_RATE_MIN = 10
-"""Frames per second to reach even while other tests use both cores; alone it is 60."""
+"""Minimum frame rate while other tests load both cores; 60 fps on an idle machine."""
 WINDOW_CONTENT = (1400, 760)
 """Viewport size of a 1400x900 browser window."""
 PANELS = (
@@ -48,7 +48,7 @@ async def test_the_lab_fits_one_screen(tmp_path: Path, nodes: int) -> None:
                 assert [panel for panel in PANELS if not await lab.is_visible(panel)] == []
 
 
-async def test_a_hundred_nodes_stay_smooth(tmp_path: Path) -> None:
+async def test_animation_stays_smooth_with_100_nodes(tmp_path: Path) -> None:
     with trio.fail_after(LIMIT):
         async with open_lab(100, tmp_path) as lab:
             frames = await lab.tab.evaluate(FRAMES)
@@ -56,7 +56,7 @@ async def test_a_hundred_nodes_stay_smooth(tmp_path: Path) -> None:
             assert frames >= FRAME_RATE_MIN
 
 
-async def test_a_phone_does_not_scroll_sideways(tmp_path: Path) -> None:
+async def test_no_horizontal_scrolling_on_mobile(tmp_path: Path) -> None:
     with trio.fail_after(LIMIT):
         async with open_lab(20, tmp_path) as lab:
             await lab.resize(390, 800)

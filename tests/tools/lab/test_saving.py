@@ -55,7 +55,7 @@ async def test_free_play_summary_matches_the_saved_scenario() -> None:
     await assert_run_agrees(stage)
 
 
-async def test_a_check_that_is_still_undecided_does_not_prolong_the_saved_run() -> None:
+async def test_pending_check_does_not_extend_the_saved_run() -> None:
     stage = SimStage(load_scenario(find_scenario("kill-one")), 1)
     assert stage.advance(3.0)
     await assert_run_agrees(stage, is_converged=False)
@@ -77,7 +77,7 @@ async def test_scenario_playback_summary_matches_the_saved_scenario(steps: str, 
 
 
 @pytest.mark.parametrize("nodes", [1, 3])
-async def test_a_session_in_which_every_node_was_killed_can_be_saved(nodes: int) -> None:
+async def test_session_can_be_saved_after_killing_all_nodes(nodes: int) -> None:
     stage = new_stage(nodes)
     do(stage, 1.0, kill="*")
     stage.advance(5.0)

@@ -172,7 +172,9 @@ async def test_rerun_with_different_settings(lab: Lab, autojump_clock: MockClock
     assert "expected lan" in await lab.refused("settings", profile="slow")
 
 
-async def test_a_product_limits_the_settings(lab: Lab, autojump_clock: MockClock) -> None:
+async def test_product_restricts_the_available_settings(
+    lab: Lab, autojump_clock: MockClock
+) -> None:
     await lab.post("settings", overrides={"probe_interval": "2s"})
     await lab.post("settings", product="tempo")
     settings = news(lab.tab())["begin"]["settings"]
@@ -272,7 +274,7 @@ async def test_session_can_be_saved(lab: Lab, autojump_clock: MockClock) -> None
         ({"content-type": "text/plain"}, 403),
     ],
 )
-async def test_changes_from_other_origins_are_rejected(
+async def test_cross_origin_changes_are_rejected(
     lab: Lab, autojump_clock: MockClock, headers: dict[str, str], status: int
 ) -> None:
     sent = {"content-type": "application/json", **headers}

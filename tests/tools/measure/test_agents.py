@@ -158,7 +158,7 @@ class OfflineSerf(SerfEstimates):
         return nullcontext(FakeSerf(self._answers))
 
 
-async def test_serf_agent_is_queried_for_the_coordinate_of_each_live_member() -> None:
+async def test_serf_agent_is_queried_for_each_live_members_coordinate() -> None:
     members = {b"Members": [member(b"a"), member(b"b"), member(b"c", b"failed"), member(b"d")]}
     answers = [members, place(0.0), place(0.02), place(0.5, error=1.5)]
     found = await OfflineSerf(answers).estimate()
@@ -175,9 +175,7 @@ async def test_serf_agent_is_queried_for_the_coordinate_of_each_live_member() ->
         (2, "members request in 10 s$"),
     ],
 )
-async def test_a_server_that_stops_responding_times_out(
-    responses, message, monkeypatch, autojump_clock
-):
+async def test_unresponsive_server_times_out(responses, message, monkeypatch, autojump_clock):
     ours, theirs = trio.testing.memory_stream_pair()
     await theirs.send_all(pack({"Seq": 0, "Error": ""}) * responses)
 

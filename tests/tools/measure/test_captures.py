@@ -24,7 +24,7 @@ SEGMENTS = f"""\
 
 
 @pytest.mark.parametrize("separator", ["\t", ",", ";"])
-def test_handshakes_give_rtt_and_retransmissions_give_loss(separator: str) -> None:
+def test_rtt_and_loss_are_derived_from_handshakes_and_retransmissions(separator: str) -> None:
     found = study_capture(SEGMENTS.replace("\t", separator).splitlines(), "capture.txt")
     assert found.network.latency == Latency(
         "quantiles", values=(0.01, 0.01, 0.02), shares=(0.0, 0.5, 1.0)

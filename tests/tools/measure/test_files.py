@@ -1,4 +1,4 @@
-"""Files as people save them, and the output of the real programs."""
+"""User-saved files and output from the real programs."""
 
 import json
 import subprocess
@@ -56,7 +56,7 @@ def study(tmp_path, content):
 
 
 @pytest.mark.parametrize("name", EXPECTED)
-def test_saved_output_gives_a_network_file(name, tmp_path):
+def test_saved_output_produces_a_network_file(name, tmp_path):
     found = combine(study_files([INPUTS / name]))
     text = network_to_yaml(found.network, "\n".join(found.notes))
     assert [part for part in EXPECTED[name] if part not in text] == []
@@ -65,14 +65,14 @@ def test_saved_output_gives_a_network_file(name, tmp_path):
     assert read_network(tmp_path / "network.yaml") == found.network
 
 
-def test_a_capture_from_a_spreadsheet_has_decimal_commas():
+def test_spreadsheet_capture_with_decimal_commas_is_parsed():
     network = study_capture(
         lines.read_lines(INPUTS / "capture-decimal-comma/capture.txt"), ""
     ).network
     assert (network.latency.values, network.loss) == ((0.00105, 0.00205, 0.00355), 0)
 
 
-def test_one_stall_in_a_month_gives_a_valid_file(tmp_path):
+def test_one_stall_per_month_produces_a_valid_file(tmp_path):
     pings = [reply(n, f"[{1_790_000_000 + n * 3600}.0] ") for n in range(1, 720) if not 9 < n < 13]
     network = study(tmp_path, "\n".join(pings)).network
     (tmp_path / "network.yaml").write_text(network_to_yaml(network))
@@ -91,7 +91,7 @@ def test_mtr_loss_bound_covers_rounding_down(tmp_path):
     assert network.observed.loss_max > 0.0015 / 2
 
 
-def test_mtr_reports_add_up_and_keep_the_mean(tmp_path):
+def test_merging_mtr_reports_preserves_the_mean(tmp_path):
     second = MTR.read_text().replace("5.0%   100   20.0  20.0  20.0  20.0", "5.0% 100 9 40 10 110")
     found = study(tmp_path, MTR.read_text() + second)
     assert "200 pings" in found.notes[0]
@@ -116,33 +116,35 @@ def test_mtr_reports_add_up_and_keep_the_mean(tmp_path):
         (HEAD.encode("utf-16-le"), "NUL characters"),
     ],
 )
-def test_unusable_files_are_refused(tmp_path, content, complaint):
+def test_unusable_files_are_rejected(tmp_path, content, complaint):
     with pytest.raises(UsageError, match=complaint):
         study(tmp_path, content)
 
 
 @pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
 @pytest.mark.parametrize("newline", ["\n", "\r\n", "\r"])
-def test_lines_are_the_same_across_chunk_boundaries(tmp_path, monkeypatch, encoding, newline):
+def test_line_splitting_is_independent_of_chunk_boundaries(
+    tmp_path, monkeypatch, encoding, newline
+):
     monkeypatch.setattr(lines, "_CHUNK_BYTES", 3)
     expected = ["reçus", "", "ab", "c"]
     (tmp_path / "a").write_bytes("".join(line + newline for line in expected).encode(encoding))
     assert list(lines.read_lines(tmp_path / "a")) == expected
 
 
-def test_colours_and_no_break_spaces_do_not_matter(tmp_path):
+def test_colours_and_non_breaking_spaces_are_ignored(tmp_path):
     plain = (INPUTS / "ping-summary-not-matched/french.txt").read_text(encoding="utf-8")
     coloured = plain.replace("temps", "\x1b[01;31m\x1b[Ktemps\x1b[m").replace(" ", "\xa0")
     assert study(tmp_path, coloured) == study(tmp_path, plain)
 
 
-def test_a_file_over_the_limit_is_refused_unread(tmp_path, monkeypatch):
+def test_oversized_file_is_rejected_before_reading(tmp_path, monkeypatch):
     monkeypatch.setattr(lines, "FILE_BYTES_MAX", 10)
     with pytest.raises(UsageError, match="exceeds the limit of 10 bytes"):
         study(tmp_path, b"\0" * 11)
 
 
-def test_memory_does_not_grow_with_the_file(tmp_path, monkeypatch):
+def test_memory_use_is_independent_of_file_size(tmp_path, monkeypatch):
     monkeypatch.setattr(lines, "_CHUNK_BYTES", 4096)
     path = tmp_path / "ping.txt"
 

@@ -1,4 +1,4 @@
-"""The `observed` key of network files: how long a measurement was, and what it cannot exclude."""
+"""The `observed` key in network files: measurement duration and detection limits."""
 
 from pathlib import Path
 
@@ -11,13 +11,13 @@ from swimnomad.scenario.spec.cluster import NetworkSpec, Observed
 INPUTS = Path(__file__).parent / "inputs"
 
 
-def test_an_observation_longer_than_a_week_is_written_and_read(tmp_path):
+def test_observation_longer_than_a_week_round_trips(tmp_path):
     network = NetworkSpec(observed=Observed(30 * 86_400.0, 3.0, 10 * 86_400.0, 0.001))
     (tmp_path / "month.yaml").write_text(network_to_yaml(network))
     assert read_network(tmp_path / "month.yaml") == network
 
 
-def test_an_older_file_has_the_time_in_its_comment():
+def test_legacy_file_observation_time_is_parsed_from_its_comment():
     assert read_network(INPUTS / "older-hour.yaml").observed == Observed(3600, unseen_every=1200)
 
 

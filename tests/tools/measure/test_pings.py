@@ -122,7 +122,7 @@ def stalls_of(lines):
     ],
     ids=["iputils", "busybox", "macos", "ipv6", "de", "zh", "windows", "windows-fr", "fping-C"],
 )
-def test_the_output_of_ping_is_read(text, target, milliseconds, gaps, sent, interval):
+def test_ping_output_is_parsed(text, target, milliseconds, gaps, sent, interval):
     [run] = runs_of(text)
     assert (run.target, run.sent, run.interval) == (target, sent, interval)
     assert [trip * 1000 for trip in run.trips] == pytest.approx(milliseconds)
@@ -142,7 +142,7 @@ def test_the_output_of_ping_is_read(text, target, milliseconds, gaps, sent, inte
         "%H:%M:%S.%f ",
     ],
 )
-def test_timestamps_give_the_interval_across_midnight(form):
+def test_interval_is_inferred_from_timestamps_across_midnight(form):
     def stamp(number):
         return datetime.fromtimestamp(1_709_251_170 + 2 * number, UTC).strftime(form)
 
@@ -151,14 +151,14 @@ def test_timestamps_give_the_interval_across_midnight(form):
     assert (run.target, run.interval, run.jumps, run.gaps) == ("db", 2, 0, [range(20, 30)])
 
 
-def test_windows_timeouts_take_as_long_as_the_timestamps_show():
+def test_windows_timeout_duration_is_inferred_from_timestamps():
     ok, lost = "Reply from 10.0.0.2: bytes=32 time=2ms TTL=128", "Request timed out."
     rows = [(1, ok), (2, ok), (4, lost), (6, lost), (8, lost), (9, ok)]
     assert stalls_of([f"3/1/2024 1:00:0{at} PM - {text}" for at, text in rows]) == [6]
     assert stalls_of([text for _, text in rows]) == [15]
 
 
-def test_a_pause_of_the_measuring_host_does_not_change_the_interval():
+def test_measuring_host_pause_does_not_change_the_interval():
     lines = [reply(n, f"[{1_790_000_000 + n + 900 * (n > 50)}.0] ") for n in range(1, 100)]
     [run] = runs_of(lines)
     assert (run.interval, run.jumps) == (1, 1)
@@ -183,12 +183,12 @@ def test_an_outage_may_span_runs_without_any_reply():
     assert stalls_of(ok * 20 + lost * 8 + ok * 20) == [8]
 
 
-def test_a_target_that_never_replies_is_not_an_outage():
+def test_unreachable_target_is_not_an_outage():
     found = study_pings(runs_of(BUSYBOX + f"PING gone (10.0.0.9) 56 bytes\n{summary(9, 0)}"))
     assert (found.network.stalls, found.warnings) == ((), ("ignored gone, which never replied",))
 
 
-def test_pings_before_the_start_of_a_partial_output_are_not_lost():
+def test_truncated_ping_output_does_not_count_missing_start_as_loss():
     [run] = runs_of([reply(702), reply(704), summary(710, 600)])
     assert (run.sent, run.gaps) == (9, [range(703, 704), range(705, 711)])
 
@@ -200,7 +200,7 @@ def test_sequence_numbers_wrap_and_replies_may_be_reordered():
 
 @pytest.mark.parametrize("outage", [5000, 40_000, 70_000, 200_000])
 @pytest.mark.parametrize("evidence", ["timestamps", "summary"])
-def test_an_outage_may_be_longer_than_the_sequence_numbers(outage, evidence):
+def test_outage_may_exceed_the_sequence_number_range(outage, evidence):
     numbers = [*range(1, 21), *range(21 + outage, 41 + outage)]
     if evidence == "timestamps":
         lines = [reply(number, f"[{1_790_000_000 + number}.5] ") for number in numbers]
@@ -210,7 +210,7 @@ def test_an_outage_may_be_longer_than_the_sequence_numbers(outage, evidence):
     assert (run.gaps, run.sent) == ([range(21, 21 + outage)], 40 + outage)
 
 
-def test_lines_that_are_not_understood_are_counted():
+def test_unrecognised_lines_are_counted():
     log = read_pings([HEAD, "rebooted the switch", reply(1), "x" * 100_000], "ping.txt")
     assert log.warnings == (
         "ping.txt: 2 lines were not understood (first at line 2: 'rebooted the switch')",
@@ -239,7 +239,7 @@ def test_lines_that_are_not_understood_are_counted():
         (WINDOWS.replace("Received = 3", "Received = 4"), "the summary reports 4 replies"),
     ],
 )
-def test_unusable_output_is_refused(text: str, complaint: str) -> None:
+def test_unusable_output_is_rejected(text: str, complaint: str) -> None:
     with pytest.raises(UsageError, match=rf"ping.txt(:\d+)?: {complaint}"):
         runs_of(text)
 
@@ -299,13 +299,13 @@ def test_clean_hour_reports_upper_bounds() -> None:
     assert "No stalls seen. This does not exclude up to one per 20 min (95% bound)." in found.notes
 
 
-def test_targets_measured_together_do_not_lengthen_the_observation():
+def test_concurrent_targets_do_not_extend_the_observation_time():
     runs = runs_of([f"10.0.0.{host} : {'1.0 ' * 600}" for host in range(5)])
     assert study_pings(runs).network.observed.seconds == 600
 
 
 @pytest.mark.parametrize(("loss", "stall"), [(0.02, 30), (0.1, 0), (0.4, 30)])
-def test_a_day_of_random_loss_is_not_taken_for_stalls(loss, stall):
+def test_day_of_random_loss_is_not_mistaken_for_stalls(loss, stall):
     rng = random.Random(1)
     kept = (n for n in range(1, 86_401) if rng.random() > loss or n in (500, 501 + stall))
     numbers = (n for n in kept if not 500 < n <= 500 + stall)
@@ -331,7 +331,7 @@ def test_interval_can_be_given_if_the_output_lacks_it() -> None:
     assert not study_pings([run], 0.05).network.stalls
 
 
-def test_a_last_line_that_was_cut_off_is_neither_a_delay_nor_a_loss():
+def test_truncated_last_line_is_ignored():
     reply = "64 bytes from 10.0.0.2: icmp_seq={} ttl=64 time=1.25 ms"
     last = reply.format(2)
     for length in range(1, last.index(" ms") + 2):
@@ -340,7 +340,7 @@ def test_a_last_line_that_was_cut_off_is_neither_a_delay_nor_a_loss():
         assert (run.sent, run.trips, len(log.warnings)) == (1, {0.00125: 1}, 1), last[:length]
 
 
-def test_a_summary_does_not_confirm_the_counts_of_a_file_without_its_start():
+def test_summary_does_not_confirm_counts_if_output_start_is_missing():
     lines = ["64 bytes from 10.0.0.2: icmp_seq=500 ttl=64 time=1.25 ms"]
     lines += ["500 packets transmitted, 500 received, 0% packet loss, time 499000ms"]
     (note,) = [note for note in study_pings(runs_of(lines)).notes if "summary" in note]

@@ -37,15 +37,15 @@ class FakeCluster:
         self.hosts = {}
         self.advertised = {}
         self.lists = {}
-        """The names in a member's list, if not all."""
+        """Per-member overrides of the member list; the default is all members."""
         self.states = {}
         self.tcp = {}
-        """The kind of reply over TCP, if not the list."""
+        """Override for the TCP reply type; the default is the member list."""
         self.loss = lambda source, target: 0.0
         self.delay = lambda source, target: 0.001
         self.mtu = {}
         self.requests = []
-        """The time, address and message of everything that the prober sent."""
+        """Time, address and message for each packet the prober sent."""
         cluster = self
 
         @asynccontextmanager

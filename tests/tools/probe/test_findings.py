@@ -1,4 +1,4 @@
-"""From faults to findings, on a cluster without sockets."""
+"""Findings for injected faults, on a cluster without sockets."""
 
 import pytest
 import trio
@@ -10,7 +10,7 @@ from tests.tools.probe.fake_cluster import US, causes
 
 
 @pytest.mark.parametrize("product", ["serf", "dskit"])
-def test_ten_healthy_members_take_under_ten_seconds(cluster, product):
+def test_probing_ten_healthy_members_takes_under_ten_seconds(cluster, product):
     result = cluster.grow(10).probe(product=product)
     assert (result.findings, result.notes) == ((), ())
     assert [link.status for link in result.links] == ["ok"] * 90
@@ -18,12 +18,12 @@ def test_ten_healthy_members_take_under_ten_seconds(cluster, product):
 
 
 @pytest.mark.parametrize("product", ["serf", "dskit"])
-def test_broken_link_names_both_nodes(cluster, product):
+def test_broken_link_finding_reports_both_nodes(cluster, product):
     cluster.cut(["n2"], ["n4"])
     assert causes(cluster.probe(product=product)) == ["broken-link n2 n4"]
 
 
-def test_node_that_only_this_machine_cannot_reach_is_a_note(cluster):
+def test_node_unreachable_only_from_prober_is_reported_as_a_note(cluster):
     cluster.cut([US], ["n3"])
     result = cluster.probe()
     assert causes(result) == []
@@ -40,7 +40,7 @@ def test_one_lost_packet_gives_no_finding(cluster):
 
 
 @pytest.mark.parametrize("seed", range(4))
-def test_uniform_loss_blames_no_node_or_link(cluster, seed):
+def test_uniform_loss_is_not_attributed_to_a_node_or_link(cluster, seed):
     cluster.random.seed(seed)
     cluster.loss = lambda *_: 0.02 * (1 + seed % 2 * 4)
     assert set(causes(cluster.probe())) <= {"packet-loss"}
@@ -65,7 +65,7 @@ def test_partition_is_found_from_addresses_on_both_sides(cluster):
     assert causes(cluster.probe("n1", "n5")) == ["partition n4 n5"]
 
 
-def test_sample_of_a_large_cluster_covers_every_member_and_finds_the_sides(cluster):
+def test_large_cluster_sampling_covers_all_members_and_finds_partition_sides(cluster):
     names = list(cluster.grow(40).hosts)
     cluster.cut(names[:6], names[6:])
     result = cluster.probe()
@@ -81,13 +81,13 @@ def test_unreachable_node_is_unresponsive(cluster, reply):
     assert causes(cluster.probe()) == ["unresponsive n3"]
 
 
-def test_member_that_left_is_ignored(cluster):
+def test_departed_member_is_ignored(cluster):
     cluster.states["n3"] = NodeState.LEFT
     assert causes(cluster.probe()) == []
     assert cluster.hosts["n3"] not in cluster.touched()
 
 
-def test_tcp_blocked_to_all_peers_suggests_this_machine(cluster):
+def test_tcp_blocked_to_all_peers_implicates_the_local_host(cluster):
     cluster.tcp["n3"] = "timeout"
     assert causes(cluster.probe()) == ["tcp-blocked n3"]
     cluster.tcp = dict.fromkeys(["n2", "n3", "n4", "n5"], "timeout")
@@ -105,7 +105,7 @@ def test_mtu_is_measured_to_the_byte(cluster):
     assert causes(cluster.probe()) == ["mtu"]
 
 
-def test_lists_must_differ_twice_for_a_split_view(cluster):
+def test_split_view_requires_two_member_list_mismatches(cluster):
     cluster.lists["n2"] = ["n1", "n2", "n3", "n4"]
     assert causes(cluster.probe()) == ["split-view n2"]
 
@@ -130,12 +130,12 @@ def test_wrong_advertise_address_is_confirmed_at_the_given_address(cluster):
     )
 
 
-def test_two_members_that_advertise_one_address(cluster):
+def test_duplicate_advertise_address(cluster):
     cluster.advertised["n2"] = cluster.hosts["n3"]
     assert causes(cluster.probe()) == ["bad-advertise-address n2"]
 
 
-def test_wrong_key_with_a_label_names_both_causes(cluster):
+def test_wrong_key_with_a_label_reports_both_causes(cluster):
     cluster.tcp["n1"] = "wrong-key"
     [finding] = cluster.probe(label="blue").findings
     assert (finding.cause, finding.alternatives[0].cause) == ("wrong-key", "foreign-cluster")
@@ -146,7 +146,7 @@ def stall(cluster, name):
     cluster.loss = lambda *pair: name in pair and 20 < trio.current_time() < 28
 
 
-def test_stall_is_one_finding_and_reaches_the_scenario(cluster):
+def test_stall_is_reported_once_and_included_in_the_scenario(cluster):
     stall(cluster.grow(4), "n3")
     result = cluster.probe(duration=45)
     assert causes(result) == ["unresponsive n3"]
@@ -155,14 +155,14 @@ def test_stall_is_one_finding_and_reaches_the_scenario(cluster):
     assert written.lasting.a == result.members[2].stalls_s[0]
 
 
-def test_stall_of_this_machine_is_a_note(cluster):
+def test_local_stall_is_reported_as_a_note(cluster):
     stall(cluster.grow(3), US)
     result = cluster.probe(duration=45)
     assert causes(result) == []
     assert "own network or CPU" in result.notes[0]
 
 
-def test_scenario_has_the_measured_links_and_runs(cluster):
+def test_scenario_includes_measured_links_and_is_runnable(cluster):
     far = {"n4", "n5"}
     cluster.delay = lambda a, b: 0.04 if (a in far) != (b in far) else 0.001
     cluster.cut(["n1"], ["n2"])
@@ -182,25 +182,25 @@ def test_partition_seen_from_one_side_is_one_finding(cluster):
 
 
 @pytest.mark.parametrize("crash", [7, 14])
-def test_member_that_crashes_during_the_run_is_unresponsive(cluster, crash):
+def test_member_crash_during_probe_is_reported_as_unresponsive(cluster, crash):
     cluster.grow(3).loss = lambda *pair: "n3" in pair and trio.current_time() > crash
     assert causes(cluster.probe(duration=20)) == ["unresponsive n3"]
 
 
-def test_local_member_that_advertises_loopback_to_remote_peers(cluster):
+def test_local_member_advertising_loopback_to_remote_peers(cluster):
     cluster.hosts["n1"] = "127.0.0.1"
     cluster.cut(["n1"], cluster.hosts)
     assert causes(cluster.probe()) == ["bad-advertise-address n1"]
 
 
-def test_port_forward_blames_no_member(cluster):
+def test_port_forwarding_does_not_implicate_any_member(cluster):
     cluster.advertised = {
         name: host.replace("198.18", "198.19") for name, host in cluster.hosts.items()
     }
     assert causes(cluster.probe()) == ["join-failed"]
 
 
-def test_dskit_stops_pinging_if_no_reply_gets_back(cluster):
+def test_dskit_pings_stop_if_all_replies_are_lost(cluster):
     cluster.loss = lambda source, target: target == US
     result = cluster.probe(product="dskit")
     assert causes(result) == ["tcp-blocked"]

@@ -42,7 +42,7 @@ def healthy_then_broken(product):
 @pytest.mark.parametrize(
     "product", [pytest.param(one, marks=pytest.mark.needs(PROGRAMS[one])) for one in PROGRAMS]
 )
-def test_finds_nothing_in_a_healthy_cluster_and_then_a_broken_link(product):
+def test_reports_healthy_cluster_then_detects_broken_link(product):
     healthy, broken = run_isolated(healthy_then_broken, product)
     assert healthy["findings"] == []
     assert [link["status"] for link in healthy["links"]] == ["ok"] * 12
@@ -76,7 +76,7 @@ def network_faults():
 
 
 @pytest.mark.needs("serf")
-def test_names_each_network_fault_of_an_encrypted_cluster():
+def test_identifies_each_network_fault_in_an_encrypted_cluster():
     assert run_isolated(network_faults) == {name: [name] if name else [] for name in NETWORK_FAULTS}
 
 
@@ -99,7 +99,7 @@ def node_faults():
 
 
 @pytest.mark.needs("serf")
-def test_names_each_fault_of_a_node():
+def test_identifies_each_node_fault():
     assert run_isolated(node_faults) == [
         ["split-view n4"],
         ["bad-advertise-address n5"],

@@ -1,4 +1,4 @@
-"""Arguments, and what is taken from each product's configuration."""
+"""Arguments, and settings read from each product's configuration."""
 
 import base64
 import json
@@ -45,7 +45,9 @@ CONFIGS = {
 
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-16"])
 @pytest.mark.parametrize("name", CONFIGS)
-def test_configuration_gives_addresses_port_and_key_or_label(tmp_path, monkeypatch, name, encoding):
+def test_addresses_port_and_key_or_label_are_read_from_configuration(
+    tmp_path, monkeypatch, name, encoding
+):
     text, addresses = CONFIGS[name]
     monkeypatch.setenv("LABEL", "blue")
     (tmp_path / name).write_text(text + "\n", encoding=encoding, newline="\r\n")
@@ -56,7 +58,7 @@ def test_configuration_gives_addresses_port_and_key_or_label(tmp_path, monkeypat
     assert "s3cr3t" not in str(request.notes)
 
 
-def test_key_file_beats_environment_which_beats_keyring_which_beats_key(tmp_path, monkeypatch):
+def test_key_precedence_is_file_then_environment_then_keyring_then_key(tmp_path, monkeypatch):
     keys = [bytes([number]) * 16 for number in range(4)]
     texts = [base64.b64encode(key).decode() for key in keys]
     config = tmp_path / "consul.json"

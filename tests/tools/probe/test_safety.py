@@ -1,4 +1,4 @@
-"""What `probe` sends, where to, and what it does with hostile replies. No socket is opened."""
+"""Traffic sent by `probe`, and its handling of hostile replies. No socket is opened."""
 
 import json
 from contextlib import nullcontext
@@ -48,7 +48,7 @@ def test_loopback_members_are_contacted_from_a_loopback_address(cluster):
     assert cluster.touched() == {"127.0.0.1", "127.0.0.2"}
 
 
-def test_forbidden_given_address_is_not_contacted(cluster):
+def test_explicit_forbidden_address_is_not_contacted(cluster):
     cluster.hosts["n1"] = "224.0.0.1"
     assert causes(cluster.probe()) == ["join-failed 224.0.0.1:7946"]
     assert cluster.requests == []
@@ -58,20 +58,20 @@ def test_forbidden_given_address_is_not_contacted(cluster):
     ("options", "names"),
     [({"peers": False}, ["n1", "n5"]), ({"only": ["198.18.0.2/31"]}, ["n1", "n2", "n3", "n5"])],
 )
-def test_options_narrow_the_members(cluster, options, names):
+def test_options_restrict_which_members_are_contacted(cluster, options, names):
     result = cluster.probe("n1", "n5", **options)
     assert cluster.touched() == {cluster.hosts[name] for name in names}
     assert causes(result) == []
     assert result.notes[0].startswith("Not contacted")
 
 
-def test_members_that_only_peers_list_are_not_contacted(cluster):
+def test_members_listed_only_by_peers_are_not_contacted(cluster):
     cluster.lists["n1"] = ["n1", "n2"]
     cluster.probe()
     assert cluster.touched() == {cluster.hosts["n1"], cluster.hosts["n2"]}
 
 
-def test_no_ping_is_requested_between_two_clusters(cluster):
+def test_no_indirect_pings_across_clusters(cluster):
     sides = [["n1", "n2", "n3"], ["n4", "n5"]]
     cluster.lists = {name: side for side in sides for name in side}
     result = cluster.probe("n1", "n4")
@@ -103,7 +103,7 @@ def test_dskit_member_has_one_failing_ping_at_a_time(cluster):
     assert min(b - a for a, b in pairwise(times)) >= 0.5  # the time until the nack
 
 
-def test_hostile_names_stay_text_and_user_state_is_discarded(
+def test_hostile_names_are_treated_as_text_and_user_state_is_discarded(
     cluster, monkeypatch, capsys, tmp_path
 ):
     names = ["<script>{0}</script>", "\x1b[2J[red]\n`x`", "\udcff: *"]

@@ -1,4 +1,4 @@
-"""Following a Consul agent, with responses in the form that Consul 1.7.3 gives them."""
+"""Recording from a Consul agent, using Consul 1.7.3's response format."""
 
 import httpx
 import pytest
@@ -41,7 +41,7 @@ def source_of(log=None, members=MEMBERS, error_of_self=lambda: None):
     return ConsulSource(httpx.AsyncClient(transport=httpx.MockTransport(answer)), "http://consul")
 
 
-async def test_a_snapshot_has_the_members_leader_and_suspicion_timeout():
+async def test_snapshot_has_members_leader_and_suspicion_timeout():
     look = await source_of().look()
     assert (look.name, look.leader, look.term, look.health) == ("a", "192.0.2.1:8300", 7, 2)
     assert [(one.status, one.servers) for one in look.members] == [
@@ -57,7 +57,7 @@ async def test_an_unusable_member_list_is_an_error(members, error):
         await source_of(members=members).look()
 
 
-async def test_the_last_lan_events_arrive_when_the_stream_breaks():
+async def test_final_lan_events_are_delivered_when_the_stream_breaks():
     async def log():
         for chunk in LOG:
             yield chunk
@@ -69,7 +69,7 @@ async def test_the_last_lan_events_arrive_when_the_stream_breaks():
     assert found == [("node-suspected", "b", "a"), ("member-failed", "b", None)]
 
 
-async def test_heartbeats_pause_while_the_agent_hangs_and_end_when_it_is_gone(autojump_clock):
+async def test_heartbeats_pause_on_agent_hang_and_stop_on_exit(autojump_clock):
     async def log():
         yield b""
         await trio.sleep_forever()

@@ -140,9 +140,7 @@ def of(kind: type[T], lines: list[RecordLine]) -> list[T]:
     return [line for line in lines if isinstance(line, kind)]
 
 
-async def test_a_suspicion_and_its_refutation_are_recorded_as_in_a_run(
-    tmp_path, autojump_clock
-) -> None:
+async def test_suspicion_and_refutation_use_the_run_record_format(tmp_path, autojump_clock) -> None:
     async def script(world: World) -> None:
         a, b = world.agents["a"], world.agents["b"]
         a.say("node-suspected", node="b", incarnation=1, accuser="c")
@@ -258,7 +256,7 @@ async def test_leader_is_polled_if_agents_do_not_report_it(tmp_path, autojump_cl
 
 
 async def views_from_log(tmp_path, script):
-    """Return how agent a's view of b changed: seconds since the first change, and the status."""
+    """Return agent a's status changes for b as (seconds since the first change, status)."""
     views = []
     for line in await record(tmp_path / "record.jsonl", script, World(reports_everything=False)):
         if isinstance(line, SeesLine) and (line.observer, line.subject) == (0, 1):

@@ -79,7 +79,7 @@ def test_flaps_are_counted_by_node_and_their_runs_are_marked() -> None:
     assert "3 in 2 runs" in PageReader(scenarios_page([runs], ["index.html"])).text
 
 
-def test_availability_is_in_the_headline_and_its_worst_run_is_notable() -> None:
+def test_overview_headlines_availability_and_highlights_its_worst_run() -> None:
     results = [
         replace(result(seed), leader_changes=1, leaderless_s=float(seed), failed_members=1)
         for seed in range(1, 6)
@@ -132,7 +132,7 @@ def test_each_metric_is_shown_once_with_its_missing_runs() -> None:
 
 
 @pytest.mark.parametrize("values", [[0.0, 0.0, 1e-6], [3.0], [0.001, 5000.0], [7.0] * 40])
-def test_any_spread_of_values_can_be_drawn(values: list[float]) -> None:
+def test_chart_handles_any_value_range(values: list[float]) -> None:
     results = [result(seed, last=value) for seed, value in enumerate(values)]
     page = PageReader(overview_page(run_set(results)))
     assert len(page.named("rect")) <= 60

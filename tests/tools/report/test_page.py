@@ -58,7 +58,7 @@ def test_names_in_a_record_are_escaped(tmp_path: Path) -> None:
     assert "&lt;/script&gt;" in page
 
 
-def test_the_page_is_written_beside_its_record(swimnomad: CommandLine, record: Path) -> None:
+def test_page_is_written_next_to_the_record(swimnomad: CommandLine, record: Path) -> None:
     outcome = swimnomad("report", str(record.parent))
     page = record.with_name("report.html")
     assert (outcome.status, outcome.out, outcome.err) == (0, f"written: {page}\n", "")
@@ -76,7 +76,7 @@ def test_run_and_report_commands_write_identical_pages(swimnomad, tmp_path, scen
 
 
 @pytest.mark.parametrize("is_trusted", [False, True])
-def test_large_record_is_compressed_harder_and_then_drops_packets(
+def test_large_record_uses_higher_compression_then_drops_packets(
     swimnomad, tmp_path, monkeypatch, is_trusted
 ):
     assert swimnomad("run", "cascading-pause", "--report", str(tmp_path)).status == 0

@@ -119,7 +119,7 @@ def test_later_versions_may_add_kinds_and_fields(path):
 
 
 @pytest.mark.parametrize("change", ["mark", "crlf", "utf-16", "empty rows"])
-def test_records_that_an_editor_saved_are_read(path, change):
+def test_records_saved_by_an_editor_are_readable(path, change):
     write(path)
     data = path.read_bytes()
     saved = {
@@ -152,7 +152,7 @@ def test_invalid_record_is_rejected_with_a_message(path, data, said):
     assert said in str(refusal.value)
 
 
-def test_a_missing_record_is_refused(path):
+def test_missing_record_is_rejected(path):
     with pytest.raises(UsageError, match="cannot read the file"):
         read_record(path)
 
@@ -203,7 +203,7 @@ def test_full_disk_stops_recording_but_not_the_run():
     assert recorder.problem is not None
 
 
-def test_the_manual_describes_every_kind_of_line():
+def test_manual_documents_every_line_kind():
     manual = (Path(__file__).parents[3] / "docs" / "reference" / "records.md").read_text()
     rows = [row.split("`")[1] for row in manual.splitlines() if row.startswith("| `")]
     assert rows == list(KINDS)

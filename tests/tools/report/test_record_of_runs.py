@@ -101,7 +101,7 @@ def test_paused_leader_and_its_close_calls_are_recorded(run):
     assert record.ending.result["wall_seconds"] == result.wall_seconds
 
 
-def test_only_suspicions_that_the_result_counts_are_close_calls(run):
+def test_close_calls_include_only_suspicions_counted_in_the_result(run):
     result, record = run(
         "cluster: {nodes: 5, start: converged, profile: lan}\n"
         "steps: [{at: 1s, kill: node-2}, {after: 4s, restart: node-2}]\n"
@@ -229,7 +229,7 @@ def test_failed_step_is_recorded(run):
     assert of(record, ErrorLine) == []
 
 
-def test_record_of_an_aborted_run_has_no_ending(tmp_path):
+def test_aborted_run_record_has_no_end_line(tmp_path):
     path = tmp_path / "scenario.yaml"
     path.write_text("duration: 5s\nexpect: [{converged: }]")
 

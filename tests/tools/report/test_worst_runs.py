@@ -1,4 +1,4 @@
-"""Selection of the runs whose records are kept."""
+"""Selecting which runs keep their records."""
 
 from __future__ import annotations
 
@@ -39,14 +39,14 @@ def test_fast_convergence_is_not_notable() -> None:
     assert runs.reasons() == {2: ["slow convergence"]}
 
 
-def test_the_choice_does_not_depend_on_the_order() -> None:
+def test_selection_is_order_independent() -> None:
     results = [result(seed, last=float(last)) for seed, last in enumerate([7, 7, 9, 7, 8], 1)]
     assert {frozenset(kept(WorstRuns(5), list(order))) for order in permutations(results)} == {
         frozenset({1, 3, 5})
     }
 
 
-def test_few_runs_are_all_kept() -> None:
+def test_all_runs_are_kept_in_a_small_batch() -> None:
     assert kept(WorstRuns(2), [result(1), result(2)]) == {1, 2}
     assert kept(WorstRuns(4), [result(seed) for seed in range(4)]) == set()
 

@@ -1,4 +1,4 @@
-"""The names in `swimnomad`, their types, the generated files and the example scripts."""
+"""Exports of `swimnomad`, their types, generated files and example scripts."""
 
 from __future__ import annotations
 
@@ -44,13 +44,13 @@ def test_static_and_runtime_exports_match():
         swimnomad.Simulaton  # noqa: B018
 
 
-def test_the_generated_methods_and_reference_are_current(monkeypatch, capsys):
+def test_generated_methods_and_reference_are_up_to_date(monkeypatch, capsys):
     monkeypatch.setattr(sys, "argv", ["python_api.py", "--check"])
     status = runpy.run_path(str(ROOT / "scripts" / "python_api.py"))["main"]()
     assert (status, capsys.readouterr().out) == (0, "")
 
 
-def test_the_pause_script_finds_a_pause_that_is_too_long(tmp_path, monkeypatch, capsys):
+def test_pause_script_finds_an_excessive_pause(tmp_path, monkeypatch, capsys):
     monkeypatch.chdir(tmp_path)
     runpy.run_path(str(ROOT / "scenarios" / "pause_survival.py"))
     first, *_, last = capsys.readouterr().out.splitlines()
@@ -59,7 +59,7 @@ def test_the_pause_script_finds_a_pause_that_is_too_long(tmp_path, monkeypatch, 
     assert (tmp_path / "pause.html").exists()
 
 
-def test_the_upgrade_script_saves_a_scenario_that_passes(tmp_path, monkeypatch):
+def test_upgrade_script_saves_a_passing_scenario(tmp_path, monkeypatch):
     from swimnomad.scenario.run import run_file
 
     monkeypatch.chdir(tmp_path)
@@ -84,7 +84,7 @@ def guide_examples():
 
 
 @pytest.mark.needs("time")
-def test_the_examples_of_the_guide_run(tmp_path):
+def test_guide_examples_run(tmp_path):
     (tmp_path / "guide.py").write_text(guide_examples())
     done = python("guide.py", cwd=tmp_path)
     assert done.returncode == 0, done.stderr

@@ -46,7 +46,7 @@ def test_sweep_rejects_invalid_arguments(arguments, error, message):
         swimnomad.sweep(**{"scenario": "kill-one", "settings": {"cluster.nodes": [4]}, **arguments})
 
 
-def test_diagnose_reads_the_logs_of_a_simulation_from_memory_and_from_files(tmp_path):
+def test_diagnose_reads_simulation_logs_from_memory_and_files(tmp_path):
     sim = swimnomad.Simulation(4, product="serf", start="converged")
     sim.block("node-2", transport="udp", after=5)
     sim.run(30)

@@ -1,4 +1,4 @@
-"""Random scripts give the same events as the scenario files that they save."""
+"""Random scripts produce the same events as their saved scenario files."""
 
 from __future__ import annotations
 
@@ -40,5 +40,5 @@ def test_a_random_script_replays(seed, tmp_path):
     with suppress(ExpectationFailed):
         sim.run(30)
     if any(check.name.startswith("step") for check in sim.result().checks):
-        return  # A file ends at a step that fails, but a script can continue.
+        return  # A scenario file stops at a failed step, but a script can continue.
     assert_replays(sim, seed, tmp_path)

@@ -125,7 +125,7 @@ REQUIRED |= {"as_": "failed", "max": 1, "duration": 1, "steps": steps.kill("each
 
 @pytest.mark.parametrize("product", [None, "loki"])
 @pytest.mark.parametrize(("builder", "kinds"), [(steps, STEPS), (checks, CHECKS)])
-def test_the_defaults_of_the_methods_are_those_of_scenario_files(builder, kinds, product):
+def test_method_defaults_match_scenario_file_defaults(builder, kinds, product):
     for word in kinds:
         method = getattr(builder, python_name(word))
         required = [
@@ -140,13 +140,13 @@ def test_the_defaults_of_the_methods_are_those_of_scenario_files(builder, kinds,
         assert parse({"cluster": cluster, section: [spec]}) == in_a_file
 
 
-def test_loss_affects_a_product_that_sends_no_udp():
+def test_packet_loss_affects_tcp_only_products():
     sim = Simulation(2, product="loki")
     sim.loss("5%")
     assert "transport: both" in sim.scenario()
 
 
-def test_a_check_counts_from_its_step_even_if_it_is_added_later(tmp_path):
+def test_check_added_later_is_timed_from_its_step(tmp_path):
     sim = Simulation(4, start="converged")
     crash = sim.kill("random")
     sim.run(1)
@@ -159,7 +159,7 @@ def test_a_check_counts_from_its_step_even_if_it_is_added_later(tmp_path):
     assert_replays(sim, 1, tmp_path)
 
 
-def test_a_peer_that_restarts_after_a_crash_need_not_detect_it():
+def test_restarted_peer_need_not_detect_an_earlier_crash():
     sim = Simulation(4, start="converged")
     crash = sim.kill("node-4")
     sim.kill("node-1", after=0.1)
@@ -167,7 +167,7 @@ def test_a_peer_that_restarts_after_a_crash_need_not_detect_it():
     assert "both peers" in sim.expect(checks.detected(), within="30s", of=crash.id).measured
 
 
-def test_a_check_right_after_a_step_sees_the_step(tmp_path):
+def test_check_immediately_after_a_step_sees_its_effect(tmp_path):
     sim = Simulation(3, start="converged")
     sim.run(1)
     sim.kill("node-3")
@@ -181,7 +181,7 @@ def test_a_check_right_after_a_step_sees_the_step(tmp_path):
     assert_replays(sim, 1, tmp_path)
 
 
-def test_a_time_limit_before_the_first_step_stays_before_it():
+def test_time_limit_before_the_first_step_is_saved_in_order():
     sim = Simulation(3)
     sim.expect(checks.converged(), within="bound")
     sim.kill("node-1")
@@ -189,7 +189,7 @@ def test_a_time_limit_before_the_first_step_stays_before_it():
     assert (check.within, check.at) == (None, sim.now)
 
 
-def test_a_check_with_always_fails_the_run_that_violates_it():
+def test_violated_always_check_fails_the_run():
     sim = Simulation(3, start="converged")
     sim.expect(checks.flaps(0), always=True)
     sim.run(5)
@@ -201,7 +201,7 @@ def test_a_check_with_always_fails_the_run_that_violates_it():
     assert not sim.result().passed
 
 
-def test_run_until_a_function_and_member_lists():
+def test_run_until_predicate_and_inspect_members():
     sim = Simulation(["db", "web", "cache"], start="converged")
     sim.tags("web", set={"tier": "front"})
     sim.kill("db")
@@ -222,7 +222,7 @@ def test_run_until_a_function_and_member_lists():
 
 
 @pytest.mark.parametrize("until", [checks.status("node-1", "failed"), lambda: False])
-def test_a_wait_that_times_out_leaves_the_time_advanced(until, tmp_path):
+def test_timed_out_wait_still_advances_time(until, tmp_path):
     sim = Simulation(3, start="converged")
     with pytest.raises(ExpectationFailed, match="within 2 s"):
         sim.run(until=until, timeout=2)
@@ -230,7 +230,7 @@ def test_a_wait_that_times_out_leaves_the_time_advanced(until, tmp_path):
     assert_replays(sim, 1, tmp_path)
 
 
-def test_a_rejected_step_changes_nothing(tmp_path):
+def test_rejected_step_has_no_side_effects(tmp_path):
     sim = Simulation(3)
     sim.run(1)
     before = sim.events(), sim.scenario()
@@ -240,7 +240,7 @@ def test_a_rejected_step_changes_nothing(tmp_path):
     assert sim.result().passed
 
 
-def test_an_interrupted_call_is_undone(monkeypatch):
+def test_interrupted_call_is_rolled_back(monkeypatch):
     sim = Simulation(3, start="converged")
     sim.kill("node-1")
     before = sim.events()
@@ -302,7 +302,7 @@ def test_numpy_values_are_accepted():
         (lambda sim: sim.events("members"), UsageError, "did you mean 'member'"),
     ],
 )
-def test_invalid_arguments_are_named(call, error, message):
+def test_errors_identify_the_invalid_argument(call, error, message):
     sim = Simulation(2)
     before = sim.scenario()
     with pytest.raises(error, match=message):
@@ -310,7 +310,7 @@ def test_invalid_arguments_are_named(call, error, message):
     assert sim.scenario() == before
 
 
-def test_a_time_limit_cannot_wait_for_the_end_of_an_endless_fault():
+def test_time_limit_cannot_depend_on_a_permanent_fault_ending():
     sim = Simulation(2)
     sim.pause("node-1", duration=1, every=5)
     with pytest.raises(ConfigError, match="pass `times`"):
@@ -337,7 +337,7 @@ def test_saving_does_not_overwrite_the_network_file(tmp_path):
     assert "loss: 1%" in sim.scenario()
 
 
-def test_detection_before_any_fault_says_what_is_missing():
+def test_detection_check_without_a_fault_raises_a_descriptive_error():
     with pytest.raises(ConfigError, match="requires an earlier kill, pause or partition step"):
         Simulation(3).expect(checks.detected(), within="5s")
 

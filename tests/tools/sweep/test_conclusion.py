@@ -98,7 +98,7 @@ def test_sweep_with_skip_idle_reports_the_skipped_time(swimnomad):
     assert "extrapolated" in table["skipping"]
 
 
-def test_results_cached_by_an_older_version_are_not_read_as_0_flaps(swimnomad, monkeypatch):
+def test_old_cached_results_are_not_read_as_zero_flaps(swimnomad, monkeypatch):
     Path("gc.yaml").write_text(GC_PAUSE.replace("times: 5", "times: 1"))
     words = f"sweep gc.yaml --set {KEY}=2 --seeds 1..1 --jobs 1 --keep cache --json -".split()
     with monkeypatch.context() as older:
@@ -171,7 +171,7 @@ def test_leader_changes_are_the_headline_if_flaps_do_not_differ():
     ]
 
 
-def test_combination_without_raft_has_no_leader_figures():
+def test_combination_without_raft_has_no_leader_metrics():
     outcomes = raft_outcomes((None, None), (2, 1.5))
     rows = [(row["leader_changes"], row["leaderless_s"]) for row in outcomes.rows()]
     assert (rows[0], rows[-1]) == ((None, None), (2, 1.5))

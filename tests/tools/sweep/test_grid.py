@@ -121,7 +121,7 @@ def test_invalid_setting_is_rejected_with_one_message(
     assert "\n" not in str(refusal.value)
 
 
-def test_loss_can_begin_at_0_where_the_file_has_bursts(file: Path) -> None:
+def test_loss_sweep_can_start_at_zero_with_bursts_configured(file: Path) -> None:
     file.write_text(TEXT.replace("latency: 1ms", "loss: 5%, burst: 3"))
     found = grid(file, "network.loss=0,1%")
     networks = [found.scenario(values).network for values in found]

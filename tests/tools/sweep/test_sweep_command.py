@@ -34,7 +34,7 @@ def swimnomad(
 
 
 @pytest.mark.needs("time")
-def test_the_table_is_the_same_with_any_number_of_processes(swimnomad: CommandLine) -> None:
+def test_table_is_independent_of_process_count(swimnomad: CommandLine) -> None:
     words = ("sweep", "lab.yaml", "--set", PROBES, "--seeds", "1..7", "--json", "-")
     one = swimnomad(*words, "--jobs", "1", "--keep", "one")
     two = swimnomad(*words, "--jobs", "2", "--keep", "two")
@@ -104,7 +104,7 @@ def test_csv_and_parquet_output(swimnomad: CommandLine, tmp_path: Path) -> None:
     assert [str(row["detection_p50_s"]) for row in rows] == [row["detection_p50_s"] for row in runs]
 
 
-def test_a_narrow_terminal_gets_several_tables(
+def test_table_is_split_on_a_narrow_terminal(
     swimnomad: CommandLine, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     words = ("sweep", "lab.yaml", "--set", PROBES, "--seeds", "1..1", "--jobs", "1")
@@ -119,7 +119,7 @@ def test_a_narrow_terminal_gets_several_tables(
 
 
 def test_sweep_metrics_match_the_run_command(swimnomad: CommandLine) -> None:
-    """Compare with `run` on a file that has the swept value written in."""
+    """Compare with `run` on a file with the swept value hard-coded."""
     Path("slow.yaml").write_text(TEXT.replace("3,", "3, overrides: {probe_interval: 2s},"))
     swimnomad("run", "slow.yaml", "--seed", "3", "--json", "run.json")
     run = json.loads(Path("run.json").read_text())

@@ -1,4 +1,4 @@
-"""An engine that simulates nothing: results follow from the settings by simple formulas."""
+"""A fake engine that computes results from the settings with simple formulas."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ REFUTED_AFTER = 0.3
 
 
 class FormulaEngine:
-    """Answers `workers` trials at a time, the last one first."""
+    """Completes `workers` trials at a time, in reverse order."""
 
     def __init__(self, workers: int = 1) -> None:
         self.workers = workers

@@ -11,7 +11,7 @@ from swimnomad.tools.batch.statistics import upper_bound
 from swimnomad.tools.tune.probability import Episode, estimate_probability
 
 
-def test_counted_bounds_are_exact() -> None:
+def test_count_based_bounds_are_exact() -> None:
     # Without an event: 1 - 0.05 ** (1 / n).
     assert upper_bound(0, 100, 0.95) == pytest.approx(1 - 0.05**0.01)
     assert upper_bound(3, 100, 0.95) == pytest.approx(0.0757, abs=1e-4)

@@ -1,4 +1,4 @@
-"""Complete searches on the real simulator, for inputs that once got a wrong or no answer."""
+"""Full searches on the real simulator, for inputs that used to fail or give wrong results."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ def advised(file: Path | None, options: dict[str, str], effort: Effort = SMALL) 
     return advice_of(search)
 
 
-def test_the_bound_for_loss_bursts_covers_what_the_simulator_counts() -> None:
+def test_loss_burst_bound_covers_the_simulated_count() -> None:
     options = {"members": "3", "network": str(INPUTS / "bursty.yaml"), **MONTHLY}
     advice = advised(None, options, msgspec.structs.replace(SMALL, candidates=0))
     figures = advice.recommended.figures
@@ -43,7 +43,7 @@ def test_a_crash_trial_outlasts_the_detection_target() -> None:
     targets = read_targets(INPUTS / "every-2m.yaml", {})
     trials = Trials(targets, targets.current)
     assert all(one.within > targets.detect_within for one in trials.crashes(1).scenario.expect)
-    # A stalled member can miss the news, and then needs longer than any suspicion lasts.
+    # A stalled member can miss the gossip and then exceed any suspicion timeout.
     times = [run_trial(trials.crashes(seed)).detections[0] for seed in (70, 80)]
     assert all(33 < time < 50 for time in times)
 
@@ -52,7 +52,7 @@ def test_a_crash_trial_outlasts_the_detection_target() -> None:
 @pytest.mark.parametrize(
     ("name", "current"), [("every-2m", None), ("every-2m", "hand12.hcl"), ("every-10m", "hand.hcl")]
 )
-def test_stalls_of_one_member_get_more_tolerant_settings(name, current) -> None:
+def test_single_member_stalls_lead_to_more_tolerant_settings(name, current) -> None:
     options = {"current": str(INPUTS / current)} if current else {}
     effort = Effort(candidates=12, crashes=10, first_trials=8, trials=160, survival_trials=1)
     advice = advised(INPUTS / f"{name}.yaml", options, effort)
@@ -61,7 +61,7 @@ def test_stalls_of_one_member_get_more_tolerant_settings(name, current) -> None:
     assert best.timings.suspicion_least(7) > 10
 
 
-def test_one_clean_hour_cannot_support_a_monthly_figure() -> None:
+def test_one_clean_hour_cannot_confirm_a_monthly_rate() -> None:
     network = Path(__file__).parents[1] / "measure" / "inputs" / "older-hour.yaml"
     advice = advised(None, {"members": "5", "network": str(network), **MONTHLY})
     best, notes = advice.recommended, " ".join(advice.notes)
@@ -83,12 +83,12 @@ def test_configuration_without_targets_is_evaluated(name, product, detection) ->
 
 
 @pytest.mark.needs("time")
-def test_alertmanager_gets_a_trade_off_that_works_without_a_suspicion_multiplier() -> None:
+def test_alertmanager_trade_off_does_not_use_suspicion_multiplier() -> None:
     part = load_scenario(INPUTS / "alertmanager-part.yaml", "sim")
     options = {"members": "12", "latency": "1ms", "loss": "0.1%", "stalls": "5s/10m"}
     options |= {"detect-within": "30s", "false-verdicts": "1/month", "product": "alertmanager"}
     advice = advised(None, options, msgspec.structs.replace(SMALL, candidates=4))
-    # So few trials cannot confirm one false positive a month within the detection target.
+    # Too few trials to confirm one false positive a month at the detection target.
     assert advice.configuration == ""
     (option,) = (one for one in advice.options[1:] if one.unmet == ("false-verdicts",))
     assert "suspicion_mult" not in option.timings.changes_from(advice.targets.current)
@@ -102,14 +102,14 @@ def test_alertmanager_gets_a_trade_off_that_works_without_a_suspicion_multiplier
 
 
 @pytest.mark.needs("time")
-def test_the_bounds_hold_on_a_network_of_the_calibration() -> None:
+def test_bounds_hold_on_a_calibration_network() -> None:
     found = list(calibrate(SerialEngine(), random_targets(8, seed=1)))
     assert found[0].count > 20
     assert all(one.passes for one in found)
 
 
 @pytest.mark.needs("time")
-def test_detection_that_sparse_gossip_delays_is_tuned_despite_fixed_probes() -> None:
+def test_detection_delayed_by_sparse_gossip_is_tuned_despite_fixed_probes() -> None:
     options = {"members": "5", "detect-within": "60s"}
     effort = msgspec.structs.replace(SMALL, crashes=300)
     best, current = advised(CONFIGURATIONS / "tempo.yaml", options, effort).options

@@ -1,4 +1,4 @@
-"""Real Consul and Alertmanager start with what `tune` prints for them."""
+"""Real Consul and Alertmanager start with the configuration that `tune` prints."""
 
 from __future__ import annotations
 

@@ -44,7 +44,7 @@ def targeted_figures(option, targets):
 
 
 @pytest.mark.needs("time")
-def test_no_offered_settings_are_dominated_by_the_current_ones(tmp_path):
+def test_current_settings_do_not_dominate_any_suggestion(tmp_path):
     outcomes = set()
     for seed in range(16):
         targets = random_targets(seed, tmp_path)
@@ -62,10 +62,10 @@ def test_no_offered_settings_are_dominated_by_the_current_ones(tmp_path):
 
 
 @pytest.mark.parametrize("case", CASES)
-def test_detection_is_close_to_the_best_of_a_grid(case):
+def test_detection_is_close_to_the_grid_optimum(case):
     assert compare(case, FormulaEngine(), EFFORT).ratio <= TOLERANCE
 
 
 @pytest.mark.needs("time")
-def test_detection_is_close_to_the_best_of_a_simulated_grid():
+def test_detection_is_close_to_the_simulated_grid_optimum():
     assert compare(CASES[0], SerialEngine(), EFFORT).ratio <= TOLERANCE

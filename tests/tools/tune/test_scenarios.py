@@ -44,7 +44,7 @@ def first_run(targets, **changes):
 
 
 @pytest.mark.needs("time")
-def test_a_paused_consul_agent_gets_a_small_fix():
+def test_consul_agent_pause_needs_only_a_small_change():
     targets = read_targets(None, {}, scenario=Path(__file__).parent / "inputs" / "crash.yaml")
     advice = advised(targets, replace(Effort.of(targets), crashes=20, survival_trials=4))
     best, defaults = advice.options
@@ -56,12 +56,12 @@ def test_a_paused_consul_agent_gets_a_small_fix():
     assert run_scenario(demonstration("fix", targets, best.timings), has_journal=False).passed
 
 
-def test_a_suspicion_that_outlasts_the_run_does_not_hide_a_fault(targets_of):
+def test_suspicion_outlasting_the_run_does_not_hide_a_fault(targets_of):
     targets = targets_of(CONSUL, "at: 2s, block: {target: node-2, direction: in}")
     assert first_run(targets, suspicion_mult=50).flaps == ("the traffic block on node-2",)
 
 
-def test_a_fault_that_no_setting_tolerates_is_named(targets_of):
+def test_untunable_fault_is_reported(targets_of):
     advice = advised(
         targets_of(CONSUL, "at: 1s, pause: node-2", "3s"), replace(SMALL, candidates=1)
     )
@@ -91,7 +91,7 @@ def test_a_slow_first_election_does_not_hide_a_fault(targets_of):
 
 
 @pytest.mark.needs("time")
-def test_a_paused_leader_gets_a_raft_multiplier_and_a_slower_failover(targets_of):
+def test_leader_pause_raises_raft_multiplier_and_slows_failover(targets_of):
     advice = advised(targets_of(SERVERS, "after: leader, pause: {target: leader, for: 1s}", "4s"))
     best, current = advice.options
     assert list(advice.changes) == ["raft_multiplier"]
@@ -109,7 +109,7 @@ def test_gossip_and_raft_are_tuned_together(targets_of):
     assert advice.changes["raft_multiplier"] == 6
 
 
-def test_nomad_gets_only_a_raft_multiplier(targets_of):
+def test_only_raft_multiplier_is_tuned_for_nomad(targets_of):
     targets = targets_of("nodes: 3, product: nomad, raft: true", "pause: {target: node-1, for: 2s}")
     advice = advised(targets, None, FormulaEngine())
     assert advice.configuration == "server {\n  raft_multiplier = 4\n}\n"

@@ -32,7 +32,7 @@ def column(advice: Advice, name: str) -> dict[str, str]:
     return {row[0]: row[headings.index(name)] for row in rows}
 
 
-def test_settings_that_outlast_stalls_are_found() -> None:
+def test_search_finds_stall_tolerant_settings() -> None:
     advice = advised(detect_within="20s", bandwidth="1kB")
     best, usual = advice.options
     assert (best.unmet, best.is_rough, advice.state) == ((), False, "complete")
@@ -60,17 +60,17 @@ def test_report_states_the_number_of_simulated_crashes() -> None:
     assert "Detection is the median and the slowest of 50 simulated crashes." in advice.notes
 
 
-def test_a_detection_time_close_to_its_target_gets_more_crashes() -> None:
+def test_borderline_detection_time_triggers_more_crash_trials() -> None:
     advice = advised(stalls="1s/10m", detect_within="10s")
     assert (advice.keep, advice.recommended.figures.crashes) == (True, 100)
 
 
-def test_the_answer_does_not_depend_on_the_number_of_workers() -> None:
+def test_result_is_independent_of_worker_count() -> None:
     one, five = (advised(FormulaEngine(workers), detect_within="20s") for workers in (1, 5))
     assert one.to_json() == five.to_json()
 
 
-def test_a_second_search_is_answered_from_the_cache(tmp_path) -> None:
+def test_repeated_search_uses_the_cache(tmp_path) -> None:
     targets, second = targets_with(detect_within="20s"), FormulaEngine()
     with RunStore(tmp_path) as store:
         answers = [find_settings(targets, one, store) for one in (FormulaEngine(), second)]
@@ -88,14 +88,14 @@ def test_conflicting_targets_give_a_trade_off_and_no_configuration() -> None:
     assert "With option 1, detection is too slow." in advice.conclusion
 
 
-def test_slow_detection_gets_the_smallest_change_that_is_fast_enough(tmp_path) -> None:
+def test_slow_detection_is_fixed_with_the_smallest_sufficient_change(tmp_path) -> None:
     path = tmp_path / "consul.hcl"
     path.write_text("gossip_lan { suspicion_mult = 20 }")
     targets = read_targets(path, {"members": "7", "detect-within": "18s"})
     assert find_settings(targets, FormulaEngine()).changes == {"suspicion_mult": 12}
 
 
-def test_excess_traffic_gets_fewer_probes() -> None:
+def test_excess_traffic_lowers_the_probe_rate() -> None:
     targets = read_targets(None, {"members": "7", "bandwidth": "200B"})
     advice = find_settings(targets, FormulaEngine())
     assert (advice.changes, advice.recommended.unmet) == ({"probe_interval": 1.5}, ())
@@ -105,7 +105,7 @@ ONE_PER_SETTINGS = {(frozenset(one.settings), one.compat): one for one in PRODUC
 
 
 @pytest.mark.parametrize("product", ONE_PER_SETTINGS, ids=lambda product: product.name)
-def test_only_the_settings_of_the_product_are_simulated_and_printed(product) -> None:
+def test_only_supported_settings_are_simulated_and_printed(product) -> None:
     engine = FormulaEngine()
     advice = advised(engine, product=product.name, members="12", stalls="25s/1h", bandwidth="1kB")
     changed = {name for trial in engine.trials for name in trial.scenario.cluster.overrides}
@@ -125,14 +125,14 @@ def test_a_fixed_detection_time_is_reported_without_a_search() -> None:
     assert "has fixed probe and suspicion timings" in " ".join(advice.notes)
 
 
-def test_a_product_with_profiles_is_shown_with_each() -> None:
+def test_every_product_profile_is_shown() -> None:
     advice = advised(product="serf")
     assert [one.timings.profile for one in advice.options] == ["wan", "local", "lan"]
     assert advice.configuration == '{\n  "profile": "wan"\n}\n'
 
 
 @pytest.mark.parametrize(("on", "size"), [("auto", 200), ("sim", 600)])
-def test_figures_of_a_smaller_cluster_are_labelled(on: str, size: int) -> None:
+def test_results_from_a_smaller_cluster_are_labelled(on: str, size: int) -> None:
     engine = FormulaEngine()
     advice = find_settings(targets_with(members="600", stalls="2s/10m"), engine, on=on)
     sizes = {(trial.kind, trial.scenario.cluster.nodes) for trial in engine.trials}
@@ -144,7 +144,7 @@ def test_figures_of_a_smaller_cluster_are_labelled(on: str, size: int) -> None:
 
 
 @pytest.mark.parametrize(("days", "unmet"), [(30, ("false-verdicts",)), (300, ())])
-def test_the_bound_includes_the_stalls_that_a_measurement_cannot_exclude(days, unmet) -> None:
+def test_bound_accounts_for_unobserved_stalls(days, unmet) -> None:
     observed = f"{{for: {24 * days}h, unseen-stalls-every: {8 * days}h}}"
     options = {"members": "5", "network": f"{{observed: {observed}}}", "false-verdicts": "1/month"}
     best = find_settings(read_targets(None, options), FormulaEngine()).recommended
@@ -152,7 +152,7 @@ def test_the_bound_includes_the_stalls_that_a_measurement_cannot_exclude(days, u
     assert best.unmet == unmet
 
 
-def test_a_measurement_that_cannot_show_stalls_confirms_no_target() -> None:
+def test_measurement_without_stall_data_cannot_confirm_a_target() -> None:
     options = {"members": "5", "network": "{observed: {for: 0s}}", "false-verdicts": "1/month"}
     advice = find_settings(read_targets(None, options), FormulaEngine())
     assert advice.recommended.unmet == ("false-verdicts",)

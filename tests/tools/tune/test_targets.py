@@ -64,14 +64,14 @@ def test_options_override_the_file(tmp_path: Path) -> None:
         ({**TARGET, "loss": "1%", "network": "data-centre"}, "loss and network cannot be combined"),
     ],
 )
-def test_bad_options_are_refused(options: dict[str, str], found: str) -> None:
+def test_invalid_options_are_rejected(options: dict[str, str], found: str) -> None:
     with pytest.raises(UsageError) as refused:
         read_targets(None, options)
     assert found in str(refused.value)
     assert "\n" not in str(refused.value)
 
 
-def test_false_positives_key_has_its_released_alias(tmp_path: Path) -> None:
+def test_false_positives_key_accepts_its_legacy_alias(tmp_path: Path) -> None:
     path = tmp_path / "targets.yaml"
     for key in ("false-positives", "false-verdicts"):
         path.write_text(f"members: 5\n{key}: 2/month\n")
@@ -81,7 +81,7 @@ def test_false_positives_key_has_its_released_alias(tmp_path: Path) -> None:
         read_targets(path, {})
 
 
-def test_a_targets_file_names_the_configuration_next_to_it(tmp_path: Path) -> None:
+def test_configuration_path_is_relative_to_the_targets_file(tmp_path: Path) -> None:
     (tmp_path / "agent.hcl").write_text('gossip_wan {\n  probe_interval = "7s"\n}\n')
     path = tmp_path / "targets.yaml"
     path.write_text("product: consul\ncurrent: agent.hcl\nprofile: wan\nmembers: 5\n")
@@ -90,7 +90,7 @@ def test_a_targets_file_names_the_configuration_next_to_it(tmp_path: Path) -> No
     assert (targets.current.probe_interval, targets.current.suspicion_mult) == (7, 6)
 
 
-def test_a_named_product_keeps_its_profile_on_a_slow_network() -> None:
+def test_explicit_product_keeps_its_profile_on_a_slow_network() -> None:
     targets = read_targets(None, {**TARGET, "product": "consul", "latency": "80ms"})
     assert (targets.product, targets.profile) == ("consul", "lan")
 
@@ -102,7 +102,7 @@ def test_a_malformed_targets_file_is_not_read_as_a_configuration(tmp_path: Path)
         read_targets(path, {})
 
 
-def test_files_are_refused_with_their_line(tmp_path: Path) -> None:
+def test_file_errors_include_the_line_number(tmp_path: Path) -> None:
     path = tmp_path / "targets.yaml"
     path.write_bytes(b"\xef\xbb\xbfmembers: 5\r\nlatncy: 5ms\r\n")
     with pytest.raises(
@@ -111,7 +111,7 @@ def test_files_are_refused_with_their_line(tmp_path: Path) -> None:
         read_targets(path, {})
 
 
-def test_impossible_targets_are_refused_before_any_run() -> None:
+def test_impossible_targets_are_rejected_before_any_run() -> None:
     with pytest.raises(UsageError, match="the fastest settings"):
         check_possible(read_targets(None, {"members": "200", "detect-within": "500ms"}))
     stalls = {"stalls": "{for: 5s, every: 10m, of: one}", "false-verdicts": "1/month"}
@@ -133,7 +133,7 @@ def test_a_perfect_network_is_stated_as_an_assumption() -> None:
         ("detect_within: 20s", "did you mean 'detect-within'"),
     ],
 )
-def test_a_file_that_is_almost_a_targets_file_gets_a_remedy(tmp_path, text, message) -> None:
+def test_near_miss_targets_file_error_suggests_a_fix(tmp_path, text, message) -> None:
     path = tmp_path / "file.yaml"
     path.write_text(text)
     with pytest.raises(UsageError, match=message):

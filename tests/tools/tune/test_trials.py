@@ -1,4 +1,4 @@
-"""Trials on the real simulator, and the closed forms compared with it."""
+"""Trials on the real simulator, and closed-form estimates checked against it."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ def trials_for(members: int, network: str = "{latency: 1ms}"):
     return targets, Trials(targets, targets.current)
 
 
-def test_a_trial_that_stops_early_has_the_outcome_of_a_full_run() -> None:
+def test_early_stopping_does_not_change_the_trial_outcome() -> None:
     _, trials = trials_for(12)
     outcomes = []
     for seed in range(4):
@@ -39,7 +39,7 @@ def test_a_trial_that_stops_early_has_the_outcome_of_a_full_run() -> None:
     assert set(outcomes) == {False, True}
 
 
-def test_compression_does_not_change_the_outcome_of_a_trial() -> None:
+def test_compression_does_not_change_the_trial_outcome() -> None:
     trial = trials_for(12)[1].survival("stall", 2.0, 1)
     plain = run_trial(trial)
     assert trial.scenario.cluster.overrides.pop("compression") is False
@@ -52,13 +52,13 @@ def test_a_pause_causes_failure_events_only_if_it_outlasts_a_suspicion() -> None
     assert run_trial(trials.survival("pause", 15.0, 1)).failure_events > 0
 
 
-def test_the_rate_of_bursts_follows_from_the_packet_rate() -> None:
+def test_burst_rate_is_derived_from_packet_rate() -> None:
     _, trials = trials_for(3, "{latency: 1ms, loss: 0.3%, burst: 100}")
     # Three pings and acks a second, and a few segments for push/pulls.
     assert 6 < run_trial(trials.quiet(2)).burst_rate / (0.003 / 100) < 7.5
 
 
-def test_long_bursts_cause_false_positives_and_short_ones_do_not() -> None:
+def test_only_long_bursts_cause_false_positives() -> None:
     _, trials = trials_for(3, "{latency: 1ms, loss: 0.3%, burst: 100}")
     short, long = (
         run_trial(trials.disturbance(FalsePositiveCause("burst", 1.0, quantiles=within), 1))
@@ -69,7 +69,7 @@ def test_long_bursts_cause_false_positives_and_short_ones_do_not() -> None:
     assert long.failure_events > 0
 
 
-def test_a_stall_between_two_sites_affects_only_them() -> None:
+def test_inter_site_stall_affects_only_those_sites() -> None:
     stalls = "{every: 1h, for: 5s, between: [a, b]}"
     targets, trials = trials_for(6, f"{{sites: {{a: 1, b: 1, c: 1}}, stalls: {stalls}}}")
     (cause,) = stall_causes(targets)
@@ -79,7 +79,7 @@ def test_a_stall_between_two_sites_affects_only_them() -> None:
     assert run_trial(trial).failure_events == 0
 
 
-def test_a_second_stall_soon_after_the_first_is_more_dangerous() -> None:
+def test_back_to_back_stalls_are_riskier() -> None:
     targets, trials = trials_for(5, "{stalls: {every: 10m, for: 5s}}")
     (single,), (double,) = stall_causes(targets), double_stall_causes(targets, 1.2)
     assert double.per_second == pytest.approx(single.per_second * 1.2 / 600, rel=0.01)
@@ -90,7 +90,7 @@ def test_a_second_stall_soon_after_the_first_is_more_dangerous() -> None:
     assert two > one
 
 
-def test_the_ranges_of_a_cause_add_up_and_end_in_a_negligible_tail() -> None:
+def test_cause_ranges_sum_to_the_total_rate_with_a_negligible_tail() -> None:
     targets, _ = trials_for(5, "{stalls: {every: 10m, for: {lognormal: [5s, 0.4]}}}")
     for causes in (list(stall_causes(targets)), list(burst_causes(targets, 1 / 600))):
         assert sum(one.per_second for one in causes) == pytest.approx(1 / 600)
@@ -99,13 +99,13 @@ def test_the_ranges_of_a_cause_add_up_and_end_in_a_negligible_tail() -> None:
 
 
 @pytest.mark.parametrize("members", [3, 8])
-def test_the_rate_of_suspicions_is_not_underestimated(members: int) -> None:
+def test_suspicion_rate_is_not_underestimated(members: int) -> None:
     targets, trials = trials_for(members, "{latency: 1ms, loss: 15%}")
     measured = run_trial(trials.quiet(1)).suspicion_rate
     assert 0 < measured < ClosedForms(targets).suspicion_rate(targets.current) < 10 * measured
 
 
-def test_the_estimates_of_traffic_and_detection_are_close() -> None:
+def test_traffic_and_detection_estimates_match_the_simulator() -> None:
     targets, trials = trials_for(20)
     estimates = ClosedForms(targets)
     bandwidth = run_trial(trials.quiet(1)).bandwidth
@@ -126,7 +126,7 @@ def test_the_estimates_of_traffic_and_detection_are_close() -> None:
     ],
     ids=lambda latency: latency.kind,
 )
-def test_quantiles_match_the_samples_of_the_simulator(latency: Latency) -> None:
+def test_quantiles_match_simulator_samples(latency: Latency) -> None:
     rng, limit = random.Random(1), quantile(latency, 0.9)
     above = sum(latency.sample(rng) > limit for _ in range(4000)) / 4000
     assert above == pytest.approx(0.1, abs=0.02)

@@ -50,7 +50,7 @@ def test_output_has_configuration_and_runnable_scenarios(tune: CommandLine, tmp_
             assert load_scenario(file, backend).cluster.nodes == MEMBERS_MAX
 
 
-def test_json_is_printed_alone(tune: CommandLine) -> None:
+def test_json_mode_prints_only_json(tune: CommandLine) -> None:
     outcome = tune("tune", *ASKED, "--json", "-")
     answer = outcome.json()
     assert answer["options"][0]["name"] == "recommended"
@@ -58,7 +58,7 @@ def test_json_is_printed_alone(tune: CommandLine) -> None:
     assert answer["wishes"]["members"] == 50
 
 
-def test_usage_errors_come_before_any_run(tune: CommandLine) -> None:
+def test_usage_errors_are_reported_before_any_run(tune: CommandLine) -> None:
     tune("tune", "--members", "50").assert_usage_error("no target given")
     tune("tune", *ASKED, "--network", "data-centre").assert_usage_error("cannot be combined")
     tune("tune", *ASKED, "--fromat", "all").assert_usage_error("did you mean '--format'?")
@@ -86,7 +86,7 @@ def test_only_changes_to_the_current_settings_are_printed(tune: CommandLine, tmp
     assert (answer["keep"], list(answer["changes"])) == (False, ["suspicion_mult"])
 
 
-def test_nomad_has_nothing_to_change(tune: CommandLine) -> None:
+def test_no_changes_are_recommended_for_nomad(tune: CommandLine) -> None:
     outcome = tune("tune", "--product", "nomad", "--members", "5", "--detect-within", "500ms")
     assert outcome.status == 1
     assert "Nomad has no gossip settings; the table shows what its fixed timings do" in outcome.out
@@ -94,7 +94,7 @@ def test_nomad_has_nothing_to_change(tune: CommandLine) -> None:
     assert "{" not in outcome.out
 
 
-def test_a_configuration_without_gossip_settings_means_the_defaults(tune, tmp_path) -> None:
+def test_missing_gossip_settings_fall_back_to_defaults(tune, tmp_path) -> None:
     path = tmp_path / "loki.yaml"
     path.write_text("auth_enabled: false\n")
     outcome = tune("tune", str(path))
@@ -135,12 +135,12 @@ def test_a_scenario_needs_no_other_options(tune: CommandLine, tmp_path) -> None:
     assert [one["figures"]["flaps"] for one in answer["options"]] == [0, 1]
 
 
-def test_a_configuration_replaces_the_settings_of_a_scenario(tune: CommandLine) -> None:
+def test_configuration_overrides_scenario_settings(tune: CommandLine) -> None:
     outcome = tune("tune", "--scenario", str(CRASH), "--current", str(CRASH.with_name("hand.hcl")))
     assert outcome.out.startswith("The current settings meet all targets, with no flap in 100 runs")
 
 
-def test_a_scenario_is_not_mixed_with_another_description(tune: CommandLine, tmp_path) -> None:
+def test_scenario_cannot_be_combined_with_cluster_options(tune: CommandLine, tmp_path) -> None:
     words = ("tune", "--scenario", str(CRASH))
     tune(*words, "--members", "9").assert_usage_error("--members cannot be combined")
     tune("tune", str(CRASH)).assert_usage_error("is a scenario; pass it with --scenario")

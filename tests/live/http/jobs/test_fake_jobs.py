@@ -1,4 +1,4 @@
-"""Fake jobs, as the HTTP API shows them."""
+"""Fake jobs, tested through the HTTP API."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ async def test_job_is_rejected_without_fake_jobs_option():
     assert await refused(await site(), "PUT", "/v1/jobs", job()) == (501, NO_JOBS)
 
 
-async def test_a_job_is_evaluated_placed_started_and_deployed():
+async def test_job_is_evaluated_placed_started_and_deployed():
     one = JobSite()
     one.add_node(3, datacenter="elsewhere")
     made = (await one.ask("POST", "/v1/job/web", job())).json
@@ -76,7 +76,7 @@ async def test_job_is_blocked_until_a_node_is_available():
     assert await one.running() == ["c1"] * 3
 
 
-async def test_allocations_move_when_their_node_fails():
+async def test_allocations_are_rescheduled_on_node_failure():
     one = await deployed()
     apply(one.state, SetNodeStatus(uuid(1), "down", 1))
     await one.settle()
@@ -125,7 +125,7 @@ async def test_count_change_keeps_allocations_and_unchanged_job_keeps_version():
     assert await one.running("JobVersion") == [1, 1]
 
 
-async def test_an_unhealthy_allocation_fails_the_deployment_and_reverts_the_job():
+async def test_unhealthy_allocation_fails_deployment_and_reverts_job():
     one = await deployed()
     await one.write("jobs", job(image="broken", Update={"AutoRevert": True}))
     name = (await one.read("job/web/deployment"))["ID"]
@@ -154,7 +154,7 @@ async def test_group_can_be_scaled_except_during_deployment():
     assert await refused(one, "PUT", f"/v1/{path}", body) == (400, text)
 
 
-async def test_a_batch_job_runs_once():
+async def test_batch_job_runs_once():
     one = await deployed(Type="batch")
     await one.write("job/web/evaluate")
     assert [alloc["ClientStatus"] for alloc in await one.read("allocations")] == ["complete"] * 3
@@ -180,7 +180,7 @@ async def test_concurrent_registrations_all_apply_and_six_versions_are_kept():
     assert [version["Version"] for version in versions] == [9, 8, 7, 6, 5, 0]  # 0 is stable
 
 
-async def test_the_largest_job_can_be_replaced_at_once():
+async def test_max_size_job_can_replace_all_allocations_at_once():
     one, name = JobSite(), "n" * NAME_BYTES_MAX
     for driver in ("old", "new"):
         group = {"Name": name, "Count": TASKS_MAX, "Tasks": [{"Name": name, "Driver": driver}]}

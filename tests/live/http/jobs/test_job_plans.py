@@ -1,4 +1,4 @@
-"""Plans of fake jobs, and the diffs of their versions."""
+"""Job plans and version diffs for fake jobs."""
 
 import pytest
 
@@ -31,7 +31,7 @@ def changes(diff):
     return {one["Name"]: (one["Type"], one["Old"], one["New"]) for one in diff["Fields"] or ()}
 
 
-async def test_a_new_job_is_added_and_placed():
+async def test_plan_shows_new_job_as_added_and_placed():
     planned = await plan(JobSite(), job())
     assert (updates(planned), planned["JobModifyIndex"]) == ({"Place": 3}, 0)
     assert (planned["FailedTGAllocs"], planned["CreatedEvals"]) == (None, None)
@@ -62,7 +62,7 @@ async def test_plan_without_nodes_reports_failed_group_and_blocked_evaluation():
         ),
     ],
 )
-async def test_plan_counts_updates_of_new_version(body, expected, kind):
+async def test_plan_counts_updates_for_new_version(body, expected, kind):
     one = JobSite()
     written = await one.write("jobs", job(Update=AT_ONCE))
     planned = await plan(one, body)
@@ -89,7 +89,7 @@ async def test_plan_counts_migrations(kind, is_down, expected):
     assert updates(await plan(one, body)) == expected
 
 
-async def test_a_diff_shows_fields_lists_and_nested_blocks():
+async def test_diff_shows_fields_lists_and_nested_blocks():
     one = JobSite()
     await one.write("jobs", job(Meta={"a": "1", "b": "2"}))
     constraint = {"LTarget": "${attr.kernel.name}", "Operand": "=", "RTarget": "linux"}
@@ -124,7 +124,7 @@ async def test_plan_rejects_invalid_job_like_registration():
     assert "count can't be negative" in (await refused(one, "PUT", "/v1/job/web/plan", job(-1)))[1]
 
 
-async def test_diff_of_most_deeply_nested_job_fits_rpc():
+async def test_diff_at_max_nesting_depth_fits_in_rpc():
     body, config = job(), {"leaf": 1}
     for _ in range(DETAIL_DEPTH_MAX - 2):
         config = {"inner": config}

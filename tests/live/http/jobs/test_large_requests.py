@@ -1,4 +1,4 @@
-"""Large requests leave the event loop time for heartbeats, and their responses stay correct."""
+"""Large requests return correct responses without starving heartbeats."""
 
 import json
 import zlib
@@ -32,7 +32,7 @@ from tests.nomad.state.state_support import token, uuid
 from tests.stalls import longest_gil_hold, measure_stalls
 
 STALL_MAX = 0.2
-"""CPU seconds in one turn of the loop; a leader steps down after 0.5 s without a quorum."""
+"""Max CPU seconds per loop iteration; a leader steps down after 0.5 s without quorum."""
 GZIP = {"Accept-Encoding": "gzip"}
 
 
@@ -69,7 +69,7 @@ async def count_in(site, path, word):
 
 
 @pytest.mark.parametrize(("query", "encoding"), [("", "identity"), ("?pretty", "gzip")])
-async def test_a_list_in_chunks_equals_the_list_encoded_at_once(query, encoding):
+async def test_chunked_list_matches_one_shot_encoding(query, encoding):
     image = await large_image(2, 100)
     site = await site_with(image)
     found = await site.ask("GET", f"/v1/allocations{query}", Accept_Encoding=encoding)
@@ -104,7 +104,7 @@ async def test_list_is_consistent_while_jobs_are_purged(monkeypatch):
     assert (during.body, during.headers) == (before.body, before.headers)
 
 
-async def test_a_filter_error_in_the_last_row_is_still_status_400():
+async def test_filter_error_in_last_row_still_returns_400():
     image = await large_image(3)
     last = max(one.id for one in image.later.work.allocations)
     expression = quote(f'ID != "{last}" or Unknown == 1')
@@ -112,7 +112,7 @@ async def test_a_filter_error_in_the_last_row_is_still_status_400():
     assert (found.status, "no such field" in found.text) == (400, True)
 
 
-async def test_rpc_replies_in_rows_equal_those_encoded_at_once():
+async def test_incremental_rpc_reply_encoding_matches_one_shot_encoding():
     site = await follower_with(await large_image(1, 20))
     for request in (AllocList(region="global"), NodeGetAllocs(region="global", node_id=uuid(1))):
         operation, reply = OPERATIONS[type(request)], await site.region.ask(request)
@@ -123,7 +123,7 @@ async def test_rpc_replies_in_rows_equal_those_encoded_at_once():
         assert to_json(decoded) == to_json(reply)
 
 
-async def test_list_too_large_to_forward_error_suggests_alternative(monkeypatch):
+async def test_oversized_forwarded_list_error_suggests_alternative(monkeypatch):
     monkeypatch.setattr(long_replies, "REPLY_BYTES_MAX", 1 << 20)
     site = await follower_with(await large_image(10))
     found = await site.get("/v1/allocations")
@@ -131,14 +131,14 @@ async def test_list_too_large_to_forward_error_suggests_alternative(monkeypatch)
     assert "Alloc.List exceeds the RPC limit of 1 MiB; send the request to the leader" in found.text
 
 
-async def test_a_snapshot_in_records_equals_the_image_encoded_at_once():
+async def test_incremental_snapshot_encoding_matches_one_shot_encoding():
     image = await large_image(2, 20, tokens=20, policies=2)
     data = write_image(image)
     assert data[len(MAGIC) + 33 :] == msgspec.msgpack.encode(image)
     assert read_image(data) == image
 
 
-async def test_a_captured_state_does_not_include_later_writes():
+async def test_captured_state_excludes_later_writes():
     site = await site_with(await large_image(1, 3))
     before, encode = site.state.snapshot(), site.state.capture()
     await site.write("jobs", job(1, ID="job-0"))
@@ -161,7 +161,7 @@ async def test_concurrent_large_reads_do_not_stall_the_loop():
 
 
 @pytest.mark.needs("time")
-async def test_reads_at_the_limit_of_jobs():
+async def test_reads_at_job_limit_do_not_stall_loop():
     image = await large_image(JOBS_MAX, TASKS_MAX)
     site, last = await site_with(image), image.later.work.allocations[-1]
     for path, word, count in (
@@ -185,7 +185,7 @@ async def test_reads_at_the_limit_of_jobs():
 
 
 @pytest.mark.needs("time")
-async def test_forwarded_reads_at_the_limits_of_nodes_tokens_and_policies():
+async def test_forwarded_reads_at_node_token_and_policy_limits():
     image = await large_image(nodes=NODES_MAX, tokens=TOKENS_MAX, policies=POLICIES_MAX)
     site = await follower_with(image)
     for path, count in (
@@ -199,7 +199,7 @@ async def test_forwarded_reads_at_the_limits_of_nodes_tokens_and_policies():
 
 
 @pytest.mark.needs("time")
-async def test_drain_and_garbage_collection_at_the_limit_of_jobs():
+async def test_drain_and_garbage_collection_at_job_limit():
     site = await site_with(await large_image(JOBS_MAX, TASKS_MAX, nodes=11))
     with measure_stalls() as stalls:
         assert (await site.ask("PUT", "/v1/system/gc")).status == 200
@@ -227,7 +227,7 @@ def large_task(image):
 
 @pytest.mark.needs("time")
 @pytest.mark.parametrize("spec", [many_groups, large_task])
-async def test_registration_plans_and_diffs_at_the_limits(spec):
+async def test_registration_plan_and_diff_at_size_limits(spec):
     site = await site_with(await large_image(nodes=NODES_MAX))
     for version in range(6):
         body = spec(f"v{version}")
@@ -243,7 +243,7 @@ async def test_registration_plans_and_diffs_at_the_limits(spec):
 
 
 @pytest.mark.needs("time")
-async def test_event_stream_readers_that_catch_up_on_a_full_buffer():
+async def test_event_stream_catch_up_on_full_buffer_does_not_stall_loop():
     site = JobSite()
     for number in range(35):
         await site.write("jobs", job(TASKS_MAX, ID=f"job-{number}", Type="batch"))
@@ -262,7 +262,7 @@ async def test_event_stream_readers_that_catch_up_on_a_full_buffer():
 
 
 @pytest.mark.needs("time")
-async def test_bodies_of_one_mebibyte_and_the_longest_policy():
+async def test_large_bodies_and_policies_do_not_stall_loop():
     site = JobSite(acl=True)
     rules = "".join(f'namespace "n{number}" {{policy="read"}}\n' for number in range(1900))
     secret = site.token_for(rules + 'namespace "default" {policy="write"}')
@@ -282,7 +282,7 @@ async def test_bodies_of_one_mebibyte_and_the_longest_policy():
 
 
 @pytest.mark.needs("time")
-async def test_the_largest_deletion_of_tokens():
+async def test_bulk_token_deletion_does_not_stall_loop():
     site = await site_with(await large_image(tokens=TOKENS_MAX))
     accessors = [one.accessor_id for one in site.state.tokens()]
     with measure_stalls() as stalls:
@@ -294,7 +294,7 @@ async def test_the_largest_deletion_of_tokens():
 
 
 @pytest.mark.needs("time")
-async def test_a_backup_at_the_limit_of_jobs_is_saved_and_loaded_without_holding_the_gil():
+async def test_backup_save_and_load_at_job_limit_do_not_hold_gil():
     site = await site_with(await large_image(JOBS_MAX, TASKS_MAX))
     with measure_stalls() as stalls:
         encode = site.state.capture()

@@ -58,7 +58,7 @@ def launches(spec, zone, after, count):
     return found
 
 
-# The expected values of the next two tests are those of hashicorp/cronexpr v1.1.1.
+# The next two tests take their expected values from hashicorp/cronexpr v1.1.1.
 @WITH_ZONES
 @pytest.mark.parametrize(
     ("spec", "zone", "after", "expected"),
@@ -88,12 +88,12 @@ def test_daylight_saving_skips_and_repeats_launches(spec, zone, after, expected)
         ("?", "SUN#2,friL", [14, 26, 11, 30]),
     ],
 )
-def test_day_fields_follow_nomad(day, weekday, expected):
+def test_cron_day_fields_match_nomad(day, weekday, expected):
     found = launches(f"0 0 {day} * {weekday}", "", "2027-03-01T12:00Z", 4)  # a Monday
     assert [int(launch[:2]) for launch in found] == expected
 
 
-async def test_a_child_is_launched_each_time_and_the_parent_never_runs():
+async def test_each_launch_creates_child_job_and_parent_never_runs():
     one = JobSite()
     assert (await one.write("jobs", periodic()))["EvalID"] == ""
     assert await one.read("evaluations") == []
@@ -113,7 +113,7 @@ async def test_a_child_is_launched_each_time_and_the_parent_never_runs():
     assert restored.work.records() == one.state.work.records()
 
 
-async def test_missed_launches_count_as_one_and_forgotten_ones_are_not_repeated():
+async def test_missed_launches_are_coalesced_and_not_repeated_after_gc():
     one = JobSite()
     await one.write("jobs", periodic())
     await one.settle(600)
@@ -124,7 +124,7 @@ async def test_missed_launches_count_as_one_and_forgotten_ones_are_not_repeated(
 
 
 @pytest.mark.parametrize(("block", "count"), [({}, 3), ({"ProhibitOverlap": True}, 1)])
-async def test_children_overlap_unless_that_is_prohibited(block, count):
+async def test_child_jobs_overlap_unless_prohibit_overlap_is_set(block, count):
     one = JobSite(0)
     await one.write("jobs", periodic(**block))
     for _ in range(3):
@@ -132,7 +132,7 @@ async def test_children_overlap_unless_that_is_prohibited(block, count):
     assert [child["Status"] for child in await children(one)] == ["pending"] * count
 
 
-async def test_a_stopped_or_disabled_job_launches_nothing():
+async def test_stopped_or_disabled_job_is_not_launched():
     stopped, disabled = JobSite(), JobSite()
     await stopped.write("jobs", periodic())
     await stopped.write("job/web", method="DELETE")
@@ -143,7 +143,7 @@ async def test_a_stopped_or_disabled_job_launches_nothing():
         assert "non-tracked job" in (await refused(one, "PUT", "/v1/job/web/periodic/force"))[1]
 
 
-async def test_only_the_latest_finished_children_are_kept(monkeypatch):
+async def test_only_recent_finished_child_jobs_are_retained(monkeypatch):
     monkeypatch.setattr(launching, "CHILDREN_KEPT", 2)
     one = JobSite()
     await one.write("jobs", periodic())
@@ -165,7 +165,7 @@ async def test_rejected_child_is_retried_at_next_launch(monkeypatch):
     assert len(await children(one)) == 1
 
 
-async def test_a_launch_can_be_forced_and_the_next_one_planned():
+async def test_launch_can_be_forced_and_plan_shows_next_launch():
     one = JobSite()
     planned = await one.write("job/web/plan", periodic("@yearly"))
     assert planned["NextPeriodicLaunch"].endswith("-01-01T00:00:00Z")
@@ -177,7 +177,7 @@ async def test_a_launch_can_be_forced_and_the_next_one_planned():
     assert await one.running("JobID") == [child["ID"]]
 
 
-async def test_periodic_and_other_jobs_do_not_mix():
+async def test_operations_are_rejected_on_periodic_type_mismatch():
     one = JobSite()
     await one.write("jobs", periodic())
     await one.write("jobs", job(ID="plain", Type="batch"))
@@ -210,7 +210,7 @@ async def test_invalid_periodic_job_is_rejected_with_reason(body, text):
     assert (status, text in said) == (500, True), said
 
 
-async def test_the_earliest_of_several_expressions_is_due():
+async def test_multiple_cron_expressions_use_earliest_launch_time():
     hour = 3600 * NANOSECONDS
     both = Periodic(specs=("0 7 * * *", "0 3 * * *"))
     assert [next_launch(both, after * hour) // hour for after in (0, 3, 7)] == [3, 7, 27]

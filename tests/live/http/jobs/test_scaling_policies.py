@@ -1,4 +1,4 @@
-"""The scaling policies of fake jobs."""
+"""Scaling policies for fake jobs."""
 
 import pytest
 
@@ -13,7 +13,7 @@ def scaled(scaling, count=3, **fields):
     return body
 
 
-async def test_a_policy_gets_defaults_and_keeps_its_id_until_the_job_stops():
+async def test_policy_gets_defaults_and_keeps_id_until_job_stops():
     one = JobSite()
     await one.write("jobs", scaled({"Max": 5, "Policy": {"cooldown": "1m"}}))
     (stub,) = await one.read("scaling/policies")
@@ -66,7 +66,7 @@ async def test_invalid_policy_is_rejected_with_reason(scaling, text):
 
 
 @pytest.mark.parametrize("scaling", [{"Max": "nine"}, {"Max": 2**63}, []])
-async def test_a_policy_of_the_wrong_type_is_a_bad_request(scaling):
+async def test_policy_with_wrong_type_returns_400(scaling):
     assert (await refused(JobSite(), "PUT", "/v1/jobs", scaled(scaling)))[0] == 400
 
 

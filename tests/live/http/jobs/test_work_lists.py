@@ -60,7 +60,7 @@ async def test_invalid_search_is_rejected(body: bytes) -> None:
 @pytest.mark.parametrize(
     "path", ["jobs", "evaluations", "allocations", "deployments", f"node/{uuid(1)}/allocations"]
 )
-async def test_a_blocking_query_waits_for_a_change(path):
+async def test_blocking_query_waits_for_change(path):
     one, found = JobSite(), []
 
     async def read():
@@ -91,18 +91,18 @@ async def test_list_supports_filter_and_pagination():
             'namespace "default*" { policy = "write" } namespace "default" { policy = "deny" }',
             [403] * 3,
         ),
-        # Refused today, but version 0.1.0 stored it.
+        # Now rejected, but version 0.1.0 stored it.
         ('namespace "default" { capabilities = ["fly", "read-job"] }', [403, 200, 403]),
     ],
 )
-async def test_jobs_need_the_capabilities_of_their_namespace(rules, statuses):
+async def test_job_access_requires_namespace_capabilities(rules, statuses):
     one = JobSite(acl=True)
     secret = one.token_for(rules)
     asked = (("GET", "/v1/jobs"), ("GET", "/v1/allocations"), ("PUT", "/v1/jobs", job()))
     assert [(await one.ask(*each, X_Nomad_Token=secret)).status for each in asked] == statuses
 
 
-async def test_permissions_in_another_namespace_show_no_jobs():
+async def test_permissions_for_other_namespace_do_not_expose_jobs():
     one = JobSite(acl=True)
     secret = one.token_for('namespace "default" { policy = "write" }')
     assert (await one.ask("PUT", "/v1/jobs", job(), X_Nomad_Token=secret)).status == 200
@@ -116,7 +116,7 @@ async def test_permissions_in_another_namespace_show_no_jobs():
     assert list(found.json["Matches"]) == ["nodes"]
 
 
-def test_a_policy_with_an_unknown_capability_is_refused():
+def test_policy_with_unknown_capability_is_rejected():
     assert rules_problem('namespace "default" { capabilities = ["fly"] }') == (
         "Invalid namespace capability 'fly': "
         '&acl.NamespacePolicy{Name:"default", Policy:"", Capabilities:[]string{"fly"}}'
@@ -146,13 +146,13 @@ async def test_search_without_context_covers_all_contexts(body):
 
 
 @pytest.mark.parametrize("kind", ["plugins", "volumes"])
-async def test_only_csi_lists_need_a_permission(kind):
+async def test_only_csi_lists_require_permission(kind):
     one = JobSite(acl=True)
     assert await one.read(kind) == await one.read(f"{kind}?type=host") == []
     assert (await one.get(f"/v1/{kind}?type=csi")).status == 403
 
 
-async def test_any_prefix_selects_allocations():
+async def test_allocation_list_accepts_arbitrary_id_prefix():
     one = JobSite()
     await one.write("jobs", job(1))
     (alloc,) = await one.read("allocations")

@@ -52,7 +52,7 @@ def families_of(text: str) -> dict[str, Metric]:
 
 
 async def summary(served: Served, name: str) -> dict[str, float]:
-    """Return a summary's values: quantiles by quantile, the rest by name suffix."""
+    """Return a summary's values, keyed by quantile or by name suffix."""
     text = (await served.get("/v1/metrics?format=prometheus")).text
     return {
         one.labels.get("quantile") or one.name.removeprefix(name): one.value
@@ -73,7 +73,7 @@ async def read(served: Served) -> Json:
     return (await served.get("/v1/metrics")).json
 
 
-async def test_the_gossip_layer_is_measured() -> None:
+async def test_gossip_metrics_are_emitted() -> None:
     """status-12"""
     _, (one, _) = await several(server(1), server(2))
     bytes_before = bytes_sent(one)
@@ -111,7 +111,7 @@ async def test_probes_and_push_pulls_are_timed() -> None:
     assert samples_of(one)["nomad.memberlist.probeNode"].high >= interval
 
 
-async def test_raft_and_requests_are_measured() -> None:
+async def test_raft_and_request_metrics_are_emitted() -> None:
     config = server(1)
     raft = LoneRaft.at(Address("127.0.61.1", 4647))
     kept = replicated(raft)
@@ -179,7 +179,7 @@ async def test_prometheus_names_match_nomad() -> None:
     assert (await one.get("/v1/metrics?format=nope")).headers["content-type"] == "application/json"
 
 
-async def test_summaries_have_the_quantiles_of_the_last_ten_seconds() -> None:
+async def test_summary_quantiles_cover_last_ten_seconds() -> None:
     one = serve(AgentWorld().start(server(1)))
     meter = one.agent.agent.meter
     for milliseconds in range(1, 201):

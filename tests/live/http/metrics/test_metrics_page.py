@@ -143,7 +143,7 @@ class Pool:
         """Make every agent collect its metrics once."""
         for agent in self.agents:
             with trio.CancelScope() as reading:
-                # Shorter sleeps separate two CPU samples.
+                # Short sleeps occur between CPU samples.
                 agent.services.on_sleep = lambda pause: pause < 1 or reading.cancel()  # type: ignore[assignment,func-returns-value]
                 await agent.agent.meter.keep_reading()
 

@@ -34,7 +34,7 @@ HOST = ("Disk", "Environment", "Hosts", "Network", "OS", "ResolvConf")
 
 EXCHANGES: list[dict[str, Any]] = VECTORS["exchanges"]
 SETUPS = {"acl": ("a1", "ac1"), "debug-on-acl-on": ("d2",)}
-"""The agents of each set-up, its server first."""
+"""Agents in each setup, server first."""
 
 LISTING = "a1/GET /v1/acl/tokens [token: management]"
 LOG_INTERVAL = 0.242
@@ -55,7 +55,7 @@ def recorded_ids(exchanges: list[dict[str, Any]]) -> list[str]:
 
 
 class Session:
-    """The agents of a set-up, and requests to them in the recorded order."""
+    """A setup's agents and their requests, in recorded order."""
 
     def __init__(self, setup: str, folder: Path) -> None:
         self.exchanges = [each for each in EXCHANGES if each["setup"] == setup]
@@ -146,7 +146,7 @@ LOGS = {
     for exchange in EXCHANGES
     if "chunk_lengths" in exchange["response"]
 }
-"""Exchanges that stream a log, and the lines that the agent logged meanwhile."""
+"""Log-streaming exchanges and the lines logged during each."""
 
 
 async def play_all(folder: Path) -> None:
@@ -157,7 +157,7 @@ async def play_all(folder: Path) -> None:
 
 
 def comparable(body: Json, volatile: set[str], pointer: str = "/body") -> Json:
-    """A body without its volatile values."""
+    """Return a body without its volatile values."""
     if pointer in volatile:
         return "volatile"
     if isinstance(body, dict):

@@ -30,7 +30,7 @@ HEADERS = (
     "x-test",
     "x-nomad-knownleader",
 )
-"""Headers that must be the same, absence included."""
+"""Headers that must match, including whether they are present."""
 
 EMPTY_HOST = "an empty host is shown as the address it stands for"
 
@@ -82,7 +82,7 @@ ABSENT = {
 
 
 def state_of(exchange: dict[str, Any]) -> tuple[str, str]:
-    """Return an exchange's set-up and the state that it was in."""
+    """Return an exchange's setup and its state at the time."""
     setup, name = exchange["setup"], exchange["name"]
     if "[before join]" in name:
         return setup, "before join"

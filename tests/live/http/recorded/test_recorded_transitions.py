@@ -1,4 +1,4 @@
-"""Replay a server's lifecycle as two real Nomad servers observed it."""
+"""Replay a server's lifecycle as observed by two real Nomad servers."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from tests.live.http.http_support import Served, serve, server
 VECTORS = Path(__file__).parents[3] / "vectors" / "nomad-transitions.json"
 
 DETECTION = (20.0, 65.0)
-"""Seconds after which servers with Nomad's timings declare a killed one failed; recorded: 44."""
+"""Seconds to mark a killed server failed with Nomad's timings (44 in the recording)."""
 
 
 def recorded_changes(run: dict[str, Any], watcher: str) -> list[str]:

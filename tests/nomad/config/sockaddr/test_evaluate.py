@@ -110,7 +110,7 @@ def test_template_time_and_memory_are_bounded(template: str, expected: str) -> N
     assert problem(template).startswith(expected)
 
 
-def test_many_addresses_are_sorted_quickly_and_in_order() -> None:
+def test_large_address_list_is_sorted_quickly_and_correctly() -> None:
     interface = Interface("eth0")
     ips = [ip_interface(f"10.{n * 7 % 199}.{n % 251}.1/24") for n in range(5000)]
     host = HostAddresses(tuple(IfAddr(ip, interface) for ip in ips))

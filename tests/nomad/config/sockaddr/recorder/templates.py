@@ -1,4 +1,4 @@
-"""The templates whose output is recorded."""
+"""Templates to record output for."""
 
 from __future__ import annotations
 
@@ -51,7 +51,7 @@ MATHS = {
 }
 
 LIBRARY = (
-    # Based on the documentation of the `template` package.
+    # Based on the `template` package documentation.
     *("{{ GetAllInterfaces }}", "{{ GetDefaultInterfaces }}", "{{ GetPrivateIP }}"),
     *("{{ GetPrivateIPs }}", "{{ GetPublicIP }}", "{{ GetPublicIPs }}"),
     '{{ GetPrivateInterfaces | sort "default" | join "address" " " }}',
@@ -74,7 +74,7 @@ LIBRARY = (
     '{{ range GetAllInterfaces | sort "+type,+address" -}}\n'
     '  {{ Attr "address" . }} in {{ Attr "network" . }}/{{ Attr "size" . }}\n{{- end }}',
     '{{ GetAllInterfaces | include "flags" "forwardable" | join "address" " " }}',
-    # Based on the documentation of the `sockaddr` command.
+    # Based on the `sockaddr` command documentation.
     '{{GetAllInterfaces | include "flags" "forwardable" | include "up" | attr "address"}}',
     '{{GetDefaultInterfaces | sort "type,size" | include "RFC" "6890" | limit 1'
     ' | join "address" " "}}',

@@ -9,7 +9,8 @@ DEV := $(VENV)/.dev
 DOCS := $(VENV)/.docs
 WHOLE := $(VENV)/.whole
 # Many tests wait for processes and sockets, so more workers than cores keep two cores busy.
-TEST_WORKERS ?= 6
+TEST_WORKERS ?= 4
+NEEDED_WORKERS ?= 6
 # Random seed of `make test-properties`.
 SEED ?= 1
 
@@ -60,7 +61,7 @@ test: $(DEV)  ## the tests that need only Python; the others are listed as skipp
 	$(BIN)/python -m pytest -n $(TEST_WORKERS) --dist worksteal -q --quick
 
 test-needed: $(DEV)  ## what `make test` skips; a missing program is an error
-	$(BIN)/python -m pytest -n $(TEST_WORKERS) --dist worksteal -q --needed
+	$(BIN)/python -m pytest -n $(NEEDED_WORKERS) --dist worksteal -q --needed
 
 test-oldest:  ## `make test` with each dependency at its lower bound
 	$(MAKE) setup VENV=build/oldest

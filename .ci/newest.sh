@@ -15,7 +15,7 @@ test_on_newest_python() {
   make -C "$work/swimnomad" setup PYTHON="$python"
   (
     cd "$work/swimnomad"
-    PYTHONDONTWRITEBYTECODE='' .venv/bin/python -m pytest -n 6 --dist worksteal -q \
+    PYTHONDONTWRITEBYTECODE='' .venv/bin/python -m pytest -n 4 --dist worksteal -q \
       -m 'not needs and not containers and not nomad_api'
   )
   rm -rf "$work"

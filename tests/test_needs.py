@@ -38,6 +38,12 @@ def test_skip_reason_includes_the_missing_requirement(run) -> None:
     result.stdout.fnmatch_lines("*the program serf is missing: install the Debian package serf")
 
 
+def test_quick_skips_tests_with_requirements(run) -> None:
+    result = run("--quick", "-k", "test_with_programs")
+    result.assert_outcomes(skipped=1, deselected=1)
+    result.stdout.fnmatch_lines("*needs *: run `make test-needed`")
+
+
 def test_missing_requirement_fails_with_needed_flag(run) -> None:
     result = run("--needed")
     result.assert_outcomes(errors=1, deselected=1)

@@ -287,6 +287,7 @@ def test_results_are_independent_of_process_count(swimnomad: CommandLine, tmp_pa
     assert hashes("--jobs", "1") == hashes("--jobs", "3")
 
 
+@pytest.mark.needs("time")
 def test_multi_file_results_are_labelled(swimnomad: CommandLine, tmp_path: Path) -> None:
     good, bad = scenario(tmp_path, HOLDS, "good.yaml"), scenario(tmp_path, FAILS, "bad.yaml")
     folder = tmp_path / "report"

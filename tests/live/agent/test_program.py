@@ -155,6 +155,7 @@ async def test_process_prints_banner_raises_file_limit_and_exits_1_on_sigterm(
     assert (tmp_path / log_file).read_text().splitlines() == lines
 
 
+@pytest.mark.needs("time")
 async def test_process_logs_json_reloads_on_sighup_and_leaves_on_sigint(tmp_path: Path) -> None:
     """agent-3, agent-4"""
     file = tmp_path / "agent.hcl"

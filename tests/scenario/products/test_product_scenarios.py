@@ -124,6 +124,7 @@ def test_cluster_built_in_python_is_validated():
         product_named("alert manager")
 
 
+@pytest.mark.needs("time")
 def test_overrides_apply_on_top_of_a_configuration_file(tmp_path):
     (tmp_path / "a.hcl").write_text('gossip_wan { gossip_nodes = 5, probe_interval = "9s" }')
     scenario = load_file(tmp_path, "config: a.hcl, overrides: {gossip_nodes: 6}")

@@ -521,7 +521,7 @@ class AgentWorld:
         return agents
 
     async def join(self, *agents: SimAgent) -> None:
-        """Join every agent to the first, and wait until all know each other."""
+        """Join every agent to the first, and wait until membership converges."""
         for agent in agents[1:]:
             report = await agent.agent.join([str(agents[0].agent.config.advertised("serf"))])
             assert report.joined == 1, report

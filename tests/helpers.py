@@ -188,7 +188,7 @@ class Net:
         return host
 
     def pool(self, count: int, **settings: Any) -> list[Host]:
-        """Start n1, n2 and so on, join them to n1, and wait until all know each other."""
+        """Start n1, n2 and so on, join them to n1, and wait until membership converges."""
         hosts = [self.add(f"n{number}", **settings) for number in range(1, count + 1)]
         for number, host in enumerate(hosts[1:]):
             self.join(host.node.own.name, "n1", operation=number)

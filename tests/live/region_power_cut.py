@@ -294,7 +294,7 @@ def terms_of(place: Path) -> dict[int, list[list[str]]]:
 
 
 def judge(terms: dict[int, list[list[str]]]) -> Counter[str]:
-    """Assert that each leader found the state that its predecessor left."""
+    """Assert that the state is preserved across leader changes."""
     counts: Counter[str] = Counter()
     possible: list[list[str]] = [[]]
     for term, ((_, _, found), *notes) in sorted(terms.items()):

@@ -32,7 +32,7 @@ class Noted(Event, frozen=True):
 
 
 class Command(Value, frozen=True):
-    """An input that makes a toy return the given effects."""
+    """An input that makes a stub core return the given effects."""
 
     effects: tuple[Any, ...]
 

@@ -108,6 +108,6 @@ def test_errors_do_not_show_the_key(tmp_path, name, text):
     ],
 )
 def test_invalid_usage_exits_with_2(monkeypatch, capsys, arguments, message):
-    monkeypatch.setattr("trio.run", None)  # Nothing may be contacted.
+    monkeypatch.setattr("trio.run", None)  # No network request is allowed.
     assert main(["probe", *arguments]) == 2
     assert message in capsys.readouterr().err

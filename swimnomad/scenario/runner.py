@@ -161,6 +161,11 @@ class Runner:
         Raises:
             StepFailed: If the step failed. The failure is already recorded.
         """
+        if self._scenario.exact_timing and self._agenda.next_time <= self._backend.now + EPSILON:
+            # A script may wait between two steps without advancing time, which runs the entries
+            # that the previous step has deferred. Its file must run them at the same point.
+            await self._do_agenda()
+            await self._checker.judge()
         await self.wait_for(step, label)
         if not step.background:
             return await self.carry_out(step, label, place)

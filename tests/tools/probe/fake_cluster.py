@@ -63,6 +63,9 @@ class FakeCluster:
         monkeypatch.setattr(streams, "ask", self._ask)
         monkeypatch.setattr(streams, "connect", None)
         monkeypatch.setattr(prober, "random", SimpleNamespace(Random=lambda: random.Random(1)))
+        # trio shuffles runnable tasks, and their order decides which packets are lost.
+        monkeypatch.setattr(trio._core._run, "_ALLOW_DETERMINISTIC_SCHEDULING", True)
+        monkeypatch.setattr(trio._core._run, "_r", random.Random(1))
 
     def grow(self, size):
         self.hosts = {f"n{n + 1}": f"198.18.{n // 200}.{n % 200 + 1}" for n in range(size)}

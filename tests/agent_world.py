@@ -56,7 +56,7 @@ from tests.nomad.consensus_fakes import WatchedState
 EPOCH = 1_700_000_000.0
 """The wall-clock time at which every simulated world starts."""
 OPERATION_MAX = 60.0
-"""Virtual seconds after which a pending command fails the test."""
+"""Command timeout in virtual seconds; exceeding it fails the test."""
 
 NAMES = {"localhost": ["127.0.0.1"], "both.test": ["127.0.0.1", "127.0.0.2"]}
 """The records of the simulated DNS resolver."""
@@ -87,7 +87,7 @@ class SimLog:
     as_json: bool = False
 
     async def next_text(self, wanted: int, deadline: float) -> bytes:
-        """Return all lines, advancing time until there are enough or the deadline passes."""
+        """Wait for `wanted` bytes or the deadline, then return all buffered lines."""
         await trio.lowlevel.checkpoint()
         if deadline > self.world.now:
             self.world.run_while(lambda: sum(map(len, self.lines)) < wanted, deadline)
@@ -110,7 +110,7 @@ class SimProfiler:
     looks: list[tuple[str, float]] = field(default_factory=list)
 
     async def cpu(self, seconds: float) -> Samples:
-        """Return two stacks, one with three times the samples."""
+        """Return two stacks with a 3:1 sample ratio."""
         await self._look("cpu", seconds)
         kinds = (("samples", "count"), ("cpu", "nanoseconds"))
         stacks = {(HANDLE, RUN): (3, 30_000_000), (RUN,): (1, 10_000_000)}
@@ -209,7 +209,7 @@ class SimServices:
         return work()
 
     async def run_sliced(self, work: Incremental[T]) -> T:
-        """Run the function as a live agent does."""
+        """Run the computation in time slices, as a live agent does."""
         return await run_sliced(work)
 
     async def offload(self, call: Callable[[], T], subject: object, cost: int = 1) -> T:
@@ -223,7 +223,7 @@ class SimServices:
         yield self.log
 
     async def host_facts(self) -> HostFacts:
-        """Return the same value for every agent."""
+        """Return fixed host information."""
         await trio.lowlevel.checkpoint()
         return FACTS
 
@@ -246,12 +246,12 @@ class SimServices:
         return Readings("host-1", {"runtime.num_goroutines": 7}, {"driver.turns": int(self.now())})
 
     def command_line(self) -> Sequence[str]:
-        """Return the same value for every agent."""
+        """Return a fixed command line."""
         return COMMAND_LINE
 
     @cached_property
     def profiler(self) -> SimProfiler:
-        """Return the same result for every process."""
+        """A fake profiler with fixed results."""
         return SimProfiler(self.world)
 
     def now(self) -> float:
@@ -322,7 +322,7 @@ class FakeRaft:
 
     @classmethod
     def alone(cls, address: Address) -> FakeRaft:
-        """A server that leads its region and is its only voter."""
+        """Return the Raft state of a single-server region's leader."""
         return cls(leads=True, leader=address, configuration=(RaftPeer(str(address), address),))
 
     async def _refuse(self, *_: object, **__: object) -> NoReturn:

@@ -19,7 +19,7 @@ from tests.needs import (  # noqa: F401 - pytest finds hooks by their names
 
 stay_on_loopback()
 
-# A busy machine must not fail a test; the benchmarks measure speed.
+# Disable deadlines, which are flaky under load. The benchmarks cover performance.
 settings.register_profile("swimnomad", deadline=None)
 settings.load_profile("swimnomad")
 # For `make test-properties`, which also fixes the random seed.
@@ -40,10 +40,10 @@ if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_collection(session: pytest.Session) -> None:
-    """Make each pytest-xdist worker import a different part of the test files first.
+    """Stagger test file imports across pytest-xdist workers.
 
-    Every worker imports all files. On a first run that means compiling them, so the workers share
-    that work through the bytecode cache.
+    Every worker imports all test files, which must be compiled on the first run. Starting
+    with different files lets the workers share that work through the bytecode cache.
     """
     worker = getattr(session.config, "workerinput", None)
     if worker is None:
@@ -60,7 +60,7 @@ def pytest_collection(session: pytest.Session) -> None:
 
 @pytest.hookimpl(specname="pytest_collection_modifyitems")
 def pytest_begin_with_long_tests(items: list[pytest.Item]) -> None:
-    """Run long tests first, so that no worker is left with one at the end."""
+    """Schedule long tests first, so that all workers finish at about the same time."""
     items.sort(key=lambda item: item.get_closest_marker("long") is None)
 
 

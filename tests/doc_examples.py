@@ -1,10 +1,10 @@
-"""Run the commands that a page of the manual shows, and compare their output with the page.
+"""Run the commands in the docs and compare their output with the documented output.
 
-A `console` block holds one command after `$ `, followed by its standard output. If that is just
-`…`, the output varies and only the exit status is checked. A `yaml` block that starts with
-`# NAME.yaml` is a file that the reader saves.
+A `console` block contains one command after `$ `, followed by its standard output. If the
+output is just `…`, only the exit status is checked. A `yaml` block that starts with
+`# NAME.yaml` is saved as an input file.
 
-After changing what the program prints, update the pages with `python -m tests.doc_examples`.
+After changing the program's output, update the docs with `python -m tests.doc_examples`.
 """
 
 from __future__ import annotations
@@ -46,7 +46,7 @@ def examples(page: str) -> list[Example]:
 
 
 def save_files(page: str, directory: Path) -> None:
-    """Write the files that a page asks the reader to save."""
+    """Write a page's example files to disk."""
     for content, name in _FILE.findall((ROOT / page).read_text()):
         (directory / name).write_text(content)
 

@@ -30,7 +30,7 @@ def trace_tool(path: Path, option: str) -> bytes:
 
 
 def trace_profile(path: Path, kind: str) -> str:
-    """All functions in a trace's profile of the kind `net`, `sync` or `sched`."""
+    """Return the functions in a trace's `net`, `sync` or `sched` profile."""
     profile = path.with_suffix(f".{kind}")
     profile.write_bytes(trace_tool(path, f"-pprof={kind}"))
     return pprof_top(profile, "-nodefraction=0")

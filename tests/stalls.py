@@ -8,7 +8,7 @@ import trio
 
 
 class Stalls(trio.abc.Instrument):
-    """`longest` is the CPU time of the longest loop iteration, so load does not inflate it."""
+    """Tracks the longest event loop iteration, in CPU time so that load has no effect."""
 
     def __init__(self):
         self.longest = 0.0
@@ -36,9 +36,10 @@ def measure_stalls():
 
 
 async def longest_gil_hold(call):
-    """Run a function in a thread; return its result and its most CPU time between loop iterations.
+    """Run a function in a thread; return its result and the longest event loop stall.
 
-    That is the length of its longest C call that holds the GIL, plus any scheduling delay.
+    The stall is measured in CPU time. It is the duration of the longest C call that holds
+    the GIL, plus any scheduling delay.
     """
     results, longest = [], 0.0
 

@@ -40,7 +40,7 @@ WORDS_OF_CORES = (
     "Answer CancelTimer Emit Event ForceLeave Log OperationDeadline Propose RequestFailed"
     " Server SetTimer Shutdown Start Started Timer TimerFired"
 )
-"""Class names that each core defines. Most are stored in journals, and so cannot change."""
+"""Class names shared by the cores. Most are stored in journals and cannot be renamed."""
 
 
 def test_public_class_names_are_unique() -> None:

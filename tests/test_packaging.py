@@ -214,7 +214,7 @@ def test_cli_version_matches_package_and_changelog():
 def test_join_example_runs_from_the_wheel(swimnomad: Installed) -> None:
     guide = (ROOT / "docs" / "how-to" / "embed.md").read_text()
     example = re.findall(r"```python\n(.*?)```", guide, re.DOTALL)[0]
-    # A test run in the background inherits an ignored SIGINT.
+    # Restore the SIGINT handler: background processes start with SIGINT ignored.
     prelude = """
 import signal, swimnomad
 assert "site-packages" in swimnomad.__file__

@@ -162,7 +162,7 @@ def test_table_size_and_name_length_are_limited(monkeypatch: pytest.MonkeyPatch)
         table.set_fault(f"{number}", LinkFault(blocked=True, hosts=("10.0.0.1",)))
     with pytest.raises(UsageError, match="at most 8"):
         table.set_fault("one more", LinkFault())
-    table.set_fault("0", LinkFault())  # replacing is still fine
+    table.set_fault("0", LinkFault())  # replacing is allowed
     for name in ("", "x" * 129):
         with pytest.raises(UsageError, match="1 to 128 characters"):
             table.set_fault(name, LinkFault())
@@ -289,7 +289,7 @@ def losses(table: FaultTable, remote: str, count: int, rng: random.Random) -> li
 
 
 def test_link_state_is_per_host_unless_shared() -> None:
-    """An endless burst affects one host, or all hosts if the link is shared."""
+    """A permanent loss burst affects one host, or all hosts on a shared link."""
     for shared in (False, True):
         rng = random.Random(2)
         fault = LinkFault(burst=Burst(enter=0.5, leave=0.0), shared=shared)

@@ -50,12 +50,12 @@ class Outcome:
             assert word in self.err, self.err
 
     def assert_refusal(self, *words: str) -> None:
-        """Assert a one-line error containing `words` that does not claim an unknown outcome."""
+        """Assert a one-line error that contains `words` and has no write-outcome note."""
         self.assert_one_line(*words)
         assert "outcome unknown" not in self.err
         assert (
             "certainly not done" not in self.err
-        )  # That phrase is only for requests that may have taken effect.
+        )  # Used only for requests that may have been applied.
 
 
 class CommandLine:

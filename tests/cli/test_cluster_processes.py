@@ -159,7 +159,7 @@ def test_multiple_clusters_run_concurrently(cluster: Commands) -> None:
     assert cluster.states() == {
         "s1": "running",
         "s2": "running",
-    }  # This is the only running cluster.
+    }  # Defaults to the only running cluster.
     assert "Started s1" in cluster.done(f"start s1 {other}")
     assert cluster.done(f"down {one}") == "Stopped 2 agents\n"
     assert cluster.states() == {"s1": "running"}
@@ -169,7 +169,7 @@ def test_multiple_clusters_run_concurrently(cluster: Commands) -> None:
 
 @pytest.mark.needs("time")
 def test_cluster_started_by_older_version_is_found(cluster: Commands) -> None:
-    """The state file is from version 0.1.0, except for the node's command and process."""
+    """Uses a version 0.1.0 state file, with the node's command and process replaced."""
     directory = cluster.machine.home / "state" / "swimnomad" / "cluster"
     data = directory / "nodes" / "s1" / "data"
     words = ["agent", "--server", "--node", "s1", "--bind", "127.0.126.1", "--data-dir", str(data)]

@@ -25,7 +25,7 @@ PROGRAM = [sys.executable, "-m", "swimnomad"]
 START_SECONDS = 60.0
 FAIL_SECONDS = 60.0
 SPREAD_SECONDS = 45.0
-"""If gossip misses an agent, a push/pull updates it within 30 s on the `local` profile."""
+"""If gossip misses an agent, push/pull repairs it within 30 s (`local` profile)."""
 STOP_SECONDS = 30.0
 
 

@@ -93,7 +93,7 @@ def test_missing_client_certificate_error_names_the_flag(swimnomad: CommandLine,
         outcome.assert_one_line("requires a client certificate", "--client-cert")
         outcome = swimnomad("join", "127.0.0.1", *tls)
         assert outcome.status == 1
-        # The request may have been sent, but the agent has not read it.
+        # The agent never read the request, so the outcome is not indeterminate.
         outcome.assert_refusal("requires a client certificate")
         old = pki.issue(CertificateRole.CLI, validity=EXPIRED)
         shown = ["--client-cert", old.certificate, "--client-key", old.key]

@@ -11,7 +11,7 @@ from swimnomad.cli.common.interrupts import endings_as_interrupts
 
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM, signal.SIGHUP])
 def test_background_job_can_be_interrupted(number: signal.Signals) -> None:
-    """Shells start such jobs with SIGINT ignored."""
+    """Shells start background jobs with SIGINT ignored."""
     before = signal.signal(signal.SIGINT, signal.SIG_IGN)
     try:
         with pytest.raises(KeyboardInterrupt), endings_as_interrupts():

@@ -144,7 +144,7 @@ def test_control_characters_in_member_names_are_escaped() -> None:
 
 
 def test_demo_finishes_quickly_except_with_local_profile() -> None:
-    """As the file's comment says, gossip with `local` often misses one of the five nodes."""
+    """With the `local` profile, gossip often misses one of the five nodes."""
     local = msgspec.structs.replace(DEMO.cluster, profile="local")
     slow = msgspec.structs.replace(DEMO, cluster=local)
     times = {

@@ -1,4 +1,4 @@
-"""Output files: inputs are never overwritten, reports are not stale, results survive full disks."""
+"""Output files: no overwritten inputs, no stale reports, no lost results on a full disk."""
 
 import json
 import os

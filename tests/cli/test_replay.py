@@ -22,7 +22,7 @@ def swimnomad(capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatc
 
 @pytest.fixture
 def journal(tmp_path: Path) -> Path:
-    """Three servers for ten seconds."""
+    """Return the journal of a ten-second run with three servers."""
     path = tmp_path / "journal"
     writer = Journal(1, path)
     cluster = SimCluster(World(1, writer))

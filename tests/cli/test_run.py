@@ -352,7 +352,7 @@ def test_multi_run_detection_times_have_confidence_intervals(
     path = scenario(tmp_path, DETECTS)
     lines = swimnomad("run", path, "--seeds", "1..8", "--jobs", "1").out.splitlines()
     median, _, p99 = lines[lines.index("detection by the median peer, over runs:") + 1 :][:3]
-    # Eight values bound the median with 99% confidence, but give no upper bound for the p99.
+    # Eight samples give a 99% confidence interval for the median, but no upper bound for the p99.
     found = re.search(r"p50 ([\d.]+) s \(([\d.]+) s to ([\d.]+) s\)", median)
     assert found
     value, low, high = map(float, found.groups())

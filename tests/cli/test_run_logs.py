@@ -42,7 +42,8 @@ def test_node_logs_match_memberlist_output(run):
         assert f"[INFO] serf: EventMemberFailed: {name}.global 10.0.0." in logs["node-1"]
     assert "[WARN] memberlist: Refuting a suspect message (from: node-" in logs["node-3"]
     assert "[INFO] serf: EventMemberLeave: node-5.global 10.0.0.5" in logs["node-1"]
-    # The kernel accepts connections for a paused process. A refused one is not logged.
+    # Pings to a paused node time out because the kernel still accepts the connection. Refused
+    # connections are not logged.
     fallbacks = [line for line in everything.splitlines() if "Failed fallback" in line]
     assert fallbacks
     assert all(line.endswith("->10.0.0.3:4648: i/o timeout") for line in fallbacks)

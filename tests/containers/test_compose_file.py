@@ -1,4 +1,4 @@
-"""Starting, inspecting, breaking and stopping the cluster of `docker-compose.yml`."""
+"""Startup, inspection, failures and shutdown of the `docker-compose.yml` cluster."""
 
 from __future__ import annotations
 

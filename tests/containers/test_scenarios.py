@@ -96,7 +96,7 @@ def test_every_action_is_supported(tmp_path: Path) -> None:
     file = tmp_path / "deeds.yaml"
     file.write_text(EVERY_DEED)
     swimnomad("run", str(file), "--on", "compose", "--report", str(tmp_path / "report"))
-    # The record includes packets from before a restart, so they do not count as lost.
+    # Packets recorded before a restart must be kept, or they would be counted as lost.
     lines = read_record(tmp_path / "report" / "record.jsonl").lines
     killed = next(line for line in lines if isinstance(line, LifeLine) and line.life == "killed")
     sent = [line for line in lines if isinstance(line, MessageLine) and line.time < killed.time]

@@ -1,11 +1,11 @@
-"""The steps of the StatefulSet controller and the kubelet, replayed on `servers.yaml`.
+"""Emulates the StatefulSet controller and the kubelet for `servers.yaml`.
 
-Each pod is a process with the manifest's arguments and configuration. It has its own host name and
-network namespace, with a new address on `eth0`. The headless service is an entry in `/etc/hosts`.
-Only the mount paths are replaced, by temporary directories.
+Each pod is a process with the manifest's arguments and configuration. It has its own host
+name and network namespace, with a new address on `eth0`. The headless service is an entry
+in `/etc/hosts`. The only change is that temporary directories replace the mount paths.
 
-Run as root to print the measurements: `python -m tests.deploy.statefulset DIRECTORY`. The logs of
-the pods remain in DIRECTORY.
+Run as root to print the measurements: `python -m tests.deploy.statefulset DIRECTORY`.
+Pod logs are kept in DIRECTORY.
 """
 
 from __future__ import annotations
@@ -179,7 +179,7 @@ async def start(pods: StatefulSet) -> None:
 
 
 async def rolling_update(pods: StatefulSet) -> None:
-    """Replace the pods from the highest ordinal down, each once the previous one is ready."""
+    """Replace the pods in reverse ordinal order, waiting for each to become ready."""
     for ordinal in reversed(pods.ordinals):
         await pods.delete(ordinal)
         pods.create(ordinal)

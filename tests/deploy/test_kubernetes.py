@@ -108,7 +108,7 @@ def test_containers_cannot_run_as_root() -> None:
 
 
 def configurations() -> Iterator[tuple[dict[str, Any], dict[str, Any], str]]:
-    """Every workload with its container and the text of the agent's configuration."""
+    """Return each workload with its container and agent configuration text."""
     for workload in WORKLOADS:
         spec = workload["spec"]["template"]["spec"]
         (volume,) = [one for one in spec["volumes"] if one["name"] == "config"]

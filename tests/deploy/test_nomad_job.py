@@ -88,13 +88,13 @@ def test_invalid_job_file_is_detected(
 
 
 def port_of(group: Mapping[str, Any], label: str) -> int:
-    """A port of a group's network."""
+    """Return a port from a task group's network block."""
     (port,) = [one for one in group["network"][0]["port"] if one["labels"] == [label]]
     return int(port["static"])
 
 
 def rendered(template: str, group: Mapping[str, Any]) -> str:
-    """A template as the task sees it."""
+    """Render a template as Nomad would for the task."""
 
     def value(match: re.Match[str]) -> str:
         kind, _, label = match[1].removeprefix("NOMAD_").partition("_")

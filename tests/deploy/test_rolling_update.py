@@ -12,7 +12,7 @@ pytestmark = [pytest.mark.live, pytest.mark.needs("time", "namespaces", "ip", "n
 
 WITHOUT_LEADER_MAX = 5.0
 READY_MAX = 45.0
-"""Seconds. Autopilot promotes every 10 s; a name conflict took at least 95 s."""
+"""Timeout in seconds. Autopilot runs every 10 s; a name conflict takes 95 s or more."""
 
 
 def test_pods_are_replaced_without_losing_the_leader(tmp_path: Path) -> None:

@@ -87,7 +87,7 @@ class Tab:
         return found["result"].get("value")
 
     async def until(self, condition: str) -> None:
-        """Wait until a JavaScript expression is true; the test's own deadline bounds it."""
+        """Wait until a JavaScript expression is true. The caller sets the deadline."""
         await self.evaluate(WAIT % f"return {condition}")
 
     async def until_shown(self, text: str) -> None:

@@ -13,9 +13,9 @@ from pathlib import Path
 from swimnomad.live.hosts.isolation import sandboxed
 
 MODULE = "github.com/hashicorp/nomad/api@v0.0.0-20210223222946-149b150fb2d8"
-"""The package as of Nomad 1.0.4 (MPL 2.0). It stays in Go's module cache."""
+"""The package version from Nomad 1.0.4 (MPL 2.0), kept in Go's module cache."""
 CHECKSUM = "h1:Yo0JMLg2d6BQhu4Y5mBKq6nQwkSD52jb6r58mY5TQ8I="
-"""Covers the module's go.sum too, which pins its dependencies."""
+"""Module checksum. It includes go.sum, so it also pins the dependencies."""
 
 # Like Nomad, an agent advertises a loopback address only if configured to.
 CONFIG = {

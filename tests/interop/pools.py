@@ -57,11 +57,11 @@ PATIENCE = 60.0
 """Default timeout, in seconds."""
 
 NUDGE_INTERVAL = 6.0
-"""Seconds between nudges, which rejoin a member or repeat a broadcast.
+"""Seconds between nudges (a repeated join or broadcast).
 
-Gossip takes one or two seconds, but in a pool of six, one message in a few dozen misses a member:
-each member transmits it only four times, including to recently dead members. The push/pull that
-repairs this runs only every 30 s.
+Gossip takes one or two seconds, but in a pool of six, a few percent of messages miss a
+member. Each member transmits a message only four times, and some of those go to recently
+failed members. The push/pull that repairs this runs only every 30 s.
 """
 
 _hosts = itertools.count(1)
@@ -358,7 +358,7 @@ class MixedPool:
         return node
 
     def release_address(self, name: str) -> None:
-        """Release a name's address, so that its next user is a different member."""
+        """Release a name's address, so that reusing the name creates a different member."""
         del self._hosts[name]
 
     def _host(self, name: str) -> str:

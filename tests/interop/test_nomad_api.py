@@ -13,8 +13,11 @@ SUBJECTS = [
     *("regions", "search", "status", "system", "jobs", "evaluations", "allocations"),
     *("scaling", "api", "csi"),
 ]
-"""The package has no file for deployments. Its other files start no agent, or need a task's files,
-or Nomad Enterprise."""
+"""The API areas whose test files are run.
+
+There is no test file for deployments. The remaining files start no agent, or require
+task files or Nomad Enterprise.
+"""
 
 ONE_NAMESPACE = "only the default namespace exists, and no other can be registered"
 LEFT_OUT = {

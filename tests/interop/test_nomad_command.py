@@ -1,7 +1,8 @@
-"""The everyday commands of a current `nomad` program, against our cluster.
+"""Common commands of a recent `nomad` CLI, run against our cluster.
 
-Each command gets Nomad's answer, or status 501 with the name of the unsupported feature. The
-program runs only as a client. `operator debug` is left out: it also contacts Consul and Vault.
+Each command gets either Nomad's response or a 501 that names the unsupported feature. The
+binary is used only as a client. `operator debug` is excluded because it also contacts
+Consul and Vault.
 """
 
 from __future__ import annotations
@@ -36,7 +37,7 @@ FILES = {
 
 
 class NomadCommand:
-    """Runs `nomad` in an empty environment, so that it sees no other cluster and no credentials."""
+    """Runs `nomad` with an empty environment, to hide other clusters and credentials."""
 
     def __init__(self, cluster, directory, token):
         self.cluster, self.directory, self.token = cluster, directory, token

@@ -16,7 +16,7 @@ from tests.interop.region import region
 pytestmark = pytest.mark.live
 
 EXAMPLES = 15
-"""Requests to each operation."""
+"""Number of generated requests per operation."""
 
 LEFT_OUT = (
     "/v1/agent/pprof",  # blocks for the requested duration

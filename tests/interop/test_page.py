@@ -28,7 +28,7 @@ BOOTSTRAP = """(async () => {
     if (answer.ok) return (await answer.json()).SecretID;
   }
 })()"""
-# Once this is true, the page receives every event; earlier ones may have been missed.
+# True once the page is receiving events. Earlier events may have been missed.
 HEARS_EVENTS = """!document.getElementById("events").innerText.includes("No events yet")"""
 LANE_OF_S3 = """[...document.querySelectorAll("#timeline .lane")].some((lane) =>
   lane.querySelector(".name").textContent === "s3" && lane.querySelector(".%s"))"""
@@ -91,14 +91,14 @@ async def test_ui_shows_cluster_changes_live(tmp_path: Path) -> None:
             # The leader eventually force-leaves it.
             await tab.until(STATUS % ("s3", "failed|left"))
             await tab.until_shown("(leader)")
-            # The timeline shows it too, in the same colours as reports.
+            # The timeline also shows the failure, in the same colours as the HTML report.
             await tab.until(LANE_OF_S3 % "seen-failed")
             await tab.call("Emulation.setDeviceMetricsOverride", **PHONE)
             await tab.until("document.querySelector('#timeline svg').clientWidth < 390")
             assert await tab.evaluate("document.documentElement.scrollWidth") == 390
 
-            # Requests that need a leader can be slow; a partitioned server shows the rest
-            # immediately.
+            # Requests that need a leader can be slow on a partitioned server. They must not delay
+            # the rest of the page.
             await tab.call("Page.addScriptToEvaluateOnNewDocument", source=WITHOUT_LEADER)
             await tab.open(f"{cluster['s1'].http_url}/ui/")
             await tab.until("document.querySelectorAll('#members tbody tr').length === 3")

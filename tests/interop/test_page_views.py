@@ -171,7 +171,7 @@ async def test_ui_offers_faults_only_when_permitted(tmp_path: Path) -> None:
             async with open_agent(guarded) as other:
                 await tab.open(f"{other.http_url}/ui/")
                 await tab.until_shown("Enter an ACL token")
-                assert not tab.failed_requests  # These would be browser console errors.
+                assert not tab.failed_requests  # They would show up as console errors.
                 token = await tab.evaluate(BOOTSTRAP)
                 reader = await tab.evaluate(READER % token)
                 await tab.evaluate(USE_TOKEN % reader)

@@ -1,8 +1,8 @@
 """Our nodes and real Serf agents agree on the membership of a mixed pool.
 
-One scenario covers the whole member lifecycle. Each action is applied to a real agent and to one of
-our nodes, and all members are checked. It runs unencrypted, encrypted, and with the older protocol
-version that Nomad servers use.
+One scenario covers the whole member lifecycle. Each action is applied to a real agent and
+to one of our nodes, and all members are checked. The scenario runs unencrypted,
+encrypted, and with the older protocol version that Nomad servers use.
 """
 
 from __future__ import annotations
@@ -84,7 +84,7 @@ async def check_tags_and_events(peers: dict[str, Peer]) -> None:
 
 
 async def fail_and_force_leave(peers: dict[str, Peer]) -> None:
-    """Kill one member of each implementation, and force-leave it from the other."""
+    """Kill a real agent and one of ours; force-leave each via the other implementation."""
     await all_of(peers["real-3"].kill, peers["ours-3"].kill)
     rest = [peers[name] for name in (*REAL[:2], *OURS[:2])]
     await until_seen(rest, ALL_ALIVE | {"real-3": "failed", "ours-3": "failed"})
@@ -120,7 +120,7 @@ async def intents_are_drained(peers: Mapping[str, Peer]) -> bool:
 
 
 async def prune_and_return(pool: MixedPool, peers: dict[str, Peer]) -> None:
-    """Prune the departed members from the other implementation, then rejoin them."""
+    """Prune each departed member via the other implementation, then rejoin it."""
     del peers["real-2"], peers["ours-2"]
 
     async def prune() -> None:
@@ -195,7 +195,7 @@ async def test_snapshots_are_compatible_with_serf(tmp_path: Path) -> None:
         await until_seen([anchor, again], {"anchor": "alive", "moves": "alive"})
         await anchor.send_event("new", "")
         await until("the event is there", partial(again.has_received, "new"))
-        assert again.log().count("Received event: user-event: old") == 1  # before it left
+        assert again.log().count("Received event: user-event: old") == 1  # not replayed
 
 
 async def test_duplicate_name_shuts_down_newer_node_in_mixed_pool(tmp_path: Path) -> None:

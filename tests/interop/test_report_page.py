@@ -53,7 +53,7 @@ STORIES = {
     "udp-blocked": {"#warnings": ["over TCP but UDP probes failed"]},
     "two-clusters-labels": {"#sees": ["a-1 (running) is unknown to b-1, b-2 and b-3"]},
 }
-"""Report text referenced by the built-in scenario descriptions."""
+"""Report phrases that the built-in scenario descriptions refer to."""
 CLOSE_CALLS = """document.querySelector("#calls .wide > button")?.click();
 [...document.querySelectorAll("#calls td:nth-child(4)")]
   .reduce((sum, cell) => sum + Number(cell.textContent), 0)"""
@@ -184,7 +184,7 @@ async def test_reports_match_scenario_descriptions(tmp_path: Path) -> None:
                         assert told in text, name
                 assert await tab.evaluate("document.body.scrollWidth <= innerWidth"), name
 
-            # Faults on a node are listed before status changes of many other nodes.
+            # Nodes with an injected fault take priority over nodes that only changed status.
             write_crowd(tmp_path / "crowd.jsonl")
             await open_page_of(tab, tmp_path / "crowd.jsonl")
             timeline = await text_of(tab, "#timeline")

@@ -32,7 +32,7 @@ ROOT = Path(__file__).resolve().parents[2]
 
 @pytest.fixture(scope="module")
 def eventful(tmp_path_factory: pytest.TempPathFactory) -> list[str]:
-    """A journal with restarts, pauses, starvation, clocks and every kind of command."""
+    """Return a journal with restarts, pauses, starvation, clock faults and all commands."""
     path = tmp_path_factory.mktemp("journal") / "journal"
     eventful_life(True, path)
     return path.read_text().splitlines(keepends=True)
@@ -100,7 +100,7 @@ def test_truncated_journal_replays_and_reports_truncation(
     whole = replay(eventful, "node-4")
     assert (whole.difference, whole.cut) == (None, None)
     assert replay([*eventful, "\n"], "node-4") == whole
-    # The cut may also fall between an input and its effects.
+    # The journal may also be truncated between an input and its effects.
     at = [at for at, line in enumerate(eventful) if '"node":"node-4","effect"' in line][100]
     for lines, reason in (
         (eventful[:-1], f"no end marker: it is truncated after line {len(eventful) - 1}, or"),

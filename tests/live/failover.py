@@ -33,11 +33,11 @@ WANTED = 5.0
 TTL_MAX, GRACE = 20.0, 10.0
 """Maximum heartbeat TTL in a small cluster, and the leader's grace period, in seconds."""
 FREEZE = TTL_MAX + GRACE + 5.0
-"""Longer than any heartbeat deadline of a paused leader."""
+"""Pause duration in seconds; exceeds every heartbeat deadline on the leader."""
 BACK_BOUND = 20.0
-"""A rejoin is gossiped only twice. If the leader misses it, the next push/pull is within 15 s."""
+"""Rejoin timeout in seconds. If gossip misses the leader, push/pull takes up to 15 s."""
 REMOVED_BOUND = 35.0
-"""Up to 18 s of unconfirmed suspicion, Autopilot's 10 s interval, and a few seconds for a probe."""
+"""Removal timeout: suspicion (18 s), Autopilot's interval (10 s) and a probe."""
 _CONFIGURATION = "/v1/operator/raft/configuration?stale"
 _AUTOPILOT = "/v1/operator/autopilot/configuration"
 EXPIRED = "node TTL expired"

@@ -2,13 +2,14 @@
 
     python -m tests.live.leave_kills --kills 50
 
-Two servers keep running; a third, the guest, has `rejoin_after_leave = false`. It is killed during
-a leave (started by a signal or a request), without warning, or while it rejoins. The checks:
+Two servers keep running. A third, the guest, has `rejoin_after_leave = false`. It is
+killed during a leave (started by a signal or a request), during normal operation, or
+while it rejoins. The script checks that:
 
-- No node learns of a leave that is not on the guest's disk.
-- If the leave is on disk, the guest does not rejoin until it is asked to.
+- No node learns of a leave before the guest has persisted it.
+- After a persisted leave, the guest rejoins only on request.
 - Otherwise the guest rejoins automatically.
-- The journal of each killed process replays to its end.
+- The journal of each killed process can be replayed completely.
 
 Prints the count of each outcome; exits with status 1 if a check failed.
 """
@@ -39,7 +40,7 @@ LEAVE_TIME = 1.5
 RETURN_TIME = 2.0
 """Window for killing a rejoining guest, in seconds from process start."""
 WATCHED = 2.0
-"""Seconds for which the guest must not rejoin. A rejoin would take under a second."""
+"""Seconds to watch for an unwanted rejoin, which would take under a second."""
 PATIENCE = 300.0
 """Timeout in seconds, long enough for a very busy machine."""
 GUEST = "guest.global"
@@ -124,7 +125,7 @@ class Pool:
             await self.return_alone()
             return
         if not was_heard:
-            # Otherwise they would reconnect to it, as they do with failed members.
+            # Force-leave the guest, or the servers would treat it as failed and reconnect to it.
             for one in self.region.servers:
                 await self.region.put(one, f"/v1/agent/force-leave?node={GUEST}", None)
             await until(partial(self.is_seen, "left"), PATIENCE)

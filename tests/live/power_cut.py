@@ -136,7 +136,7 @@ def write_until_killed(directory: Path, model: Model, seed: str, acknowledge: in
 
 
 def run_child(directory: Path, model: Model, seed: str, patience: float) -> list[tuple[int, bytes]]:
-    """Kill a child after `patience` seconds; return the acknowledged WAL size and mark."""
+    """Kill a child after `patience` seconds; return each acknowledged WAL size and mark."""
     reading, writing = os.pipe()
     child = os.fork()
     if not child:

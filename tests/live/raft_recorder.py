@@ -44,7 +44,7 @@ class SlowStore(MemoryStore):
 
 
 class Recorder:
-    """A fake transport that also records the effect stream's other output."""
+    """A fake transport that records messages, posted inputs and failures."""
 
     def __init__(self) -> None:
         self.done: list[Any] = []

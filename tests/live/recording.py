@@ -1,8 +1,9 @@
 """HTTP clients that write and read tokens through any server and record the history.
 
-Some tokens are created once, with unique names: at the end, acknowledged ones must exist, none may
-be duplicated, and none whose creation definitely failed may exist. Three other tokens are renamed
-and read repeatedly by all clients: each name must behave as a linearizable register.
+Some tokens are created once, with unique names. At the end, every acknowledged token must
+exist, with no duplicates, and no token from a failed write may exist. Three other tokens
+are renamed and read repeatedly by all clients. Each one's name must behave as a
+linearizable register.
 """
 
 from __future__ import annotations
@@ -159,7 +160,7 @@ class Recording:
     # --- results ----------------------------------------------------------------------------------
 
     async def acknowledged_more(self) -> None:
-        """Return once another token has been acknowledged."""
+        """Wait until one more token creation is acknowledged."""
         count = self.acknowledged
 
         async def is_more() -> bool:

@@ -227,7 +227,7 @@ class Region:
             for name in NAMES:
                 self.start(name)
             while self.counts["kills"] < kills - len(NAMES):
-                if rng.random() < 0.8:  # otherwise the kill may interrupt an election
+                if rng.random() < 0.8:  # sometimes skip the wait, to hit elections
                     self._wait_for_notes(rng.randint(0, 80))
                 time.sleep(0.05 * rng.random())
                 names = NAMES if rng.random() < 0.2 else rng.choice(NAMES)
@@ -249,7 +249,7 @@ class Region:
         assert self._wait_for_a_leader(seconds=60), "no leader within 60 s after the last kill"
 
     def _wait_for_a_leader(self, seconds: float) -> bool:
-        """Wait until a running server is or has been the leader; return whether one was found."""
+        """Wait until a running server has been elected; return whether one was."""
         until = time.monotonic() + seconds
         while time.monotonic() < until:
             if any(self._leads(name) for name in self._children):
@@ -258,7 +258,7 @@ class Region:
         return False
 
     def _wait_for_notes(self, count: int) -> None:
-        """Wait for the leader to make progress, however slow the machine is."""
+        """Wait up to 10 s for the servers to write `count` more records."""
         enough = self._count_notes() + count
         until = time.monotonic() + 10
         while self._count_notes() < enough and time.monotonic() < until:

@@ -32,7 +32,7 @@ TOKEN = Token(accessor_id=uuid(1), secret_id=uuid(2), type="client", policies=("
 
 
 def test_only_allowlisted_operations_skip_permission_check() -> None:
-    """These are region status and node operations, plus those checked by their handlers."""
+    """Exempt: region status, node operations, and handlers that do their own checks."""
     free = {each.name for each in OPERATIONS.values() if each.right is None}
     assert free == {
         "ACL.Bootstrap",
@@ -139,7 +139,7 @@ async def test_cached_token_stays_valid_while_servers_are_unreachable() -> None:
     servers.are_there, servers.now = False, 1e6
     await access.require(TOKEN.secret_id, Right.AGENT_READ)
     with pytest.raises(OperationError, match="Permission denied"):
-        await access.require("", Right.AGENT_READ)  # there was no anonymous policy
+        await access.require("", Right.AGENT_READ)  # no anonymous policy is cached
     with pytest.raises(OperationError, match="failed to get conn"):
         await access.require(uuid(9), Right.AGENT_READ)
     servers.are_there, servers.token = True, None

@@ -77,7 +77,7 @@ def test_archive_metadata_matches_raft_format() -> None:
     assert len(gzip.decompress(PACKED)) == 512 * (blocks + 2)
     backup = unpack(PACKED)
     assert (backup.state, backup.description.index) == (SAVED.data, 7)
-    assert unpack(made_of(files)).state == SAVED.data  # packed by other tools
+    assert unpack(made_of(files)).state == SAVED.data  # as other tools pack it
     assert digest_of(b"") == "sha-256=47DEQpj8HBSa+/TImW+5JCeuQeRkm5NMpJWZG3hSuFU="
 
 

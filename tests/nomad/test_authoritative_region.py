@@ -50,7 +50,7 @@ def config_of(number: int, region: str, authority: str) -> AgentConfig:
 
 
 async def pair(*, of_global: str = "global") -> Pair:
-    """Return both regions without tokens; `global` treats `of_global` as authoritative."""
+    """Return both regions, without tokens; `of_global` is authoritative for `global`."""
     world, agents, states = AgentWorld(), [], []
     for number, region, authority in ((1, "global", of_global), (2, "eu", "global")):
         config = config_of(number, region, authority)

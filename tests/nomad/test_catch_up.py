@@ -32,7 +32,7 @@ NOT_FOUND = "ACL token not found"
 
 
 async def restarted(*, enforced: bool = True) -> Region:
-    """Return a leader with a policy, a token and a node, and a server that has applied none."""
+    """Return a region where only the leader has applied a policy, a token and a node."""
     world, full = AgentWorld(), StateStore()
     apply(full, UpsertPolicies((READER,)))
     apply(full, UpsertTokens((TOKEN,)))
@@ -68,7 +68,7 @@ def without_leader(region: Region) -> None:
 
 
 def methods(region: Region) -> list[str]:
-    """Return the RPC methods called since the last call."""
+    """Return and clear the list of RPC methods called so far."""
     found = [method for *_, method in region.world.calls]
     region.world.calls.clear()
     return found
@@ -139,7 +139,7 @@ async def test_stale_read_fails_before_any_state_is_applied(request_: Any) -> No
 
 
 async def test_server_detects_catch_up_without_a_request() -> None:
-    """The leader may since have failed undetected, so querying it would fail."""
+    """The server must not query the leader, which may have failed in the meantime."""
     region = await restarted(enforced=False)
     request = NodeList(region="global", stale=True)
     expected = await region.ask(request)

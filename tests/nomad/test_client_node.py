@@ -231,7 +231,7 @@ def test_failed_heartbeat_is_retried_before_deadline(late: float, low: float, hi
 def test_failed_first_heartbeat_uses_registration_retry_delay() -> None:
     client = Client()
     client.feed(Started())
-    client.node._is_registered = True  # an agent that was registered before it started
+    client.node._is_registered = True  # simulate an agent that is already registered
     client.feed(NodeChanged(node(name="other")))
     client.node._call(BEAT, client.now)
     client.under_way[BEAT] = CallServers(BEAT, NodeUpdateStatus())
@@ -315,7 +315,7 @@ def test_missed_heartbeat_is_logged() -> None:
     client = Client()
     client.beat()
     client.until(BEAT)
-    client.now += 3.0  # late, but in time for the servers
+    client.now += 3.0  # late, but before the servers time out
     assert not only(Log, client.feed(Beaten(msgspec.structs.replace(REPLY, index=0))))
     client.until(BEAT)
     assert only(Log, client.feed(Beaten(REPLY)))[0].message == "missed heartbeat"
@@ -351,7 +351,7 @@ _STEPS = st.one_of(
 def test_random_inputs_never_stall_node(
     steps: list[tuple[str, object]], choice: random.Random
 ) -> None:
-    """Each call type is either scheduled or has exactly one call in flight."""
+    """Each call type always has either a pending timer or exactly one call in flight."""
     client = Client()
     client.feed(Started())
     for kind, what in steps:

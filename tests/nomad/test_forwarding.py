@@ -175,7 +175,7 @@ async def test_cross_region_target_is_resolved_remotely() -> None:
         assert host.agent_id == (await near.agent.ask(profile)).agent_id == "s2.eu"
     words = await refusal(near, AgentHost(region="eu", server_id="s1.global"))
     assert words == "rpc error: unknown Nomad server s1.global"
-    # Errors with a code differ from transport errors, so they need no prefix.
+    # Errors with a status code cannot be mistaken for transport errors, so they have no prefix.
     words = await refusal(near, AgentProfile(region="eu", kind="lookup", profile="nope"))
     assert words == "RPC Error:: 404,Pprof profile not found profile: nope"
 

@@ -101,7 +101,7 @@ async def test_leader_removes_itself_if_transfer_fails() -> None:
     services = Services(raft)
     assert await run(raft, services) == [("transfer", None), ("remove", str(OWN)), ("Leave",)]
     assert services.time == 100.0
-    # Together they use half the budget; the rest is for broadcasting the leave.
+    # The transfer and the removal share half the budget; the rest is for broadcasting the leave.
     assert raft.deadlines == (100.0 + LEAVE_BUDGET / 2,) * 2
 
 

@@ -1,4 +1,4 @@
-"""Routing requests to client nodes, directly or through the connected server."""
+"""Routing requests to a client node, directly or via the server it is connected to."""
 
 from __future__ import annotations
 

@@ -306,7 +306,7 @@ class Link:
         self.answer: object = Profile("a node", b"", {})
 
     async def ask(self, request: Request[Any]) -> Any:
-        """Return a profile by default."""
+        """Record the request and return `answer`, which defaults to a profile."""
         self.asked.append(request)
         return self.answer
 

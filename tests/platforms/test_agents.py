@@ -81,6 +81,6 @@ def test_emulated_hosts_require_linux(machine, command):
 def test_real_agents_do_not_run_on_windows(windows, command):
     windows.environment["PATH"] = str(
         windows.directory
-    )  # Nothing must start, even if the platform check fails.
+    )  # Start no agent, even if the platform check is broken.
     (line,) = windows.swimnomad(*command.split(), status=2).splitlines()
     assert "needs Linux or macOS" in line

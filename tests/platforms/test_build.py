@@ -26,7 +26,7 @@ def test_undefined_python_symbols_are_allowed_only_on_macos(
 
 
 def test_build_failure_includes_full_compiler_output(tmp_path, monkeypatch, capsys):
-    copy = tmp_path / "scripts" / SCRIPT.name  # In the checkout, it would delete the built modules.
+    copy = tmp_path / "scripts" / SCRIPT.name  # Run a copy: the script deletes built modules.
     for path, text in ((copy, SCRIPT.read_text()), (tmp_path / "swimnomad" / "_one.c", "")):
         path.parent.mkdir()
         path.write_text(text)

@@ -42,7 +42,8 @@ SETTINGS = {
 overrides = st.fixed_dictionaries(
     {}, optional={name: st.sampled_from(values) for name, values in SETTINGS.items()}
 )
-# From under one probe to over any suspicion timeout plus gossip-to-dead time.
+# Fault durations range from less than one probe interval to more than any suspicion timeout plus
+# the gossip-to-the-dead time.
 lengths = st.sampled_from([0.5, 3, 8, 20, 60])
 gaps = st.sampled_from([0.1, 1, 5, 20])
 rates = st.sampled_from(["10%", "30%", "60%", "90%"])
@@ -114,8 +115,8 @@ class Schedule:
         return {word: {"target": target, **self.timing(target)}} if target else None
 
     def removal(self):
-        # Serf reconnects to a random failed member. If most never came back,
-        # any time limit would be flaky.
+        # Limit permanent removals: Serf reconnects to a random failed member, so with too many of
+        # them any time limit would be flaky.
         gone = sum(until == math.inf for until in self.down_until.values())
         target = self.victims(1) if gone < max(len(self.nodes) // 4, 1) else []
         self.down_until |= dict.fromkeys(target, math.inf)

@@ -42,7 +42,7 @@ class Claim(NamedTuple):
 
     @property
     def weight(self) -> tuple[int, int]:
-        """Return the effective state: a dead record in a push/pull counts only as a suspicion."""
+        """Return the claim's precedence; in a push/pull, a dead record ranks as a suspicion."""
         is_hearsay = self.is_merged and self.state is NodeState.DEAD
         return self.incarnation, SEVERITY[NodeState.SUSPECT if is_hearsay else self.state]
 

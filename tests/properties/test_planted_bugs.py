@@ -19,12 +19,12 @@ from tests.properties.test_convergence import DEEP_NODES_MAX, check_convergence,
 
 
 def never_reconnects(monkeypatch):
-    """Needs a partition longer than the gossip-to-the-dead time."""
+    """This bug needs a partition longer than the gossip-to-the-dead time."""
     monkeypatch.setattr(SerfJoins, "reconnect", lambda self: None)
 
 
 def truncates_push_pull(monkeypatch):
-    """Needs more than 16 nodes and an update that gossip failed to deliver."""
+    """This bug needs more than 16 nodes and an update that gossip failed to deliver."""
     merge = Exchanger._merge_records
     monkeypatch.setattr(
         Exchanger, "_merge_records", lambda self, records, peer: merge(self, records[:16], peer)
@@ -32,7 +32,7 @@ def truncates_push_pull(monkeypatch):
 
 
 def accepts_a_stale_alive(monkeypatch):
-    """Needs an alive message that arrives after the suspicion of the same incarnation."""
+    """This bug needs an alive message that arrives after a suspicion of its incarnation."""
     apply = Membership.apply_alive
 
     def wrong(self, claim, source):
@@ -46,7 +46,7 @@ def accepts_a_stale_alive(monkeypatch):
 
 
 def keeps_tags_on_rejoin(monkeypatch):
-    """Needs a node whose tags change while a peer has it marked failed."""
+    """This bug needs a node whose tags change while a peer has it marked failed."""
     on_joined = SerfMembership.on_node_joined
 
     def wrong(self, node, now):
@@ -60,7 +60,7 @@ def keeps_tags_on_rejoin(monkeypatch):
 
 
 def obeys_a_force_leave(monkeypatch):
-    """Needs a force-leave of a node that is still running."""
+    """This bug needs a force-leave of a node that is still running."""
     on_leave = SerfMembership.on_leave_intent
 
     def wrong(self, name, ltime, now, *, prune=False, is_alive=False):

@@ -1,4 +1,4 @@
-"""Arbitrary messages never raise, and rejected requests do not change state."""
+"""Arbitrary messages never cause an exception, and rejected requests change no state."""
 
 from __future__ import annotations
 

@@ -29,7 +29,7 @@ LIMITS = YamuxLimits(backlog=4, unacked_max=6)
 
 
 class Way(NamedTuple):
-    """One direction of a stream: the sender and the stream."""
+    """One direction of a stream, identified by its sender and stream ID."""
 
     sender: str
     stream: int

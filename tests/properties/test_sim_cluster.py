@@ -22,7 +22,7 @@ PROFILE = "local"
 SIZE = 4
 NAMES = [f"node-{number}" for number in range(1, SIZE + 1)]
 RECONNECT_ROUNDS = 8
-"""Serf picks reconnect targets at random; missing for this many rounds is very unlikely."""
+"""Reconnect rounds to allow for, since Serf picks each round's target at random."""
 LEAVE_SECONDS = 15.0
 
 names = st.sampled_from(NAMES)

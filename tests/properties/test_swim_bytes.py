@@ -1,4 +1,4 @@
-"""Arbitrary bytes never make a node raise, and are always counted."""
+"""Arbitrary input never causes an exception, and is always counted in the metrics."""
 
 from __future__ import annotations
 

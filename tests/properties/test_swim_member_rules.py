@@ -23,7 +23,7 @@ WORSE = {NodeState.ALIVE: 0, NodeState.SUSPECT: 1, NodeState.DEAD: 2, NodeState.
 
 
 class MemberRules(RuleBasedStateMachine):
-    """Claims, merges, deadlines and time, in any order, against one node in safe mode."""
+    """Applies claims, merges, timeouts and clock ticks in any order to a safe-mode node."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -61,7 +61,7 @@ class MemberRules(RuleBasedStateMachine):
 
     @rule(node=OTHERS, incarnation=INCARNATIONS)
     def stray_deadline(self, node: str, incarnation: int) -> None:
-        """Fire a cancelled timer, which no driver does; it must not revive a member."""
+        """Fire a cancelled timer. Drivers never do, but it must not revive a member."""
         timer = SuspicionTimeout(node, incarnation)
         self.rig.timers.pop(timer, None)
         self.rig.feed(TimerFired(timer))

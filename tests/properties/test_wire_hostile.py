@@ -1,4 +1,4 @@
-"""For any bytes, a decoder returns or raises `MalformedMessage`, and nothing else."""
+"""For any input, a decoder either returns a value or raises `MalformedMessage`."""
 
 from __future__ import annotations
 

@@ -142,7 +142,7 @@ def test_sweep_output_keeps_released_fields_and_columns(swimnomad: CommandLine) 
 def test_tune_output_keeps_released_fields(
     swimnomad: CommandLine, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    # The fields do not depend on the figures, so formulas replace the 976 simulated runs.
+    # The field names do not depend on the results, so use formulas instead of 976 simulated runs.
     monkeypatch.setattr(
         "swimnomad.cli.simulate.tune.opened_engine", lambda *_: nullcontext(FormulaEngine())
     )

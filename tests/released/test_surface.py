@@ -31,7 +31,7 @@ def is_compatible(released: str, today: str) -> bool:
 
 
 def missing(kind: str, old: dict[str, list[str]], now: dict[str, list[str]]) -> list[str]:
-    """Return the lists and list entries that no longer exist."""
+    """Return the released names, and their entries, that no longer exist."""
     return [
         *(f"{kind} {name}" for name in old.keys() - now.keys()),
         *(

@@ -35,7 +35,8 @@ def test_probe_failures_under_loss_roughly_match_dskit():
     loss = EXPERIMENTS["loss"]
     short = replace(loss, scenario=loss.scenario.replace("duration: 130s", "duration: 90s"))
     expected = simulated(short, "failed probes", 9)
-    # Runs vary by a factor of two; without the writer limit, the error is a factor of ten.
+    # Runs vary by a factor of two. Without the writer limit, the simulator would be off by a factor
+    # of ten.
     assert expected / 4 <= measure(short, "hosts")["failed probes"] <= expected * 2
 
 

@@ -14,7 +14,7 @@ import swimnomad
 from swimnomad.cli.common.interrupts import endings_as_interrupts
 from swimnomad.scenario.backends.agents.interrupts import interrupts_deferred
 
-# As when installed, the current directory is not on the import path.
+# -P keeps the current directory off the import path, as in an installed program.
 PROGRAM = [sys.executable, "-P", "-c", "from swimnomad.cli import main; raise SystemExit(main())"]
 
 

@@ -30,9 +30,10 @@ LASTING_FAULTS = {
     "starve: {target: node-3, delay: 10m}": ALL - {"leader"},
     "duplicate: 50%": set(),
 }
-"""The checks that each fault breaks permanently.
+"""The checks that keep failing while each fault lasts.
 
-A follower that still receives heartbeats, or that runs no timers, keeps reporting the right leader.
+A follower that still receives heartbeats, or whose timers are stopped, keeps reporting
+the correct leader.
 """
 
 

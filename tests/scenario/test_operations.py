@@ -33,8 +33,8 @@ def median_failover(cluster):
 @pytest.mark.parametrize(
     ("cluster", "low", "high"),
     [
-        ("product: consul", 10.7, 17.7),  # Range over six kills on Consul 1.7.3.
-        ("product: nomad", 1.6, 2.4),  # Six kills on Nomad 1.11.3 had a median of 2 s.
+        ("product: consul", 10.7, 17.7),  # Range measured in six Consul 1.7.3 runs.
+        ("product: nomad", 1.6, 2.4),  # Median of six runs on Nomad 1.11.3: 2 s.
         ("product: consul, overrides: {raft_multiplier: 1}", 2.1, 3.6),
         ("product: consul, overrides: {raft_prevote_disabled: false}", 8.5, 12),
         ("profile: lan", 1.0, 1.6),

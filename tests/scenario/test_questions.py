@@ -1,4 +1,4 @@
-"""Operator-written scenarios: the first lines of each result must answer its question."""
+"""Operators' scenarios: each result opens with the answer to the operator's question."""
 
 from __future__ import annotations
 

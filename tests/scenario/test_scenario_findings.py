@@ -50,7 +50,7 @@ expect: [{TOO_SOON[word]}]
 
 
 def test_too_soon_cases_cover_every_settling_check() -> None:
-    """The others need no extra time: agreement is often immediate, and replies are awaited."""
+    """The exempt checks need no extra time: they often pass at once, or await replies."""
     settling = {word for word, kind in CHECKS.items() if kind.KIND not in ("count", "")}
     assert settling == {*TOO_SOON, "agree", "query-answered", "health-score"}
 

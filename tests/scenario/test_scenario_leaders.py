@@ -162,7 +162,7 @@ expect:
 
 
 def test_partitioned_leader_does_not_count_for_the_majority() -> None:
-    """Followers report the old leader until they time out, but it is unreachable for them."""
+    """Followers report the old leader until they time out, although they cannot reach it."""
     check = only_check(
         FIVE
         + """

@@ -438,7 +438,7 @@ TOO_LARGE = "cluster: {nodes: 251}\nexpect:\n  - converged:\n"
 
 @pytest.mark.parametrize("backend", ["live", "hosts"])
 def test_oversized_cluster_is_rejected_at_load_time(backend: str) -> None:
-    """A comparison must fail before it spends time on its simulated runs."""
+    """A backend comparison must fail early, before it starts the simulated runs."""
     with pytest.raises(ConfigError, match=r"scenario:1: cluster: expected 1 to 250 nodes, got 251"):
         load_text(TOO_LARGE, on=backend)
 

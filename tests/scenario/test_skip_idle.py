@@ -247,7 +247,7 @@ def test_splitting_waits_does_not_change_the_simulation(tmp_path):
     events, result = divided.events(), divided.result()
     assert events == whole.events()
     assert (result.bytes, result.skipped) == (whole.result().bytes, whole.result().skipped)
-    divided.expect(checks.converged())  # This simulates the run again.
+    divided.expect(checks.converged())  # This reruns the simulation.
     assert divided.events()[:-1] == events
     divided.save(tmp_path / "saved.yaml")
     saved = run_file(tmp_path / "saved.yaml")

@@ -48,7 +48,7 @@ CONVERGENCE_SECONDS = 90.0
 """Convergence limit after faults end; the leader reconciles its peers every 60 s."""
 LOOK_INTERVAL = 0.1
 WAKE_TIME = 1.0
-"""Seconds for a resumed leader to learn that it was replaced."""
+"""Time in seconds for a resumed leader to learn that it was deposed."""
 SERVERS_MAX = 7
 PATIENCE = (0.1, 0.3, 1.0, 3.0)
 WAIT_MAX = max(PATIENCE) + DEADLINE_GRACE
@@ -311,10 +311,10 @@ class Schedule:
             self._boot(name)
 
     def _lose_one(self) -> SimServer | None:
-        """Pick a follower to lose permanently, at most once per run.
+        """Pick a follower to fail permanently, at most once per run.
 
-        Raft recovers only if all other servers return and none is removed manually; otherwise the
-        region can lose its quorum.
+        Raft recovers only if all other servers return and none is removed manually; otherwise
+        the region can lose its quorum.
         """
         leader = self.region.find_leader()
         if (

@@ -77,7 +77,7 @@ def drops_join_event(monkeypatch: pytest.MonkeyPatch) -> dict[str, object]:
 
 
 def follows_every_clock(monkeypatch: pytest.MonkeyPatch) -> dict[str, object]:
-    """Make a Lamport clock adopt any time that it witnesses."""
+    """Make Lamport clocks adopt every witnessed time, even an older one."""
 
     def wrong(self: LamportClock, ltime: int) -> None:
         self._time = ltime + 1

@@ -24,7 +24,7 @@ def probes_after(seconds, *, skips):
     world.run_until(seconds)
     if skipper:
         assert skipper.is_skipping
-        world.hosts["node-2"].set_clock_rate(1.001)  # Ends the jump and prevents the next.
+        world.hosts["node-2"].set_clock_rate(1.001)  # Stops idle skipping for good.
     timers = {
         type(timer): setting.at
         for timer, setting in world.hosts["node-1"]._timers.settings.items()
@@ -46,7 +46,7 @@ def test_timers_and_probe_passes_keep_their_phase(seconds):
     full_timers, _ = probes_after(seconds, skips=False)
     assert len(timers) == len(ROUTINE_TIMERS)
     assert timers == pytest.approx(full_timers)
-    # The first probe was in the first second, and a pass probes each of the five peers once.
+    # The first probe is sent within the first second, and each pass probes all five peers once.
     rest_of_pass = -int(min(timers[ROUTINE_TIMERS[0]], seconds + 1)) % 5
     for start in (rest_of_pass, rest_of_pass + 5):
         assert len(set(targets[start : start + 5])) == 5

@@ -333,7 +333,7 @@ def pause(world: World, host: Host) -> None:
 
 
 def lose_at_another(world: World, host: Host) -> None:
-    """Add packet loss at another node, which affects both it and the targeted peers."""
+    """Make another node lose packets to and from this host."""
     world.set_fault("node-1", "lossy", LinkFault(hosts=(host.address.host,), loss=0.5))
     world.run_for(0.3)
     world.clear_faults("node-1")
@@ -497,7 +497,7 @@ def move_to_another_label() -> tuple[World, SimCluster, Invariants]:
 def test_nodes_with_different_labels_need_not_agree() -> None:
     world, cluster, invariants = move_to_another_label()
     world.run_for(BOUND + 5.0)
-    # It is still listed as failed at its current address.
+    # The old peers still list node-3 as failed, although it is running at the same address.
     assert serf_of(cluster, "node-1")._context.table.failed == ("node-3.global",)
     assert serf_of(cluster, "node-3").swim.live_count == 1
     assert list(invariants.disagreements()) == []

@@ -127,7 +127,7 @@ def eventful_life(rests: bool, path: Path) -> str:
 
 
 def test_skipping_empty_ticks_has_no_side_effects(tmp_path: Path) -> None:
-    """Times, random samples and bytes are identical, even if a fault delays ticks."""
+    """Timestamps, random numbers and packets are identical, even if a fault delays ticks."""
     resting = eventful_life(True, tmp_path / "resting")
     restless = eventful_life(False, tmp_path / "restless")
     assert resting.count("\n") > 5000
@@ -181,7 +181,7 @@ def test_converged_cluster_uses_few_bytes_per_node_pair() -> None:
             tracemalloc.stop()
 
     bytes_per_node(120)  # warm the name and address caches, so that test order does not matter
-    assert (bytes_per_node(120) - bytes_per_node(40)) / 80 < 16  # over 200 with copied tables
+    assert (bytes_per_node(120) - bytes_per_node(40)) / 80 < 16  # over 200 without table sharing
 
 
 def test_crash_changes_one_entry_per_table_and_updates_checksums() -> None:

@@ -53,13 +53,13 @@ def test_stale_disk_does_not_elect_leader_missing_a_write(is_empty: bool) -> Non
 
 
 def test_write_is_lost_without_peer_progress_records() -> None:
-    """Shows why the rule is needed: the lagging server never learned the others' progress."""
+    """Without records of its peers' progress, the lagging server cannot detect the loss."""
     region = elections_with_an_older_copy(others_remember=False)
     assert not any(has(server, "last") for server in region.running())
 
 
 def test_stale_logs_on_majority_do_not_elect_leader_missing_a_write() -> None:
-    """The write therefore survives once the current disks are restored."""
+    """No leader is elected without the write, so it survives once the disks are restored."""
     region = Region(3)
     leader, (returning, behind) = region.leader(), region.followers()
     names = leader.name, returning.name

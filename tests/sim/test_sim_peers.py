@@ -101,7 +101,7 @@ def test_two_single_servers_with_same_node_id_resolve_to_one_leader() -> None:
 
 
 def test_clone_of_single_server_does_not_replace_it() -> None:
-    """Replacing it during a short outage or after a restart would lose writes."""
+    """If the clone took over during a short outage or after a restart, writes would be lost."""
     region = Region(1, settings=BY_ID)
     region.leader()
     region.cluster.start(NodeSpec("copy", profile="local"), join=region.names, copy_of="node-1")

@@ -127,7 +127,8 @@ def calls() -> list[Any]:
     return found
 
 
-# Attributed to an agent, but ServiceMethod comes first, unlike in any real request.
+# The vector is labelled as agent traffic, but ServiceMethod comes first, which real agents never
+# do.
 OTHER_ORDER = {"agents/Nope.Nope error"}
 ANSWERED_WITHOUT_WORDS = {
     "client-ours/seq negative",

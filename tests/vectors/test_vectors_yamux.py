@@ -94,7 +94,7 @@ FATAL = {
     "client-ours/yamux go_away unknown code": ("unexpected go away received", b""),
     "client-ours/yamux window exceeded": ("recv window exceeded", GO_AWAY),
 }
-"""The session error and go-away frame; the recorded server closed before sending it."""
+"""Expected error and go-away frame; the recorded server closed before sending the frame."""
 
 
 @pytest.mark.parametrize("name", sorted(QUIET))

@@ -116,7 +116,7 @@ def some(value: Decoded) -> bytes:
 
 
 def expand(recipe: Decoded) -> bytes:
-    """Expand a recipe into bytes."""
+    """Generate the bytes that a vector's recipe describes."""
     if "hex" in recipe:
         return some(recipe)
     if "repeat" in recipe:
@@ -207,7 +207,7 @@ def layers(decoded: Decoded) -> list[str]:
 
 
 def build(decoded: Decoded, key: bytes | None) -> bytes:
-    """The bytes of a datagram, layer by layer."""
+    """Build a datagram from its decoded form, layer by layer."""
     match decoded["msg"]:
         case "encrypted":
             assert key is not None

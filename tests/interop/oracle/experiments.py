@@ -1,7 +1,7 @@
-"""The experiments, and how far the simulator may differ from memberlist in each.
+"""Experiment definitions and tolerances for comparing the simulator with memberlist.
 
-memberlist cannot be seeded, so its figures vary. Each tolerance is at least five standard errors of
-its mean over the experiment's runs. Figures that vary too much for that have no tolerance.
+memberlist cannot be seeded, so its results vary between runs. Each tolerance is at least
+five standard errors of the mean. Metrics that are too noisy have no tolerance.
 """
 
 from typing import NamedTuple

@@ -34,10 +34,11 @@ def compare(program, comparison):
 
 
 def measure(experiment, run):
-    """Return a run's figures by name. Traffic is per node and second.
+    """Return a run's metrics by name.
 
-    Only healthy nodes, which have no fault, count as observers. Times are their medians, and flaps
-    are the number of healthy nodes that the average observer marked failed.
+    Traffic is per node per second. Observers are the nodes without an injected fault. Times
+    are medians over all observers. Flaps are the mean number of healthy nodes that an
+    observer marked failed.
     """
     faulty = {node for fault in experiment.faults for node in fault.nodes}
     observers = experiment.members - len(faulty)

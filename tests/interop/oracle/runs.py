@@ -37,7 +37,7 @@ class Run(msgspec.Struct):
     kinds: dict[str, int]
     """Number of messages of each kind; a packet can carry several."""
     changes: list[tuple[float, int, int, bool]] | None
-    """Time, observer, subject, and whether it was marked failed or alive again."""
+    """Status changes: time, observer, subject, and whether it failed or recovered."""
 
 
 def build_oracle(directory):
@@ -56,7 +56,7 @@ def run_memberlist(program, experiment, count):
         command += [f"-runs={count}", f"-output={output}", "-test.timeout=20m"]
         # Virtual time advances only when all goroutines wait, so more threads only add overhead.
         env = {**os.environ, "GOMAXPROCS": "1"}
-        # A lazy collector is faster, but 1,000 members hold over a gigabyte of live data.
+        # A higher GOGC is faster, but 1,000 members already need over 1 GB of live heap.
         env["GOGC"] = "100" if experiment.members > 300 else "400"
         done = subprocess.run(command, env=env, capture_output=True, text=True)
         assert done.returncode == 0, done.stdout + done.stderr

@@ -17,7 +17,7 @@ CpuTimes = namedtuple("CpuTimes", ["user", "idle", "iowait", "steal"])
 async def test_only_cpu_saturation_counts_as_busy_time(
     monkeypatch: pytest.MonkeyPatch, autojump_clock: MockClock
 ) -> None:
-    """Two CPUs: 10 s partly idle, 5 s saturated, 5 s in I/O wait."""
+    """Simulates two CPUs: 10 s partly idle, 5 s saturated, 5 s in I/O wait."""
 
     def cpu_times() -> CpuTimes:
         now = trio.current_time() - start

@@ -25,7 +25,7 @@ GUEST_REGION = "global.swimnomad"
 async def test_guest_never_advertises_the_nomad_region(
     expect: int,
 ) -> None:
-    """The Nomad leader would immediately add it as a voter."""
+    """Otherwise the Nomad leader would immediately add the guest as a voter."""
     with trio.fail_after(LIMIT):
         async with (
             other_program(OF_NOMAD) as rpc,
@@ -47,7 +47,7 @@ async def refuse(*_: object) -> bytes:
 async def test_restarted_guest_never_advertises_the_nomad_region(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """It rejoins from its snapshot, and members that remember it may contact it first."""
+    """The guest rejoins from its snapshot, but former peers may contact it first."""
     config, regions = expecting(1, "s1", tmp_path), set()
 
     def note(event: object) -> None:

@@ -48,7 +48,7 @@ async def test_live_agent_journal_can_be_replayed(tmp_path: Path) -> None:
 
 
 async def test_sent_messages_are_journaled_before_agent_stops(tmp_path: Path) -> None:
-    """Otherwise killing the agent would lose them."""
+    """Otherwise they would be lost if the agent were killed."""
     path = tmp_path / "s1.jsonl"
     with trio.fail_after(LIMIT):
         async with (

@@ -108,7 +108,7 @@ async def test_copied_disk_does_not_replace_original_server(tmp_path: Path) -> N
 
 
 async def test_cloned_server_stays_out_of_raft_while_original_runs(tmp_path: Path) -> None:
-    """It would elect itself, because its copy of the log lists it as the only voter."""
+    """Otherwise the clone would elect itself: its log lists it as the only voter."""
     with trio.fail_after(LIMIT):
         config = by_id("s1", 1, tmp_path)
         async with logged_agent(config) as one:
@@ -130,7 +130,7 @@ async def test_cloned_server_stays_out_of_raft_while_original_runs(tmp_path: Pat
 async def test_clone_steps_down_when_joining_original_at_new_address(
     tmp_path: Path,
 ) -> None:
-    """Both are leaders and sole voters by then; the one that joins is the clone."""
+    """Both servers are already single-voter leaders when the clone joins."""
     with trio.fail_after(LIMIT):
         async with logged_agent(by_id("s1", 1, tmp_path)) as one:
             await until(lambda: known_leader([one.agent]) is not None)

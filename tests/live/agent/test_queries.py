@@ -63,7 +63,8 @@ async def test_key_rotation_persists_across_restart(tmp_path: Path) -> None:
                 await two.facade.change_keys(KeyAction.USE, new)
                 assert kept(tmp_path, "s1") == json.dumps([NEW, OLD], indent=2)
                 await one.facade.change_keys(KeyAction.REMOVE, base64.b64decode(OLD))
-            # Its configuration still has the old key, which all nodes have removed.
+            # s2's configuration still contains the old key, which has been removed from all
+            # keyrings.
             async with open_agent(config("s2", tmp_path, str(one.endpoint.address))) as two:
                 found = await two.facade.change_keys(KeyAction.LIST)
                 assert found.keys == found.primary_keys == {NEW: 2}

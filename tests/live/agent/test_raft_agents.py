@@ -200,7 +200,8 @@ async def test_leaving_leader_transfers_leadership_and_is_removed_from_raft(tmp_
         await write_policy(leader, "readers")
         others = [agent for agent in agents if agent is not leader]
         assert await leader.facade.leave()
-        # After the leave it is neither the leader nor in any Raft configuration, even its own.
+        # After leaving, the old leader steps down and is removed from every Raft configuration,
+        # including its own.
         wanted = {agent.config.advertised("rpc") for agent in others}
         await until(lambda: all(peers_of(agent) == wanted for agent in agents))
         await until(lambda: known_leader(others) is not None)

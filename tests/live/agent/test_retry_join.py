@@ -21,7 +21,7 @@ pytestmark = pytest.mark.live
 
 
 class Names(trio.abc.HostnameResolver):
-    """A resolver with one name whose addresses change; other names go to the system resolver."""
+    """A fake resolver for one name with changing addresses; other names resolve normally."""
 
     def __init__(self, hosts: Sequence[str] = ()) -> None:
         self.hosts = hosts

@@ -91,7 +91,7 @@ async def test_slow_monitor_is_notified_of_dropped_lines() -> None:
         lines.report_lost()
         heard = [await lines.next_text(1, trio.current_time()) for _ in range(LINES_MAX)]
         assert await lines.next_text(1, trio.current_time()) == b""
-        # The warning displaced one more line.
+        # Queueing the warning evicted another line, so 11 were dropped.
         assert heard[-1] == b"[WARN] Monitor dropped 11 logs during monitor request\n"
         assert heard[0].endswith(b"line 1\n")
         log.write(Level.INFO, "nomad", "again")

@@ -81,7 +81,8 @@ async def test_cluster_lifecycle_from_up_through_faults_to_down(
             await cluster.leave("s2")  # the process exits on its own
             assert cluster.condition("s2") == "stopped"
 
-            # Stop it as a second command would. The unreaped child must not count as running.
+            # Stop the cluster as a separate CLI invocation would. A zombie child must not count as
+            # running.
             await LocalCluster.find(tmp_path).down()
             assert agents_of(cluster) == []
     with pytest.raises(UsageError, match="no cluster is up"):

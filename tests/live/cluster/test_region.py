@@ -214,7 +214,7 @@ async def test_peers_json_recovery_restores_all_tokens_on_sole_survivor(tmp_path
 
 
 class Watch:
-    """Records each change in two servers' view of the third, checking after every input."""
+    """Records how two servers' view of the third changes, checking after every input."""
 
     def __init__(self, watchers: Sequence[Server]) -> None:
         self.changes: dict[str, list[str]] = {}
@@ -250,7 +250,7 @@ class Watch:
 
 
 async def force_live_server_out(found: Region) -> None:
-    """Force-leave the live s3, which refutes it. The recording missed the intermediate state."""
+    """Force-leave s3, which refutes it. The transient status was not recorded."""
 
     def claims() -> set[tuple[Status, int]]:
         cores = [server.running.core for server in found.running]

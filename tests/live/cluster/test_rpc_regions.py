@@ -84,7 +84,7 @@ async def test_no_reachable_server_error_includes_failed_call() -> None:
     with trio.fail_after(LIMIT):
         async with logged_agent(client_config("c1", [nobody])) as client:
             failed = await get(client, "/v1/status/leader?stale")
-            while "lead thread" in failed.text:  # its node is still dialing
+            while "lead thread" in failed.text:  # the client is still dialing
                 failed = await get(client, "/v1/status/leader?stale")
             assert failed.status_code == 500
             assert failed.text == (

@@ -52,12 +52,12 @@ def user_of(pki: Pki) -> ssl.SSLContext:
 
 
 async def refusal_of(server: Logged, tls: TlsConfig) -> tuple[str, str]:
-    """Return the HTTP error of a client with this TLS, and the server's last RPC log line."""
+    """Return the HTTP error for this client TLS config, and the last server RPC log line."""
     before = len(server.texts("nomad.rpc"))
     plain_http = msgspec.structs.replace(tls, http=False)
     async with logged_agent(client_config("c1", [server.rpc], plain_http)) as client:
         failed = await get(client, "/v1/status/leader?stale")
-        while "lead thread" in failed.text:  # its node is still dialing
+        while "lead thread" in failed.text:  # the client is still dialing
             failed = await get(client, "/v1/status/leader?stale")
         assert failed.status_code == 500
         await until(lambda: len(server.texts("nomad.rpc")) > before)
@@ -120,7 +120,7 @@ async def test_client_rejects_server_with_wrong_name(pki: Pki) -> None:
             mine = block(pki, pki.issue(CertificateRole.CLIENT), http=False)
             async with logged_agent(client_config("c1", [server.rpc], mine)) as client:
                 failed = await get(client, "/v1/status/leader?stale")
-                while "lead thread" in failed.text:  # its node is still dialing
+                while "lead thread" in failed.text:  # the client is still dialing
                     failed = await get(client, "/v1/status/leader?stale")
     assert failed.status_code == 500
     assert "server.global.nomad" in failed.text

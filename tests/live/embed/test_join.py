@@ -102,7 +102,7 @@ def test_tag_filters_match_exactly(seed):
     with join("odd", seed.address, tags={"role": odd}) as member:
         assert member.query("q", tags={"role": "a.b"}, timeout=0.01).acks == set()
         assert member.query("q", tags={"role": odd}, timeout=0.01).acks == {"odd"}
-        assert not member.reply(wait_for(member, QueryEvent, "q"))  # too late
+        assert not member.reply(wait_for(member, QueryEvent, "q"))  # timed out
 
 
 async def test_trio_cancellation_loses_no_events_and_leaves_gracefully(seed):
@@ -161,7 +161,9 @@ def test_duplicate_name_is_rejected_without_removing_existing_member(seed):
 
 
 def test_key_rotation_succeeds_and_join_with_wrong_key_fails():
-    slow = {"settings": {**QUICK, "query_timeout_mult": 1000}}  # key operations end when all reply
+    slow = {
+        "settings": {**QUICK, "query_timeout_mult": 1000}
+    }  # key operations return once all reply
     with join("a", keys=[KEY], **slow) as a, join("b", a.address, keys=KEY, **slow) as b:
         wait_for(a, "join", "b")
         with pytest.raises(OperationError, match="b: Requested key is not in the keyring"):

@@ -165,7 +165,7 @@ async def test_datagram_and_timer_handling_does_not_wake_endpoint_task() -> None
             turns = endpoint.counters.turns
             peer.sendto(b"ping", tuple(endpoint.address))
             await core.wait_for(TimerFired)
-            assert endpoint.counters.turns == turns + 1  # the alarm's turn
+            assert endpoint.counters.turns == turns + 1  # only for the timer
 
 
 @pytest.mark.parametrize("failing", [DatagramReceived, TimerFired])

@@ -184,7 +184,7 @@ async def test_thousands_of_connections_leak_nothing() -> None:
                     await peer.send_all(b"x")
                     await peer.receive_some(1)
             except (trio.BrokenResourceError, OSError):
-                continue  # refused above the limit
+                continue  # over the stream limit
 
     with trio.fail_after(120):
         async with watched(core, limits) as endpoint, trio.open_nursery() as tasks:

@@ -20,7 +20,7 @@ UDP, TCP, ICMP = 17, 6, 1
 def packet(
     payload: bytes, source: str = ONE, target: str = TWO, *, protocol: int = UDP, fragment: int = 0
 ) -> bytes:
-    """Build an IPv4 packet. For UDP, the checksum is invalid for every payload."""
+    """Build an IPv4 packet. UDP packets get an invalid checksum."""
     if protocol == UDP and not fragment:
         payload = struct.pack("!HHHH", 4648, 4648, 8 + len(payload), 0xBEEF) + payload
     ends = ip_address(source).packed + ip_address(target).packed

@@ -66,14 +66,14 @@ def test_daemons_receive_host_signals_and_exit_when_command_is_killed(user):
         "SIGKILL": [],
         "other host": ["sleeping", "sleeping"],
     }
-    # Only these processes and their private mounts kept the namespaces alive.
+    # The namespaces are freed once these processes and their private mounts are gone.
     wait_until(lambda: not any(mark_of(process.pid) for process in started))
 
 
 @pytest.mark.live
 @needs_hosts
 def test_disabled_user_namespaces_produce_one_actionable_error():
-    # The limit belongs to the new user namespace, so the machine's own is not changed.
+    # The limit is set in a new user namespace, so the host is not affected.
     script = 'echo 0 >/proc/sys/user/max_user_namespaces && exec setpriv --bounding-set=-all "$@"'
     command = ["unshare", "--map-root-user", "sh", "-c", script, "sh", sys.executable]
     command += ["-m", "swimnomad", "run", "kill-one", "--on", "hosts"]

@@ -72,7 +72,7 @@ async def start_setup(setup: str, folder: Path, *, joined: bool = True) -> Agent
         await world.join(*servers)
     for agent, _ in agents.values():
         config = agent.agent.config
-        if config.client.enabled and config.region in rafts:  # its heartbeats were answered
+        if config.client.enabled and config.region in rafts:  # as after a heartbeat reply
             agent.agent.use_servers([peer.address for peer in rafts[config.region].configuration])
     return agents
 

@@ -44,7 +44,7 @@ ROLES: Mapping[str, str] = {
     "write token": uuid(3),
     "management token": uuid(4),
 }
-"""Secrets by kind of caller. `anonymous` has no token, but the anonymous policy exists."""
+"""Token secrets by role. `anonymous` has no token and uses the anonymous policy."""
 
 SINGLE = {right: uuid(20 + number) for number, right in enumerate(Right)}
 """Secrets of tokens that grant one permission plus its implied permissions."""
@@ -65,7 +65,7 @@ OTHERS = uuid(14)
 
 
 class Sample(NamedTuple):
-    """A sample request for an endpoint, in documented and executable form."""
+    """A sample request for an endpoint: its documented path and the actual target."""
 
     shown: str
     method: str
@@ -155,7 +155,7 @@ def samples() -> list[Sample]:
             found += SAMPLES[path]
             continue
         methods = endpoint.methods
-        # Routes that accept any method treat them alike; PUT and POST are equivalent.
+        # GET is enough for routes that accept any method. POST is equivalent to PUT.
         for method in ("GET",) if "PATCH" in methods else [m for m in methods if m != "POST"]:
             query = PARAMETERS.get(path, "")
             found.append(Sample(path, method, f"{path}?{query}" if query else path))

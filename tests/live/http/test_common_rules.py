@@ -183,7 +183,7 @@ async def test_every_response_has_vary_accept_encoding(one: Served) -> None:
         response = await one.get(path)
         is_for_pages = path == "/v1/client/stats"
         assert response.headers["vary"] == "Accept-Encoding" + ", Origin" * is_for_pages
-        # An empty list needs no server, but Go clients fail on one without an index.
+        # These lists are always empty, but Go clients still require the index header.
         if path not in ("/v1/plugins", "/v1/volumes"):
             assert not [name for name in response.headers if name.startswith("x-nomad")]
 

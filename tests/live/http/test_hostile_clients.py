@@ -1,8 +1,9 @@
 """Malformed requests, sent as raw bytes to a live agent.
 
-Each gets a bounded response, and the next client is served. Hypercorn rejects invalid HTTP with the
-same status as Go's server, which Nomad uses; other requests get Go's whole response. If Go is
-installed, the expected responses are checked against it.
+Each must get a bounded response, and the agent must keep serving. For invalid HTTP,
+Hypercorn returns the same status as Go's server, which Nomad uses. For other requests,
+the whole response matches Go's. If Go is installed, the expected responses are checked
+against it.
 """
 
 from __future__ import annotations
@@ -50,7 +51,7 @@ def bad_level(level: bytes) -> Answer:
 
 
 BAD, ENCODED, TOO_LARGE = Answer(400, "", b""), Answer(501, "", b""), Answer(431, "", b"")
-"""Hypercorn's responses to invalid HTTP: Go's status, without its body."""
+"""Hypercorn's responses to invalid HTTP: the same status as Go, but an empty body."""
 REGIONS = Answer(200, JSON, b'["global"]')
 NO_ADDRESS = plain(400, "missing address to join")
 NOT_FOUND = Answer(404, "", b"")
@@ -141,7 +142,7 @@ async def bytes_for(address: Address, request: bytes) -> bytes:
 
 
 def answers_in(received: bytes) -> list[Answer]:
-    """Parse the responses on a connection; one without a length extends to the end."""
+    """Parse a connection's responses; a body without a length is read until EOF."""
     answers = []
     while received:
         head, _, received = received.partition(b"\r\n\r\n")
@@ -255,7 +256,7 @@ async def test_slow_sender_cannot_extend_request_timeout(
         await stream.send_all(UNFINISHED[what])
         begin, sent = trio.current_time(), 0
         with suppress(trio.BrokenResourceError):
-            while sent < 90:  # the body has 99 bytes
+            while sent < 90:  # never finish the body
                 await stream.send_all(b"x")
                 await trio.sleep(0.05)
                 sent += 1
@@ -302,7 +303,7 @@ async def test_no_parameter_value_crashes_an_endpoint(caplog: pytest.LogCaptureF
     one = alone(dev())
     asked = [endpoint for endpoint in ENDPOINTS if not endpoint.path.endswith(ENDLESS)]
     for number, (endpoint, name) in enumerate(itertools.product(asked, NAMES)):
-        value = VALUES[number % len(VALUES)]  # coprime counts cover every pair
+        value = VALUES[number % len(VALUES)]  # coprime lengths cover all pairs
         path = re.sub(r"\{.*\}", value, endpoint.path)
         for method in {"GET", "PUT"}.intersection(endpoint.methods):
             response = await one.send(method, f"{path}?{name}={value}&{name}=1")

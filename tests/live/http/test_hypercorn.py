@@ -104,7 +104,7 @@ async def test_disconnect_before_accept_leaks_nothing():
             client = await trio.open_tcp_stream(*listener.socket.getsockname())
             stream = await listener.accept()
             client.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
-            await client.aclose()  # this option makes it send a reset
+            await client.aclose()  # SO_LINGER 0 sends a TCP reset
             with pytest.raises(trio.BrokenResourceError):
                 await stream.receive_some()
             await HypercornConnection(App(), Config(), WorkerContext(None), stream)

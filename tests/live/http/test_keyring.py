@@ -22,14 +22,14 @@ from tests.live.http.recorded_agents import start_setup
 VECTORS = Path(__file__).parents[2] / "vectors" / "nomad-keyring.json"
 EXCHANGES: list[dict[str, Any]] = json.loads(VECTORS.read_text())["exchanges"]
 CHANGING = "gossip-encrypted"
-"""The setup whose requests are order-dependent."""
+"""The setup whose requests must be replayed in order."""
 
 KEY, OTHER = "cg8StVXbQJ0gPvMd9o7yrg==", "5K9OtfP7efFrNKe5WCQvXg=="
 LEFT_OUT = {
     "k1/GET /v1/agent/keyring/list [after install]": ("install", OTHER),
     "k1/GET /v1/agent/keyring/list [after use]": ("use", OTHER),
 }
-"""Steps that preceded an exchange but were omitted from the recording as duplicates."""
+"""Prerequisite steps for each exchange that the recording omitted as duplicates."""
 
 
 def encrypted(number: int) -> Any:

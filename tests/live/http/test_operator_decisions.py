@@ -48,7 +48,7 @@ async def test_scheduler_config_is_stored_and_supports_cas():
     assert restored.scheduler.scheduler_algorithm == "spread"
     assert list(read_image(one.state.snapshot()).indexes) == [
         "nodes"
-    ]  # only the tables of version 0.1.0
+    ]  # no tables newer than version 0.1.0
 
 
 @pytest.mark.parametrize(

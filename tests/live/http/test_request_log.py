@@ -1,4 +1,4 @@
-"""Request logging: like Nomad, an agent logs a failure as well as the completion."""
+"""Request logging: as in Nomad, a failed request logs both failure and completion."""
 
 from __future__ import annotations
 

@@ -37,7 +37,7 @@ def elsewhere() -> ServerConfig:
 
 
 def printed() -> Iterator[str]:
-    """Values with secrets, as logs and tracebacks print them."""
+    """Return values that contain secrets, formatted as in logs and tracebacks."""
     config = dev()
     server = msgspec.structs.replace(config.server, encrypt=KEY)
     foreign = {"vault.token": SECRET}
@@ -84,7 +84,7 @@ async def test_responses_and_logs_never_contain_caller_secret(
             headers = {"X-Nomad-Token": SECRET}
             response = await call(app, sample.method, sample.target, headers=headers, body=b"{}")
             body = response.body
-            if body.startswith(b"\x1f\x8b"):  # a profile
+            if body.startswith(b"\x1f\x8b"):  # gzip profile
                 body = gzip.decompress(body)
             assert SECRET.encode() not in body, sample
     assert len(caplog.records) > len(samples())

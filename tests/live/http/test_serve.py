@@ -130,7 +130,7 @@ async def test_connections_per_client_address_are_limited() -> None:
         assert await answer_on(third) == b""
         await first.aclose()
         answer = b""
-        while not answer:  # until the listener notices the first one closing
+        while not answer:  # until the listener frees the first connection's slot
             fourth = await one.connect()
             answer = await answer_on(fourth)
         assert answer.startswith(b"HTTP/1.1 200")

@@ -393,7 +393,7 @@ async def test_autopilot_config_matches_recording_and_can_be_set() -> None:
 
 
 async def test_body_keys_are_case_insensitive_and_null_is_ignored() -> None:
-    """Matches Go; otherwise the leader could silently get the opposite of the sent value."""
+    """Matches Go. Otherwise a key in the wrong case would be silently ignored."""
     found = await site()
     body = {"cleanupDeadServers": True, "minquorum": 5, "LastContactThreshold": None}
     assert (await found.ask("PUT", "/v1/operator/autopilot/configuration", body)).text == "true"

@@ -39,7 +39,7 @@ def batch(kind: type[MemberEvent], *names: str) -> MemberBatch:
 
 
 def test_batch_is_flushed_after_coalesce_period() -> None:
-    """serf-50: basic sum per period"""
+    """serf-50: events are batched once per period"""
     gatherer = MemberGatherer(period=3.0, quiet=1.0)
     assert gatherer.deadline == inf
     for tenths in range(0, 30, 5):
@@ -52,7 +52,7 @@ def test_batch_is_flushed_after_coalesce_period() -> None:
 
 
 def test_quiescence_flushes_batch_early() -> None:
-    """serf-50: quiescence flushes early"""
+    """serf-50: a batch is flushed early after a quiet period"""
     gatherer = UserEventGatherer(period=3.0, quiet=1.0)
     gatherer.take(user("deploy", 1), 10.0)
     gatherer.take(user("deploy", 2), 10.5)
@@ -60,7 +60,7 @@ def test_quiescence_flushes_batch_early() -> None:
 
 
 def test_non_coalesced_events_are_delivered_immediately() -> None:
-    """serf-50: unhandled events pass through"""
+    """serf-50: events that cannot be coalesced are delivered immediately"""
     batches = Batches(UserEventGatherer(), MemberGatherer())
     urgent = user("deploy", 1, coalesce=False)
     assert batches.receive(QUERY, 0.0) == [QUERY]
@@ -72,7 +72,7 @@ def test_non_coalesced_events_are_delivered_immediately() -> None:
 
 
 def test_coalescing_keeps_last_event_per_member() -> None:
-    """serf-50: member events reduce to the last per name, repeats suppressed except updates"""
+    """serf-50: each member's last event wins; duplicates are dropped, except for updates"""
     gatherer = MemberGatherer()
     story = [(MemberJoined, "a"), (MemberJoined, "b"), (MemberFailed, "a"), (MemberJoined, "c")]
     for kind, name in story:
@@ -87,7 +87,7 @@ def test_coalescing_keeps_last_event_per_member() -> None:
 
 
 def test_coalescing_keeps_newest_user_event_per_name() -> None:
-    """serf-50: user events keep only the newest ltime per name"""
+    """serf-50: only the user events with the highest Lamport time are kept for each name"""
     gatherer = UserEventGatherer()
     told = [user("deploy", 7, b"of one"), user("deploy", 7, b"of another"), user("restart", 3)]
     for event in (user("deploy", 5), told[0], user("deploy", 6), told[1], told[2]):

@@ -117,7 +117,7 @@ def test_warnings_page_matches_logged_warnings() -> None:
 def test_each_cause_is_logged_without_flooding_during_partition() -> None:
     log = Written()
     assert len(log.lines(QueueTooLong("event", 130, 0), QueueTooLong("query", 130, 0))) == 2
-    # The queue first grows and is then truncated, which is a separate warning.
+    # Truncation is logged separately from the queue depth warning.
     assert len(log.lines(QueueTooLong("event", 5000, 904))) == 1
     lost = [SendFailed(Address(f"10.0.{n // 250}.{n % 250}", 4648), "no route") for n in range(999)]
     assert len(log.lines(*lost)) == CAUSES_MAX + 1

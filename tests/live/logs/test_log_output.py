@@ -207,5 +207,5 @@ async def test_unwritable_log_file_is_reported_once(
     [file] = files(path.parent)
     *written, last = messages(file)
     assert last == lines[-1].message == "log output recovered"
-    # The number of early lines depends on thread scheduling.
+    # How many of the first lines are lost depends on thread scheduling.
     assert written == [each.message for each in lines[:-1]][lines[-1].pairs["lost"] :]

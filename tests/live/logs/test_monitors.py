@@ -140,7 +140,7 @@ async def test_monitor_limit_applies_to_local_and_forwarded_readers() -> None:
                         async with reading(agent, query) as refused:
                             answer = b"HTTP/1.1 429 [^{]*" + refusal
                             await text_until(refused, answer)
-                    async with reading(s2, "") as another:  # s2 has no readers of its own log yet
+                    async with reading(s2, "") as another:  # s2's own log has no readers yet
                         await text_until(another, b"{}")
                 await until(lambda: s1.log.readers == 1)
                 async with reading(s1, "") as next_one:

@@ -32,7 +32,7 @@ pytestmark = pytest.mark.live
 
 @asynccontextmanager
 async def server() -> AsyncIterator[tuple[LiveAgent, httpx.AsyncClient]]:
-    """A regional leader and a client for its HTTP API."""
+    """Run a region's leader and a client for its HTTP API."""
     block = ServerConfig(enabled=True, bootstrap_expect=1)
     quick = {"server.raft_multiplier": 0.2}
     config = server_config("s1", server=block, foreign=quick, enable_debug=True)
@@ -109,7 +109,7 @@ async def test_profile_stops_on_disconnect() -> None:
 async def test_trace_records_task_activity() -> None:
     """pprof-5"""
     async with server() as (_, http), trio.open_nursery() as nursery:
-        nursery.start_soon(keep_busy, http)  # an idle agent may start no task for a second
+        nursery.start_soon(keep_busy, http)  # an idle agent may not start any tasks
         began = trio.current_time()
         answer = await http.get("/v1/agent/pprof/trace", params={"seconds": 1})
         waited_us = 1e6 * (trio.current_time() - began)

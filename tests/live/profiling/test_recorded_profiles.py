@@ -38,7 +38,7 @@ GROUPS = {
 }
 SERVER_OF = {"dc1n": "d1", "dc2n": "d1", "c1": "s1", "ec1": "e1"}
 STAND_INS = {"s2": "s1", "s3": "s1", "nl1": "s1", "g1": "s1", "gc1": "c1"}
-"""Substitutes for recorded agents that have the same configuration."""
+"""Maps recorded agents to substitutes with the same configuration."""
 
 HEADERS = ("content-type", "content-disposition", "location", "vary", "x-content-type-options")
 

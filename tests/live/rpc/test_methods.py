@@ -47,7 +47,7 @@ NOBODY = "00000000-1111-2222-3333-444444444444"
 
 
 def methods_of(config: AgentConfig | None = None) -> AgentMethods:
-    """The RPC methods of a regional leader."""
+    """Return the RPC method table of a region's leader."""
     raft = FakeRaft.alone(Address("127.0.61.1", 4647))
     return AgentMethods(AgentWorld().start(config or server(1), raft).agent)
 

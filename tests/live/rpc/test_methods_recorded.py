@@ -1,7 +1,7 @@
 """Replays recorded calls of real agents and tools against our RPC methods.
 
-Replies must have the same fields and values, except for names, addresses and implementation
-details. Servers whose recorded reply needs a leader have one here.
+Replies must have the same fields and values, except for names, addresses and
+implementation details. A leader is set up wherever the recorded reply requires one.
 """
 
 from __future__ import annotations
@@ -42,7 +42,7 @@ SERVERS = ("s1", "s2", "s3", "s-leader", "s-follower", "g1", "e1", "a1", "d1", "
 """Recorded servers that are replayed; the others need TLS, Raft or a client node."""
 
 PLAYED_AT = {"agents/Status.Peers": "nl1"}
-"""Calls recorded before there was a leader, mapped to a leaderless server."""
+"""The leaderless server to use for each call recorded before the first election."""
 
 NOT_RECORDED = {
     "ACL.DeletePolicies",
@@ -149,7 +149,7 @@ NODES = {"global": "agents/Node.Register", "eu": "agents/Node.Register region eu
 
 
 def recorded_state(region: str) -> StateStore:
-    """Rebuild the state of a region's recorded servers from their indexes."""
+    """Rebuild a region's recorded state, using the recorded Raft indexes."""
     state = StateStore()
     request = METHODS["Node.Register"].arguments.decode_untrusted(arguments_of(NODES[region]))
     node = msgspec.structs.replace(request.node, computed_class=computed_class(request.node))
@@ -287,7 +287,7 @@ def _node(body: dict[bytes, Any]) -> object:
         return body
     assert node[b"ComputedClass"].startswith(b"v1:")
     events = [{**event, b"Timestamp": _in_utc(event[b"Timestamp"])} for event in node[b"Events"]]
-    del events[0][b"Timestamp"]  # from the first registration, which is a separate recording
+    del events[0][b"Timestamp"]  # set by an earlier registration, recorded separately
     other = {b"ComputedClass": b"", b"Events": events, b"StatusUpdatedAt": 0}
     return {**body, b"Node": {**node, **other}}
 
@@ -357,7 +357,7 @@ def test_recorded_messages_round_trip(call: Recorded) -> None:
 
 
 class RecordedStream(NamedTuple):
-    """One recorded streaming call: the bytes sent and the wrappers received."""
+    """One recorded streaming call: the bytes sent and the frames received."""
 
     name: str
     server: str
@@ -400,11 +400,11 @@ async def test_stream_matches_recording(stream: RecordedStream) -> None:
 
 
 class Enough(Exception):
-    """Raised when the recorded number of wrappers has been sent."""
+    """Raised once as many frames have been sent as in the recording."""
 
 
 class Recorder:
-    """A `StreamWriter` that records a limited number of wrappers."""
+    """A `StreamWriter` that records a limited number of frames."""
 
     def __init__(self, limit: int) -> None:
         self.wrappers: list[dict[bytes, object]] = []

@@ -602,6 +602,6 @@ async def test_streaming_call_fails_on_malformed_reply(
             await wait_all_tasks_blocked()
             await server.send_all(ack() + answer)
         assert text in failures[0].text
-        # If a reset immediately follows the reply, the request may not have been sent.
+        # A reset right after the reply can arrive before the request is sent.
         assert failures[0].may_have_happened <= happened
         await server.aclose()

@@ -162,7 +162,7 @@ def test_heartbeat_is_distinguished_from_empty_append_entries() -> None:
     question = AppendEntries(3, A, 0, 0, ())
     assert b"\xa7Entries\xc0" in encode_request(heartbeat, 2)
     assert b"\xa7Entries\x90" in encode_request(question, 2)
-    # With non-zero indexes, nil entries mean an empty list.
+    # If the indexes are non-zero, nil `Entries` decodes as an empty list.
     odd = encode_request(AppendEntries(3, A, 5, 2, (), 4), 2).replace(b"s\x90", b"s\xc0")
     asked = decode_request_untrusted(RequestType.APPEND_ENTRIES, odd[1:])
     assert asked.request == AppendEntries(3, A, 5, 2, (), 4)

@@ -171,7 +171,8 @@ async def test_pre_vote_is_marked_unsupported_after_two_disconnects() -> None:
         assert (await made.inbox.until(2))[1] == RequestFailed(
             2, Failure.UNSUPPORTED, f"connection to {B}: EOF"
         )
-        # A disconnect on an idle connection proves nothing; it takes two new connections.
+        # An idle connection may close for other reasons, so the request must also fail on two new
+        # connections.
         assert len(made.connections) == 3
 
 
@@ -317,7 +318,7 @@ async def test_peer_exceeding_buffer_limit_is_disconnected() -> None:
         assert made.other.unanswered_bytes == 0
         assert made.other.ticket_count == 0
         for item in made.other_inbox.requests():
-            made.other.answer(item.ticket, YES)  # the connection is already closed
+            made.other.answer(item.ticket, YES)  # no-op: the connection is closed
 
 
 async def test_peer_stalling_mid_request_is_disconnected(autojump_clock: MockClock) -> None:

@@ -1,4 +1,4 @@
-"""Streaming calls: the handshake, request and response wrappers."""
+"""Streaming calls: the handshake, the request and the response frames."""
 
 from __future__ import annotations
 

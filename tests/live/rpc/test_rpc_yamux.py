@@ -411,7 +411,7 @@ def test_go_away_from_peer_prevents_new_streams() -> None:
     with pytest.raises(SessionClosed, match="not accepting"):
         pair.a.open_stream()
     assert pair.a.send(stream, b"goes on") == 7
-    assert pair.b.open_stream() == 2  # the other direction is open
+    assert pair.b.open_stream() == 2  # b can still open streams
     assert pair.to_a() == [PeerOpened(2)]
 
 

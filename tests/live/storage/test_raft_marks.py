@@ -1,4 +1,4 @@
-"""Other servers' progress marks are persisted; a corrupt file is ignored."""
+"""The recorded progress of other servers is persisted; a corrupt file is ignored."""
 
 from __future__ import annotations
 

@@ -258,7 +258,7 @@ def test_modified_rows_are_detected(tmp_path: Path, sql: str, what: str) -> None
     text = refused(tmp_path)
     assert str(tmp_path / FILE) in text
     assert what in text
-    assert "move" in text  # how to recover
+    assert "move" in text  # recovery hint
 
 
 def cut(path: Path, size: int) -> None:
@@ -336,7 +336,7 @@ def test_non_file_log_path_is_reported(tmp_path: Path) -> None:
 
 
 def test_unwritable_log_is_not_reported_as_corrupt(tmp_path: Path) -> None:
-    """An operator would delete a log that is reported as corrupt."""
+    """A false corruption error could lead an operator to delete a valid log."""
     filled(tmp_path)
     (tmp_path / f"{FILE}-wal").mkdir()
     with pytest.raises(

@@ -106,7 +106,7 @@ async def test_truncated_line_does_not_corrupt_others(tmp_path: Path) -> None:
 async def test_hung_disk_does_not_block_agent(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """serf-49: a blocked consumer never blocks the writer."""
+    """serf-49: a blocked snapshot write never blocks the agent."""
     answers, tried = threading.Event(), threading.Event()
 
     def hang(path: Path, data: bytes, is_synced: bool) -> None:
@@ -146,7 +146,7 @@ async def test_leave_is_persisted_before_it_is_broadcast(tmp_path: Path) -> None
 
 
 async def test_clock_advance_without_event_is_persisted(tmp_path: Path) -> None:
-    """Other members' intents advance the clock. Nothing is written while it is unchanged."""
+    """Intents from other members advance the clock, which is written only on change."""
     kept = SnapshotNode(tmp_path / "snapshot")
     writes: list[str] = []
     kept.file.note_write = lambda what, seconds: writes.append(what)
@@ -247,7 +247,7 @@ async def test_restarted_server_rejoins_known_members(tmp_path: Path, leaves: bo
 
 
 async def test_server_does_not_rejoin_after_leave(tmp_path: Path) -> None:
-    """serf-22: restart after a leave does not rejoin unless RejoinAfterLeave."""
+    """serf-22: a node that left does not rejoin on restart, unless RejoinAfterLeave is set."""
     journal = tmp_path / "journal"
     gossip = msgspec.structs.replace(LOCAL, journal=str(journal), rejoin_after_leave=False)
     folder = tmp_path / "server" / "serf"

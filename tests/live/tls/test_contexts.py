@@ -446,7 +446,7 @@ def test_checksum_covers_all_three_files(pki: Pki) -> None:
 
 
 def test_intermediate_ca_is_accepted_as_trust_anchor(pki: Pki, tmp_path: Path) -> None:
-    """As in Go, everything in ca_file is trusted; here it is the certificate itself."""
+    """As in Go, any certificate in ca_file is a trust anchor, even a leaf."""
     files = pki.issue()
     tls = AgentTls(pki.config(files, ca_file=files.certificate))
     assert rpc_call(tls, tls) == ("", "")

@@ -21,7 +21,7 @@ SHOWN_OTHERWISE = (
     "Plugins",
     "Server.DefaultSchedulerConfig",
 )
-"""Ignored keys, which `/v1/agent/self` returns verbatim."""
+"""Keys that we ignore and `/v1/agent/self` returns unparsed, unlike Nomad."""
 
 
 def flat(value: object, path: str = "") -> Iterator[tuple[str, object]]:

@@ -155,7 +155,7 @@ def test_keys_are_case_insensitive_and_booleans_may_be_numbers(write: Write) -> 
 
 
 def test_numbers_in_string_fields_are_kept_verbatim(write: Write) -> None:
-    """1.10 is a later version than 1.1."""
+    """Parsing version 1.10 as a number would turn it into 1.1."""
     config = load(write("server { upgrade_version = 1.10 } client { meta { release = 2.0 } }"))
     assert config.server.upgrade_version == "1.10"
     assert config.foreign["client.meta"] == {"release": "2.0"}

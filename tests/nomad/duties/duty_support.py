@@ -60,7 +60,7 @@ def member(number: int, status: Status = Status.ALIVE, /, **tags: str) -> Member
 
 
 def identity(name: str, node_id: str, **fields: Any) -> ServerIdentity:
-    """Return the identity of a swimnomad server in this region, with one process per name."""
+    """Return a swimnomad server's identity; the instance ID is derived from its name."""
     given = {"region": "global", "instance": f"process of {name}", **fields}
     return ServerIdentity(PROGRAM, RAFT_FORMAT, name, node_id=node_id, **given)
 
@@ -159,7 +159,7 @@ class World:
         return []
 
     def resident(self, at: Address) -> ServerIdentity | None:
-        """Return the server at an address: the test's override, or else the live member."""
+        """Return the identity at an address, from `answers` or else from the member list."""
         if at in self.answers:
             return self.answers[at]
         for server in self.view.servers.values():

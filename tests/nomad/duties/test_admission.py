@@ -212,7 +212,7 @@ def test_clone_takes_over_when_original_is_permanently_gone() -> None:
 
 
 def test_raft_ignores_clone_until_leader_admits_it() -> None:
-    """The original may have voted and merely be paused, even after a force-leave."""
+    """The original may only be paused, even after a force-leave, and may have voted."""
     peers = tuple(peer(number, name=f"id-{number}") for number in (1, 2, 3))
     found = world(*(member(number, raft_vsn="3") for number in (1, 2, 3)), expect=0, peers=peers)
     found.announce(MemberLeft(member(3, Status.LEFT, raft_vsn="3")))
@@ -229,7 +229,7 @@ def test_raft_ignores_clone_until_leader_admits_it() -> None:
 
 
 def test_moved_original_takes_precedence_over_clone() -> None:
-    """The order of their names does not matter."""
+    """The result does not depend on how the server names sort."""
     found = region(raft_vsn="3")
     found.announce(MemberFailed(member(2, Status.FAILED, raft_vsn="3")))
     assert not changes(found.announce(MemberJoined(clone(10, 2, raft_vsn="3"))))
@@ -271,7 +271,7 @@ def test_moved_server_keeps_its_vote_and_id() -> None:
 
 
 def test_moved_server_is_replaced_when_ids_are_addresses() -> None:
-    """The old entry is removed first: four voters with one dead would need all three others."""
+    """Remove before adding: with four voters and one dead, quorum needs all the rest."""
     found = region()
     found.announce(MemberFailed(member(2, Status.FAILED)))
     effects = found.announce(MemberJoined(at(2, 22)))
@@ -279,7 +279,7 @@ def test_moved_server_is_replaced_when_ids_are_addresses() -> None:
 
 
 def test_departed_voter_is_kept_if_needed_for_quorum() -> None:
-    """With the second of three servers dead, removing the third would lose the quorum."""
+    """One of three servers is dead, so removing another would lose the quorum."""
     found = region()
     found.view.raft = msgspec.structs.replace(found.view.raft, voter_contacts=(13.0, 0.1))
     assert not changes(found.announce(MemberLeft(member(3, Status.LEFT))))

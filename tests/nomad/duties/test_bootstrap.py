@@ -141,7 +141,7 @@ def test_log_received_during_peer_query_is_kept() -> None:
 
 
 def silent(found: World, ask: AskPeers) -> list[DutyEffect]:
-    """Set up a region whose third server does not answer the peer query."""
+    """Answer the peer query for every server except s3."""
     answers: dict[str, tuple[str, ...] | None] = {server.name: () for server in ask.servers}
     return found.feed(PeersReported(ask.number, {**answers, "s3.global": None}))
 
@@ -161,7 +161,7 @@ def test_unanswered_peer_query_is_retried_with_backoff() -> None:
 
 
 def test_bootstrap_ignores_unverified_servers() -> None:
-    """Forged members: a different expected count, bootstrap mode, and an extra server."""
+    """The forged members have a different expected count, bootstrap mode, or valid tags."""
     found = world(member(1), member(2))
     found.answers = {address(number): None for number in (7, 8, 9)}
     found.feed(Started())
@@ -177,7 +177,7 @@ def test_bootstrap_ignores_unverified_servers() -> None:
 
 
 def test_clone_is_excluded_from_initial_configuration() -> None:
-    """Every server decides this independently, including the clone."""
+    """Each server, including the clone, makes this decision independently."""
     members = [member(1), member(2), member(3, id="id-2")]
     for own in (1, 2):
         found = world(*members, own_name=f"s{own}.global")

@@ -162,7 +162,7 @@ def test_new_leader_reconciles_members_with_peers() -> None:
         peers=(peer(1), peer(3), peer(4), peer(5)),
         leads=True,
     )
-    # Meanwhile, the first server's identity is being verified.
+    # The removal comes first because s2's identity must be verified before it is added.
     assert changes(found.effects) == [("remove", peer(3)), ("add", peer(2))]
 
 
@@ -283,7 +283,7 @@ def test_server_with_new_id_replaces_old_peer() -> None:
         ("add", new),
     ]
     assert new in found.view.peers
-    # With addresses as IDs, Raft sees the same server.
+    # When Raft uses addresses as IDs, a new node ID does not change the peer.
     old = world(*three(), peers=VOTERS, leads=True)
     assert not changes(old.announce(MemberJoined(member(2, id="new"))))
 
@@ -518,7 +518,7 @@ def test_heartbeat_during_leadership_check_keeps_node_up() -> None:
 
 
 def test_resumed_leader_does_not_mark_nodes_down() -> None:
-    """nomad#4666: this also applies if it is still the leader, as in a single-server region."""
+    """nomad#4666: also covers a server that stays leader, as in a single-server region."""
     found = with_nodes(10)
     for number in range(1, 11):
         found.heartbeats.reset(uuid(number), found.now)

@@ -35,7 +35,7 @@ def among_nomad_servers(expect: int, *peers: RaftPeer) -> World:
 
 
 def told(found: World, effects: list[DutyEffect], *peers: str) -> list[DutyEffect]:
-    """Answer a real server's peer query with the given peers."""
+    """Answer the peer query on behalf of a real Nomad server."""
     (ask,) = only(AskPeers, effects)
     return found.feed(PeersReported(ask.number, {ask.servers[0].name: peers}))
 

@@ -105,7 +105,7 @@ def test_failed_status_write_is_retried() -> None:
 
 @pytest.mark.parametrize("first", ["tick", "heartbeat"])
 def test_resumed_leader_does_not_mark_nodes_down(first: str) -> None:
-    """nomad#4666, for any first input and any pause length."""
+    """nomad#4666: covers both a tick and a heartbeat as the first input after a pause."""
     made = deadlines()
     for number in range(1, 20):
         made.reset(uuid(number), 0.0)

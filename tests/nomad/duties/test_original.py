@@ -19,11 +19,11 @@ from swimnomad.protocol.serf.events import MemberJoined
 from tests.nomad.duties.duty_support import World, address, identity, member, only, world
 
 ELSEWHERE = RaftPeer("id-1", address(9))
-"""This server's entry in the log; it now runs at the first address."""
+"""This server's Raft configuration entry, which has its previous address."""
 
 
 def at_another_address(*, is_copy: bool) -> tuple[World, list[DutyEffect]]:
-    """Start a server at an address not in its log; return it and its initial effects."""
+    """Start a server whose address has changed; return it and its initial effects."""
     found = world(member(1, raft_vsn="3"), expect=0, peers=(ELSEWHERE,))
     found.answers[address(9)] = identity("s9.global", "id-1", voters=1) if is_copy else None
     return found, found.feed(Started())
@@ -81,7 +81,7 @@ def test_clone_participates_while_original_is_silent() -> None:
 @pytest.mark.parametrize(
     ("ours", "theirs", "yields"),
     [
-        ((1, 5), (3, 9), True),  # a region, and a clone of its single-server state
+        ((1, 5), (3, 9), True),  # a single-server clone yields to the full region
         ((3, 9), (1, 5), False),
         ((1, 9), (1, 5), True),  # two single-server leaders
         ((1, 5), (1, 9), False),

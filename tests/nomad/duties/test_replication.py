@@ -81,7 +81,7 @@ class Regions:
     waiting: list[AskRegion] = field(default_factory=list)
 
     async def settle(self) -> list[DutyEffect]:
-        """Run until all requests are blocking queries; return the effects."""
+        """Run until only blocking queries are pending; return the effects."""
         new: list[DutyEffect] = []
         while self.leader.effects or any(map(self._is_answered, self.waiting)):
             effects, self.leader.effects = self.leader.effects, []

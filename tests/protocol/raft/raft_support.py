@@ -102,7 +102,7 @@ class Rig:
         self.timers: dict[Timer, float] = {}
         self._tickets = 0
         begun = self.feed(Start())
-        if forgets:  # peers have no marks for this server
+        if forgets:  # peers have no record of its progress
             for number, _ in self.sent(Recall).values():
                 self.answer(number, RecallReply())
         self.effects = begun

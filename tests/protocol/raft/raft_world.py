@@ -233,7 +233,7 @@ class Host:
                 self.state, self.applied = self.disk.contents, snapshot.last_index
                 world.invariants.note_state(self.address, self.applied, self.state)
             case Remember():
-                pass  # marks are not persisted in this driver
+                pass  # this driver does not persist peer progress
             case TakeSnapshot(snapshot):
                 assert snapshot.last_index == self.applied
                 contents = self.state

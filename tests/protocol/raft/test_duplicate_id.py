@@ -40,7 +40,7 @@ REQUESTS = (
 
 
 def kept(rig: Rig) -> tuple[Mark, ...]:
-    """Return the marks persisted by the last input."""
+    """Return the progress marks persisted while handling the last input."""
     (effect,) = rig.of(Remember)
     return effect.marks
 
@@ -85,7 +85,7 @@ def test_suspended_server_does_not_bootstrap() -> None:
 
 
 def test_copied_log_is_distrusted_until_server_catches_up() -> None:
-    """This also applies after a restart, even if no mark shows missing entries."""
+    """The log stays untrusted after a restart, even if no entries are known to be missing."""
     rig = Rig("a", 1)
     rig.feed(StandAside(WHY, is_copy=True))
     marks = kept(rig)

@@ -151,14 +151,15 @@ def test_introduced_server_is_accepted_as_sender() -> None:
     rig = Rig()
     rig.feed(Introduce(frozenset({"x"})))
     assert rig.ask(AppendEntries(9, "x")) == AppendEntriesReply(9, 1, True)
-    # After introductions, a server without a configuration accepts only those servers.
+    # Once it has received `Introduce`, a server with no configuration accepts only the listed
+    # servers.
     rig = Rig("")
     rig.feed(Introduce(frozenset({"x"})))
     refused(rig, AppendEntries(9, "b"), "not a server")
 
 
 def test_servers_from_other_regions_are_rejected() -> None:
-    """A new server waits for its own region, even if another region contacts its address."""
+    """A new server rejects other regions' leaders and waits for its own."""
     rig = Rig("")
     rig.feed(Introduce(frozenset(), frozenset({"x"})))
     refused(rig, AppendEntries(9, "x"), "x is a server of another region")

@@ -1,4 +1,4 @@
-"""Detection of lost log entries from peers' marks, and its effect on voting."""
+"""Detecting lost log entries from peers' progress marks, and the effect on voting."""
 
 from __future__ import annotations
 

@@ -178,7 +178,7 @@ def success_reply(request: Request) -> Reply:
 
 
 def rejection_reply(request: Request, number: int = 0) -> Reply:
-    """`number` is the last index of a follower, or a voter's term."""
+    """Return a rejection; `number` is the follower's last index or the voter's term."""
     match request:
         case AppendEntries(term):
             return AppendEntriesReply(term, number, False, True)

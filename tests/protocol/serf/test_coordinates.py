@@ -35,7 +35,7 @@ def far(seconds: float) -> Coordinate:
 
 
 def test_distance_includes_heights_and_valid_adjustments() -> None:
-    """serf-51: coordinate maths"""
+    """serf-51: coordinate arithmetic."""
     a, b = at(-0.5, 1.3, 2.4), at(1.2, -2.3, 3.4)
     assert raw_distance(a, b) == 4.104875150354758
     assert distance(a, b) == pytest.approx(4.104875150, abs=1e-9)
@@ -48,7 +48,7 @@ def test_distance_includes_heights_and_valid_adjustments() -> None:
 
 
 def test_force_moves_coordinate_and_separates_coincident_points_randomly() -> None:
-    """serf-51: force 5.3 on the origin from (0,0,2.9) → (0,0,−5.3)"""
+    """serf-51: a force of 5.3 from (0, 0, 2.9) moves the origin to (0, 0, −5.3)."""
     rng = random.Random(1)
     assert push(at(0, 0, 0), 5.3, at(0, 0, 2.9), rng).vec == pytest.approx((0, 0, -5.3))
     moved = push(at(0, 0, 0), 1.0, at(0, 0, 0), rng)
@@ -69,7 +69,7 @@ def test_zero_direction_falls_back_to_first_axis() -> None:
 
 
 def test_latency_filter_ignores_one_outlier_in_three() -> None:
-    """serf-52: latency filter"""
+    """serf-52: the latency filter discards outliers."""
     mine = Coordinates("me", random.Random(1))
     measured = (0.201, 0.200, 0.207, 1.9, 0.203, 0.199, 0.211)
     usual = (0.201, 0.201, 0.201, 0.207, 0.207, 0.203, 0.203)
@@ -91,7 +91,7 @@ def test_latency_filter_ignores_one_outlier_in_three() -> None:
 def test_invalid_update_is_rejected_without_state_change(
     other: Coordinate, rtt: float, reason: str
 ) -> None:
-    """serf-53: coordinate update refuses NaN, wrong dimensions, RTT < 0 or > 10 s"""
+    """serf-53: updates with NaN, wrong dimensions or an RTT outside 0-10 s are rejected."""
     mine = Coordinates("me", random.Random(1))
     assert mine.update("other", other, rtt) == reason
     assert mine.known == {"me": ORIGIN}
@@ -139,7 +139,7 @@ def test_coordinates_predict_rtt_in_line_topology() -> None:
 
 
 def test_peer_coordinates_are_cached_and_removed_on_reap() -> None:
-    """serf-33: coordinates start at the origin, both nodes cache each other after probing"""
+    """serf-33: coordinates start at the origin; probing caches the peer's coordinate."""
     net = Net(latency=0.02)
     a, b = net.add(serf_config("a", coordinates=True)), net.add(serf_config("b", coordinates=True))
     assert a.node.coordinates == {"a": ORIGIN}
@@ -158,7 +158,7 @@ def test_peer_coordinates_are_cached_and_removed_on_reap() -> None:
 
 
 def test_disabled_coordinates_are_neither_sent_nor_cached() -> None:
-    """serf-33: disabled coordinates produce no cache"""
+    """serf-33: nothing is cached when coordinates are disabled."""
     net = Net()
     a, b = net.add(serf_config("a", coordinates=True)), net.add(serf_config("b"))
     b.join(a)
@@ -175,7 +175,7 @@ def test_disabled_coordinates_are_neither_sent_nor_cached() -> None:
     ids=["another version", "nonsense", "two dimensions"],
 )
 def test_invalid_ping_payload_is_reported_and_ignored(payload: bytes) -> None:
-    """serf-34: ignores a ping payload with unknown version byte, and wrong dimensions"""
+    """serf-34: a ping payload with an unknown version or wrong dimensions is ignored."""
     a = Net().add(serf_config("a", coordinates=True))
     a.node._on_swim_event[PingCompleted](PingCompleted("b", 0.01, payload), 1.0)
     assert a.node.coordinates == {"a": ORIGIN}

@@ -19,7 +19,7 @@ def test_buffered_intent_is_replaced_only_by_strictly_newer_intent() -> None:
 
 
 def test_intents_are_looked_up_by_name_and_kind() -> None:
-    """serf-17: lookup by type."""
+    """serf-17: buffered intents are looked up by node name and type."""
     buffer = IntentBuffer(limit=10)
     buffer.upsert("a", JOIN, 5, now=0.0)
     assert buffer.find("b") is None
@@ -28,7 +28,7 @@ def test_intents_are_looked_up_by_name_and_kind() -> None:
 
 
 def test_intents_expire_by_arrival_time_not_lamport_time() -> None:
-    """serf-17: expiry by wall time."""
+    """serf-17: buffered intents expire by wall-clock time."""
     buffer = IntentBuffer(limit=10)
     buffer.upsert("old", JOIN, 1000, now=0.0)
     buffer.upsert("older-leave", LEAVE, 1, now=0.0)

@@ -107,7 +107,7 @@ def test_unresponsive_node_is_reported_as_missing() -> None:
 
 
 def test_keyring_is_persisted_after_each_change() -> None:
-    """serf-30: install adds a key and keeps the primary first; use moves it; remove deletes."""
+    """serf-30: install appends a key, use makes it the primary, and remove deletes it."""
     kept: list[tuple[bytes, ...]] = []
     problem = ""
 
@@ -147,7 +147,7 @@ def test_key_list_is_truncated_to_response_size_limit(count: int, shown: int) ->
     def fits(payload: bytes) -> bool:
         return len(encode_serf(QueryResponse(0, 0, "", 0, payload))) <= 1024
 
-    # Serf's own test has no primary key.
+    # Omit the primary key, as Serf's own test does.
     response = decode_serf_untrusted(list_keys(keys, "", 1024, fits))
     assert isinstance(response, KeyResponse)
     assert response.keys == tuple(keys[:shown])

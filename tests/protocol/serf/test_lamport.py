@@ -1,4 +1,4 @@
-"""Lamport clocks: the recorded script, and overflow, which Serf does not handle."""
+"""Lamport clocks: replay of a recorded script, and overflow (unhandled in Serf)."""
 
 from __future__ import annotations
 

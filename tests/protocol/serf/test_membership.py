@@ -155,7 +155,7 @@ def test_update_replaces_tags_port_and_versions() -> None:
 
 
 def test_newer_join_intent_advances_status_time_and_cancels_leaving() -> None:
-    """serf-37: a newer join sets status ltime and clock (ltime+1), and cancels leaving."""
+    """serf-37: a newer join updates the status ltime and the clock, and cancels a leave."""
     bench = Bench()
     bench.bring("b", Status.LEAVING)
     assert bench.m.on_join_intent("b", 20, 1.0) == PASS_ON
@@ -190,7 +190,7 @@ def test_join_intent_does_not_revive_departed_member(status: Status) -> None:
 
 
 def test_newer_leave_intent_marks_alive_member_leaving() -> None:
-    """serf-38: a newer leave sets leaving and advances the clock; an older one is dropped."""
+    """serf-38: a newer leave marks the member leaving; an older one is dropped."""
     bench = Bench()
     bench.bring("b", Status.ALIVE)
     assert bench.m.on_leave_intent("b", 30, 1.0) == PASS_ON
@@ -373,7 +373,7 @@ def test_only_expired_members_are_reaped() -> None:
 
 
 def test_reaping_removes_expired_join_and_leave_intents() -> None:
-    """serf-16: reaps buffered intents older than RecentIntentTimeout, both types."""
+    """serf-16: join and leave intents are reaped after RecentIntentTimeout."""
     bench = Bench(recent_intent_timeout=10.0)
     bench.m.on_join_intent("x", 3, 0.0)
     bench.m.on_leave_intent("y", 3, 0.0)
@@ -383,7 +383,7 @@ def test_reaping_removes_expired_join_and_leave_intents() -> None:
 
 
 def test_application_can_override_reap_timeout_per_member() -> None:
-    """serf-36: the per-member timeout hook can force an early reap, in both lists."""
+    """serf-36: the per-member timeout hook can reap failed and left members early."""
     bench = Bench(reconnect_timeout=10.0, tombstone_timeout=20.0)
     bench.bring("f", Status.FAILED)
     bench.bring("l", Status.LEFT)

@@ -60,7 +60,7 @@ def deliver(host: Host, message: SerfMessage | bytes) -> None:
 
 
 def introduce(host: Host, name: str, incarnation: int = 1) -> None:
-    """An alive message about a node that does not exist."""
+    """Deliver an alive message for a fake node."""
     alive = Alive(name, incarnation, b"\x0a\x09\x09\x09", 7946, b"\xff\x80", VERSIONS)
     host.feed(DatagramReceived(encode(alive), PEER))
 
@@ -270,7 +270,7 @@ def test_rebroadcast_preserves_original_bytes(host: Host) -> None:
 
 
 def test_relay_forwards_inner_message_without_decoding_it(host: Host) -> None:
-    """serf-48: header, then the inner bytes, forwarded verbatim to DestAddr."""
+    """serf-48: the bytes after the relay header are forwarded verbatim to DestAddr."""
     inner = b"\x05anything, even what nobody understands"
     relay = encode_serf(Relay(b"\x0a\0\0\x07", 4648, "py1", inner))
     effects = host.node.handle(DatagramReceived(b"\x08" + relay, PEER), 0.0)
@@ -380,7 +380,7 @@ def test_intents_implied_by_merged_state_are_not_rebroadcast(host: Host) -> None
 
 
 def test_local_state_has_local_status_and_full_event_buffer(host: Host) -> None:
-    """serf-43: EventBuffer slots."""
+    """serf-43: the local state includes every EventBuffer slot."""
     state = exchange(host, MemberState(0))
     assert len(state.events) == 512
     assert "me" in state.status_ltimes

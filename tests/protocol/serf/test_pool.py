@@ -38,7 +38,7 @@ def test_joined_nodes_see_each_other_as_alive() -> None:
 
 
 def test_join_sets_status_time_and_advances_clock() -> None:
-    """serf-40: a new node has status ltime 1 and a later clock; a leave advances the clock."""
+    """serf-40: a join sets the status ltime to 1; joins and leaves advance the clock."""
     net, a, b = two()
     net.until(lambda: a.node.members["b"].status_ltime == 1)
     before = int(a.node.stats()["member_time"])
@@ -48,7 +48,7 @@ def test_join_sets_status_time_and_advances_clock() -> None:
 
 
 def test_killed_node_is_marked_failed_then_reaped() -> None:
-    """serf-2: member-join, then member-failed, then member-reap."""
+    """serf-2: a killed node causes member-join, member-failed and member-reap events."""
     net, a, b = two(reconnect_timeout=0.0)
     b.kill()
     net.until(lambda: a.status("b") == "unknown")
@@ -56,7 +56,7 @@ def test_killed_node_is_marked_failed_then_reaped() -> None:
 
 
 def test_graceful_leave_marks_node_left() -> None:
-    """serf-3: member-join then member-leave; the status becomes left."""
+    """serf-3: a graceful leave emits member-leave and sets the status to left."""
     net, a, b = two()
     leave(b)
     net.until(lambda: a.status("b") == "left")
@@ -86,7 +86,7 @@ def test_leave_rejoin_leave_converges_to_left_and_queues_drain() -> None:
 
 
 def test_force_leave_marks_failed_node_left_everywhere() -> None:
-    """serf-5: join, failed, leave when a failed node is force-left."""
+    """serf-5: force-leaving a failed node emits member-leave after member-failed."""
     net = Net()
     a, b, c = net.pool(3)
     c.kill()
@@ -181,7 +181,7 @@ def test_live_node_that_missed_its_prune_rejoins_after_push_pull() -> None:
 
 @pytest.mark.parametrize("prune", [False, True])
 def test_leave_with_same_ltime_as_missed_join_is_refuted(prune: bool) -> None:
-    """A push/pull shows no difference, so the member is contacted directly."""
+    """A push/pull cannot break the ltime tie, so the member is contacted directly."""
     net = Net()
     a, b = net.add(serf_config("a")), net.add(serf_config("b"))
     net.loss = 1.0  # Drop all UDP packets, so that neither the join nor the leave intent arrives.
@@ -200,7 +200,7 @@ def test_leave_with_same_ltime_as_missed_join_is_refuted(prune: bool) -> None:
 
 @pytest.mark.parametrize("prune", [False, True])
 def test_upstream_agent_rejoins_after_missing_its_force_leave(prune: bool) -> None:
-    """Serf silently adopts a status time, and then refutes only newer leaves."""
+    """Upstream Serf adopts a status ltime silently, then refutes only newer leaves."""
     net = Net()
     a = net.add(serf_config("a"))
     real = net.add(serf_config("real", gossip={"compat": "upstream"}))
@@ -241,7 +241,7 @@ def test_rejoined_node_shows_its_new_role() -> None:
 
 @pytest.mark.parametrize("port", [7946, 7947])
 def test_restarted_failed_node_is_reconnected(port: int) -> None:
-    """serf-12: join, failed, join; also when two nodes share an IP address."""
+    """serf-12: a failed node rejoins after a restart, even if it shares its IP address."""
     net = Net()
     a = net.add(serf_config("a"), address=Address("10.0.0.1", 7946))
     address = Address("10.0.0.1" if port != 7946 else "10.0.0.2", port)
@@ -258,7 +258,7 @@ def test_restarted_failed_node_is_reconnected(port: int) -> None:
 
 
 def test_fast_restart_with_new_tags_and_older_protocol_emits_update() -> None:
-    """serf-13: join then update, with new tags and new DelegateCur."""
+    """serf-13: a restart with new tags and a new DelegateCur emits member-update."""
     net = Net()
     a = net.add(serf_config("a"))
     b = net.add(serf_config("b", tags={"role": "web"}, protocol_version=5))
@@ -291,7 +291,7 @@ def test_lifecycle_states_and_idempotent_leave_and_shutdown() -> None:
 
 
 def test_node_can_rejoin_after_leave_and_shutdown() -> None:
-    """serf-19: both see two alive members."""
+    """serf-19: after the rejoin, both nodes list two alive members."""
     net, a, b = two()
     leave(b)
     b.shutdown()

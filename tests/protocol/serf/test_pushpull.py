@@ -41,7 +41,7 @@ class Bench:
 
 
 def test_state_includes_clocks_status_times_left_members_and_event_buffer() -> None:
-    """serf-43: clocks, all status ltimes, left members and the full event buffer."""
+    """serf-43: the state has the clocks, status ltimes, left members and event buffer."""
     bench = Bench()
     bench.clocks.member.witness(10)
     bench.clocks.query.witness(30)

@@ -22,7 +22,10 @@ def config(**settings: int) -> SerfConfig:
 def test_max_queue_depth_scales_with_cluster_size_if_minimum_is_set(
     depth_min: int, members: int, expected: int
 ) -> None:
-    """serf-8: default 4096; minimum 1024 gives 1024; 16 gives 200, or 202 with 101 members."""
+    """serf-8: the limit is 4096, or twice the cluster size if a minimum depth is set.
+
+    A minimum of 1024 gives 1024. A minimum of 16 gives 200, or 202 with 101 members.
+    """
     assert queue_depth_max(config(queue_depth_min=depth_min), members) == expected
 
 

@@ -64,7 +64,7 @@ def test_snapshot_format_matches_real_agents() -> None:
     text += snapshot.update(pool, Ltimes(2, 5, 1))
     assert snapshot.update(pool, Ltimes(2, 5, 1)) == ""
     real = TEXTS["snapshot-running"].splitlines()
-    # Real agents record every event; our snapshot is sampled periodically.
+    # Real agents write a line for every event, whereas we update the snapshot periodically.
     between = {f"event-clock: {number}" for number in range(1, 5)}
     assert sorted(text.splitlines()) == sorted(line for line in real if line not in between)
 

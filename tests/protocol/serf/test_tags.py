@@ -9,7 +9,7 @@ from swimnomad.protocol.serf.tags import meta_of_tags, tags_of_meta
 
 
 def test_protocol_2_encodes_only_the_role() -> None:
-    """serf-42: protocol 2: raw role."""
+    """serf-42: protocol 2 encodes only the role, as a raw string."""
     assert meta_of_tags({"role": "web", "dc": "eu"}, 2) == b"web"
     assert meta_of_tags({}, 2) == b""
     assert tags_of_meta(b"web") == {"role": "web"}
@@ -18,7 +18,7 @@ def test_protocol_2_encodes_only_the_role() -> None:
 
 @pytest.mark.parametrize("version", [3, 4, 5])
 def test_later_protocols_encode_magic_byte_and_map(version: int) -> None:
-    """serf-42: protocol >= 3: ff-prefixed map."""
+    """serf-42: protocol 3 and later encode a map, prefixed with 0xff."""
     meta = meta_of_tags({"foo": "bar", "role": "x"}, version)
     assert meta == bytes.fromhex("ff82a3666f6fa3626172a4726f6c65a178")
     assert tags_of_meta(meta) == {"foo": "bar", "role": "x"}

@@ -17,7 +17,7 @@ def test_score_matches_upstream_for_recorded_deltas() -> None:
 
 
 def test_score_is_clamped_and_scales_a_timeout() -> None:
-    """gossip-27: scores after a sequence of deltas, and the scaled timeout for each."""
+    """gossip-27: each delta updates the health score, which scales the timeout."""
     awareness = Awareness(8)
     deltas = (0, -1, -10, 1, -1, 10, -1, -1, -1, -1, -1, -1, -1, -1)
     scores = []

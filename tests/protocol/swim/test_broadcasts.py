@@ -18,7 +18,7 @@ def test_retransmit_limit_matches_upstream_table() -> None:
 
 
 def test_retransmit_limit_by_cluster_size() -> None:
-    """gossip-41: mult 3 gives 0, 3 and 6 for 0, 1 and 99 nodes."""
+    """gossip-41: with multiplier 3, the limits for 0, 1 and 99 nodes are 0, 3 and 6."""
     assert [retransmit_limit(3, nodes) for nodes in (0, 1, 99)] == [0, 3, 6]
 
 

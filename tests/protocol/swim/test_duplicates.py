@@ -1,4 +1,4 @@
-"""The fast path for duplicate claims must skip only those that the full rules ignore."""
+"""The duplicate-claim fast path skips only claims that the slow path would ignore."""
 
 import random
 

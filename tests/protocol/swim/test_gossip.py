@@ -71,7 +71,7 @@ def test_packet_budget_includes_label_and_encryption() -> None:
             rig.node._context.queue.queue(bytes((8, *[number] * 15)))
         rig.fire(GossipTick)
         (effect,) = rig.of(SendDatagram)
-        # 400 bytes fit a 2-byte header and parts of 2 + 16 bytes; the checksum is not counted.
+        # The 400-byte limit covers a 2-byte header and 2 + 16 bytes per part, but not the checksum.
         assert len(effect.data) == 2 + 18 * ((398 - spare) // 18) + 5 + spare
     rig = Rig(packet_bytes_max=400, gossip_nodes=1, keyring=Keyring(primary=bytes(16)))
     rig.node._membership.apply_alive(alive("b"), PEER)

@@ -90,7 +90,7 @@ def test_selection_finds_all_eligible_nodes_in_small_table() -> None:
 
 
 def test_selection_always_finds_sole_relay_in_three_node_cluster() -> None:
-    """gossip-43: memberlist pull request 350."""
+    """gossip-43: regression test for memberlist pull request 350."""
     table, rng = full(3), random.Random(7)
     for _ in range(500):
         (helper,) = select_random(table, 1, lambda e: e.name == "n2", rng)

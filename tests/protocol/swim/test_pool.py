@@ -207,7 +207,7 @@ def test_protocol_versions_can_be_mixed(ours: int, theirs: int) -> None:
 
 
 def test_user_broadcasts_state_and_messages_are_delivered() -> None:
-    """gossip-50: 256 broadcasts, both user states, direct messages exactly once."""
+    """gossip-50: 256 broadcasts, user state and direct messages arrive exactly once."""
     hooks = {name: Hooks() for name in ("n1", "n2")}
     net = Net()
     for name, hook in hooks.items():

@@ -204,7 +204,10 @@ def test_unanswered_tcp_ping_is_closed_at_probe_deadline() -> None:
 
 
 def test_failed_probe_without_relays_adds_one_to_health_score() -> None:
-    """gossip-28: without expected nacks, a failed probe adds 1 and a successful one subtracts 1."""
+    """gossip-28: if no nacks are expected, a failed probe adds 1 to the health score.
+
+    A successful probe subtracts 1.
+    """
     rig, _ = probing()
     rig.fire(ProbeDeadline)
     assert rig.events(HealthChanged) == [HealthChanged(1)]
@@ -219,7 +222,7 @@ def test_failed_probe_without_relays_adds_one_to_health_score() -> None:
 
 @pytest.mark.parametrize(("nacks", "score"), [(3, 0), (2, 1), (0, 3), (5, 0)])
 def test_each_missing_nack_adds_one_to_health_score(nacks: int, score: int) -> None:
-    """gossip-28: all nacks leave the score unchanged, each missing one adds 1."""
+    """gossip-28: each missing nack adds 1 to the health score."""
     rig, ping = probing(*"bcdef")
     rig.fire(ProbeTimeout)
     for _ in range(nacks):
@@ -230,7 +233,7 @@ def test_each_missing_nack_adds_one_to_health_score(nacks: int, score: int) -> N
 
 
 def test_relays_without_nack_support_add_one_in_total() -> None:
-    """gossip-28: helpers without nack support add 1."""
+    """gossip-28: if no relay supports nacks, a failed probe adds 1 to the health score."""
     rig, _ = probing(*"bcde")
     for entry in rig.node.table:
         if entry is not rig.own:
@@ -280,7 +283,7 @@ def test_probe_timeout_beyond_interval_skips_indirect_pings() -> None:
 
 
 def test_ping_to_suspect_includes_the_suspect_message() -> None:
-    """gossip-29: ping and suspect are sent together; the suspect queues exactly one alive."""
+    """gossip-29: a ping to a suspect carries the suspicion, which the target refutes once."""
     rig = rig_with("b")
     rig.hear(Suspect("b", 1, "c"))
     rig.fire(ProbeTick)

@@ -161,7 +161,7 @@ def test_push_pull_without_nodes_or_state_is_accepted() -> None:
 
 
 def test_merge_applies_each_remote_state() -> None:
-    """gossip-37: alive adds and updates, suspect and dead become suspect, left becomes left."""
+    """gossip-37: a merge applies alive and left as is, but treats dead as suspect."""
     rig = rig_with("b", "c", "d", "e")
     rig.merge(
         record("b", 2, host=host(2), meta=b"new"),
@@ -252,7 +252,7 @@ Vector = tuple[int, ...]
 def test_protocol_versions_must_be_supported_by_all_nodes(
     ours: list[Vector], theirs: list[Vector], fits: bool
 ) -> None:
-    """gossip-38: overlapping ranges pass, a version outside fails; delegate versions too."""
+    """gossip-38: each protocol or delegate version in use must be in every node's range."""
     plain = (1, 5, 2)
     for is_protocol in (True, False):
         local = [(f"l{n}", v + plain if is_protocol else plain + v) for n, v in enumerate(ours)]

@@ -35,7 +35,10 @@ def own_alive(incarnation: int, **fields: object) -> Alive:
 def test_false_claim_about_self_is_refuted_once(
     claim: Alive | Suspect | Dead, word: str, accuser: str
 ) -> None:
-    """gossip-33: the node keeps its state and metadata, queues one alive, adds 1 to its score."""
+    """gossip-33: a refutation queues one alive message and adds 1 to the health score.
+
+    The node's state and metadata are unchanged.
+    """
     rig = rig_with("b", meta=b"mine")
     rig.hear(claim)
     assert rig.own.state is NodeState.ALIVE

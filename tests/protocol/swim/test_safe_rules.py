@@ -1,4 +1,4 @@
-"""Deliberate differences from memberlist, and its behaviour under compat `upstream`."""
+"""Deliberate differences from memberlist, and how compat `upstream` disables them."""
 
 from __future__ import annotations
 
@@ -75,7 +75,7 @@ def test_one_packet_triggers_at_most_one_reminder() -> None:
     rig.hear(Dead("b", 5, "a"), Dead("c", 5, "a"))
     rig.hear(alive("b", 1), alive("c", 1, host=OTHER.host))
     assert rig.sent_first() == [(PEER, Dead("b", 5, "a"))]
-    # A push/pull needs no reminder, because its reply has the full state.
+    # A push/pull triggers no extra message, because the reply already has the full state.
     rig.merge(record("b", 1))
     assert rig.sent() == []
 

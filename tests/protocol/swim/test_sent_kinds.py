@@ -74,7 +74,7 @@ def test_packet_bytes_are_split_among_its_messages(counts, size: int) -> None:
 
 
 def test_packet_bytes_are_fully_apportioned_by_message_length(counts) -> None:
-    parts = [b"\x00" + bytes(29), b"\x03" + bytes(9)]  # a ping three times as long as a suspicion
+    parts = [b"\x00" + bytes(29), b"\x03" + bytes(9)]  # the ping is 3 times the size of the suspect
     for _ in range(1000):
         counts.add_datagram(make_compound(parts), 48, parts)
     assert counts.take() == {"ping": (1000, 36_000), "suspect": (1000, 12_000)}

@@ -95,10 +95,10 @@ def test_plaintext_stream_is_rejected_if_encryption_is_required() -> None:
     ],
 )
 def test_oversized_length_headers_close_the_stream(head: str) -> None:
-    """gossip-21: 10,000,000 nodes or a 30,000,000-byte state or message closes the stream."""
+    """gossip-21: a header declaring 10,000,000 nodes or 30 MB of data closes the stream."""
     rig = rig_with()
     stream = rig.accept()
-    # Oversized data is rejected as soon as its length is known, or where it would start.
+    # Only the header is sent: the declared length is enough to reject the message.
     rig.feed(StreamReceived(stream, bytes.fromhex(head)))
     assert rig.closed() == [stream]
     assert rig.of(WriteStream) == []

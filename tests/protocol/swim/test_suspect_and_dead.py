@@ -124,7 +124,7 @@ def test_unknown_or_stale_dead_message_is_ignored() -> None:
     ("accuser", "state"), [("b", NodeState.LEFT), ("c", NodeState.DEAD), ("a", NodeState.DEAD)]
 )
 def test_dead_message_from_node_itself_means_left(accuser: str, state: NodeState) -> None:
-    """gossip-36: From=Node means left, anything else dead."""
+    """gossip-36: the node is marked left if From equals Node, and dead otherwise."""
     rig = rig_with("b")
     rig.now += 1
     rig.hear(Dead("b", 4, accuser))

@@ -69,7 +69,7 @@ def test_negative_sizes_are_rejected() -> None:
 
 
 def test_timeouts_by_pool_size_and_confirmations() -> None:
-    """gossip-24: m=5, x=2, P=100 ms by pool size and by confirmations."""
+    """gossip-24: the timeout depends on the cluster size and the number of confirmations."""
     settings: dict[str, Any] = {
         "suspicion_mult": 5,
         "suspicion_max_timeout_mult": 2,
@@ -86,7 +86,10 @@ def test_timeouts_by_pool_size_and_confirmations() -> None:
 
 
 def test_remaining_time_matches_worked_example() -> None:
-    """gossip-25: k=3, from 30 s down to 2 s; the first accuser and repeats do not count."""
+    """gossip-25: three confirmations cut the timeout from 30 s to 2 s.
+
+    The original accuser and duplicate confirmations do not count.
+    """
     for confirmations, elapsed, remaining in ((0, 0, 30), (1, 2, 14), (2, 3, 4.810), (3, 4, -2)):
         found = remaining_suspicion(confirmations, 3, elapsed, 2, 30)
         assert found == pytest.approx(remaining)

@@ -24,7 +24,7 @@ from tests.protocol.swim.swim_vectors import scripts
     ],
 )
 def test_address_is_parsed(text: str, expected: tuple[str, str, int]) -> None:
-    """gossip-44: name/ip:port, bare IP, bracketed IPv6, host names with default port."""
+    """gossip-44: accepts name/ip:port, bare IPs, bracketed IPv6 and host names."""
     assert split_address(text, 7946) == expected
 
 

@@ -105,7 +105,7 @@ def test_signed_integers_keep_their_sign_bit(number: int, written: str) -> None:
     assert pack_signed(number).hex() == written
     assert pack_any(Signed(number)).hex() == written
     assert read(INT, bytes.fromhex(written)) == number
-    assert read(INT, pack(number)) == number  # any width and form that fits
+    assert read(INT, pack(number)) == number  # any integer encoding is accepted
 
 
 def test_unsigned_integers_use_unsigned_encoding() -> None:

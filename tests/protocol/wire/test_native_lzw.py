@@ -13,8 +13,8 @@ pytestmark = pytest.mark.needs("compiler")
 
 
 def messages():
-    # No byte pair repeats, so each byte takes one code. These sizes end at each change of code
-    # width and at each table clear.
+    # No byte pair repeats, so each byte takes one code. The sizes straddle each change of code
+    # width and each table reset.
     unique = bytes(i * step & 255 for step in range(1, 256, 2) for i in range(256))
     for edge in (3, 255, 767, 1791, 3838, 3838 + 255, 7676):
         yield from (unique[:size] for size in range(edge - 3, edge + 4))

@@ -128,7 +128,7 @@ def test_integers_may_have_any_width(number: bytes) -> None:
     "number", [b"\xd0\x07", b"\xd1\0\x07", b"\xd2\0\0\0\x07", b"\xd3" + b"\0" * 7 + b"\x07"]
 )
 def test_positive_integers_may_use_signed_encoding(number: bytes) -> None:
-    """gossip 3.3: codecs 1.1.5 and 2.x encode them this way."""
+    """gossip 3.3: codecs 1.1.5 and 2.x use signed encodings for positive integers."""
     assert one_field(U16).decode_untrusted(field(number)) == (7,)
 
 

@@ -128,7 +128,7 @@ def test_envelope_never_exceeds_declared_overhead() -> None:
 
 
 def sealed_padding(padding: bytes) -> bytes:
-    """A version 0 envelope whose plaintext block has the given ending."""
+    """Return a version 0 envelope whose plaintext ends with the given padding."""
     block = bytes(16 - len(padding)) + padding
     return b"\0" + seal(KEY_1, NONCE, block)[1:]
 

@@ -43,7 +43,7 @@ def test_published_streams_match() -> None:
 
 @pytest.mark.parametrize("size", [3837, 3838, 3839, 7676, 7677])
 def test_table_is_cleared_when_full(size: int) -> None:
-    """A table is full after 3838 codes; the last code of the data may be the one that fills it."""
+    """The table fills up after 3838 codes, which may happen on the very last code."""
     data = bytes(i * step & 255 for step in range(1, 256, 2) for i in range(256))[:size]
     stream = lzw.compress(data)
     assert lzw.decompress_untrusted(stream, size) == data
@@ -100,7 +100,7 @@ def test_compress_message_without_lzw_stream_is_rejected() -> None:
 
 @pytest.mark.parametrize("size", [10, 16_384, 16_385, 200_000])
 def test_cached_decompression_gives_same_result(size: int) -> None:
-    """This also applies with a different limit, and above the cache's size limit."""
+    """Results match for any output limit, and for messages too large to cache."""
     data = bytes(size)
     body = wrap(data)[1:]
     for _ in range(3):
@@ -133,7 +133,7 @@ def ping(sequence: int, node: str = "server-2.global", source: str = "server-1.g
 
 
 def known_codes(message: bytes) -> int:
-    """Return the code count that is predicted without compressing the message."""
+    """Return the estimated number of LZW codes, without compressing the message."""
     written = known_probes[message]
     tail = ping_tail(written.source_ip, written.source_port, written.source_node)
     return estimate.ping_codes(ping_head(written.node), written.sequence, tail)

@@ -80,6 +80,6 @@ def test_journals_contain_the_messages_that_explain_a_suspicion(tmp_path: Path) 
     texts = [text for *_, contents in read.found for text in contents]
     assert any(text.startswith("suspect node-2 by node-") for text in texts)
     assert any(text.startswith("ping node-2 #") for text in texts)
-    # The simulator reports slightly more, because it knows each probe's duration.
+    # The simulator reports a few extra details, because it knows each probe's duration.
     both = simulated.found.keys() & read.found.keys()
     assert len(both) > 0.9 * len(read.found)

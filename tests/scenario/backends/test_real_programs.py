@@ -86,7 +86,7 @@ def test_unprivileged_user_can_run_a_built_in_scenario_on_consul():
 
 @pytest.mark.needs("consul")
 def test_consul_servers_are_upgraded_and_elect_a_new_leader(tmp_path):
-    # The second "version" is the same binary with other arguments, which its log shows.
+    # The "upgrade" runs the same binary with different arguments, which show up in its log.
     result = run(
         """
         cluster:

@@ -22,7 +22,7 @@ LARGE = (
     *("zone-with-servers", "zone-loss", "zone-isolated", "encryption-rollout"),
     *("slow-leader-disk", "mimir-rollout"),
 )
-"""Scenarios that take over half a second. CI's `compiled` stage runs all scenarios, these too."""
+"""Scenarios that take over half a second. CI still runs them in the `compiled` stage."""
 QUICK = [path for path in FILES if path.stem not in LARGE]
 UPSTREAM_BUGS = ("mass-restart", "prune-the-living", "stale-alive")
 """Scenarios that real memberlist or Serf would fail."""
@@ -70,7 +70,8 @@ def test_upstream_bug_scenario_fails_in_upstream_mode(name: str, tmp_path: Path)
 
 @pytest.mark.needs("time")
 def test_leave_intents_are_lost_only_with_a_short_queue(tmp_path: Path) -> None:
-    # With the short queue, a push/pull repairs the loss in time in about one run in twenty.
+    # Even with the short queue, about one run in twenty passes, because a push/pull repairs the
+    # loss in time.
     def runs_that_lose(depth: int) -> int:
         path = changed(
             SCENARIOS / "intent-overflow.yaml", tmp_path, "as: [left, failed]", "as: [left]"

@@ -31,7 +31,7 @@ REDUCED = {
     "detached-node-without-lifeguard": 20,
     "flip-flop": 30,
 }
-"""Scenarios reduced to twelve servers, with the number of the fault's target node."""
+"""Scenarios scaled down to 12 servers, mapped to the number of the faulty node."""
 NO_CLEANUP = {
     "mass-prune": "its steps wait for failed members, which cleanup would mark as left",
     "two-clusters-merge": "the merge needs failed members: Serf does not reconnect to left ones",

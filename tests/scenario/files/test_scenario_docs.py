@@ -72,7 +72,7 @@ def test_every_step_and_check_has_an_example() -> None:
 
 @pytest.mark.parametrize("place", range(len(BLOCKS)))
 def test_every_example_loads_and_can_be_written(place: int) -> None:
-    """Fragments are completed with a suitable cluster and the steps that they refer to."""
+    """Partial examples get a suitable cluster and any steps that they refer to."""
     part = yaml.safe_load(BLOCKS[place])
     text = BLOCKS[place]
     if "cluster" not in part:

@@ -1,4 +1,4 @@
-"""Pre-run validation rejects impossible steps and checks with a predetermined outcome."""
+"""Validation rejects impossible steps, and checks that would always pass or fail."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Grouped view counts match pairwise counts."""
+"""Counting member views by group gives the same result as counting them pairwise."""
 
 from __future__ import annotations
 

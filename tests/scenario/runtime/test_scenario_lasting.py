@@ -169,7 +169,7 @@ expect:
 
 @pytest.mark.parametrize("check", ["converged", "agree"])
 def test_recovery_is_measured_from_timed_fault_expiry(check: str) -> None:
-    """Measured from the start of the fault, the check would pass before any node noticed it."""
+    """If timed from the start of the fault, the check would pass before any detection."""
     result = run_scenario(
         load_text(f"""
 cluster: {{nodes: 6}}

@@ -100,7 +100,7 @@ def test_paused_member_refutes_and_its_row_is_freed() -> None:
 
 @pytest.mark.parametrize(("interval", "is_spread"), [(0.0, False), (0.2, True)])
 def test_push_pull_spreads_message_too_large_for_udp(interval, is_spread) -> None:
-    # Long suspicions, and an alive message that is longer than a datagram.
+    # Use a long suspicion timeout, and a packet size limit too small for the alive message.
     cluster = cluster_of(20, packet_bytes_max=128, suspicion_mult=20, push_pull_interval=interval)
     block(cluster, 1, until=5.0)
     cluster.run_until(15.0)

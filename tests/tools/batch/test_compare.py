@@ -120,7 +120,7 @@ def test_single_failed_check_or_false_positive_is_a_difference() -> None:
         "3 of 3",
     )
     assert found.differences == ["live differs: all report it: 2 of 3; sim 3 of 3"]
-    # A failure is not a difference if a simulated run fails too.
+    # A live failure does not count as a difference if a simulated run also fails.
     assert not compare_runs([*SPAN, run(after=None)], good, good, bad).differences
     found = compare_runs(SPAN, good, good, run("live", false_positives=1))
     assert row_of(found, "false positives").cells["live"].differs

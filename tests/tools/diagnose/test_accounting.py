@@ -1,4 +1,4 @@
-"""For any combination of lines, every warning either supports a finding or is listed."""
+"""Every warning in a log is either cited in a finding or listed separately."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Incidents that resemble another cause, and must not be mistaken for it with high confidence."""
+"""Incidents that resemble another cause must not get a confident misdiagnosis."""
 
 from __future__ import annotations
 

@@ -176,7 +176,7 @@ def test_intact_logs_are_not_corrected_for_skew_wrapping_or_duplicates(name):
     [
         ("consul-freeze-debug", {"n2": 40, "n4": -25}),
         ("serf-freeze-debug", {"n1": 7200, "n4": -5 * 3600 + 20}),
-        ("serf-loss-debug", {"n2": 3600}),  # Only suspicions and refutations are shared.
+        ("serf-loss-debug", {"n2": 3600}),  # The logs share only suspicions and refutations.
     ],
 )
 def test_skew_and_time_zones_are_corrected(name, skews):

@@ -25,7 +25,8 @@ def test_single_finding_matches_injected_cause_and_node(incident):
 def test_a_single_log_never_gives_a_confident_wrong_answer(incident):
     for result in map(diagnose, single_logs(incident)):
         assert all(map(result.is_right, result.confident)), str(result)
-        # A log can implicate its healthy writer only if all nodes are partitioned.
+        # The diagnosis may blame the healthy node that wrote the log only if all nodes are
+        # partitioned.
         if result.findings and incident.nodes:
             assert set() < set(result.findings[0].nodes) <= set(incident.nodes), str(result)
         for finding in result.findings:

@@ -120,7 +120,8 @@ def test_crashing_job_and_cluster_without_workers_are_reported(
             with pytest.raises(WorkerDied, match="crashed 1 worker in a row") as caught:
                 list(engine.run(die_or_square, range(20)))
             assert caught.value.number == 7
-            # Shorten the timeout late: the second worker may still be starting at the crash.
+            # Shorten the timeout only now, because the second worker may still be starting when the
+            # first one crashes.
             monkeypatch.setattr(dask_engine, "WORKERS_TIMEOUT", 0.1)
             monkeypatch.setattr(dask_connection, "WORKERS_TIMEOUT", 0.1)
             with pytest.raises(OperationError, match="has had no workers"):

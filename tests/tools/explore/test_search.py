@@ -19,7 +19,7 @@ from swimnomad.tools.explore.trial import BUG, run_trial
 
 ROOT = Path(__file__).resolve().parents[3]
 RUNS = 12
-"""Number of runs in which `SEED` violates two invariants."""
+"""Number of runs needed to find two invariant violations with `SEED`."""
 SEED = 11
 
 

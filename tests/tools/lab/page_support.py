@@ -76,7 +76,7 @@ class LabTab:
         return bool(await self.tab.evaluate(f"{IS_VISIBLE}({select(selector)})"))
 
     async def overflowing(self) -> list[str]:
-        """Return the parts of the page that need scrolling, except for lists."""
+        """Return the page elements that overflow, excluding lists."""
         return await self.tab.evaluate(OVERFLOWING)
 
     async def reads(self, selector: str, words: str) -> None:

@@ -54,7 +54,7 @@ async def test_crash_lesson() -> None:
     assert len(session.stage.facts.detections) == 4
     await go_to(session, 7)
     assert (await session.node("node-1")).table[4].incarnation == 2
-    assert session.revision == 0  # the lesson asked for the restart
+    assert session.revision == 0  # the restart is part of the lesson
 
 
 async def test_refutation_lesson() -> None:

@@ -40,7 +40,7 @@ async def assert_run_agrees(stage: SimStage, *, is_converged: bool = True) -> No
     shown = stage.runner.summary()
     if is_converged:
         assert result.summary == shown
-    else:  # the tenses differ
+    else:  # compare numbers only
         assert re.findall(r"[\d.]*\d", str(result.summary)) == re.findall(r"[\d.]*\d", str(shown))
 
 

@@ -143,7 +143,7 @@ def test_lab_playback_matches_a_scenario_run(name: str) -> None:
     assert path is not None
     scenario, lines = load_scenario(path), list[RecordLine]()
     result = run_scenario(scenario, 1, watched_by=LineMaker(lines.append))
-    end = result.cluster_seconds - 0.2  # at the end, a run waits only for its checks
+    end = result.cluster_seconds - 0.2  # after this, the run only waits for checks
     stage = SimStage(scenario, 1)
     assert stage.advance(end)
     assert events_until(stage.lines, end) == events_until(lines, end)

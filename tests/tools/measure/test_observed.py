@@ -1,4 +1,4 @@
-"""The `observed` key in network files: measurement duration and detection limits."""
+"""The `observed` key in network files: measurement duration and sensitivity."""
 
 from pathlib import Path
 

@@ -40,7 +40,7 @@ class FakeCluster:
         """Per-member overrides of the member list; the default is all members."""
         self.states = {}
         self.tcp = {}
-        """Override for the TCP reply type; the default is the member list."""
+        """Per-member overrides of the TCP reply; the default reply is the member list."""
         self.loss = lambda source, target: 0.0
         self.delay = lambda source, target: 0.001
         self.mtu = {}

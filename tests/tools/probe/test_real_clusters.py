@@ -140,9 +140,9 @@ def test_explains_why_this_machine_cannot_join():
 
 
 def key_and_label():
-    # No real program here has both a key and a label, so these members are our own.
+    # None of the available programs supports both a key and a label, so use swimnomad members.
     bed = Testbed("serf", 1, KEY, "blue")
-    members, seeds = ExitStack(), []  # They end with the sandbox; a graceful leave is slow.
+    members, seeds = ExitStack(), []  # Killed with the sandbox; a graceful leave is slow.
     for number, name in enumerate("abc", 1):
         address = f"127.0.0.{number}:7946"
         members.enter_context(

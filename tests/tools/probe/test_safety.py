@@ -100,7 +100,7 @@ def test_dskit_member_has_one_failing_ping_at_a_time(cluster):
         if address.host == cluster.hosts["n2"] and isinstance(message, IndirectPing)
         if message.node != "n1"
     ]
-    assert min(b - a for a, b in pairwise(times)) >= 0.5  # the time until the nack
+    assert min(b - a for a, b in pairwise(times)) >= 0.5  # the nack timeout
 
 
 def test_hostile_names_are_treated_as_text_and_user_state_is_discarded(

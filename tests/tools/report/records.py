@@ -77,7 +77,7 @@ def write_crowd(path: Path, lossy: int = 0) -> None:
 
 
 def write_followed(path: Path) -> None:
-    """Write a record as `swimnomad record` does: no steps and no result, and s4 is not followed."""
+    """Write a `swimnomad record` file: no steps or result, and s4 is not monitored."""
     recorder = Recorder(path)
     recorder.start(Header(VERSION, scenario="followed", backend="agents"))
     names = ["s1", "s2", "s3", "s4"]

@@ -124,7 +124,7 @@ def test_each_metric_is_shown_once_with_its_missing_runs() -> None:
     results = [result(seed, last=4.0 + seed) for seed in range(5)]
     detection, *rest = distributions_of(results)
     assert detection.title == "Detection time of the slowest peer"
-    assert rest == []  # median, check and convergence are redundant or empty
+    assert rest == []  # the other metrics are redundant or empty
     results[2] = result(2, passed=False)
     *_, check = distributions_of(results)
     assert check.title == "detected: all report it, within 9.000 s"

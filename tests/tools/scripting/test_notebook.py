@@ -10,7 +10,7 @@ from tests.interop.browser import WAIT, open_tab
 
 pytestmark = [pytest.mark.live, pytest.mark.needs("chromium")]
 SAME_PROCESS = "--disable-features=IsolateSandboxedIframes"
-"""Keeps the frame reachable through the page's debugging connection."""
+"""Keeps the iframe in the page's process, where the DevTools connection can reach it."""
 
 
 async def test_the_timeline_is_drawn_inside_the_frame(tmp_path):

@@ -90,7 +90,7 @@ def test_background_loops_and_recurring_faults_replay_from_the_saved_file(tmp_pa
     sim = Simulation(5, start="converged", seed=2)
     sim.repeat(4, steps.pause("random", duration=1), every=2, background=True)
     for _ in range(3):
-        sim.run(2)  # Each step is due at the same time as a round of the loop.
+        sim.run(2)  # Each step coincides with an iteration of the loop.
         sim.event("deploy")
     sim.rolling([steps.leave("each"), steps.restart("each", after=1)], batch=2, wait=2)
     sim.loss("30%", duration="1s", every="4s")

@@ -30,7 +30,11 @@ class FormulaEngine:
 
 
 def outcome(trial: Trial) -> TrialResult:
-    """Detection takes a few probes and a suspicion; an outage must be shorter than a suspicion."""
+    """Estimate a trial's result from the settings.
+
+    Detection takes a few probe intervals plus the suspicion timeout. An outage is tolerated
+    only if it is shorter than the suspicion timeout.
+    """
     scenario, rng = trial.scenario, random.Random(trial.seed)
     cluster = scenario.cluster
     settings: Any = cluster.definition.values(cluster.overrides, cluster.profile)

@@ -12,7 +12,7 @@ from swimnomad.tools.tune.probability import Episode, estimate_probability
 
 
 def test_count_based_bounds_are_exact() -> None:
-    # Without an event: 1 - 0.05 ** (1 / n).
+    # With no events observed, the bound is 1 - 0.05 ** (1 / n).
     assert upper_bound(0, 100, 0.95) == pytest.approx(1 - 0.05**0.01)
     assert upper_bound(3, 100, 0.95) == pytest.approx(0.0757, abs=1e-4)
     assert upper_bound(7, 7, 0.95) == 1.0

@@ -34,7 +34,7 @@ def test_loss_burst_bound_covers_the_simulated_count() -> None:
     advice = advised(None, options, msgspec.structs.replace(SMALL, candidates=0))
     figures = advice.recommended.figures
     assert advice.recommended.unmet == ("false-verdicts",)
-    # 24 simulated hours with the LAN defaults have 42 failure events, from about 17 bursts.
+    # Simulating 24 hours with the LAN defaults gives 42 failure events, from about 17 bursts.
     assert figures.failure_events_max * PERIODS["day"] >= 42
     assert 5 < figures.false_positives_max * PERIODS["day"] < 20
 
@@ -43,7 +43,7 @@ def test_a_crash_trial_outlasts_the_detection_target() -> None:
     targets = read_targets(INPUTS / "every-2m.yaml", {})
     trials = Trials(targets, targets.current)
     assert all(one.within > targets.detect_within for one in trials.crashes(1).scenario.expect)
-    # A stalled member can miss the gossip and then exceed any suspicion timeout.
+    # A stalled member can miss the gossip, so its detection time can exceed any suspicion timeout.
     times = [run_trial(trials.crashes(seed)).detections[0] for seed in (70, 80)]
     assert all(33 < time < 50 for time in times)
 
@@ -88,7 +88,8 @@ def test_alertmanager_trade_off_does_not_use_suspicion_multiplier() -> None:
     options = {"members": "12", "latency": "1ms", "loss": "0.1%", "stalls": "5s/10m"}
     options |= {"detect-within": "30s", "false-verdicts": "1/month", "product": "alertmanager"}
     advice = advised(None, options, msgspec.structs.replace(SMALL, candidates=4))
-    # Too few trials to confirm one false positive a month at the detection target.
+    # There are too few trials to confirm the target of one false positive a month while also
+    # meeting the detection target.
     assert advice.configuration == ""
     (option,) = (one for one in advice.options[1:] if one.unmet == ("false-verdicts",))
     assert "suspicion_mult" not in option.timings.changes_from(advice.targets.current)

@@ -177,7 +177,7 @@ async def test_concurrent_registrations_all_apply_and_six_versions_are_kept():
         for number in range(9):
             nursery.start_soon(one.ask, "PUT", "/v1/jobs", job(image=f"x{number}"))
     versions = (await one.read("job/web/versions"))["Versions"]
-    assert [version["Version"] for version in versions] == [9, 8, 7, 6, 5, 0]  # 0 is stable
+    assert [version["Version"] for version in versions] == [9, 8, 7, 6, 5, 0]  # v0 is stable
 
 
 async def test_max_size_job_can_replace_all_allocations_at_once():

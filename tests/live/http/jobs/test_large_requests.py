@@ -84,7 +84,7 @@ async def test_list_is_consistent_while_jobs_are_purged(monkeypatch):
     before = await site.get("/v1/allocations")
     purged, scanning, by_prefix = [], trio.Event(), reads._by_prefix
 
-    def scan(*arguments):  # The read takes its index when its first time slice starts.
+    def scan(*arguments):  # The read's index is fixed in its first time slice.
         scanning.set()
         return by_prefix(*arguments)
 

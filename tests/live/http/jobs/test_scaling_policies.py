@@ -71,7 +71,7 @@ async def test_policy_with_wrong_type_returns_400(scaling):
 
 
 async def test_policy_target_is_set_before_forwarding(monkeypatch):
-    """Nomad's servers expect the agent that receives the request to set it."""
+    """Nomad servers expect the receiving agent to set the policy's target."""
     one, asked, ask = JobSite(), [], Agent.ask
     monkeypatch.setattr(Agent, "ask", lambda self, sent: asked.append(sent) or ask(self, sent))
     await one.write("jobs", scaled({"Max": 5}))

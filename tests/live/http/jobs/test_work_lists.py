@@ -91,7 +91,7 @@ async def test_list_supports_filter_and_pagination():
             'namespace "default*" { policy = "write" } namespace "default" { policy = "deny" }',
             [403] * 3,
         ),
-        # Now rejected, but version 0.1.0 stored it.
+        # This policy is now invalid, but version 0.1.0 accepted it.
         ('namespace "default" { capabilities = ["fly", "read-job"] }', [403, 200, 403]),
     ],
 )
@@ -129,7 +129,7 @@ def test_policy_with_unknown_capability_is_rejected():
 
 
 async def test_node_list_includes_resources_only_on_request():
-    """Nomad 1.0.4 leaves them out (structs.NodeListStub, `omitempty`); its clients read null."""
+    """Nomad 1.0.4 omits these fields (structs.NodeListStub); its clients see null."""
     one = JobSite(0)
     details = {"NodeResources": {"Cpu": {"CpuShares": 1}}, "ReservedResources": {"Cpu": {}}}
     one.add_node(1, details=details)

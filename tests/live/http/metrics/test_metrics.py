@@ -91,7 +91,7 @@ async def test_gossip_metrics_are_emitted() -> None:
     }
     assert named(found["Samples"])["nomad.serf.queue.Intent"]["Count"] == 1
     assert found["Points"] == []
-    # A counter continues from its last reading.
+    # Each interval counts only the increase since the previous reading.
     bytes_later = bytes_sent(one)
     again = named((await read(one))["Counters"])["nomad.memberlist.udp.sent"]["Sum"]
     assert again == bytes_later - bytes_before > 0
@@ -147,7 +147,7 @@ async def test_elections_are_counted_and_commits_timed() -> None:
         LostLeadership(2, "no quorum was heard"),
         LeaderChanged(other, 3),
         ElectionStarted(4, True),
-        LeaderChanged(other, 3),  # the heartbeat was only late
+        LeaderChanged(other, 3),  # same leader, late heartbeat
     ):
         one.agent.agent.meter.note(event)
     counters = named((await read(one))["Counters"])

@@ -46,7 +46,7 @@ VERSIONS = bytes((1, 5, 2, 2, 5, 4))
 
 
 def busy_process() -> Readings:
-    """This process, with a driver whose counters are all non-zero."""
+    """Return this process's readings, with all driver counters non-zero."""
     names = EndpointCounters().as_dict()
     return read_process(EndpointCounters(**dict.fromkeys(names, 1)))
 
@@ -143,7 +143,7 @@ class Pool:
         """Make every agent collect its metrics once."""
         for agent in self.agents:
             with trio.CancelScope() as reading:
-                # Short sleeps occur between CPU samples.
+                # Ignore the short sleeps between CPU samples; stop at the first long one.
                 agent.services.on_sleep = lambda pause: pause < 1 or reading.cancel()  # type: ignore[assignment,func-returns-value]
                 await agent.agent.meter.keep_reading()
 

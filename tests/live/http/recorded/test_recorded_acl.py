@@ -38,7 +38,7 @@ SETUPS = {"acl": ("a1", "ac1"), "debug-on-acl-on": ("d2",)}
 
 LISTING = "a1/GET /v1/acl/tokens [token: management]"
 LOG_INTERVAL = 0.242
-"""Seconds between the requests that produced the recorded logs."""
+"""Interval between the requests in the recorded logs, in seconds."""
 
 _answers: dict[str, Response] = {}
 _logs: dict[str, tuple[Stream, list[bytes]]] = {}
@@ -134,7 +134,7 @@ def recorded_config(name: str, folder: Path) -> AgentConfig:
 
 
 def texts_of(body: str | list[dict[str, Any]]) -> list[str]:
-    """Return the logged text of each request, which logs two lines."""
+    """Return the expected log text: two lines per request."""
     if isinstance(body, list):
         return [piece["Data_decoded"] for piece in body if "Data_decoded" in piece]
     lines = body.splitlines(keepends=True)
@@ -192,7 +192,7 @@ def check_response(exchange):
         assert ours.text == (recorded["body"] or "")
     elif isinstance(recorded["body"], dict) and "cut_to_keys" in recorded["body"]:
         assert sorted(ours.json) == recorded["body"]["cut_to_keys"]
-    elif exchange["request"]["path"] == "/v1/nodes":  # the node here has few attributes
+    elif exchange["request"]["path"] == "/v1/nodes":  # our node has fewer attributes
         later = {"NodePool"}
         assert [set(each) for each in ours.json] == [{*each, *later} for each in recorded["body"]]
     else:

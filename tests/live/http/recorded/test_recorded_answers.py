@@ -38,7 +38,7 @@ DIFFERENT: dict[str, tuple[str, ...]] = {
     EMPTY_HOST: ("c1/POST /v1/agent/servers?address=",),
     "the page for people is another one": ("hd1/GET /ui/", "dev1/GET /ui/nope"),
 }
-"""Known differences: the names of the affected exchanges, by reason."""
+"""Names of the exchanges that are known to differ, grouped by reason."""
 
 TASKS = "this version runs no client tasks, and so describes no drivers and resources"
 
@@ -78,16 +78,16 @@ ABSENT = {
         )
     },
 }
-"""JSON pointers to values that differ, with reasons, by path. `*` matches any list index."""
+"""Known differences by path: JSON pointers and reasons. `*` matches any list index."""
 
 
 def state_of(exchange: dict[str, Any]) -> tuple[str, str]:
-    """Return an exchange's setup and its state at the time."""
+    """Return an exchange's setup and the state in which it was recorded."""
     setup, name = exchange["setup"], exchange["name"]
     if "[before join]" in name:
         return setup, "before join"
     if setup == "cluster3" and "/servers [after]" in name:
-        return setup, "one server"  # the request that caused this was not recorded
+        return setup, "one server"  # caused by an unrecorded request
     return "tls" if setup == "tls-verify-client" else setup, ""
 
 

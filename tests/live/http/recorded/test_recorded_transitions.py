@@ -20,7 +20,7 @@ DETECTION = (20.0, 65.0)
 
 
 def recorded_changes(run: dict[str, Any], watcher: str) -> list[str]:
-    """Return the successive states that one server reported for s3."""
+    """Return the sequence of states that one server reported for s3."""
     return [seen["members"]["s3.global"] for seen in run["seen"] if seen["by"] == watcher]
 
 

@@ -8,7 +8,7 @@ from swimnomad.nomad.config.sockaddr.rfcs import KNOWN, blocks_of
 from tests.nomad.config.sockaddr.hosts import HOSTS, RECORDED
 
 ONLY_IN_THE_MANUAL = ('offset "-2"', "{{ Attr ", "| reverse}}", "($ip | len) gt 0")
-"""Templates from the library's docs and tests that it rejects when built with newer Go."""
+"""Templates from go-sockaddr's docs and tests that fail with newer Go versions."""
 ONLY_THERE = ("{{ 'a' }}",)
 """go-sockaddr prints the code point; we report an error that explains string quoting."""
 

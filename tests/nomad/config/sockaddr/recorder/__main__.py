@@ -72,7 +72,7 @@ def record(program: Path, commands: str, templates: list[str]) -> tuple[Any, lis
 
 
 def cut(reason: str) -> str:
-    """Strip the leading template from an error message."""
+    """Strip the template text from the start of an error message."""
     return reason.partition(" template: sockaddr.Parse:")[2] or reason
 
 

@@ -1,4 +1,4 @@
-"""Compare runs with and without `skip-idle`; see docs/explanation/idle-time.md.
+"""Compare runs with and without `skip-idle`; see docs/explanation/speed.md.
 
     python -m reproduce.skip_idle [--seeds 200]
 

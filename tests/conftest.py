@@ -5,10 +5,12 @@ from __future__ import annotations
 import gc
 import importlib
 import signal
+import zlib
 from contextlib import suppress
 
 import pytest
 from hypothesis import HealthCheck, settings
+from hypothesis.internal.conjecture import providers
 
 from tests.loopback import stay_on_loopback
 from tests.needs import (  # noqa: F401 - pytest finds hooks by their names
@@ -19,8 +21,12 @@ from tests.needs import (  # noqa: F401 - pytest finds hooks by their names
 
 stay_on_loopback()
 
+# Hypothesis would parse every imported module for constants to use in examples. That costs each
+# worker five seconds, and makes the examples depend on unrelated code. There is no setting for it.
+providers.is_local_module_file = lambda _path: False
+
 # Disable deadlines, which are flaky under load. The benchmarks cover performance.
-settings.register_profile("swimnomad", deadline=None)
+settings.register_profile("swimnomad", deadline=None, derandomize=True)
 settings.load_profile("swimnomad")
 # For `make test-properties`, which also fixes the random seed.
 settings.register_profile(
@@ -45,6 +51,7 @@ def pytest_collection(session: pytest.Session) -> None:
     Every worker imports all test files, which must be compiled on the first run. Starting
     with different files lets the workers share that work through the bytecode cache.
     """
+    gc.disable()  # Until collection has finished; almost all objects created by then stay alive.
     worker = getattr(session.config, "workerinput", None)
     if worker is None:
         return
@@ -59,12 +66,19 @@ def pytest_collection(session: pytest.Session) -> None:
 
 
 @pytest.hookimpl(specname="pytest_collection_modifyitems")
-def pytest_begin_with_long_tests(items: list[pytest.Item]) -> None:
-    """Schedule long tests first, so that all workers finish at about the same time."""
-    items.sort(key=lambda item: item.get_closest_marker("long") is None)
+def pytest_balance_workers(config: pytest.Config, items: list[pytest.Item]) -> None:
+    """Order the tests so that pytest-xdist workers keep the CPUs busy until the end.
+
+    Long tests run first. Files are shuffled in a fixed order, because tests that wait for timers
+    are concentrated in a few directories.
+    """
+    if hasattr(config, "workerinput"):
+        items.sort(key=lambda item: zlib.crc32(item.nodeid.partition("::")[0].encode()))
+        items.sort(key=lambda item: item.get_closest_marker("long") is None)
 
 
 def pytest_collection_finish() -> None:
     """Call gc.freeze() on collected tests, which otherwise add 0.2 s to each GC pass."""
     gc.freeze()
     gc.set_threshold(50_000, 50, 100)  # Same GC thresholds as agents.
+    gc.enable()

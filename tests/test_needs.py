@@ -28,7 +28,9 @@ def run(pytester: pytest.Pytester, monkeypatch: pytest.MonkeyPatch):
     pytester.makeini("[pytest]\nmarkers = needs: what a test needs")
     pytester.makepyfile(TESTS)
     why_missing.cache_clear()
-    yield lambda *words: pytester.runpytest_inprocess("-rs", "-p", "tests.needs", *words)
+    monkeypatch.setenv("PYTEST_DISABLE_PLUGIN_AUTOLOAD", "1")
+    options = ("-rs", "-p", "tests.needs", "-p", "no:unraisableexception")  # avoids slow GC passes
+    yield lambda *words: pytester.runpytest_inprocess(*options, *words)
     why_missing.cache_clear()
 
 

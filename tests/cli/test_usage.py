@@ -32,17 +32,13 @@ def test_help_lists_every_command_with_its_summary(swimnomad: CommandLine) -> No
 
 @pytest.mark.parametrize("name", LINES)
 def test_command_help_starts_with_its_summary(swimnomad: CommandLine, name: str) -> None:
+    assert root.get_command(click.Context(root), name).name == name
     for flag in ("--help", "-h"):
         outcome = swimnomad(name, flag)
         assert (outcome.status, outcome.err) == (0, "")
         usage, _, first = outcome.out.splitlines()[:3]
         assert usage.startswith(f"Usage: swimnomad {name} ")
         assert first.strip() == LINES[name]
-
-
-@pytest.mark.parametrize("name", LINES)
-def test_command_names_match_command_table(name: str) -> None:
-    assert root.get_command(click.Context(root), name).name == name
 
 
 @pytest.mark.parametrize("flag", ["--version", "-version"])

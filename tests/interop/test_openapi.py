@@ -72,7 +72,6 @@ def ask_for_one(operation: Any, url: str) -> None:
 
     @settings(
         max_examples=EXAMPLES,
-        derandomize=True,
         database=None,
         deadline=None,
         phases=[Phase.explicit, Phase.generate],

@@ -68,15 +68,15 @@ async def logged_agent(config: AgentConfig, level: Level = Level.DEBUG) -> Async
 
 @asynccontextmanager
 async def pool_of(configs: Sequence[AgentConfig]) -> AsyncIterator[list[Logged]]:
-    """Start servers, join them to the first, and wait for convergence."""
+    """Start servers, join them, and wait for convergence."""
     async with AsyncExitStack() as stack:
         agents: list[Logged] = []
         for config in configs:
+            # Join all of them: a server that gossip misses would wait 30 s for a push/pull.
+            addresses = [str(one.agent.endpoint.address) for one in agents]
             agents.append(await stack.enter_async_context(logged_agent(config)))
-            if len(agents) > 1:
-                first = agents[0].agent.endpoint
-                assert first is not None
-                report = await agents[-1].agent.facade.join([str(first.address)])
+            if addresses:
+                report = await agents[-1].agent.facade.join(addresses)
                 assert not report.error
         for one in agents:
             await until(lambda one=one: known_servers(one) == len(configs))  # type: ignore[misc]

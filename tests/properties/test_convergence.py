@@ -57,7 +57,7 @@ def check_convergence(document, seed):
     assert not invariants.violations, invariants.violations[0]
 
 
-@(settings() if IS_DEEP else settings(max_examples=6, derandomize=True))
+@(settings() if IS_DEEP else settings(max_examples=6))
 @given(scenarios(DEEP_NODES_MAX if IS_DEEP else 8), seeds)
 def test_clusters_converge_after_random_faults(document, seed):
     check_convergence(document, seed)

@@ -38,15 +38,13 @@ def test_wire_format_matches_specification() -> None:
     ]
 
 
-@pytest.mark.parametrize("cut", range(len(HEADER) + len(REQUEST) + 1))
-def test_callee_accepts_fragmented_header_and_request(cut: int) -> None:
-    callee = ServerHandshake()
+def test_callee_accepts_fragmented_header_and_request() -> None:
     data = HEADER + REQUEST
-    assert callee.receive(data[:cut]) + callee.receive(data[cut:]) == [
-        MethodAsked("Agent.Monitor"),
-        RpcRequestReceived(REQUEST),
-    ]
-    assert callee.receive(b"anything") == []
+    expected = [MethodAsked("Agent.Monitor"), RpcRequestReceived(REQUEST)]
+    for cut in range(len(data) + 1):
+        callee = ServerHandshake()
+        assert callee.receive(data[:cut]) + callee.receive(data[cut:]) == expected, cut
+        assert callee.receive(b"anything") == []
 
 
 def test_bytes_after_request_are_ignored() -> None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import msgspec
 import pytest
-from hypothesis import given, settings
+from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
 from swimnomad.nomad.api.operators import AutopilotConfig
@@ -581,10 +581,20 @@ _STEPS = st.one_of(
 
 @settings(max_examples=40)
 @given(st.lists(_STEPS, max_size=40))
+@example(  # s4 is no longer a peer, so its removal does not count against the quorum.
+    [
+        ("member", 4, Status.LEFT),
+        ("lead", True, 0),
+        ("member", 1, Status.FAILED),
+        ("member", 4, Status.FAILED),
+        ("timer", DutyTimer.AUTOPILOT, 0),
+    ]
+)
 def test_random_events_preserve_quorum(steps: list[tuple[object, ...]]) -> None:
     """No exceptions, one peer change at a time, and autopilot removes at most a minority."""
     found = world(*map(member, range(1, 6)), peers=tuple(map(peer, range(1, 6))))
     for kind, one, two in steps:
+        voters = {each.address for each in found.view.peers if each.is_voter}
         effects: list[DutyEffect] = []
         if kind == "member":
             assert isinstance(one, int)
@@ -601,10 +611,9 @@ def test_random_events_preserve_quorum(steps: list[tuple[object, ...]]) -> None:
         else:
             assert isinstance(one, DutyTimer)
             effects = found.feed(TimerFired(one))
-        forced = {each.name for each in only(ForceLeave, effects)}
-        voters = [each for each in found.view.peers if each.is_voter]
-        if forced:
-            assert len(forced) <= (len(voters) - 1) // 2 or kind == "time"
+        forced = {found.view.servers[each.name].address for each in only(ForceLeave, effects)}
+        if forced & voters and kind != "time":  # Time can cover several autopilot rounds.
+            assert len(forced & voters) <= (len(voters) - 1) // 2
     if found.node.leads and found.view.servers["s1.global"].status is not Status.LEFT:
         found.pass_time(2 * SWEEP_INTERVAL)
         raft = {each.address for each in found.view.peers}

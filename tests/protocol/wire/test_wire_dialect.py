@@ -250,10 +250,11 @@ def test_known_field_with_unsupported_value_is_rejected(value: bytes) -> None:
         INNER.decode_untrusted(b"\x81\xa1X" + value)
 
 
-@pytest.mark.parametrize("cut", range(len(RECORD.encode(FULL))))
-def test_truncated_record_is_rejected(cut: int) -> None:
-    with pytest.raises(MalformedMessage, match="unexpected EOF"):
-        RECORD.decode_untrusted(RECORD.encode(FULL)[:cut])
+def test_truncated_record_is_rejected() -> None:
+    data = RECORD.encode(FULL)
+    for cut in range(len(data)):
+        with pytest.raises(MalformedMessage, match="unexpected EOF"):
+            RECORD.decode_untrusted(data[:cut])
 
 
 def test_byte_c1_is_rejected_anywhere() -> None:

@@ -31,11 +31,12 @@ def test_splits_objects_from_small_chunks(size: int) -> None:
     assert splitter.buffered_bytes == 0
 
 
-@pytest.mark.parametrize("cut", range(len(SMALL) + 2))
-def test_splits_at_any_chunk_boundary(cut: int) -> None:
-    data = SMALL + b"\x80" + SMALL
-    splitter = ObjectSplitter()
-    assert splitter.receive(data[:cut]) + splitter.receive(data[cut:]) == [SMALL, b"\x80", SMALL]
+def test_splits_at_any_chunk_boundary() -> None:
+    objects = [SMALL, b"\x80", SMALL]
+    data = b"".join(objects)
+    for cut in range(len(data)):
+        splitter = ObjectSplitter()
+        assert splitter.receive(data[:cut]) + splitter.receive(data[cut:]) == objects, cut
 
 
 @pytest.mark.parametrize("data", [b"\xc1", b"\x93\x01\xc1", b"\x81\xa1a\x91\xc1"])

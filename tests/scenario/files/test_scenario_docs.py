@@ -44,19 +44,16 @@ def test_every_step_and_check_argument_is_documented(word: str) -> None:
         assert key in usual or f"`{key}" in (kind.__doc__ or "")
 
 
-@pytest.mark.parametrize(
-    "key",
-    [
+def test_every_key_is_documented() -> None:
+    keys = [
         *TOP_KEYS,
         *STEP_KEYS,
         *EXPECT_KEYS,
         *CONDITIONS,
         *(field.encode_name for field in msgspec.structs.fields(ScenarioCluster)),
         *(field.encode_name for field in msgspec.structs.fields(NetworkSpec)),
-    ],
-)
-def test_every_key_is_documented(key: str) -> None:
-    assert f"`{key}" in TEXT or f"\n{key}:" in TEXT
+    ]
+    assert [key for key in keys if f"`{key}" not in TEXT and f"\n{key}:" not in TEXT] == []
 
 
 def test_every_distribution_is_documented() -> None:

@@ -137,9 +137,15 @@ async def test_invalid_address_is_unreachable(to: str) -> None:
 
 
 async def test_stopped_transport_reports_unreachable() -> None:
+    """Raft can send once more during shutdown, after the transport has been cancelled."""
     inbox = Inbox()
-    RaftTransport(inbox).send(B, VOTE, 1)
-    assert [item.failure for item in inbox.items] == [Failure.UNREACHABLE]
+    transport = RaftTransport(inbox)
+    transport.send(B, VOTE, 1)
+    async with trio.open_nursery() as nursery:
+        await nursery.start(transport.run)
+        nursery.cancel_scope.cancel()
+    transport.send(B, VOTE, 2)
+    assert [item.failure for item in inbox.items] == [Failure.UNREACHABLE] * 2
 
 
 async def test_request_on_broken_connection_is_indeterminate() -> None:

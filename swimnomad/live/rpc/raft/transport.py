@@ -122,7 +122,10 @@ class RaftTransport:
                 nursery, self._open_connection, self.protocol, self.limits, self._report
             )
             task_status.started()
-            await trio.sleep_forever()
+            try:
+                await trio.sleep_forever()
+            finally:
+                self._lines = None  # The nursery is closing, but Raft may still call `send`.
 
     def send(
         self, to: ServerAddress, request: Request, number: int, contents: Contents | None = None

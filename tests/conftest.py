@@ -82,3 +82,9 @@ def pytest_collection_finish() -> None:
     gc.freeze()
     gc.set_threshold(50_000, 50, 100)  # Same GC thresholds as agents.
     gc.enable()
+
+
+def pytest_sessionfinish() -> None:
+    """Collect garbage once, so that pytest's five GC passes on exit have nothing to scan."""
+    gc.collect()
+    gc.freeze()

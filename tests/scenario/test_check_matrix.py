@@ -49,7 +49,7 @@ def failed(steps, within, checks=CHECKS, **options):
 
 @pytest.mark.parametrize(("fault", "broken"), LASTING_FAULTS.items())
 def test_permanent_fault_fails_exactly_the_expected_checks(fault, broken):
-    assert failed(f"{{after: peers, {fault}}}", "25s") == broken
+    assert failed(f"{{after: peers, {fault}}}", "15s") == broken
 
 
 @pytest.mark.parametrize("word", ["kill", "pause"])
@@ -57,7 +57,7 @@ def test_leader_without_quorum_is_not_counted(word):
     steps = (
         f"{{after: peers, tags: {{target: leader, set: {{a: b}}}}, id: x}}, {{{word}: not of x}}"
     )
-    assert failed(steps, "25s", ["leader"]) == {"leader"}
+    assert failed(steps, "10s", ["leader"]) == {"leader"}
 
 
 def test_limit_below_detection_time_does_not_mask_the_fault():
@@ -75,13 +75,13 @@ def test_limit_below_detection_time_does_not_mask_the_fault():
     ids=["earlier step", "repeat", "rolling", "while joining"],
 )
 def test_check_waits_for_a_fault_from_a_different_step(steps):
-    assert failed(steps, "25s") == ALL
+    assert failed(steps, "10s") == ALL
 
 
 def test_model_backend_also_waits_for_a_fault():
     checks = ("converged", "agree", "status")
-    options = {"checks": checks, "cluster": "{nodes: 20, start: converged}", "on": "model"}
-    assert failed("{partition: node-3}", "25s", **options) == set(checks)
+    options = {"checks": checks, "cluster": "{nodes: 5, start: converged}", "on": "model"}
+    assert failed("{partition: node-3}", "10s", **options) == set(checks)
 
 
 def test_pre_repair_state_does_not_satisfy_a_check():

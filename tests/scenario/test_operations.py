@@ -122,21 +122,6 @@ expect:
     assert (result.failed_members, result.leader_changes) == (5, 0)
 
 
-def test_writes_fail_only_on_the_side_without_a_quorum():
-    result = run("""
-cluster: {zones: {a: [s1], b: [s2], c: [s3]}, clients: 6, overrides: {raft_multiplier: 1}}
-steps:
-  - {after: leader, write: {from: a, for: 40s, clients: 100}}
-  - {write: {from: [b, c], for: 40s, clients: 100}}
-  - {after: 2s, partition: {side: a, for: 30s}}
-expect: [linearizable, no-lost-writes]
-""")
-    minority, majority = (one.outage_s for one in result.write_outages)
-    assert result.passed
-    assert minority >= 30
-    assert majority < 5
-
-
 @pytest.mark.parametrize(("how", "failed"), [("leave", False), ("kill", True)])
 def test_replace_gives_each_node_a_new_name(how, failed):
     result = run(f"""
@@ -177,7 +162,7 @@ expect:
 )
 def test_restart_applies_and_keeps_a_setting(setting, is_reachable):
     result = run(f"""
-cluster: {{product: consul, encrypt: true, start: converged}}
+cluster: {{nodes: 3, product: consul, encrypt: true, start: converged}}
 steps:
   - {{leave: node-3}}
   - {{restart: {{target: node-3, overrides: {{{setting}}}}}}}
@@ -196,6 +181,8 @@ def test_replacement_gets_the_rotated_key():
 @pytest.mark.parametrize(("multiplier", "changes"), [(3, 4), (5, 1)])
 def test_slow_leader_disk_requires_raft_multiplier_of_five(multiplier, changes):
     text = (SCENARIOS / "slow-leader-disk.yaml").read_text()
+    assert "write: {for: 100s}" in text
+    text = text.replace("write: {for: 100s}", "write: {rate: 2, for: 65s}")
     result = run(text.replace("raft_multiplier: 5", f"raft_multiplier: {multiplier}"))
     assert result.leader_changes == changes
     assert "worst case" in result.summary[-1]

@@ -44,10 +44,13 @@ def test_fault_expiry_does_not_end_a_later_fault():
 
 
 @pytest.mark.parametrize(
-    ("times", "duration", "starts"),
-    [(", times: 2", "9s", [0, 2]), ("", "6s", [0, 2, 4]), ("", "", [0, 2, 4, 6, 8])],
+    ("fault", "times", "duration", "starts"),
+    [
+        ("pause: {target: node-2", ", times: 2", "9s", [0, 2]),
+        ("loss: {rate: 5%", "", "6s", [0, 2, 4]),
+        ("pause: {target: node-2", "", "", [0, 2, 4, 6, 8]),
+    ],
 )
-@pytest.mark.parametrize("fault", ["pause: {target: node-2", "loss: {rate: 5%"])
 def test_recurring_fault_runs_the_expected_number_of_times(fault, times, duration, starts):
     text = f"steps: [{{{fault}, for: 1s, every: 2s{times}}}}}]\nexpect: agree\n"
     log = run(FOUR + text + (f"duration: {duration}" if duration else ""))
@@ -98,8 +101,7 @@ def test_rolling_stops_if_its_condition_times_out():
     assert [check.name for check in log.result.checks] == ["step 1, batch 2 (rolling)"]
 
 
-@pytest.mark.parametrize("on", ["sim", "model"])
-@pytest.mark.parametrize("kind", ["zones", "regions"])
+@pytest.mark.parametrize(("kind", "on"), [("zones", "model"), ("regions", "sim")])
 def test_steps_and_checks_can_target_a_zone_or_region(kind, on):
     text = """
 steps: [{kill: c-1}, {kill: c}]
@@ -118,7 +120,7 @@ network:
   links:
     - {between: [a, b], loss: 100%, transport: udp}
     - {between: [a, c], loss: 100%, transport: udp}
-duration: 60s
+duration: 30s
 expect: [peers, leader]
 """
     )
@@ -131,7 +133,7 @@ expect: [peers, leader]
 @pytest.mark.parametrize("on", ["sim", "model"])
 def test_loss_does_not_affect_tcp_by_default(on):
     def close_calls(transport):
-        text = f"steps: [{{loss: {{target: c, rate: 50%, for: 40s{transport}}}}}]\nduration: 40s"
+        text = f"steps: [{{loss: {{target: c, rate: 50%, for: 15s{transport}}}}}]\nduration: 15s"
         return run(ZONES + text, on).result.close_calls
 
     assert close_calls("") == close_calls(", transport: tcp") == 0

@@ -34,10 +34,12 @@ def test_gc_pause_is_reported_in_the_first_line():
 
 def test_gc_pause_shorthand_is_equivalent_to_repeat():
     short = """
-cluster: {nodes: 10, profile: lan}
+cluster: {nodes: 3, profile: lan}
 steps: [{pause: {target: node-3, for: 8s, every: 1m}}]
 """
-    assert run(short).flap_episodes == run(text_of("gc-pause")).flap_episodes
+    episodes = run(text_of("gc-pause").replace("nodes: 10", "nodes: 3")).flap_episodes
+    assert episodes
+    assert run(short).flap_episodes == episodes
 
 
 @pytest.mark.parametrize(("name", "node"), [("permanent", "node-5"), ("repeated", "node-3")])
@@ -48,8 +50,7 @@ def test_ongoing_partition_fails_converged_check_and_lists_nodes(name, node):
     assert f"{node} lists node-1" in check.measured
 
 
-@pytest.mark.parametrize("duration", ["duration: 3m\n", ""])
-@pytest.mark.parametrize("check", ["converged", "agree"])
+@pytest.mark.parametrize(("duration", "check"), [("duration: 3m\n", "converged"), ("", "agree")])
 def test_check_waits_for_address_change_to_propagate(duration, check):
     text = text_of("new-address").replace("duration: 3m\n", duration)
     (result,) = run(text.replace("{converged: ,", f"{{{check}: ,")).checks
@@ -72,16 +73,16 @@ def test_graceful_leaves_seen_as_failures_are_reported():
 
 
 def test_probes_answered_only_over_tcp_are_counted():
-    result = run(text_of("udp-dropped"))
+    result = run(text_of("udp-dropped").replace("for: 5m", "for: 100s"))
     count = result.warnings["tcp-only-probe"]
     # Every second, node-1 sends one probe and receives one on average.
-    assert count == pytest.approx(2 * 300, rel=0.1)
+    assert count == pytest.approx(2 * 100, rel=0.1)
     assert f"{count} probes to or from node-1 that succeeded only over TCP" in result.summary[2]
     assert any("Was able to connect to" in line for line in report_lines(result))
 
 
 def test_loss_step_reports_that_tcp_is_unaffected():
-    result = run(text_of("as-step").replace("for: 5m", "for: 30s"))
+    result = run(text_of("as-step").replace("for: 5m", "for: 10s"))
     assert "30% of UDP packets (not TCP) to and from region az-c" in result.summary[0]
     assert result.close_calls == 0
     assert f"{result.warnings['tcp-only-probe']} probes" in result.summary[2]

@@ -57,10 +57,15 @@ expect:
     assert passed(text) == {"converged": True}
 
 
-def test_node_that_missed_a_key_rotation_cannot_rejoin() -> None:
+def test_node_that_missed_a_key_rotation_cannot_rejoin_and_the_run_replays(tmp_path: Path) -> None:
     # As with real agents, no peer still has the third node's old key.
-    check_results = passed(ROTATION.replace("DATA", "same"))
+    journal = tmp_path / "journal"
+    check_results = passed(ROTATION.replace("DATA", "same"), journal=journal)
     assert check_results == {"step 4 (query)": False, "converged": False}
+    with journal.open() as lines:
+        result = replay(lines, "node-1")
+    assert result.difference is None
+    assert result.inputs > 50
 
 
 def test_rotated_key_survives_a_restart() -> None:
@@ -69,15 +74,6 @@ def test_rotated_key_survives_a_restart() -> None:
     text = text.replace("  - {after: 1s, restart", "  - {after: 1s, kill: node-3}\n  - {restart")
     assert passed(text.replace("DATA", "same")) == {"converged": True}
     assert not passed(text.replace("DATA", "empty"))["converged"]
-
-
-def test_encrypted_nodes_are_replayed_with_their_keys(tmp_path: Path) -> None:
-    journal = tmp_path / "journal"
-    passed(ROTATION.replace("DATA", "same"), journal=journal)
-    with journal.open() as lines:
-        result = replay(lines, "node-1")
-    assert result.difference is None
-    assert result.inputs > 50
 
 
 @pytest.mark.live

@@ -13,30 +13,27 @@ from swimnomad.scenario.files.writing import to_yaml
 from swimnomad.scenario.run import run_scenario
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.kinds import Scenario
-from swimnomad.scenario.runtime.result import CheckResult
+from swimnomad.scenario.runtime.result import CheckResult, Result
 from swimnomad.scenario.spec.bounds import convergence_bound
 from swimnomad.sim.world import World
 
 
-def journal_of(text: str, directory: Path, seed: int = 1) -> list[dict[str, Any]]:
+def run_with_journal(text: str, directory: Path) -> tuple[Result, list[dict[str, Any]]]:
     path = directory / "run.jsonl"
-    run_scenario(load_text(text), seed, journal_path=path)
-    return [json.loads(line) for line in path.read_text().splitlines()]
-
-
-def outcomes(text: str, seed: int = 1) -> list[tuple[str, bool]]:
-    return [
-        (check.name, check.passed)
-        for check in run_scenario(load_text(text), seed, has_journal=False).checks
-    ]
+    result = run_scenario(load_text(text), journal_path=path)
+    return result, [json.loads(line) for line in path.read_text().splitlines()]
 
 
 def failed_check(text: str) -> CheckResult:
-    return next(check for check in run_scenario(load_text(text)).checks if not check.passed)
+    return next(
+        check
+        for check in run_scenario(load_text(text), has_journal=False).checks
+        if not check.passed
+    )
 
 
 CHURN = """
-cluster: {nodes: 5, profile: local}
+cluster: {nodes: 4, profile: local}
 steps:
   - {at: 10s, churn: {target: 'node-[1-3]', every: 5s, down: 3s, for: 20s, how: HOW}}
   - {at: 12s, loss: 1%}
@@ -54,7 +51,7 @@ expect:
 def test_churn_stops_and_restarts_nodes_while_later_steps_run(
     how: str, fault: str, tmp_path: Path
 ) -> None:
-    lines = journal_of(CHURN.replace("HOW", how), tmp_path)
+    _, lines = run_with_journal(CHURN.replace("HOW", how), tmp_path)
     gone = [(line["time"], line["node"]) for line in lines if line.get("fault") == fault]
     back = [line["time"] for line in lines if line.get("fault") in ("boot", "resume")][-4:]
     assert len(gone) == 4
@@ -75,7 +72,7 @@ def test_churn_converges_without_false_positives_and_is_deterministic() -> None:
 
 
 def test_churn_never_stops_the_last_running_node(tmp_path: Path) -> None:
-    lines = journal_of(
+    _, lines = run_with_journal(
         """
 cluster: {nodes: 2, profile: local}
 steps:
@@ -116,14 +113,14 @@ expect:
 
 
 def test_name_conflict_is_detected_and_the_second_node_stops(tmp_path: Path) -> None:
-    lines = journal_of(CONFLICT, tmp_path)
+    result, lines = run_with_journal(CONFLICT, tmp_path)
     boots = [line for line in lines if line.get("fault") == "boot"]
     assert [line["node"] for line in boots][-1] == "node-2+twin"
     assert len({line["address"] for line in boots}) == 5
     kill = next(line for line in lines if line.get("fault") == "kill")
     assert kill["node"] == "node-2+twin"
     assert kill["time"] == pytest.approx(boots[-1]["time"] + 20.0, abs=1e-6)
-    check = failed_check(CONFLICT)
+    check = next(check for check in result.checks if not check.passed)
     assert check.name == "no-errors"
     assert "both claim the name node-2.global" in check.measured
 
@@ -157,8 +154,9 @@ expect:
 
 
 def test_junk_flood_is_counted_as_errors_and_causes_no_failures(tmp_path: Path) -> None:
-    assert outcomes(FLOOD) == [("converged", True), ("false-positives", True), ("no-errors", False)]
-    lines = journal_of(FLOOD, tmp_path)
+    result, lines = run_with_journal(FLOOD, tmp_path)
+    outcomes = {check.name: check.passed for check in result.checks}
+    assert outcomes == {"converged": True, "false-positives": True, "no-errors": False}
     addresses = {line["address"] for line in lines if line.get("fault") == "boot"}
     strange = [
         line
@@ -272,7 +270,7 @@ expect:
 
 def test_cluster_can_start_converged(tmp_path: Path) -> None:
     text = """
-cluster: {nodes: 60, profile: lan, start: converged}
+cluster: {nodes: 12, profile: lan, start: converged}
 steps:
   - {at: 1s, kill: node-7, id: crash}
 expect:
@@ -288,10 +286,10 @@ expect:
   - false-positives: 0
     always: true
 """
-    result = run_scenario(load_text(text))
+    result, lines = run_with_journal(text, tmp_path)
     assert result.passed, result.checks
-    assert result.detection.count == 59
-    assert not [line for line in journal_of(text, tmp_path) if line.get("input") == "Join"]
+    assert result.detection.count == 11
+    assert not [line for line in lines if line.get("input") == "Join"]
 
 
 def test_watch_update_is_linear_in_cluster_size() -> None:

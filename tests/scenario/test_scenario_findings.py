@@ -30,9 +30,13 @@ TOO_SOON = {
 
 @pytest.mark.parametrize("word", TOO_SOON)
 def test_premature_check_suggests_a_working_fix(word: str) -> None:
+    cluster, step = {
+        "leader": ("raft: true", "after: leader, kill: leader"),
+        "peers": ("raft: true, cleanup: true", "after: peers, kill: node-3"),
+    }.get(word, ("start: converged", "kill: node-3"))
     text = f"""
-cluster: {{nodes: 5, raft: true, cleanup: {"true" if word == "peers" else "false"}}}
-steps: [{{after: leader, kill: node-3}}, {{kill: leader}}, {{event: news}}]
+cluster: {{nodes: 3, {cluster}}}
+steps: [{{{step}}}, {{event: news}}]
 expect: [{TOO_SOON[word]}]
 """
     (check,) = checks(text)
@@ -65,22 +69,24 @@ def test_run_without_steps_is_timed_from_its_start() -> None:
 
 def test_lost_writes_are_checked_after_a_new_leader_is_elected() -> None:
     (check,) = checks("""
-cluster: {nodes: 5, raft: true}
-steps: [{after: leader, write: {for: 5s}}, {after: 15s, kill: leader}]
+cluster: {nodes: 3, raft: true}
+steps: [{after: leader, write: {for: 2s}}, {after: 5s, kill: leader}]
 expect: [no-lost-writes]
 """)
     assert check.passed, check
 
 
 def test_check_with_enough_time_gets_no_hint() -> None:
-    text = "steps: [{after: converged, partition: {side: node-1}}]\nduration: 200s\n"
+    text = "cluster: {nodes: 2}\n"
+    text += "steps: [{after: converged, partition: {side: node-1}}]\nduration: 200s\n"
     (check,) = checks(f"{text}expect: [converged]")
     assert not check.passed
     assert "too soon" not in check.measured
 
 
 def test_elapsed_time_is_measured_from_the_end_of_a_fault() -> None:
-    text = "steps: [{after: converged, partition: {side: node-1, for: 90s}}]\n"
+    text = "cluster: {nodes: 2}\n"
+    text += "steps: [{after: converged, partition: {side: node-1, for: 90s}}]\n"
     (check,) = checks(f"{text}expect: [converged]")
     assert "the run ended 0 s after its last step" in check.measured
 
@@ -96,11 +102,13 @@ expect:
   - {peers: , at: 60s}
   - {health-score: 0, at: 60s}
   - {transitions: {of: node-1, as: [alive, left]}, of: cut, at: 60s}
+  - {transitions: {of: node-1, as: [alive, failed]}, of: cut, at: 60s}
 """
 
 
 def test_failed_check_lists_offending_nodes_and_their_views() -> None:
-    found = {check.name: check.measured for check in checks(CUT_OFF)}
+    *results, partly_expected = checks(CUT_OFF)
+    found = {check.name: check.measured for check in results}
     assert found["leader"] == "node-6 follows no leader"
     others = "node-1, node-2, node-3 and 3 more"
     views = f"{others} list node-6 as failed; node-6 lists {others} as failed"
@@ -115,11 +123,7 @@ def test_failed_check_lists_offending_nodes_and_their_views() -> None:
     assert found["transitions"] == (
         "node-2, node-3, node-4 and 2 more saw alive; node-6 saw alive, then failed"
     )
-
-
-def test_only_unexpected_transitions_are_reported() -> None:
-    text = CUT_OFF.replace("as: [alive, left]", "as: [alive, failed]")
-    assert checks(text)[-1].measured == "node-2, node-3, node-4 and 2 more saw alive"
+    assert partly_expected.measured == "node-2, node-3, node-4 and 2 more saw alive"
 
 
 def test_failed_load_check_identifies_the_node() -> None:

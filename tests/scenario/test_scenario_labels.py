@@ -30,15 +30,12 @@ APART = """
 """
 
 
+def run(text: str) -> Result:
+    return run_scenario(load_text(text), has_journal=False)
+
+
 def check_results(result: Result) -> list[tuple[str, bool]]:
     return [(check.name, check.passed) for check in result.checks]
-
-
-def errors_of(text: str) -> list[str]:
-    """Return the errors that nodes logged in a run, each prefixed with the node name."""
-    scenario, facts = load_text(text), Facts(0.0)
-    run_to_end(Runner(scenario, SimBackend(facts, 1), facts, 1).run())
-    return [f"{node}: {error}" for _, node, error in facts.errors]
 
 
 def test_labels_round_trip() -> None:
@@ -127,12 +124,12 @@ def test_invariants_pass_when_a_label_changes(change: str) -> None:
     The run is long enough to evaluate the `agreement` invariant.
     """
     scenario = load_text(f"""
-cluster: {{nodes: [a-1, a-2, a-3, b-1, b-2, b-3], labels: {{red: a-*, blue: b-*}}}}
+cluster: {{nodes: [a-1, a-2, a-3, b-1, b-2], labels: {{red: a-*, blue: b-*}}}}
 steps:
   - {{at: 5s, kill: a-2}}
   - restart: {{target: a-2, {change}}}
-  - {{after: 20s, kill: [a-3, b-3]}}
-  - {{after: 20s, restart: {{target: [a-3, b-3], address: new}}}}
+  - {{after: 20s, kill: [a-3, b-2]}}
+  - {{after: 20s, restart: {{target: [a-3, b-2], address: new}}}}
 duration: 6m
 expect:
   - {{invariants: , always: true}}
@@ -140,13 +137,12 @@ expect:
 """)
     result = run_scenario(scenario, has_journal=False)
     assert result.passed, result.checks
-    assert SimBackend(Facts(0.0), 1).patience(6) < 6 * 60 - 45
+    assert SimBackend(Facts(0.0), 1).patience(5) < 6 * 60 - 45
 
 
 @pytest.mark.parametrize("start", ["empty", "converged"])
 def test_each_label_is_checked_as_a_separate_cluster(start: str) -> None:
-    result = run_scenario(
-        load_text(f"""
+    result = run(f"""
 cluster: {{{TWO}, start: {start}}}
 steps:
   - {{after: converged, timeout: 10s, kill: b-2, id: crash}}
@@ -158,14 +154,12 @@ expect:{APART}
   - agree:
   - false-positives: 0
 """)
-    )
     assert result.passed, result.checks
     assert result.detection.count == 1
 
 
 def test_agree_fails_if_views_within_a_label_differ() -> None:
-    result = run_scenario(
-        load_text("""
+    result = run("""
 cluster: {nodes: [a-1, a-2, a-3, b-1], labels: {red: a-*}}
 steps:
   - {after: converged, partition: a-1}
@@ -173,13 +167,12 @@ steps:
 duration: 60s
 expect: [agree: , converged: ]
 """)
-    )
     assert check_results(result) == [("agree", False), ("converged", False)]
 
 
 def test_agree_needs_two_nodes_with_the_same_label() -> None:
     text = "cluster: {nodes: [a, b], labels: {red: a, blue: b}}\nduration: 5s\nexpect: [agree: ]\n"
-    (check,) = run_scenario(load_text(text)).checks
+    (check,) = run(text).checks
     assert (check.passed, check.measured) == (False, "there was nothing to check")
 
 
@@ -189,38 +182,36 @@ steps:
   - {{after: converged, kill: a-2}}
   - after: {{status: {{of: a-2, as: failed, seen-by: a-1}}}}
     restart: {{target: a-2, label: blue}}
-duration: 150s
+duration: 75s
 """
 
 
 @pytest.mark.parametrize("data", ["same", "empty"])
 def test_relabelled_node_rejects_packets_from_its_old_cluster(data: str) -> None:
     text = MOVE.replace("label: blue", f"data: {data}, label: blue")
-    result = run_scenario(
-        load_text(f"""{text}
+    scenario = load_text(f"""{text}
 expect:{APART}
   - status: {{of: a-2, as: alive, seen-by: "b-*"}}
   - status: {{of: a-2, as: failed, seen-by: a-1}}
   - converged:
   - agree:
 """)
-    )
+    facts = Facts(0.0)
+    result = run_to_end(Runner(scenario, SimBackend(facts, 1), facts, 1).run())
     assert result.passed, result.checks
-    errors = errors_of(text + "expect: [converged: ]\n")
     assert any(
-        error.startswith("a-2: ") and "label b'red' is not ours" in error for error in errors
+        node == "a-2" and "label b'red' is not ours" in error for _, node, error in facts.errors
     )
 
 
 def test_unlabelled_node_is_in_neither_cluster() -> None:
     text = MOVE.replace("label: blue", "label: ''")
-    result = run_scenario(load_text(f"{text}expect:{APART}\n  - converged:\n"))
+    result = run(f"{text}expect:{APART}\n  - converged:\n")
     assert result.passed, result.checks
 
 
 def test_node_started_later_gets_the_label_matching_its_name() -> None:
-    result = run_scenario(
-        load_text("""
+    result = run("""
 cluster: {nodes: [a-1, a-2], labels: {red: a-*, blue: [b-1, b-2]}}
 steps:
   - {after: converged, start: {target: [b-1, b-2, a-3]}}
@@ -231,13 +222,11 @@ expect:
   - status: {of: b-1, as: alive, seen-by: b-2}
   - converged:
 """)
-    )
     assert result.passed, result.checks
 
 
 def test_join_without_a_target_uses_nodes_with_the_same_label() -> None:
-    result = run_scenario(
-        load_text("""
+    result = run("""
 cluster: {nodes: [a-1, b-1, b-2, b-3], labels: {red: a-*, blue: b-*}}
 steps:
   - {after: converged, start: {target: late, join: false}}
@@ -250,13 +239,12 @@ duration: 60s
 expect:
   - status: {of: b-1, as: none, seen-by: [b-2, b-3]}
 """)
-    )
     assert result.passed, result.checks
 
 
 def test_joining_a_cluster_with_another_label_fails() -> None:
     text = f"cluster: {{{TWO}}}\nsteps:\n  - {{after: converged, join: {{target: a-1, to: b-1}}}}\n"
-    result = run_scenario(load_text(f"{text}duration: 20s\nexpect: [converged: ]\n"))
+    result = run(f"{text}duration: 20s\nexpect: [converged: ]\n")
     assert result.checks[0].name == "step 1 (join)"
     assert "a-1 could not join" in result.checks[0].measured
 

@@ -176,9 +176,9 @@ expect: [{leader: {seen-by: not of cut}, within: 100ms, of: cut}]
 @pytest.mark.parametrize(("cleanup", "passed"), [("true", True), ("false", False)])
 def test_dead_servers_stay_raft_peers_without_cleanup(cleanup: str, passed: bool) -> None:
     check = only_check(
-        f"cluster: {{nodes: 5, profile: local, raft: true, cleanup: {cleanup}}}\n"
+        f"cluster: {{nodes: 3, profile: local, raft: true, cleanup: {cleanup}}}\n"
         "steps: [{after: leader, kill: node-3, id: crash}]\n"
-        "expect: [{peers: , within: 60s, of: crash}]\n"
+        "expect: [{peers: , within: 30s, of: crash}]\n"
     )
     assert check.passed is passed
     assert passed or "unexpected Raft peers: node-3" in check.measured
@@ -256,7 +256,7 @@ def test_missing_acknowledged_write_is_reported_as_lost(outcome: AccessOutcome, 
 
 def run_check(facts: Facts, word: str) -> CheckResult:
     """Return a check's result for a run with a fabricated client history."""
-    text = f"{THREE}steps: [{{after: leader, write: {{rate: 10, for: 3s}}}}]\nexpect: [{word}: ]\n"
+    text = f"{THREE}steps: [{{after: leader, write: {{rate: 10, for: 1s}}}}]\nexpect: [{word}: ]\n"
     result = run_to_end(Runner(load_text(text), SimBackend(facts, 1), facts, 1).run())
     (check,) = result.checks
     return check

@@ -236,7 +236,9 @@ expect:
 
 
 def test_starvation_delays_reads_until_it_expires_or_is_healed(tmp_path: Path) -> None:
-    lines = journal_of(STARVE, tmp_path)
+    path = tmp_path / "run.jsonl"
+    result = run_scenario(load_text(STARVE), journal_path=path)
+    lines = map(json.loads, path.read_text().splitlines())
     found = {
         (line["fault"], line["node"]): line["time"]
         for line in lines
@@ -246,7 +248,6 @@ def test_starvation_delays_reads_until_it_expires_or_is_healed(tmp_path: Path) -
     assert found["feed", "node-2"] == pytest.approx(begin + 30)
     assert found["starve", "node-3"] == pytest.approx(begin + 10)
     assert found["feed", "node-3"] == pytest.approx(begin + 20)
-    result = run_scenario(load_text(STARVE))
     assert [check.passed for check in result.checks] == [False, True], result.checks
 
 

@@ -20,11 +20,11 @@ FROZEN_LEADER = """
 cluster: {nodes: 5, raft: true}
 steps:
   - {after: leader, pause: leader, id: freeze}
-  - {after: 60s, resume: of freeze, id: thaw}
+  - {after: 20s, resume: of freeze, id: thaw}
 expect:
-  - {status: {of: of freeze, as: failed, seen-by: not of freeze}, within: 59s, of: freeze}
-  - {detected: , within: 59s, of: freeze}
-  - {detected: of freeze, within: 59s, of: freeze}
+  - {status: {of: of freeze, as: failed, seen-by: not of freeze}, within: 19s, of: freeze}
+  - {detected: , within: 19s, of: freeze}
+  - {detected: of freeze, within: 19s, of: freeze}
   - {dissemination: {of: of freeze, as: failed, max: 5s}, of: freeze}
   - transitions: {of: of freeze, as: [alive, failed, alive], seen-by: not of freeze}
     of: freeze
@@ -38,7 +38,7 @@ def test_paused_leader_is_marked_failed_and_the_time_is_measured() -> None:
     for check in (status, detected, same, dissemination, transitions, thawed):
         assert check.passed, check
     assert status.after_s is not None
-    assert 1.0 < status.after_s < 59.0
+    assert 1.0 < status.after_s < 19.0
     assert detected.after_s == same.after_s == status.after_s
     assert re.match(r"node-\d, .* and node-\d list node-\d as failed", status.expected)
 

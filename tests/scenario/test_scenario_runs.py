@@ -385,19 +385,6 @@ def test_report_warns_about_cpu_saturation(lab: Lab) -> None:
     assert "the CPU was saturated for 42.5 s" in "\n".join(report_lines(busy))
 
 
-def test_simulator_imports_neither_trio_nor_an_http_client(lab: Lab) -> None:
-    import subprocess
-    import sys
-
-    lab.path.write_text(KILL.replace("WITHIN", "60s"))
-    program = (
-        "import sys, pathlib; from swimnomad.scenario.run import run_file;"
-        f"run_file(pathlib.Path({str(lab.path)!r}));"
-        "assert not {'trio', 'httpx', 'rich'} & set(sys.modules), sorted(sys.modules)"
-    )
-    subprocess.run([sys.executable, "-c", program], check=True)
-
-
 def test_link_rules_apply_to_nodes_that_were_paused_or_dead_when_set(
     lab: Lab, tmp_path: Path
 ) -> None:

@@ -37,7 +37,13 @@ class Stalls:
 
 def run(text: str, seed: int = 1, path: Path | None = None) -> tuple[Result, Stalls]:
     stalls = Stalls()
-    result = run_scenario(load_text(HEAD + text), seed, journal_path=path, watched_by=stalls)
+    result = run_scenario(
+        load_text(HEAD + text),
+        seed,
+        journal_path=path,
+        has_journal=path is not None,
+        watched_by=stalls,
+    )
     return result, stalls
 
 
@@ -123,7 +129,7 @@ def received(path: Path, start: float, end: float) -> int:
 @pytest.mark.parametrize("packets", ["lost", "late"])
 def test_stall_delays_packets_and_delivers_them_afterwards(tmp_path: Path, packets: str) -> None:
     path = tmp_path / "journal"
-    text = f"duration: 20s\nsteps: [{{at: 10s, stall: {{for: 2s, packets: {packets}}}}}]\n"
+    text = f"duration: 13s\nsteps: [{{at: 10s, stall: {{for: 2s, packets: {packets}}}}}]\n"
     run(text, path=path)
     assert received(path, 8.0, 10.0) > 5
     assert received(path, 10.0, 12.0) == 0

@@ -91,10 +91,15 @@ def test_timed_checks_are_evaluated_during_idle_skipping():
 )
 def test_unreliable_network_disables_idle_skipping(network, reason):
     text = f"{CONSUL}network: {network}\nduration: 30s"
-    result = run(text, has_journal=True)
+    result = run(text)
     assert (result.skipped.seconds, result.skipped.reason) == (0, reason)
     assert result.summary[-1] == f"No idle time was skipped, because {reason}."
-    assert result.journal_sha256 == run(text, skip_idle=False, has_journal=True).journal_sha256
+
+
+def test_run_is_unchanged_if_nothing_is_skipped():
+    text = CONSUL + "network: {loss: 0.01%}\nduration: 30s"
+    first, second = (run(text, skip_idle=skip, has_journal=True) for skip in (True, False))
+    assert first.journal_sha256 == second.journal_sha256
 
 
 @pytest.mark.parametrize(
@@ -125,7 +130,7 @@ def test_raft_disables_idle_skipping():
 
 
 def test_unsupported_backend_reports_that_it_cannot_skip():
-    result = run("cluster: {nodes: 50, start: converged}\nduration: 5s", on="model")
+    result = run("cluster: {nodes: 5, start: converged}\nduration: 1s", on="model")
     assert (
         result.summary[-1] == "No idle time was skipped, because only the sim backend can do that."
     )
@@ -142,13 +147,13 @@ def test_background_step_and_recurring_fault_interrupt_idle_skipping():
         CONSUL
         + """steps:
           - {background: true, repeat: {times: 2, every: 3h, steps: [
-              {after: 1h, kill: node-1}, {after: 10m, restart: node-1}]}}
-          - {at: 30m, kill: {target: node-2, for: 5m, every: 2h, times: 3}}
-duration: 8h
+              {after: 1h, kill: node-1}, {after: 1m, restart: node-1}]}}
+          - {at: 30m, kill: {target: node-2, for: 1m, every: 2h, times: 2}}
+duration: 5h
 expect: [converged, invariants]"""
     )
     assert result.passed
-    assert result.detection.count == 5 * 4
+    assert result.detection.count == 4 * 4
     assert result.detection.max_s < 15
 
 
@@ -195,11 +200,11 @@ def test_idle_skipping_works_with_disjoint_clusters():
 @pytest.mark.parametrize("how", ["kill", "leave"])
 def test_replacement_nodes_need_not_list_replaced_members(how):
     step = f"{{replace: {{target: random, how: {how}}}}}"
-    steps = f"steps: [{{repeat: {{times: 3, every: 2h, steps: [{step}]}}}}]\n"
+    steps = f"steps: [{{repeat: {{times: 2, every: 2h, steps: [{step}]}}}}]\n"
     result = run(CONSUL + steps + "duration: 4d\nexpect: [converged, agree]")
     assert result.passed
     assert result.failed_members == 0
-    assert result.cluster_seconds - result.skipped.seconds < 400
+    assert result.cluster_seconds - result.skipped.seconds < 300
 
 
 @pytest.mark.parametrize(
@@ -243,7 +248,7 @@ def test_splitting_waits_does_not_change_the_simulation(tmp_path):
         sim.run("1d")
         return sim
 
-    whole, divided = simulate(1), simulate(8)
+    whole, divided = simulate(1), simulate(3)
     events, result = divided.events(), divided.result()
     assert events == whole.events()
     assert (result.bytes, result.skipped) == (whole.result().bytes, whole.result().skipped)

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from swimnomad.scenario.files.loader import load_scenario
-from swimnomad.scenario.run import run_file, run_scenario
+from swimnomad.scenario.run import run_scenario
 from swimnomad.scenario.runtime.result import Result
 
 SCENARIOS = Path(__file__).resolve().parents[3] / "scenarios"
@@ -23,7 +23,16 @@ LARGE = (
     *("slow-leader-disk", "mimir-rollout"),
 )
 """Scenarios that take over half a second. CI still runs them in the `compiled` stage."""
-QUICK = [path for path in FILES if path.stem not in LARGE]
+SLOW = (
+    *("encryption-step-skipped", "full-disk", "gc-pause", "intent-overflow", "junk-flood"),
+    *("leader-frozen", "recorded-transitions", "two-clusters-labels"),
+)
+"""Scenarios that take about a third to half a second."""
+CASES = [
+    pytest.param(path, id=path.stem, marks=pytest.mark.needs("time") if path.stem in SLOW else ())
+    for path in FILES
+    if path.stem not in LARGE
+]
 UPSTREAM_BUGS = ("mass-restart", "prune-the-living", "stale-alive")
 """Scenarios that real memberlist or Serf would fail."""
 
@@ -53,7 +62,7 @@ def failure_message(path: Path, result: Result) -> str:
     return "\n".join([*failed, f"repeat: {command}"])
 
 
-@pytest.mark.parametrize("path", QUICK, ids=lambda path: path.stem)
+@pytest.mark.parametrize("path", CASES)
 def test_built_in_scenario_passes(path: Path) -> None:
     """region-19"""
     result = simulate(path)
@@ -113,6 +122,7 @@ def test_two_clusters_merge_without_labels(tmp_path: Path) -> None:
     path = SCENARIOS / "two-clusters-labels.yaml"
     path = changed(path, tmp_path, "  labels: {red: a-*, blue: b-*}\n", "")
     path = changed(path, tmp_path, ", label: blue", "")
+    path = changed(path, tmp_path, "duration: 3m", "duration: 90s")
     failed = failed_checks(path)
     assert "a-1, a-2 list b-1, b-2, b-3 as alive" in failed[0]
     assert "b-1, b-2, b-3 list a-1, a-2 as alive" in failed[1]
@@ -120,6 +130,7 @@ def test_two_clusters_merge_without_labels(tmp_path: Path) -> None:
 
 def test_node_with_unchanged_label_stays_in_old_cluster(tmp_path: Path) -> None:
     path = changed(SCENARIOS / "two-clusters-labels.yaml", tmp_path, ", label: blue", "")
+    path = changed(path, tmp_path, "duration: 3m", "duration: 90s")
     failed = failed_checks(path)
     assert any("a-3 lists a-1, a-2 as alive" in one for one in failed)
     assert any("b-1, b-2, b-3 do not list a-3" in one for one in failed)
@@ -136,19 +147,21 @@ def test_labels_prevent_the_cluster_merge(tmp_path: Path) -> None:
 
 
 def test_journal_is_deterministic_across_processes_and_hash_seeds() -> None:
-    path = SCENARIOS / "partition-heal.yaml"
+    """The subprocess also verifies that a simulation does not load the heavy dependencies."""
+    path = SCENARIOS / "query-across-partition.yaml"
     program = (
         "import sys, pathlib; from swimnomad.scenario.run import run_file;"
-        "print(run_file(pathlib.Path(sys.argv[1]), seed=3).journal_sha256)"
+        "print(run_file(pathlib.Path(sys.argv[1]), seed=3).journal_sha256);"
+        "assert not {'trio', 'httpx', 'rich'} & set(sys.modules), sorted(sys.modules)"
     )
     done = subprocess.run(
         [sys.executable, "-c", program, str(path)],
         env={**os.environ, "PYTHONHASHSEED": "31337"},
         capture_output=True,
         text=True,
-        check=True,
     )
-    assert done.stdout.strip() == run_file(path, seed=3).journal_sha256
+    assert done.returncode == 0, done.stderr
+    assert done.stdout.strip() == run_scenario(load_scenario(path), 3).journal_sha256
 
 
 def test_seed_cited_in_rolling_restart_fails_the_status_check() -> None:

@@ -45,5 +45,6 @@ def test_ten_thousand_converged_nodes_fit_into_two_gigabytes(tmp_path, monkeypat
 def test_run_stops_when_out_of_memory(tmp_path, monkeypatch):
     scenario = load_scenario(written(tmp_path, 250, "converged"), "sim")
     monkeypatch.setattr(capacity, "free_bytes", iter([1e9, 1e8]).__next__)
-    with pytest.raises(OperationError, match=r"stopped at 2\.0 s of simulated time"):
+    monkeypatch.setattr(capacity, "GUARD_NODE_SECONDS", 25)
+    with pytest.raises(OperationError, match=r"stopped at 0\.1 s of simulated time"):
         run_scenario(scenario)

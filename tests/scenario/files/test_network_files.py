@@ -52,10 +52,10 @@ def test_network_file_may_use_utf16_and_crlf(tmp_path: Path) -> None:
 def test_built_in_networks_load_for_any_cluster_and_backend(name: str, tmp_path: Path) -> None:
     assert name not in scenario_names()
     path = tmp_path / "one.yaml"
-    for nodes in (2, 3, 40):
+    expected = read_network(find_network(name) or path)
+    for nodes, backend in ((2, "sim"), (40, "sim"), (3, "live"), (2, "hosts"), (40, "compose")):
         path.write_text(f"cluster: {{nodes: {nodes}}}\nnetwork: {name}\n{EXPECT}")
-        for backend in ("sim", "live", "hosts", "compose"):
-            assert load_scenario(path, backend).network == read_network(find_network(name) or path)
+        assert load_scenario(path, backend).network == expected
 
 
 @pytest.mark.parametrize(

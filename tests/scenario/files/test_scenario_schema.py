@@ -14,7 +14,6 @@ from swimnomad.scenario.files.schema import DIALECT, schema_text
 
 ROOT = Path(__file__).resolve().parents[3]
 SCHEMA = ROOT / "docs" / "scenario.schema.json"
-SCENARIOS = sorted((ROOT / "scenarios").glob("*.yaml"))
 TYPES: dict[str, Any] = {
     "object": dict,
     "array": list,
@@ -111,11 +110,6 @@ def test_published_schema_is_up_to_date() -> None:
     command = "python -m swimnomad.scenario.files.reference"
     assert SCHEMA.read_text() == schema_text(), f"write it anew: {command}"
     assert json.loads(SCHEMA.read_text())["$schema"] == DIALECT
-
-
-@pytest.mark.parametrize("path", SCENARIOS, ids=lambda path: path.stem)
-def test_schema_accepts_built_in_scenario(path: Path, validator: Validator) -> None:
-    assert validator.is_valid(yaml.safe_load(path.read_text()))
 
 
 EXPECT = "expect: [{converged: }]\n"

@@ -1,7 +1,5 @@
 from __future__ import annotations
 
-from pathlib import Path
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
@@ -10,7 +8,7 @@ from swimnomad.base.faults import Latency
 from swimnomad.errors import ConfigError
 from swimnomad.scenario.expect.failures import FalsePositivesCheck
 from swimnomad.scenario.expect.views import ConvergedCheck, StatusCheck
-from swimnomad.scenario.files.loader import check_scenario, load_scenario, load_text
+from swimnomad.scenario.files.loader import check_scenario, load_text
 from swimnomad.scenario.files.writing import to_yaml
 from swimnomad.scenario.runtime.kinds import (
     Condition,
@@ -30,8 +28,6 @@ from swimnomad.scenario.steps.links import HealStep, LatencyStep
 from swimnomad.scenario.steps.loops import RepeatStep
 from swimnomad.scenario.steps.nodes import KillStep, PauseStep, ResumeStep
 
-SCENARIOS = sorted((Path(__file__).resolve().parents[3] / "scenarios").glob("*.yaml"))
-
 
 def scenario(*steps: TimedStep, **fields: object) -> Scenario:
     whole: dict[str, object] = {
@@ -45,14 +41,6 @@ def scenario(*steps: TimedStep, **fields: object) -> Scenario:
         **fields,
     }
     return Scenario(**whole)  # type: ignore[arg-type]  # fields of a scenario
-
-
-@pytest.mark.parametrize("path", SCENARIOS, ids=lambda path: path.stem)
-def test_built_in_scenario_round_trips(path: Path) -> None:
-    loaded = load_scenario(path)
-    text = to_yaml(loaded, "A head\n\nof some lines")
-    assert text.startswith("# A head\n#\n# of some lines\nname: ")
-    assert load_text(text) == loaded
 
 
 def test_every_value_form_round_trips() -> None:

@@ -1,12 +1,14 @@
-"""The header comments of the built-in scenarios are accurate."""
+"""The built-in scenarios are valid, and their header comments are accurate."""
 
 from __future__ import annotations
 
+import json
 from pathlib import Path
 
 import pytest
+import yaml
 
-from swimnomad.scenario.files.loader import BACKENDS, load_scenario
+from swimnomad.scenario.files.loader import BACKENDS, load_text, load_tree, read_tree
 from swimnomad.scenario.files.shipped import (
     TOPICS,
     ShippedScenario,
@@ -15,9 +17,12 @@ from swimnomad.scenario.files.shipped import (
     shipped_scenarios,
     traces_of,
 )
+from swimnomad.scenario.files.writing import to_yaml
+from tests.scenario.files.test_scenario_schema import SCHEMA, Validator
 
 ROOT = Path(__file__).resolve().parents[3]
 SHIPPED = shipped_scenarios()
+VALIDATOR = Validator(json.loads(SCHEMA.read_text()))
 
 
 def test_checkout_uses_its_own_scenario_directory() -> None:
@@ -32,14 +37,20 @@ def test_every_topic_has_scenarios() -> None:
 
 
 @pytest.mark.parametrize("shipped", SHIPPED, ids=lambda one: one.name)
-def test_built_in_scenario_has_a_header_and_loads_on_its_backends(shipped: ShippedScenario) -> None:
+def test_built_in_scenario_has_a_header_is_valid_and_round_trips(shipped: ShippedScenario) -> None:
     assert shipped.lesson.endswith((".", "?"))
     text = shipped.path.read_text()
     assert text.startswith("# ")
     assert "\n# In the report: " in text
     assert "\ndescription: " in text
-    for backend in BACKENDS if shipped.backends == "all" else [shipped.backends]:
-        assert load_scenario(shipped.path, backend).expect
+    tree = read_tree(shipped.path)
+    backends = BACKENDS if shipped.backends == "all" else [shipped.backends]
+    loaded = [load_tree(tree, shipped.path, backend) for backend in backends]
+    assert all(scenario.expect for scenario in loaded)
+    written = to_yaml(loaded[0], "A head\n\nof some lines")
+    assert written.startswith("# A head\n#\n# of some lines\nname: ")
+    assert load_text(written, backends[0]) == loaded[0]
+    assert VALIDATOR.is_valid(yaml.load(text, getattr(yaml, "CSafeLoader", yaml.SafeLoader)))
 
 
 def test_readme_table_lists_every_scenario_with_its_backends() -> None:

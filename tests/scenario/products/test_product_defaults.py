@@ -43,7 +43,7 @@ def test_rtt_of_520_ms_exceeds_mimir_dial_timeout(on, product, connects):
 
 
 def test_mimir_has_close_calls_under_10_percent_loss():
-    assert run_edited("mimir-timeouts/lossy.yaml", "10m", "3m").close_calls > 50
+    assert run_edited("mimir-timeouts/lossy.yaml", "10m", "2m").close_calls > 50
 
 
 def test_mimir_rollout_summary_starts_with_the_outcome():

@@ -54,7 +54,7 @@ def test_tempo_detection_time_follows_its_fixed_timings(tmp_path):
 
 @pytest.mark.parametrize("product", PRODUCTS, ids=lambda one: one.name)
 def test_every_product_runs_and_round_trips(product):
-    scenario = load(f"product: {product.name}")
+    scenario = load(f"nodes: 3, product: {product.name}")
     assert scenario.cluster.compat == ("safe" if product.name == "swimnomad" else "upstream")
     assert scenario.cluster.profile == product.profile
     assert load_text(to_yaml(scenario)) == scenario
@@ -74,7 +74,7 @@ def test_every_product_runs_and_round_trips(product):
     ],
 )
 def test_long_partition_heals_only_with_a_reconnect_loop(cluster, heals):
-    rest = "steps: [{partition: {side: [node-1, node-2], for: 5m}}]\nduration: 8m\n"
+    rest = "steps: [{partition: {side: [node-1, node-2], for: 3m}}]\nduration: 270s\n"
     scenario = load(f"nodes: 4, {cluster}", rest + "expect: [converged]")
     assert run_scenario(scenario, has_journal=False).passed == heals
 

@@ -125,7 +125,7 @@ def test_cross_partition_dials_starve_same_side_probes(writers, is_refuting):
     duration: 2m
     expect: [flaps: 0]
     """
-    assert bool(run_scenario(load_text(text)).close_calls) == is_refuting
+    assert bool(run_scenario(load_text(text), has_journal=False).close_calls) == is_refuting
 
 
 @pytest.mark.parametrize(("product", "seed"), [("loki", 5), ("loki", 6), ("alertmanager", 1)])
@@ -145,7 +145,7 @@ def test_graceful_leave_needs_no_serf_intent(product, seed):
 def scenario(product, step, on="sim"):
     cluster = f"{{nodes: 5, product: {product}, start: converged}}"
     check = "[{status: {of: node-3, as: alive}, always: true}]"
-    return load_text(f"duration: 3m\nsteps: [{step}]\nexpect: {check}\ncluster: {cluster}", on)
+    return load_text(f"duration: 1m\nsteps: [{step}]\nexpect: {check}\ncluster: {cluster}", on)
 
 
 @pytest.mark.parametrize(

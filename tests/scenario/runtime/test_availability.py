@@ -74,7 +74,7 @@ def test_stalled_leader_disk_causes_elections_without_flaps():
     result = run("""
 cluster: {nodes: 3, raft: true}
 steps:
-  - {after: peers, write: {rate: 10, for: 24s}}
+  - {after: peers, write: {rate: 5, for: 24s}}
   - repeat:
       times: 3
       every: 8s
@@ -162,14 +162,16 @@ def test_write_outage_is_tracked_per_partition_side():
     result = run("""
 cluster: {zones: {a: 2, b: 2, c: 2}, product: consul, servers: 3, overrides: {raft_multiplier: 1}}
 steps:
-  - {after: leader, write: {from: a, for: 40s}}
-  - write: {from: b, for: 40s}
-  - {after: 3s, partition: {side: a, for: 20s}}
+  - {after: leader, write: {from: a, for: 20s, clients: 100}}
+  - write: {from: [b, c], for: 20s, clients: 100}
+  - {after: 3s, partition: {side: a, for: 12s}}
+expect: [linearizable, no-lost-writes]
 """)
+    assert result.passed, result.checks
     minority, majority = result.write_outages
-    assert (minority.source, majority.source) == ("a", "b")
-    assert majority.outage_s < 12
-    assert minority.outage_s >= 20
+    assert (minority.source, majority.source) == ("a", "b, c")
+    assert majority.outage_s < 5
+    assert minority.outage_s >= 12
     assert result.settings == {"raft_multiplier": "1"}
     assert "3 servers and 3 clients running Consul (raft_multiplier = 1)" in result.summary[0]
     assert re.search(r"write outage was .* from a and .* from b", result.summary[1])

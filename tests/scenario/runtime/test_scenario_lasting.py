@@ -11,6 +11,7 @@ import pytest
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.files.writing import to_yaml
 from swimnomad.scenario.run import run_scenario
+from swimnomad.scenario.runtime.result import Result
 
 LINK_STEPS = {
     "partition": "{side: node-1, for: 10s}",
@@ -21,6 +22,10 @@ LINK_STEPS = {
     "corrupt": "{share: 1%, for: 10s}",
     "block": "{target: node-1, transport: tcp, for: 10s}",
 }
+
+
+def run(text: str, seed: int = 1) -> Result:
+    return run_scenario(load_text(text), seed, has_journal=False)
 
 
 def faults_of(text: str, directory: Path) -> list[tuple[float, str, str]]:
@@ -40,7 +45,8 @@ def times(faults: list[tuple[float, str, str]], kind: str, node: str = "") -> li
 
 @pytest.mark.parametrize("word", LINK_STEPS)
 def test_link_fault_expires_after_its_duration(word: str, tmp_path: Path) -> None:
-    text = f"steps: [{{at: 5s, {word}: {LINK_STEPS[word]}}}]\nexpect: [{{agree: , at: 5s}}]"
+    text = "cluster: {nodes: 2}\n"
+    text += f"steps: [{{at: 5s, {word}: {LINK_STEPS[word]}}}]\nexpect: [{{agree: , at: 5s}}]"
     scenario = load_text(text)
     assert load_text(to_yaml(scenario)) == scenario
     faults = faults_of(text, tmp_path)
@@ -49,7 +55,7 @@ def test_link_fault_expires_after_its_duration(word: str, tmp_path: Path) -> Non
 
 
 def test_run_continues_until_the_fault_ends() -> None:
-    result = run_scenario(load_text("steps: [{loss: {share: 1%, for: 7s}}]\nexpect: [agree]"))
+    result = run("steps: [{loss: {share: 1%, for: 7s}}]\nexpect: [agree]")
     assert result.cluster_seconds == pytest.approx(7.0, abs=0.1)
 
 
@@ -146,13 +152,12 @@ expect:
         15.0,
         35.0,
     ]  # The restart clears the faults at 15 s.
-    result = run_scenario(load_text(text))
+    result = run(text)
     assert result.passed, result.checks
 
 
 def test_restart_into_a_partition_is_not_a_false_positive() -> None:
-    result = run_scenario(
-        load_text("""
+    result = run("""
 steps:
   - {after: converged, partition: {side: [node-1, node-2]}, id: cut}
   - {after: 1s, pause: node-1}
@@ -163,20 +168,17 @@ expect:
   - {converged: , within: bound, of: healed}
   - {false-positives: 0, always: true}
 """)
-    )
     assert result.passed, result.checks
 
 
 @pytest.mark.parametrize("check", ["converged", "agree"])
 def test_recovery_is_measured_from_timed_fault_expiry(check: str) -> None:
     """If timed from the start of the fault, the check would pass before any detection."""
-    result = run_scenario(
-        load_text(f"""
+    result = run(f"""
 cluster: {{nodes: 6}}
 steps: [{{after: converged, partition: {{side: random 3, for: 60s}}, id: cut}}]
 expect: [{{{check}: , within: 80s, of: cut}}, {{{check}: , within: 100ms, of: cut}}]
 """)
-    )
     in_time, too_soon = result.checks
     assert in_time.passed
     assert in_time.after_s is not None
@@ -186,14 +188,12 @@ expect: [{{{check}: , within: 80s, of: cut}}, {{{check}: , within: 100ms, of: cu
 
 @pytest.mark.parametrize("healed", ["cut", ""])
 def test_recovery_is_measured_from_an_early_heal(healed: str) -> None:
-    result = run_scenario(
-        load_text(f"""
+    result = run(f"""
 steps:
   - {{after: converged, partition: {{side: node-1, for: 200s}}, id: cut}}
   - {{after: 40s, heal: {healed}}}
 expect: [{{converged: , within: 90s, of: cut}}]
 """)
-    )
     (check,) = result.checks
     assert check.passed
     assert check.after_s is not None
@@ -211,5 +211,5 @@ steps:
 expect: [{converged: , within: 150s, of: cut}]
 """
     for seed in (1, 2, 3):
-        result = run_scenario(load_text(text), seed)
+        result = run(text, seed)
         assert result.passed, result.checks

@@ -15,7 +15,7 @@ from swimnomad.tools.diagnose.reading.reader import read_logs, read_texts
 from tests.tools.diagnose import rewritten
 from tests.tools.diagnose.rewritten import INCIDENTS, iso
 
-PARTITION = INCIDENTS["consul-partition"].texts
+PARTITION = dict(list(INCIDENTS["consul-partition"].texts.items())[:3])
 EXCERPTS = rewritten.excerpts(INCIDENTS["consul-kill"].texts)
 ROWS = sorted(
     (

@@ -35,14 +35,23 @@ def test_findings_match_injected_causes_and_nodes(name):
     assert {node for one in diagnosis.findings for node in one.nodes} == set(incident.nodes)
 
 
-@pytest.mark.parametrize("name", INCIDENTS)
-def test_single_log_does_not_implicate_healthy_nodes(name):
-    incident = INCIDENTS[name]
-    for single in single_logs(incident):
-        for finding in diagnose(single.texts).findings:
-            if finding.confidence != "low":
-                assert incident.cause != HEALTHY, single.title
-                assert set(finding.nodes) <= set(incident.nodes), single.title
+def assert_only_faulty_nodes_are_blamed(single):
+    for finding in diagnose(single.texts).findings:
+        if finding.confidence != "low":
+            assert single.cause != HEALTHY, single.title
+            assert set(finding.nodes) <= set(single.nodes), single.title
+
+
+def test_first_log_alone_does_not_implicate_healthy_nodes():
+    for incident in INCIDENTS.values():
+        assert_only_faulty_nodes_are_blamed(next(single_logs(incident)))
+
+
+@pytest.mark.needs("time")
+def test_no_single_log_implicates_healthy_nodes():
+    for incident in INCIDENTS.values():
+        for single in single_logs(incident):
+            assert_only_faulty_nodes_are_blamed(single)
 
 
 def test_one_log_cannot_distinguish_a_planned_restart_from_a_crash():

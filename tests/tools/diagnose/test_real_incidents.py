@@ -7,16 +7,22 @@ import re
 import pytest
 
 from reproduce.diagnosis.consul import record
-from reproduce.diagnosis.recorded import recorded_incidents, single_logs
+from reproduce.diagnosis.recorded import single_logs
 from reproduce.diagnosis.scoring import HEALTHY, diagnose
+from swimnomad.tools.diagnose.analysis import analyse
+from swimnomad.tools.diagnose.reading.reader import read_texts
+from tests.tools.diagnose.rewritten import INCIDENTS
 
-INCIDENTS = {incident.title: incident for incident in recorded_incidents()}
 each_incident = pytest.mark.parametrize("incident", INCIDENTS.values(), ids=INCIDENTS)
 
 
 @each_incident
 def test_single_finding_matches_injected_cause_and_node(incident):
-    found = [(one.cause, one.nodes, one.confidence) for one in diagnose(incident).findings]
+    logs = read_texts(incident.texts)
+    # Intact logs need no corrections.
+    assert not any(log.skew for log in logs.logs)
+    assert not [note for note in logs.notes if "wrapped" in note or "duplicated" in note]
+    found = [(one.cause, one.nodes, one.confidence) for one in analyse(logs)]
     confidence = "low" if incident.cause == "leader-loss" else "high"
     assert found == ([] if incident.cause == HEALTHY else [(*incident[1:3], confidence)])
 

@@ -96,12 +96,12 @@ def test_no_tuning_is_suggested_for_firewall_faults_or_nomad():
     assert (nomad.remedy.split(" for ")[0], nomad.tune_command) == ("Nomad has no settings", "")
 
 
-@pytest.mark.parametrize("intervals", [((10, 20),), ((10, None),), ((10, 15), (12, 30)), ()])
 @pytest.mark.parametrize("cause", CAUSES)
-def test_every_cause_has_a_valid_scenario(cause, intervals):
-    nodes = () if cause == "cluster-wide" else ("b",)
-    incident = incident_of(logs_of("a", "b", "c"), [finding(cause, *nodes, intervals=intervals)])
-    assert incident.scenario.steps
+def test_every_cause_has_a_valid_scenario(cause):
+    logs, nodes = logs_of("a", "b", "c"), () if cause == "cluster-wide" else ("b",)
+    for intervals in [((10, 20),), ((10, None),), ((10, 15), (12, 30)), ()]:
+        incident = incident_of(logs, [finding(cause, *nodes, intervals=intervals)])
+        assert incident.scenario.steps, intervals
 
 
 def test_idle_hours_between_faults_are_omitted():

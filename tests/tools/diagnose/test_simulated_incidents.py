@@ -16,7 +16,7 @@ from swimnomad.tools.diagnose.reading.reader import read_texts
 from swimnomad.tools.diagnose.rules import RULES
 
 
-def findings_of(steps, nodes=7, duration="2m", cluster="profile: lan, compat: upstream"):
+def findings_of(steps, nodes=7, duration="70s", cluster="profile: lan, compat: upstream"):
     lines = defaultdict(list)
     text = f"cluster: {{nodes: {nodes}, {cluster}}}\nduration: {duration}\nsteps: [{steps}]"
     logs = NodeLogs(lambda node, line: lines[f"{node}.log"].append(line))
@@ -53,30 +53,13 @@ def test_random_incident_sample_meets_the_targets():
             [("crash", "node-2"), ("crash", "node-3"), ("pause", "node-4")],
         ),
         (
-            "{at: 10s, pause: {target: node-4, for: 10s}}, {at: 60s, kill: node-4}",
+            "{at: 10s, pause: {target: node-4, for: 10s}}, {at: 50s, kill: node-4}",
             [("crash", "node-4"), ("pause", "node-4")],
         ),
         (
-            "{at: 10s, block: {target: node-2, direction: in, for: 60s}}, {at: 30s, kill: node-5}",
+            "{at: 10s, block: {target: node-2, direction: in, for: 45s}}, {at: 30s, kill: node-5}",
             [("crash", "node-5"), ("inbound-blocked", "node-2")],
         ),
-        (
-            "{at: 10s, stall: {for: 12s}}, {at: 90s, kill: node-5}",
-            [("cluster-wide",), ("crash", "node-5")],
-        ),
-        (
-            "{at: 10s, partition: {side: [node-1, node-2], for: 20s}}, {at: 100s, kill: node-5}",
-            [("crash", "node-5"), ("partition", "node-1", "node-2")],
-        ),
-        (
-            "{at: 10s, block: {target: [node-2, node-6], transport: udp}}",
-            [("udp-blocked", "node-2"), ("udp-blocked", "node-6")],
-        ),
-        (
-            "{at: 10s, block: {target: 'node-[1-3]', peers: 'node-[4-7]', transport: udp}}",
-            [("udp-blocked", "node-1", "node-2", "node-3")],
-        ),
-        ("{at: 10s, block: {target: node-2, transport: tcp}}", [("inbound-blocked", "node-2")]),
         (
             "{at: 10s, pause: {target: node-1, for: 20s}},"
             " {at: 15s, partition: {side: node-6, for: 30s}}",
@@ -94,26 +77,55 @@ def test_random_incident_sample_meets_the_targets():
             "{at: 10s, partition: {side: [node-1, node-2], for: 30s}}, {at: 15s, kill: node-6}",
             [("crash", "node-6"), ("partition", "node-1", "node-2")],
         ),
-        ("{at: 10s, block: {transport: udp}}", [("udp-blocked",)]),
         (
             "{at: 10s, partition: {side: node-3, one-way: true, for: 40s}}",
             [("partition", "node-3")],
         ),
-        ("{at: 10s, kill: {target: node-3, for: 8s, every: 30s, times: 3}}", [("crash", "node-3")]),
     ],
 )
 def test_each_incident_gets_one_finding(steps, expected):
     assert blamed(findings_of(steps)) == expected
 
 
+@pytest.mark.parametrize(
+    ("scope", "groups"),
+    [
+        ("target: [node-2, node-6], ", [("node-2",), ("node-6",)]),
+        ("target: 'node-[1-3]', peers: 'node-[4-7]', ", [("node-1", "node-2", "node-3")]),
+        ("", [()]),
+    ],
+)
+def test_udp_block_is_attributed_to_nodes_a_group_or_the_cluster(scope, groups):
+    findings = findings_of(f"{{at: 10s, block: {{{scope}transport: udp}}}}", duration="30s")
+    assert blamed(findings) == [("udp-blocked", *nodes) for nodes in groups]
+
+
+def test_crash_after_a_stall_is_a_separate_finding():
+    findings = findings_of("{at: 10s, stall: {for: 12s}}, {at: 90s, kill: node-5}", duration="2m")
+    assert blamed(findings) == [("cluster-wide",), ("crash", "node-5")]
+
+
+def test_tcp_block_is_reported_as_inbound_blocked():
+    findings = findings_of("{at: 10s, block: {target: node-2, transport: tcp}}", duration="2m")
+    assert blamed(findings) == [("inbound-blocked", "node-2")]
+
+
+def test_crash_loop_is_one_finding():
+    steps = "{at: 10s, kill: {target: node-3, for: 8s, every: 30s, times: 3}}"
+    assert blamed(findings_of(steps, duration="90s")) == [("crash", "node-3")]
+
+
 def test_a_rolling_restart_is_not_a_fault():
     steps = "[{leave: each}, {after: 2s, restart: {target: each, address: new}}]"
-    assert findings_of(f"{{at: 10s, rolling: {{wait: converged, steps: {steps}}}}}") == []
+    assert findings_of(f"{{at: 10s, rolling: {{wait: converged, steps: {steps}}}}}", 4) == []
 
 
 def test_partition_finding_reports_both_sides_and_duration():
-    (finding,) = findings_of("{at: 10s, partition: {side: [node-1, node-2, node-3], for: 20s}}", 9)
-    assert [len(side) for side in finding.fault.sides] == [3, 6]
+    steps = "{at: 10s, partition: {side: [node-1, node-2], for: 20s}}, {at: 100s, kill: node-5}"
+    findings = findings_of(steps, duration="2m")
+    assert blamed(findings) == [("crash", "node-5"), ("partition", "node-1", "node-2")]
+    (finding,) = (one for one in findings if one.cause == "partition")
+    assert [len(side) for side in finding.fault.sides] == [2, 5]
     ((start, end),) = finding.fault.intervals
     assert end - start == pytest.approx(20, abs=3)
 
@@ -127,7 +139,7 @@ def test_block_is_not_mistaken_for_loss_with_a_longer_probe_interval():
 @pytest.mark.parametrize(("product", "port"), [("consul", 8301), ("nomad", 4648), ("serf", 7946)])
 def test_advice_matches_the_simulated_product(product, port):
     steps = "{at: 10s, block: {target: node-2, direction: in}}"
-    (first, *_) = findings_of(steps, nodes=4, duration="1m", cluster=f"product: {product}")
+    (first, *_) = findings_of(steps, nodes=4, duration="40s", cluster=f"product: {product}")
     assert str(port) in first.advice[0]
 
 
@@ -135,5 +147,5 @@ def test_faults_are_found_without_tcp_pings():
     steps = (
         "{at: 30s, pause: {target: node-4, for: 40s, every: 3m, times: 2}}, {at: 8m, kill: node-2}"
     )
-    findings = findings_of(steps, duration="10m", cluster="product: loki")
+    findings = findings_of(steps, nodes=5, duration="10m", cluster="product: loki")
     assert blamed(findings) == [("crash", "node-2"), ("pause", "node-4")]

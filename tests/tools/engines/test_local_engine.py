@@ -60,20 +60,17 @@ def test_job_errors_propagate_to_the_caller(engine: Engine) -> None:
     assert list(engine.run(square, [3])) == [(0, 9)], "the engine must remain usable"
 
 
-def test_worker_crash_and_unpicklable_result_are_reported() -> None:
+def test_workers_are_reused_replaced_after_a_crash_and_exit_with_the_engine() -> None:
     with open_engine(2) as engine:
+        used = {pid for _ in range(2) for _, pid in engine.run(process_of, range(8))}
+        assert len(used) <= 2
+        assert os.getpid() not in used
         with pytest.raises(WorkerDied, match="status -9") as caught:
             list(engine.run(fail, ["", "killed"]))
         assert caught.value.number == 1
         with pytest.raises(JobCrashed, match="pickle"):
             list(engine.run(fail, ["unsendable"]))
-
-
-def test_workers_are_reused_and_exit_with_the_engine() -> None:
-    with open_engine(2) as engine:
-        used = {pid for _ in range(2) for _, pid in engine.run(process_of, range(8))}
-        assert len(used) <= 2
-        assert os.getpid() not in used
+        used |= {pid for _, pid in engine.run(process_of, [0])}
     assert not any(map(psutil.pid_exists, used))
 
 

@@ -39,11 +39,12 @@ def ctrl_c_at(number: int) -> Callable[..., None]:
     return callback
 
 
-def test_safe_rules_have_no_violations() -> None:
+@pytest.mark.parametrize("runs", [2, pytest.param(RUNS, marks=pytest.mark.needs("time"))])
+def test_safe_rules_have_no_violations(runs: int) -> None:
     progress: list[int] = []
-    report = search(base(), RUNS, SEED, SerialEngine(), on_progress=progress.append)
+    report = search(base(), runs, SEED, SerialEngine(), on_progress=progress.append)
     assert (report.found, report.cut_short) == ((), 0)
-    assert progress == list(range(1, RUNS + 1))
+    assert progress == list(range(1, runs + 1))
 
 
 class ReversedEngine(SerialEngine):

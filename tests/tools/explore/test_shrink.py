@@ -91,25 +91,21 @@ def test_named_nodes_keep_their_names() -> None:
     assert len(found.scenario.cluster.node_regions) == 2
 
 
-@pytest.mark.parametrize(
-    "step",
-    [
-        TimedStep(LossStep(share=0.0)),
-        TimedStep(StarveStep(("node-1",), Latency("constant", 0.0))),
-        TimedStep(SkewStep(("node-1",))),
-        TimedStep(HealStep(("gone",))),
-    ],
-    ids=lambda step: step.word,
-)
-def test_invalid_candidate_scenario_is_discarded(step: TimedStep) -> None:
+def test_invalid_candidate_scenario_is_discarded() -> None:
     scenario = load_text(SHORT)
     outcome = run_trial(scenario, 1)
     assert outcome.failure is not None
     shrinker = Shrinker(scenario, 1, outcome.failure, outcome.cluster_seconds)
     before = shrinker.shrunk.scenario
-    assert not shrinker._attempt(replace(before, steps=(*before.steps, step)))
+    for step in (
+        LossStep(share=0.0),
+        StarveStep(("node-1",), Latency("constant", 0.0)),
+        SkewStep(("node-1",)),
+        HealStep(("gone",)),
+    ):
+        assert not shrinker._attempt(replace(before, steps=(*before.steps, TimedStep(step)))), step
     assert shrinker.shrunk == Shrunk(before, 1, outcome.failure, 0)
-    assert shrinker._attempt(before), "the scenario without that step is accepted"
+    assert shrinker._attempt(before), "the scenario without those steps is accepted"
 
 
 @pytest.mark.parametrize(

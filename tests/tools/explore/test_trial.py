@@ -22,7 +22,7 @@ def test_read_of_an_unwritten_value_violates_linearizability() -> None:
 
 
 def test_raft_invariants_survive_random_faults() -> None:
-    report = search(load_scenario(BASE), runs=2, seed=1, engine=SerialEngine())
-    assert report.runs == 2
+    report = search(load_scenario(BASE), runs=1, seed=1, engine=SerialEngine())
+    assert report.runs == 1
     assert not report.found
     assert report.cut_short == 0

@@ -32,7 +32,7 @@ async def test_saved_session_replays_with_the_same_events() -> None:
 
 async def assert_run_agrees(stage: SimStage, *, is_converged: bool = True) -> None:
     """Assert that the saved scenario gives the summary that the lab shows."""
-    result = run_scenario(load_text(await save(stage)), stage.seed)
+    result = run_scenario(load_text(await save(stage)), stage.seed, has_journal=False)
     assert result.passed, result.checks
     assert result.cluster_seconds == pytest.approx(stage.now, abs=0.002)
     assert result.flap_episodes == stage.facts.flaps.episodes
@@ -45,7 +45,7 @@ async def assert_run_agrees(stage: SimStage, *, is_converged: bool = True) -> No
 
 
 async def test_free_play_summary_matches_the_saved_scenario() -> None:
-    stage = new_stage(6)
+    stage = new_stage(5)
     do(stage, 1.0, pause={"target": "node-2", "for": "12s", "every": "30s"})
     do(stage, 20.0, kill="node-3")
     do(stage, 21.0, loss={"target": "node-4", "rate": "20%", "transport": "both", "for": "5s"})
@@ -62,16 +62,16 @@ async def test_pending_check_does_not_extend_the_saved_run() -> None:
 
 
 @pytest.mark.parametrize(
-    ("steps", "end"),
+    "steps",
     [
-        ("{at: 1s, partition: {side: b, for: 20s}}", 70.0),
-        ("{rolling: {batch: 2, wait: 5s, steps: [{kill: {target: each, for: 8s}}]}}", 70.0),
+        "{at: 1s, partition: {side: b, for: 20s}}",
+        "{rolling: {batch: 2, wait: 5s, steps: [{kill: {target: each, for: 8s}}]}}",
     ],
 )
-async def test_scenario_playback_summary_matches_the_saved_scenario(steps: str, end: float) -> None:
-    cluster = "{zones: {a: 3, b: 2}, start: converged}"
+async def test_scenario_playback_summary_matches_the_saved_scenario(steps: str) -> None:
+    cluster = "{zones: {a: 2, b: 2}, start: converged}"
     stage = SimStage(load_text(f"cluster: {cluster}\nduration: 10m\nsteps: [{steps}]"), 1)
-    assert stage.advance(end)
+    assert stage.advance(35.0)
     assert stage.failures == []
     await assert_run_agrees(stage)
 

@@ -41,7 +41,7 @@ def events_until(lines: Sequence[RecordLine], until: float) -> list[RecordLine]:
 
 def played() -> SimStage:
     """Return a session with a slow action, a timed fault and a random target."""
-    stage = new_stage()
+    stage = new_stage(5)
     do(stage, 1.25, kill={"target": ["node-3"]})
     do(stage, 4.001, leave="node-5")
     do(stage, 4.5, partition={"side": ["node-1", "node-2"], "for": "9s"})
@@ -52,7 +52,7 @@ def played() -> SimStage:
 
 
 def test_replaying_actions_is_deterministic() -> None:
-    first, second = played(), new_stage()
+    first, second = played(), new_stage(5)
     second.coming = [action.again() for action in first.actions]
     # The size of the time steps must not affect the result.
     for moment in range(1, 401):

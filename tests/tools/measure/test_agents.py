@@ -39,7 +39,7 @@ network:
   latency: 0.4ms
   sites: {a: 2, b: 1}
   links: [{between: [a, b], latency: 30ms}]
-duration: 5m
+duration: 150s
 expect: [{false-positives: 0}]
 """
 

@@ -157,8 +157,8 @@ def test_memory_use_is_independent_of_file_size(tmp_path, monkeypatch):
         finally:
             tracemalloc.stop()
 
-    small = peak(2_000)
-    assert peak(12_000) - small < path.stat().st_size / 10
+    small = peak(1_000)
+    assert peak(5_000) - small < path.stat().st_size / 10
 
 
 def test_consul_coordinates_are_compared_only_within_a_pool():

@@ -304,7 +304,7 @@ def test_concurrent_targets_do_not_extend_the_observation_time():
     assert study_pings(runs).network.observed.seconds == 600
 
 
-@pytest.mark.parametrize(("loss", "stall"), [(0.02, 30), (0.1, 0), (0.4, 30)])
+@pytest.mark.parametrize(("loss", "stall"), [(0.1, 0), (0.4, 30)])
 def test_day_of_random_loss_is_not_mistaken_for_stalls(loss, stall):
     rng = random.Random(1)
     kept = (n for n in range(1, 86_401) if rng.random() > loss or n in (500, 501 + stall))

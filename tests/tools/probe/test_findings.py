@@ -33,16 +33,16 @@ def test_node_unreachable_only_from_prober_is_reported_as_a_note(cluster):
 
 def test_one_lost_packet_gives_no_finding(cluster):
     losses = iter([1])
-    cluster.loss = lambda *pair: pair == ("n2", "n3") and next(losses, 0)
+    cluster.grow(3).loss = lambda *pair: pair == ("n2", "n3") and next(losses, 0)
     result = cluster.probe()
     assert sum(link.nacks for link in result.links) == 1
     assert causes(result) == []
 
 
-@pytest.mark.parametrize("seed", range(4))
-def test_uniform_loss_is_not_attributed_to_a_node_or_link(cluster, seed):
+@pytest.mark.parametrize(("seed", "loss"), [(0, 0.02), (1, 0.1)])
+def test_uniform_loss_is_not_attributed_to_a_node_or_link(cluster, seed, loss):
     cluster.random.seed(seed)
-    cluster.loss = lambda *_: 0.02 * (1 + seed % 2 * 4)
+    cluster.loss = lambda *_: loss
     assert set(causes(cluster.probe())) <= {"packet-loss"}
 
 
@@ -53,10 +53,10 @@ def test_loss_is_attributed_to_its_node_or_link(cluster, ends):
 
 
 def test_isolated_node_is_udp_blocked_until_it_is_suspected(cluster):
-    cluster.cut(["n5"], cluster.hosts)
-    assert causes(cluster.probe()) == ["udp-blocked n5"]
-    cluster.states["n5"] = NodeState.SUSPECT
-    assert causes(cluster.probe()) == ["partition n5"]
+    cluster.grow(4).cut(["n4"], cluster.hosts)
+    assert causes(cluster.probe()) == ["udp-blocked n4"]
+    cluster.states["n4"] = NodeState.SUSPECT
+    assert causes(cluster.probe()) == ["partition n4"]
 
 
 def test_partition_is_found_from_addresses_on_both_sides(cluster):
@@ -66,47 +66,47 @@ def test_partition_is_found_from_addresses_on_both_sides(cluster):
 
 
 def test_large_cluster_sampling_covers_all_members_and_finds_partition_sides(cluster):
-    names = list(cluster.grow(40).hosts)
+    names = list(cluster.grow(32).hosts)
     cluster.cut(names[:6], names[6:])
     result = cluster.probe()
     assert causes(result) == ["partition n1 n2 n3 n4 n5 n6"]
     assert {link.source for link in result.links} == set(names)
-    assert len(result.links) < 40 * 39 / 3
+    assert len(result.links) < 32 * 31 / 3
 
 
 @pytest.mark.parametrize("reply", ["timeout", "refused", "silent"])
 def test_unreachable_node_is_unresponsive(cluster, reply):
-    cluster.loss = lambda *pair: 0.9999999 * ("n3" in pair)
+    cluster.grow(3).loss = lambda *pair: 0.9999999 * ("n3" in pair)
     cluster.tcp["n3"] = reply
     assert causes(cluster.probe()) == ["unresponsive n3"]
 
 
 def test_departed_member_is_ignored(cluster):
-    cluster.states["n3"] = NodeState.LEFT
+    cluster.grow(3).states["n3"] = NodeState.LEFT
     assert causes(cluster.probe()) == []
     assert cluster.hosts["n3"] not in cluster.touched()
 
 
 def test_tcp_blocked_to_all_peers_implicates_the_local_host(cluster):
-    cluster.tcp["n3"] = "timeout"
+    cluster.grow(4).tcp["n3"] = "timeout"
     assert causes(cluster.probe()) == ["tcp-blocked n3"]
-    cluster.tcp = dict.fromkeys(["n2", "n3", "n4", "n5"], "timeout")
+    cluster.tcp = dict.fromkeys(["n2", "n3", "n4"], "timeout")
     result = cluster.probe()
     assert causes(result) == []
     assert "its own firewall" in result.notes[0]
 
 
 def test_mtu_is_measured_to_the_byte(cluster):
-    cluster.mtu["n4"] = 1283
+    cluster.grow(3).mtu["n3"] = 1283
     result = cluster.probe()
-    assert causes(result) == ["mtu n4"]
+    assert causes(result) == ["mtu n3"]
     assert "above 1,255 bytes (an MTU of 1,283)" in result.findings[0].summary
     cluster.mtu = dict.fromkeys(cluster.hosts, 1283)
     assert causes(cluster.probe()) == ["mtu"]
 
 
 def test_split_view_requires_two_member_list_mismatches(cluster):
-    cluster.lists["n2"] = ["n1", "n2", "n3", "n4"]
+    cluster.grow(4).lists["n2"] = ["n1", "n2", "n3"]
     assert causes(cluster.probe()) == ["split-view n2"]
 
     def catch_up(source, target):
@@ -119,7 +119,7 @@ def test_split_view_requires_two_member_list_mismatches(cluster):
 
 
 def test_wrong_advertise_address_is_confirmed_at_the_given_address(cluster):
-    cluster.advertised["n2"] = "198.19.0.2"
+    cluster.grow(3).advertised["n2"] = "198.19.0.2"
     assert causes(cluster.probe("n2")) == ["bad-advertise-address n2"]
     cluster.lists["n2"] = ["n1", "n2"]
     assert causes(cluster.probe("n1", "n2")) == ["bad-advertise-address n2"]
@@ -131,7 +131,7 @@ def test_wrong_advertise_address_is_confirmed_at_the_given_address(cluster):
 
 
 def test_duplicate_advertise_address(cluster):
-    cluster.advertised["n2"] = cluster.hosts["n3"]
+    cluster.grow(3).advertised["n2"] = cluster.hosts["n3"]
     assert causes(cluster.probe()) == ["bad-advertise-address n2"]
 
 
@@ -143,12 +143,12 @@ def test_wrong_key_with_a_label_reports_both_causes(cluster):
 
 
 def stall(cluster, name):
-    cluster.loss = lambda *pair: name in pair and 20 < trio.current_time() < 28
+    cluster.loss = lambda *pair: name in pair and 10 < trio.current_time() < 18
 
 
 def test_stall_is_reported_once_and_included_in_the_scenario(cluster):
-    stall(cluster.grow(4), "n3")
-    result = cluster.probe(duration=45)
+    stall(cluster.grow(3), "n3")
+    result = cluster.probe(duration=25)
     assert causes(result) == ["unresponsive n3"]
     assert result.members[2].stalls_s == pytest.approx([8], abs=1)
     [written] = load_text(result.to_scenario()).network.stalls
@@ -157,7 +157,7 @@ def test_stall_is_reported_once_and_included_in_the_scenario(cluster):
 
 def test_local_stall_is_reported_as_a_note(cluster):
     stall(cluster.grow(3), US)
-    result = cluster.probe(duration=45)
+    result = cluster.probe(duration=25)
     assert causes(result) == []
     assert "own network or CPU" in result.notes[0]
 
@@ -188,7 +188,7 @@ def test_member_crash_during_probe_is_reported_as_unresponsive(cluster, crash):
 
 
 def test_local_member_advertising_loopback_to_remote_peers(cluster):
-    cluster.hosts["n1"] = "127.0.0.1"
+    cluster.grow(3).hosts["n1"] = "127.0.0.1"
     cluster.cut(["n1"], cluster.hosts)
     assert causes(cluster.probe()) == ["bad-advertise-address n1"]
 

@@ -16,6 +16,15 @@ from tests.cli.cli_support import CommandLine
 from tests.tools.report.records import write_frozen_leader
 
 EVIL = '</script></title><img src="x" onerror="alert(1)">{{script}}'
+SCENARIO = """
+cluster: {regions: {europe: [eu-1, eu-2], america: [us-1, us-2]}, profile: local}
+network: {links: [{between: [europe, america], latency: {normal: [20ms, 5ms]}, loss: 1%}]}
+steps:
+  - {after: converged, flood: {target: eu-1, rate: 50, size: 256, for: 1s}}
+  - {after: 1s, partition: {side: europe, against: america, for: 10s}}
+  - {after: 12s, kill: us-2, id: crash}
+expect: [{status: {of: us-2, as: failed}, within: 35s, of: crash}]
+"""
 
 
 @pytest.fixture
@@ -28,6 +37,12 @@ def record(tmp_path: Path) -> Path:
     path = tmp_path / "record.jsonl"
     write_frozen_leader(path)
     return path
+
+
+def run_with_report(swimnomad, directory):
+    path = directory / "faults.yaml"
+    path.write_text(SCENARIO)
+    assert swimnomad("run", str(path), "--report", str(directory)).status == 0
 
 
 def packed_in(page):
@@ -67,9 +82,8 @@ def test_page_is_written_next_to_the_record(swimnomad: CommandLine, record: Path
     assert other.read_bytes() == page.read_bytes()
 
 
-@pytest.mark.parametrize("scenario", ["junk-flood", "two-regions"])
-def test_run_and_report_commands_write_identical_pages(swimnomad, tmp_path, scenario):
-    assert swimnomad("run", scenario, "--report", str(tmp_path)).status == 0
+def test_run_and_report_commands_write_identical_pages(swimnomad, tmp_path):
+    run_with_report(swimnomad, tmp_path)
     later = tmp_path / "later.html"
     assert swimnomad("report", str(tmp_path), "-o", str(later)).status == 0
     assert later.read_bytes() == (tmp_path / "report.html").read_bytes()
@@ -79,7 +93,7 @@ def test_run_and_report_commands_write_identical_pages(swimnomad, tmp_path, scen
 def test_large_record_uses_higher_compression_then_drops_packets(
     swimnomad, tmp_path, monkeypatch, is_trusted
 ):
-    assert swimnomad("run", "cascading-pause", "--report", str(tmp_path)).status == 0
+    run_with_report(swimnomad, tmp_path)
     path = tmp_path / "report.html"
 
     def smaller_than(page):

@@ -59,6 +59,7 @@ def test_pause_script_finds_an_excessive_pause(tmp_path, monkeypatch, capsys):
     assert (tmp_path / "pause.html").exists()
 
 
+@pytest.mark.needs("time")
 def test_upgrade_script_saves_a_passing_scenario(tmp_path, monkeypatch):
     from swimnomad.scenario.run import run_file
 

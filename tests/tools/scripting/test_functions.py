@@ -7,6 +7,7 @@ import pytest
 import swimnomad
 from swimnomad.cli import main
 from swimnomad.errors import UsageError
+from swimnomad.tools.tune.search import Effort
 
 
 def crash(nodes, seed):
@@ -58,7 +59,9 @@ def test_diagnose_reads_simulation_logs_from_memory_and_files(tmp_path):
 
 
 @pytest.mark.needs("time")
-def test_tune_function_matches_the_command(tmp_path):
+def test_tune_function_matches_the_command(tmp_path, monkeypatch):
+    effort = Effort(candidates=40, crashes=4, first_trials=2, trials=2, survival_trials=1)
+    monkeypatch.setattr(Effort, "of", lambda targets: effort)
     config = tmp_path / "consul #1.hcl"
     config.write_text('gossip_lan {\n  probe_interval = "3s"\n}\n')
     advice = swimnomad.tune(current=config, members=3, latency=0.001, detect_within=10)

@@ -43,7 +43,7 @@ def assert_replays(sim, seed, tmp_path):
 
 
 FILE = """
-cluster: {nodes: 6, product: consul}
+cluster: {nodes: 4, product: consul}
 network: {loss: 5%, latency: {uniform: [1ms, 20ms]}}
 duration: 50s
 steps:
@@ -58,7 +58,7 @@ expect:
 
 def script(seed):
     network = {"loss": 0.05, "latency": {"uniform": ["1ms", timedelta(milliseconds=20)]}}
-    sim = Simulation(6, product="consul", network=network, seed=seed)
+    sim = Simulation(4, product="consul", network=network, seed=seed)
     sim.run(until=checks.converged())
     sim.pause("random", duration=8)
     sim.kill("node-2", at="12s")

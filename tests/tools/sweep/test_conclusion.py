@@ -33,7 +33,7 @@ expect:
 SLOW_DISK = """\
 cluster: {nodes: 3, product: consul, raft: true}
 steps:
-  - {after: leader, write: {rate: 10, for: 20s}}
+  - {after: leader, write: {rate: 5, for: 14s}}
   - {after: 2s, disk: {target: leader, slow: 2s}, id: slow}
   - {after: 10s, heal: slow}
 """
@@ -99,7 +99,7 @@ def test_sweep_with_skip_idle_reports_the_skipped_time(swimnomad):
 
 
 def test_old_cached_results_are_not_read_as_zero_flaps(swimnomad, monkeypatch):
-    Path("gc.yaml").write_text(GC_PAUSE.replace("times: 5", "times: 1"))
+    Path("gc.yaml").write_text(GC_PAUSE.replace("times: 5", "times: 1").replace("s: 10", "s: 3"))
     words = f"sweep gc.yaml --set {KEY}=2 --seeds 1..1 --jobs 1 --keep cache --json -".split()
     with monkeypatch.context() as older:
         older.setattr("swimnomad.tools.sweep.store.simulation_version", lambda: b"older")

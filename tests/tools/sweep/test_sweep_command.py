@@ -56,11 +56,11 @@ def test_table_is_independent_of_process_count(swimnomad: CommandLine) -> None:
 
 
 def test_extended_sweep_reuses_cached_runs(swimnomad: CommandLine) -> None:
-    first = swimnomad("sweep", "lab.yaml", "--set", PROBES, "--seeds", "1..3", "--jobs", "1")
-    assert "2 combinations × 3 seeds = 6 runs\ncache: " in first.err
-    wider = ("sweep", "lab.yaml", "--set", f"{PROBES},3s", "--seeds", "2..4", "--jobs", "1")
-    assert "3 combinations × 3 seeds = 9 runs, 4 of them cached" in swimnomad(*wider).err
-    assert "= 9 runs, 9 of them cached" in swimnomad(*wider).err
+    first = swimnomad("sweep", "lab.yaml", "--set", PROBES, "--seeds", "1..2", "--jobs", "1")
+    assert "2 combinations × 2 seeds = 4 runs\ncache: " in first.err
+    wider = ("sweep", "lab.yaml", "--set", f"{PROBES},3s", "--seeds", "2..3", "--jobs", "1")
+    assert "3 combinations × 2 seeds = 6 runs, 2 of them cached" in swimnomad(*wider).err
+    assert "= 6 runs, 6 of them cached" in swimnomad(*wider).err
 
 
 def test_interrupted_sweep_prints_partial_results_and_resumes(
@@ -162,8 +162,10 @@ def test_sweep_continues_if_the_cache_is_not_writable(
     assert "use --cache-dir to choose another directory" in found.err
 
 
-@pytest.mark.parametrize("pages", [1, 2], ids=["full at the start", "fills up"])
-def test_a_full_cache_disk_causes_one_warning(swimnomad, monkeypatch, pages):
+@pytest.mark.parametrize(
+    ("pages", "seeds"), [(1, 1), (2, 4)], ids=["full at the start", "fills up"]
+)
+def test_a_full_cache_disk_causes_one_warning(swimnomad, monkeypatch, pages, seeds):
     connect = sqlite3.connect
 
     def connect_with_quota(*args, **options):
@@ -172,9 +174,9 @@ def test_a_full_cache_disk_causes_one_warning(swimnomad, monkeypatch, pages):
         return database
 
     monkeypatch.setattr(sqlite3, "connect", connect_with_quota)
-    words = ("--set", PROBES, "--seeds", "1..8", "--jobs", "1", "--keep", "full")
+    words = ("--set", PROBES, "--seeds", f"1..{seeds}", "--jobs", "1", "--keep", "full")
     found = swimnomad("sweep", "lab.yaml", *words, "--each-run", "--csv", "-")
     assert found.status == 0
-    assert len(list(csv.DictReader(io.StringIO(found.out)))) == 16
+    assert len(list(csv.DictReader(io.StringIO(found.out)))) == 2 * seeds
     (warning,) = [line for line in found.err.splitlines() if "warning" in line]
     assert "disk is full; continuing without" in warning

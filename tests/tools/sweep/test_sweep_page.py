@@ -23,12 +23,12 @@ expect: {detected: , within: 60s}
 EVIL = "</title><script>alert(1)</script>\x1b[2J"
 
 
-def page_of(file: Path, *settings: str, name: str = "lab") -> PageReader:
+def page_of(file: Path, *settings: str, name: str = "lab", runs: int = 8) -> PageReader:
     """Return a page of synthetic runs; the last combination has none."""
     grid = Grid(file, list(map(parse_setting, settings)))
-    outcomes = Outcomes(grid, range(1, 9))
+    outcomes = Outcomes(grid, range(1, runs + 1))
     for place in range(len(grid) - 1):
-        for seed in range(1, 9):
+        for seed in range(1, runs + 1):
             outcomes.add(place, result(seed, last=5.0 + place + seed / 10))
     table = outcomes.table()
     headings = dict(zip((one.key for one in grid.settings), grid.headings, strict=True))
@@ -56,7 +56,9 @@ def test_two_settings_give_heat_maps_that_link_to_runs(file: Path) -> None:
 
 
 def test_extra_settings_give_one_heat_map_per_value(file: Path) -> None:
-    page = page_of(file, "cluster.nodes=3,4", "network.loss=0,1%,5%", "network.mtu=600,700,800,900")
+    page = page_of(
+        file, "cluster.nodes=3,4", "network.loss=0,1%,5%", "network.mtu=600,700,800,900", runs=1
+    )
     captions = page.text.count("nodes 3"), page.text.count("nodes 4")
     assert captions[0] == captions[1] > 0
     page = page_of(
@@ -65,6 +67,7 @@ def test_extra_settings_give_one_heat_map_per_value(file: Path) -> None:
         "network.mtu=600,700,800,900",
         "network.loss=0,1%,2%,3%",
         "expect[0].within=60s,61s,62s,63s",
+        runs=1,
     )
     assert f"Showing {MAPS_MAX} of 16 heat maps" in page.text
 
@@ -88,7 +91,7 @@ def test_reports_of_the_slowest_runs_are_generated_once(
 ) -> None:
     monkeypatch.chdir(file.parent)
     swimnomad = CommandLine(capsys, monkeypatch)
-    words = ("sweep", "lab.yaml", "--seeds", "1..3", "--jobs", "1", "--keep", "kept")
+    words = ("sweep", "lab.yaml", "--seeds", "1..2", "--jobs", "1", "--keep", "kept")
     words += ("--report", "out", "--json", "-", "--set")
     found = swimnomad(*words, "cluster.overrides.probe_interval=1s,2s").json()["combinations"]
     links = {

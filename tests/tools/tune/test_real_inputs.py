@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+from itertools import islice
 from pathlib import Path
 
 import msgspec
@@ -29,6 +31,7 @@ def advised(file: Path | None, options: dict[str, str], effort: Effort = SMALL) 
     return advice_of(search)
 
 
+@pytest.mark.needs("time")
 def test_loss_burst_bound_covers_the_simulated_count() -> None:
     options = {"members": "3", "network": str(INPUTS / "bursty.yaml"), **MONTHLY}
     advice = advised(None, options, msgspec.structs.replace(SMALL, candidates=0))
@@ -77,7 +80,8 @@ def test_one_clean_hour_cannot_confirm_a_monthly_rate() -> None:
     [("consul.hcl", "consul", (14, 25)), ("tempo.yaml", "tempo", (28, 50))],
 )
 def test_configuration_without_targets_is_evaluated(name, product, detection) -> None:
-    advice = advised(CONFIGURATIONS / name, {}, msgspec.structs.replace(SMALL, survival_trials=1))
+    effort = msgspec.structs.replace(SMALL, crashes=4, survival_trials=1)
+    advice = advised(CONFIGURATIONS / name, {"members": "5"}, effort)
     assert (advice.targets.product, advice.keep, advice.configuration) == (product, True, "")
     assert detection[0] < advice.recommended.figures.detection < detection[1]
 
@@ -87,24 +91,26 @@ def test_alertmanager_trade_off_does_not_use_suspicion_multiplier() -> None:
     part = load_scenario(INPUTS / "alertmanager-part.yaml", "sim")
     options = {"members": "12", "latency": "1ms", "loss": "0.1%", "stalls": "5s/10m"}
     options |= {"detect-within": "30s", "false-verdicts": "1/month", "product": "alertmanager"}
-    advice = advised(None, options, msgspec.structs.replace(SMALL, candidates=4))
+    advice = advised(
+        None, options, msgspec.structs.replace(SMALL, candidates=4, trials=12, survival_trials=1)
+    )
     # There are too few trials to confirm the target of one false positive a month while also
     # meeting the detection target.
     assert advice.configuration == ""
     (option,) = (one for one in advice.options[1:] if one.unmet == ("false-verdicts",))
     assert "suspicion_mult" not in option.timings.changes_from(advice.targets.current)
 
-    def failed(scenario) -> int:
-        return sum(not run_scenario(scenario, n, has_journal=False).passed for n in range(1, 81))
+    def failing_seeds(scenario) -> Iterator[int]:
+        return (n for n in range(1, 81) if not run_scenario(scenario, n, has_journal=False).passed)
 
     cluster = advice.targets.cluster(option.timings, 12)
-    assert failed(part) >= 3
-    assert failed(msgspec.structs.replace(part, cluster=cluster, duration=100.0)) == 0
+    assert len(list(islice(failing_seeds(part), 3))) == 3
+    assert not list(failing_seeds(msgspec.structs.replace(part, cluster=cluster, duration=100.0)))
 
 
 @pytest.mark.needs("time")
 def test_bounds_hold_on_a_calibration_network() -> None:
-    found = list(calibrate(SerialEngine(), random_targets(8, seed=1)))
+    found = list(calibrate(SerialEngine(), random_targets(8, seed=1), probes=15_000))
     assert found[0].count > 20
     assert all(one.passes for one in found)
 

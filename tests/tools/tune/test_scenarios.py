@@ -46,7 +46,7 @@ def first_run(targets, **changes):
 @pytest.mark.needs("time")
 def test_consul_agent_pause_needs_only_a_small_change():
     targets = read_targets(None, {}, scenario=Path(__file__).parent / "inputs" / "crash.yaml")
-    advice = advised(targets, replace(Effort.of(targets), crashes=20, survival_trials=4))
+    advice = advised(targets, replace(Effort.of(targets), crashes=20, trials=40, survival_trials=4))
     best, defaults = advice.options
     assert advice.changes.keys() == {"suspicion_mult", "retransmit_mult"}
     assert 9 <= best.timings.suspicion_mult <= 12
@@ -62,9 +62,8 @@ def test_suspicion_outlasting_the_run_does_not_hide_a_fault(targets_of):
 
 
 def test_untunable_fault_is_reported(targets_of):
-    advice = advised(
-        targets_of(CONSUL, "at: 1s, pause: node-2", "3s"), replace(SMALL, candidates=1)
-    )
+    effort = replace(SMALL, candidates=1, crashes=1, first_trials=2, trials=2)
+    advice = advised(targets_of(CONSUL, "at: 1s, pause: node-2", "3s"), effort)
     assert (advice.keep, advice.configuration, advice.recommended.unmet) == (True, "", ("flaps",))
     assert advice.conclusion[0].startswith("No settings among the 2 tried meet all targets")
     assert "No setting prevents the flaps: remove the pause on node-2." in advice.conclusion
@@ -104,14 +103,14 @@ def test_leader_pause_raises_raft_multiplier_and_slows_failover(targets_of):
 def test_gossip_and_raft_are_tuned_together(targets_of):
     cluster = f"nodes: 5, servers: 3, product: consul, overrides: {{{FAST}}}"
     targets = targets_of(cluster, "after: leader, pause: {target: leader, for: 3s}")
-    advice = advised(targets, None, FormulaEngine())
+    advice = advised(targets, engine=FormulaEngine())
     assert advice.changes.keys() == {"suspicion_mult", "raft_multiplier"}
     assert advice.changes["raft_multiplier"] == 6
 
 
 def test_only_raft_multiplier_is_tuned_for_nomad(targets_of):
     targets = targets_of("nodes: 3, product: nomad, raft: true", "pause: {target: node-1, for: 2s}")
-    advice = advised(targets, None, FormulaEngine())
+    advice = advised(targets, engine=FormulaEngine())
     assert advice.configuration == "server {\n  raft_multiplier = 4\n}\n"
 
 
@@ -125,5 +124,5 @@ def test_a_scaled_profile_keeps_its_timings(targets_of):
 
 def test_a_failing_step_is_not_mistaken_for_stability(targets_of):
     step = "after: {status: {of: node-1, as: failed}}, timeout: 1s, pause: node-2"
-    advice = advised(targets_of(CONSUL, step, "2s"), replace(SMALL, candidates=0))
+    advice = advised(targets_of(CONSUL, step, "2s"), replace(SMALL, candidates=0, crashes=1))
     assert advice.recommended.unmet == ("steps",)

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from functools import cache
+
 import pytest
 
 from swimnomad.errors import OperationError
@@ -10,9 +12,10 @@ from swimnomad.scenario.products.catalog import PRODUCTS
 from swimnomad.tools.sweep.store import RunStore
 from swimnomad.tools.tune.advice import Advice, advice_of
 from swimnomad.tools.tune.saving import demonstration
-from swimnomad.tools.tune.search import SettingsSearch
+from swimnomad.tools.tune.search import Effort, SettingsSearch
 from swimnomad.tools.tune.showing import table
 from swimnomad.tools.tune.targets import MONTH, Targets, read_targets
+from swimnomad.tools.tune.timings import Timings
 from swimnomad.tools.tune.tuning import find_settings
 from tests.tools.tune.formula_engine import FormulaEngine
 
@@ -23,8 +26,16 @@ def targets_with(**options: str) -> Targets:
     return read_targets(None, {**STALLS, **{k.replace("_", "-"): v for k, v in options.items()}})
 
 
-def advised(engine: FormulaEngine | None = None, **options: str) -> Advice:
-    return find_settings(targets_with(**options), engine or FormulaEngine())
+@cache
+def advised(**options: str) -> Advice:
+    return find_settings(targets_with(**options), FormulaEngine())
+
+
+def advised_quickly(engine: FormulaEngine, **options: str) -> Advice:
+    effort = Effort(candidates=20, crashes=10, first_trials=4, trials=8, survival_trials=2)
+    search = SettingsSearch(targets_with(**options), engine, effort=effort)
+    search.run()
+    return advice_of(search)
 
 
 def column(advice: Advice, name: str) -> dict[str, str]:
@@ -52,10 +63,6 @@ def test_search_finds_stall_tolerant_settings() -> None:
     )
     margin = f"They survive stalls of up to {best.figures.longest_stall:g} s; yours were 7 s."
     assert margin in advice.conclusion
-
-
-def test_report_states_the_number_of_simulated_crashes() -> None:
-    advice = advised(detect_within="20s")
     assert [one.figures.crashes for one in advice.options] == [50, 50]
     assert "Detection is the median and the slowest of 50 simulated crashes." in advice.notes
 
@@ -65,17 +72,12 @@ def test_borderline_detection_time_triggers_more_crash_trials() -> None:
     assert (advice.keep, advice.recommended.figures.crashes) == (True, 100)
 
 
-def test_result_is_independent_of_worker_count() -> None:
-    one, five = (advised(FormulaEngine(workers), detect_within="20s") for workers in (1, 5))
-    assert one.to_json() == five.to_json()
-
-
-def test_repeated_search_uses_the_cache(tmp_path) -> None:
-    targets, second = targets_with(detect_within="20s"), FormulaEngine()
+def test_result_is_independent_of_worker_count_and_cache(tmp_path) -> None:
+    options, unused = {"detect_within": "20s", "bandwidth": "1kB"}, FormulaEngine()
     with RunStore(tmp_path) as store:
-        answers = [find_settings(targets, one, store) for one in (FormulaEngine(), second)]
-    assert answers[0] == answers[1]
-    assert second.trials == []
+        for engine in (FormulaEngine(workers=5), unused):
+            assert find_settings(targets_with(**options), engine, store) == advised(**options)
+    assert unused.trials == []
 
 
 def test_conflicting_targets_give_a_trade_off_and_no_configuration() -> None:
@@ -101,13 +103,18 @@ def test_excess_traffic_lowers_the_probe_rate() -> None:
     assert (advice.changes, advice.recommended.unmet) == ({"probe_interval": 1.5}, ())
 
 
-ONE_PER_SETTINGS = {(frozenset(one.settings), one.compat): one for one in PRODUCTS}.values()
+TIMINGS = frozenset(Timings.__struct_fields__)
+ONE_PER_SEARCH_SPACE = {
+    (TIMINGS.intersection(one.settings), len(one.profiles), one.compat): one for one in PRODUCTS
+}.values()
 
 
-@pytest.mark.parametrize("product", ONE_PER_SETTINGS, ids=lambda product: product.name)
+@pytest.mark.parametrize("product", ONE_PER_SEARCH_SPACE, ids=lambda product: product.name)
 def test_only_supported_settings_are_simulated_and_printed(product) -> None:
     engine = FormulaEngine()
-    advice = advised(engine, product=product.name, members="12", stalls="25s/1h", bandwidth="1kB")
+    advice = advised_quickly(
+        engine, product=product.name, members="12", stalls="25s/1h", bandwidth="1kB"
+    )
     changed = {name for trial in engine.trials for name in trial.scenario.cluster.overrides}
     assert changed <= {*product.settings, "compression"}
     assert {trial.scenario.cluster.compat for trial in engine.trials} == {product.compat}
@@ -119,7 +126,7 @@ def test_only_supported_settings_are_simulated_and_printed(product) -> None:
 def test_a_fixed_detection_time_is_reported_without_a_search() -> None:
     options = {"product": "loki", "stalls": "1s/1h", "detect_within": "10s"}
     engine = FormulaEngine()
-    advice = advised(engine, **options)
+    advice = advised_quickly(engine, **options)
     assert (advice.keep, advice.recommended.unmet) == (True, ("detect-within",))
     assert all(set(one.scenario.cluster.overrides) <= {"compression"} for one in engine.trials)
     assert "has fixed probe and suspicion timings" in " ".join(advice.notes)

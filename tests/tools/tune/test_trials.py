@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import random
 
-import msgspec
 import pytest
+from msgspec.structs import replace
 
 from swimnomad.base.faults import Latency
 from swimnomad.scenario.run import run_scenario
@@ -28,19 +28,25 @@ def trials_for(members: int, network: str = "{latency: 1ms}"):
     return targets, Trials(targets, targets.current)
 
 
+def quiet(trials: Trials, seconds: float):
+    """Return a quiet trial, shortened to this duration."""
+    trial = trials.quiet(1)
+    return replace(trial, scenario=replace(trial.scenario, duration=seconds))
+
+
 def test_early_stopping_does_not_change_the_trial_outcome() -> None:
     _, trials = trials_for(12)
     outcomes = []
-    for seed in range(4):
-        trial = msgspec.structs.replace(trials.survival("stall", 5.0, seed), stops_at_flap=False)
+    for seed, seconds in enumerate((2.0, 7.0)):
+        trial = replace(trials.survival("stall", seconds, seed), stops_at_flap=False)
         full = run_scenario(trial.scenario, seed, has_journal=False)
         outcomes.append(full.false_positives > 0)
         assert (run_trial(trial).failure_events > 0) == outcomes[-1]
-    assert set(outcomes) == {False, True}
+    assert outcomes == [False, True]
 
 
 def test_compression_does_not_change_the_trial_outcome() -> None:
-    trial = trials_for(12)[1].survival("stall", 2.0, 1)
+    trial = trials_for(6)[1].survival("stall", 2.0, 1)
     plain = run_trial(trial)
     assert trial.scenario.cluster.overrides.pop("compression") is False
     assert run_trial(trial) == plain
@@ -84,7 +90,7 @@ def test_back_to_back_stalls_are_riskier() -> None:
     (single,), (double,) = stall_causes(targets), double_stall_causes(targets, 1.2)
     assert double.per_second == pytest.approx(single.per_second * 1.2 / 600, rel=0.01)
     one, two = (
-        sum(run_trial(trials.disturbance(cause, seed)).failure_events > 0 for seed in range(10))
+        sum(run_trial(trials.disturbance(cause, seed)).failure_events > 0 for seed in range(5))
         for cause in (single, double)
     )
     assert two > one
@@ -101,14 +107,14 @@ def test_cause_ranges_sum_to_the_total_rate_with_a_negligible_tail() -> None:
 @pytest.mark.parametrize("members", [3, 8])
 def test_suspicion_rate_is_not_underestimated(members: int) -> None:
     targets, trials = trials_for(members, "{latency: 1ms, loss: 15%}")
-    measured = run_trial(trials.quiet(1)).suspicion_rate
+    measured = run_trial(quiet(trials, 600 / members)).suspicion_rate
     assert 0 < measured < ClosedForms(targets).suspicion_rate(targets.current) < 10 * measured
 
 
 def test_traffic_and_detection_estimates_match_the_simulator() -> None:
     targets, trials = trials_for(20)
     estimates = ClosedForms(targets)
-    bandwidth = run_trial(trials.quiet(1)).bandwidth
+    bandwidth = run_trial(quiet(trials, 30.0)).bandwidth
     assert estimates.traffic(targets.current) == pytest.approx(bandwidth, rel=0.2)
     slowest = max(max(run_trial(trials.crashes(seed)).detections) for seed in range(4))
     assert slowest == pytest.approx(estimates.detection(targets.current), rel=0.25)

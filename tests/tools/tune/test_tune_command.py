@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import re
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -33,12 +34,21 @@ def tune(
     return CommandLine(capsys, monkeypatch)
 
 
+def assert_report_marks_both_settings(directory: Path) -> None:
+    page = (directory / "report.html").read_text(encoding="utf-8")
+    assert "The recommended settings meet all targets" in page
+    assert "<pre>gossip_lan {" in page
+    assert page.count("<svg") == 1
+    assert page.count('<circle class="current"') == page.count('<circle class="recommended"') == 1
+    assert page.count("<circle") > 3
+
+
 def test_output_has_configuration_and_runnable_scenarios(tune: CommandLine, tmp_path: Path) -> None:
     folder = tmp_path / "kept"
-    outcome = tune(
-        "tune", *ASKED, "--detect-within", "25s", "--format", "all", "--save", f"{folder}"
-    )
+    outputs = ("--save", str(folder), "--report", str(tmp_path / "out"))
+    outcome = tune("tune", *ASKED, "--detect-within", "25s", "--format", "all", *outputs)
     assert outcome.status == 0, outcome
+    assert_report_marks_both_settings(tmp_path / "out")
     assert outcome.out.startswith("The recommended settings meet all targets.")
     assert "gossip_nodes" not in outcome.out
     assert "gossip_lan {" in outcome.out
@@ -48,14 +58,6 @@ def test_output_has_configuration_and_runnable_scenarios(tune: CommandLine, tmp_
     for file in files:
         for backend in ("sim", "live", "hosts"):
             assert load_scenario(file, backend).cluster.nodes == MEMBERS_MAX
-
-
-def test_json_mode_prints_only_json(tune: CommandLine) -> None:
-    outcome = tune("tune", *ASKED, "--json", "-")
-    answer = outcome.json()
-    assert answer["options"][0]["name"] == "recommended"
-    assert answer["options"][0]["unmet"] == []
-    assert answer["wishes"]["members"] == 50
 
 
 def test_usage_errors_are_reported_before_any_run(tune: CommandLine) -> None:
@@ -84,6 +86,8 @@ def test_only_changes_to_the_current_settings_are_printed(tune: CommandLine, tmp
     assert (tmp_path / "current.yaml").exists()
     answer = tune(*words, "--json", "-").json()
     assert (answer["keep"], list(answer["changes"])) == (False, ["suspicion_mult"])
+    assert (answer["options"][0]["name"], answer["options"][0]["unmet"]) == ("recommended", [])
+    assert answer["wishes"]["members"] == 50
 
 
 def test_no_changes_are_recommended_for_nomad(tune: CommandLine) -> None:
@@ -123,21 +127,25 @@ def test_the_configuration_is_never_overwritten(tune: CommandLine, tmp_path) -> 
 
 
 def test_a_scenario_needs_no_other_options(tune: CommandLine, tmp_path) -> None:
-    outcome = tune("tune", "--scenario", str(CRASH), "--save", str(tmp_path))
+    outputs = ("--save", str(tmp_path), "--report", str(tmp_path / "out"))
+    outcome = tune("tune", "--scenario", str(CRASH), *outputs, "--json", str(tmp_path / "out.json"))
     assert outcome.status == 0, outcome
+    assert_report_marks_both_settings(tmp_path / "out")
     assert re.search(r"They survive pauses of up to 1\d(\.\d)? s; yours were 9.4 s", outcome.out)
     assert re.search(r"\ngossip_lan {\n  suspicion_mult = 1\d\n}\n$", outcome.out)
     given, saved = load_scenario(CRASH), load_scenario(tmp_path / "recommended.yaml", "hosts")
     assert (saved.steps, saved.expect) == (given.steps, given.expect)
     assert saved.duration == given.duration + saved.cluster.overrides["suspicion_mult"] - 4
-    answer = tune("tune", "--scenario", str(CRASH), "--json", "-").json()
+    answer = json.loads((tmp_path / "out.json").read_bytes())
     assert (answer["wishes"]["scenario"], answer["wishes"]["members"]) == ("incident", 7)
     assert [one["figures"]["flaps"] for one in answer["options"]] == [0, 1]
 
 
-def test_configuration_overrides_scenario_settings(tune: CommandLine) -> None:
-    outcome = tune("tune", "--scenario", str(CRASH), "--current", str(CRASH.with_name("hand.hcl")))
+def test_scenario_uses_the_configuration_and_ignores_the_rate_target(tune: CommandLine) -> None:
+    options = ("--current", str(CRASH.with_name("hand.hcl")), "--false-positives", "1/month")
+    outcome = tune("tune", "--scenario", str(CRASH), *options)
     assert outcome.out.startswith("The current settings meet all targets, with no flap in 100 runs")
+    assert "rate was not used" in outcome.out
 
 
 def test_scenario_cannot_be_combined_with_cluster_options(tune: CommandLine, tmp_path) -> None:
@@ -151,18 +159,6 @@ def test_scenario_cannot_be_combined_with_cluster_options(tune: CommandLine, tmp
     path.write_text("cluster: {nodes: 3}\nduration: 5s\n")
     outcome = tune("tune", "--scenario", str(path), "--save", str(tmp_path))
     outcome.assert_usage_error("would overwrite the input file")
-    assert "rate was not used" in tune(*words, "--false-positives", "1/month").out
-
-
-@pytest.mark.parametrize("words", [ASKED, ("--scenario", str(CRASH))], ids=["network", "scenario"])
-def test_the_report_marks_the_current_and_recommended_settings(tune, tmp_path, words) -> None:
-    assert tune("tune", *words, "--report", str(tmp_path / "out")).status == 0
-    page = (tmp_path / "out" / "report.html").read_text(encoding="utf-8")
-    assert "The recommended settings meet all targets" in page
-    assert "<pre>gossip_lan {" in page
-    assert page.count("<svg") == 1
-    assert page.count('<circle class="current"') == page.count('<circle class="recommended"') == 1
-    assert page.count("<circle") > 3
 
 
 def test_a_small_cluster_is_saved_at_full_size() -> None:

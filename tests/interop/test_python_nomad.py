@@ -26,6 +26,7 @@ async def with_client(place: Place, use: Callable[[Any], None], token: str = "")
 
     def run() -> None:
         with closing(requests.Session()) as session:
+            session.trust_env = False  # Otherwise each request scans the environment for proxies.
             use(
                 library.Nomad(
                     host=place.http.host,

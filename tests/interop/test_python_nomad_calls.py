@@ -68,6 +68,7 @@ def outcome_of(call, arguments):
 
 def test_every_call_gets_a_response():
     with running_cluster(1, clients=1, acl={}) as cluster, requests.Session() as session:
+        session.trust_env = False  # Otherwise each request scans the environment for proxies.
         server, client = (
             library.Nomad(
                 address=cluster.http_url(name), token=cluster.token(), timeout=30, session=session
@@ -117,10 +118,10 @@ def test_every_call_gets_a_response():
         assert len(found) > 90
 
 
-def test_job_is_rescheduled_after_failover_and_client_streams_its_events():
+def test_job_streams_events_refuses_exec_and_is_rescheduled_after_failover():
     with (
         running_cluster(3, clients=2, fake_jobs=True) as cluster,
-        httpx.Client(base_url=f"{cluster.http_url('c1')}/v1", timeout=60) as http,
+        httpx.Client(base_url=f"{cluster.http_url('c1')}/v1", timeout=60, verify=False) as http,
     ):
         http.put("/jobs", json=job(2, Update={"MinHealthyTime": 0})).raise_for_status()
         with http.stream("GET", "/event/stream?topic=Deployment") as answer:
@@ -128,6 +129,7 @@ def test_job_is_rescheduled_after_failover_and_client_streams_its_events():
                 one for line in answer.iter_lines() for one in json.loads(line).get("Events", ())
             )
             assert any(one["Payload"]["Deployment"]["Status"] == "successful" for one in events)
+        check_exec_closes_websocket_with_reason(http)
         nodes = {one["Name"]: one["ID"] for one in http.get("/nodes").json()}
         cluster.stop(cluster.leader)
         cluster.wait_until(lambda: cluster.leader is not None)
@@ -146,27 +148,22 @@ def test_job_is_rescheduled_after_failover_and_client_streams_its_events():
 TEXT_FRAME = b"\x81\x82\0\0\0\0{}"
 
 
-def test_exec_closes_websocket_with_reason():
-    def refusal(alloc_id):
-        """Return the close code and reason received by a client that sends a lot of input."""
-        url, client = http.base_url, wsproto.WSConnection(wsproto.ConnectionType.CLIENT)
-        upgrade = wsproto.events.Request(url.host, f"/v1/client/allocation/{alloc_id}/exec")
-        with socket.create_connection((url.host, url.port), timeout=30) as connection:
-            connection.sendall(client.send(upgrade))
-            client.receive_data(connection.recv(4096))
-            connection.sendall(TEXT_FRAME * 1000)
-            while data := connection.recv(4096):
-                client.receive_data(data)
-        _, closed = client.events()
-        return closed.code, closed.reason
+def exec_refusal(url, alloc_id):
+    """Return the close code and reason received by a client that sends a lot of input."""
+    client = wsproto.WSConnection(wsproto.ConnectionType.CLIENT)
+    upgrade = wsproto.events.Request(url.host, f"/v1/client/allocation/{alloc_id}/exec")
+    with socket.create_connection((url.host, url.port), timeout=30) as connection:
+        connection.sendall(client.send(upgrade))
+        client.receive_data(connection.recv(4096))
+        connection.sendall(TEXT_FRAME * 1000)
+        while data := connection.recv(4096):
+            client.receive_data(data)
+    _, closed = client.events()
+    return closed.code, closed.reason
 
-    with (
-        running_cluster(1, clients=1, fake_jobs=True) as cluster,
-        httpx.Client(base_url=f"{cluster.http_url('c1')}/v1", timeout=60) as http,
-    ):
-        http.put("/jobs", json=job(1)).raise_for_status()
-        cluster.wait_until(lambda: http.get("/allocations").json())
-        known = http.get("/allocations").json()[0]["ID"]
-        assert refusal(known) == (1011, NO_JOBS)
-        assert refusal(uuid(1)) == (1008, f'Unknown allocation "{uuid(1)}"')
-        assert http.get(f"/client/allocation/{uuid(1)}/exec").status_code == 404
+
+def check_exec_closes_websocket_with_reason(http):
+    known = http.get("/allocations").json()[0]["ID"]
+    assert exec_refusal(http.base_url, known) == (1011, NO_JOBS)
+    assert exec_refusal(http.base_url, uuid(1)) == (1008, f'Unknown allocation "{uuid(1)}"')
+    assert http.get(f"/client/allocation/{uuid(1)}/exec").status_code == 404

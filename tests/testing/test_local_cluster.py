@@ -17,18 +17,10 @@ pytestmark = pytest.mark.live
 LIMIT = 60.0
 
 
-async def test_membership_has_converged_at_start() -> None:
-    with trio.fail_after(LIMIT):
-        async with local_cluster(3) as cluster:
-            assert cluster.names == ["s1", "s2", "s3"]
-            for name in cluster.names:
-                assert await alive_members(cluster[name].http) == 3
-
-
 async def test_departed_agent_is_marked_left_and_can_rejoin() -> None:
     """region-21"""
     with trio.fail_after(LIMIT):
-        async with local_cluster(2) as cluster:
+        async with local_cluster(2, elects=False) as cluster:
             await cluster.leave("s2")
             await cluster.wait_until(lambda: cluster.statuses("s1")["s2"] == "left")
             assert cluster.names == ["s1"]
@@ -56,7 +48,7 @@ async def test_membership_converges_at_start_despite_missed_gossip() -> None:
 
 async def test_partition_separates_agents_until_healed() -> None:
     with trio.fail_after(LIMIT):
-        async with local_cluster(3, scale=0.2) as cluster:
+        async with local_cluster(3, scale=0.2, elects=False) as cluster:
             cluster.partition("s3")
             await cluster.wait_until(
                 lambda: cluster.statuses("s1")["s3"] == cluster.statuses("s3")["s1"] == "failed"
@@ -64,19 +56,21 @@ async def test_partition_separates_agents_until_healed() -> None:
             assert cluster.statuses("s1")["s2"] == "alive"
             await cluster.heal()
             assert cluster.statuses("s1") == {"s1": "alive", "s2": "alive", "s3": "alive"}
-            await cluster.wait_until(lambda: cluster.leader is not None)
 
 
-async def test_per_agent_configuration_can_be_overridden() -> None:
+async def test_cluster_starts_converged_with_overridden_configuration() -> None:
     def elsewhere(config: AgentConfig) -> AgentConfig:
         return msgspec.structs.replace(config, datacenter=f"dc-{config.name}")
 
     with trio.fail_after(LIMIT):
-        async with local_cluster(2, elects=False, config=elsewhere) as cluster:
+        async with local_cluster(3, elects=False, config=elsewhere) as cluster:
+            assert cluster.names == ["s1", "s2", "s3"]
+            for name in cluster.names:
+                assert await alive_members(cluster[name].http) == 3
             core = cluster["s1"].core
             assert core is not None
-            tags = [member.tags["dc"] for member in core.serf.members.values()]
-            assert tags == ["dc-s1", "dc-s2"]
+            tags = sorted(member.tags["dc"] for member in core.serf.members.values())
+            assert tags == ["dc-s1", "dc-s2", "dc-s3"]
 
 
 async def test_misuse_raises_descriptive_errors() -> None:

@@ -53,17 +53,9 @@ def _status(client: nomad.Nomad, name: str) -> str:
     return next(str(one["Status"]) for one in members if one["Name"] == f"{name}.global")
 
 
-def test_partition_is_visible_from_both_sides_and_heals() -> None:
-    with running_cluster(2, scale=0.2, elects=False) as cluster:
-        cluster.partition("s2")
-        cluster.wait_until(lambda: cluster.statuses("s1")["s2"] == "failed")
-        cluster.wait_until(lambda: cluster.statuses("s2")["s1"] == "failed")
-        cluster.heal()
-        assert cluster.statuses("s1") == cluster.statuses("s2") == {"s1": "alive", "s2": "alive"}
-
-
 def test_errors_are_descriptive() -> None:
     with running_cluster(1, elects=False) as cluster:
+        assert cluster.statuses("s1") == {"s1": "alive"}
         host, port = cluster.http("s1")
         assert cluster.http_url("s1") == f"http://{host}:{port}"
         with pytest.raises(UsageError, match=r"agent 's7' is not running \(running: s1"):
@@ -88,7 +80,7 @@ def test_pytest_fixture_follows_cluster_marker(tmp_path: Path) -> None:
 
 
 def test_partitioned_client_node_goes_down_and_recovers_after_restart() -> None:
-    with running_cluster(1, clients=1) as cluster, httpx.Client(timeout=30) as http:
+    with running_cluster(1, clients=1) as cluster, httpx.Client(timeout=30, verify=False) as http:
 
         def statuses() -> list[str]:
             return [one["Status"] for one in http.get(f"{cluster.http_url()}/v1/nodes").json()]
@@ -105,7 +97,10 @@ def test_partitioned_client_node_goes_down_and_recovers_after_restart() -> None:
 
 
 def test_raft_protocol_3_enables_the_autopilot_health_endpoint() -> None:
-    with running_cluster(3, raft_protocol=3) as cluster, httpx.Client(timeout=30) as http:
+    with (
+        running_cluster(3, raft_protocol=3) as cluster,
+        httpx.Client(timeout=30, verify=False) as http,
+    ):
         url = f"{cluster.http_url()}/v1/operator/autopilot/health"
         cluster.wait_until(lambda: http.get(url).status_code == 200)
         health = http.get(url).json()

@@ -336,7 +336,8 @@ async def test_secrets_in_data_directory_are_owner_only(tmp_path: Path) -> None:
     key = base64.b64encode(bytes(range(16))).decode()
     server = ServerConfig(enabled=True, bootstrap_expect=1, encrypt=key)
     client = ClientConfig(enabled=True)
-    wanted = config(data_dir=str(tmp_path / "data"), server=server, client=client)
+    fast = {"server.raft_multiplier": 0.2}
+    wanted = config(data_dir=str(tmp_path / "data"), server=server, client=client, foreign=fast)
     with trio.fail_after(LIMIT):
         async with open_agent(wanted) as agent:
             raft = agent.raft

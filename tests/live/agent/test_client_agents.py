@@ -38,7 +38,7 @@ ELECTION = 5.0
 """Longest election to expect on a busy machine, in seconds."""
 PATIENCE = 30.0
 
-pytestmark = pytest.mark.live
+pytestmark = [pytest.mark.live, pytest.mark.usefixtures("fast_monitors")]
 
 
 def rpc_of(agent: LiveAgent) -> Address:
@@ -77,11 +77,15 @@ class Servers:
 async def servers(count: int) -> AsyncIterator[Servers]:
     """Start `count` servers and wait for a leader."""
     block = ServerConfig(enabled=True, bootstrap_expect=count)
+    # A single server cannot lose its quorum, so short Raft timeouts are safe on a busy machine.
+    foreign = FAST | {"server.raft_multiplier": 0.2 if count == 1 else 1}
     region = Servers()
     with trio.fail_after(2 * PATIENCE):
         async with trio.open_nursery() as nursery:
             for number in range(1, count + 1):
-                config = server_config(f"s{number}", server=block, foreign=FAST, enable_debug=True)
+                config = server_config(
+                    f"s{number}", server=block, foreign=foreign, enable_debug=True
+                )
                 await nursery.start(region.run, config)
             await until(
                 lambda: any(one.raft and one.raft.consensus.is_ready for one in region.agents)
@@ -120,7 +124,7 @@ async def until_ready(agents: Sequence[LiveAgent], node_id: str) -> None:
 
 
 async def test_client_becomes_ready_then_down_and_can_be_purged() -> None:
-    """status-13, client-node-7, client-node-11"""
+    """status-13, client-node-7, client-node-11, servers-11"""
     async with servers(2) as region:
         agents = region.agents
         async with open_agent(client_of(agents)) as client:
@@ -138,6 +142,9 @@ async def test_client_becomes_ready_then_down_and_can_be_purged() -> None:
             assert found.http_addr == str(client.http)
             assert found.attributes is not None
             assert found.attributes["nomad.version"]
+            # A manual server list lasts only until the next heartbeat reply lists all servers.
+            await client.facade.set_servers([str(rpc_of(agents[0]))])
+            await until(lambda: sorted(client.facade._known.known) == sorted(map(rpc_of, agents)))
         stopped = trio.current_time()
         await until(lambda: statuses(agents, node_id) == {DOWN})
         assert trio.current_time() - stopped < 2 * TTL + GRACE + ELECTION
@@ -231,18 +238,6 @@ async def test_client_persists_node_id_in_data_directory(tmp_path: Path) -> None
         assert seen[0] == seen[1]
         assert agents[0].raft is not None
         assert agents[0].raft.state.node_count == 1
-
-
-async def test_manual_server_list_lasts_until_next_heartbeat() -> None:
-    """servers-11"""
-    async with servers(2) as region, open_agent(client_of(region.agents)) as client:
-        agents = region.agents
-        await until_ready(agents, id_of(client))
-        whole = sorted(str(agent.config.advertised("rpc")) for agent in agents)
-        await until(lambda: sorted(map(str, client.facade._known.known)) == whole)
-        await client.facade.set_servers(whole[:1])
-        # A successful RPC triggers a heartbeat, whose reply lists all servers.
-        await until(lambda: sorted(map(str, client.facade._known.known)) == whole)
 
 
 async def test_client_discovers_servers_after_late_join() -> None:

@@ -165,7 +165,7 @@ async def region(data_dir: Path) -> AsyncIterator[Region]:
 
 
 @pytest.mark.live
-async def test_writes_survive_leader_loss_and_full_restart(
+async def test_writes_survive_leader_loss_full_restart_and_peers_json_recovery(
     tmp_path: Path,
 ) -> None:
     async with region(tmp_path) as found:
@@ -189,12 +189,6 @@ async def test_writes_survive_leader_loss_and_full_restart(
         await found.put_token(last, "third")
         await found.until_tokens(["forwarded", "second", "third"])
 
-
-@pytest.mark.live
-async def test_peers_json_recovery_restores_all_tokens_on_sole_survivor(tmp_path: Path) -> None:
-    async with region(tmp_path) as found:
-        await found.put_token(await found.leader(), "before")
-        await found.until_tokens(["before"])
         survivor, *lost = found.servers
         for server in found.servers:
             await server.stop()
@@ -210,7 +204,7 @@ async def test_peers_json_recovery_restores_all_tokens_on_sole_survivor(tmp_path
         for server in lost:
             await found.start(server)
         await found.until_peers(found.servers)
-        await found.until_tokens(["after", "before"])
+        await found.until_tokens(["after", "forwarded", "second", "third"])
 
 
 class Watch:

@@ -20,7 +20,8 @@ LIMIT = 40.0
 TWO_REGIONS = (("a1", "A"), ("a2", "A"), ("b1", "B"), ("b2", "B"))
 
 
-async def test_request_for_another_region_is_forwarded() -> None:
+async def test_request_for_another_region_is_forwarded(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("swimnomad.nomad.routing.region_leader.HOLD_TIME", 0.2)
     with trio.fail_after(LIMIT):
         async with pool_of([server_config(*one) for one in TWO_REGIONS]) as agents:
             first = agents[0]

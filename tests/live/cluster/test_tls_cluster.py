@@ -126,12 +126,17 @@ async def test_client_rejects_server_with_wrong_name(pki: Pki) -> None:
     assert "server.global.nomad" in failed.text
 
 
-async def test_plaintext_connection_to_tls_port_is_rejected_and_logged(pki: Pki) -> None:
+async def test_plaintext_connection_to_tls_port_is_rejected_and_logged(
+    pki: Pki, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("swimnomad.nomad.client.rpc.HOLD_TIME", 0.2)  # Stop retrying early.
     with trio.fail_after(LIMIT):
-        async with logged_agent(secured(pki, "s1")) as server:
-            async with logged_agent(client_config("c1", [server.rpc])) as client:
-                failed = await get(client, "/v1/status/leader?stale")
-                assert failed.status_code == 500
+        async with (
+            logged_agent(secured(pki, "s1")) as server,
+            logged_agent(client_config("c1", [server.rpc])) as client,
+        ):
+            failed = await get(client, "/v1/status/leader?stale")
+            assert failed.status_code == 500
             expected = "nomad.rpc: non-TLS connection attempted with RequireTLS set"
             await until(lambda: any(one.startswith(expected) for one in server.texts("nomad.rpc")))
 

@@ -75,21 +75,21 @@ async def test_ui_path_redirects_to_trailing_slash(one: Served) -> None:
         "/v1/swimnomad/faults/a/b",
     ],
 )
-@pytest.mark.parametrize("method", ["GET", "PUT", "DELETE", "HEAD"])
-async def test_unknown_path_returns_empty_404(one: Served, path: str, method: str) -> None:
+async def test_unknown_path_returns_empty_404(one: Served, path: str) -> None:
     """http-2, http-3, http-4"""
-    response = await one.send(method, path)
-    assert (response.status, response.raw) == (404, b"")
-    assert "content-type" not in response.headers
+    for method in ("GET", "PUT", "DELETE", "HEAD"):
+        response = await one.send(method, path)
+        assert (response.status, response.raw) == (404, b""), method
+        assert "content-type" not in response.headers
 
 
 @pytest.mark.parametrize("path", ["/v1/agent/members", "/v1/agent/self", "/v1/agent/health"])
-@pytest.mark.parametrize("method", ["POST", "PUT", "DELETE", "PATCH", "OPTIONS"])
-async def test_read_endpoints_accept_only_get(one: Served, path: str, method: str) -> None:
+async def test_read_endpoints_accept_only_get(one: Served, path: str) -> None:
     """http-6, http-7, http-10, status-4"""
-    response = await one.send(method, path)
-    assert (response.status, response.text) == (405, "Invalid method")
-    assert response.headers["content-type"] == "text/plain; charset=utf-8"
+    for method in ("POST", "PUT", "DELETE", "PATCH", "OPTIONS"):
+        response = await one.send(method, path)
+        assert (response.status, response.text) == (405, "Invalid method"), method
+        assert response.headers["content-type"] == "text/plain; charset=utf-8"
 
 
 async def test_head_returns_405_without_body(one: Served) -> None:
@@ -198,11 +198,15 @@ async def test_every_api_response_includes_configured_headers() -> None:
     assert "x-foo" not in (await one.get("/")).headers
 
 
-CHECKED = ["/v1/agent/members", "/v1/agent/health", "/v1/status/leader", "/v1/regions"]
-
-
-@pytest.mark.parametrize("path", CHECKED)
-@pytest.mark.parametrize("wait", ["60foo", "10", "s", "-"])
+@pytest.mark.parametrize(
+    ("path", "wait"),
+    [
+        ("/v1/agent/members", "60foo"),
+        ("/v1/agent/health", "10"),
+        ("/v1/status/leader", "s"),
+        ("/v1/regions", "-"),
+    ],
+)
 async def test_invalid_wait_is_rejected(one: Served, path: str, wait: str) -> None:
     """http-23"""
     response = await one.get(f"{path}?wait={wait}")

@@ -171,18 +171,11 @@ async def check_health(agent: LiveAgent) -> None:
     assert answers == [REGIONS]
 
 
-@pytest.mark.parametrize("what", REQUESTS)
-async def test_bad_request_gets_response_and_next_client_is_served(what: str) -> None:
-    request, answers = REQUESTS[what]
+async def test_bad_request_gets_response_and_next_client_is_served() -> None:
     async with an_agent() as agent:
-        assert answers_in(await bytes_for(agent.http, request)) == answers
-
-
-@pytest.mark.parametrize("what", OTHERWISE)
-async def test_known_differences_from_go_server(what: str) -> None:
-    request, answers = OTHERWISE[what]
-    async with an_agent() as agent:
-        assert answers_in(await bytes_for(agent.http, request)) == answers
+        for what, (request, answers) in {**REQUESTS, **OTHERWISE}.items():
+            assert answers_in(await bytes_for(agent.http, request)) == answers, what
+            await check_health(agent)
 
 
 @contextmanager
@@ -224,13 +217,13 @@ UNFINISHED = {
 }
 
 
-@pytest.mark.parametrize("what", UNFINISHED)
-async def test_disconnect_during_request_leaks_nothing(what: str) -> None:
+async def test_disconnect_during_request_leaks_nothing() -> None:
     async with an_agent() as agent:
         tasks = agent.services.task_count()
-        for _ in range(20):
+        for request in [*UNFINISHED.values()] * 5:
             async with await trio.open_tcp_stream(*agent.http) as stream:
-                await stream.send_all(UNFINISHED[what])
+                await stream.send_all(request)
+        await check_health(agent)  # The agent has now accepted all earlier connections.
         await until(lambda: agent.services.task_count() <= tasks)
 
 

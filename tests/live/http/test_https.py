@@ -306,7 +306,7 @@ async def test_reload_affects_only_new_connections(pki: Pki) -> None:
 
 
 async def test_disabled_tls_serves_plain_http(pki: Pki) -> None:
-    async with listening(AgentConfig()) as one, httpx.AsyncClient() as client:
+    async with listening(AgentConfig()) as one, httpx.AsyncClient(verify=False) as client:
         assert (await client.get(f"http://{one.address}/v1/regions")).json() == ["global"]
         one.tls.reload(pki.config(pki.issue()))
         assert await answer_on(await one.secure(user_context(pki.ca)))

@@ -51,32 +51,33 @@ async def test_scheduler_config_is_stored_and_supports_cas():
     ]  # no tables newer than version 0.1.0
 
 
-@pytest.mark.parametrize(
-    ("method", "path", "body", "status", "text"),
-    [
-        ("DELETE", AUTOPILOT, {}, 404, "Invalid method"),
-        (
-            "PUT",
-            f"{SCHEDULER}?cas=",
-            {},
-            400,
-            'Error parsing cas value: strconv.ParseUint: parsing ""',
-        ),
-        ("PUT", SCHEDULER, {"SchedulerAlgorithm": "x"}, 400, "invalid scheduler algorithm: x"),
-        ("PUT", SCHEDULER, b"{", 400, "Error parsing scheduler config: "),
-        ("DELETE", "operator/raft/peer?id=", None, 500, 'id "" was not found in the Raft'),
-        ("PUT", "operator/license", b"x", 501, "Nomad Enterprise only endpoint"),
-        ("POST", "operator/license", b"x", 405, "Invalid method"),
-        ("GET", "node", None, 301, '<a href="/v1/node/">'),
-        ("PUT", f"node/{uuid(1)}/drain?enable=x", None, 400, "invalid enable value"),
-        ("PUT", f"node/{uuid(9)}/evaluate", None, 500, "node not found"),
-        ("GET", "namespace/other", None, 404, "Namespace not found"),
-        ("PUT", "search", {"Context": "x"}, 500, "context must be one of [allocs jobs nodes "),
-    ],
-)
-async def test_errors_match_nomad(method, path, body, status, text):
-    found = await refused(JobSite(), method, f"/v1/{path}", body)
-    assert (found[0], found[1][: len(text)]) == (status, text)
+ERRORS = [
+    ("DELETE", AUTOPILOT, {}, 404, "Invalid method"),
+    (
+        "PUT",
+        f"{SCHEDULER}?cas=",
+        {},
+        400,
+        'Error parsing cas value: strconv.ParseUint: parsing ""',
+    ),
+    ("PUT", SCHEDULER, {"SchedulerAlgorithm": "x"}, 400, "invalid scheduler algorithm: x"),
+    ("PUT", SCHEDULER, b"{", 400, "Error parsing scheduler config: "),
+    ("DELETE", "operator/raft/peer?id=", None, 500, 'id "" was not found in the Raft'),
+    ("PUT", "operator/license", b"x", 501, "Nomad Enterprise only endpoint"),
+    ("POST", "operator/license", b"x", 405, "Invalid method"),
+    ("GET", "node", None, 301, '<a href="/v1/node/">'),
+    ("PUT", f"node/{uuid(1)}/drain?enable=x", None, 400, "invalid enable value"),
+    ("PUT", f"node/{uuid(9)}/evaluate", None, 500, "node not found"),
+    ("GET", "namespace/other", None, 404, "Namespace not found"),
+    ("PUT", "search", {"Context": "x"}, 500, "context must be one of [allocs jobs nodes "),
+]
+
+
+async def test_errors_match_nomad():
+    one = JobSite()
+    for method, path, body, status, text in ERRORS:
+        found = await refused(one, method, f"/v1/{path}", body)
+        assert (found[0], found[1][: len(text)]) == (status, text), path
 
 
 @pytest.mark.parametrize(("method", "query"), [("POST", ""), ("PUT", "?cas="), ("POST", "?cas")])

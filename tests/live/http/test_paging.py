@@ -3,7 +3,7 @@
 from urllib.parse import urlencode
 
 import pytest
-from hypothesis import given
+from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from swimnomad.base.incremental import run_now
@@ -35,6 +35,7 @@ def test_pagination_returns_page_and_next_token(parameters, page, token):
     assert page_of("abde", **parameters) == (list(page), token)
 
 
+@settings(max_examples=30)
 @given(st.sets(st.text(min_size=1)).map(sorted), st.integers(1, 4))
 def test_pagination_returns_each_row_once(ids, per_page):
     seen, token = page_of(ids, per_page=per_page)

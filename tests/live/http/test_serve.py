@@ -80,7 +80,7 @@ async def answer_on(stream: trio.SocketStream) -> bytes:
 
 async def test_keep_alive_connection_serves_several_requests() -> None:
     plain = {"Accept-Encoding": "identity"}
-    async with listening() as one, httpx.AsyncClient(headers=plain) as client:
+    async with listening() as one, httpx.AsyncClient(headers=plain, verify=False) as client:
         url = f"http://{one.address}"
         for _ in range(3):
             answer = await client.get(f"{url}/v1/regions")

@@ -199,46 +199,47 @@ async def test_node_can_be_purged() -> None:
     assert await refused(found, "PUT", f"/v1/node/{uuid(1)}/purge") == (500, "node not found")
 
 
-@pytest.mark.parametrize(
-    ("method", "target", "status", "text"),
-    [
-        ("PUT", "/v1/nodes", 405, "Invalid method"),
-        ("OPTIONS", "/v1/nodes", 405, "Invalid method"),
-        ("GET", "/v1/nodes/", 404, ""),
-        ("GET", "/v1/nodes?index=x", 400, "Invalid index"),
-        ("GET", "/v1/nodes?wait=10", 400, "Invalid wait time"),
-        (
-            "GET",
-            "/v1/nodes?prefix=abc",
-            500,
-            "node lookup failed: index error: Input (without hyphens) must be even length",
-        ),
-        (
-            "GET",
-            "/v1/nodes?resources=maybe",
-            500,
-            'Failed to parse value of "resources" (maybe) as a bool: '
-            'strconv.ParseBool: parsing "maybe": invalid syntax',
-        ),
-        ("GET", "/v1/nodes?region=nowhere", 500, "No path to region"),
-        (
-            "GET",
-            "/v1/node/nope",
-            500,
-            "node lookup failed: index error: UUID must be 36 characters",
-        ),
-        (
-            "GET",
-            f"/v1/node/{uuid(1)}/nope",
-            500,
-            "node lookup failed: index error: UUID must be 36 characters",
-        ),
-        ("PUT", f"/v1/node/{uuid(1)}", 405, "Invalid method"),
-        ("GET", f"/v1/node/{uuid(1)}/purge", 405, "Invalid method"),
-    ],
-)
-async def test_node_endpoint_errors(method: str, target: str, status: int, text: str) -> None:
-    assert await refused(await site(), method, target) == (status, text)
+NODE_ERRORS = [
+    ("PUT", "/v1/nodes", 405, "Invalid method"),
+    ("OPTIONS", "/v1/nodes", 405, "Invalid method"),
+    ("GET", "/v1/nodes/", 404, ""),
+    ("GET", "/v1/nodes?index=x", 400, "Invalid index"),
+    ("GET", "/v1/nodes?wait=10", 400, "Invalid wait time"),
+    (
+        "GET",
+        "/v1/nodes?prefix=abc",
+        500,
+        "node lookup failed: index error: Input (without hyphens) must be even length",
+    ),
+    (
+        "GET",
+        "/v1/nodes?resources=maybe",
+        500,
+        'Failed to parse value of "resources" (maybe) as a bool: '
+        'strconv.ParseBool: parsing "maybe": invalid syntax',
+    ),
+    ("GET", "/v1/nodes?region=nowhere", 500, "No path to region"),
+    (
+        "GET",
+        "/v1/node/nope",
+        500,
+        "node lookup failed: index error: UUID must be 36 characters",
+    ),
+    (
+        "GET",
+        f"/v1/node/{uuid(1)}/nope",
+        500,
+        "node lookup failed: index error: UUID must be 36 characters",
+    ),
+    ("PUT", f"/v1/node/{uuid(1)}", 405, "Invalid method"),
+    ("GET", f"/v1/node/{uuid(1)}/purge", 405, "Invalid method"),
+]
+
+
+async def test_node_endpoint_errors() -> None:
+    found = await site()
+    for method, target, status, text in NODE_ERRORS:
+        assert await refused(found, method, target) == (status, text), target
 
 
 async def test_node_list_supports_blocking_queries() -> None:
@@ -323,54 +324,54 @@ async def test_leadership_can_be_transferred() -> None:
     assert found.region.rafts[0].calls == [("transfer", "127.0.61.2:4647")]
 
 
-@pytest.mark.parametrize(
-    ("method", "target", "status", "text"),
-    [
-        ("GET", "raft/", 404, "Invalid method"),
-        ("GET", "raft/nope", 404, "Invalid method"),
-        ("GET", "raft/peer?address=x", 404, "Invalid method"),
-        ("GET", "raft/transfer-leadership", 404, "Invalid method"),
-        (
-            "DELETE",
-            "raft/peer",
-            400,
-            "Must specify either ?id with the server's ID or ?address with "
-            "IP:port of peer to remove",
-        ),
-        ("DELETE", "raft/peer?id=x&address=y", 400, "Must specify only one of ?id or ?address"),
-        (
-            "DELETE",
-            "raft/peer?address=nope",
-            500,
-            'address "nope" was not found in the Raft configuration',
-        ),
-        ("DELETE", "raft/peer?id=nope", 500, 'id "nope" was not found in the Raft configuration'),
-        (
-            "PUT",
-            "raft/transfer-leadership",
-            400,
-            "Must specify either ?id with the server's ID or ?address with IP:port of target peer",
-        ),
-        ("PUT", "autopilot/health", 404, "Invalid method"),
-        (
-            "GET",
-            "autopilot/health",
-            500,
-            "all servers must have raft_protocol set to 3 or higher to use this endpoint",
-        ),
-        ("DELETE", "autopilot/configuration", 404, "Invalid method"),
-        (
-            "PUT",
-            "autopilot/configuration",
-            400,
-            "Error parsing autopilot config: Request body is empty",
-        ),
-        ("GET", "autopilot/configuration", 500, "autopilot config not initialized yet"),
-    ],
-)
-async def test_operator_endpoint_errors(method: str, target: str, status: int, text: str) -> None:
+OPERATOR_ERRORS = [
+    ("GET", "raft/", 404, "Invalid method"),
+    ("GET", "raft/nope", 404, "Invalid method"),
+    ("GET", "raft/peer?address=x", 404, "Invalid method"),
+    ("GET", "raft/transfer-leadership", 404, "Invalid method"),
+    (
+        "DELETE",
+        "raft/peer",
+        400,
+        "Must specify either ?id with the server's ID or ?address with IP:port of peer to remove",
+    ),
+    ("DELETE", "raft/peer?id=x&address=y", 400, "Must specify only one of ?id or ?address"),
+    (
+        "DELETE",
+        "raft/peer?address=nope",
+        500,
+        'address "nope" was not found in the Raft configuration',
+    ),
+    ("DELETE", "raft/peer?id=nope", 500, 'id "nope" was not found in the Raft configuration'),
+    (
+        "PUT",
+        "raft/transfer-leadership",
+        400,
+        "Must specify either ?id with the server's ID or ?address with IP:port of target peer",
+    ),
+    ("PUT", "autopilot/health", 404, "Invalid method"),
+    (
+        "GET",
+        "autopilot/health",
+        500,
+        "all servers must have raft_protocol set to 3 or higher to use this endpoint",
+    ),
+    ("DELETE", "autopilot/configuration", 404, "Invalid method"),
+    (
+        "PUT",
+        "autopilot/configuration",
+        400,
+        "Error parsing autopilot config: Request body is empty",
+    ),
+    ("GET", "autopilot/configuration", 500, "autopilot config not initialized yet"),
+]
+
+
+async def test_operator_endpoint_errors() -> None:
     """status-7, status-8, status-9"""
-    assert await refused(await site(), method, f"/v1/operator/{target}") == (status, text)
+    found = await site()
+    for method, target, status, text in OPERATOR_ERRORS:
+        assert await refused(found, method, f"/v1/operator/{target}") == (status, text), target
 
 
 async def test_autopilot_config_matches_recording_and_can_be_set() -> None:
@@ -537,61 +538,60 @@ async def test_token_writes_match_recording() -> None:
     assert await refused(found, "GET", f"/v1/acl/token/{accessor}") == (404, "ACL token not found")
 
 
-@pytest.mark.parametrize(
-    ("method", "target", "body", "status", "text"),
-    [
-        ("POST", "policies", None, 405, "Invalid method"),
-        ("GET", "policy/", None, 400, "Missing Policy Name"),
-        ("PUT", "policy/x", None, 500, "Request body is empty"),
-        ("PUT", "policy/x", {"Name": "y"}, 400, "ACL policy name does not match request path"),
-        (
-            "PUT",
-            "policy/bad",
-            {"Name": "bad", "Rules": 'agent { policy = "rite" }'},
-            404,
-            "policy 0 invalid: 1 error occurred:\n\t* failed to parse rules: "
-            'Invalid agent policy: &acl.AgentPolicy{Policy:"rite"}\n\n',
-        ),
-        ("POST", "tokens", None, 405, "Invalid method"),
-        ("GET", "token", None, 405, "Invalid method"),
-        ("GET", "token/", None, 400, "Missing Token Accessor"),
-        ("PUT", "token/self", {}, 405, "Invalid method"),
-        ("PUT", "token", b"{", 500, "unexpected EOF"),
-        (
-            "PUT",
-            "token",
-            {"Name": "x", "Type": "client"},
-            400,
-            "token 0 invalid: 1 error occurred:\n\t* client token missing policies\n\n",
-        ),
-        (
-            "PUT",
-            "token",
-            {"Name": "x", "Type": "bogus"},
-            400,
-            "token 0 invalid: 1 error occurred:\n\t* token type must be client or management\n\n",
-        ),
-        (
-            "PUT",
-            "token",
-            {"AccessorID": uuid(1)},
-            400,
-            "Accessor ID must not be given for a new token",
-        ),
-        ("PUT", f"token/{uuid(1)}", {}, 400, "Token accessor ID does not match request path"),
-        (
-            "GET",
-            "token/x",
-            None,
-            500,
-            "acl token lookup failed: index error: UUID must be 36 characters",
-        ),
-    ],
-)
-async def test_acl_endpoint_errors(
-    method: str, target: str, body: object, status: int, text: str
-) -> None:
-    assert await refused(await guarded(), method, f"/v1/acl/{target}", body) == (status, text)
+ACL_ERRORS = [
+    ("POST", "policies", None, 405, "Invalid method"),
+    ("GET", "policy/", None, 400, "Missing Policy Name"),
+    ("PUT", "policy/x", None, 500, "Request body is empty"),
+    ("PUT", "policy/x", {"Name": "y"}, 400, "ACL policy name does not match request path"),
+    (
+        "PUT",
+        "policy/bad",
+        {"Name": "bad", "Rules": 'agent { policy = "rite" }'},
+        404,
+        "policy 0 invalid: 1 error occurred:\n\t* failed to parse rules: "
+        'Invalid agent policy: &acl.AgentPolicy{Policy:"rite"}\n\n',
+    ),
+    ("POST", "tokens", None, 405, "Invalid method"),
+    ("GET", "token", None, 405, "Invalid method"),
+    ("GET", "token/", None, 400, "Missing Token Accessor"),
+    ("PUT", "token/self", {}, 405, "Invalid method"),
+    ("PUT", "token", b"{", 500, "unexpected EOF"),
+    (
+        "PUT",
+        "token",
+        {"Name": "x", "Type": "client"},
+        400,
+        "token 0 invalid: 1 error occurred:\n\t* client token missing policies\n\n",
+    ),
+    (
+        "PUT",
+        "token",
+        {"Name": "x", "Type": "bogus"},
+        400,
+        "token 0 invalid: 1 error occurred:\n\t* token type must be client or management\n\n",
+    ),
+    (
+        "PUT",
+        "token",
+        {"AccessorID": uuid(1)},
+        400,
+        "Accessor ID must not be given for a new token",
+    ),
+    ("PUT", f"token/{uuid(1)}", {}, 400, "Token accessor ID does not match request path"),
+    (
+        "GET",
+        "token/x",
+        None,
+        500,
+        "acl token lookup failed: index error: UUID must be 36 characters",
+    ),
+]
+
+
+async def test_acl_endpoint_errors() -> None:
+    found = await guarded()
+    for method, target, body, status, text in ACL_ERRORS:
+        assert await refused(found, method, f"/v1/acl/{target}", body) == (status, text), target
 
 
 # --- all ------------------------------------------------------------------------------------------

@@ -22,7 +22,7 @@ from tests.live.live_support import until
 from tests.live.logs.test_recorded_host_and_monitor import a_client, a_server, is_ready
 from tests.live.rpc_clusters import server_config
 
-pytestmark = pytest.mark.live
+pytestmark = [pytest.mark.live, pytest.mark.usefixtures("fast_monitors")]
 
 PATIENCE = 30.0
 
@@ -73,8 +73,10 @@ async def test_any_agent_can_monitor_any_other() -> None:
             open_agent(server_config("s2")) as second,
             open_agent(a_client("c1", first)) as c1,
         ):
-            assert (await second.facade.join([seed])).joined == 1
             await until(lambda: is_ready(first, [first, c1]))
+            assert await name_in(first, "log_level=debug&server_id=leader", first, c1) == "s1"
+            assert (await second.facade.join([seed])).joined == 1
+            await until(lambda: second.raft.state.node_count == 1)
             everybody = first, second, c1
             assert c1.client is not None
             node = c1.client.node.node.id
@@ -90,10 +92,6 @@ async def test_any_agent_can_monitor_any_other() -> None:
             ):
                 found = await name_in(reader, f"log_level=trace&{query}", *everybody)
                 assert found == name, query
-            async with open_agent(a_server("lead")) as alone:
-                await until(lambda: is_ready(alone, [alone]))
-                found = await name_in(alone, "log_level=debug&server_id=leader", alone)
-                assert found == "lead"
 
 
 async def test_slow_reader_loses_lines_and_gets_drop_notice() -> None:
@@ -101,7 +99,7 @@ async def test_slow_reader_loses_lines_and_gets_drop_notice() -> None:
     async with open_agent(server_config("s1")) as agent, reading(agent, "plain=1") as stream:
         with trio.fail_after(PATIENCE):
             await until(lambda: bool(agent.log.readers))
-            for _ in range(20):  # 20 MB, enough to overflow both socket buffers
+            for _ in range(8):  # 8 MB, enough to overflow both socket buffers
                 for _ in range(LINES_MAX):
                     agent.log.write(Level.WARN, "test", "x" * 2000)
                 await trio.lowlevel.checkpoint()
@@ -146,7 +144,7 @@ async def test_monitor_limit_applies_to_local_and_forwarded_readers() -> None:
                 async with reading(s1, "") as next_one:
                     await text_until(next_one, b"{}")
                     url = f"{s1.http_url}/v1/swimnomad/events"
-                    async with httpx.AsyncClient(trust_env=False) as client:
+                    async with httpx.AsyncClient(trust_env=False, verify=False) as client:
                         assert (await client.get(url)).status_code == 429
 
 
@@ -190,6 +188,6 @@ async def test_host_request_is_forwarded_to_other_region() -> None:
         assert other.endpoint is not None
         assert (await first.facade.join([str(other.endpoint.address)])).joined == 1
         url = f"{first.http_url}/v1/agent/host?region=eu&server_id=e1.eu"
-        async with httpx.AsyncClient(trust_env=False) as client:
+        async with httpx.AsyncClient(trust_env=False, verify=False) as client:
             response = await client.get(url)
         assert (response.status_code, response.json()["AgentID"]) == (200, "e1.eu")

@@ -158,7 +158,10 @@ async def test_host_and_monitor_responses_match_recording(
     asked = [exchange for exchange in EXCHANGES if exchange["node"] in names]
     assert asked
     with trio.fail_after(PATIENCE):
-        async with agents_of(group) as agents, httpx.AsyncClient(trust_env=False) as client:
+        async with (
+            agents_of(group) as agents,
+            httpx.AsyncClient(trust_env=False, verify=False) as client,
+        ):
             for exchange in asked:
                 agent = agents[STAND_INS.get(exchange["node"], exchange["node"])]
                 request = exchange["request"]

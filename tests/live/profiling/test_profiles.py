@@ -39,17 +39,20 @@ async def server() -> AsyncIterator[tuple[LiveAgent, httpx.AsyncClient]]:
     with trio.fail_after(PATIENCE):
         async with (
             open_agent(config) as agent,
-            httpx.AsyncClient(base_url=agent.http_url, timeout=PATIENCE, trust_env=False) as http,
+            httpx.AsyncClient(
+                base_url=agent.http_url, timeout=PATIENCE, trust_env=False, verify=False
+            ) as http,
         ):
             await until(lambda: agent.raft is not None and agent.raft.consensus.is_ready)
             yield agent, http
 
 
-async def keep_busy(http: httpx.AsyncClient) -> None:
+async def keep_busy(http: httpx.AsyncClient, pause: float = 0.0) -> None:
     while True:
         # Use a new connection, and therefore a new task, for each request.
         answer = await http.get("/v1/agent/self?pretty", headers={"Connection": "close"})
         answer.raise_for_status()
+        await trio.sleep(pause)
 
 
 @pytest.mark.needs("go")
@@ -109,7 +112,7 @@ async def test_profile_stops_on_disconnect() -> None:
 async def test_trace_records_task_activity() -> None:
     """pprof-5"""
     async with server() as (_, http), trio.open_nursery() as nursery:
-        nursery.start_soon(keep_busy, http)  # an idle agent may not start any tasks
+        nursery.start_soon(keep_busy, http, 0.03)  # an idle agent may not start any tasks
         began = trio.current_time()
         answer = await http.get("/v1/agent/pprof/trace", params={"seconds": 1})
         waited_us = 1e6 * (trio.current_time() - began)
@@ -142,6 +145,13 @@ async def test_go_tool_trace_reads_busy_agent_trace(tmp_path: Path) -> None:
     assert "swimnomad.live.http." in trace_profile(path, "sched")
 
 
+@pytest.fixture
+def shallow_allocation_stacks(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Record fewer frames, because a heap profile parses the source file of every frame."""
+    monkeypatch.setattr("swimnomad.live.profiling.allocations.DEPTH", 2)
+
+
+@pytest.mark.usefixtures("shallow_allocation_stacks")
 async def test_task_thread_and_heap_profiles_include_function_names() -> None:
     """pprof-6, pprof-7"""
     async with server() as (_, http):
@@ -199,6 +209,7 @@ def test_identical_functions_are_merged() -> None:
     assert sum(spinning) > 0.1e9
 
 
+@pytest.mark.usefixtures("shallow_allocation_stacks")
 def test_concurrent_requests_share_one_allocation_profile() -> None:
     with Allocations() as first:
         with Allocations() as second:

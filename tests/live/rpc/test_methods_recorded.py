@@ -225,9 +225,19 @@ def test_recordings_cover_rpc_methods() -> None:
     assert set(DIFFERENT) <= names
 
 
-@pytest.mark.parametrize("call", CALLS, ids=lambda call: call.name)
-async def test_reply_matches_recording(call: Recorded) -> None:
-    server = await start_server(call.server)
+WRITES = {"ACL.Bootstrap", "Node.Register", "Node.UpdateStatus", "Operator.RaftRemovePeerByAddress"}
+"""Methods that may change the state, so each call needs a new server."""
+
+
+@pytest.mark.parametrize("name", SERVERS)
+async def test_reply_matches_recording(name: str) -> None:
+    shared = await start_server(name)
+    for call in CALLS:
+        if call.server == name:
+            await check_reply(await start_server(name) if call.method in WRITES else shared, call)
+
+
+async def check_reply(server: AgentMethods, call: Recorded) -> None:
     error, reply = "", None
     try:
         reply = take(await server.answer(call.method, call.arguments, PEER))[0]
@@ -237,9 +247,9 @@ async def test_reply_matches_recording(call: Recorded) -> None:
     if call.name in DIFFERENT:
         assert not is_same, DIFFERENT[call.name]
         return
-    assert is_same, f"{error!r} and not {call.error!r}"
+    assert is_same, f"{call.name}: expected {call.error!r}, got {error!r}"
     if not error:
-        assert comparable(call.method, reply) == comparable(call.method, call.reply)
+        assert comparable(call.method, reply) == comparable(call.method, call.reply), call.name
 
 
 def at_any_position(text: str) -> str:
@@ -348,12 +358,11 @@ _COMPARABLE: dict[str, Callable[[Any], object]] = {
 BY_AGENTS = [call for call in CALLS if call.name.startswith("agents/") and call.method in METHODS]
 
 
-@pytest.mark.parametrize("call", BY_AGENTS, ids=lambda call: call.name)
-def test_recorded_messages_round_trip(call: Recorded) -> None:
-    method = METHODS[call.method]
-    assert method.arguments.encode(method.arguments.decode_untrusted(call.arguments)) == (
-        call.arguments
-    )
+def test_recorded_messages_round_trip() -> None:
+    assert BY_AGENTS
+    for call in BY_AGENTS:
+        codec = METHODS[call.method].arguments
+        assert codec.encode(codec.decode_untrusted(call.arguments)) == call.arguments, call.name
 
 
 class RecordedStream(NamedTuple):

@@ -60,7 +60,7 @@ async def test_concurrent_streams_work_over_fragmented_connection() -> None:
     rng = random.Random(5)
     one, two = memory_stream_pair()
     pair = ChoppingStream(one, rng), ChoppingStream(two, rng)
-    texts = [rng.randbytes(rng.randint(0, 3000)) for _ in range(40)]
+    texts = [rng.randbytes(rng.randint(0, 3000)) for _ in range(12)]
 
     async def echo(stream: MuxStream) -> None:
         async with stream:

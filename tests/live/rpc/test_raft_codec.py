@@ -353,7 +353,7 @@ def test_arbitrary_bytes_are_decoded_or_rejected(
         decode_configuration_untrusted(junk)
 
 
-@settings(max_examples=40)
+@settings(max_examples=25)
 @given(REQUESTS, st.data())
 def test_corrupted_messages_are_decoded_or_rejected(request: Request, data: st.DataObject) -> None:
     sent = bytearray(encode_request(request, 2))

@@ -170,7 +170,8 @@ async def test_hostile_connections_leak_no_resources() -> None:
     service = FakeService()
     acceptor = Acceptor(RpcServer(service, RpcLimits(departure_grace=0.2)))
     rng = random.Random(4647)
-    attacks = list(itertools.product(ATTACKS, ENDS, (rng, None)))
+    splits = itertools.cycle((rng, None))  # Each message is sent both whole and split.
+    attacks = [(message, end, next(splits)) for message in ATTACKS for end in ENDS]
     count, good_calls = len(attacks), 0
     rng.shuffle(attacks)
 

@@ -240,7 +240,9 @@ async def test_survivors_with_diverging_logs_converge(tmp_path: Path) -> None:
 async def test_server_with_new_address_becomes_leader_after_recovery(tmp_path: Path) -> None:
     """With protocol 3, the server is identified by the node ID in its data directory."""
     server = ServerConfig(enabled=True, bootstrap_expect=1, raft_protocol=3)
-    config = server_config("s1", server=server, data_dir=str(tmp_path))
+    config = server_config(
+        "s1", server=server, data_dir=str(tmp_path), foreign={"server.raft_multiplier": 0.2}
+    )
     async with open_agent(config) as agent:
         await until(lambda: _leads(agent))
         config = msgspec.structs.replace(config, bind_addr=fresh_host(), ports=agent.config.ports)

@@ -190,32 +190,32 @@ async def test_max_size_job_can_replace_all_allocations_at_once():
     assert await one.running("JobVersion") == [1] * TASKS_MAX
 
 
-@pytest.mark.parametrize(
-    ("body", "status", "text"),
-    [
-        ({}, 400, "Job must be specified"),
-        (job(ID=""), 400, "Job ID hasn't been provided"),
-        (job("three"), 400, "TaskGroups.Count: expected int"),
-        (job(Meta={"a": 1}), 400, "Job: expected text"),
-        (job(2**70), 400, "Job"),
-        (job(TaskGroups=[1]), 400, "TaskGroups: expected an object"),
-        (job(TaskGroups=[{}] * 10**5), 400, "at most 500 task groups"),
-        (job(TaskGroups=[{"Tasks": [{}] * 10**5}]), 400, "at most 500 tasks"),
-        (job(Update={"HealthCheck": "x" * 10**5}), 400, "more than 64 characters"),
-        (job(Datacenters=[""]), 500, "Job datacenter must be non-empty string"),
-        (job(-1), 500, "count can't be negative"),
-        (job(10**12), 500, "more than 200 tasks"),
-        (job(Update={"Canary": 1}), 500, "Fake jobs cannot have canaries"),
-        (job(ParameterizedJob={}), 500, "Fake jobs cannot have a parameterized"),
-        (job(Namespace="other"), 500, 'nonexistent namespace "other"'),
-        ({**job(), "EnforceIndex": True, "JobModifyIndex": 5}, 500, "5: job does not exist"),
-    ],
-)
-async def test_invalid_job_is_rejected_with_reason(body, status, text):
+INVALID_JOBS = [
+    ({}, 400, "Job must be specified"),
+    (job(ID=""), 400, "Job ID hasn't been provided"),
+    (job("three"), 400, "TaskGroups.Count: expected int"),
+    (job(Meta={"a": 1}), 400, "Job: expected text"),
+    (job(2**70), 400, "Job"),
+    (job(TaskGroups=[1]), 400, "TaskGroups: expected an object"),
+    (job(TaskGroups=[{}] * 10**5), 400, "at most 500 task groups"),
+    (job(TaskGroups=[{"Tasks": [{}] * 10**5}]), 400, "at most 500 tasks"),
+    (job(Update={"HealthCheck": "x" * 10**5}), 400, "more than 64 characters"),
+    (job(Datacenters=[""]), 500, "Job datacenter must be non-empty string"),
+    (job(-1), 500, "count can't be negative"),
+    (job(10**12), 500, "more than 200 tasks"),
+    (job(Update={"Canary": 1}), 500, "Fake jobs cannot have canaries"),
+    (job(ParameterizedJob={}), 500, "Fake jobs cannot have a parameterized"),
+    (job(Namespace="other"), 500, 'nonexistent namespace "other"'),
+    ({**job(), "EnforceIndex": True, "JobModifyIndex": 5}, 500, "5: job does not exist"),
+]
+
+
+async def test_invalid_job_is_rejected_with_reason():
     one = JobSite()
-    found = await refused(one, "PUT", "/v1/jobs", body)
-    assert (found[0], text in found[1]) == (status, True), found
-    assert not one.state.work.job_ids()
+    for body, status, text in INVALID_JOBS:
+        found = await refused(one, "PUT", "/v1/jobs", body)
+        assert (found[0], text in found[1]) == (status, True), (text, found)
+        assert not one.state.work.job_ids()
 
 
 @pytest.mark.parametrize("seed", range(2))

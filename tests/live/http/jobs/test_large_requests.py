@@ -149,6 +149,7 @@ async def test_captured_state_excludes_later_writes():
 # --- time for heartbeats --------------------------------------------------------------------------
 
 
+@pytest.mark.needs("time")
 async def test_concurrent_large_reads_do_not_stall_the_loop():
     site = await site_with(await large_image(5))
     expression = quote(" or ".join(f"Name == n{number}" for number in range(200)))

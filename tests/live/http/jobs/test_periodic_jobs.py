@@ -156,12 +156,12 @@ async def test_only_recent_finished_child_jobs_are_retained(monkeypatch):
 async def test_rejected_child_is_retried_at_next_launch(monkeypatch):
     monkeypatch.setattr(registration, "JOBS_MAX", 1)
     one = JobSite()
-    await one.write("jobs", periodic("@hourly"))
-    await one.settle(3600)
+    await one.write("jobs", periodic("* * * * *"))
+    await one.settle(60)
     monkeypatch.setattr(registration, "JOBS_MAX", 2)
     await one.settle()
     assert await children(one) == []
-    await one.settle(3600)
+    await one.settle(60)
     assert len(await children(one)) == 1
 
 
@@ -190,24 +190,25 @@ async def test_operations_are_rejected_on_periodic_type_mismatch():
         assert await refused(one, "PUT", f"/v1/{path}", body) == (500, text)
 
 
-@pytest.mark.parametrize(
-    ("body", "text"),
-    [
-        (job(Periodic={"Spec": EACH_MINUTE}), 'only be used with "batch"'),
-        (periodic(""), "Must specify a spec"),
-        (periodic("61 * * * *"), "Invalid cron spec"),
-        (periodic("* * *"), "Invalid cron spec"),
-        (periodic("* * * * * 2030"), "fake jobs only support * in the year field"),
-        (periodic("1," * 200 + "1 * * * *"), "more than 256 characters"),
-        (periodic(SpecType="other"), "Unknown periodic specification type"),
-        (periodic(TimeZone="Nowhere/Town"), "Invalid time zone"),
-        (periodic(TimeZone="../zone"), "Invalid time zone"),
-        (job(ID="x" * 45, Type="batch", Periodic={"Spec": EACH_MINUTE}), "longer than 44 bytes"),
-    ],
-)
-async def test_invalid_periodic_job_is_rejected_with_reason(body, text):
-    status, said = await refused(JobSite(), "PUT", "/v1/jobs", body)
-    assert (status, text in said) == (500, True), said
+INVALID_JOBS = [
+    (job(Periodic={"Spec": EACH_MINUTE}), 'only be used with "batch"'),
+    (periodic(""), "Must specify a spec"),
+    (periodic("61 * * * *"), "Invalid cron spec"),
+    (periodic("* * *"), "Invalid cron spec"),
+    (periodic("* * * * * 2030"), "fake jobs only support * in the year field"),
+    (periodic("1," * 200 + "1 * * * *"), "more than 256 characters"),
+    (periodic(SpecType="other"), "Unknown periodic specification type"),
+    (periodic(TimeZone="Nowhere/Town"), "Invalid time zone"),
+    (periodic(TimeZone="../zone"), "Invalid time zone"),
+    (job(ID="x" * 45, Type="batch", Periodic={"Spec": EACH_MINUTE}), "longer than 44 bytes"),
+]
+
+
+async def test_invalid_periodic_job_is_rejected_with_reason():
+    one = JobSite()
+    for body, text in INVALID_JOBS:
+        status, said = await refused(one, "PUT", "/v1/jobs", body)
+        assert (status, text in said) == (500, True), (text, said)
 
 
 async def test_multiple_cron_expressions_use_earliest_launch_time():

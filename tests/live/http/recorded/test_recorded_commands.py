@@ -27,15 +27,18 @@ DIFFERENT = {
 }
 
 
-@pytest.mark.parametrize("run", RUNS, ids=lambda run: run["name"])
-async def test_command_requests_get_recorded_status(run: dict[str, Any], tmp_path: Path) -> None:
+@pytest.mark.parametrize("setup", sorted({SETUP_OF[run["node"]] for run in RUNS}))
+async def test_command_requests_get_recorded_status(setup: str, tmp_path: Path) -> None:
     """client-1, client-2, client-4, client-5, client-6, client-8, client-9, client-11"""
-    agents = await start_setup(SETUP_OF[run["node"]], tmp_path)
-    _, app = agents[run["node"]]
-    for request in run["requests"]:
-        if request["path"] in DIFFERENT:
+    agents = await start_setup(setup, tmp_path)
+    for run in RUNS:
+        if run["node"] not in agents:
             continue
-        target = f"{request['path']}?{request['query']}"
-        body = request.get("body", "").encode()
-        answer = await call(app, request["method"], target, body=body)
-        assert answer.status == request["status"], (request, answer.text)
+        _, app = agents[run["node"]]
+        for request in run["requests"]:
+            if request["path"] in DIFFERENT:
+                continue
+            target = f"{request['path']}?{request['query']}"
+            body = request.get("body", "").encode()
+            answer = await call(app, request["method"], target, body=body)
+            assert answer.status == request["status"], (run["name"], request, answer.text)

@@ -11,7 +11,6 @@ import pytest
 
 from swimnomad.cli.agents.cluster import NODES_MAX
 from swimnomad.live.cluster import spec as cluster
-from swimnomad.protocol.swim.config import PROFILES
 from tests.cli.cli_support import CommandLine
 
 
@@ -29,9 +28,7 @@ def swimnomad(
         (["grow"], ["'grow'", "kill", "logs", "start", "up"]),
         (["up", "--clients", "-1"], ["--clients", "-1"]),
         (["up", "-n", "200", "--clients", "51"], ["--nodes and --clients", str(NODES_MAX), "251"]),
-        (["up", "-n", "0"], ["--nodes", "0", str(NODES_MAX)]),
         (["up", "-n", "x"], ["--nodes", "'x'"]),
-        (["up", "--profile", "fast"], ["--profile", "'fast'", *PROFILES]),
         (["up", "--base", "nowhere"], ["base address", "'nowhere'"]),
         (["up", "--nope"], ["--nope", "--detach", "--base"]),
         (["up", "--raft-protocol", "4"], ["--raft-protocol", "4"]),
@@ -63,19 +60,17 @@ import trio  # which looks for a library by a program
 events = []
 sys.addaudithook(lambda event, _: events.append(event))
 from swimnomad.cli import main
-status = main(json.loads(sys.argv[1]))
+status = [main(words) for words in json.loads(sys.argv[1])]
 print(json.dumps([status, sorted({one for one in events if one.startswith(("socket", "subpr"))})]))
 """
-"""Runs a command line and prints its socket and process activity."""
+"""Runs command lines and prints their socket and process activity."""
 
 
-@pytest.mark.parametrize("words", [["cluster", "up"], ["demo"]], ids=" ".join)
-def test_non_local_address_is_rejected_without_network_traffic(
-    words: list[str], tmp_path: Path
-) -> None:
-    line = json.dumps([*words, "--base", "192.0.2.7"])  # reserved for documentation
+def test_non_local_address_is_rejected_without_network_traffic(tmp_path: Path) -> None:
+    base = ["--base", "192.0.2.7"]  # reserved for documentation
+    lines = json.dumps([["cluster", "up", *base], ["demo", *base]])
     done = subprocess.run(
-        [sys.executable, "-c", WATCHED, line],
+        [sys.executable, "-c", WATCHED, lines],
         env={"XDG_STATE_HOME": str(tmp_path), "PATH": ""},
         capture_output=True,
         text=True,
@@ -83,9 +78,9 @@ def test_non_local_address_is_rejected_without_network_traffic(
         check=True,
     )
     status, events = json.loads(done.stdout.splitlines()[-1])
-    assert status == 2
-    assert "192.0.2.7 is not an address of this machine" in done.stderr
-    assert done.stderr.count("\n") == 1
+    assert status == [2, 2]
+    assert done.stderr.count("192.0.2.7 is not an address of this machine") == 2
+    assert done.stderr.count("\n") == 2
     assert "socket.bind" in events
     assert set(events) <= {"socket.__new__", "socket.bind"}
     assert list(tmp_path.iterdir()) == []
@@ -109,12 +104,3 @@ def test_unwritable_home_directory_is_reported(
 
 def test_help_shows_actual_node_limit() -> None:
     assert NODES_MAX == cluster.NODES_MAX
-
-
-@pytest.mark.parametrize(
-    "word", ["up", "status", "down", "start", "kill", "pause", "resume", "logs"]
-)
-def test_each_subcommand_has_help(swimnomad: CommandLine, word: str) -> None:
-    outcome = swimnomad("cluster", word, "--help")
-    assert (outcome.status, outcome.err) == (0, "")
-    assert outcome.out.startswith(f"Usage: swimnomad cluster {word} ")

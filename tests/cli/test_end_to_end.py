@@ -223,6 +223,7 @@ def test_agent_leaves_on_http_request(machine: Machine) -> None:
         wait_for_status("127.0.106.1", "a2.global", "left", SPREAD_SECONDS)
 
 
+@pytest.mark.needs("time")
 def test_agent_retries_joining_until_its_peer_is_up(machine: Machine) -> None:
     """agent-14"""
     words = ("agent", "--server", "--profile", "local", "--node")

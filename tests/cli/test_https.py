@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import ssl
 from pathlib import Path
 
@@ -36,6 +37,12 @@ def serving(pki: Pki, **tls: bool) -> ssl.SSLContext:
     return context
 
 
+@pytest.fixture(autouse=True)
+def no_system_certificates(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Skip the system's CA bundle, which takes longer to load than a test takes to run."""
+    monkeypatch.setenv("SSL_CERT_FILE", os.devnull)
+
+
 def test_flags_set_the_ca_and_server_name(swimnomad: CommandLine, pki: Pki) -> None:
     with fake_agent(REPLIES, serving(pki)) as agent:
         line = ["members", "--address", agent.address, "-ca-cert", pki.ca]
@@ -56,17 +63,13 @@ def test_environment_sets_the_ca_and_server_name(swimnomad: CommandLine, pki: Pk
         assert swimnomad("members").status == 0
 
 
-@pytest.mark.parametrize("value", ["1", "true"])
-def test_skipping_verification_accepts_any_certificate(
-    swimnomad: CommandLine, pki: Pki, value: str
-) -> None:
+def test_skipping_verification_accepts_any_certificate(swimnomad: CommandLine, pki: Pki) -> None:
     with fake_agent(REPLIES, serving(pki)) as agent:
         line = ["members", "--address", agent.address]
         assert swimnomad(*line, "--tls-skip-verify").status == 0
-        swimnomad.environment.setenv("NOMAD_SKIP_VERIFY", value)
-        assert swimnomad(*line).status == 0
-        swimnomad.environment.setenv("NOMAD_SKIP_VERIFY", "")
-        assert swimnomad(*line).status == 1
+        for value, status in (("1", 0), ("true", 0), ("", 1)):
+            swimnomad.environment.setenv("NOMAD_SKIP_VERIFY", value)
+            assert swimnomad(*line).status == status
 
 
 def test_unknown_ca_error_names_the_flag(swimnomad: CommandLine, pki: Pki) -> None:

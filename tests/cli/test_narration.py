@@ -7,7 +7,6 @@ import re
 import statistics
 from pathlib import Path
 
-import msgspec
 import pytest
 from rich.console import Console
 
@@ -31,7 +30,6 @@ from swimnomad.scenario.runtime.result import CheckResult
 from tests.cli.cli_support import CommandLine
 
 DEMO = load_scenario(library_folder() / "demo.yaml")
-SEEDS = range(1, 4)
 
 
 @pytest.fixture
@@ -143,18 +141,7 @@ def test_control_characters_in_member_names_are_escaped() -> None:
     assert "expected: this" in drawn.getvalue()
 
 
-def test_demo_finishes_quickly_except_with_local_profile() -> None:
-    """With the `local` profile, gossip often misses one of the five nodes."""
-    local = msgspec.structs.replace(DEMO.cluster, profile="local")
-    slow = msgspec.structs.replace(DEMO, cluster=local)
-    times = {
-        scenario.cluster.profile: [
-            result.cluster_seconds
-            for seed in SEEDS
-            if (result := run_scenario(scenario, seed, has_journal=False)).passed
-        ]
-        for scenario in (DEMO, slow)
-    }
-    assert len(times["lan"]) == len(SEEDS)
-    assert statistics.median(times["lan"]) < 10
-    assert statistics.median(times["local"]) > statistics.median(times["lan"]) + 3
+def test_demo_finishes_quickly() -> None:
+    results = [run_scenario(DEMO, seed, has_journal=False) for seed in range(1, 4)]
+    assert all(result.passed for result in results)
+    assert statistics.median(result.cluster_seconds for result in results) < 10

@@ -93,11 +93,16 @@ def test_two_outputs_cannot_share_a_file(swimnomad):
     outcome.assert_usage_error("--json and --journal would both write to out")
 
 
-def test_report_path_is_printed_and_journal_is_optional(swimnomad):
+def test_report_path_and_journal_size_are_printed(swimnomad):
     Path("s.yaml").write_text(HOUR.replace("60m", "20s"))
-    first = swimnomad("run", "s.yaml", "--report", "r", "--json", "-")
+    err = swimnomad("run", "s.yaml", "--report", "r").err
     size = round(Path("r/journal").stat().st_size / 1e6)
-    assert first.err == f"report: r/report.html\njournal size: {size} MB (omit with --no-journal)\n"
+    assert err == f"report: r/report.html\njournal size: {size} MB (omit with --no-journal)\n"
+
+
+def test_journal_is_optional_in_report(swimnomad):
+    first = swimnomad("run", "s.yaml", "--report", "r", "--json", "-")
+    assert Path("r/journal").exists()
     second = swimnomad("run", "s.yaml", "--report", "r", "--json", "-", "--no-journal")
     assert second.err == "report: r/report.html\n"
     assert listing("r") == ["record.jsonl", "report.html", "report.txt", "result.json"]

@@ -236,13 +236,18 @@ def test_seeds_are_summarized_in_order(swimnomad: CommandLine, tmp_path: Path) -
         ]
 
 
-def test_failed_and_slowest_runs_keep_their_record_and_page(
+def test_multi_run_lists_all_seeds_and_keeps_pages_of_failed_and_slowest_runs(
     swimnomad: CommandLine, tmp_path: Path
 ) -> None:
     folder = tmp_path / "report"
     path = scenario(tmp_path, DEPENDS)
     words = ("--seeds", "1..8", "--jobs", "1", "--report", str(folder), "--json", "-")
-    runs = swimnomad("run", path, *words).json()
+    outcome = swimnomad("run", path, *words)
+    assert (outcome.status, outcome.out.count("\n")) == (1, 1)
+    runs = outcome.json()
+    assert [run["seed"] for run in runs] == list(range(1, 9))
+    assert all(list(run) == FIELDS for run in runs)
+    assert {run["passed"] for run in runs} == {True, False}
     failed = {run["seed"] for run in runs if not run["passed"]}
     slowest = sorted(runs, key=lambda run: -run["detection"]["max_s"])[:3]
     kept = {int(page.parent.name[5:]) for page in folder.glob("seed-*/report.html")}
@@ -263,17 +268,6 @@ def test_repro_command_is_printed_for_lowest_failing_seed(
     words = shlex.split(repeat.removeprefix("  repeat: "))
     assert words == ["swimnomad", "run", path, "--on", "sim", "--seed", "4"]
     assert swimnomad(*words[1:]).status == 1
-
-
-def test_multi_run_json_is_a_list_in_seed_order(swimnomad: CommandLine, tmp_path: Path) -> None:
-    path = scenario(tmp_path, DEPENDS)
-    outcome = swimnomad("run", path, "--seeds", "1..8", "--jobs", "1", "--json", "-")
-    assert outcome.status == 1
-    assert outcome.out.count("\n") == 1
-    runs = outcome.json()
-    assert [run["seed"] for run in runs] == list(range(1, 9))
-    assert all(list(run) == FIELDS for run in runs)
-    assert {run["passed"] for run in runs} == {True, False}
 
 
 @pytest.mark.needs("time")
@@ -416,7 +410,6 @@ def test_ctrl_c_prints_partial_results_and_leaks_no_processes(tmp_path: Path) ->
     ("words", "named"),
     [
         (["--on", "moon"], ["moon", "sim, live, hosts, compose"]),
-        (["--seed", "x"], ["--seed", "'x'"]),
         (["--seed", "-1"], ["--seed", "-1"]),
         (["--seeds", "5"], ["--seeds", "'5'", "A..B"]),
         (["--seeds", "5..4"], ["--seeds", "'5..4'", "A <= B"]),
@@ -440,7 +433,10 @@ def test_usage_error_is_one_line(
     ("options", "complaint"),
     [
         (["--json", "/dev/full"], "swimnomad: /dev/full cannot be written: no space left"),
-        (["--seeds", "1..2", "--json", "/dev/full"], "swimnomad: /dev/full cannot be written"),
+        (
+            ["--seeds", "1..2", "--json", "/dev/full"],
+            "swimnomad: /dev/full cannot be written",
+        ),
         (["--journal", "/dev/full"], "swimnomad: the journal /dev/full cannot be written: no sp"),
     ],
 )

@@ -49,13 +49,9 @@ def test_node_logs_match_memberlist_output(run):
     assert all(line.endswith("->10.0.0.3:4648: i/o timeout") for line in fallbacks)
 
 
-def test_logs_do_not_change_the_journal(run):
+def test_rerun_overwrites_logs_and_logs_do_not_change_the_journal(run, monkeypatch):
     plain, logged = run("--json", "-"), run("--json", "-", "--logs", "logs")
     assert plain.json()["journal_sha256"] == logged.json()["journal_sha256"]
-
-
-def test_rerun_overwrites_logs(run, monkeypatch):
-    run("--logs", "logs")
     first = read("logs")
     Path("logs/node-9.log").write_text(first["node-1"])
     monkeypatch.setattr(log_files, "BUFFERED_LINES_MAX", 7)

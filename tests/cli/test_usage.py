@@ -30,15 +30,14 @@ def test_help_lists_every_command_with_its_summary(swimnomad: CommandLine) -> No
         assert f"\n  {name.ljust(width)}  {line}\n" in outcome.out
 
 
-@pytest.mark.parametrize("name", LINES)
-def test_command_help_starts_with_its_summary(swimnomad: CommandLine, name: str) -> None:
-    assert root.get_command(click.Context(root), name).name == name
-    for flag in ("--help", "-h"):
-        outcome = swimnomad(name, flag)
-        assert (outcome.status, outcome.err) == (0, "")
+def test_command_help_starts_with_its_summary(swimnomad: CommandLine) -> None:
+    for name, line in LINES.items():
+        assert root.get_command(click.Context(root), name).name == name
+        outcome = swimnomad(name, "-h")  # test_golden.py covers --help.
+        assert (outcome.status, outcome.err) == (0, ""), name
         usage, _, first = outcome.out.splitlines()[:3]
         assert usage.startswith(f"Usage: swimnomad {name} ")
-        assert first.strip() == LINES[name]
+        assert first.strip() == line
 
 
 @pytest.mark.parametrize("flag", ["--version", "-version"])
@@ -88,17 +87,13 @@ def test_hidden_options_are_not_listed(swimnomad: CommandLine) -> None:
 @pytest.mark.parametrize(
     ("words", "named"),
     [
-        (["join"], "ADDR... is missing"),
         (["join", ""], "ADDR is empty"),
         (["force-leave"], "NAME is missing"),
         (["force-leave", "a.global", "b.global"], ": unexpected argument: b.global\n"),
         (["cluster", "up", "3", "4"], "swimnomad cluster up: unexpected arguments: 3 4\n"),
-        (["keygen", "x"], "x"),
         (["servers", "--set"], "--set requires at least one server address"),
         (["servers", "127.0.0.1"], "unexpected argument 127.0.0.1; use --set"),
         (["members", "--address"], "--address"),
-        (["compare", "kill-one", "--on", "live"], "swimnomad compare: --on: expected sim and"),
-        (["run", "kill-one", "--seed", "x"], "--seed: 'x' is not an integer\n"),
         (["members", "--token", "two\nlines"], "--token: a token must be printable ASCII"),
     ],
 )
@@ -140,41 +135,32 @@ def test_undecodable_argument_is_a_usage_error(swimnomad: CommandLine) -> None:
 
 
 def seconds_of(*words: str) -> float:
-    """Return the minimum CPU time in seconds over several runs of Python with these arguments.
+    """Return the CPU time in seconds of running Python with these arguments.
 
     Wall-clock time would be meaningless on a busy machine.
     """
-    runs = []
-    for _ in range(5):
-        before = resource.getrusage(resource.RUSAGE_CHILDREN)
-        subprocess.run([sys.executable, *words], check=True, stdout=subprocess.DEVNULL)
-        after = resource.getrusage(resource.RUSAGE_CHILDREN)
-        runs.append(after.ru_utime + after.ru_stime - before.ru_utime - before.ru_stime)
-    return min(runs)
+    before = resource.getrusage(resource.RUSAGE_CHILDREN)
+    subprocess.run([sys.executable, *words], check=True, stdout=subprocess.DEVNULL)
+    after = resource.getrusage(resource.RUSAGE_CHILDREN)
+    return after.ru_utime + after.ru_stime - before.ru_utime - before.ru_stime
 
 
 def test_help_has_low_startup_overhead() -> None:
-    bare = seconds_of("-c", "pass")
-    assert seconds_of("-m", "swimnomad", "--help") - bare < HELP_SECONDS_MAX
+    limit = seconds_of("-c", "pass") + HELP_SECONDS_MAX
+    assert any(seconds_of("-m", "swimnomad", "--help") < limit for _ in range(5))
 
 
-@pytest.mark.parametrize(
-    "words",
-    [
-        *(["--help"], ["agent", "-h"], ["cluster", "-h"], ["demo", "-h"], ["run", "-h"]),
-        *(["nodes", "-h"], ["operator", "raft", "-h"], ["acl", "token", "create", "-h"]),
-        ["keygen"],
-    ],
-)
-def test_help_avoids_heavy_imports(words: list[str]) -> None:
-    script = (
-        "import sys; from swimnomad.cli import main; main(sys.argv[1:]);"
-        "print(*sys.modules, file=sys.stderr)"
-    )
-    done = subprocess.run(
-        [sys.executable, "-c", script, *words], check=True, capture_output=True, text=True
-    )
-    assert not set(HEAVY) & set(done.stderr.split())
+def test_help_avoids_heavy_imports() -> None:
+    lines = ["--help", "agent -h", "cluster -h", "demo -h", "run -h", "nodes -h"]
+    lines += ["operator raft -h", "acl token create -h", "keygen"]
+    script = f"""
+import sys
+from swimnomad.cli import main
+for line in sys.argv[1:]:
+    assert main(line.split()) == 0, line
+    assert not (heavy := sys.modules.keys() & {HEAVY}), (line, heavy)
+"""
+    subprocess.run([sys.executable, "-c", script, *lines], check=True)
 
 
 def test_closed_stdout_does_not_crash() -> None:

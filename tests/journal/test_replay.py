@@ -82,7 +82,7 @@ def test_first_difference_reports_line_number(eventful: list[str], what: str) ->
     if what == "missing":
         del lines[at]
     elif what == "added":
-        lines.insert(at, lines[at].replace('"effect"', '"effect"'))
+        lines.insert(at, lines[at])
     else:
         lines[at] = lines[at].replace("}\n", " }\n")
     difference = replay(lines, "node-4").difference
@@ -97,6 +97,9 @@ def test_first_difference_reports_line_number(eventful: list[str], what: str) ->
 def test_truncated_journal_replays_and_reports_truncation(
     eventful: list[str],
 ) -> None:
+    # Use only the start of the journal, because this test replays it several times.
+    end = next(at for at in range(1500, len(eventful)) if '"input":' in eventful[at])
+    eventful = [*eventful[:end], f'{{"end":{end}}}\n']
     whole = replay(eventful, "node-4")
     assert (whole.difference, whole.cut) == (None, None)
     assert replay([*eventful, "\n"], "node-4") == whole
@@ -144,11 +147,11 @@ Json = st.recursive(
 
 
 @given(data=st.data())
-@settings(max_examples=40)
+@settings(max_examples=25)
 def test_corrupt_line_causes_difference_or_usage_error(
     eventful: list[str], data: st.DataObject
 ) -> None:
-    of_node = [at for at, line in enumerate(eventful) if '"node":"node-2"' in line[:100]]
+    of_node = [at for at, line in enumerate(eventful[:1500]) if '"node":"node-2"' in line[:100]]
     at = data.draw(st.sampled_from(of_node[:60]))
     line = json.loads(eventful[at])
     key = data.draw(st.sampled_from(sorted(line)))

@@ -119,7 +119,7 @@ def test_invalid_archive_is_rejected_with_reason() -> None:
 
 
 def test_oversized_archive_is_rejected_early(monkeypatch: pytest.MonkeyPatch) -> None:
-    assert "too much data outside its files" in refusal(gzip.compress(bytes(1 << 26)))
+    assert "too much data outside its files" in refusal(gzip.compress(bytes(4 << 20)))
     assert "meta.json is too large" in refusal(made_of({"meta.json": bytes(2 << 20)}))
     monkeypatch.setattr(archive, "ARCHIVE_BYTES_MAX", len(PACKED) - 1)
     assert refusal(PACKED) == f"a snapshot must not exceed {len(PACKED) - 1} bytes"

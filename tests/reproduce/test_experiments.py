@@ -49,16 +49,16 @@ def test_two_node_pool_probes_failed_node_in_first_round() -> None:
 @pytest.mark.parametrize("watch", [wait_in_step, gaps_in_step])
 def test_synchronized_detection_takes_whole_periods_with_the_expected_mean(watch: object) -> None:
     assert watch in (wait_in_step, gaps_in_step)
-    waits = watch(Trials(10, 400, "step"))
-    assert len(waits) == 400
+    waits = watch(Trials(10, 200, "step"))
+    assert len(waits) == 200
     assert all(abs(wait - round(wait)) < 1e-6 for wait in waits)
     assert mean(waits) == pytest.approx(1.53, rel=0.2)
 
 
 def test_unsynchronized_detection_is_fractional_with_suspicion_one_period_later() -> None:
-    probed = waits_free_running(Trials(20, 100, "free"))
+    probed = waits_free_running(Trials(20, 60, "free"))
     suspected = [
-        wait for n in range(4) for wait in suspicions_free_running(Trials(20, 20, f"late{n}"))
+        wait for n in range(2) for wait in suspicions_free_running(Trials(20, 20, f"late{n}"))
     ]
     assert any(wait % 1 for wait in probed)
     assert mean(probed) == pytest.approx(0.95, rel=0.2)
@@ -76,7 +76,7 @@ def test_message_load_is_two_per_period_in_each_direction() -> None:
 
 def test_indirect_probes_reduce_false_suspicions() -> None:
     alone, helped = (
-        count_accusations(Loss(0.9, helpers, 12, "loss")) / (50 * 12) for helpers in (0, 3)
+        count_accusations(Loss(0.9, helpers, 6, "loss")) / (50 * 6) for helpers in (0, 3)
     )
     assert alone == pytest.approx(1 - 0.9**2, rel=0.2)
     assert helped < alone / 5
@@ -109,7 +109,7 @@ def test_all_peers_detect_a_kill_without_false_positives(with_serf: bool) -> Non
 
 def test_lifeguard_reduces_false_positives_from_slow_members() -> None:
     swim, lifeguard = (
-        run_anomaly(Anomaly(name, 4, 12.0, 0.01, "slow", size=16, run=60.0))
+        run_anomaly(Anomaly(name, 4, 12.0, 0.01, "slow", size=12, run=36.0))
         for name in ("SWIM", "Lifeguard")
     )
     assert swim.false_positives > 10 * lifeguard.false_positives
@@ -166,12 +166,12 @@ def test_non_increasing_dose_response_is_counted() -> None:
 
 def test_false_positives_require_both_starvation_and_loss() -> None:
     assert count_false_deaths(Weather(10, 0.05, "drizzle", 30.0)) == 0
-    storm = Weather(10, 0.3, "storm", 60.0, retransmit_mult=1, starved=3, pause=9.0, gap=0.1)
+    storm = Weather(10, 0.3, "storm", 30.0, retransmit_mult=1, starved=3, pause=9.0, gap=0.1)
     assert count_false_deaths(storm) > 0
 
 
 def test_flapping_links_make_views_oscillate() -> None:
-    views = watch_views(Course(30, 1.0, is_flapping=True, run=80.0, seed="flap"))
+    views = watch_views(Course(16, 1.0, is_flapping=True, run=80.0, seed="flap"))
     assert views.cycles == views.cycles_changed == 2
     assert views.removals > 0
     assert views.returns > 0

@@ -23,10 +23,11 @@ def test_every_experiment_has_recorded_runs():
 
 
 @pytest.mark.parametrize("name", ["kill", "loss", "loss-mimir"])
-def test_median_is_within_25_percent_of_recorded_runs(name):
+@pytest.mark.parametrize("seeds", [1, pytest.param(3, marks=pytest.mark.needs("time"))])
+def test_median_is_within_25_percent_of_recorded_runs(name, seeds):
     (figure,) = EXPERIMENTS[name].measures
     real = statistics.median(run[figure] for run in RECORDED[name])
-    assert simulated(EXPERIMENTS[name], figure, 3) == pytest.approx(real, rel=0.25)
+    assert simulated(EXPERIMENTS[name], figure, seeds) == pytest.approx(real, rel=0.25)
 
 
 @pytest.mark.live

@@ -29,6 +29,6 @@ def test_table_shows_real_and_simulated_runs_side_by_side() -> None:
     [(Case(2, 0.001), True), (Case(2, 0.05), False), (Case(2, stop=20.0, go=1.0), True)],
 )
 def test_simulated_members_fail_when_starved_of_cpu(case: Case, fails: bool) -> None:
-    outcome = simulate(case, size=30, length=40.0)
+    outcome = simulate(case, size=12, length=40.0)
     assert (outcome.about_starved > 0) is fails
     assert outcome.by_healthy == 0

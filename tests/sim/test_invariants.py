@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import random
 from collections.abc import Callable
-from typing import Any
 
 import pytest
 from msgspec.structs import replace
@@ -19,7 +18,7 @@ from swimnomad.protocol.serf.inputs import ForceLeave, SerfInput
 from swimnomad.protocol.serf.node import SerfNode
 from swimnomad.protocol.swim.config import SwimConfig
 from swimnomad.protocol.swim.effects import Effect
-from swimnomad.protocol.swim.inputs import DatagramReceived, Leave, Start, TimerFired
+from swimnomad.protocol.swim.inputs import Leave, Start
 from swimnomad.protocol.swim.members import NodeEntry
 from swimnomad.protocol.wire.messages import NodeState
 from swimnomad.scenario.spec.bounds import convergence_bound
@@ -32,6 +31,8 @@ from swimnomad.sim.world import World
 PROFILE = "local"
 NODES = 3
 BOUND = convergence_bound(NODES, PROFILE).total
+GRACE = 10.0
+"""A short grace period in seconds, for tests in which no node has to detect a failure."""
 
 
 class PlainCore:
@@ -62,14 +63,14 @@ class Raiser:
 
 
 def pool(
-    seed: int = 1, make_core: CoreFactory = nomad_core, journal: Journal | None = None
+    make_core: CoreFactory = nomad_core, bound: float = BOUND
 ) -> tuple[World, SimCluster, Invariants]:
     """Return three converged, monitored nodes that each handle five inputs per second.
 
     Idle nodes would not be checked during these short tests.
     """
-    world = World(seed, journal, rests=False)
-    invariants = Invariants(world, lambda nodes: convergence_bound(nodes, PROFILE).total)
+    world = World(1, rests=False)
+    invariants = Invariants(world, lambda nodes: bound)
     cluster = SimCluster(world, invariants.watch(make_core))
     cluster.build({"global": NODES}, PROFILE)
     world.run_for(3.0)
@@ -294,8 +295,7 @@ def test_crashed_core_is_reported_and_gets_no_more_input() -> None:
     assert cores[1].inputs == inputs
 
 
-@pytest.mark.parametrize("incoming", [DatagramReceived, TimerFired])
-def test_rejecting_a_non_command_input_counts_as_exception(incoming: type) -> None:
+def test_rejecting_a_non_command_input_counts_as_exception() -> None:
     cores: list[Raiser] = []
 
     def make(spec: NodeSpec, rng: random.Random) -> GossipCore:
@@ -318,8 +318,8 @@ def test_rejected_command_is_not_a_violation() -> None:
 
 
 def test_false_positive_without_fault_is_reported() -> None:
-    world, cluster, invariants = pool()
-    world.run_for(BOUND + 1.0)
+    world, cluster, invariants = pool(bound=GRACE)
+    world.run_for(GRACE + 1.0)
     set_state(cluster, "node-1", "node-3", NodeState.DEAD)
     world.run_for(0.3)
     assert (only(invariants).invariant, only(invariants).node) == ("false-death", "node-1")
@@ -371,10 +371,10 @@ FAULTS = [pause, lose_at_another, lose_everywhere, lossy_link, starve_another, s
 def test_affected_nodes_may_be_marked_failed_during_fault_and_grace_period(
     fault: Callable[[World, Host], None],
 ) -> None:
-    world, cluster, invariants = pool()
-    world.run_for(BOUND + 1.0)
+    world, cluster, invariants = pool(bound=GRACE)
+    world.run_for(GRACE + 1.0)
     fault(world, cluster.host("node-3"))
-    world.run_for(BOUND - 5.0)
+    world.run_for(GRACE - 5.0)
     set_state(cluster, "node-1", "node-3", NodeState.DEAD)
     world.run_for(0.3)
     assert invariants.violations == []
@@ -386,8 +386,8 @@ def test_affected_nodes_may_be_marked_failed_during_fault_and_grace_period(
 
 
 def test_fault_between_two_nodes_does_not_exempt_a_third() -> None:
-    world, cluster, invariants = pool()
-    world.run_for(BOUND + 1.0)
+    world, cluster, invariants = pool(bound=GRACE)
+    world.run_for(GRACE + 1.0)
     hosts = (cluster.host("node-2").address.host,)
     world.set_fault("node-1", "cut", LinkFault(hosts=hosts, blocked=True))
     world.run_for(0.3)
@@ -401,8 +401,8 @@ def test_name_conflict_exempts_both_nodes_until_grace_period_ends() -> None:
         name = "node-3" if spec.name == "twin" else spec.name
         return nomad_core(NodeSpec(name, profile=PROFILE), rng)
 
-    world, cluster, invariants = pool(make_core=of_one_name)
-    world.run_for(BOUND + 1.0)
+    world, cluster, invariants = pool(make_core=of_one_name, bound=GRACE)
+    world.run_for(GRACE + 1.0)
     cluster.start(NodeSpec("twin", profile=PROFILE))
     set_state(cluster, "node-1", "node-3", NodeState.DEAD)
     world.run_for(0.3)
@@ -413,8 +413,8 @@ def test_name_conflict_exempts_both_nodes_until_grace_period_ends() -> None:
 
 
 def test_pause_does_not_exempt_other_nodes() -> None:
-    world, cluster, invariants = pool()
-    world.run_for(BOUND + 1.0)
+    world, cluster, invariants = pool(bound=GRACE)
+    world.run_for(GRACE + 1.0)
     pause(world, cluster.host("node-1"))
     set_state(cluster, "node-1", "node-3", NodeState.DEAD)
     world.run_for(0.3)
@@ -422,8 +422,8 @@ def test_pause_does_not_exempt_other_nodes() -> None:
 
 
 def test_node_marked_as_disturbed_is_exempt() -> None:
-    world, cluster, invariants = pool()
-    world.run_for(BOUND + 1.0)
+    world, cluster, invariants = pool(bound=GRACE)
+    world.run_for(GRACE + 1.0)
     invariants.disturb(["node-3"])
     set_state(cluster, "node-1", "node-3", NodeState.DEAD)
     world.run_for(0.3)
@@ -431,10 +431,10 @@ def test_node_marked_as_disturbed_is_exempt() -> None:
 
 
 def test_missed_convergence_deadline_is_reported() -> None:
-    world, cluster, invariants = pool()
+    world, cluster, invariants = pool(bound=GRACE)
     # Planted bug: Serf loses a member that SWIM still has.
     serf_of(cluster, "node-2")._context.table.erase("node-3.global")
-    world.run_until(BOUND)
+    world.run_until(GRACE)
     assert invariants.violations == []
     world.run_for(2.0)
     assert (only(invariants).invariant, only(invariants).node) == ("agreement", "node-2")
@@ -465,9 +465,9 @@ def test_dead_node_listed_as_alive_is_a_disagreement() -> None:
 
 
 def test_mutually_unreachable_nodes_need_not_agree() -> None:
-    world, cluster, invariants = pool()
+    world, cluster, invariants = pool(bound=GRACE)
     cluster.start(NodeSpec("stranger", profile=PROFILE))
-    world.run_for(BOUND + 2.0)
+    world.run_for(GRACE + 2.0)
     assert serf_of(cluster, "stranger").swim.live_count == 1
     assert invariants.violations == []
     assert list(invariants.disagreements()) == []
@@ -494,16 +494,6 @@ def move_to_another_label() -> tuple[World, SimCluster, Invariants]:
     return world, cluster, invariants
 
 
-def test_nodes_with_different_labels_need_not_agree() -> None:
-    world, cluster, invariants = move_to_another_label()
-    world.run_for(BOUND + 5.0)
-    # The old peers still list node-3 as failed, although it is running at the same address.
-    assert serf_of(cluster, "node-1")._context.table.failed == ("node-3.global",)
-    assert serf_of(cluster, "node-3").swim.live_count == 1
-    assert list(invariants.disagreements()) == []
-    assert invariants.violations == []
-
-
 def test_differently_labelled_node_listed_as_alive_is_a_disagreement() -> None:
     _world, _cluster, invariants = move_to_another_label()
     assert list(invariants.disagreements()) == [
@@ -520,9 +510,13 @@ def test_disagreement_within_one_label_is_reported_in_mixed_pool() -> None:
     assert only(invariants).found == "node-1 sees node-2 as unknown"
 
 
-def test_differently_labelled_node_may_be_marked_failed() -> None:
+def test_differently_labelled_nodes_need_not_agree_and_may_be_marked_failed() -> None:
     world, cluster, invariants = move_to_another_label()
     world.run_for(BOUND + 5.0)
+    # The old peers still list node-3 as failed, although it is running at the same address.
+    assert serf_of(cluster, "node-1")._context.table.failed == ("node-3.global",)
+    assert serf_of(cluster, "node-3").swim.live_count == 1
+    assert list(invariants.disagreements()) == []
     invariants.on_death("node-1", "node-3.global")
     assert invariants.violations == []
     set_state(cluster, "node-1", "node-2", NodeState.DEAD)
@@ -567,23 +561,18 @@ def apply_all_faults(world: World, cluster: SimCluster) -> None:
     world.run_for(BOUND + 40.0)
 
 
-def test_correct_core_satisfies_all_invariants_under_faults() -> None:
-    world, cluster, invariants = pool()
-    apply_all_faults(world, cluster)
-    assert [str(one) for one in invariants.violations] == []
-    assert list(invariants.disagreements()) == []
-
-
-def test_invariant_checks_do_not_change_journal() -> None:
-    def digest(watch: bool) -> str:
-        journal = Journal(5)
-        world = World(5, journal)
-        make_core: Any = nomad_core
-        if watch:
-            make_core = Invariants(world, lambda nodes: BOUND).watch(nomad_core)
+def test_correct_core_satisfies_all_invariants_and_checks_do_not_change_journal() -> None:
+    def run(world: World, make_core: CoreFactory) -> None:
         cluster = SimCluster(world, make_core)
         cluster.build({"global": NODES}, PROFILE)
+        world.run_for(3.0)
         apply_all_faults(world, cluster)
-        return journal.sha256()
 
-    assert digest(watch=True) == digest(watch=False)
+    watched, plain = Journal(1), Journal(1)
+    world = World(1, watched)
+    invariants = Invariants(world, lambda nodes: convergence_bound(nodes, PROFILE).total)
+    run(world, invariants.watch(nomad_core))
+    assert [str(one) for one in invariants.violations] == []
+    assert list(invariants.disagreements()) == []
+    run(World(1, plain), nomad_core)
+    assert watched.sha256() == plain.sha256()

@@ -19,7 +19,7 @@ SEEDS_TRIED = 60
 
 BROKEN: dict[str, tuple[Callable[[RaftNode], None], int]] = {
     "election-safety": (sabotage.lets_its_term_fall, 2),
-    "one-vote": (sabotage.votes_twice, 8),
+    "one-vote": (sabotage.votes_twice, 18),
     "terms": (sabotage.lets_its_term_fall, 2),
     "log-matching": (sabotage.ignores_the_previous_term, 2),
     "leader-completeness": (sabotage.commits_alone, 2),

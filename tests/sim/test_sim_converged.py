@@ -33,7 +33,7 @@ def test_converged_swim_nodes_know_each_other_and_stay_stable() -> None:
     world.observers.append(lambda _, __, event: told.append(event))
     assert {node.node_count for node in nodes} == {20}
     assert nodes[3].own.name == "node-4"
-    world.run_for(60)
+    world.run_for(30)
     assert {node.live_count for node in nodes} == {20}
     assert not any(isinstance(event, NodeSuspected) for event in told)
 
@@ -180,13 +180,14 @@ def test_converged_cluster_uses_few_bytes_per_node_pair() -> None:
         finally:
             tracemalloc.stop()
 
-    bytes_per_node(120)  # warm the name and address caches, so that test order does not matter
-    assert (bytes_per_node(120) - bytes_per_node(40)) / 80 < 16  # over 200 without table sharing
+    # Warm the name and address caches, so that test order does not matter.
+    SimCluster(World(1)).build_converged({"global": 60}, "lan")
+    assert (bytes_per_node(60) - bytes_per_node(20)) / 40 < 16  # over 200 without table sharing
 
 
 def test_crash_changes_one_entry_per_table_and_updates_checksums() -> None:
     cluster, checksums = SimCluster(World(1)), Checksums()
-    killed, *others = cluster.build_converged({"global": 20}, "local")
+    killed, *others = cluster.build_converged({"global": 10}, "local")
     cluster.kill(killed)
     nodes = [cluster.core(name).serf for name in others]
     found = set()

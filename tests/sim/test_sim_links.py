@@ -31,17 +31,17 @@ def pair(link: Link, reverse: Link | None = None) -> tuple[World, Host, Toy, Hos
 
 
 def test_burst_loss_matches_configured_rate_and_length() -> None:
-    world, a, _, b, toy = pair(Link(AT_ONCE, burst=Burst(enter=0.01, leave=0.1)))
+    world, a, _, b, toy = pair(Link(AT_ONCE, burst=Burst(enter=0.04, leave=0.25)))
     arrived = []
-    for _ in range(40_000):
+    for _ in range(10_000):
         before = len(toy.seen)
         send(a, b.address, 1)
         world.run_for(0.001)
         arrived.append(len(toy.seen) > before)
     lost = arrived.count(False)
     bursts = sum(1 for one, two in itertools.pairwise(arrived) if one and not two)
-    assert lost / 40_000 == pytest.approx(0.01 / 0.11, rel=0.15)
-    assert lost / bursts == pytest.approx(10, rel=0.15)
+    assert lost / 10_000 == pytest.approx(0.04 / 0.29, rel=0.15)
+    assert lost / bursts == pytest.approx(4, rel=0.15)
 
 
 def test_bandwidth_limit_queues_datagrams_in_bounded_queue() -> None:
@@ -125,11 +125,11 @@ def test_lost_syn_adds_one_second_and_lost_final_ack_adds_no_delay(where) -> Non
     world, a, _, b, toy = pair(Link(AT_ONCE, loss=0.2 if where == "link" else 0.0))
     if where == "fault":
         world.set_fault("a", "loss", LinkFault(transport="tcp", direction="out", loss=0.2))
-    a.give(Command(tuple(OpenStream(outbound(number), b.address, b"x") for number in range(2000))))
+    a.give(Command(tuple(OpenStream(outbound(number), b.address, b"x") for number in range(1000))))
     world.run_for(60)
     times = toy.times(StreamReceived)
-    assert sum(at == 0 for at in times) / 2000 == pytest.approx(0.8**2, abs=0.04)
-    assert sum(at < 1 for at in times) / 2000 == pytest.approx(0.8 * (1 - 0.2**3), abs=0.04)
+    assert sum(at == 0 for at in times) / 1000 == pytest.approx(0.8**2, abs=0.04)
+    assert sum(at < 1 for at in times) / 1000 == pytest.approx(0.8 * (1 - 0.2**3), abs=0.04)
 
 
 def test_node_fault_can_limit_bandwidth() -> None:

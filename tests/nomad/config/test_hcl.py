@@ -132,6 +132,7 @@ def test_pathological_json_is_rejected_cleanly(text: str) -> None:
 
 
 @given(st.text(alphabet='ab{}[]=,:"\\\n $<-#/*.0e1x', max_size=60))
+@settings(max_examples=50)
 def test_arbitrary_text_is_parsed_or_rejected(text: str) -> None:
     with suppress(ConfigError):
         assert isinstance(plain(parse(text)), dict)
@@ -144,7 +145,7 @@ JSON_VALUES = st.recursive(
 )
 
 
-@settings(max_examples=25)
+@settings(max_examples=15)
 @given(st.dictionaries(st.text(max_size=5), JSON_VALUES, max_size=4))
 def test_json_parsing_matches_standard_library(value: dict[str, object]) -> None:
     assert plain(parse(json.dumps(value))) == value

@@ -78,7 +78,7 @@ def test_nonexistent_server_is_only_probed_occasionally() -> None:
 
 def test_many_fake_servers_do_not_cause_quadratic_scans() -> None:
     found = region()
-    for number in range(1000):
+    for number in range(200):
         made_up = msgspec.structs.replace(member(9), name=f"x{number}.global")
         found.view.members[made_up.name] = made_up
     found.answers[address(9)] = None

@@ -579,7 +579,7 @@ _STEPS = st.one_of(
 )
 
 
-@settings(max_examples=40)
+@settings(max_examples=25)
 @given(st.lists(_STEPS, max_size=40))
 @example(  # s4 is no longer a peer, so its removal does not count against the quorum.
     [

@@ -35,8 +35,7 @@ def test_same_seed_is_deterministic() -> None:
         world = run_schedule(seed).world
         return world.now, world.outcomes, world.invariants.committed
 
-    assert history(7) == history(7)
-    assert history(7) != history(8)
+    assert history(7) == history(7) != history(8)
 
 
 def test_three_node_commit_throughput() -> None:

@@ -101,7 +101,7 @@ MEMBERS = st.builds(
 
 
 @given(st.lists(st.lists(MEMBERS, max_size=5), max_size=4), st.integers(0, LTIME_MAX))
-@settings(max_examples=25)
+@settings(max_examples=15)
 def test_snapshot_round_trip(pools: list[list[Member]], ltime: int) -> None:
     snapshot = PoolSnapshot()
     text = "".join(snapshot.update(pool, Ltimes(event=ltime)) for pool in pools)

@@ -3,7 +3,7 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
-from hypothesis import given
+from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from swimnomad.protocol.swim.broadcasts import TransmitLimitedQueue, retransmit_limit
@@ -138,6 +138,7 @@ class ModelQueue:
         max_size=60,
     )
 )
+@settings(max_examples=40)
 def test_fetch_matches_full_sort_reference_model(steps: list[bytes | tuple[int, int, int]]) -> None:
     queue, model = TransmitLimitedQueue(2, ITEMS_MAX), ModelQueue(2)
     for step in steps:

@@ -38,15 +38,6 @@ def rig_for(vector: dict[str, Any], **settings: Any) -> Rig:
     return Rig(name="nobody", keyring=ring, **settings)
 
 
-@pytest.mark.parametrize("scenario", sorted(recorded("gossip-udp.json")))
-def test_every_recorded_packet_is_decoded(scenario: str) -> None:
-    for vector in recorded("gossip-udp.json")[scenario]:
-        rig = rig_for(vector)
-        rig.feed(DatagramReceived(bytes.fromhex(vector["hex"]), PEER))
-        for event in rig.events(InputDropped):
-            assert event.kind == "ping" or event.reason in EXPECTED_DROPS, (vector["name"], event)
-
-
 @pytest.mark.parametrize("scenario", sorted(recorded("gossip-tcp.json")))
 def test_every_recorded_request_is_served(scenario: str) -> None:
     served = 0
@@ -67,13 +58,16 @@ def test_every_recorded_request_is_served(scenario: str) -> None:
     assert served
 
 
-def test_recorded_alive_is_rebroadcast_byte_for_byte() -> None:
+def test_every_recorded_packet_is_decoded_and_alive_is_rebroadcast_byte_for_byte() -> None:
     passed_on = 0
     for vectors in recorded("gossip-udp.json").values():
         for vector in vectors:
             rig = rig_for(vector)
             rig.drain()
             rig.feed(DatagramReceived(bytes.fromhex(vector["hex"]), PEER))
+            for event in rig.events(InputDropped):
+                is_expected = event.kind == "ping" or event.reason in EXPECTED_DROPS
+                assert is_expected, (vector["name"], event)
             queue = rig.node._context.queue
             for message in queue.fetch(0, 1 << 20, 9):
                 if message[0] != 4:

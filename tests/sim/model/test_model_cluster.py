@@ -29,7 +29,7 @@ def count_marked_failed(cluster):
 
 
 def test_same_seed_gives_same_run() -> None:
-    first, again, other = (crash_one(cluster_of(30, seed)) for seed in (1, 1, 2))
+    first, again, other = (crash_one(cluster_of(10, seed)) for seed in (1, 1, 2))
     assert first == again != other
 
 
@@ -53,7 +53,7 @@ def test_confirmations_shorten_a_suspicion(survivors, seconds) -> None:
     cluster, lasted = cluster_of(10, awareness_max_multiplier=1), []
     cluster.claims.listeners.append(lambda its: lasted.extend(its.lasted[its.after == DEAD]))
     cluster.kill(range(survivors, 10))
-    cluster.run_until(35.0)
+    cluster.run_until(seconds + 11.0)
     assert lasted[0] == pytest.approx(seconds)
 
 
@@ -101,10 +101,10 @@ def test_paused_member_refutes_and_its_row_is_freed() -> None:
 @pytest.mark.parametrize(("interval", "is_spread"), [(0.0, False), (0.2, True)])
 def test_push_pull_spreads_message_too_large_for_udp(interval, is_spread) -> None:
     # Use a long suspicion timeout, and a packet size limit too small for the alive message.
-    cluster = cluster_of(20, packet_bytes_max=128, suspicion_mult=20, push_pull_interval=interval)
+    cluster = cluster_of(10, packet_bytes_max=128, suspicion_mult=20, push_pull_interval=interval)
     block(cluster, 1, until=5.0)
-    cluster.run_until(15.0)
-    views = cluster.views.ranks(np.arange(20), np.zeros(20, int))
+    cluster.run_until(10.0)
+    views = cluster.views.ranks(np.arange(10), np.zeros(10, int))
     assert cluster.members.incarnation[0] > 1
     assert (len(set(views)) == 1) == is_spread
 

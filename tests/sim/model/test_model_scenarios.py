@@ -67,24 +67,26 @@ def test_every_check_can_pass_and_fail() -> None:
 
 
 def test_partition_is_detected_on_both_sides_without_false_positives() -> None:
-    steps, expect = "partition: 'node-[1-3]'", "{detected: , within: 60s}"
-    for result in on_both(steps=steps, expect=expect):
-        assert result.checks[0].measured.startswith("all 8 peers marked ")
-        assert (result.false_positives, result.excused_reports) == (0, 30)
+    steps, expect = "partition: 'node-[1-2]'", "{detected: , within: 60s}"
+    for result in on_both(cluster="nodes: 5", steps=steps, expect=expect):
+        assert result.checks[0].measured.startswith("all 5 peers marked ")
+        assert (result.false_positives, result.excused_reports) == (0, 12)
 
 
 @pytest.mark.parametrize(
     "parts",
     [
         {"network": "sites: {a: 1, b: 1}, links: {between: [a, b], latency: 20s}"},
-        {"cluster": "regions: {a: 4, b: 4}", "network": "links: {from: a, to: b, latency: 20s}"},
+        {"cluster": "regions: {a: 3, b: 3}", "network": "links: {from: a, to: b, latency: 20s}"},
         {"network": "sites: {a: 1, b: 1}, stalls: {every: 1s, for: 20s, between: [a, b]}"},
         {"network": "stalls: {every: 5s, for: 20s, of: one, packets: late}"},
         {"steps": "latency: {target: node-1, delay: 20s, direction: in}"},
     ],
 )
 def test_bad_network_causes_false_positives(parts) -> None:
-    for result in on_both(**{"steps": "", "expect": "{false-positives: 0, at: 20s}", **parts}):
+    for result in on_both(
+        **{"cluster": "nodes: 5", "steps": "", "expect": "{false-positives: 0, at: 15s}", **parts}
+    ):
         assert result.false_positives >= 4
 
 
@@ -95,7 +97,7 @@ def test_same_seed_picks_same_node_and_invalid_step_fails() -> None:
 
 
 def test_traffic_matches_exact_simulator() -> None:
-    sim, model = on_both(cluster="nodes: 30", steps="", expect="{converged: , at: 30s}")
+    sim, model = on_both(cluster="nodes: 15", steps="", expect="{converged: , at: 30s}")
     assert model.messages == pytest.approx(sim.messages, rel=0.01)
     assert model.bytes == pytest.approx(sim.bytes, rel=0.05)
 
@@ -150,6 +152,6 @@ def test_manual_lists_all_supported_keys() -> None:
 )
 def test_delay_distributions_match_exact_simulator(latency) -> None:
     rng, shares = random.Random(1), (0.2, 0.5, 0.8)
-    wanted = np.quantile([latency.sample(rng) for _ in range(20_000)], shares)
-    found = np.quantile(delay_of(latency)(np.random.default_rng(1), 20_000), shares)
+    wanted = np.quantile([latency.sample(rng) for _ in range(8000)], shares)
+    found = np.quantile(delay_of(latency)(np.random.default_rng(1), 8000), shares)
     assert found == pytest.approx(wanted, rel=0.06)

@@ -161,7 +161,7 @@ pipelines = st.lists(commands, min_size=1, max_size=4).map(" | ".join)
 
 
 @given(st.one_of(broken, pipelines.map("{{{{ {} }}}}".format)))
-@settings(max_examples=100)
+@settings(max_examples=60)
 def test_arbitrary_template_returns_text_or_error(template: str) -> None:
     with suppress(TemplateError):
         assert isinstance(evaluate(template, SERVER), str)

@@ -104,7 +104,7 @@ def heard(claims: list[Claim]) -> tuple[Rig, Callable[[], Table]]:
 
 
 @given(data=st.data(), claims=histories())
-@settings(max_examples=20)
+@settings(max_examples=30)
 def test_claims_in_any_order_converge_to_the_same_table(
     data: st.DataObject, claims: list[Claim]
 ) -> None:
@@ -120,7 +120,7 @@ def test_claims_in_any_order_converge_to_the_same_table(
 
 
 @given(data=st.data(), claims=histories())
-@settings(max_examples=12)
+@settings(max_examples=20)
 def test_final_alive_message_makes_member_tables_identical(
     data: st.DataObject, claims: list[Claim]
 ) -> None:
@@ -143,7 +143,7 @@ def test_final_alive_message_makes_member_tables_identical(
     kinds=st.dictionaries(st.integers(1, 20), st.booleans(), min_size=1, max_size=6),
     is_known=st.booleans(),
 )
-@settings(max_examples=20)
+@settings(max_examples=30)
 def test_intents_in_any_order_converge_to_the_same_status(
     data: st.DataObject, kinds: dict[int, bool], is_known: bool
 ) -> None:

@@ -160,7 +160,7 @@ def feed(rig: Rig, incoming: RaftInput | None) -> None:
 
 
 @given(st.sampled_from(("new", "follower", "candidate", "leader")), STEPS)
-@settings(max_examples=50)
+@settings(max_examples=80)
 def test_arbitrary_input_never_raises_or_lowers_term_or_commit_index(
     state: str, steps: list[RaftInput | None]
 ) -> None:
@@ -184,7 +184,7 @@ def test_arbitrary_input_never_raises_or_lowers_term_or_commit_index(
 
 
 @given(st.sampled_from(("new", "follower", "candidate", "leader")), REQUESTS)
-@settings(max_examples=50)
+@settings(max_examples=80)
 def test_rejected_requests_do_not_change_state(state: str, request: Any) -> None:
     rig = rig_in(state)
 

@@ -150,7 +150,7 @@ def outcome(reader: Reader, parts: list[bytes]) -> tuple[list[object], str]:
 
 @pytest.mark.parametrize("name", sorted(READERS))
 @given(data=BYTES, cuts=CUTS)
-@settings(max_examples=15)
+@settings(max_examples=25)
 def test_reader_result_is_independent_of_chunk_boundaries(
     name: str, data: bytes, cuts: list[int]
 ) -> None:
@@ -162,7 +162,7 @@ def test_reader_result_is_independent_of_chunk_boundaries(
 
 
 @given(data=BYTES, cuts=CUTS)
-@settings(max_examples=15)
+@settings(max_examples=25)
 def test_splitter_buffer_is_bounded(data: bytes, cuts: list[int]) -> None:
     splitter = ObjectSplitter(100)
     for part in pieces(data, cuts):
@@ -179,7 +179,7 @@ LIMITS = YamuxLimits(
 
 
 @given(data=BYTES, cuts=CUTS, role=st.sampled_from(YamuxRole), serves=st.booleans())
-@settings(max_examples=15)
+@settings(max_examples=25)
 def test_sessions_handle_arbitrary_bytes(
     data: bytes, cuts: list[int], role: YamuxRole, serves: bool
 ) -> None:
@@ -207,7 +207,7 @@ def test_sessions_handle_arbitrary_bytes(
 
 
 @given(FRAMES)
-@settings(max_examples=15)
+@settings(max_examples=25)
 def test_headers_round_trip(data: bytes) -> None:
     header = FrameHeader.from_bytes(data)
     assert header.to_bytes() == data[:12]
@@ -222,7 +222,7 @@ RECORD = Record(
 
 
 @given(BYTES)
-@settings(max_examples=15)
+@settings(max_examples=25)
 def test_records_are_read_or_rejected(data: bytes) -> None:
     try:
         RECORD.decode_untrusted(data)
@@ -246,7 +246,7 @@ MSGPACK = st.recursive(
 
 
 @given(MSGPACK)
-@settings(max_examples=15)
+@settings(max_examples=25)
 def test_field_decoders_accept_or_reject_any_object(value: object) -> None:
     for kind in KINDS:
         try:
@@ -256,7 +256,7 @@ def test_field_decoders_accept_or_reject_any_object(value: object) -> None:
 
 
 @given(st.text(), st.binary(max_size=60))
-@settings(max_examples=15)
+@settings(max_examples=25)
 def test_arbitrary_error_text_is_preserved(text: str, raw: bytes) -> None:
     for form in (text, raw.decode("utf-8", "surrogateescape"), "RPC Error:: " + text):
         parse_coded(form)

@@ -104,7 +104,7 @@ OUTER = Record(
 
 
 @given(OUTERS)
-@settings(max_examples=15)
+@settings(max_examples=25)
 def test_records_round_trip(value: Outer) -> None:
     data = OUTER.encode(value)
     assert OUTER.decode_untrusted(data) == value
@@ -116,13 +116,13 @@ def test_records_round_trip(value: Outer) -> None:
 
 
 @given(ANYTHING)
-@settings(max_examples=15)
+@settings(max_examples=25)
 def test_untyped_values_round_trip(value: object) -> None:
     assert ANY.read(load_untrusted(pack_any(value))) == value
 
 
 @given(SIGNED)
-@settings(max_examples=15)
+@settings(max_examples=25)
 def test_signed_integers_round_trip(value: int) -> None:
     (back,) = take_all(pack_any(Signed(value)))
     assert back == value
@@ -136,7 +136,7 @@ CUT = st.integers(0, 200)
 
 
 @given(CALLS, CUT)
-@settings(max_examples=15)
+@settings(max_examples=25)
 def test_calls_round_trip(calls: list[tuple[int, str, bytes, str | None]], cut: int) -> None:
     client, server = ClientCalls(), ServerCalls()
     data = b"".join(client.request(number, method, body) for number, method, body, _ in calls)
@@ -162,7 +162,7 @@ WRAPPERS = st.one_of(
 
 
 @given(TEXTS, ANYTHING.map(pack_any), st.lists(WRAPPERS, max_size=5), CUT)
-@settings(max_examples=15)
+@settings(max_examples=25)
 def test_streaming_calls_round_trip(
     method: str, request: bytes, wrappers: list[StreamPayload | StreamFailure], cut: int
 ) -> None:
@@ -182,6 +182,6 @@ def test_streaming_calls_round_trip(
 
 
 @given(st.integers(-(10**17), 10**17), st.text())
-@settings(max_examples=15)
+@settings(max_examples=25)
 def test_coded_errors_round_trip(code: int, message: str) -> None:
     assert parse_coded(coded(code, message)) == (code, message)

@@ -179,5 +179,5 @@ class Sessions(RuleBasedStateMachine):
             assert not end.is_closed
 
 
-Sessions.TestCase.settings = settings(max_examples=12, stateful_step_count=40)
+Sessions.TestCase.settings = settings(max_examples=20, stateful_step_count=40)
 TestSessions = Sessions.TestCase

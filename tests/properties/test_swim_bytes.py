@@ -103,7 +103,7 @@ def check_datagram(rig: Rig, data: bytes) -> None:
     assert rig.own.is_live
 
 
-@settings(max_examples=25)
+@settings(max_examples=40)
 @given(st.lists(st.binary(max_size=200), min_size=1, max_size=5), st.booleans())
 def test_arbitrary_datagrams_never_raise(many: list[bytes], is_encrypted: bool) -> None:
     rig = Rig(keyring=Keyring(primary=bytes(16)) if is_encrypted else None)
@@ -111,7 +111,7 @@ def test_arbitrary_datagrams_never_raise(many: list[bytes], is_encrypted: bool) 
         check_datagram(rig, data)
 
 
-@settings(max_examples=25)
+@settings(max_examples=40)
 @given(st.data())
 def test_mutated_datagrams_never_raise(data: st.DataObject) -> None:
     rig = Rig()
@@ -120,7 +120,7 @@ def test_mutated_datagrams_never_raise(data: st.DataObject) -> None:
         check_datagram(rig, mutated(datagrams(), data))
 
 
-@settings(max_examples=25)
+@settings(max_examples=40)
 @given(st.data())
 def test_arbitrary_streams_terminate_without_raising(data: st.DataObject) -> None:
     rig = Rig()

@@ -102,7 +102,7 @@ class MemberRules(RuleBasedStateMachine):
         assert len(queue) == sum(map(len, queue._tiers))
 
 
-MemberRules.TestCase.settings = settings(max_examples=12, stateful_step_count=40)
+MemberRules.TestCase.settings = settings(max_examples=20, stateful_step_count=40)
 test_member_rules = MemberRules.TestCase
 
 

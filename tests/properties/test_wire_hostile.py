@@ -118,7 +118,7 @@ def decode_stream(codec: StreamCodec, data: bytes, dialer: bool, cut: int) -> No
 @given(anything | damaged(DATAGRAMS))
 @example(b"\xf4")
 @example(b"\x07\xff")
-@settings(max_examples=15)
+@settings(max_examples=25)
 def test_any_packet_is_decoded_or_rejected(data: bytes) -> None:
     for codec in (packets, lenient_packets, secret_packets):
         decode_packet(codec, data)
@@ -129,7 +129,7 @@ def test_any_packet_is_decoded_or_rejected(data: bytes) -> None:
 
 @given(anything | damaged(STREAMS), st.booleans(), st.integers(0, 400))
 @example(b"\x06\x80", False, 1)
-@settings(max_examples=15)
+@settings(max_examples=25)
 def test_any_stream_is_decoded_or_rejected_at_any_chunk_size(
     data: bytes, dialer: bool, cut: int
 ) -> None:
@@ -142,7 +142,7 @@ def test_any_stream_is_decoded_or_rejected_at_any_chunk_size(
 
 
 @given(anything | damaged(BODIES) | damaged(DATAGRAMS))
-@settings(max_examples=15)
+@settings(max_examples=25)
 def test_every_decoder_accepts_or_rejects_any_bytes(data: bytes) -> None:
     for take in (
         decode_untrusted,
@@ -169,7 +169,7 @@ def test_every_decoder_accepts_or_rejects_any_bytes(data: bytes) -> None:
 
 
 @given(st.integers(0, 13), objects)
-@settings(max_examples=15)
+@settings(max_examples=25)
 def test_every_message_type_accepts_or_rejects_any_object(number: int, body: object) -> None:
     from swimnomad.protocol.wire.dialect import pack
 
@@ -182,7 +182,7 @@ def test_every_message_type_accepts_or_rejects_any_object(number: int, body: obj
 
 
 @given(anything | damaged(BODIES) | damaged([data[1:] for data in DATAGRAMS]))
-@settings(max_examples=15)
+@settings(max_examples=25)
 def test_fast_parser_agrees_with_lenient_parser(data: bytes) -> None:
     results: list[object] = []
     for parse in (load_untrusted, parse_untrusted):

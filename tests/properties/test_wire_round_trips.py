@@ -171,7 +171,7 @@ compressible = st.one_of(
 
 
 @given(packet_messages)
-@settings(max_examples=15)
+@settings(max_examples=25)
 def test_packet_messages_round_trip(message: PacketMessage) -> None:
     assert decode_untrusted(encode(message)) == message
 
@@ -185,7 +185,7 @@ def test_packet_messages_round_trip(message: PacketMessage) -> None:
     st.booleans(),
     st.sampled_from([0, 1]),
 )
-@settings(max_examples=15)
+@settings(max_examples=25)
 def test_packets_round_trip(
     messages: list[PacketMessage],
     key: bytes | None,
@@ -209,7 +209,7 @@ def test_packets_round_trip(
 
 
 @given(st.data(), stream_messages, keys, nonces, labels, st.booleans(), st.sampled_from([0, 1]))
-@settings(max_examples=15)
+@settings(max_examples=25)
 def test_streams_round_trip_at_any_chunk_size(
     data: st.DataObject,
     message: StreamMessage,
@@ -238,20 +238,20 @@ def test_streams_round_trip_at_any_chunk_size(
 
 
 @given(serf_messages)
-@settings(max_examples=15)
+@settings(max_examples=25)
 def test_serf_messages_round_trip(message: SerfMessage) -> None:
     assert decode_serf_untrusted(encode_serf(message)) == message
 
 
 @given(st.lists(names, max_size=20), names, names)
-@settings(max_examples=15)
+@settings(max_examples=25)
 def test_query_filters_round_trip(nodes: list[str], tag: str, expression: str) -> None:
     for query_filter in (NodeFilter(tuple(nodes)), TagFilter(tag, expression)):
         assert decode_filter_untrusted(encode_filter(query_filter)) == query_filter
 
 
 @given(tags)
-@settings(max_examples=15)
+@settings(max_examples=25)
 def test_tags_round_trip(wanted: dict[str, str]) -> None:
     found = decode_tags(encode_tags(wanted))
     assert found == wanted
@@ -259,7 +259,7 @@ def test_tags_round_trip(wanted: dict[str, str]) -> None:
 
 
 @given(st.lists(st.floats(allow_nan=False), max_size=10), *[st.floats(allow_nan=False)] * 3)
-@settings(max_examples=15)
+@settings(max_examples=25)
 def test_coordinates_round_trip(
     vec: list[float], error: float, adjustment: float, height: float
 ) -> None:
@@ -268,7 +268,7 @@ def test_coordinates_round_trip(
 
 
 @given(st.lists(st.binary(min_size=1, max_size=50), min_size=1, max_size=127), st.integers(0, 60))
-@settings(max_examples=15)
+@settings(max_examples=25)
 def test_truncated_compound_yields_its_complete_parts(parts: list[bytes], cut: int) -> None:
     """gossip-19."""
     data = make_compound(parts)
@@ -280,7 +280,7 @@ def test_truncated_compound_yields_its_complete_parts(parts: list[bytes], cut: i
 
 
 @given(compressible)
-@settings(max_examples=15)
+@settings(max_examples=25)
 def test_compression_round_trips_and_never_increases_size(data: bytes) -> None:
     stream = lzw.compress(data)
     assert lzw.decompress_untrusted(stream, len(data)) == data
@@ -290,13 +290,13 @@ def test_compression_round_trips_and_never_increases_size(data: bytes) -> None:
 
 
 @given(compressible, st.integers(0, 500))
-@settings(max_examples=15)
+@settings(max_examples=25)
 def test_compressed_size_limit_is_exact(data: bytes, limit: int) -> None:
     stream = lzw.compress(data)
     assert lzw.compress_within(data, limit) == (stream if len(stream) <= limit else None)
 
 
-@settings(max_examples=6)
+@settings(max_examples=10)
 @given(st.integers(0, 2**32), st.sampled_from([2, 16, 256]), st.integers(3000, 12_000))
 def test_large_payloads_round_trip_through_compression(seed: int, letters: int, size: int) -> None:
     import random

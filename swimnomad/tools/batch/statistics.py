@@ -25,7 +25,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable, Sequence
-from functools import lru_cache
+from functools import cache, lru_cache
 
 from swimnomad.base.names import Value
 
@@ -146,6 +146,7 @@ def upper_bound(happened: int, count: int, confidence: float) -> float:
     return _bisect(is_too_high, 1.0)
 
 
+@cache
 def gamma_quantile(shape: int, share: float) -> float:
     """Return the `share` quantile of the gamma distribution with this shape and scale 1."""
 

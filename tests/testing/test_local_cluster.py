@@ -20,7 +20,7 @@ LIMIT = 60.0
 async def test_departed_agent_is_marked_left_and_can_rejoin() -> None:
     """region-21"""
     with trio.fail_after(LIMIT):
-        async with local_cluster(2, elects=False) as cluster:
+        async with local_cluster(2) as cluster:
             await cluster.leave("s2")
             await cluster.wait_until(lambda: cluster.statuses("s1")["s2"] == "left")
             assert cluster.names == ["s1"]
@@ -48,7 +48,7 @@ async def test_membership_converges_at_start_despite_missed_gossip() -> None:
 
 async def test_partition_separates_agents_until_healed() -> None:
     with trio.fail_after(LIMIT):
-        async with local_cluster(3, scale=0.2, elects=False) as cluster:
+        async with local_cluster(3, scale=0.2) as cluster:
             cluster.partition("s3")
             await cluster.wait_until(
                 lambda: cluster.statuses("s1")["s3"] == cluster.statuses("s3")["s1"] == "failed"
@@ -56,6 +56,7 @@ async def test_partition_separates_agents_until_healed() -> None:
             assert cluster.statuses("s1")["s2"] == "alive"
             await cluster.heal()
             assert cluster.statuses("s1") == {"s1": "alive", "s2": "alive", "s3": "alive"}
+            await cluster.wait_until(lambda: cluster.leader is not None)
 
 
 async def test_cluster_starts_converged_with_overridden_configuration() -> None:

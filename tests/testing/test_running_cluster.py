@@ -79,6 +79,7 @@ def test_pytest_fixture_follows_cluster_marker(tmp_path: Path) -> None:
     assert "2 passed" in done.stdout, done.stdout + done.stderr
 
 
+@pytest.mark.long
 def test_partitioned_client_node_goes_down_and_recovers_after_restart() -> None:
     with running_cluster(1, clients=1) as cluster, httpx.Client(timeout=30, verify=False) as http:
 

@@ -99,7 +99,7 @@ async def test_slow_reader_loses_lines_and_gets_drop_notice() -> None:
     async with open_agent(server_config("s1")) as agent, reading(agent, "plain=1") as stream:
         with trio.fail_after(PATIENCE):
             await until(lambda: bool(agent.log.readers))
-            for _ in range(8):  # 8 MB, enough to overflow both socket buffers
+            for _ in range(20):  # 20 MB, enough to overflow both socket buffers
                 for _ in range(LINES_MAX):
                     agent.log.write(Level.WARN, "test", "x" * 2000)
                 await trio.lowlevel.checkpoint()

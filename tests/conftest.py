@@ -65,16 +65,23 @@ def pytest_collection(session: pytest.Session) -> None:
                 importlib.import_module(".".join(path.relative_to(root).with_suffix("").parts))
 
 
-@pytest.hookimpl(specname="pytest_collection_modifyitems")
+@pytest.hookimpl(specname="pytest_collection_modifyitems", trylast=True)
 def pytest_balance_workers(config: pytest.Config, items: list[pytest.Item]) -> None:
     """Order the tests so that pytest-xdist workers keep the CPUs busy until the end.
 
-    Long tests run first. Files are shuffled in a fixed order, because tests that wait for timers
+    Each worker starts with an equal slice of the list, and the long tests are spread over the
+    starts of these slices. Files are shuffled in a fixed order, because tests that wait for timers
     are concentrated in a few directories.
     """
-    if hasattr(config, "workerinput"):
-        items.sort(key=lambda item: zlib.crc32(item.nodeid.partition("::")[0].encode()))
-        items.sort(key=lambda item: item.get_closest_marker("long") is None)
+    if not hasattr(config, "workerinput"):
+        return
+    total, workers = len(items), config.workerinput["workercount"]
+    items.sort(key=lambda item: zlib.crc32(item.nodeid.partition("::")[0].encode()))
+    long = [item for item in items if item.get_closest_marker("long")]
+    items[:] = [item for item in items if not item.get_closest_marker("long")]
+    for worker in range(workers):
+        start = worker * total // workers
+        items[start:start] = long[worker::workers]
 
 
 def pytest_collection_finish() -> None:

@@ -51,7 +51,7 @@ def pytest_collection(session: pytest.Session) -> None:
     Every worker imports all test files, which must be compiled on the first run. Starting
     with different files lets the workers share that work through the bytecode cache.
     """
-    gc.disable()  # Until collection has finished; almost all objects created by then stay alive.
+    gc.disable()  # Importing the tests creates many objects, but almost no garbage.
     worker = getattr(session.config, "workerinput", None)
     if worker is None:
         return

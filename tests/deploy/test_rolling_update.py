@@ -15,6 +15,7 @@ READY_MAX = 45.0
 """Timeout in seconds. Autopilot runs every 10 s; a name conflict takes 95 s or more."""
 
 
+@pytest.mark.long
 def test_pods_are_replaced_without_losing_the_leader(tmp_path: Path) -> None:
     steps = measure(tmp_path)
     assert steps["rolling_update"]["without_leader"] <= WITHOUT_LEADER_MAX

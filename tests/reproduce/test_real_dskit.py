@@ -32,6 +32,7 @@ def test_median_is_within_25_percent_of_recorded_runs(name, seeds):
 
 @pytest.mark.live
 @pytest.mark.needs("dskit-node", "namespaces", "ip", "nft")
+@pytest.mark.long
 def test_probe_failures_under_loss_roughly_match_dskit():
     loss = EXPERIMENTS["loss"]
     short = replace(loss, scenario=loss.scenario.replace("duration: 130s", "duration: 90s"))

@@ -295,7 +295,7 @@ def test_crashed_core_is_reported_and_gets_no_more_input() -> None:
     assert cores[1].inputs == inputs
 
 
-def test_rejecting_a_non_command_input_counts_as_exception() -> None:
+def test_usage_error_during_gossip_violates_the_raises_invariant() -> None:
     cores: list[Raiser] = []
 
     def make(spec: NodeSpec, rng: random.Random) -> GossipCore:

@@ -15,5 +15,6 @@ def oracle(tmp_path_factory):
 
 
 @pytest.mark.parametrize("name", COMPARISONS)
+@pytest.mark.long
 def test_simulator_agrees_with_memberlist(oracle, name):
     assert [row for row in compare(oracle, COMPARISONS[name]) if not row.passes] == []

@@ -293,7 +293,7 @@ async def test_host_names_are_resolved_and_ips_pass_through() -> None:
             assert await agent.services.resolve("127.0.0.9", 4648) == ["127.0.0.9"]
             assert await agent.services.resolve("localhost", 4648)
             with pytest.raises(OSError, match=r"known|resolution|address"):
-                await agent.services.resolve("no.such.host.invalid", 4648)
+                await agent.services.resolve("no such host", 4648)  # fails without a DNS query
 
 
 async def test_peers_see_the_advertised_address() -> None:

@@ -46,7 +46,7 @@ class OrdinaryUser:
 
 @contextmanager
 def ordinary_user():
-    with TemporaryDirectory() as home:  # Only its owner can enter pytest's tmp_path.
+    with TemporaryDirectory() as home:  # pytest creates tmp_path with mode 0700.
         yield OrdinaryUser(Path(home))
 
 

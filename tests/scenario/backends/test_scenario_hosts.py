@@ -88,6 +88,7 @@ def test_real_serf_agents_support_the_same_steps_and_faults() -> None:
 
 @pytest.mark.live
 @pytest.mark.needs("namespaces", "ip", "nft", "serf", "cpu groups")
+@pytest.mark.long
 def test_cpu_starved_agents_are_marked_failed_and_recover() -> None:
     result = run(
         """

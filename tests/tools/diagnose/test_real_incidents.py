@@ -89,6 +89,7 @@ def test_inferred_faults_approximate_injected_faults():
 
 
 @pytest.mark.needs("consul", "namespaces", "time")
+@pytest.mark.long
 def test_live_consul_incident_is_diagnosed(tmp_path):
     result = diagnose(record("udp", tmp_path))
     assert result.is_top_right, str(result)

@@ -26,7 +26,7 @@ def process_of(number: int) -> int:
 
 
 def fail(kind: str) -> object:
-    """Fail in the way that `kind` selects."""
+    """Simulate the failure mode given by `kind`."""
     match kind:
         case "refused":
             raise ConfigError("nodes: found 0: allowed is 1 and more")

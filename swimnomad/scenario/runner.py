@@ -21,7 +21,7 @@ from swimnomad.scenario.results.executed import ExecutedStep
 from swimnomad.scenario.results.summary import Summary
 from swimnomad.scenario.runtime.agenda import Agenda
 from swimnomad.scenario.runtime.availability import with_availability
-from swimnomad.scenario.runtime.backend import Backend
+from swimnomad.scenario.runtime.backend import Backend, IdleSkipping, ability
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.fault_log import NETWORK_LOSS, Fault
 from swimnomad.scenario.runtime.kinds import Condition, Scenario, TimedStep
@@ -148,7 +148,7 @@ class Runner:
         await self._context.lasting.install_network(scenario.network)
         for number in range(len(scenario.network.stalls)):
             StallSource(scenario.network, number, self._context.lasting, self._seed).plan()
-        if scenario.skip_idle:
+        if scenario.skip_idle and isinstance(backend, IdleSkipping):
             self._idle = backend.skip_idle()
         if scenario.settle:
             await self.wait_until(self._origin)
@@ -422,7 +422,7 @@ class Runner:
         due = self._checker.next_deadline(), max(self._agenda.next_time, backend.now)
         if self._is_idle():
             pause = POLL if self._checker.needs_polling() else DURATION_MAX
-            await backend.wait_while(
+            await ability(backend, IdleSkipping).wait_while(
                 self._is_idle, self._snap(min(limit, backend.now + pause, *due))
             )
         else:

@@ -1,27 +1,6 @@
 // A node's condition over time: its process state and the faults injected into it.
 
-/**
- * Steps that leave the process running, keyed by their name in scenario files. `look` selects the
- * colour. Steps with `isInstant` have no duration.
- */
-export const FAULTS = new Map([
-  ["partition", { label: "partitioned", look: "cut" }],
-  ["block", { label: "blocked", look: "cut" }],
-  ["stall", { label: "network stall", look: "link" }],
-  ["loss", { label: "packet loss", look: "link" }],
-  ["latency", { label: "added latency", look: "link" }],
-  ["duplicate", { label: "duplicate packets", look: "link" }],
-  ["reorder", { label: "reordered packets", look: "link" }],
-  ["corrupt", { label: "corrupt packets", look: "link" }],
-  ["flood", { label: "packet flood", look: "link" }],
-  ["starve", { label: "starved", look: "host" }],
-  ["skew", { label: "clock skew", look: "host" }],
-  ["disk", { label: "disk fault", look: "host" }],
-  ["conflict", { label: "name conflict", look: "host" }],
-  ["force-leave", { label: "force-leave", look: "host", isInstant: true }],
-  ["prune", { label: "prune", look: "host", isInstant: true }],
-  ["announce", { label: "forged members", look: "host", isInstant: true }],
-]);
+import { FAULTS } from "./faults.js";
 
 const ISOLATED = FAULTS.get("partition");
 

@@ -1,7 +1,8 @@
 // Parses a run record into the data that the charts need. A record is a header, one array
 // `[time, kind, …]` per event, and a trailer. Unknown kinds are skipped.
 
-import { FAULTS, faultsAt } from "./conditions.js";
+import { faultsAt } from "./conditions.js";
+import { FAULTS } from "./faults.js";
 
 // Control and bidirectional characters could hide or reorder text, so they are shown as codes.
 const HIDDEN = /[\u0000-\u001f\u007f-\u009f\u061c\u200b-\u200f\u2028-\u202e\u2060-\u2069\ufeff]/g;

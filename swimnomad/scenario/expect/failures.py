@@ -6,6 +6,7 @@ import math
 from typing import ClassVar, Literal
 
 from swimnomad.scenario.expect.views import one_node
+from swimnomad.scenario.results.flap_text import describe_flaps
 from swimnomad.scenario.runtime.check_context import (
     Judgement,
     Scene,
@@ -16,7 +17,6 @@ from swimnomad.scenario.runtime.check_context import (
 )
 from swimnomad.scenario.runtime.facts import Report
 from swimnomad.scenario.runtime.fault_log import ENDS_PROCESS
-from swimnomad.scenario.runtime.flap_text import describe_flaps
 from swimnomad.scenario.runtime.kinds import CheckKind, Expectation, Survey, TimedStep
 from swimnomad.scenario.runtime.outages import Outage
 from swimnomad.scenario.spec.cluster import Targets
@@ -40,6 +40,7 @@ class DetectedCheck(CheckKind, tag="detected"):
     Requires `within`.
     """
 
+    IS_UNIVERSAL: ClassVar[bool] = True
     SHORT: ClassVar[str] = "of"
     NEEDS_TWO: ClassVar[bool] = True
     of: Targets = ()
@@ -148,6 +149,7 @@ class FlapsCheck(CheckKind, tag="flaps"):
     This includes paused, starved and leaving nodes, but not nodes across a partition.
     """
 
+    IS_UNIVERSAL: ClassVar[bool] = True
     KIND: ClassVar = "count"
     SHORT: ClassVar[str] = "max"
     NEEDS_TWO: ClassVar[bool] = True
@@ -181,6 +183,7 @@ class FalsePositivesCheck(CheckKind, tag="false-positives"):
     A node that was recently paused, partitioned, blocked or restarted does not count: use `flaps`.
     """
 
+    IS_UNIVERSAL: ClassVar[bool] = True
     KIND: ClassVar = "count"
     SHORT: ClassVar[str] = "max"
     NEEDS_TWO: ClassVar[bool] = True
@@ -215,6 +218,7 @@ class DisseminationCheck(CheckKind, tag="dissemination"):
     If `of` selects several nodes, this applies to each of them.
     """
 
+    IS_UNIVERSAL: ClassVar[bool] = True
     KIND: ClassVar = "story"
     NEEDS_TWO: ClassVar[bool] = True
     of: str

@@ -8,7 +8,7 @@ from typing import ClassVar
 
 from swimnomad.base.suggestions import choices
 from swimnomad.nomad.config.gossip_settings import gossip_settings
-from swimnomad.scenario.runtime.backend import Usage
+from swimnomad.scenario.runtime.backend import Inspection, Usage, ability
 from swimnomad.scenario.runtime.check_context import Judgement, Scene, TargetNodes, named, some
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.kinds import CheckKind, Expectation, Survey, TimedStep
@@ -181,8 +181,8 @@ class QueryAnsweredCheck(ArrivalCheck, tag="query-answered", rename={"by": "by"}
 class NoErrorsCheck(CheckKind, tag="no-errors"):
     """No node has dropped a message or seen a name conflict. Real agents do not report drops."""
 
+    NEEDS: ClassVar = Inspection
     KIND: ClassVar = "count"
-    LIVE: ClassVar[bool] = False
     EXPECTED: ClassVar[str] = "no errors"
 
     def begin(self, scene: Scene) -> None:
@@ -247,17 +247,19 @@ class HealthScoreCheck(CheckKind, tag="health-score"):
 class InvariantsCheck(CheckKind, tag="invariants"):
     """No protocol invariant is violated. They are checked after every input of every node."""
 
+    NEEDS: ClassVar = Inspection
     KIND: ClassVar = "count"
-    LIVE: ClassVar[bool] = False
     EXPECTED: ClassVar[str] = "no invariant is violated"
 
     def begin(self, scene: Scene) -> None:
         """Start counting. A check from time 0 also covers the boot of the cluster."""
         super().begin(scene)
-        self._before = len(scene.backend.violations()) if scene.start > 0 else 0
+        self._before = (
+            len(ability(scene.backend, Inspection).violations()) if scene.start > 0 else 0
+        )
 
     def _found(self) -> Sequence[str]:
-        return self.scene.backend.violations()[self._before :]
+        return ability(self.scene.backend, Inspection).violations()[self._before :]
 
     async def judge(self) -> Judgement:
         """Evaluate the check against the current count."""

@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from collections.abc import Set as AbstractSet
 from typing import ClassVar
 
-from swimnomad.scenario.runtime.backend import RaftInfo
+from swimnomad.scenario.runtime.backend import RaftAccess, RaftInfo, ability
 from swimnomad.scenario.runtime.check_context import (
     Judgement,
     Scene,
@@ -45,6 +45,7 @@ class LeaderCheck(CheckKind, tag="leader"):
     With `none: true`, none of them knows a leader. `seen-by` is often `not of` a partition step.
     """
 
+    NEEDS: ClassVar = RaftAccess
     KIND: ClassVar = "state"
     NEEDS_RAFT: ClassVar[bool] = True
     by: Targets = ("*",)
@@ -87,7 +88,7 @@ class LeaderCheck(CheckKind, tag="leader"):
     async def judge(self) -> Judgement:
         facts, backend = self.scene.facts, self.scene.backend
         asked = [name for name in facts.running_servers if name in self._by]
-        views = await backend.raft_views(asked)
+        views = await ability(backend, RaftAccess).raft_views(asked)
         self._leaders, self._wrong = [], []
         for servers in facts.groups(asked):
             self._look(servers, views)
@@ -132,6 +133,7 @@ class PeersCheck(CheckKind, tag="peers"):
     As in Nomad, without `cleanup` a dead server remains a peer until it is forced out.
     """
 
+    NEEDS: ClassVar = RaftAccess
     KIND: ClassVar = "state"
     IS_COSTLY: ClassVar[bool] = True
     NEEDS_TWO: ClassVar[bool] = True
@@ -154,7 +156,7 @@ class PeersCheck(CheckKind, tag="peers"):
     async def judge(self) -> Judgement:
         scene, facts = self.scene, self.scene.facts
         running = facts.running_servers
-        views = await scene.backend.raft_views(running)
+        views = await ability(scene.backend, RaftAccess).raft_views(running)
         paused = {name for name, life in facts.lives.items() if life == "paused"}
         self._wrong = [
             (name, "", difference)
@@ -241,6 +243,7 @@ class LinearizableCheck(WritesCheck, tag="linearizable"):
 class NoLostWritesCheck(WritesCheck, tag="no-lost-writes"):
     """Every acknowledged write is stored exactly once, and no failed write is stored."""
 
+    NEEDS: ClassVar = RaftAccess
     EXPECTED: ClassVar[str] = (
         "every acknowledged write is stored once, and no failed write is stored"
     )
@@ -269,7 +272,7 @@ class NoLostWritesCheck(WritesCheck, tag="no-lost-writes"):
                 return TokenAnswer(AccessOutcome.NOT_DONE, why="there is no leader")
             await backend.wait_until(backend.now + LOOK_INTERVAL)
         answers: list[TokenAnswer] = []
-        backend.ask(leader, TokenRequest("list"), answers.append)
+        ability(backend, RaftAccess).ask(leader, TokenRequest("list"), answers.append)
         limit = backend.now + 2 * ANSWER_TIME
         while not answers and backend.now < limit:
             await backend.wait_until(backend.now + LOOK_INTERVAL)

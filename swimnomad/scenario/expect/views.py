@@ -34,6 +34,7 @@ Pair = tuple[str, str]
 class ConvergedCheck(CheckKind, tag="converged"):
     """Every running node lists exactly the running nodes as alive, at their current addresses."""
 
+    IS_UNIVERSAL: ClassVar[bool] = True
     KIND: ClassVar = "state"
     NEEDS_TWO: ClassVar[bool] = True
     HAS_BOUND: ClassVar[bool] = True
@@ -59,6 +60,7 @@ class ConvergedCheck(CheckKind, tag="converged"):
 class AgreeCheck(CheckKind, tag="agree"):
     """All running nodes have the same member list: names, statuses, and addresses of live nodes."""
 
+    IS_UNIVERSAL: ClassVar[bool] = True
     KIND: ClassVar = "state"
     IS_COSTLY: ClassVar[bool] = True
     NEEDS_TWO: ClassVar[bool] = True
@@ -136,6 +138,7 @@ class StatusCheck(CheckKind, tag="status"):
     The statuses are `alive`, `failed`, `left` and `none` (not listed).
     """
 
+    IS_UNIVERSAL: ClassVar[bool] = True
     KIND: ClassVar = "state"
     of: Targets
     seen: tuple[View, ...]
@@ -202,6 +205,7 @@ class TransitionsCheck(CheckKind, tag="transitions"):
     The first status is the one at the start of the check.
     """
 
+    IS_UNIVERSAL: ClassVar[bool] = True
     KIND: ClassVar = "story"
     NEEDS_TWO: ClassVar[bool] = True
     of: str

@@ -13,6 +13,7 @@ from pathlib import Path
 from swimnomad.scenario.expect import CHECKS
 from swimnomad.scenario.files.schema import schema_text
 from swimnomad.scenario.runtime.kinds import CheckKind, StepKind
+from swimnomad.scenario.spec.capabilities import supports
 from swimnomad.scenario.steps import STEPS
 
 DOCS = Path(__file__).resolve().parents[3] / "docs"
@@ -32,7 +33,7 @@ def _table(what: str, file: str | None) -> str:
     for word, kind in known.items():
         if file is None or kind.__module__.endswith(f".{file}"):
             entry = " ".join((inspect.getdoc(kind) or "").split())
-            live = "yes" if kind.LIVE is True else kind.LIVE or "no"
+            live = getattr(kind, "LIVE", "yes") if supports("hosts", kind.NEEDS) else "no"
             rows.append(f"| `{word}` | {entry} | {live} |")
     return "\n".join(rows) + "\n"
 

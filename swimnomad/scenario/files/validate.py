@@ -40,7 +40,7 @@ from swimnomad.scenario.runtime.kinds import (
     Survey,
     TimedStep,
 )
-from swimnomad.scenario.spec.capabilities import capabilities
+from swimnomad.scenario.spec.capabilities import supports
 from swimnomad.scenario.spec.problem import Problem, Problems, key_of
 from swimnomad.scenario.spec.targets import (
     CLIENTS,
@@ -179,10 +179,10 @@ class _Validator(Survey):
 
     def _requirements(self, args: StepKind | CheckKind, word: str, key: str) -> Problems:
         """Yield errors for what a step or check needs from the backend, product and cluster."""
-        if not (args.LIVE or capabilities(self.on).has_all_steps):
+        if not supports(self.on, args.NEEDS):
             yield Problem(key, f"not supported on {self.on}")
         product = self.cluster.definition
-        if lacking := list(unsupported(self._programs, word, key)):
+        if not args.IS_UNIVERSAL and (lacking := list(unsupported(self._programs, word, key))):
             yield from lacking
         elif args.NEEDS_SERF and not product.serf:
             yield Problem(key, f"{word} requires Serf, which {product.title} does not use")

@@ -18,15 +18,6 @@ from swimnomad.scenario.spec.targets import matching
 from swimnomad.scenario.spec.validate_cluster import no_clients
 from swimnomad.sim.tcp_packets import TCP_TYPES
 
-UNIVERSAL = frozenset(
-    {
-        *("kill", "restart", "leave", "pause", "resume", "churn", "starve", "flood"),
-        *("partition", "loss", "latency", "duplicate", "reorder", "corrupt", "block", "stall"),
-        *("heal", "repeat", "rolling", "converged", "agree", "status", "transitions"),
-        *("detected", "flaps", "false-positives", "dissemination"),
-    }
-)
-"""The steps and checks that need only a process, a host and a member list."""
 _ONLY_PRODUCTS = ("binary", "args")
 _ONLY_COMMANDS = ("port", "members", "leader", "leave-signal")
 _URL = re.compile(r"http://\{address\}(:\d{1,5})?([/?]\S*)?")
@@ -34,7 +25,7 @@ _URL = re.compile(r"http://\{address\}(:\d{1,5})?([/?]\S*)?")
 
 def unsupported(programs: Sequence[Program], word: str, key: str) -> Problems:
     """Yield an error if one of the programs lacks a step, a check or a `cluster` key."""
-    for program in () if word in UNIVERSAL else programs:
+    for program in programs:
         is_own = program.definition is OWN_AGENT.definition
         if not is_own and word not in program.features:
             needs_leader = program.command and word in ("raft", "leader", "peers")

@@ -14,11 +14,11 @@ from swimnomad.scenario.results.availability import (
     was_unavailable,
 )
 from swimnomad.scenario.results.executed import ExecutedStep, describe_nodes, describe_steps
+from swimnomad.scenario.results.flap_text import FAULT_NOUNS, describe_flaps
 from swimnomad.scenario.runtime.agent_warnings import WARNING_TEXTS
 from swimnomad.scenario.runtime.check_context import wrong_views
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.fault_log import ENDS_PROCESS, NETWORK_LOSS
-from swimnomad.scenario.runtime.flap_text import FAULT_NOUNS, describe_flaps
 from swimnomad.scenario.runtime.kinds import Scenario
 from swimnomad.scenario.runtime.linearizability import AccessOutcome
 from swimnomad.scenario.runtime.result import Result

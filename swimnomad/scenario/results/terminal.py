@@ -8,8 +8,8 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from swimnomad.base.texts import printable
+from swimnomad.scenario.results.flap_text import flap_rows
 from swimnomad.scenario.runtime.agent_warnings import WARNING_TEXTS
-from swimnomad.scenario.runtime.flap_text import flap_rows
 from swimnomad.scenario.runtime.result import CheckResult, Result
 from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.scenario.spec.prose import plural

@@ -21,7 +21,7 @@ from swimnomad.base.faults import LinkFault
 from swimnomad.base.names import Value
 from swimnomad.errors import OperationError
 from swimnomad.scenario.runtime.agenda import Agenda
-from swimnomad.scenario.runtime.backend import Backend
+from swimnomad.scenario.runtime.backend import Backend, Clocks, Disks, Starvation, ability
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.fault_log import Fault
 from swimnomad.scenario.runtime.links import LinkRule, lossy_links, standing_rules
@@ -253,11 +253,15 @@ class LastingFaults:
             match fault:
                 case "starve":
                     if self.facts.lives[name] in ("running", "paused"):
-                        await self.backend.feed(name)
+                        await ability(self.backend, Starvation).feed(name)
                 case "disk":
-                    await self.backend.set_disk(name, crash="keep", full=False, slow=0.0)
+                    await ability(self.backend, Disks).set_disk(
+                        name, crash="keep", full=False, slow=0.0
+                    )
                 case "skew":
-                    await self.backend.skew(name, rate=1.0, jump=0.0, drift=0.0, every=0.0)
+                    await ability(self.backend, Clocks).skew(
+                        name, rate=1.0, jump=0.0, drift=0.0, every=0.0
+                    )
 
     def steps_in_force(self) -> dict[str, None]:
         """Return the IDs, or generated names, of the steps that have active faults."""

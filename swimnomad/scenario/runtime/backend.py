@@ -2,13 +2,16 @@
 
 The methods are async because real nodes take time. The simulator's methods never suspend, so
 `run_to_end` can drive the same runner in virtual time, without an event loop.
+
+Every backend implements `Backend`. The other protocols are optional: a step or check names the one
+that it uses as `NEEDS`, and is accepted on the backends whose class has its methods. A protocol
+that only one step uses is defined next to that step.
 """
 
 from __future__ import annotations
 
-import random
-from collections.abc import Callable, Coroutine, Mapping, Sequence
-from typing import TYPE_CHECKING, Any, Protocol, TypeVar
+from collections.abc import Callable, Coroutine, Sequence
+from typing import TYPE_CHECKING, Any, Protocol, TypeVar, cast, runtime_checkable
 
 from swimnomad.base.faults import Latency, LinkFault
 from swimnomad.base.names import Value
@@ -68,30 +71,12 @@ class Backend(Protocol):
         """Advance to `time`. Afterwards the facts include everything that nodes observed."""
         ...
 
-    def skip_idle(self) -> IdleSkipper | None:
-        """Skip idle time from now on; return None if this backend cannot."""
-        return None
-
-    async def wait_while(self, condition: Callable[[], bool], time: float) -> None:
-        """Advance to `time`, or until `condition` is false. Needed only with `skip_idle`."""
-        raise NotImplementedError
-
     def start_soon(self, action: Callable[[], Coroutine[Any, Any, None]]) -> None:
         """Run an action in the background. It is cancelled when the backend is closed."""
         ...
 
     def do_at(self, time: float, action: Callable[[], Coroutine[Any, Any, None]]) -> None:
         """Schedule an instantaneous action, which runs even while a step is in progress."""
-        ...
-
-    async def start(
-        self, name: str, settings: NodeSettings, region: str, join: Sequence[str], copy_of: str = ""
-    ) -> None:
-        """Boot a new node, with a copy of the disk of the server `copy_of` if that is given."""
-        ...
-
-    async def announce(self, name: str, count: int) -> None:
-        """Announce `count` nonexistent servers to a node, from outside the cluster."""
         ...
 
     async def restart(
@@ -114,10 +99,6 @@ class Backend(Protocol):
         """Make nodes leave gracefully, and wait until they have stopped."""
         ...
 
-    async def force_leave(self, by: str, name: str, *, prune: bool) -> None:
-        """Ask the node `by` to force a member to leave, and optionally to prune it."""
-        ...
-
     async def kill(self, name: str) -> None:
         """Kill a node's process."""
         ...
@@ -128,58 +109,6 @@ class Backend(Protocol):
 
     async def resume(self, name: str) -> None:
         """Resume a paused process."""
-        ...
-
-    async def set_tags(self, name: str, changes: Mapping[str, str], remove: Sequence[str]) -> None:
-        """Change a node's tags."""
-        ...
-
-    async def send_event(self, name: str, event: str, payload: bytes) -> None:
-        """Broadcast a user event."""
-        ...
-
-    async def query(self, name: str, query: str, payload: bytes, relay: int) -> None:
-        """Send a query to all nodes, and wait for its timeout."""
-        ...
-
-    async def change_keys(self, name: str, action: KeyAction, key: bytes) -> None:
-        """Change the keyring of all nodes; fail unless every node confirms it."""
-        ...
-
-    async def set_disk(self, name: str, *, crash: DiskCrash, full: bool, slow: float) -> None:
-        """Replace the faults of a node's disk; the arguments match the `disk` step."""
-        ...
-
-    async def starve(self, name: str, delay: Latency) -> None:
-        """Delay each input of a running node by a random sample of `delay`."""
-        ...
-
-    async def limit_cpu(self, name: str, share: float) -> None:
-        """Limit a running node's process to this fraction of one CPU."""
-        ...
-
-    async def feed(self, name: str) -> None:
-        """End a node's starvation and CPU limit, if it has any."""
-        ...
-
-    async def skew(
-        self, name: str, *, rate: float | None, jump: float, drift: float, every: float
-    ) -> None:
-        """Skew a node's clock; the arguments match the `skew` step."""
-        ...
-
-    async def start_twin(self, name: str, join: Sequence[str]) -> None:
-        """Boot a second node with the same name at another address."""
-        ...
-
-    async def kill_twin(self, name: str) -> None:
-        """Kill the second node that `start_twin` booted."""
-        ...
-
-    async def flood(
-        self, name: str, rate: int, size: int, duration: float, rng: random.Random
-    ) -> None:
-        """Start sending `rate` junk packets of `size` bytes per second, for `duration` seconds."""
         ...
 
     async def set_fault(self, name: str, fault_name: str, fault: LinkFault) -> None:
@@ -202,17 +131,6 @@ class Backend(Protocol):
         """Return a running node's local health score; 0 is healthy."""
         ...
 
-    async def raft_views(self, names: Sequence[str]) -> dict[str, RaftInfo]:
-        """Return the Raft state of running servers, skipping any that are unresponsive."""
-        ...
-
-    def ask(self, name: str, request: TokenRequest, then: Then, *, is_local: bool = False) -> None:
-        """Send a client request to a node, running or not, with a timeout of `ANSWER_TIME`.
-
-        A client that `is_local` is on the node's side of any partition.
-        """
-        ...
-
     async def usage(self) -> dict[str, Usage]:
         """Return the traffic of each node so far. Stopped nodes may be missing."""
         ...
@@ -229,13 +147,117 @@ class Backend(Protocol):
         """Return how long the machine's CPUs were saturated; None in virtual time."""
         return None
 
-    def violations(self) -> Sequence[str]:
-        """Return one line for each invariant violation so far; empty if none are checked."""
-        return ()
-
     def journal_sha256(self) -> str | None:
         """Return the hash of the run's journal, or None if it has none."""
         return None
+
+
+@runtime_checkable
+class SerfRequests(Protocol):
+    """A backend that can send Serf's requests to its nodes."""
+
+    async def force_leave(self, by: str, name: str, *, prune: bool) -> None:
+        """Ask the node `by` to force a member to leave, and optionally to prune it."""
+        ...
+
+    async def send_event(self, name: str, event: str, payload: bytes) -> None:
+        """Broadcast a user event."""
+        ...
+
+    async def query(self, name: str, query: str, payload: bytes, relay: int) -> None:
+        """Send a query to all nodes, and wait for its timeout."""
+        ...
+
+    async def change_keys(self, name: str, action: KeyAction, key: bytes) -> None:
+        """Change the keyring of all nodes; fail unless every node confirms it."""
+        ...
+
+
+@runtime_checkable
+class RaftAccess(Protocol):
+    """A backend that can query Raft servers, and send them client requests."""
+
+    async def raft_views(self, names: Sequence[str]) -> dict[str, RaftInfo]:
+        """Return the Raft state of running servers, skipping any that are unresponsive."""
+        ...
+
+    def ask(self, name: str, request: TokenRequest, then: Then, *, is_local: bool = False) -> None:
+        """Send a client request to a node, running or not, with a timeout of `ANSWER_TIME`.
+
+        A client that `is_local` is on the node's side of any partition.
+        """
+        ...
+
+
+@runtime_checkable
+class Growth(Protocol):
+    """A backend that can add nodes."""
+
+    async def start(
+        self, name: str, settings: NodeSettings, region: str, join: Sequence[str], copy_of: str = ""
+    ) -> None:
+        """Boot a new node, with a copy of the disk of the server `copy_of` if that is given."""
+        ...
+
+
+@runtime_checkable
+class Starvation(Protocol):
+    """A backend that can delay the work of a node."""
+
+    async def starve(self, name: str, delay: Latency) -> None:
+        """Delay each input of a running node by a random sample of `delay`."""
+        ...
+
+    async def feed(self, name: str) -> None:
+        """End a node's starvation and CPU limit, if it has any."""
+        ...
+
+
+@runtime_checkable
+class Clocks(Protocol):
+    """A backend that controls its nodes' clocks."""
+
+    async def skew(
+        self, name: str, *, rate: float | None, jump: float, drift: float, every: float
+    ) -> None:
+        """Skew a node's clock; the arguments match the `skew` step."""
+        ...
+
+
+@runtime_checkable
+class Disks(Protocol):
+    """A backend that controls its nodes' disks."""
+
+    async def set_disk(self, name: str, *, crash: DiskCrash, full: bool, slow: float) -> None:
+        """Replace the faults of a node's disk; the arguments match the `disk` step."""
+        ...
+
+
+@runtime_checkable
+class Inspection(Protocol):
+    """A backend that sees every input of every node, and so every error."""
+
+    def violations(self) -> Sequence[str]:
+        """Return one line for each invariant violation so far; empty if none are checked."""
+        ...
+
+
+@runtime_checkable
+class IdleSkipping(Protocol):
+    """A backend that can skip the time in which nothing changes."""
+
+    def skip_idle(self) -> IdleSkipper:
+        """Skip idle time from now on."""
+        ...
+
+    async def wait_while(self, condition: Callable[[], bool], time: float) -> None:
+        """Advance to `time`, or until `condition` is false."""
+        ...
+
+
+def ability(backend: Backend, kind: Callable[..., T]) -> T:
+    """Return a backend as one of the optional protocols, which validation has found in it."""
+    return cast("T", backend)
 
 
 def run_to_end(coroutine: Coroutine[Any, Any, T]) -> T:

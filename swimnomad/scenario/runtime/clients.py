@@ -15,7 +15,7 @@ from collections.abc import Sequence
 
 import msgspec
 
-from swimnomad.scenario.runtime.backend import Backend
+from swimnomad.scenario.runtime.backend import Backend, RaftAccess, ability
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.linearizability import AccessKind, AccessOutcome, KeyAccess
 from swimnomad.scenario.runtime.observer import OperationEnded
@@ -117,7 +117,7 @@ class Clients:
         self._ask(server, request, then)
 
     def _ask(self, node: str, request: TokenRequest, then: Then) -> None:
-        self._backend.ask(node, request, then, is_local=self._is_local)
+        ability(self._backend, RaftAccess).ask(node, request, then, is_local=self._is_local)
 
     def _finish(self, server: str, access: KeyAccess, outcome: AccessOutcome) -> None:
         """Report a completed operation to the observer, and free its client."""

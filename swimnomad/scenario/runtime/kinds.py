@@ -9,7 +9,7 @@ import math
 from collections.abc import Mapping, Sequence
 from copy import copy
 from types import ModuleType
-from typing import ClassVar, Literal, Self, TypeVar
+from typing import ClassVar, Literal, NamedTuple, Self, TypeVar
 
 import msgspec
 
@@ -32,6 +32,14 @@ def _key(field: str) -> str:
     return "for" if field == "lasting" else field.replace("_", "-")
 
 
+class Look(NamedTuple):
+    """The appearance of a fault on a page. An instant fault has no duration."""
+
+    label: str
+    colour: Literal["cut", "link", "host"]
+    is_instant: bool = False
+
+
 class StepKind(Value, frozen=True, rename=_key):
     """Base class for steps. It defines their arguments, validation and execution.
 
@@ -42,7 +50,15 @@ class StepKind(Value, frozen=True, rename=_key):
     SHORT: ClassVar[str] = ""
     """The argument that can be given without its name, as in `kill: node-3`."""
     LIVE: ClassVar[str] = "yes"
-    """How the step works on real agents, for the docs; empty if it is simulator-only."""
+    """How the step works on real agents, for the docs."""
+    NEEDS: ClassVar[type | None] = None
+    """The optional protocol that the backend must implement; see `backend.py`."""
+    IS_UNIVERSAL: ClassVar[bool] = False
+    """Whether the step works on any program, since it needs only a process and a host."""
+    NOUN: ClassVar[str] = ""
+    """The step's fault in a sentence, such as `a packet flood`."""
+    LOOK: ClassVar[Look | None] = None
+    """How pages show the fault on a node; None if the step changes the state of its process."""
     RANGES: ClassVar[Mapping[str, tuple[int, int]]] = {}
     """The minimum and maximum of each integer argument."""
     ENDED_BY: ClassVar[str] = ""
@@ -137,8 +153,10 @@ class CheckKind(msgspec.Struct, dict=True, rename={"seen": "as", "by": "seen-by"
 
     SHORT: ClassVar[str] = ""
     """The argument that can be given without its name, as in `event-delivered: deploy`."""
-    LIVE: ClassVar[bool] = True
-    """Whether real agents support the check."""
+    NEEDS: ClassVar[type | None] = None
+    """The optional protocol that the backend must implement; see `backend.py`."""
+    IS_UNIVERSAL: ClassVar[bool] = False
+    """Whether the check works on any program, since it needs only member lists."""
     KIND: ClassVar[Literal["state", "news", "story", "count", ""]] = ""
     """What is checked: the current state, an arrival (`news`), a sequence (`story`), or a count
     that only grows. Steps can wait for the first two; the first three need time to pass."""

@@ -12,7 +12,7 @@ import msgspec
 from swimnomad.errors import UsageError
 from swimnomad.scenario.runtime.active_faults import LastingFaults
 from swimnomad.scenario.runtime.agenda import Agenda
-from swimnomad.scenario.runtime.backend import Backend
+from swimnomad.scenario.runtime.backend import Backend, Growth, RaftAccess, ability
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.observer import Life
 from swimnomad.scenario.spec.cluster import NodeSettings, ScenarioCluster
@@ -108,7 +108,7 @@ class StepContext:
             facts.places.servers.add(name)
         seeds = self.seeds(name) if joins else []
         facts.set_lives(self.backend.now, {name: "running"})
-        await self.backend.start(name, settings, region, seeds, copy_of)
+        await ability(self.backend, Growth).start(name, settings, region, seeds, copy_of)
         await self.lasting.node_runs(name)
 
     async def settled(self, args: Args) -> Args:
@@ -154,6 +154,6 @@ async def leading(backend: Backend, names: Sequence[str]) -> str | None:
 
     A partitioned leader may briefly still claim to lead, so the highest term wins.
     """
-    views = await backend.raft_views(names)
+    views = await ability(backend, RaftAccess).raft_views(names)
     claims = [(view.term, name) for name, view in views.items() if view.leader == name]
     return max(claims)[1] if claims else None

@@ -1,12 +1,13 @@
 """The backends that a scenario can run on, and the features that each one supports.
 
-The table is separate from the backends' code so that a file can be validated without importing
-NumPy, trio or a container client.
+Which steps and checks a backend supports follows from the methods of its class; see `supports`. The
+table has the other facts, so that they can be read without importing NumPy or trio.
 """
 
 from __future__ import annotations
 
 from collections.abc import Mapping
+from pkgutil import resolve_name
 
 from swimnomad.base.names import Value
 from swimnomad.scenario.spec.quantities import LOCAL_NODES_MAX, NODES_MAX
@@ -16,6 +17,8 @@ from swimnomad.sim.model.limits import MEMBERS_MAX, MEMBERS_MIN
 class Capabilities(Value, frozen=True, kw_only=True):
     """The features of one backend. The defaults describe real agents."""
 
+    implementation: str = "agents.backend:AgentsBackend"
+    """The module, below `scenario.backends`, and the name of the backend's class."""
     nodes_min: int = 1
     nodes_max: int = NODES_MAX
     is_simulated: bool = False
@@ -24,14 +27,10 @@ class Capabilities(Value, frozen=True, kw_only=True):
     """Whether every node runs the protocol code, which is required for events and records."""
     has_journal: bool = False
     """Whether a run produces a single journal that can be replayed."""
-    has_all_steps: bool = False
-    """Whether it supports the steps, checks and options that real agents cannot perform."""
     simulates_links: bool = False
     """Whether links have their own queues, which bandwidth limits require."""
     has_tcp_loss: bool = True
     """Whether packet loss can be applied to TCP only."""
-    has_cpu_limits: bool = False
-    """Whether a node can be limited to a fraction of a CPU."""
     runs_programs: bool = False
     """Whether nodes can run programs other than swimnomad's agent."""
     has_node_settings: bool = False
@@ -42,24 +41,24 @@ class Capabilities(Value, frozen=True, kw_only=True):
 
 CAPABILITIES: Mapping[str, Capabilities] = {
     "sim": Capabilities(
+        implementation="sim.backend:SimBackend",
         is_simulated=True,
         has_journal=True,
-        has_all_steps=True,
         has_node_settings=True,
         simulates_links=True,
-        has_cpu_limits=True,
         exposes_api=False,
     ),
     "live": Capabilities(nodes_max=LOCAL_NODES_MAX, has_tcp_loss=False),
     "hosts": Capabilities(
+        implementation="hosts.program_backend:HostsBackend",
         nodes_max=LOCAL_NODES_MAX,
-        has_cpu_limits=True,
         runs_programs=True,
         has_node_settings=True,
         exposes_api=False,
     ),
     "compose": Capabilities(),
     "model": Capabilities(
+        implementation="model.backend:ModelBackend",
         nodes_min=MEMBERS_MIN,
         nodes_max=MEMBERS_MAX,
         is_simulated=True,
@@ -79,3 +78,9 @@ def capabilities(backend: str) -> Capabilities:
     The loader rejects scenarios for unknown backends.
     """
     return CAPABILITIES.get(backend, _OTHER)
+
+
+def supports(backend: str, protocol: type | None) -> bool:
+    """Return whether a backend implements an optional protocol. This imports the backend."""
+    path = f"swimnomad.scenario.backends.{capabilities(backend).implementation}"
+    return protocol is None or issubclass(resolve_name(path), protocol)

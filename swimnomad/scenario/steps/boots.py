@@ -11,10 +11,11 @@ from msgspec.structs import replace
 from swimnomad.base.suggestions import choices
 from swimnomad.errors import UsageError
 from swimnomad.scenario.products.swimnomad_agent import SWIMNOMAD
+from swimnomad.scenario.runtime.backend import Growth
 from swimnomad.scenario.runtime.kinds import NodeStep, Survey
 from swimnomad.scenario.runtime.observer import Life
 from swimnomad.scenario.runtime.step_context import StepContext
-from swimnomad.scenario.spec.capabilities import capabilities
+from swimnomad.scenario.spec.capabilities import capabilities, supports
 from swimnomad.scenario.spec.cluster import NodeSettings
 from swimnomad.scenario.spec.problem import Problem, Problems
 from swimnomad.scenario.spec.prose import listed
@@ -74,7 +75,7 @@ class StartStep(BootStep, frozen=True, tag="start"):
     Clusters of real agents have a fixed size.
     """
 
-    LIVE: ClassVar[str] = ""
+    NEEDS: ClassVar = Growth
     ENDED_BY: ClassVar[str] = "kill or leave"
     region: str = "global"
     join: bool = True
@@ -126,6 +127,7 @@ class RestartStep(BootStep, frozen=True, tag="restart"):
     node whose key changes loses its stored keyring. On `live` and `compose`, settings are fixed.
     """
 
+    IS_UNIVERSAL: ClassVar[bool] = True
     LIVE: ClassVar[str] = "same address only"
     LIVES: ClassVar[tuple[Life, ...]] = ("killed", "left")
     data: Literal["same", "empty"] = "same"
@@ -138,9 +140,9 @@ class RestartStep(BootStep, frozen=True, tag="restart"):
 
     def problems(self, survey: Survey, key: str) -> Problems:
         yield from super().problems(survey, key)
-        if not capabilities(survey.on).has_all_steps and self.address == "new":
+        if not supports(survey.on, Growth) and self.address == "new":
             yield Problem(key, f"address: new is not supported on {survey.on}")
-        if not capabilities(survey.on).has_all_steps and not self.join:
+        if not supports(survey.on, Growth) and not self.join:
             text = f"join: false is not supported on {survey.on}, where agents join automatically"
             yield Problem(key, text)
         yield from text_problems(self.label or "", f"{key}.label")

@@ -6,7 +6,7 @@ from typing import ClassVar, Literal
 
 from swimnomad.base.faults import Latency, LinkFault, Transport
 from swimnomad.base.suggestions import choices
-from swimnomad.scenario.runtime.kinds import StepKind, Survey
+from swimnomad.scenario.runtime.kinds import Look, StepKind, Survey
 from swimnomad.scenario.runtime.links import LinkRule, stall_rule, stall_text
 from swimnomad.scenario.runtime.step_context import StepContext
 from swimnomad.scenario.spec.cluster import LinkFields, Stalled, Targets
@@ -27,6 +27,9 @@ class PartitionStep(StepKind, frozen=True, tag="partition"):
     which gives a partial partition.
     """
 
+    IS_UNIVERSAL: ClassVar[bool] = True
+    NOUN: ClassVar[str] = "a partition"
+    LOOK: ClassVar = Look("partitioned", "cut")
     SHORT: ClassVar[str] = "side"
     LIVE: ClassVar[str] = f"{SHIM}; TCP connections stall"
     ENDED_BY: ClassVar[str] = "heal"
@@ -68,6 +71,7 @@ class PartitionStep(StepKind, frozen=True, tag="partition"):
 class LinkStep(StepKind, frozen=True):
     """Base class for steps that degrade the links between `target` and `peers`."""
 
+    IS_UNIVERSAL: ClassVar[bool] = True
     LIVE: ClassVar[str] = SHIM
     ENDED_BY: ClassVar[str] = "heal"
     RECURS: ClassVar[bool] = True
@@ -139,6 +143,8 @@ class LossStep(ShareStep, frozen=True, tag="loss"):
     product that sends no UDP packets, the default is `both`.
     """
 
+    NOUN: ClassVar[str] = "packet loss"
+    LOOK: ClassVar = Look("packet loss", "link")
     burst: float = 0.0
     transport: Literal["udp", "tcp", "both"] = "udp"
 
@@ -174,6 +180,8 @@ class LossStep(ShareStep, frozen=True, tag="loss"):
 class LatencyStep(LinkStep, frozen=True, tag="latency"):
     """Adds `delay` to each packet. `transport` is `udp`, `tcp` or `both` (the default)."""
 
+    NOUN: ClassVar[str] = "added latency"
+    LOOK: ClassVar = Look("added latency", "link")
     SHORT: ClassVar[str] = "delay"
     delay: Latency = Latency("constant", 0.1)
     transport: Literal["udp", "tcp", "both"] = "both"
@@ -190,6 +198,8 @@ class LatencyStep(LinkStep, frozen=True, tag="latency"):
 class DuplicateStep(ShareStep, frozen=True, tag="duplicate"):
     """Duplicates UDP packets at a `rate`."""
 
+    NOUN: ClassVar[str] = "packet duplication"
+    LOOK: ClassVar = Look("duplicate packets", "link")
     VERB: ClassVar[str] = "duplicate"
 
     def fault(self) -> LinkFault:
@@ -199,6 +209,8 @@ class DuplicateStep(ShareStep, frozen=True, tag="duplicate"):
 class ReorderStep(ShareStep, frozen=True, tag="reorder"):
     """Holds UDP packets back at a `rate`, for up to `delay`, so that later ones overtake them."""
 
+    NOUN: ClassVar[str] = "packet reordering"
+    LOOK: ClassVar = Look("reordered packets", "link")
     VERB: ClassVar[str] = "reorder"
     delay: Duration = 0.05
 
@@ -209,6 +221,8 @@ class ReorderStep(ShareStep, frozen=True, tag="reorder"):
 class CorruptStep(ShareStep, frozen=True, tag="corrupt"):
     """Flips one bit in UDP packets, at a `rate`."""
 
+    NOUN: ClassVar[str] = "packet corruption"
+    LOOK: ClassVar = Look("corrupt packets", "link")
     VERB: ClassVar[str] = "corrupt"
 
     def fault(self) -> LinkFault:
@@ -218,6 +232,8 @@ class CorruptStep(ShareStep, frozen=True, tag="corrupt"):
 class BlockStep(LinkStep, frozen=True, tag="block"):
     """Blocks all traffic of a `transport`: `udp`, `tcp` or `both` (the default)."""
 
+    NOUN: ClassVar[str] = "a traffic block"
+    LOOK: ClassVar = Look("blocked", "cut")
     SHORT: ClassVar[str] = "target"
     transport: Literal["udp", "tcp", "both"] = "both"
 
@@ -237,6 +253,9 @@ class StallStep(StepKind, frozen=True, tag="stall"):
     that is marked failed meanwhile counts as a false positive.
     """
 
+    IS_UNIVERSAL: ClassVar[bool] = True
+    NOUN: ClassVar[str] = "a network stall"
+    LOOK: ClassVar = Look("network stall", "link")
     SHORT: ClassVar[str] = "for"
     LIVE: ClassVar[str] = SHIM
     ENDED_BY: ClassVar[str] = "heal"
@@ -270,6 +289,7 @@ class HealStep(StepKind, frozen=True, tag="heal"):
     paused one `resume`.
     """
 
+    IS_UNIVERSAL: ClassVar[bool] = True
     SHORT: ClassVar[str] = "step"
     step: Targets = ()
 

@@ -30,6 +30,7 @@ Args = TypeVar("Args", StepKind, CheckKind)
 class RepeatStep(StepKind, frozen=True, tag="repeat"):
     """Runs `steps` `times` times; each round starts `every` after the previous one started."""
 
+    IS_UNIVERSAL: ClassVar[bool] = True
     SHORT: ClassVar[str] = "times"
     RANGES: ClassVar[Mapping[str, tuple[int, int]]] = {"times": (1, 10_000)}
     DISTURBS: ClassVar[bool] = False
@@ -49,6 +50,7 @@ class RollingStep(StepKind, frozen=True, tag="rolling"):
     duration, or a condition that must be met within `timeout`.
     """
 
+    IS_UNIVERSAL: ClassVar[bool] = True
     RANGES: ClassVar[Mapping[str, tuple[int, int]]] = {"batch": (1, 10_000)}
     DISTURBS: ClassVar[bool] = False
     steps: tuple[TimedStep, ...]

@@ -2,15 +2,16 @@
 
 from __future__ import annotations
 
-from typing import ClassVar
+from typing import ClassVar, Protocol, runtime_checkable
 
 from swimnomad.base.faults import Latency
 from swimnomad.errors import UsageError
 from swimnomad.live.hosts.cpu_groups import SHARE_MIN
+from swimnomad.scenario.runtime.backend import Clocks, Disks, Starvation, ability
 from swimnomad.scenario.runtime.fault_log import Fault
-from swimnomad.scenario.runtime.kinds import NodeStep, Survey
+from swimnomad.scenario.runtime.kinds import Look, NodeStep, Survey
 from swimnomad.scenario.runtime.step_context import StepContext
-from swimnomad.scenario.spec.capabilities import capabilities
+from swimnomad.scenario.spec.capabilities import supports
 from swimnomad.scenario.spec.cluster import DiskCrash
 from swimnomad.scenario.spec.problem import Problem, Problems
 from swimnomad.scenario.spec.quantities import Duration, Share, SignedDuration
@@ -21,6 +22,15 @@ from swimnomad.sim.host import DRIFT_INTERVAL_MIN, DRIFT_MAX
 _ANY_DELAY = Latency("uniform", 0.0, 1.0)
 
 
+@runtime_checkable
+class CpuLimits(Protocol):
+    """A backend that can limit the CPU time of a node, until `feed`."""
+
+    async def limit_cpu(self, name: str, share: float) -> None:
+        """Limit a running node's process to this fraction of one CPU."""
+        ...
+
+
 class StarveStep(NodeStep, frozen=True, tag="starve"):
     """Starves nodes of CPU: each packet, connection and timer waits for a random `delay`.
 
@@ -28,6 +38,10 @@ class StarveStep(NodeStep, frozen=True, tag="starve"):
     `for`, or on `heal`. `every` and `times` make it recur.
     """
 
+    NEEDS: ClassVar = Starvation
+    IS_UNIVERSAL: ClassVar[bool] = True
+    NOUN: ClassVar[str] = "CPU starvation"
+    LOOK: ClassVar = Look("starved", "host")
     LIVE: ClassVar[str] = (
         "alternately stopped for `delay` and run for 10 ms; `cpu` only on hosts, with a cgroup"
     )
@@ -43,7 +57,7 @@ class StarveStep(NodeStep, frozen=True, tag="starve"):
         """Require a CPU fraction that the kernel can enforce, and a backend that can set it."""
         if self.cpu is None:
             return
-        if not capabilities(survey.on).has_cpu_limits:
+        if not supports(survey.on, CpuLimits):
             yield Problem(f"{key}.cpu", f"not supported on {survey.on}; use delay")
         if self.delay != _ANY_DELAY:
             yield Problem(f"{key}.cpu", "cannot be combined with delay")
@@ -55,9 +69,9 @@ class StarveStep(NodeStep, frozen=True, tag="starve"):
         names = run.choose(self.target, "running")
         for name in names:
             if self.cpu is None:
-                await run.backend.starve(name, self.delay)
+                await ability(run.backend, Starvation).starve(name, self.delay)
             else:
-                await run.backend.limit_cpu(name, self.cpu)
+                await ability(run.backend, CpuLimits).limit_cpu(name, self.cpu)
         run.lasting.add_node_fault("starve", names, self.lasting)
         return names
 
@@ -76,7 +90,9 @@ class SkewStep(NodeStep, frozen=True, tag="skew"):
     fraction of 1 is picked at intervals of `every`. Rate and drift end after `for`, or on `heal`.
     """
 
-    LIVE: ClassVar[str] = ""
+    NEEDS: ClassVar = Clocks
+    NOUN: ClassVar[str] = "clock skew"
+    LOOK: ClassVar = Look("clock skew", "host")
     ENDED_BY: ClassVar[str] = "heal"
     rate: float | None = None
     jump: SignedDuration = 0.0
@@ -105,7 +121,7 @@ class SkewStep(NodeStep, frozen=True, tag="skew"):
     async def do(self, run: StepContext, place: str) -> tuple[str, ...]:
         names = run.choose(self.target)
         for name in names:
-            await run.backend.skew(
+            await ability(run.backend, Clocks).skew(
                 name, rate=self.rate, jump=self.jump, drift=self.drift, every=self.every
             )
         if self.rate is not None or self.drift:
@@ -135,7 +151,8 @@ class DiskStep(NodeStep, frozen=True, tag="disk"):
     server stops. `slow` adds that much time to every write.
     """
 
-    LIVE: ClassVar[str] = ""
+    NEEDS: ClassVar = Disks
+    LOOK: ClassVar = Look("disk fault", "host")
     ENDED_BY: ClassVar[str] = "heal"
     NEEDS_RAFT: ClassVar[bool] = True
     crash: DiskCrash = "keep"
@@ -151,7 +168,9 @@ class DiskStep(NodeStep, frozen=True, tag="disk"):
         if client := next((name for name in names if name not in run.facts.places.servers), None):
             raise UsageError(f"{client} is a client, and so has no Raft log")
         for name in names:
-            await run.backend.set_disk(name, crash=self.crash, full=self.full, slow=self.slow)
+            await ability(run.backend, Disks).set_disk(
+                name, crash=self.crash, full=self.full, slow=self.slow
+            )
         run.lasting.add_node_fault("disk", names)
         return names
 

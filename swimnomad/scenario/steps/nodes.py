@@ -5,13 +5,14 @@ from __future__ import annotations
 import math
 from collections.abc import Sequence
 from functools import partial
-from typing import ClassVar, Literal
+from typing import ClassVar, Literal, Protocol, runtime_checkable
 
 from msgspec.structs import replace
 
 from swimnomad.errors import UsageError
+from swimnomad.scenario.runtime.backend import Growth, SerfRequests, ability
 from swimnomad.scenario.runtime.fault_log import Fault
-from swimnomad.scenario.runtime.kinds import NodeStep, StepKind, Survey, word_of
+from swimnomad.scenario.runtime.kinds import Look, NodeStep, StepKind, Survey, word_of
 from swimnomad.scenario.runtime.observer import Life
 from swimnomad.scenario.runtime.step_context import StepContext
 from swimnomad.scenario.spec.cluster import Targets
@@ -49,6 +50,8 @@ class JoinStep(StepKind, frozen=True, tag="join"):
 class GracefulLeaveStep(NodeStep, frozen=True, tag="leave"):
     """Makes nodes leave gracefully, and waits until they have stopped."""
 
+    IS_UNIVERSAL: ClassVar[bool] = True
+    NOUN: ClassVar[str] = "a graceful leave"
     LIVE: ClassVar[str] = "the agent's leave endpoint"
     ENDED_BY: ClassVar[str] = "restart"
     TAKES_TIME: ClassVar[bool] = True
@@ -68,6 +71,9 @@ async def _leave(run: StepContext, names: Sequence[str]) -> None:
 class ForceLeaveStep(NodeStep, frozen=True, tag="force-leave"):
     """Asks the node `by` (default: a random node) to force nodes into the `left` state."""
 
+    NEEDS: ClassVar = SerfRequests
+    NOUN: ClassVar[str] = "a force-leave"
+    LOOK: ClassVar = Look("force-leave", "host", is_instant=True)
     LIVE: ClassVar[str] = "`PUT /v1/agent/force-leave`"
     NEEDS_SERF: ClassVar[bool] = True
     ENDED_BY: ClassVar[str] = "join, or restart if the node is dead"
@@ -84,12 +90,16 @@ class ForceLeaveStep(NodeStep, frozen=True, tag="force-leave"):
         if run.facts.lives[name] in ("running", "paused"):
             now = run.backend.now
             run.facts.faults.add(Fault(word_of(type(self)), now, (name,), end=now))
-        await run.backend.force_leave(by, name, prune=isinstance(self, PruneStep))
+        await ability(run.backend, SerfRequests).force_leave(
+            by, name, prune=isinstance(self, PruneStep)
+        )
 
 
 class PruneStep(ForceLeaveStep, frozen=True, tag="prune"):
     """Like `force-leave` by the node `by`, but also removes the nodes from all member lists."""
 
+    NOUN: ClassVar[str] = "a prune"
+    LOOK: ClassVar = Look("prune", "host", is_instant=True)
     LIVE: ClassVar[str] = "with `prune`"
     TEXT: ClassVar[str] = "prune {who}"
 
@@ -97,6 +107,7 @@ class PruneStep(ForceLeaveStep, frozen=True, tag="prune"):
 class OutageStep(NodeStep, frozen=True):
     """Base class for `kill` and `pause`, which can expire and recur."""
 
+    IS_UNIVERSAL: ClassVar[bool] = True
     IS_DETECTED: ClassVar[bool] = True
     RECURS: ClassVar[bool] = True
     lasting: Duration | None = None
@@ -122,6 +133,7 @@ class KillStep(OutageStep, frozen=True, tag="kill"):
     With `for`, they restart after that time with their data. `every` and `times` make it recur.
     """
 
+    NOUN: ClassVar[str] = "a crash"
     LIVE: ClassVar[str] = "SIGKILL"
     ENDED_BY: ClassVar[str] = "restart"
     LIVES: ClassVar[tuple[Life, ...]] = ("running", "paused")
@@ -140,6 +152,7 @@ class PauseStep(OutageStep, frozen=True, tag="pause"):
     With `for`, they resume after that time. `every` and `times` make it recur.
     """
 
+    NOUN: ClassVar[str] = "a pause"
     LIVE: ClassVar[str] = "SIGSTOP"
     ENDED_BY: ClassVar[str] = "resume"
     LIVES: ClassVar[tuple[Life, ...]] = ("running",)
@@ -155,6 +168,7 @@ class PauseStep(OutageStep, frozen=True, tag="pause"):
 class ResumeStep(NodeStep, frozen=True, tag="resume"):
     """Resumes paused nodes: overdue timers fire first, then queued input is read."""
 
+    IS_UNIVERSAL: ClassVar[bool] = True
     LIVE: ClassVar[str] = "SIGCONT"
     LIVES: ClassVar[tuple[Life, ...]] = ("paused",)
     TEXT: ClassVar[str] = "resume {who}"
@@ -174,7 +188,7 @@ class ReplaceStep(BootStep, frozen=True, tag="replace"):
     The step waits up to 10 s for each new node to join.
     """
 
-    LIVE: ClassVar[str] = ""
+    NEEDS: ClassVar = Growth
     TAKES_TIME: ClassVar[bool] = True
     how: Literal["leave", "kill"] = "leave"
     overlap: Duration = 0.0
@@ -223,6 +237,7 @@ class ChurnStep(StepKind, frozen=True, tag="churn"):
     running node is spared.
     """
 
+    IS_UNIVERSAL: ClassVar[bool] = True
     SHORT: ClassVar[str] = "target"
     target: Targets = ("*",)
     every: Duration = 10.0
@@ -285,10 +300,25 @@ class ChurnStep(StepKind, frozen=True, tag="churn"):
         )
 
 
+@runtime_checkable
+class Twins(Protocol):
+    """A backend that can run two nodes with one name."""
+
+    async def start_twin(self, name: str, join: Sequence[str]) -> None:
+        """Boot a second node with the same name at another address."""
+        ...
+
+    async def kill_twin(self, name: str) -> None:
+        """Kill the second node that `start_twin` booted."""
+        ...
+
+
 class ConflictStep(NodeStep, frozen=True, tag="conflict"):
     """Boots a second node with the name of an existing one, `for` a time or until the end."""
 
-    LIVE: ClassVar[str] = ""
+    NEEDS: ClassVar = Twins
+    NOUN: ClassVar[str] = "a name conflict"
+    LOOK: ClassVar = Look("name conflict", "host")
     LIVES: ClassVar[tuple[Life, ...]] = ("running",)
     TEXT: ClassVar[str] = "start a second node named {who}"
     lasting: Duration | None = None
@@ -298,10 +328,10 @@ class ConflictStep(NodeStep, frozen=True, tag="conflict"):
         run.facts.wrong_addresses.setdefault(name, set())
         end = run.backend.now + (self.lasting or math.inf)
         run.facts.faults.add(Fault("conflict", run.backend.now, (name,), end=end))
-        await run.backend.start_twin(name, run.seeds(name))
+        await ability(run.backend, Twins).start_twin(name, run.seeds(name))
         if self.lasting is not None:
             run.agenda.add(end, f"{place} (conflict)", partial(self._end, run, name))
 
     async def _end(self, run: StepContext, name: str) -> None:
-        await run.backend.kill_twin(name)
+        await ability(run.backend, Twins).kill_twin(name)
         run.facts.end_excuse(run.backend.now, (name,))

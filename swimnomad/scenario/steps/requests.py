@@ -3,18 +3,19 @@
 from __future__ import annotations
 
 import random
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from functools import partial
-from typing import ClassVar
+from typing import ClassVar, Protocol, runtime_checkable
 
 import msgspec
 
 from swimnomad.errors import OperationError
 from swimnomad.protocol.serf.inputs import KeyAction
 from swimnomad.protocol.serf.sent_queries import RELAY_FACTOR_MAX
+from swimnomad.scenario.runtime.backend import RaftAccess, SerfRequests, ability
 from swimnomad.scenario.runtime.clients import Clients
 from swimnomad.scenario.runtime.fault_log import Fault
-from swimnomad.scenario.runtime.kinds import NodeStep, StepKind, Survey, word_of
+from swimnomad.scenario.runtime.kinds import Look, NodeStep, StepKind, Survey, word_of
 from swimnomad.scenario.runtime.observer import Life
 from swimnomad.scenario.runtime.step_context import StepContext
 from swimnomad.scenario.runtime.tokens import ANSWER_TIME, Workload
@@ -31,6 +32,7 @@ ROUNDING = 1e-9
 class EventStep(StepKind, frozen=True, tag="event"):
     """Broadcasts the user event `name` with `payload` from `target` (default: a random node)."""
 
+    NEEDS: ClassVar = SerfRequests
     SHORT: ClassVar[str] = "name"
     LIVE: ClassVar[str] = "`PUT /v1/swimnomad/event`"
     NEEDS_SERF: ClassVar[bool] = True
@@ -50,7 +52,7 @@ class EventStep(StepKind, frozen=True, tag="event"):
 
     async def send(self, run: StepContext, name: str) -> None:
         """Send the event from one node."""
-        await run.backend.send_event(name, self.name, self.payload.encode())
+        await ability(run.backend, SerfRequests).send_event(name, self.name, self.payload.encode())
 
 
 class QueryStep(EventStep, frozen=True, tag="query"):
@@ -65,7 +67,9 @@ class QueryStep(EventStep, frozen=True, tag="query"):
     relay: int = 0
 
     async def send(self, run: StepContext, name: str) -> None:
-        await run.backend.query(name, self.name, self.payload.encode(), self.relay)
+        await ability(run.backend, SerfRequests).query(
+            name, self.name, self.payload.encode(), self.relay
+        )
 
 
 class KeyRotateStep(NodeStep, frozen=True, tag="key-rotate"):
@@ -75,6 +79,7 @@ class KeyRotateStep(NodeStep, frozen=True, tag="key-rotate"):
     have applied it. Requires `encrypt`.
     """
 
+    NEEDS: ClassVar = SerfRequests
     LIVE: ClassVar[str] = "`/v1/agent/keyring`"
     NEEDS_SERF: ClassVar[bool] = True
     LIVES: ClassVar[tuple[Life, ...]] = ("running",)
@@ -99,18 +104,27 @@ class KeyRotateStep(NodeStep, frozen=True, tag="key-rotate"):
         """Retry a keyring change until all nodes have applied it, as an operator would."""
         for attempt in range(KEY_ATTEMPTS_MAX):
             try:
-                await run.backend.change_keys(name, action, key)
+                await ability(run.backend, SerfRequests).change_keys(name, action, key)
                 return
             except OperationError:
                 if attempt == KEY_ATTEMPTS_MAX - 1:
                     raise
 
 
+@runtime_checkable
+class Tags(Protocol):
+    """A backend that can change the tags of a running node."""
+
+    async def set_tags(self, name: str, changes: Mapping[str, str], remove: Sequence[str]) -> None:
+        """Change a node's tags."""
+        ...
+
+
 class TagsStep(NodeStep, frozen=True, tag="tags"):
     """Adds (`set`) and removes (`remove`) tags. Real agents take tags from their configuration."""
 
+    NEEDS: ClassVar = Tags
     SHORT: ClassVar[str] = ""
-    LIVE: ClassVar[str] = ""
     LIVES: ClassVar[tuple[Life, ...]] = ("running",)
     ENDED_BY: ClassVar[str] = "tags again"
     TAKES_TIME: ClassVar[bool] = True
@@ -124,7 +138,7 @@ class TagsStep(NodeStep, frozen=True, tag="tags"):
             yield Problem(key, "expected at least one of set and remove")
 
     async def act(self, run: StepContext, name: str, place: str) -> None:
-        await run.backend.set_tags(name, self.set, self.remove)
+        await ability(run.backend, Tags).set_tags(name, self.set, self.remove)
 
 
 def _write_key(field: str) -> str:
@@ -138,6 +152,7 @@ class WriteStep(StepKind, frozen=True, tag="write", rename=_write_key):
     With `from`, such as a zone, they use only the agents there, which must reach a leader.
     """
 
+    NEEDS: ClassVar = RaftAccess
     SHORT: ClassVar[str] = "rate"
     LIVE: ClassVar[str] = "over HTTP"
     RANGES: ClassVar[Mapping[str, tuple[int, int]]] = {"rate": (1, 1000), "clients": (1, 1000)}
@@ -187,12 +202,27 @@ class WriteStep(StepKind, frozen=True, tag="write", rename=_write_key):
         return ()
 
 
+@runtime_checkable
+class Floods(Protocol):
+    """A backend that can send junk to its nodes."""
+
+    async def flood(
+        self, name: str, rate: int, size: int, duration: float, rng: random.Random
+    ) -> None:
+        """Start sending `rate` junk packets of `size` bytes per second, for `duration` seconds."""
+        ...
+
+
 class FloodStep(StepKind, frozen=True, tag="flood"):
     """Floods `target` with junk from outside the cluster, while the following steps run.
 
     Each node gets `rate` UDP packets of `size` bytes per second, `for` a time.
     """
 
+    NEEDS: ClassVar = Floods
+    IS_UNIVERSAL: ClassVar[bool] = True
+    NOUN: ClassVar[str] = "a packet flood"
+    LOOK: ClassVar = Look("packet flood", "link")
     SHORT: ClassVar[str] = "target"
     LIVE: ClassVar[str] = "from a UDP socket"
     RANGES: ClassVar[Mapping[str, tuple[int, int]]] = {"rate": (1, 100_000), "size": (1, 65_507)}
@@ -206,23 +236,33 @@ class FloodStep(StepKind, frozen=True, tag="flood"):
         names = run.choose(self.target)
         rng = random.Random(run.rng.getrandbits(64))
         for name in names:
-            await run.backend.flood(name, self.rate, self.size, self.lasting, rng)
+            await ability(run.backend, Floods).flood(name, self.rate, self.size, self.lasting, rng)
         end = run.backend.now + self.lasting
         run.facts.faults.add(Fault("flood", run.backend.now, frozenset(names), end=end))
         run.agenda.add(end, f"{place} (flood)", _nothing)
         return names
 
 
+@runtime_checkable
+class Forgery(Protocol):
+    """A backend that can forge gossip."""
+
+    async def announce(self, name: str, count: int) -> None:
+        """Announce `count` nonexistent servers to a node, from outside the cluster."""
+        ...
+
+
 class AnnounceStep(NodeStep, frozen=True, tag="announce"):
     """Announces `count` (default: 3) nonexistent servers to nodes, from outside the cluster."""
 
-    LIVE: ClassVar[str] = ""
+    NEEDS: ClassVar = Forgery
+    LOOK: ClassVar = Look("forged members", "host", is_instant=True)
     RANGES: ClassVar[Mapping[str, tuple[int, int]]] = {"count": (1, 100)}
     TEXT: ClassVar[str] = "announce nonexistent servers to {who}"
     count: int = 3
 
     async def act(self, run: StepContext, name: str, place: str) -> None:
-        await run.backend.announce(name, self.count)
+        await ability(run.backend, Forgery).announce(name, self.count)
 
 
 async def _nothing() -> None:

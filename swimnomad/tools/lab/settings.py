@@ -18,7 +18,7 @@ from swimnomad.nomad.config.gossip_settings import gossip_settings
 from swimnomad.protocol.swim.config import PROFILES
 from swimnomad.scenario.products.catalog import PRODUCTS
 from swimnomad.scenario.runtime.kinds import NodeStep, Scenario, StepKind
-from swimnomad.scenario.spec.capabilities import capabilities
+from swimnomad.scenario.spec.capabilities import supports
 from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster
 from swimnomad.scenario.spec.settings import SETTING_KINDS
 from swimnomad.scenario.spec.targets import TARGET_FIELDS
@@ -102,7 +102,7 @@ def describe_steps(backend: str) -> list[Json]:
             "arguments": _arguments(kind),
         }
         for word, kind in STEPS.items()
-        if not issubclass(kind, LoopStep) and (kind.LIVE or capabilities(backend).has_all_steps)
+        if not issubclass(kind, LoopStep) and supports(backend, kind.NEEDS)
     ]
 
 

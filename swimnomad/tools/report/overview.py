@@ -13,7 +13,7 @@ from pathlib import Path
 from urllib.parse import quote
 from xml.etree.ElementTree import Element
 
-from swimnomad.scenario.runtime.flap_text import flap_rows
+from swimnomad.scenario.results.flap_text import flap_rows
 from swimnomad.scenario.runtime.result import Result
 from swimnomad.scenario.spec.prose import plural
 from swimnomad.scenario.spec.units import show_seconds

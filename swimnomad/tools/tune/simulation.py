@@ -22,12 +22,12 @@ from swimnomad.protocol.swim.suspicion import Suspicion
 from swimnomad.protocol.wire.codec import encode
 from swimnomad.protocol.wire.messages import Suspect
 from swimnomad.scenario.backends.sim.backend import SimBackend
+from swimnomad.scenario.results.flap_text import FAULT_NOUNS
 from swimnomad.scenario.run import excuse_grace, run_scenario
 from swimnomad.scenario.runner import Runner
 from swimnomad.scenario.runtime.backend import run_to_end
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.fault_log import ENDS_PROCESS
-from swimnomad.scenario.runtime.flap_text import FAULT_NOUNS
 from swimnomad.scenario.runtime.flaps import Flap
 from swimnomad.scenario.runtime.kinds import Scenario
 from swimnomad.scenario.runtime.leadership import Leadership

@@ -5,11 +5,11 @@ from __future__ import annotations
 import pytest
 
 from swimnomad.scenario.files.loader import load_text
+from swimnomad.scenario.results.flap_text import describe_flaps
 from swimnomad.scenario.results.terminal import report_lines
 from swimnomad.scenario.run import run_scenario
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.fault_log import Fault
-from swimnomad.scenario.runtime.flap_text import describe_flaps
 
 
 @pytest.fixture

@@ -20,7 +20,7 @@ import trio  # noqa: TID251 - real agents run in real time
 
 from swimnomad.base.faults import Latency, LinkFault
 from swimnomad.base.names import Address
-from swimnomad.errors import OperationError, UsageError
+from swimnomad.errors import OperationError
 from swimnomad.live.agent.host_counters import BusyMeter
 from swimnomad.live.runtime.nurseries import plain_nursery
 from swimnomad.nomad.config.gossip_keys import encode_key
@@ -178,13 +178,6 @@ class AgentsBackend(Backend):
             journals = {name: self._fleet.journals(name) for name in self._members.values()}
             self._watcher.publish_packets(journals)
 
-    async def _refuse(self, *_: object, **_named: object) -> None:
-        raise UsageError(f"this step is not supported on {self.name}")
-
-    # The loader rejects steps that need these: a cluster of real agents cannot grow, and the runner
-    # cannot change a process's clock or fill its disk.
-    start = set_tags = skew = announce = start_twin = kill_twin = set_disk = _refuse
-
     async def wait_until(self, time: float) -> None:
         await trio.sleep(max(0.0, time - self.now))
 
@@ -287,10 +280,6 @@ class AgentsBackend(Backend):
                     turn += 1
 
         self._nursery.start_soon(stop_and_go)
-
-    async def limit_cpu(self, name: str, share: float) -> None:
-        """Raise `UsageError`: only the `hosts` backend manages cgroups."""
-        await self._refuse()
 
     async def feed(self, name: str) -> None:
         """End an agent's starvation, if any."""

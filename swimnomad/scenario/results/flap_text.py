@@ -10,26 +10,11 @@ from swimnomad.scenario.runtime.flaps import Flap
 from swimnomad.scenario.spec.prose import all_of, plural, times
 from swimnomad.scenario.spec.targets import some_names
 from swimnomad.scenario.spec.units import show_seconds
+from swimnomad.scenario.steps import STEPS
 
 CAUSES_MAX = 2
 FAULT_NOUNS: Mapping[str, str] = {
-    "kill": "a crash",
-    "leave": "a graceful leave",
-    "pause": "a pause",
-    "starve": "CPU starvation",
-    "skew": "clock skew",
-    "partition": "a partition",
-    "block": "a traffic block",
-    "loss": "packet loss",
-    "latency": "added latency",
-    "duplicate": "packet duplication",
-    "reorder": "packet reordering",
-    "corrupt": "packet corruption",
-    "stall": "a network stall",
-    "flood": "a packet flood",
-    "conflict": "a name conflict",
-    "force-leave": "a force-leave",
-    "prune": "a prune",
+    **{word: kind.NOUN for word, kind in STEPS.items() if kind.NOUN},
     NETWORK_LOSS: "packet loss",
     NETWORK_STALL: "a network stall",
 }

@@ -73,7 +73,7 @@ test-properties: $(DEV)  ## convergence of 3 to 30 nodes under random settings a
 	$(BIN)/python -m pytest tests/properties/test_convergence.py -q --hypothesis-profile deep --hypothesis-seed $(SEED)
 
 test-containers: $(DEV)  ## real clusters in containers; the image must have been built
-	$(BIN)/python -m pytest tests/containers -m containers -q --needed
+	$(BIN)/python -m pytest tests/containers -m containers -n 3 --dist loadfile -q --needed
 
 test-nomad-api: $(DEV)  ## HashiCorp's tests of its Go client against our agents; needs Go and root
 	$(BIN)/python -m pytest tests/interop/test_nomad_api.py -m nomad_api -q --needed

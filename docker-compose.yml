@@ -16,6 +16,8 @@ x-agent: &agent
   image: ${SWIMNOMAD_IMAGE:-swimnomad}
   pull_policy: never # s1, which every cluster has, builds or pulls the image for all
 
+x-acls: &acls ./containers/open-acls.hcl:/etc/swimnomad/open-acls.hcl:ro
+
 x-first: &first # elects itself; the leader takes in the others
   <<: *agent
   command: agent --config /etc/swimnomad --profile lan --server --raft-protocol ${SWIMNOMAD_RAFT_PROTOCOL:-2} --bootstrap-expect 1 --retry-join s2 --retry-join s3 --retry-interval 1s
@@ -36,31 +38,31 @@ services:
     profiles: [three, five, regions]
     hostname: s1
     ports: ["127.0.0.1:4651:4646"]
-    volumes: ["s1:/var/lib/swimnomad"]
+    volumes: ["s1:/var/lib/swimnomad", *acls]
   s2:
     <<: *server
     profiles: [three, five, regions]
     hostname: s2
     ports: ["127.0.0.1:4652:4646"]
-    volumes: ["s2:/var/lib/swimnomad"]
+    volumes: ["s2:/var/lib/swimnomad", *acls]
   s3:
     <<: *server
     profiles: [three, five, regions]
     hostname: s3
     ports: ["127.0.0.1:4653:4646"]
-    volumes: ["s3:/var/lib/swimnomad"]
+    volumes: ["s3:/var/lib/swimnomad", *acls]
   s4:
     <<: *server
     profiles: [five]
     hostname: s4
     ports: ["127.0.0.1:4654:4646"]
-    volumes: ["s4:/var/lib/swimnomad"]
+    volumes: ["s4:/var/lib/swimnomad", *acls]
   s5:
     <<: *server
     profiles: [five]
     hostname: s5
     ports: ["127.0.0.1:4655:4646"]
-    volumes: ["s5:/var/lib/swimnomad"]
+    volumes: ["s5:/var/lib/swimnomad", *acls]
   c1:
     <<: *client
     profiles: [three, five, regions]
@@ -81,19 +83,19 @@ services:
     profiles: [regions]
     hostname: e1
     ports: ["127.0.0.1:4671:4646"]
-    volumes: ["e1:/var/lib/swimnomad"]
+    volumes: ["e1:/var/lib/swimnomad", *acls]
   e2: &european
     <<: *agent
     command: agent --config /etc/swimnomad --profile lan --region europe --server --raft-protocol ${SWIMNOMAD_RAFT_PROTOCOL:-2} --retry-join e1 --retry-join s1 --retry-interval 1s
     profiles: [regions]
     hostname: e2
     ports: ["127.0.0.1:4672:4646"]
-    volumes: ["e2:/var/lib/swimnomad"]
+    volumes: ["e2:/var/lib/swimnomad", *acls]
   e3:
     <<: *european
     hostname: e3
     ports: ["127.0.0.1:4673:4646"]
-    volumes: ["e3:/var/lib/swimnomad"]
+    volumes: ["e3:/var/lib/swimnomad", *acls]
 
   # Commands in the network of one agent, which alone may change it: ON=s2 docker compose run --rm faults nft …
   faults:

@@ -2,16 +2,25 @@
 
 engine_answers() { docker version >/dev/null 2>&1; }
 
+# Debian 12 has only docker-compose 1.29, and the README uses `docker compose`.
+install_compose() {
+  docker compose version >/dev/null 2>&1 && return
+  install_from_conda docker-compose 5.5.1
+  export DOCKER_CONFIG="$PWD/.venv/docker"
+  mkdir -p "$DOCKER_CONFIG/cli-plugins"
+  ln -sf "$(command -v docker-compose)" "$DOCKER_CONFIG/cli-plugins/"
+}
+
 # Make sure that an engine answers; one that we start ends with the shell. Where none can run,
 # SWIMNOMAD_NO_ENGINE says why, and the tests that need one are skipped with that reason.
 start_engine() {
   local missing=()
   engine_answers || command -v dockerd >/dev/null || missing+=(docker.io)
-  docker compose version >/dev/null 2>&1 || command -v docker-compose >/dev/null || missing+=(docker-compose)
   command -v mmdebstrap >/dev/null || missing+=(mmdebstrap)
   if [ ${#missing[@]} -gt 0 ]; then
     install_packages "${missing[@]}"
   fi
+  install_compose
   engine_answers && return
   echo "== starting a Docker engine"
   engine=$(mktemp -d)

@@ -107,7 +107,8 @@ def may_leave(scenario: Scenario) -> bool:
 def launch_changes(scenario: Scenario) -> dict[str, str]:
     """Return the settings that the launchers of the scenario's programs change by themselves."""
     changes: dict[str, str] = {}
-    for launcher in filter(None, (one.launcher for one in programs_of(scenario))):
+    started = [] if scenario.attached else programs_of(scenario)
+    for launcher in filter(None, (one.launcher for one in started)):
         changes |= launcher.changes
         if launcher.leave_setting and may_leave(scenario):
             changes[launcher.leave_setting] = "true"
@@ -117,6 +118,8 @@ def launch_changes(scenario: Scenario) -> dict[str, str]:
 def program_notes(scenario: Scenario, on: str) -> list[str]:
     """Return sentences that say what ran, and how it differs from the scenario's product."""
     cluster, programs = scenario.cluster, programs_of(scenario)
+    if found := scenario.attached:
+        return [f"This ran on {found.title}.", *found.notes]
     if programs == [OWN_AGENT]:
         return list(_stand_in_notes(scenario, on))
     titles = listed(list(dict.fromkeys(one.title for one in programs)))
@@ -175,7 +178,8 @@ def for_simulator(scenario: Scenario) -> Scenario:
 def without_programs(scenario: Scenario) -> Scenario:
     """Return the scenario with swimnomad's agent on every node."""
     cluster = replace(scenario.cluster, program=None, programs={}, kind={})
-    return replace(scenario, cluster=cluster, steps=tuple(map(_without_program, scenario.steps)))
+    steps = tuple(map(_without_program, scenario.steps))
+    return replace(scenario, cluster=cluster, steps=steps, attached=None)
 
 
 def _without_program(step: TimedStep) -> TimedStep:

@@ -13,9 +13,9 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from swimnomad.base.platforms import require_linux, require_unix
-from swimnomad.errors import OperationError, error_text
+from swimnomad.errors import OperationError, UsageError, error_text
 from swimnomad.scenario.deferred_hash import with_deferred_hash
-from swimnomad.scenario.files.loader import load_scenario
+from swimnomad.scenario.files.loader import load_attached, load_scenario
 from swimnomad.scenario.programs import (
     as_configured,
     check_commands_allowed,
@@ -35,10 +35,12 @@ from swimnomad.scenario.runtime.observer import (
     ignore,
 )
 from swimnomad.scenario.runtime.result import Result
+from swimnomad.scenario.spec.capabilities import ATTACHED
 from swimnomad.scenario.spec.quantities import LARGE
 from swimnomad.sim.collector import collected_rarely
 
 if TYPE_CHECKING:
+    from swimnomad.scenario.backends.attach.fleet import AttachedFleet
     from swimnomad.scenario.backends.sim.backend import Observe
     from swimnomad.scenario.backends.sim.node_logs import NodeLogs
 
@@ -51,8 +53,12 @@ def run_file(
     *,
     program: str | os.PathLike[str] = "",
     allow_commands: bool = False,
+    attach: str | os.PathLike[str] | None = None,
+    key_file: str | os.PathLike[str] | None = None,
+    keep_faults: bool = False,
+    allow_remote_engine: bool = False,
 ) -> Result:
-    """Run a scenario file on a backend.
+    """Run a scenario file on a backend, or on a cluster that is already running.
 
     Args:
         path: The scenario file.
@@ -60,14 +66,31 @@ def run_file(
         seed: Random seed. On real agents it determines only the random choices of steps.
         journal_path: File for the journal on `sim`; None writes no file, and the first use of
             `journal_sha256` then repeats the run.
-        program: On `hosts`, the built-in product or the program file that the nodes run.
+        program: On `hosts` or with `attach`, the product or the program file that the nodes run.
         allow_commands: Whether to run commands that the scenario or the program file names.
+        attach: The cluster to use instead of `on`: `local`, or a Compose directory, file or
+            project name. Its faults are undone at the end.
+        key_file: With `attach`, a file with the gossip key.
+        keep_faults: With `attach`, whether to leave the faults in place.
+        allow_remote_engine: With `attach`, whether the Docker engine may be on another machine.
 
     Raises:
         UsageError: If it names a command and `allow_commands` is false.
         ConfigError: If the file is invalid, or needs something that the backend lacks.
         OperationError: If the cluster could not be started.
+        SwimnomadError: If the cluster to attach is missing, in use, or has faults.
     """
+    if attach is not None:
+        from swimnomad.scenario.backends.attach import target
+
+        if on != "sim" or journal_path is not None:
+            raise UsageError("attach cannot be combined with on or journal_path")
+        keys = None if key_file is None else Path(key_file)
+        flags = allow_commands, allow_remote_engine, keep_faults
+        options = target.AttachOptions(os.fspath(attach), os.fspath(program), keys, *flags)
+        with target.attach(options, "run", Path(path)) as fleet:
+            scenario = load_attached(Path(path), target.describe(fleet))
+            return run_scenario(scenario, seed, on=ATTACHED, fleet=fleet)
     scenario = load_scenario(Path(path), on, program=os.fspath(program))
     run = partial(run_scenario, scenario, seed, on=on, allow_commands=allow_commands)
     if on == "sim" and journal_path is None:
@@ -90,6 +113,7 @@ def run_scenario(
     on_unwritten: Callable[[str], None] | None = None,
     logs: NodeLogs | None = None,
     allow_commands: bool = False,
+    fleet: AttachedFleet | None = None,
 ) -> Result:
     """Run a scenario that has been validated for this backend.
 
@@ -108,13 +132,14 @@ def run_scenario(
             without the journal; with None it raises.
         logs: On `sim`, receives each node's log lines.
         allow_commands: See `run_file`.
+        fleet: The running cluster that the scenario was loaded for, if `on` is `attach`.
 
     Raises:
         UsageError: If the scenario names a command and `allow_commands` is false.
         OperationError: If the cluster could not be started, or the journal could not be written.
     """
     start = perf_counter()
-    if not allow_commands:
+    if not allow_commands and fleet is None:
         check_commands_allowed(scenario, "pass allow_commands=True")
     notes = program_notes(scenario, on)
     scenario = as_configured(scenario)
@@ -131,7 +156,7 @@ def run_scenario(
         elif on == "model":
             result = _run_modelled(scenario, seed)
         else:
-            result = _runner_on(on, base)(scenario, facts, seed, keep_in)
+            result = _runner_on(on, base, fleet)(scenario, facts, seed, keep_in)
         result = msgspec.structs.replace(
             result,
             wall_seconds=round(perf_counter() - start, 3),
@@ -203,9 +228,13 @@ def _run_modelled(scenario: Scenario, seed: int) -> Result:
 RealRun = Callable[[Scenario, Facts, int, Path | None], Result]
 
 
-def _runner_on(on: str, base: str | None) -> RealRun:
+def _runner_on(on: str, base: str | None, fleet: AttachedFleet | None) -> RealRun:
     """Return the run function of a real backend, importing only that backend."""
     _check_platform(on)
+    if fleet is not None:
+        from swimnomad.scenario.backends.attach.backend import run_attached
+
+        return partial(run_attached, fleet)
     if on == "hosts":
         from swimnomad.scenario.backends.hosts.backend import run_hosts
 
@@ -214,7 +243,7 @@ def _runner_on(on: str, base: str | None) -> RealRun:
         from swimnomad.scenario.backends.compose.backend import run_compose
 
         return run_compose
-    from swimnomad.scenario.backends.agents.processes import run_live
+    from swimnomad.scenario.backends.live import run_live
 
     return partial(run_live, base=base)
 

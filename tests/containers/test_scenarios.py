@@ -12,6 +12,8 @@ from pathlib import Path
 
 import pytest
 
+from swimnomad.errors import OperationError
+from swimnomad.scenario.backends.compose import project
 from swimnomad.scenario.backends.compose.leftovers import OWNER_LABEL
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.run import run_scenario
@@ -103,6 +105,12 @@ def test_every_action_is_supported(tmp_path: Path) -> None:
     assert [line for line in sent if line.source == killed.node]
     assert [line for line in sent if line.target == killed.node and line.arrived is not None]
     assert {line.subject for line in lines if isinstance(line, SuspicionLine)} >= {0, 1}
+
+
+def test_agent_exit_during_startup_aborts_the_run(monkeypatch) -> None:
+    monkeypatch.setattr(project, "_START", "echo no such key")
+    with pytest.raises(OperationError, match=r"^node-1 stopped: no such key$"):
+        run_scenario(load_text("cluster: {nodes: 1}", "compose"), on="compose")
 
 
 def test_runs_in_same_process_are_isolated() -> None:

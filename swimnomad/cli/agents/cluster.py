@@ -8,21 +8,24 @@ import click
 
 from swimnomad.base.platforms import require_unix
 from swimnomad.cli.agents import cluster_nodes
-from swimnomad.cli.agents.cluster_nodes import base_option
+from swimnomad.cli.agents.cluster_nodes import base_option, cluster_options, fault_lines
 from swimnomad.cli.common.failures import OPERATION_FAILED
 from swimnomad.cli.common.options import json_option, option, option_reader
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Mapping, Sequence
 
     from rich.text import Text
 
     from swimnomad.cli.common.client import Answers
     from swimnomad.live.cluster.local import LocalCluster, NodeStatus
     from swimnomad.live.cluster.spec import ClusterSpec
+    from swimnomad.scenario.backends.attach.fleet import AttachedFleet
+    from swimnomad.scenario.backends.attach.node import AttachedNode
 
 NODES_MAX = 250
 SERVER_HEADINGS = ("Node", "Process", "State", "HTTP API", "Gossip", "Sees alive")
+CONTAINER_HEADINGS = ("Node", "Role", "Container", "State", "Gossip", "Sees alive")
 CLIENT_HEADINGS = ("Client", "Process", "State", "HTTP API", "Node status")
 
 
@@ -31,6 +34,7 @@ def command() -> None:
     """Manage a local cluster of agents.
 
     Several clusters can run at once. Use --base to select one by the address of its first agent.
+    With --attach, the commands that show status and inject faults act on a Compose project instead.
     """
     require_unix("a local cluster")
 
@@ -89,7 +93,11 @@ def _check_profile(name: str) -> str:
     metavar="N",
     help="Raft protocol version, 2 or 3. `operator autopilot health` needs 3.",
 )
-@option("--allow-faults", is_flag=True, help="Allow fault injection on every server.")
+@option(
+    "--allow-faults/--no-allow-faults",
+    default=True,
+    help="Allow link faults on every server, as `cluster partition` needs. [default: allow]",
+)
 @option("--serf-rpc", is_flag=True, help="Serve RPC for the `serf` CLI on each server (port 7373).")
 @option("--detach", is_flag=True, help="Exit once the cluster is ready and leave it running.")
 def up(*, nodes: int, clients: int, base: str, detach: bool, **given: Any) -> int:  # noqa: ANN401
@@ -111,31 +119,49 @@ def up(*, nodes: int, clients: int, base: str, detach: bool, **given: Any) -> in
         text = f"--nodes and --clients must add up to at most {NODES_MAX}, got {nodes + clients}"
         raise click.UsageError(text)
     plan_places(base, nodes + clients)  # Report an invalid --base as a usage error.
-    spec = ClusterSpec(nodes, base=base, clients=clients, elects=True, **given)
+    spec = ClusterSpec(nodes, base=base, clients=clients, elects=True, open_acls=True, **given)
     return trio.run(_up, spec, detach)
 
 
 @command.command("status")
-@base_option
+@cluster_options("read")
 @json_option
-def status(*, base: str | None) -> Answers:
+def status(*, fleet: AttachedFleet) -> Answers:
     """Show the status of every agent in a cluster.
 
     Lists each agent's process, state and addresses, the number of members that each server
-    considers alive, and the status of each client node.
+    considers alive, the status of each client node, the leader and all active faults.
     """
     import trio
 
-    from swimnomad.live.cluster import registry as clusters
+    from swimnomad.cli.common.output import echo_line, echo_table
+    from swimnomad.live.cluster.registry import base_of
+    from swimnomad.scenario.backends.attach.local import LocalFleet
 
-    cluster = clusters.find(base)
-    nodes = trio.run(cluster.status)
-    yield {
-        "base": clusters.base_of(cluster),
-        "directory": str(cluster.directory),
-        "nodes": [_node_json(node) for node in nodes],
-    }
-    _echo_nodes(nodes)
+    async def look() -> tuple[dict[str, list[str]], list[str], list[str]]:
+        return await fleet.examine(), await fleet.leaders(), await fault_lines(fleet)
+
+    seen, leaders, faults = fleet.run(look)
+    both = {"leaders": leaders, "faults": faults}
+    if isinstance(fleet, LocalFleet):
+        cluster = fleet.cluster
+        nodes = trio.run(cluster.status)
+        place = {"base": base_of(cluster), "directory": str(cluster.directory)}
+        yield {**place, "nodes": [_node_json(node) for node in nodes], **both}
+        _echo_nodes(nodes)
+    else:
+        rows = [_container_json(node, seen) for node in fleet.all_nodes.values()]
+        yield {"project": fleet.target, "nodes": rows, **both}
+        cells = [["-" if one is None else str(one) for one in row.values()] for row in rows]
+        echo_table(CONTAINER_HEADINGS, cells)
+    click.echo()
+    for node in fleet.nodes.values():
+        if node.problem and node.condition == "running":
+            echo_line(f"Cannot read the member list of {node.name}: {node.problem}")
+    if any(node.is_server for node in fleet.nodes.values()):
+        echo_line(f"Leader: {', '.join(leaders) or 'none'}")
+    for line in faults or ["none"]:
+        echo_line(f"Fault: {line}" if faults else "Faults: none")
 
 
 @command.command("down")
@@ -236,4 +262,15 @@ def _node_json(node: NodeStatus) -> dict[str, object]:
         "gossip": str(node.place.serf) if node.role is Role.SERVER else None,
         "alive_seen": node.alive_seen,
         "node_status": node.registered,
+    }
+
+
+def _container_json(node: AttachedNode, seen: Mapping[str, Sequence[str]]) -> dict[str, object]:
+    return {
+        "name": node.name,
+        "role": "client" if node.is_client else "server" if node.is_server else "member",
+        "container": node.container,
+        "state": node.condition,
+        "gossip": f"{node.host}:{node.port}" if node.host and not node.is_client else None,
+        "alive_seen": len({node.name, *seen[node.name]}) if node.name in seen else None,
     }

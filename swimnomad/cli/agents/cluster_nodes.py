@@ -1,90 +1,184 @@
-"""`swimnomad cluster start`, `kill`, `pause`, `resume` and `logs`: control individual agents."""
+"""The `swimnomad cluster` commands that inject and undo faults, and that show logs."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+import functools
+from collections.abc import Awaitable, Callable, Collection, Iterator, Sequence
 from contextlib import ExitStack, contextmanager, suppress
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any, Literal
 
 import click
 
+from swimnomad.cli.common.attaching import attach_options
 from swimnomad.cli.common.options import option
 
 if TYPE_CHECKING:
-    from swimnomad.live.cluster.local import Condition, LocalCluster
+    from swimnomad.live.cluster.local import LocalCluster
     from swimnomad.live.logs.log_tail import LogReader
+    from swimnomad.scenario.backends.attach.fleet import AttachedFleet
+    from swimnomad.scenario.backends.attach.target import AttachOptions
 
 LINES = 20
 FOLLOW_INTERVAL = 0.1
-REGISTRATION_TIME = 5.0
-"""Seconds to wait for the servers to mark a restarted client as ready."""
 
 base_option = option(
     "--base",
     metavar="IP",
     help="Address of the cluster's first agent. Required if several clusters are running.",
 )
-NO_REASONS: Mapping[Condition, str] = {}
 _names = click.argument("names", metavar="NAME...", nargs=-1, required=True)
+
+
+_FleetCommand = Callable[..., Any]
+
+
+def cluster_options(use: Literal["change", "read"]) -> Callable[[_FleetCommand], _FleetCommand]:
+    """Add `--base` and `--attach` to a command, which receives the cluster as `fleet`."""
+
+    def decorate(command: _FleetCommand) -> _FleetCommand:
+        @functools.wraps(command)
+        def run(*, base: str | None, attach: AttachOptions | None, **given: object) -> object:
+            from swimnomad.cli.common.interrupts import endings_as_interrupts
+            from swimnomad.scenario.backends.attach import target
+
+            if attach is not None and base is not None:
+                raise click.UsageError("--base cannot be combined with --attach")
+            options = attach or target.AttachOptions(f"local:{base or ''}")
+            with endings_as_interrupts(), target.attach(options, use) as fleet:
+                return command(fleet=fleet, **given)
+
+        return base_option(attach_options("program", "allow_commands", "key_file")(run))
+
+    return decorate
 
 
 @click.command("start")
 @_names
-@base_option
-def start(*, names: Sequence[str], base: str | None) -> None:
+@cluster_options("change")
+def start(*, names: Sequence[str], fleet: AttachedFleet) -> None:
     """Restart agents that were killed or have stopped.
 
     Each agent keeps its name, address, data and flags. The command waits until they respond.
     """
-    import trio
-
-    cluster, chosen = _choose(
-        base, names, {"running": "already running", "paused": "paused; use `cluster resume`"}
-    )
+    chosen = _select(fleet, names, running="already running", paused="paused; use `cluster resume`")
     with _refusals():
-        cluster.check_free(chosen)
-        for name in chosen:
-            trio.run(_start, cluster, name)
-            click.echo(f"Started {name} (process {cluster.pid(name)})")
+        fleet.run(lambda: fleet.prepare_start(chosen))
+        _act(fleet, chosen, fleet.start, "Started")
 
 
 @click.command("kill")
 @_names
-@base_option
-def kill(*, names: Sequence[str], base: str | None) -> None:
+@cluster_options("change")
+def kill(*, names: Sequence[str], fleet: AttachedFleet) -> None:
     """Kill agents to simulate a crash (SIGKILL).
 
-    The other agents have to detect the failure. Use `cluster start` to restart a killed agent.
+    NAME is an agent, or `leader`. The other agents have to detect the failure. Use `cluster start`
+    to restart a killed agent.
     """
-    import trio
-
-    cluster, chosen = _choose(base, names, {"stopped": "already stopped"})
-    for name in chosen:
-        pid = cluster.pid(name)
-        trio.run(cluster.kill, name)
-        click.echo(f"Killed {name} (process {pid})")
+    _act(fleet, _select(fleet, names, stopped="already stopped"), fleet.kill, "Killed")
 
 
 @click.command("pause")
 @_names
-@base_option
-def pause(*, names: Sequence[str], base: str | None) -> None:
+@cluster_options("change")
+def pause(*, names: Sequence[str], fleet: AttachedFleet) -> None:
     """Pause agents so that they stop responding (SIGSTOP)."""
-    cluster, chosen = _choose(base, names, {"stopped": "stopped", "paused": "already paused"})
-    for name in chosen:
-        cluster.pause(name)
-        click.echo(f"Paused {name} (process {cluster.pid(name)})")
+    chosen = _select(fleet, names, stopped="stopped", paused="already paused")
+    _act(fleet, chosen, fleet.pause, "Paused")
 
 
 @click.command("resume")
 @_names
-@base_option
-def resume(*, names: Sequence[str], base: str | None) -> None:
+@cluster_options("change")
+def resume(*, names: Sequence[str], fleet: AttachedFleet) -> None:
     """Resume paused agents (SIGCONT)."""
-    cluster, chosen = _choose(base, names, {"stopped": "stopped", "running": "not paused"})
-    for name in chosen:
-        cluster.resume(name)
-        click.echo(f"Resumed {name} (process {cluster.pid(name)})")
+    chosen = _select(fleet, names, stopped="stopped", running="not paused")
+    _act(fleet, chosen, fleet.resume, "Resumed")
+
+
+@click.command("partition")
+@_names
+@cluster_options("change")
+def partition(*, names: Sequence[str], fleet: AttachedFleet) -> None:
+    """Partition agents from all others, until `cluster heal`.
+
+    NAME is an agent, or `leader`. You can still reach the HTTP API of every agent.
+    """
+    from swimnomad.scenario.spec.prose import abbreviated
+
+    side = _select(fleet, names)
+    others = [name for name in fleet.all_nodes if name not in side]
+    if not others:
+        raise click.UsageError("there is no agent on the other side")
+    fleet.run(lambda: fleet.partition(side, others))
+    click.echo(f"Partitioned {abbreviated(side)} from {abbreviated(others)}")
+
+
+@click.command("heal")
+@cluster_options("change")
+def heal(*, fleet: AttachedFleet) -> None:
+    """Undo all faults: remove link faults, resume agents, and restart killed ones.
+
+    This also cleans up after a run with --attach that was killed, or that had --keep-faults.
+    """
+    from swimnomad.cli.common.output import echo_line
+
+    async def undo() -> list[str]:
+        await fleet.examine()
+        faults = await fault_lines(fleet)
+        await fleet.restore(is_thorough=True)
+        return faults
+
+    for line in (faults := fleet.run(undo)):
+        echo_line(f"Undone: {line}")
+    if not faults:
+        click.echo("No faults to undo")
+    for name, node in fleet.all_nodes.items():
+        if node.condition != "running":
+            click.echo(f"Left {name} {node.condition}, since no swimnomad command did that")
+
+
+async def fault_lines(fleet: AttachedFleet) -> list[str]:
+    """Describe all active faults, including those of `faults set`."""
+    from swimnomad.cli.operate.fault_text import effects_of, hosts_of
+
+    return fleet.active_faults() + [
+        f"fault {key} of {name}: {effects_of(fault)}, on links to {hosts_of(fault)}"
+        for name, faults in (await fleet.other_faults()).items()
+        for key, fault in faults.items()
+    ]
+
+
+def _act(
+    fleet: AttachedFleet, names: Sequence[str], action: Callable[[str], Awaitable[None]], done: str
+) -> None:
+    for name in names:
+        fleet.run(functools.partial(action, name))
+        click.echo(f"{done} {name} ({fleet.process_of(name)})")
+
+
+def _select(fleet: AttachedFleet, names: Sequence[str], **reasons: str) -> list[str]:
+    """Return the named nodes, with the leader of each region for `leader`.
+
+    Raises:
+        click.UsageError: The cluster has no such node.
+        ClusterRefusal: There is no leader, or a node is in one of the states in `reasons`.
+    """
+    from swimnomad.live.cluster.registry import ClusterRefusal
+
+    async def find_leaders() -> list[str]:
+        await fleet.examine()
+        return await fleet.leaders()
+
+    leaders = fleet.run(find_leaders) if "leader" in names else []
+    if "leader" in names and not leaders:
+        raise ClusterRefusal(f"{fleet.title} has no leader")
+    words = [one for name in names for one in (leaders if name == "leader" else [name])]
+    chosen = _known(words, fleet.all_nodes)
+    conditions = {name: fleet.all_nodes[name].condition for name in chosen}
+    if wrong := [f"{name} is {reasons[one]}" for name, one in conditions.items() if one in reasons]:
+        raise ClusterRefusal(", ".join(wrong))
+    return chosen
 
 
 @click.command("logs")
@@ -105,8 +199,10 @@ def logs(*, names: Sequence[str], follow: bool, lines: int, base: str | None) ->
 
     Without NAME, shows the logs of all agents, including those that have stopped.
     """
-    cluster, chosen = _choose(base, names)
-    chosen = chosen or list(cluster.nodes)
+    from swimnomad.live.cluster import registry
+
+    cluster = registry.find(base)
+    chosen = _known(names, cluster.nodes) or list(cluster.nodes)
     width = max(map(len, chosen))
     with ExitStack() as stack, suppress(KeyboardInterrupt):  # Ctrl-C is the normal end of -f.
         readers = {}
@@ -121,17 +217,7 @@ def logs(*, names: Sequence[str], follow: bool, lines: int, base: str | None) ->
                 click.echo(prefix + line)
 
 
-COMMANDS = (start, kill, pause, resume, logs)
-
-
-async def _start(cluster: LocalCluster, name: str) -> None:
-    from swimnomad.errors import OperationError
-    from swimnomad.live.cluster.state import Role
-
-    await cluster.start(name)
-    if cluster.nodes[name].role is Role.CLIENT:
-        with suppress(OperationError):  # A client cannot register while there is no leader.
-            await cluster.wait_registered(REGISTRATION_TIME, [name])
+COMMANDS = (start, kill, pause, resume, partition, heal, logs)
 
 
 def _open_log(cluster: LocalCluster, name: str, lines: int) -> LogReader:
@@ -161,29 +247,16 @@ def _follow(cluster: LocalCluster, readers: dict[str, LogReader]) -> None:
         _echo_logs(readers)
 
 
-def _choose(
-    base: str | None, names: Sequence[str], reasons: Mapping[Condition, str] = NO_REASONS
-) -> tuple[LocalCluster, list[str]]:
-    """Return the cluster and the named nodes without duplicates. `s3.global` means `s3`.
-
-    Raises:
-        click.UsageError: The cluster has no such node.
-        ClusterRefusal: A node is in one of the states listed in `reasons`.
-    """
+def _known(names: Sequence[str], known: Collection[str]) -> list[str]:
+    """Return names without duplicates, or raise a usage error. `s3.global` means `s3`."""
     from swimnomad.base.suggestions import did_you_mean
-    from swimnomad.live.cluster import registry as clusters
 
-    cluster = clusters.find(base)
     chosen = list(dict.fromkeys(name.removesuffix(".global") for name in names))
     for name in chosen:
-        if name not in cluster.nodes:
-            hint = did_you_mean(name, cluster.nodes) or f"; agents: {', '.join(cluster.nodes)}"
+        if name not in known:
+            hint = did_you_mean(name, known) or f"; agents: {', '.join(known)}"
             raise click.UsageError(f"unknown agent {name!r}{hint}")
-    conditions = {name: cluster.condition(name) for name in chosen}
-    wrong = [f"{name} is {reasons[one]}" for name, one in conditions.items() if one in reasons]
-    if wrong:
-        raise clusters.ClusterRefusal(", ".join(wrong))
-    return cluster, chosen
+    return chosen
 
 
 @contextmanager

@@ -41,9 +41,10 @@ def command(*, agent: AgentClient) -> Answers:
         for name, fault in answer.read(dict[str, LinkFault]).items()
     ]
     if rows:
+        click.echo(f"Faults on {agent.address}:")
         echo_table(HEADINGS, rows)
     else:
-        click.echo("No faults")
+        click.echo(f"No faults on {agent.address}; `swimnomad cluster status` asks every agent")
 
 
 @option_reader

@@ -10,6 +10,13 @@ from typing import TYPE_CHECKING
 import click
 
 from swimnomad.base.inputs import check_outputs, files_read
+from swimnomad.cli.common.attaching import (
+    attach_options,
+    attached,
+    described,
+    echo_cluster,
+    refuse_with_attach,
+)
 from swimnomad.cli.common.failures import OPERATION_FAILED, STDOUT, write_json
 from swimnomad.cli.common.options import option, option_reader
 from swimnomad.cli.simulate.program_options import ProgramChoice, program_options
@@ -17,6 +24,8 @@ from swimnomad.cli.simulate.run import FILE, SEED_MAX, check_parent
 from swimnomad.cli.simulate.scenario_file import ScenarioFile, ScenarioType
 
 if TYPE_CHECKING:
+    from swimnomad.scenario.backends.attach.fleet import AttachedFleet
+    from swimnomad.scenario.backends.attach.target import AttachOptions
     from swimnomad.scenario.runtime.kinds import Scenario
     from swimnomad.scenario.runtime.result import Result
     from swimnomad.tools.batch.compare import Comparison
@@ -40,8 +49,9 @@ def _listed(text: str) -> tuple[str, ...]:
     show_default=True,
     callback=_listed,
     metavar="BACKEND,...",
-    help="Backends to compare. Must include sim.",
+    help="Backends to compare. Must include sim. With --attach, only sim.",
 )
+@attach_options("key_file", shared=("program", "allow_commands"))
 @program_options
 @option(
     "--runs",
@@ -84,6 +94,7 @@ def command(
     *,
     file: ScenarioFile,
     backends: tuple[str, ...],
+    attach: AttachOptions | None,
     program: str,
     binary: str,
     allow_commands: bool,
@@ -97,28 +108,46 @@ def command(
 
     The simulator runs the scenario with many seeds. Each measurement from a real run must fall
     within the simulated range, with a tolerance for real-machine overhead of 0.5 s for times and
-    5% for traffic. With --program, the simulator uses the settings that the product gets.
+    5% for traffic. With --program, the simulator uses the settings that the product gets. With
+    --attach, it predicts your running cluster, with its nodes and settings.
 
     Exit status: 0 if the backends agree and every real run passes its checks, 1 otherwise, 2 for
     invalid usage, an invalid file, or a backend that cannot run the scenario.
     """
     import msgspec
 
+    from swimnomad.scenario.files.loader import check_scenario
+    from swimnomad.scenario.programs import for_simulator
+    from swimnomad.scenario.spec.capabilities import ATTACHED
     from swimnomad.tools.batch.compare import YARDSTICK
 
     programs = ProgramChoice(program, binary, allow_commands)
-    programs.check_backends(*backends)
-    with files_read(file.path) as inputs:
-        scenario, left_out = load(file.path, backends, programs)
-    check_outputs(inputs, {"--json": json_path})
-    for why in left_out.values():
-        if not where_possible:
-            raise click.UsageError(f"{why}; use --where-possible to skip that backend")
-        click.echo(f"swimnomad compare: {why}; skipped", err=True)
-    real = [one for one in backends if one != YARDSTICK and one not in left_out]
-    if not real:
-        raise click.UsageError("nothing to compare: only sim can run this scenario")
-    comparison, results = _measure(scenario, real, range(seed, seed + runs), sim_runs, left_out)
+    if attach is None:
+        programs.check_backends(*backends)
+    else:
+        refuse_with_attach("binary", *(["backends"] if backends != (YARDSTICK,) else []))
+    with attached(attach, "run", file.path) as fleet:
+        found = described(fleet)
+        with files_read(file.path) as inputs:
+            if found is None:
+                scenario, left_out = load(file.path, backends, programs)
+            else:
+                scenario, left_out, backends = (
+                    programs.load(file.path, ATTACHED, found),
+                    {},
+                    (ATTACHED,),
+                )
+                check_scenario(for_simulator(scenario), YARDSTICK)
+        check_outputs(inputs, {"--json": json_path})
+        for why in left_out.values():
+            if not where_possible:
+                raise click.UsageError(f"{why}; use --where-possible to skip that backend")
+            click.echo(f"swimnomad compare: {why}; skipped", err=True)
+        real = [one for one in backends if one != YARDSTICK and one not in left_out]
+        if not real:
+            raise click.UsageError("nothing to compare: only sim can run this scenario")
+        seeds = range(seed, seed + runs)
+        comparison, results = _measure(scenario, real, seeds, sim_runs, left_out, fleet)
     if json_path != STDOUT:
         _show(comparison, results)
     if json_path is not None:
@@ -150,6 +179,7 @@ def _measure(
     seeds: range,
     sim_runs: int,
     left_out: Mapping[str, str],
+    fleet: AttachedFleet | None = None,
 ) -> tuple[Comparison, dict[str, list[Result]]]:
     """Run `seeds` on each real backend, and `sim_runs` seeds from the same first seed on sim."""
     from swimnomad.tools.batch.compare import TRIAL_RUNS, YARDSTICK, compare, lasting, standing
@@ -158,7 +188,7 @@ def _measure(
     scenario = standing(scenario)
     scenario = lasting(scenario, simulate(scenario, range(seed, seed + min(sim_runs, TRIAL_RUNS))))
     results = {YARDSTICK: simulate(scenario, range(seed, seed + sim_runs))}
-    results |= {backend: _run(scenario, backend, seeds) for backend in real}
+    results |= {backend: _run(scenario, backend, seeds, fleet) for backend in real}
     return compare(scenario, results, left_out), results
 
 
@@ -230,17 +260,25 @@ def simulate(scenario: Scenario, seeds: range) -> list[Result]:
     return [results[number] for number in sorted(results)]
 
 
-def _run(scenario: Scenario, backend: str, seeds: range) -> list[Result]:
+def _run(
+    scenario: Scenario, backend: str, seeds: range, fleet: AttachedFleet | None
+) -> list[Result]:
     from swimnomad.cli.common.interrupts import endings_as_interrupts
     from swimnomad.cli.common.progress import run_progress
     from swimnomad.scenario.run import run_scenario
 
     results = []
+    echo_cluster(backend, scenario.attached)
     with endings_as_interrupts(), run_progress(len(seeds)) as progress:
         for seed in seeds:
             # `load` has checked that the scenario's commands are allowed.
             result = run_scenario(
-                scenario, seed, on=backend, on_progress=progress.set_status, allow_commands=True
+                scenario,
+                seed,
+                on=backend,
+                on_progress=progress.set_status,
+                allow_commands=True,
+                fleet=fleet,
             )
             results.append(result)
             progress.finish(result.passed)

@@ -4,16 +4,19 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import chdir, contextmanager
 from pathlib import Path
+from tempfile import TemporaryDirectory
 from typing import TYPE_CHECKING
 
 import click
 
+from swimnomad.cli.common.attaching import attach_options, attached, refuse_with_attach
 from swimnomad.cli.common.failures import STDOUT, Unwritten, write_json
 from swimnomad.cli.common.options import option
 
 if TYPE_CHECKING:
+    from swimnomad.scenario.backends.attach.target import AttachOptions
     from swimnomad.tools.diagnose.diagnosis import Diagnosis
     from swimnomad.tools.diagnose.reading.reader import Progress
     from swimnomad.tools.diagnose.reproduction import Reproduction
@@ -24,6 +27,7 @@ _PATH = click.Path(path_type=Path, readable=False)
 
 @click.command("diagnose")
 @click.argument("paths", metavar="PATH...", type=_PATH, nargs=-1)
+@attach_options("program")
 @option(
     "--product",
     metavar="NAME",
@@ -63,6 +67,7 @@ _PATH = click.Path(path_type=Path, readable=False)
 def command(
     *,
     paths: tuple[Path, ...],
+    attach: AttachOptions | None,
     product: str | None,
     since: str | None,
     until: str | None,
@@ -80,7 +85,7 @@ def command(
 
     PATH is a log file, a directory, a compressed file, an archive such as those of `consul debug`
     and `nomad operator debug`, or - for standard input. An archive or compressed file may hold up
-    to 4 GiB.
+    to 4 GiB. With --attach, the logs are those of a running cluster.
 
     Exit status: 0 if the logs were analysed, with or without findings, 1 if an output file could
     not be written, 2 for invalid usage or if no line is a known message or a warning.
@@ -89,14 +94,16 @@ def command(
     from swimnomad.cli.simulate.diagnose_output import echo_diagnosis, echo_reproduction
     from swimnomad.tools.diagnose.diagnosis import diagnose
 
-    if not paths and sys.stdin.isatty():
+    if attach is not None:
+        refuse_with_attach("paths")
+    elif not paths and sys.stdin.isatty():
         raise click.UsageError("PATH is missing; pass log files, a directory, or - to paste lines")
     if members is not None and scenario is None:
         raise click.UsageError("--members requires --scenario")
     check_targets(json_path, scenario, report)
-    with files_read() as inputs, _progress(paths) as progress:
+    with _logs_of(attach) as saved, files_read() as inputs, _progress(paths) as progress:
         diagnosis = diagnose(
-            paths or "-", product=product, progress=progress, since=since, until=until
+            saved or paths or "-", product=product, progress=progress, since=since, until=until
         )
     outputs = {"--json": json_path, "--scenario": scenario}
     if report is not None:
@@ -119,6 +126,18 @@ def command(
         with unwritten.deferred(report):
             _write_report(report, diagnosis, reproduction, is_quiet=is_quiet)
     unwritten.raise_any()
+
+
+@contextmanager
+def _logs_of(attach: AttachOptions | None) -> Iterator[list[Path]]:
+    """Yield the logs of an attached cluster as `NODE.log`, in a temporary working directory."""
+    with attached(attach, "read") as fleet:
+        if fleet is None:
+            yield []
+            return
+        with TemporaryDirectory(prefix="swimnomad-") as directory, chdir(directory):
+            fleet.run(lambda: fleet.save_logs(Path(), is_whole=True))
+            yield [Path(f"{name}.log") for name in fleet.all_nodes]
 
 
 def check_targets(json_path: Path | None, scenario: Path | None, report: Path | None) -> None:

@@ -6,12 +6,21 @@ from typing import TYPE_CHECKING
 
 import click
 
+from swimnomad.cli.common.attaching import (
+    attach_options,
+    attached,
+    described,
+    echo_cluster,
+    refuse_with_attach,
+)
 from swimnomad.cli.common.options import option
 from swimnomad.cli.simulate.run import SEED_MAX
 from swimnomad.cli.simulate.scenario_file import ScenarioFile, ScenarioType
 
 if TYPE_CHECKING:
+    from swimnomad.scenario.backends.attach.target import AttachOptions
     from swimnomad.scenario.runtime.kinds import Scenario
+    from swimnomad.scenario.spec.attached import AttachedCluster
 
 PORT = 4700
 PORT_MAX = 65_535
@@ -36,6 +45,7 @@ PROFILES = ("lan", "wan", "local", "nomad", "paper")
     show_default=True,
     help="Backend: the simulator, or real agents on this machine.",
 )
+@attach_options("program", "allow_commands", "key_file", "keep_faults")
 @option(
     "--seed",
     type=click.IntRange(0, SEED_MAX),
@@ -71,6 +81,7 @@ def command(
     file: ScenarioFile | None,
     nodes: int | None,
     backend: str,
+    attach: AttachOptions | None,
     seed: int,
     product: str | None,
     profile: str | None,
@@ -81,19 +92,21 @@ def command(
     """Inject faults in the browser and watch the cluster react.
 
     SCENARIO is a file, or a name listed by `swimnomad scenarios`. Its steps run automatically, and
-    you can add your own faults. Without it, the lab starts with a healthy cluster. Press Ctrl-C to
-    stop.
+    you can add your own faults. Without it, the lab starts with a healthy cluster. With --attach,
+    the buttons act on your running cluster. Press Ctrl-C to stop.
     """
     import trio
 
     from swimnomad.base.names import Address, ip_of_host
     from swimnomad.cli.common.interrupts import cancelled_by_signals
     from swimnomad.cli.simulate.report import open_address
-    from swimnomad.scenario.spec.capabilities import capabilities
+    from swimnomad.scenario.spec.capabilities import ATTACHED, capabilities
     from swimnomad.tools.lab.run import run_lab
 
     ip_of_host(bind)
-    scenario = _scenario(file, nodes, product, profile, backend)
+    if attach is not None:
+        refuse_with_attach("nodes", "backend", "product", "profile")
+        backend = ATTACHED
 
     async def show(url: str) -> None:
         click.echo(f"The lab is running at {url}\nPress Ctrl-C to stop it.")
@@ -104,9 +117,28 @@ def command(
 
     async def main() -> None:
         async with cancelled_by_signals():
-            await run_lab(scenario, backend, seed, Address(bind, port), show)
+            await run_lab(scenario, backend, seed, Address(bind, port), show, fleet)
 
-    trio.run(main)
+    with attached(attach, "run", file.path if file else None) as fleet:
+        found = described(fleet)
+        scenario = (
+            _attached_scenario(file, found)
+            if found
+            else _scenario(file, nodes, product, profile, backend)
+        )
+        if not capabilities(backend).is_simulated:
+            echo_cluster(backend, found)
+        trio.run(main)
+
+
+def _attached_scenario(file: ScenarioFile | None, found: AttachedCluster) -> Scenario:
+    from swimnomad.scenario.files.loader import load_attached
+    from swimnomad.scenario.runtime.kinds import Scenario
+    from swimnomad.scenario.spec.cluster import NetworkSpec
+
+    if file is not None:
+        return load_attached(file.path, found)
+    return Scenario("lab", "", found.cluster, NetworkSpec(), steps=(), expect=(), attached=found)
 
 
 def _scenario(

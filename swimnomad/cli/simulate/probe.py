@@ -11,12 +11,14 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
+from swimnomad.cli.common.attaching import attach_options, attached, refuse_with_attach
 from swimnomad.cli.common.failures import STDOUT, Unwritten, write_json
 from swimnomad.cli.common.options import option, positive_seconds
 from swimnomad.cli.common.output import echo_line, echo_table, echo_wrapped, escape_json
 from swimnomad.cli.simulate.diagnose import PAGE_NAME, check_targets
 
 if TYPE_CHECKING:
+    from swimnomad.scenario.backends.attach.target import AttachOptions
     from swimnomad.tools.probe.result import ProbeResult
     from swimnomad.tools.probe.survey import ClusterSurvey
 
@@ -26,6 +28,7 @@ _PATH = click.Path(path_type=Path, readable=False)
 
 @click.command("probe")
 @click.argument("addresses", metavar="[ADDRESS]...", nargs=-1)
+@attach_options()
 @option(
     "--product",
     metavar="NAME",
@@ -82,6 +85,7 @@ _PATH = click.Path(path_type=Path, readable=False)
 )
 def command(
     *,
+    attach: AttachOptions | None,
     no_peers: bool,
     duration: float | None,
     json_path: Path | None,
@@ -98,27 +102,43 @@ def command(
     the members that they list, with at most 200 requests per second.
 
     ADDRESS is the HOST or HOST:PORT of a member. The default is the join addresses of --config.
+    With --attach, the members of a Compose project are tested from inside their network.
 
     Exit status: 0 if the cluster is healthy, 1 if there are findings or an output file could not
     be written, 2 for invalid usage.
     """
     import trio
+    from msgspec.structs import replace
 
     from swimnomad.base.inputs import check_outputs, files_read
     from swimnomad.tools.probe.presentation import probe_page
     from swimnomad.tools.probe.prober import survey_cluster
-    from swimnomad.tools.probe.request import read_request
+    from swimnomad.tools.probe.request import attached_request, read_request
     from swimnomad.tools.probe.result import ProbeResult
 
     check_targets(json_path, scenario, report)
-    with files_read() as inputs:
-        request = read_request(peers=not no_peers, duration=duration or 0.0, **arguments)
-    outputs = {"--json": json_path, "--scenario": scenario}
-    if report is not None:
-        outputs |= {"--report": report / PAGE_NAME, f"--report ({JSON_NAME})": report / JSON_NAME}
-    check_outputs(inputs, outputs)
-    with _progress(duration) as progress:
-        survey = trio.run(survey_cluster, request, progress)
+    arguments |= {"peers": not no_peers, "duration": duration or 0.0}
+    if attach is not None:
+        refuse_with_attach("addresses", "config")
+        attach = replace(attach, program=arguments["product"] or "")
+    with attached(attach, "read") as fleet:
+        with files_read() as inputs:
+            request = attached_request(fleet, arguments) if fleet else read_request(**arguments)
+        outputs = {"--json": json_path, "--scenario": scenario}
+        if report is not None:
+            outputs |= {
+                "--report": report / PAGE_NAME,
+                f"--report ({JSON_NAME})": report / JSON_NAME,
+            }
+        check_outputs(inputs, outputs)
+
+        async def run_tests() -> ClusterSurvey:
+            if fleet is not None:
+                await fleet.join_network()
+            return await survey_cluster(request, progress)
+
+        with _progress(duration) as progress:
+            survey = trio.run(run_tests)
     result = ProbeResult(survey, request)
 
     unwritten, written = Unwritten(), []

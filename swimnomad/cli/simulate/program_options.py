@@ -13,6 +13,7 @@ from swimnomad.cli.common.options import option
 
 if TYPE_CHECKING:
     from swimnomad.scenario.runtime.kinds import Scenario
+    from swimnomad.scenario.spec.attached import AttachedCluster
 
 Command = TypeVar("Command", bound=Callable[..., object])
 
@@ -30,8 +31,8 @@ def program_options(command: Command) -> Command:
         "--program",
         default="",
         metavar="NAME",
-        help="Program that the nodes run on hosts: a product such as consul, nomad, serf or"
-        " alertmanager, or a YAML file that describes your own.",
+        help="Program that the nodes run on hosts or with --attach: a product such as consul,"
+        " nomad, serf or alertmanager, or a YAML file that describes your own.",
     )
     allow = option(
         "--allow-commands",
@@ -61,15 +62,17 @@ class ProgramChoice:
         if (self.program or self.binary) and "hosts" not in backends:
             raise click.UsageError(f"{self.arguments[0]} requires the hosts backend; use --on")
 
-    def load(self, path: Path, backend: str) -> Scenario:
+    def load(self, path: Path, backend: str, found: AttachedCluster | None = None) -> Scenario:
         """Load a scenario with the selected program. Its commands may then be run.
 
         Raises:
             ConfigError: If the file is invalid, or the backend or program cannot run it.
             UsageError: If it names commands, and they are not allowed.
         """
-        from swimnomad.scenario.files.loader import load_scenario
+        from swimnomad.scenario.files.loader import load_attached, load_scenario
 
+        if found is not None:
+            return load_attached(path, found)
         return self.apply(load_scenario(path, backend, program=self.program))
 
     def apply(self, scenario: Scenario) -> Scenario:

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 import click
 
 from swimnomad.cli.common.addresses import read_serf_address
+from swimnomad.cli.common.attaching import attach_options, attached, refuse_with_attach
 from swimnomad.cli.common.options import (
     agent_options,
     check_token,
@@ -25,6 +26,8 @@ if TYPE_CHECKING:
 
     from swimnomad.base.names import Address
     from swimnomad.cli.common.client import AgentClient, Answers
+    from swimnomad.scenario.backends.attach.fleet import AttachedFleet
+    from swimnomad.scenario.backends.attach.target import AttachOptions
     from swimnomad.tools.report.following import Following, Look, Source
     from swimnomad.tools.report.recorder import Recorder
 
@@ -73,10 +76,12 @@ def _read_place(value: str) -> Address | None:
 @option(
     "--for", "length", metavar="TIME", callback=positive_seconds, help="Stop after this duration."
 )
+@attach_options("program", "allow_commands", "key_file")
 @agent_options
 def command(
     *,
     agent: AgentClient,
+    attach: AttachOptions | None,
     path: Path | None,
     serf: Address | None,
     serf_auth: str,
@@ -90,6 +95,9 @@ def command(
     discovers the other agents through it, and connects to each on the same port. The record also
     shows when an agent stops responding, exits or returns. Press Ctrl-C to stop, then run
     `swimnomad report` to generate an HTML report.
+
+    With --attach, and for the cluster of `cluster up`, the record also has the faults that
+    `cluster` commands, a run or the lab inject meanwhile.
     """
     from datetime import datetime
 
@@ -103,14 +111,21 @@ def command(
     if path is None:
         path = Path(f"record-{datetime.now().astimezone():%Y%m%d-%H%M%S}.jsonl")
     recorder = Recorder(path)
-    following = Following(recorder, partial(echo_line, err=True), finds_others=not alone)
-    first = f"serf at {serf}" if serf else agent.address
-    find = partial(_find_source, agent.address, serf, serf_auth, consul_token)
-    with writing(path):
-        trio.run(_record, following, recorder, agent, find, length or math.inf)
+    if attach is not None:
+        refuse_with_attach("address", "serf", "serf_auth", "consul_token", "token", "alone")
+    with attached(attach, "read") as fleet, writing(path):
+        if fleet is None:
+            following = Following(recorder, partial(echo_line, err=True), finds_others=not alone)
+            first = f"serf at {serf}" if serf else agent.address
+            find = partial(_find_source, agent.address, serf, serf_auth, consul_token)
+            trio.run(_record, following, recorder, agent, find, length or math.inf)
+            seconds, names = round(following.now, 1), following.followed
+        else:
+            echo_line(f"recording {fleet.title}", err=True)
+            seconds = round(trio.run(_record_attached, fleet, recorder, length or math.inf), 1)
+            first, names = fleet.title, list(fleet.nodes)
         if recorder.problem is not None:
             raise recorder.problem
-    seconds, names = round(following.now, 1), following.followed
     yield {"record": str(path), "seconds": seconds, "agents": names, "first": first}
     agents = "1 agent" if len(names) == 1 else f"{len(names)} agents"
     echo_line(f"recorded {agents} for {seconds:g} s: {path}")
@@ -133,6 +148,7 @@ async def _record(
     import trio
 
     from swimnomad.cli.common.interrupts import cancelled_by_signals
+    from swimnomad.live.runtime.nurseries import plain_nursery
     from swimnomad.tools.report.following import describe_recording
 
     async with agent.for_many(ANSWER_TIME) as http:
@@ -142,10 +158,43 @@ async def _record(
         try:
             async with cancelled_by_signals():
                 with trio.move_on_after(length):
-                    await following.run([source])
+                    async with plain_nursery() as nursery:
+                        nursery.start_soon(following.run, [source])
+                        await _follow_local_faults(source.address, recorder, following)
             recorder.stop(following.now)
         finally:
             recorder.close()
+
+
+async def _follow_local_faults(address: str, recorder: Recorder, following: Following) -> None:
+    """If the agent is one of `cluster up`, record the faults that other commands inject."""
+    from swimnomad.base.platforms import IS_WINDOWS
+
+    if not IS_WINDOWS:
+        from swimnomad.live.cluster.registry import find_by_url
+        from swimnomad.scenario.backends.attach.local import LocalFleet
+        from swimnomad.tools.report.injected import follow_faults
+
+        if cluster := find_by_url(address):
+            ledger = LocalFleet().adopt(cluster).ledger
+            await follow_faults(ledger, recorder, lambda: following.now, ".global")
+
+
+async def _record_attached(fleet: AttachedFleet, recorder: Recorder, length: float) -> float:
+    """Record a fleet until a signal arrives or `length` seconds have passed; return the time."""
+    import trio
+
+    from swimnomad.cli.common.interrupts import cancelled_by_signals
+    from swimnomad.scenario.backends.attach.target import keep_members
+    from swimnomad.tools.report.injected import record_attached
+
+    async with fleet.bound():
+        await keep_members(fleet)
+    start = trio.current_time()
+    async with cancelled_by_signals():
+        with trio.move_on_after(length):
+            await record_attached(fleet, recorder)
+    return trio.current_time() - start
 
 
 async def _find_source(

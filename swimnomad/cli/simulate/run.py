@@ -14,6 +14,13 @@ from typing import TYPE_CHECKING
 import click
 
 from swimnomad.base.inputs import check_outputs, files_read
+from swimnomad.cli.common.attaching import (
+    attach_options,
+    attached,
+    described,
+    echo_cluster,
+    refuse_with_attach,
+)
 from swimnomad.cli.common.failures import OPERATION_FAILED, STDOUT, Unwritten, write_json
 from swimnomad.cli.common.options import option, option_reader
 from swimnomad.cli.simulate.engine_options import engine_options, opened_engine
@@ -36,6 +43,8 @@ from swimnomad.scenario.spec.quantities import LARGE
 if TYPE_CHECKING:
     from swimnomad.cli.simulate.run_many import Case
     from swimnomad.cli.simulate.run_reports import RunReports
+    from swimnomad.scenario.backends.attach.fleet import AttachedFleet
+    from swimnomad.scenario.backends.attach.target import AttachOptions
     from swimnomad.scenario.backends.sim.node_logs import NodeLogs
     from swimnomad.scenario.runtime.kinds import Scenario
     from swimnomad.scenario.runtime.observer import OnProgress, RunObserver
@@ -112,6 +121,7 @@ FILE = click.Path(path_type=Path)
     help="Backend: sim (simulated time), model (approximate, up to a million nodes), live"
     " (processes), hosts (network namespaces) or compose (containers).",
 )
+@attach_options("key_file", "keep_faults", shared=("program", "allow_commands"))
 @program_options
 @option(
     "--seed",
@@ -171,6 +181,7 @@ def command(
     *,
     files: tuple[ScenarioFile, ...],
     backend: str,
+    attach: AttachOptions | None,
     program: str,
     binary: str,
     allow_commands: bool,
@@ -193,12 +204,21 @@ def command(
     SCENARIO is a file, or a name listed by `swimnomad scenarios`; a file takes precedence. Multiple
     scenarios and seeds run in parallel on all cores.
 
+    With --attach, the scenario runs on your own cluster, and its faults are undone at the end. Try
+    `swimnomad run drill --attach .` in the directory of a Compose project.
+
     Exit status: 0 if every check passes, 1 if one fails, 2 for invalid usage or an invalid file.
     """
-    from swimnomad.scenario.spec.capabilities import capabilities
+    from swimnomad.scenario.spec.capabilities import ATTACHED, capabilities
 
     programs = ProgramChoice(program, binary, allow_commands)
-    programs.check_backends(backend)
+    if attach is None:
+        programs.check_backends(backend)
+    else:
+        refuse_with_attach("backend", "binary")
+        backend = ATTACHED
+        if attach.keep_faults and (seeds is not None or len(files) > 1):
+            raise click.UsageError("--keep-faults requires a single run")
     if seed is not None and seeds is not None:
         raise click.UsageError("--seed and --seeds cannot be combined")
     for flag, value in (("--journal", journal), ("--report", report), ("--narrate", narrate)):
@@ -231,7 +251,8 @@ def command(
     if open_browser and report is None:
         raise click.UsageError("--open requires --report DIR")
     one = 1 if seed is None else seed
-    runs = Runs(
+    make_runs = partial(
+        Runs,
         files,
         backend,
         json_path,
@@ -245,7 +266,10 @@ def command(
         programs=programs,
         skip_idle=skip_idle,
     )
-    status = runs.run_many(seeds or range(one, one + 1), jobs) if is_many else runs.run_one(one)
+    with attached(attach, "run", files[0].path) as fleet:
+        runs = make_runs(fleet=fleet)
+        seeds = seeds or range(one, one + 1)
+        status = runs.run_many(seeds, jobs) if is_many else runs.run_one(one)
     if open_browser and report is not None:
         from swimnomad.cli.simulate.report import open_page
 
@@ -269,6 +293,8 @@ class Runs:
     logs: Path | None = None
     programs: ProgramChoice = field(default_factory=ProgramChoice)
     skip_idle: bool = False
+    fleet: AttachedFleet | None = None
+    """The running cluster that `--attach` selects."""
     has_journals: bool = True
     """Whether to save journals in the report directory."""
     reports: RunReports | None = field(default=None, init=False)
@@ -281,9 +307,10 @@ class Runs:
         from swimnomad.scenario.skipping import skipping_hint
         from swimnomad.scenario.spec.capabilities import capabilities
 
+        found = described(self.fleet)
         with files_read(*(file.path for file in self.files)) as self._inputs:
             self.scenarios = {
-                file: self.programs.load(file.path, self.backend) for file in self.files
+                file: self.programs.load(file.path, self.backend, found) for file in self.files
             }
         check_outputs(self._inputs, {"--json": self.json_path, "--journal": self.journal})
         for file, scenario in self.scenarios.items():
@@ -292,6 +319,8 @@ class Runs:
             elif self.backend == "sim" and (hint := skipping_hint(scenario)):
                 click.echo(hint, err=True)
         self._capabilities = capabilities(self.backend)
+        if not self._capabilities.is_simulated:
+            echo_cluster(self.backend, found)
         self.is_quiet = self.json_path == STDOUT
         self._unwritten = Unwritten()
         self._journal_bytes = 0
@@ -465,6 +494,7 @@ class Runs:
                     on_unwritten=self._unwritten.add,
                     logs=logs,
                     allow_commands=True,  # Checked when the scenario was loaded.
+                    fleet=self.fleet,
                 )
         except AssertionError:
             self._report_bug(file, seed)
@@ -547,7 +577,8 @@ class Runs:
 
     def _repeat(self, file: ScenarioFile, seed: int) -> str:
         """Return the command that reproduces a run."""
-        words = ["swimnomad", "run", file.word, "--on", self.backend, *self.programs.arguments]
+        where = ["--attach", self.fleet.target] if self.fleet else ["--on", self.backend]
+        words = ["swimnomad", "run", file.word, *where, *self.programs.arguments]
         words += ["--skip-idle"] if self.skip_idle else []
         return shlex.join([*words, "--seed", str(seed)])
 

@@ -76,6 +76,7 @@ class LocalCluster:
     Attributes:
         directory: Holds the state file and each node's log and data.
         nodes: Agent records by name; treat as read-only.
+        owner: The process that started the cluster, which tells it from earlier ones.
     """
 
     def __init__(
@@ -89,7 +90,7 @@ class LocalCluster:
         self.directory = directory
         self.profile = profile
         self.nodes = dict(nodes)
-        self._owner = owner
+        self.owner = owner
         self._processes: dict[str, OwnProcess] = {
             name: OwnProcess(record.process)
             for name, record in self.nodes.items()
@@ -120,7 +121,7 @@ class LocalCluster:
         cluster.check_free()
         _make_empty_directory(directory / "nodes")
         if spec.elects:
-            _write_region(directory / "nodes")
+            _write_region(directory / "nodes", spec)
         try:
             for name in cluster._named(Role.SERVER):
                 cluster._spawn(name)
@@ -230,7 +231,7 @@ class LocalCluster:
             OperationError: If a process could not be stopped; the state file is kept.
         """
         with suppress(UsageError):  # still stop the processes that we already know about
-            self._refresh()
+            self.refresh()
         with trio.CancelScope(shield=True):
             async with trio.open_nursery() as nursery:
                 for process in self._processes.values():
@@ -244,7 +245,7 @@ class LocalCluster:
     def is_remembered(self) -> bool:
         """Return whether the state file still describes this cluster."""
         state = read_state(self.directory)
-        return state is not None and state.owner == self._owner
+        return state is not None and state.owner == self.owner
 
     async def wait_until_forgotten(self) -> None:
         """Wait until another command has stopped this cluster."""
@@ -257,7 +258,7 @@ class LocalCluster:
 
     def is_up(self) -> bool:
         """Return whether any agent, or the command that started them, is still running."""
-        owner = self._owner
+        owner = self.owner
         return bool(self.running()) or (owner is not None and mark_of(owner.pid) == owner)
 
     async def status(self) -> list[NodeStatus]:
@@ -401,7 +402,7 @@ class LocalCluster:
     @trio.lowlevel.enable_ki_protection  # Ctrl-C must not leave a started process unrecorded
     def _spawn(self, name: str, label: str | None = None) -> None:
         with state_lock(self.directory):
-            self._refresh()
+            self.refresh()
             self._check_stopped(name)  # another command may have just started it
             record = self.nodes[name]
             if label is not None:
@@ -433,14 +434,14 @@ class LocalCluster:
 
     def _remember(self, name: str, *, paused: bool) -> None:
         with state_lock(self.directory):
-            self._refresh()
+            self.refresh()
             self.nodes[name] = msgspec.structs.replace(self.nodes[name], paused=paused)
             self._save()
 
-    def _refresh(self) -> None:
+    def refresh(self) -> None:
         """Reload the state file to pick up nodes started, paused or resumed by other commands."""
         state = read_state(self.directory)
-        if state is None or state.owner != self._owner:
+        if state is None or state.owner != self.owner:
             return
         for record in state.nodes:
             mark, process = record.process, self._processes.get(record.name)
@@ -451,7 +452,7 @@ class LocalCluster:
     def _save(self) -> None:
         """Write the cluster's state file."""
         nodes = tuple(self.nodes.values())
-        write_state(self.directory, ClusterState(STATE_VERSION, self.profile, nodes, self._owner))
+        write_state(self.directory, ClusterState(STATE_VERSION, self.profile, nodes, self.owner))
 
     async def _check_running(self, name: str) -> None:
         process = self._processes[name]
@@ -487,8 +488,9 @@ def _make_empty_directory(directory: Path) -> None:
         raise OperationError(text, may_have_happened=False) from None
 
 
-def _write_region(directory: Path) -> None:
-    """Write the autopilot settings to a configuration file shared by all nodes."""
+def _write_region(directory: Path, spec: ClusterSpec) -> None:
+    """Write the autopilot and ACL settings to a configuration file shared by all nodes."""
     # Otherwise the leader would remove a deliberately killed server within seconds.
     settings = {"autopilot": {"cleanup_dead_servers": False}}
+    settings |= {"acl": {"enabled": True, "enforced": False}} if spec.open_acls else {}
     (directory / REGION_FILE).write_bytes(msgspec.json.encode(settings))

@@ -11,6 +11,7 @@ import ipaddress
 import os
 import shutil
 from collections.abc import Mapping
+from contextlib import suppress
 from pathlib import Path
 
 from swimnomad.base.names import Address
@@ -78,6 +79,15 @@ def find(base: str | None = None) -> LocalCluster:
         count, listed = len(choice), _listed(choice)
         raise ClusterRefusal(f"there are {count} clusters, at {listed}: select one with --base")
     return choice[0]
+
+
+def find_by_url(url: str) -> LocalCluster | None:
+    """Return the cluster that has an agent with this HTTP API, if there is one."""
+    with suppress(UsageError):
+        for cluster in _remembered():
+            if url in (f"http://{record.place.http}" for record in cluster.nodes.values()):
+                return cluster
+    return None
 
 
 def base_of(cluster: LocalCluster) -> str:

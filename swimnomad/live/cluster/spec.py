@@ -29,6 +29,7 @@ class ClusterSpec(Value, frozen=True):
         serf_rpc: Enable Serf RPC on each server.
         has_journals: Write a journal next to each server's log, overwritten on restart.
         clients: Number of client nodes; their addresses follow the servers'.
+        open_acls: With `elects`, enable ACLs without enforcing them, so that `write` steps work.
     """
 
     count: int = 5
@@ -44,6 +45,7 @@ class ClusterSpec(Value, frozen=True):
     elects: bool = False
     clients: int = 0
     raft_protocol: int = 2
+    open_acls: bool = False
 
 
 def plan_nodes(spec: ClusterSpec, directory: Path) -> dict[str, AgentRecord]:

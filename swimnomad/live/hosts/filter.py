@@ -48,7 +48,7 @@ def host_rules(host: str, faults: Mapping[str, LinkFault]) -> str:
     lines = [f"flush chain {chain}"]
     for fault in faults.values():
         for match in _matches(host, fault):
-            lines += [f"add rule {chain} {match}{action}" for action in _actions(fault)]
+            lines += [f"add rule {chain} {match}{action}" for action in actions_of(fault)]
     return "\n".join(lines) + "\n"
 
 
@@ -82,7 +82,8 @@ def _matches(host: str, fault: LinkFault) -> list[str]:
     return found
 
 
-def _actions(fault: LinkFault) -> list[str]:
+def actions_of(fault: LinkFault) -> list[str]:
+    """Return the nft statements that apply a fault to a matching packet."""
     lost = round(fault.loss * _PARTS)
     if fault.blocked or lost == _PARTS:
         return ["drop"]

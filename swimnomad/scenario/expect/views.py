@@ -140,6 +140,7 @@ class StatusCheck(CheckKind, tag="status"):
 
     IS_UNIVERSAL: ClassVar[bool] = True
     KIND: ClassVar = "state"
+    HAS_BOUND: ClassVar[bool] = True
     of: Targets
     seen: tuple[View, ...]
     by: Targets = ("*",)

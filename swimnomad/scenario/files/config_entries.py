@@ -70,7 +70,11 @@ def read_document(path: Path, blocks: Sequence[str]) -> ConfigDocument:
     Raises:
         UsageError: If the file is unreadable, too large or malformed.
     """
-    text = read_text(path, TEXT_BYTES_MAX)
+    return parse_document(read_text(path, TEXT_BYTES_MAX), path, blocks)
+
+
+def parse_document(text: str, path: Path, blocks: Sequence[str]) -> ConfigDocument:
+    """Parse the text of a file; see `read_document`."""
     uncommented = _COMMENT.sub("", text)
     parser = _Flattener(path, blocks)
     try:

@@ -27,7 +27,7 @@ TYPO_SIMILARITY = 0.85
 and `probe-timeout`, reach 0.8."""
 
 _READABLE = [(product, product.layout) for product in PRODUCTS if product.layout is not None]
-_BLOCKS = sorted({block for _, layout in _READABLE for block in layout.blocks})
+BLOCKS = sorted({block for _, layout in _READABLE for block in layout.blocks})
 _GOSSIP_NAMES = {
     name.replace("-", "_")
     for product in PRODUCTS
@@ -72,7 +72,7 @@ class _Found(Value, frozen=True):
 
 def read_documents(path: Path) -> list[ConfigDocument]:
     """Read a configuration file, or the HCL and JSON files of a directory."""
-    return [read_document(file, _BLOCKS) for file in _files(path)]
+    return [read_document(file, BLOCKS) for file in _files(path)]
 
 
 def read_configuration(path: Path, product: Product | None = None) -> ProductConfig:
@@ -85,7 +85,13 @@ def read_configuration(path: Path, product: Product | None = None) -> ProductCon
     Raises:
         UsageError: If the configuration is invalid or is for another product.
     """
-    documents = read_documents(path)
+    return configuration_in(read_documents(path), path, product)
+
+
+def configuration_in(
+    documents: Sequence[ConfigDocument], path: Path, product: Product | None
+) -> ProductConfig:
+    """Return the settings in documents that `path` stands for; see `read_configuration`."""
     notes: list[str] = []
     product = product or _detect(path, documents, notes)
     layout = product.layout

@@ -19,6 +19,7 @@ import yaml
 from swimnomad.base.suggestions import choices
 from swimnomad.errors import ConfigError
 from swimnomad.scenario.expect import CHECKS, CONDITIONS
+from swimnomad.scenario.files.attaching import fitted
 from swimnomad.scenario.files.cluster_section import read_cluster
 from swimnomad.scenario.files.errors import Errors, read_each
 from swimnomad.scenario.files.network_file import read_named
@@ -47,7 +48,8 @@ from swimnomad.scenario.runtime.kinds import (
     StepKind,
     TimedStep,
 )
-from swimnomad.scenario.spec.capabilities import CAPABILITIES
+from swimnomad.scenario.spec.attached import AttachedCluster
+from swimnomad.scenario.spec.capabilities import ATTACHED, CAPABILITIES
 from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster
 from swimnomad.scenario.spec.problem import Problem, Problems
 from swimnomad.scenario.spec.quantities import Duration, Settings
@@ -77,6 +79,11 @@ def load_scenario(path: Path, on: str = "sim", *, program: str = "") -> Scenario
     """
     check_backend(on)
     return load_tree(read_tree(path), path, on, program=program)
+
+
+def load_attached(path: Path, found: AttachedCluster) -> Scenario:
+    """Load a scenario file for a running cluster, which replaces its own; see `load_scenario`."""
+    return _load(read_tree(path), str(path), path.stem, ATTACHED, path.parent, found=found)
 
 
 def read_tree(path: Path) -> yaml.MappingNode:
@@ -203,8 +210,11 @@ def _load(
     program: str = "",
     *,
     is_trusted: bool = False,
+    found: AttachedCluster | None = None,
 ) -> Scenario:
     reader = Reader(source, folder, is_trusted=is_trusted)
+    if found is not None and found.cluster.definition.packets == "tcp":
+        reader.product = found.cluster.definition  # It changes the default of `loss`.
     parser = _Parser(reader, folder)
     scenario = parser.scenario(root, name)
     if program:
@@ -217,6 +227,9 @@ def _load(
         for places in ("regions", "zones"):
             if getattr(scenario.cluster, places) and "cluster.nodes" in reader.lines:
                 reader.fail_at("cluster.nodes", f"cannot be combined with {places}")
+        if found is not None:
+            scenario, missing = fitted(scenario, found)
+            reader.report(iter(missing))
         if on:
             reader.report(parser.certain(problems(scenario, on)))
     parser.errors.raise_any()

@@ -20,6 +20,7 @@ from swimnomad.base.faults import Latency
 from swimnomad.base.suggestions import choices, did_you_mean
 from swimnomad.scenario.expect import CHECKS, CONDITIONS
 from swimnomad.scenario.expect.failures import DetectedCheck
+from swimnomad.scenario.files.attaching import network_refusals, refusals
 from swimnomad.scenario.files.capacity import capacity_problems
 from swimnomad.scenario.files.model_vocabulary import model_problems
 from swimnomad.scenario.files.validate_programs import (
@@ -40,7 +41,7 @@ from swimnomad.scenario.runtime.kinds import (
     Survey,
     TimedStep,
 )
-from swimnomad.scenario.spec.capabilities import supports
+from swimnomad.scenario.spec.capabilities import ATTACHED, supports
 from swimnomad.scenario.spec.problem import Problem, Problems, key_of
 from swimnomad.scenario.spec.targets import (
     CLIENTS,
@@ -92,7 +93,8 @@ class _Validator(Survey):
 
     def __init__(self, scenario: Scenario, on: str) -> None:
         super().__init__(scenario, on)
-        self._programs = [one for one in programs_of(scenario) if one.launcher or one.command]
+        programs = programs_of(scenario)
+        self._programs = [one for one in programs if one.launcher or one.command or on == ATTACHED]
         """The programs that nodes run, without the unknown ones."""
         self._begins: dict[str, float] = {}
         """The earliest possible start of each step that has an ID."""
@@ -105,10 +107,14 @@ class _Validator(Survey):
             step.args for step in all_steps(scenario.steps) if isinstance(step.args, StartStep)
         ]
         later = [name for args in started for name in args.target]
-        yield from _local(cluster_problems(scenario.cluster, self.on, later))
-        yield from _local(program_problems(scenario.cluster, self.on))
-        yield from pool_problems(scenario.cluster, self._programs, self.on)
-        yield from _local(network_problems(scenario.network, self.places, self.on))
+        if self.on != ATTACHED:  # A running cluster is valid as it is.
+            yield from _local(cluster_problems(scenario.cluster, self.on, later))
+            yield from _local(program_problems(scenario.cluster, self.on))
+            yield from pool_problems(scenario.cluster, self._programs, self.on)
+        wrong_network = list(_local(network_problems(scenario.network, self.places, self.on)))
+        yield from wrong_network
+        if scenario.attached and not wrong_network:
+            yield from network_refusals(scenario, scenario.attached)
         for place, step in enumerate(scenario.steps):
             yield from self._step(step, f"steps[{place}]", is_repeated=False)
         if (count := self._count(scenario.steps)) > STEPS_MAX:
@@ -179,8 +185,12 @@ class _Validator(Survey):
 
     def _requirements(self, args: StepKind | CheckKind, word: str, key: str) -> Problems:
         """Yield errors for what a step or check needs from the backend, product and cluster."""
+        found = self.scenario.attached
         if not supports(self.on, args.NEEDS):
-            yield Problem(key, f"not supported on {self.on}")
+            yield Problem(key, f"not supported on {'an attached cluster' if found else self.on}")
+        elif found and (refused := list(refusals(found, args, word, key))):
+            yield from refused
+            return
         product = self.cluster.definition
         if not args.IS_UNIVERSAL and (lacking := list(unsupported(self._programs, word, key))):
             yield from lacking
@@ -192,7 +202,9 @@ class _Validator(Survey):
     def _raft(self, word: str, key: str) -> Problems:
         """Yield an error saying that `word` requires Raft, unless Raft is enabled."""
         if not self.cluster.raft:
-            yield Problem(key, f"{word} requires Raft; set cluster.raft: true")
+            found = self.scenario.attached
+            why = f", which was not found in {found.title}" if found else "; set cluster.raft: true"
+            yield Problem(key, f"{word} requires Raft{why}")
 
     def _restart(self, args: RestartStep, key: str) -> Problems:
         if args.label:

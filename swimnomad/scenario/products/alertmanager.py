@@ -9,12 +9,7 @@ from collections.abc import Mapping
 
 from swimnomad.scenario.products.hints import ProductHints
 from swimnomad.scenario.products.joining import Joining
-from swimnomad.scenario.products.launch import (
-    Launch,
-    Launcher,
-    MemberSource,
-    NodeSetup,
-)
+from swimnomad.scenario.products.launch import Launch, Launcher, MemberSource, NodeSetup
 from swimnomad.scenario.products.layout import ConfigLayout
 from swimnomad.scenario.products.log_format import LogFormat
 from swimnomad.scenario.products.product import Product, Profile
@@ -100,6 +95,8 @@ ALERTMANAGER = Product(
         port=9094,
         addresses_at=("-cluster.peer", "additionalpeers"),
         port_at=("-cluster.listen-address",),
+        other_ports_at={9093: ("-web.listen-address",)},
+        bind_at=("-cluster.listen-address",),
         label_at=("-cluster.label", "clusterlabel"),
     ),
     syntax=_syntax,

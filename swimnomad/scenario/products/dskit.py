@@ -22,6 +22,9 @@ from swimnomad.scenario.products.product import WITHOUT_RECONNECT, Product, Prof
 from swimnomad.scenario.products.syntax import bare
 from swimnomad.sim.tcp_packets import TCP_TYPES, TcpSettings
 
+DSKIT_STREAM = b"\x02"
+"""The first byte of a stream. Source: kv/memberlist/tcp_transport.go, handleConnection."""
+
 
 def _syntax(product: Product, changed: Mapping[str, object], _profile: Profile) -> str:
     lines = [f"  {name}: {bare(value)}\n" for name, value in product.own_names(changed).items()]
@@ -100,6 +103,8 @@ DSKIT = Product(
     joining=Joining(
         addresses_at=("join_members", "-memberlist.join"),
         port_at=("memberlist.bind_port", "-memberlist.bind-port"),
+        bind_at=("memberlist.bind_addr", "-memberlist.bind-addr"),
+        config_at=("-config.file",),
         label_at=("cluster_label", "-memberlist.cluster-label"),
     ),
     hints=ProductHints(

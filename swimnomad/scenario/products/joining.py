@@ -2,6 +2,10 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
+
+import msgspec
+
 from swimnomad.base.names import Value
 
 Places = tuple[str, ...]
@@ -9,7 +13,7 @@ Places = tuple[str, ...]
 
 
 class Joining(Value, frozen=True, kw_only=True):
-    """The facts about a product that `probe` uses."""
+    """The facts about a product that `probe` and `--attach` use."""
 
     port: int = 7946
     """The default gossip port."""
@@ -19,6 +23,13 @@ class Joining(Value, frozen=True, kw_only=True):
     """The values of the Serf tag `role` that identify the product."""
     addresses_at: Places = ()
     port_at: Places = ()
+    other_ports_at: Mapping[int, Places] = msgspec.field(default_factory=dict)
+    """The settings of the HTTP and RPC ports, by their defaults."""
+    bind_at: Places = ()
+    config_at: Places = ()
+    """The flags that name configuration files or directories."""
+    token: tuple[str, str] | None = None
+    """The environment variable and the HTTP header of an ACL token."""
     key_at: Places = ()
     label_at: Places = ()
     datacenter_at: Places = ()

@@ -107,6 +107,8 @@ SERF_AGENT = Product(
     joining=Joining(
         addresses_at=("start_join", "retry_join", "-join", "-retry-join"),
         port_at=("bind", "-bind"),
+        bind_at=("bind", "-bind"),
+        config_at=("-config-file", "-config-dir"),
         key_at=("encrypt_key", "-encrypt"),
         keyring_at=("keyring_file", "-keyring-file"),
     ),

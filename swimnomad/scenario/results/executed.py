@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections import Counter
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import NamedTuple
@@ -12,7 +11,7 @@ from swimnomad.scenario.runtime.kinds import Scenario, StepKind, word_of
 from swimnomad.scenario.runtime.result import Result
 from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster
 from swimnomad.scenario.spec.prose import all_of, listed, plural, times
-from swimnomad.scenario.spec.targets import some_names
+from swimnomad.scenario.spec.targets import natural_order, some_names
 from swimnomad.scenario.spec.units import show_seconds, write_share
 
 PHRASES_MAX = 5
@@ -71,12 +70,7 @@ def describe_nodes(nodes: Collection[str], scenario: Scenario, total: int) -> st
         (place, count), *others = Counter(map(places.get, nodes)).items()
         if not others and count == sum(one == place for one in places.values()):
             return f"{'zone' if cluster.zones else 'region'} {place}"
-    return some_names(sorted(nodes, key=_natural_order))
-
-
-def _natural_order(name: str) -> list[tuple[int, str]]:
-    """Return a sort key that puts `node-2` before `node-10`."""
-    return [(len(part) if part.isdigit() else 0, part) for part in re.split(r"(\d+)", name)]
+    return some_names(sorted(nodes, key=natural_order))
 
 
 def _phrases(

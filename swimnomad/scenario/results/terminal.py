@@ -11,7 +11,7 @@ from swimnomad.base.texts import printable
 from swimnomad.scenario.results.flap_text import flap_rows
 from swimnomad.scenario.runtime.agent_warnings import WARNING_TEXTS
 from swimnomad.scenario.runtime.result import CheckResult, Result
-from swimnomad.scenario.spec.capabilities import capabilities
+from swimnomad.scenario.spec.capabilities import ATTACHED, capabilities
 from swimnomad.scenario.spec.prose import plural
 from swimnomad.scenario.spec.units import show_seconds
 
@@ -114,9 +114,8 @@ def _figures(result: Result, verbose: bool) -> Iterator[str]:
     length = show_seconds(result.cluster_seconds)
     if capabilities(result.backend).is_simulated:
         length = f"{length} simulated in {show_seconds(result.wall_seconds)}"
-    yield printable(
-        f"{status}: {result.scenario} on {result.backend}, seed {result.seed}, {length}"
-    )
+    where = "the attached cluster" if result.backend == ATTACHED else result.backend
+    yield printable(f"{status}: {result.scenario} on {where}, seed {result.seed}, {length}")
 
 
 def _details(result: Result) -> Iterator[str]:

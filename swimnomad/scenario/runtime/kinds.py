@@ -18,6 +18,7 @@ from swimnomad.scenario.runtime.check_context import Judgement, Scene
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.observer import Life
 from swimnomad.scenario.runtime.step_context import StepContext
+from swimnomad.scenario.spec.attached import AttachedCluster
 from swimnomad.scenario.spec.cluster import ScenarioCluster, Setup, Targets
 from swimnomad.scenario.spec.problem import Problems
 from swimnomad.scenario.spec.targets import matching, some_names
@@ -335,6 +336,8 @@ class Scenario(Setup, frozen=True):
     exact_timing: bool = False
     """Whether the run ends without waiting for faults to expire, and waits end on whole
     nanoseconds. Rounding errors then cannot reorder simultaneous actions."""
+    attached: AttachedCluster | None = None
+    """The running cluster that it was loaded for. Scenario files cannot set this."""
 
     @property
     def waits_for_effects(self) -> bool:

@@ -14,6 +14,7 @@ from msgspec.structs import replace
 
 from swimnomad.base.faults import Direction, LinkFault, partition_faults
 from swimnomad.base.names import Value
+from swimnomad.live.hosts.filter import carriers_part
 from swimnomad.scenario.spec.cluster import LinkFields, NetworkSpec, Stalled
 from swimnomad.scenario.spec.targets import some_names
 from swimnomad.scenario.spec.units import write_share
@@ -177,6 +178,13 @@ def standing_rules(
             for fault in _faults(spec):
                 rules[f"network.{len(rules)}"] = LinkRule(fault, second, first, "in")
     return rules
+
+
+def needs_carrier(network: NetworkSpec, names: Mapping[str, str]) -> bool:
+    """Return whether a `network` section needs more than a firewall on a real network."""
+    rules = standing_rules(network, names, has_links=False)
+    has_late_packets = any(stall.packets == "late" for stall in network.stalls)
+    return has_late_packets or any(carriers_part(rule.fault) for rule in rules.values())
 
 
 def link_rules(network: NetworkSpec, names: Mapping[str, str]) -> Iterator[LinkRule]:

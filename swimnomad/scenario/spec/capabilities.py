@@ -35,8 +35,6 @@ class Capabilities(Value, frozen=True, kw_only=True):
     """Whether nodes can run programs other than swimnomad's agent."""
     has_node_settings: bool = False
     """Whether nodes can differ in their settings and in their role."""
-    exposes_api: bool = True
-    """Whether other programs on this machine can reach the agents' HTTP APIs."""
 
 
 CAPABILITIES: Mapping[str, Capabilities] = {
@@ -46,15 +44,13 @@ CAPABILITIES: Mapping[str, Capabilities] = {
         has_journal=True,
         has_node_settings=True,
         simulates_links=True,
-        exposes_api=False,
     ),
     "live": Capabilities(nodes_max=LOCAL_NODES_MAX, has_tcp_loss=False),
     "hosts": Capabilities(
-        implementation="hosts.program_backend:HostsBackend",
+        implementation="hosts.backend:HostsBackend",
         nodes_max=LOCAL_NODES_MAX,
         runs_programs=True,
         has_node_settings=True,
-        exposes_api=False,
     ),
     "compose": Capabilities(),
     "model": Capabilities(
@@ -63,11 +59,13 @@ CAPABILITIES: Mapping[str, Capabilities] = {
         nodes_max=MEMBERS_MAX,
         is_simulated=True,
         runs_protocol=False,
-        exposes_api=False,
     ),
 }
 SIMULATORS = tuple(name for name, backend in CAPABILITIES.items() if backend.is_simulated)
 """Names of the backends that run in virtual time."""
+ATTACHED = "attach"
+"""The backend of a run on a cluster that is already running. It is not a choice of `--on`."""
+_ALL = {**CAPABILITIES, ATTACHED: Capabilities(implementation="attach.backend:AttachedBackend")}
 _OTHER = Capabilities()
 
 
@@ -77,7 +75,7 @@ def capabilities(backend: str) -> Capabilities:
     Any other name, such as `agents` in the record of a running cluster, counts as real agents.
     The loader rejects scenarios for unknown backends.
     """
-    return CAPABILITIES.get(backend, _OTHER)
+    return _ALL.get(backend, _OTHER)
 
 
 def supports(backend: str, protocol: type | None) -> bool:

@@ -87,6 +87,11 @@ def is_name(text: str) -> bool:
     return bool(text) and not is_late(text) and not any(one in text for one in NO_NAME)
 
 
+def natural_order(name: str) -> list[tuple[int, str]]:
+    """Return a sort key that puts `node-2` before `node-10`."""
+    return [(len(part) if part.isdigit() else 0, part) for part in re.split(r"(\d+)", name)]
+
+
 def some_names(nodes: Sequence[str]) -> str:
     """Return node names for use in a sentence, or their number if there are many."""
     if not nodes:

@@ -6,6 +6,7 @@ from typing import ClassVar, Literal
 
 from swimnomad.base.faults import Latency, LinkFault, Transport
 from swimnomad.base.suggestions import choices
+from swimnomad.live.hosts.filter import carriers_part
 from swimnomad.scenario.runtime.kinds import Look, StepKind, Survey
 from swimnomad.scenario.runtime.links import LinkRule, stall_rule, stall_text
 from swimnomad.scenario.runtime.step_context import StepContext
@@ -320,3 +321,10 @@ class HealStep(StepKind, frozen=True, tag="heal"):
             return "end all faults"
         names = some_names([f'"{step}"' for step in self.step])
         return f"end the fault{'s' if len(self.step) > 1 else ''} {names}"
+
+
+def is_carried(step: StepKind) -> bool:
+    """Return whether a step's fault needs a process that carries packets, not just a firewall."""
+    if isinstance(step, LinkStep):
+        return any(fault and carriers_part(fault) for fault in (step.fault(), step.tcp_fault()))
+    return isinstance(step, StallStep) and step.packets == "late"

@@ -10,6 +10,7 @@ from swimnomad.base.names import Value
 from swimnomad.protocol.wire.messages import NodeState
 from swimnomad.scenario.backends.agents.backend import AgentsBackend
 from swimnomad.scenario.backends.sim.backend import SimBackend
+from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.sim.cores import find_gossip_node
 from swimnomad.tools.report.record import (
     ErrorLine,
@@ -40,7 +41,7 @@ class TableRow(Value, frozen=True):
 
     name: str
     status: str
-    incarnation: int
+    incarnation: int | None
     since: float | None
 
 
@@ -126,6 +127,15 @@ async def ask_agent(agents: AgentsBackend, name: str, life: str, record: RecordV
     table.sort(key=lambda row: (len(row.name), row.name))
     counts = gossip["HealthScore"], gossip["Queue"], None
     return NodeDetails(name, life, table, suspicions, *counts, log)
+
+
+def listed_by(name: str, facts: Facts, record: RecordView) -> NodeDetails:
+    """Return the details of a node of another program, which tells only its member list."""
+    changes, views = record.changes_at(name), facts.views.get(name, {})
+    seen = {one: views[one] for one in facts.lives if views.get(one, "none") != "none"}
+    table = [TableRow(one, status, None, changes.get(one)) for one, status in seen.items()]
+    life, log = facts.lives[name], record.log_of(name)
+    return NodeDetails(name, life, table if life == "running" else [], log=log)
 
 
 def _suspicion_of(member: str, accusers: Sequence[str], left: float) -> RunningSuspicion:

@@ -14,24 +14,30 @@ import trio
 
 from swimnomad.errors import UsageError
 from swimnomad.live.runtime.nurseries import plain_nursery
-from swimnomad.scenario.backends.agents.backend import AgentsBackend
-from swimnomad.scenario.backends.agents.processes import live_agents
+from swimnomad.scenario.backends.agents.backend import AgentsBackend, agents_backend
+from swimnomad.scenario.backends.attach.backend import AttachedBackend
+from swimnomad.scenario.backends.attach.fleet import AttachedFleet
+from swimnomad.scenario.backends.live import live_agents
 from swimnomad.scenario.files.validate import can_overlap
 from swimnomad.scenario.runtime.kinds import Scenario
-from swimnomad.tools.lab.details import NodeDetails, RecordView, ask_agent
+from swimnomad.scenario.runtime.observer import fan_out
+from swimnomad.tools.lab.details import NodeDetails, RecordView, ask_agent, listed_by
 from swimnomad.tools.lab.session import TICK, LabSession
 from swimnomad.tools.lab.stage import Action, Stage
 
 
 class LiveSession(LabSession):
-    """A session that runs agent processes on this machine and stops them when it ends."""
+    """A session on a running `fleet`, or else on agent processes that end with it."""
 
     agents: AgentsBackend
     """The backend, available only while the session is running."""
 
-    def __init__(self, scenario: Scenario, seed: int) -> None:
+    def __init__(self, scenario: Scenario, seed: int, fleet: AttachedFleet | None = None) -> None:
         super().__init__()
-        self.stage = Stage(scenario, "live", seed)
+        self.stage = Stage(scenario, fleet.backend if fleet else "live", seed)
+        self._fleet = fleet
+        if fleet is not None:
+            self.stage.facts.observer = fan_out([fleet.ledger.note, self.stage.record])
         self._turn = trio.Lock()
 
     async def run(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
@@ -40,8 +46,13 @@ class LiveSession(LabSession):
         Raises:
             OperationError: If the agents could not be started.
         """
-        stage = self.stage
-        async with live_agents(stage.scenario, stage.facts) as self.agents:
+        stage, fleet = self.stage, self._fleet
+        agents = (
+            agents_backend(stage.facts, fleet.bind, AttachedBackend)
+            if fleet
+            else live_agents(stage.scenario, stage.facts)
+        )
+        async with agents as self.agents:
             stage.use(self.agents)
             async with plain_nursery() as nursery:
                 nursery.start_soon(self._play)
@@ -63,6 +74,8 @@ class LiveSession(LabSession):
         if name not in stage.facts.lives:
             raise UsageError(f"unknown node {name!r}")
         record = RecordView(stage.lines, stage.record.numbers)
+        if self._fleet is not None and not self._fleet.nodes[name].is_own:
+            return listed_by(name, stage.facts, record)
         return await ask_agent(self.agents, name, stage.facts.lives[name], record)
 
     @asynccontextmanager

@@ -5,6 +5,7 @@ from __future__ import annotations
 import ipaddress
 from collections.abc import Awaitable, Callable
 from functools import partial
+from typing import TYPE_CHECKING
 
 import trio
 
@@ -18,6 +19,9 @@ from swimnomad.tools.lab.server import create_lab
 from swimnomad.tools.lab.session import LabSession
 from swimnomad.tools.lab.sim_session import SimSession
 
+if TYPE_CHECKING:
+    from swimnomad.scenario.backends.attach.fleet import AttachedFleet
+
 
 async def run_lab(
     scenario: Scenario,
@@ -25,39 +29,42 @@ async def run_lab(
     seed: int,
     address: Address,
     on_ready: Callable[[str], Awaitable[None]],
+    fleet: AttachedFleet | None = None,
 ) -> None:
     """Serve the lab until cancelled, then stop everything that it started.
 
     Args:
         scenario: The initial scenario.
-        on: `sim` or `live`.
+        on: `sim`, `live` or `attach`.
         seed: Random seed.
         address: Listen address; port 0 picks a free port.
         on_ready: Called with the page's URL once the server is ready.
+        fleet: The running cluster, if `on` is `attach`.
 
     Raises:
         UsageError: If the server cannot listen on the address.
         OperationError: If the agents could not be started.
     """
-    session = _session(scenario, on, seed)
+    session = _session(scenario, on, seed, fleet)
     guard = Guard(address.host)
     async with plain_nursery() as nursery:
-        await nursery.start(session.run)
+        # Listen first: a session on containers relays all later sockets through them.
         show = partial(
             serve, create_lab(session, guard), address, shutdown_trigger=trio.sleep_forever
         )
         bound: Address = await nursery.start(show)
+        await nursery.start(session.run)
         guard.listen_on(bound)
         await on_ready(f"http://{_reachable(bound)}/?token={guard.token}")
 
 
-def _session(scenario: Scenario, on: str, seed: int) -> LabSession:
-    if on != "live":
+def _session(scenario: Scenario, on: str, seed: int, fleet: AttachedFleet | None) -> LabSession:
+    if on == "sim":
         return SimSession(scenario, seed)
     require_unix("the lab on real agents")
     from swimnomad.tools.lab.live_session import LiveSession
 
-    return LiveSession(scenario, seed)
+    return LiveSession(scenario, seed, fleet)
 
 
 def _reachable(bound: Address) -> Address:

@@ -17,6 +17,7 @@ from swimnomad.scenario.expect.servers import LeaderCheck
 from swimnomad.scenario.expect.views import ConvergedCheck
 from swimnomad.scenario.files.loader import check_scenario
 from swimnomad.scenario.files.writing import to_yaml
+from swimnomad.scenario.programs import without_programs
 from swimnomad.scenario.run import excuse_grace, expects_invariants
 from swimnomad.scenario.runner import Runner
 from swimnomad.scenario.runtime.facts import Facts
@@ -38,7 +39,7 @@ async def save(stage: Stage, name: str = "") -> str:
     Raises:
         ConfigError: If the session is not a valid scenario.
     """
-    scenario = stage.to_scenario()
+    scenario = without_programs(stage.to_scenario())
     end = math.ceil(scenario.duration * 1000) / 1000
     scenario = msgspec.structs.replace(
         scenario, name=printable(name or scenario.name), duration=round(end, 3)
@@ -54,6 +55,8 @@ async def save(stage: Stage, name: str = "") -> str:
     # Rerun with the tighter limits: a failure event may have become moot only much later.
     kept = [one for one, _ in await _passing(scenario, kept, stage.seed)]
     where = "" if stage.backend.name == "sim" else f" --on {stage.backend.name}"
+    if stage.scenario.attached:
+        where = " --attach TARGET"
     comment = (
         f"Saved from `swimnomad lab`. To replay: swimnomad run FILE{where} --seed {stage.seed}"
     )

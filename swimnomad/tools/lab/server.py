@@ -192,7 +192,9 @@ class _Api:
 
     async def steps(self, request: Request) -> Response:
         """List the available steps."""
-        return _json({"steps": describe_steps(self._session.stage.backend.name)})
+        stage = self._session.stage
+        refused = stage.scenario.attached.refusals if stage.scenario.attached else ()
+        return _json({"steps": describe_steps(stage.backend.name, refused)})
 
     async def lessons(self, request: Request) -> Response:
         """List the guided lessons."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 import inspect
 import types
 import typing
-from collections.abc import Mapping
+from collections.abc import Container, Mapping
 from itertools import chain
 from typing import Annotated, Any, Literal
 
@@ -90,7 +90,7 @@ def _written(name: str, value: Any) -> object:  # noqa: ANN401 - any setting
     return write_duration(value) if is_duration and value is not None else value
 
 
-def describe_steps(backend: str) -> list[Json]:
+def describe_steps(backend: str, refused: Container[str] = ()) -> list[Json]:
     """Describe the steps that a backend supports, with their arguments."""
     return [
         {
@@ -102,7 +102,7 @@ def describe_steps(backend: str) -> list[Json]:
             "arguments": _arguments(kind),
         }
         for word, kind in STEPS.items()
-        if not issubclass(kind, LoopStep) and supports(backend, kind.NEEDS)
+        if not issubclass(kind, LoopStep) and supports(backend, kind.NEEDS) and word not in refused
     ]
 
 

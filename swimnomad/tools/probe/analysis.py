@@ -51,6 +51,8 @@ class Analysis:
     def __init__(self, survey: ClusterSurvey, request: ProbeRequest) -> None:
         self.findings: list[Finding] = []
         self.notes = list(request.notes)
+        for port in sorted(survey.guessed_ports):
+            self.notes.append(f"Assumed port {port}; for another, give it or the product.")
         self._request = request
         self.stalls, self._own_stalls = losses.find_stalls(survey)
         links = losses.relevant_links(survey, self.stalls)

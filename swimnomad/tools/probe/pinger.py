@@ -91,7 +91,7 @@ class Pinger:
                 try:
                     if is_needed or not is_tcp:
                         sock = stack.enter_context(_new_socket(is_v6=is_v6, is_tcp=is_tcp))
-                        await sock.bind((_local_host(seed) if is_tcp else "", port))
+                        await sock.bind((await _local_host(seed) if is_tcp else "", port))
                         self._sockets[is_v6] = sock
                 except OSError as error:
                     if is_needed and port:
@@ -235,9 +235,9 @@ def _new_socket(*, is_v6: bool, is_tcp: bool) -> trio.socket.SocketType:
     return sock
 
 
-def _local_host(remote: Address) -> str:
+async def _local_host(remote: Address) -> str:
     """Return this machine's address on the route to `remote`. Nothing is sent."""
     family = socket.AF_INET6 if ":" in remote.host else socket.AF_INET
-    with socket.socket(family, socket.SOCK_DGRAM) as sock:
-        sock.connect(tuple(remote))
+    with trio.socket.socket(family, socket.SOCK_DGRAM) as sock:
+        await sock.connect(tuple(remote))
         return str(sock.getsockname()[0])

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import random
 import socket
-from collections.abc import Awaitable, Callable, Iterable, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from typing import Final, TypeVar
 
 import trio
+from msgspec.structs import replace
 
 from swimnomad.base.names import Address, address_at, ip_of_host
 from swimnomad.live.runtime.nurseries import plain_nursery
@@ -27,6 +28,7 @@ from swimnomad.tools.probe.survey import (
     Pair,
     Reply,
     SurveyedNode,
+    View,
     count,
     live_members,
 )
@@ -73,6 +75,16 @@ def guess_product(port: int, role: str = "") -> Product:
         return next((one for one in fitting if one.joining.port == port), fitting[0])
     owners = (one for one in PRODUCTS if port == one.joining.port or port in one.hints.other_ports)
     return library if port == library.joining.port else next(owners, library)
+
+
+def _renamed(view: View, names: Mapping[str, str]) -> View:
+    """Return a member list with other names. Of two entries for one node, the live one is kept."""
+    entries = sorted(view.items(), key=lambda item: item[1].is_live) if names else view.items()
+    renamed = {}
+    for name, entry in entries:
+        short, dot, region = name.partition(".")
+        renamed[names.get(entry.address.host) or names.get(short, short) + dot + region] = entry
+    return renamed
 
 
 class _Prober:
@@ -146,7 +158,8 @@ class _Prober:
         is_dskit = tries_dskit or self._survey.product.packets == "tcp"
         async with self._connections:
             await self._pinger.wait_turn(address)
-            return await streams.ask(address, message, self._keyring, label, is_dskit=is_dskit)
+            reply = await streams.ask(address, message, self._keyring, label, is_dskit=is_dskit)
+        return replace(reply, view=_renamed(reply.view, self._request.names))
 
     async def _read(self, node: SurveyedNode, *, wants_list: bool = True) -> None:
         """Test a node over TCP, and find out why if it rejects us."""
@@ -160,6 +173,8 @@ class _Prober:
     async def _greet(self, seed: SurveyedNode) -> None:
         """Read the list at a given address, or else find out what answers there."""
         await self._read(seed)
+        if Address(seed.given, seed.address.port) in self._request.without_port:
+            await self._find_port(seed)
         if seed.tcp == "timeout":
             await self._read(seed)
         if seed.tcp == "closed" and self._request.product is None:
@@ -171,6 +186,17 @@ class _Prober:
                 seed.reply = Reply(kind)
             elif seed.tcp == "silent":
                 await self._read(seed)
+
+    async def _find_port(self, seed: SurveyedNode) -> None:
+        """If the default port is closed, take that of the first product whose port is open."""
+        first = seed.address, seed.reply
+        for port in dict.fromkeys(product.joining.port for product in PRODUCTS):
+            if seed.tcp == "refused" and port != first[0].port:
+                seed.address = Address(seed.address.host, port)
+                await self._read(seed)
+        if seed.tcp in NO_ANSWER:
+            seed.address, seed.reply = first
+        self._survey.guessed_ports.add(seed.address.port)
 
     def _contacted(self) -> list[SurveyedNode]:
         """Return the nodes to test. A port that belongs to another protocol is left alone."""

@@ -5,30 +5,37 @@ from __future__ import annotations
 import ipaddress
 import os
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import Path
-from typing import Final
+from typing import TYPE_CHECKING, Any, Final
 
 import msgspec
 
 from swimnomad.base.names import Address, Value
-from swimnomad.base.texts import printable, read_text
-from swimnomad.errors import ConfigError, KeyringError, UsageError
-from swimnomad.live.embed.options import checked_key
+from swimnomad.base.texts import printable
+from swimnomad.errors import ConfigError, UsageError
 from swimnomad.nomad.gossip.joining import BadAddress, split_address
 from swimnomad.protocol.wire.labels import label_bytes
 from swimnomad.scenario.files.config_entries import ConfigDocument
+from swimnomad.scenario.files.config_values import (
+    KEY_VARIABLE,
+    configured_keys,
+    given_keys,
+    last_value,
+    port_in,
+    values_at,
+)
 from swimnomad.scenario.files.configuration import ProductConfig, read_configuration, read_documents
 from swimnomad.scenario.products.catalog import product_named
-from swimnomad.scenario.products.joining import Joining, Places
+from swimnomad.scenario.products.joining import Joining
 from swimnomad.scenario.products.product import Product, Profile
 
-KEY_VARIABLE: Final = "SWIMNOMAD_GOSSIP_KEY"
+if TYPE_CHECKING:
+    from swimnomad.scenario.backends.attach.fleet import AttachedFleet
+
 ADDRESSES_MAX: Final = 100
 DURATION_MAX: Final = 3600.0
 """Longest run in seconds. Every ping is kept in memory."""
-_KEY_FILE_BYTES_MAX: Final = 65_536
-_VARIABLE: Final = re.compile(r"\$[({](\w+)(?::-?([^)}]*))?[)}]|\$(\w+)")
 _HOST: Final = re.compile(r"[\w.:%-]{1,253}")
 _DISCOVERY: Final = re.compile(r"^dns(srv(?:noa)?)?\+(?:_[\w-]+\._tcp\.)?")
 """dskit's prefixes for service discovery."""
@@ -54,6 +61,10 @@ class ProbeRequest(Value, frozen=True):
     duration: float = 0.0
     reply_port: int = 0
     notes: tuple[str, ...] = ()
+    without_port: frozenset[Address] = frozenset()
+    """The addresses whose port is only a guess."""
+    names: Mapping[str, str] = msgspec.field(default_factory=dict)
+    """The names to show in place of member names that say nothing, by that name or by host."""
 
     def __repr__(self) -> str:
         return f"ProbeRequest({self.addresses})"  # without the keys
@@ -88,9 +99,7 @@ def read_request(
     joining = known.joining if known else Joining()
     notes += [note for note in (settings.notes if settings else ()) if note.startswith("Assumed")]
 
-    port = joining.port
-    if found := re.search(r"(?:^|:)(\d{1,5})$", _last(documents, joining.port_at)):
-        port = int(found[1]) or port
+    port = port_in(last_value(documents, joining.port_at)) or joining.port
     given = list(addresses) or _join_addresses(documents, joining, notes)
     if not given:
         where = f"{config} has no join address that can be tested" if config else "no address given"
@@ -99,9 +108,8 @@ def read_request(
         raise UsageError(f"expected at most {ADDRESSES_MAX} addresses, got {len(given)}")
     if not 0 <= duration <= DURATION_MAX:
         raise UsageError(f"the duration must be at most 1h, got {duration:g}s")
-    if known is None and any(":" not in text for text in given):
-        notes.append(f"Assumed port {port}; for another, give it or the product.")
-    label = _last(documents, joining.label_at) if label is None else label
+    guessed = [_address(text, port, []) for text in given if known is None and ":" not in text]
+    label = last_value(documents, joining.label_at) if label is None else label
     label_bytes(label)
     return ProbeRequest(
         tuple(dict.fromkeys(_address(text, port, notes) for text in given)),
@@ -110,12 +118,45 @@ def read_request(
         _gossip_only(settings) if settings else {},
         _keys(key_file, documents, joining, notes),
         label,
-        _last(documents, joining.datacenter_at).lower(),
+        last_value(documents, joining.datacenter_at).lower(),
         tuple(map(_network, only)),
         peers,
         duration,
         reply_port,
         tuple(map(printable, dict.fromkeys(notes))),
+        frozenset(guessed),
+    )
+
+
+def attached_request(fleet: AttachedFleet, arguments: Mapping[str, Any]) -> ProbeRequest:
+    """Return the request for a running cluster, given the arguments of `read_request`."""
+    from swimnomad.live.cluster.registry import ClusterRefusal  # These need a Unix system.
+    from swimnomad.scenario.backends.attach.settings import timings_of
+
+    fleet.run(fleet.read_settings)
+    nodes = [node for node in fleet.nodes.values() if node.condition != "stopped"]
+    if not nodes:
+        raise ClusterRefusal(f"no member of {fleet.title} is running")
+    first, notes = nodes[0], list(fleet.notes)
+    cluster = timings_of(first.documents, first.program, notes)
+    addresses = [f"{node.host}:{node.port}" for node in nodes[:ADDRESSES_MAX]]
+    request = read_request(
+        **{**arguments, "addresses": addresses, "product": first.program.product}
+    )
+    product = cluster.definition
+    names = fleet.generated_names()
+    if product.logs and product.logs.random_names:
+        names |= {node.host: node.name for node in fleet.nodes.values()}
+    if first.container:
+        notes.append("Round trips from here include the relay through a helper container.")
+    return msgspec.structs.replace(
+        request,
+        profile=cluster.profile,
+        settings={name: one for name, one in cluster.overrides.items() if name in product.settings},
+        keys=request.keys or tuple(first.keyring.keys),
+        label=first.label if arguments["label"] is None else request.label,
+        notes=(*request.notes, *dict.fromkeys(notes)),
+        names=names,
     )
 
 
@@ -147,37 +188,11 @@ def _network(text: str) -> Network:
         raise UsageError(f"expected a network such as 10.0.0.0/16, got {text!r}") from None
 
 
-def _values(documents: Sequence[ConfigDocument], places: Places) -> Iterator[str]:
-    """Yield the values of these keys, then of these flags, with variables expanded."""
-    keys = tuple(f".{place}" for place in places)
-    for document in documents:
-        for entry in document.entries:
-            if ".".join(("", *entry.path)).endswith(keys):
-                yield _VARIABLE.sub(_expand, entry.value).strip()
-    for flag in (place for place in places if place.startswith("-")):
-        pattern = (
-            rf"""(?<![\w.-])-?{re.escape(flag)}(?:=|["',\s]++(?:- )?)["']?+(?!-)([^\s"'\\]+)"""
-        )
-        for document in documents:
-            yield from (_VARIABLE.sub(_expand, one) for one in re.findall(pattern, document.text))
-
-
-def _expand(variable: re.Match[str]) -> str:
-    return os.environ.get(variable[1] or variable[3]) or variable[2] or variable[0]
-
-
-def _last(documents: Sequence[ConfigDocument], places: Places) -> str:
-    value = ["", *_values(documents, places)][-1]
-    if unset := _VARIABLE.search(value):
-        raise UsageError(f"{places[0]} needs the environment variable {unset[1] or unset[3]}")
-    return value
-
-
 def _join_addresses(
     documents: Sequence[ConfigDocument], joining: Joining, notes: list[str]
 ) -> list[str]:
     found = []
-    for value in _values(documents, joining.addresses_at):
+    for value in values_at(documents, joining.addresses_at):
         if re.search(r"=|\{|\$", value):  # Never show it: cloud auto-join may hold credentials.
             notes.append("Skipped a join address with cloud auto-join, a template or a variable.")
         else:
@@ -189,31 +204,16 @@ def _keys(
     key_file: Path | None, documents: Sequence[ConfigDocument], joining: Joining, notes: list[str]
 ) -> tuple[bytes, ...]:
     """Return the keys of the first source that has any, the primary key first."""
-    if key_file is not None:
-        return _decode(read_text(key_file, _KEY_FILE_BYTES_MAX), str(key_file))
-    if text := os.environ.get(KEY_VARIABLE, "").strip():
-        notes.append(f"Used the key in {KEY_VARIABLE}.")
-        return _decode(text, KEY_VARIABLE)
-    if directory := ["", *_values(documents, joining.keyring_at)][-1]:
+    if keys := given_keys(key_file):
+        notes += [] if key_file else [f"Used the key in {KEY_VARIABLE}."]
+        return keys
+    if directory := ["", *values_at(documents, joining.keyring_at)][-1]:
         keyring = Path(directory, joining.keyring_file)
         if os.access(keyring, os.R_OK):
             notes.append(
                 f"Used the keyring {keyring}, which the agent prefers to a configured key."
             )
-            return _decode(read_text(keyring, _KEY_FILE_BYTES_MAX), str(keyring))
+            return given_keys(keyring)
         if os.path.exists(directory) and not os.access(directory, os.X_OK):
             notes.append(f"No permission to look for a keyring in {directory}.")
-    text = _last(documents, joining.key_at)
-    return _decode(text, f"{joining.key_at[0]} in the configuration") if text else ()
-
-
-def _decode(text: str, source: str) -> tuple[bytes, ...]:
-    """Decode Base64 keys, given one per line or as the JSON array of a keyring file."""
-    try:
-        is_json = text.lstrip().startswith("[")
-        words = msgspec.json.decode(text, type=list[str]) if is_json else text.split()
-        if keys := tuple(map(checked_key, words)):
-            return keys
-    except (KeyringError, msgspec.DecodeError):
-        pass
-    raise UsageError(f"{source}: expected a gossip key: 16, 24 or 32 bytes in Base64")
+    return configured_keys(documents, joining)

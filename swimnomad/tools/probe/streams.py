@@ -17,14 +17,9 @@ from swimnomad.protocol.wire.dialect import pack
 from swimnomad.protocol.wire.encryption import NONCE_BYTES
 from swimnomad.protocol.wire.frames import StreamCodec, StreamSettings, UnwrapFailed
 from swimnomad.protocol.wire.keyring import Keyring
-from swimnomad.protocol.wire.messages import (
-    ErrorReply,
-    MessageType,
-    Ping,
-    PushPull,
-    StreamMessage,
-)
+from swimnomad.protocol.wire.messages import ErrorReply, MessageType, Ping, PushPull, StreamMessage
 from swimnomad.protocol.wire.tags import decode_tags
+from swimnomad.scenario.products.dskit import DSKIT_STREAM
 from swimnomad.tools.probe.survey import ListEntry, Reply, ReplyKind
 
 EMPTY_STATE: Final = PushPull(is_join=False, nodes=())
@@ -36,8 +31,6 @@ REPLY_TIME: Final = 20.0
 MEMBERS_MAX: Final = 10_000
 TEXT_MAX: Final = 200
 """Characters kept of a name or error message."""
-_DSKIT_STREAM: Final = b"\x02"
-"""Source: grafana/dskit, kv/memberlist/tcp_transport.go, handleConnection."""
 _HTTP2_PREFACE: Final = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 _RPC_PING: Final = pack({"ServiceMethod": "Status.Ping", "Seq": 0}) + pack({})
 
@@ -82,7 +75,7 @@ async def ask(
     reader, first = codec.reader(dialer=True), b""
     try:
         with stream.socket, trio.fail_after(REPLY_TIME) as limit:
-            await stream.send_all(_DSKIT_STREAM * is_dskit + codec.pack(message, dialer=True))
+            await stream.send_all(DSKIT_STREAM * is_dskit + codec.pack(message, dialer=True))
             while True:
                 with trio.fail_after(TIMEOUT):
                     chunk = bytes(await stream.receive_some())

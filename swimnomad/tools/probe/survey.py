@@ -193,6 +193,8 @@ class ClusterSurvey(msgspec.Struct):
     seeds: list[SurveyedNode] = []
     members: dict[str, SurveyedNode] = {}
     links: dict[Pair, list[Attempt]] = {}
+    guessed_ports: set[int] = set()
+    """The ports that were used for addresses without one."""
     reply_address: Address | None = None
     """Where members connect to deliver replies, if packets travel over TCP."""
 

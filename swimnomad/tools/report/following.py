@@ -35,6 +35,7 @@ from swimnomad.scenario.runtime.observer import (
     TrafficSampled,
     ViewChanged,
 )
+from swimnomad.scenario.spec.targets import natural_order
 from swimnomad.tools.report.record import VERSION, Header
 
 SILENCE_MAX = 3.0
@@ -302,7 +303,7 @@ class Following:
     def _take_members(self, agent: _Agent, look: Look) -> None:
         """Register the members in an agent's list, and start following the new ones."""
         agent.suspicion_max = look.suspicion_max
-        for member in look.members:
+        for member in sorted(look.members, key=lambda member: natural_order(member.name)):
             if member.name not in self._regions and len(self._regions) < MEMBERS_MAX:
                 self._regions[member.name] = member.region
                 self._watcher(LifeChanged(self.now, member.name, member.region, "absent"))

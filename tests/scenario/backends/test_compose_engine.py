@@ -3,18 +3,12 @@
 from __future__ import annotations
 
 import os
-import socket
 from pathlib import Path
 
-import httpx
-import msgspec
 import pytest
 
-from swimnomad.errors import OperationError, UsageError
-from swimnomad.scenario.backends.agents.api import AgentApi
-from swimnomad.scenario.backends.compose.backend import ComposeFleet
+from swimnomad.errors import UsageError
 from swimnomad.scenario.backends.compose.engine import ContainerEngine
-from swimnomad.scenario.spec.cluster import ScenarioCluster
 from tests.cli.cli_support import CommandLine
 
 SCENARIO = Path(__file__).resolve().parents[3] / "scenarios" / "kill-one.yaml"
@@ -74,21 +68,14 @@ def test_missing_docker_is_reported(monkeypatch: pytest.MonkeyPatch, tmp_path: P
         ContainerEngine.find()
 
 
-async def test_agent_exit_during_startup_aborts_wait(
-    monkeypatch: pytest.MonkeyPatch, tmp_path: Path
-) -> None:
-    async with httpx.AsyncClient() as client:
-        with socket.socket() as silent:  # Bound, but not listening.
-            silent.bind(("127.0.0.1", 0))
-            network = {
-                "Networks": {"pool": {"IPAddress": "172.20.0.2"}},
-                "Ports": {
-                    "4646/tcp": [{"HostIp": "127.0.0.1", "HostPort": silent.getsockname()[1]}]
-                },
-            }
-            container = msgspec.json.encode([{"NetworkSettings": network}]).decode()
-            answers = {"inspect --format": "echo exited", "inspect": f"echo '{container}'"}
-            put_docker(monkeypatch, tmp_path, **answers, logs="echo no such key")
-            fleet = ComposeFleet(ContainerEngine.find(), AgentApi(client), tmp_path)
-            with pytest.raises(OperationError, match=r"^node-1 stopped: no such key$"):
-                await fleet.up(ScenarioCluster(nodes=1))
+@pytest.mark.parametrize("address", ["ssh://admin@prod.example", "tcp://192.0.2.1:2376"])
+def test_engine_on_another_machine_is_refused_before_any_command(
+    monkeypatch, capsys, tmp_path, address
+):
+    swimnomad = CommandLine(capsys, monkeypatch)
+    put_docker(monkeypatch, tmp_path, version=f"echo >{tmp_path}/asked; exit 1")
+    monkeypatch.setenv("DOCKER_HOST", address)
+    swimnomad("run", "drill", "--attach", ".").assert_usage_error("is on another machine")
+    assert not (tmp_path / "asked").exists()
+    allowed = swimnomad("run", "drill", "--attach", ".", "--allow-remote-engine")
+    allowed.assert_usage_error("cannot connect to the Docker engine")

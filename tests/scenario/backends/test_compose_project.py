@@ -7,7 +7,7 @@ from typing import Any
 import msgspec
 
 from swimnomad.base.faults import LinkFault
-from swimnomad.scenario.backends.compose.links import node_rules
+from swimnomad.scenario.backends.attach.firewall import node_rules
 from swimnomad.scenario.backends.compose.project import Project, compose_file
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 
@@ -26,10 +26,9 @@ def settings_of(service: dict[str, Any]) -> dict[str, Any]:
     return settings
 
 
-def test_only_network_containers_get_net_admin() -> None:
+def test_agents_join_a_network_container_and_none_is_privileged() -> None:
     services = services_of(ScenarioCluster(nodes=2), "", "")
-    privileged = {name for name, service in services.items() if "cap_add" in service}
-    assert privileged == {"network-0", "network-1"}
+    assert not [name for name, service in services.items() if "cap_add" in service]
     assert services["agent-1"]["network_mode"] == "service:network-1"
 
 
@@ -43,9 +42,17 @@ def test_agents_join_and_expect_only_peers_with_their_label() -> None:
     assert settings["server"]["bootstrap_expect"] == 2
 
 
-def test_packet_filter_applies_faults_except_to_the_http_api() -> None:
-    fault = LinkFault(hosts=("10.0.0.2", "10.0.0.3"), direction="in", blocked=True)
-    rules = node_rules("10.0.0.1", {"cut": fault}).decode()
-    assert rules.index("tcp dport 4646 accept") < rules.index("jump host-10-0-0-1")
-    assert rules.count("drop") == 1
-    assert "ip saddr { 10.0.0.2, 10.0.0.3 } drop" in rules
+def test_packets_are_dropped_only_at_the_receiver_and_only_between_nodes() -> None:
+    addresses = {"a": ["10.0.0.1", "10.1.0.1"], "b": ["10.0.0.2"], "c": ["10.0.0.3"]}
+
+    def drops(node, fault):
+        lines = node_rules(node, addresses, {"a": {"fault": fault}}).splitlines()
+        return [line.strip() for line in lines if line.endswith("drop")]
+
+    one_way = LinkFault(hosts=("10.0.0.2",), direction="out", blocked=True)
+    assert drops("a", one_way) == drops("c", one_way) == []
+    assert drops("b", one_way) == ["ip saddr { 10.0.0.1, 10.1.0.1 } drop"]
+    assert drops("a", LinkFault(transport="udp", direction="in", blocked=True)) == [
+        "ip saddr { 10.0.0.2 } ip protocol udp drop",
+        "ip saddr { 10.0.0.3 } ip protocol udp drop",
+    ]

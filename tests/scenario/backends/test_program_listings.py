@@ -3,7 +3,7 @@
 import pytest
 
 from swimnomad.errors import MalformedMessage
-from swimnomad.scenario.backends.hosts.listings import member_in_line, parse_leader, parse_members
+from swimnomad.scenario.backends.agents.listings import member_in_line, parse_leader, parse_members
 from swimnomad.scenario.products.launch import LeaderSource, LogPatterns, MemberSource, expand
 from swimnomad.scenario.runtime.backend import RaftInfo
 

@@ -1,5 +1,5 @@
 """Runs scenarios on real agents, which are controlled and observed over HTTP.
 
-Start with `backend.py`. `processes.py` is the `live` backend; `hosts` and `compose` build on this
-package.
+Start with `backend.py`, and `program_backend.py` for other programs. `hosts` and `attach` build on
+this package.
 """

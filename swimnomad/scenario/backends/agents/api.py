@@ -2,16 +2,21 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import AsyncIterator, Mapping, Sequence
+from contextlib import asynccontextmanager
 from typing import Any
 from urllib.parse import quote
 
 import httpx
 import msgspec
+import trio  # noqa: TID251 - real agents run in real time
 
 from swimnomad.base.fault_json import fault_to_json
 from swimnomad.base.faults import LinkFault
 from swimnomad.errors import OperationError
+from swimnomad.live.runtime.nurseries import plain_nursery
+
+HTTP_TIMEOUT = 10.0
 
 
 class AgentApi:
@@ -58,6 +63,18 @@ class AgentApi:
     async def clear_fault(self, url: str, name: str) -> None:
         """Remove a fault from the shim; see `set_fault`."""
         await self.request("DELETE", _fault_url(url, name))
+
+
+@asynccontextmanager
+async def opened_api() -> AsyncIterator[tuple[AgentApi, trio.Nursery]]:
+    """Yield an API client, and a nursery whose tasks are cancelled at the end."""
+    limits = httpx.Limits(max_connections=None, max_keepalive_connections=0)
+    async with (
+        httpx.AsyncClient(timeout=HTTP_TIMEOUT, limits=limits, trust_env=False) as client,
+        plain_nursery() as nursery,
+    ):
+        yield AgentApi(client), nursery
+        nursery.cancel_scope.cancel()
 
 
 def _fault_url(url: str, name: str) -> str:

@@ -12,6 +12,7 @@ import socket  # noqa: TID251 - junk comes from a real socket
 import time  # noqa: TID251 - real agents run in real time
 from collections.abc import AsyncIterator, Callable, Coroutine, Mapping, Sequence
 from contextlib import asynccontextmanager, suppress
+from functools import partial
 from typing import Any, cast
 
 import httpx
@@ -25,7 +26,7 @@ from swimnomad.live.agent.host_counters import BusyMeter
 from swimnomad.live.runtime.nurseries import plain_nursery
 from swimnomad.nomad.config.gossip_keys import encode_key
 from swimnomad.protocol.serf.inputs import KeyAction
-from swimnomad.scenario.backends.agents.api import AgentApi
+from swimnomad.scenario.backends.agents.api import AgentApi, opened_api
 from swimnomad.scenario.backends.agents.events import SEEN_BY_EVENT, AgentEvent
 from swimnomad.scenario.backends.agents.fleet import Fleet
 from swimnomad.scenario.backends.agents.interrupts import interrupts_deferred
@@ -39,10 +40,8 @@ from swimnomad.scenario.runtime.kinds import Scenario
 from swimnomad.scenario.runtime.observer import ApiListening, ignore
 from swimnomad.scenario.runtime.result import Result
 from swimnomad.scenario.runtime.tokens import Then, TokenRequest
-from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.scenario.spec.cluster import NetworkSpec, NodeSettings, ScenarioCluster
 
-HTTP_TIMEOUT = 10.0
 WATCH_TIMEOUT = 10.0
 """Seconds to wait for a new agent to open its event stream."""
 STARVED_TURN = 0.01
@@ -112,14 +111,8 @@ async def agents_backend(
     facts: Facts, make_fleet: MakeFleet, make_backend: MakeBackend | None = None
 ) -> AsyncIterator[AgentsBackend]:
     """Yield an unopened backend with its HTTP client and nursery. See `run_on_fleet`."""
-    limits = httpx.Limits(max_connections=None, max_keepalive_connections=0)
-    async with (
-        httpx.AsyncClient(timeout=HTTP_TIMEOUT, limits=limits, trust_env=False) as client,
-        plain_nursery() as nursery,
-    ):
-        api = AgentApi(client)
+    async with opened_api() as (api, nursery):
         yield (make_backend or AgentsBackend)(facts, make_fleet(api, nursery), api, nursery)
-        nursery.cancel_scope.cancel()
 
 
 class AgentsBackend(Backend):
@@ -149,6 +142,9 @@ class AgentsBackend(Backend):
     async def open(self, cluster: ScenarioCluster, network: NetworkSpec) -> None:
         """Start all agents, wait until they see each other, and subscribe to their events."""
         await self._fleet.up(cluster)
+        await self._observe(cluster)
+
+    async def _observe(self, cluster: ScenarioCluster) -> None:
         names = list(cluster.node_regions)
         self._members = {self._fleet.member_name(name): name for name in names}
         self._zero = time.time()
@@ -158,10 +154,10 @@ class AgentsBackend(Backend):
             places = {name: self._fleet.place(name) for name in names}
             self._watcher = AgentsWatch(self._facts, self._members, places, self.gossip)
             self._nursery.start_soon(self._watcher.follow_traffic, lambda: self.now)
-        if capabilities(self.name).exposes_api:
-            for name in names:
-                self._facts.observer(ApiListening(name, self._fleet.http_url(name)))
         for name in names:
+            if url := self._fleet.public_url(name):
+                self._facts.observer(ApiListening(name, url))
+        for name in self._facts.running:
             await self._watch(name)
 
     async def close(self) -> None:
@@ -182,8 +178,8 @@ class AgentsBackend(Backend):
         await trio.sleep(max(0.0, time - self.now))
 
     def start_soon(self, action: Callable[[], Coroutine[Any, Any, None]]) -> None:
-        """Run `action` in a new task."""
-        self._nursery.start_soon(action)
+        """Run `action` in a new task, until the backend is closed."""
+        self.do_at(self.now, action)
 
     def do_at(self, time: float, action: Callable[[], Coroutine[Any, Any, None]]) -> None:
         """Run `action` in a new task at `time`, unless the backend is closed first."""
@@ -191,12 +187,11 @@ class AgentsBackend(Backend):
 
         async def wait_and_act() -> None:
             with scope:
-                await self.wait_until(time)
+                await trio.sleep(max(0.0, time - self.now))
                 await action()
             self._later.discard(scope)
 
         self._later.add(scope)
-
         self._nursery.start_soon(wait_and_act)
 
     async def restart(
@@ -335,7 +330,7 @@ class AgentsBackend(Backend):
 
     def ask(self, name: str, request: TokenRequest, then: Then, *, is_local: bool = False) -> None:
         """Send a client request to an agent in the background, and pass the reply to `then`."""
-        self._nursery.start_soon(self._ask, name, request, then)
+        self.start_soon(partial(self._ask, name, request, then))
 
     async def _ask(self, name: str, request: TokenRequest, then: Then) -> None:
         then(await ask_for_tokens(self._api.client, self._fleet.http_url(name), request))

@@ -73,16 +73,20 @@ class Fleet(Protocol):
         ...
 
     def place(self, name: str) -> AgentAddresses:
-        """Return the address and ports at which other nodes reach a node. They never change."""
+        """Return the address and ports at which other nodes reach a node."""
         ...
 
     def http_url(self, name: str) -> str:
         """Return the base URL of a node's HTTP API, such as `http://127.0.0.1:4646`."""
         ...
 
+    def public_url(self, name: str) -> str | None:
+        """Return the URL at which other programs on this machine reach a node's API, if any."""
+        return None
+
     def journals(self, name: str) -> Sequence[Path]:
         """Return a node's journals, one per agent process. Call this after `down`."""
-        ...
+        return ()
 
     async def set_fault(self, name: str, fault_name: str, fault: LinkFault) -> None:
         """Add a fault to a running node's links, replacing any fault with the same name.

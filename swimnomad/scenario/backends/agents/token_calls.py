@@ -14,7 +14,7 @@ import msgspec
 import trio  # noqa: TID251 - real agents run in real time
 
 from swimnomad.base.names import Value
-from swimnomad.nomad.state.records import MANAGEMENT
+from swimnomad.nomad.state.records import CLIENT, MANAGEMENT
 from swimnomad.scenario.runtime.linearizability import AccessOutcome
 from swimnomad.scenario.runtime.tokens import ANSWER_TIME, TokenAnswer, TokenRequest
 
@@ -28,15 +28,19 @@ class _Token(Value, frozen=True, rename="pascal"):
 
 
 async def ask_for_tokens(
-    client: httpx.AsyncClient, root: str, request: TokenRequest
+    client: httpx.AsyncClient, root: str, request: TokenRequest, *, policy: str = ""
 ) -> TokenAnswer:
-    """Send a token request to the agent at `root`, timing out after `ANSWER_TIME`."""
+    """Send a token request to the agent at `root`, timing out after `ANSWER_TIME`.
+
+    With `policy`, tokens have only that policy instead of all permissions.
+    """
     path = "/v1/acl/tokens" if request.action == "list" else "/v1/acl/token"
     if request.accessor:
         path += f"/{request.accessor}"
     body = None
     if request.action in ("create", "rename"):
-        fields = {"Name": request.name, "Type": MANAGEMENT}
+        fields: dict[str, object] = {"Name": request.name, "Type": MANAGEMENT}
+        fields |= {"Type": CLIENT, "Policies": [policy]} if policy else {}
         if request.accessor:
             fields["AccessorID"] = request.accessor
         body = msgspec.json.encode(fields)
@@ -61,6 +65,7 @@ async def _send(
     request: TokenRequest,
     parse: Callable[[TokenRequest, bytes], TokenAnswer],
 ) -> TokenAnswer:
+    """Make a call within `ANSWER_TIME`, and classify its outcome."""
     with trio.move_on_after(ANSWER_TIME):
         try:
             answer = await call()

@@ -11,7 +11,7 @@ import os
 import socket  # noqa: TID251 - for this machine's name: an engine may serve several
 
 from swimnomad.live.runtime.processes import ProcessMark, mark_of
-from swimnomad.scenario.backends.compose.engine import ContainerEngine
+from swimnomad.scenario.backends.attach.docker import docker
 
 OWNER_LABEL = "swimnomad.run"
 """Docker label that holds the owner mark on every resource of a run."""
@@ -32,7 +32,7 @@ def own_mark(run: str) -> str:
     return f"{socket.gethostname()}/{run}/{mark.pid}/{mark.start}"
 
 
-async def remove_marked(engine: ContainerEngine, mark: str) -> int:
+async def remove_marked(mark: str) -> int:
     """Remove all containers, networks and volumes with this mark, and return their count.
 
     Raises:
@@ -41,25 +41,23 @@ async def remove_marked(engine: ContainerEngine, mark: str) -> int:
     count = 0
     for listing, removal in _KINDS:
         form = "{{.Name}}" if "volume" in listing else "{{.ID}}"
-        found = await engine.run(
-            *listing, "--filter", f"label={OWNER_LABEL}={mark}", "--format", form
-        )
+        found = await docker(*listing, "--filter", f"label={OWNER_LABEL}={mark}", "--format", form)
         if names := found.split():
-            await engine.run(*removal, *names)
+            await docker(*removal, *names)
             count += len(names)
     return count
 
 
-async def remove_leftovers(engine: ContainerEngine) -> None:
+async def remove_leftovers() -> None:
     """Remove and log the resources left behind by killed runs on this machine."""
     marks: set[str] = set()
     for listing, _ in _KINDS:
         form = f'{{{{.Label "{OWNER_LABEL}"}}}}'
-        found = await engine.run(*listing, "--filter", f"label={OWNER_LABEL}", "--format", form)
+        found = await docker(*listing, "--filter", f"label={OWNER_LABEL}", "--format", form)
         marks.update(found.split())
     for mark in sorted(marks):
         if _is_dead(mark):
-            count = await remove_marked(engine, mark)
+            count = await remove_marked(mark)
             logger.warning(
                 "removed the Docker resources of killed run %s (%d in total)", mark, count
             )

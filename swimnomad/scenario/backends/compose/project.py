@@ -1,8 +1,8 @@
 """Generates the Compose file for a scenario's cluster.
 
 Each node has two containers: one owns the network namespace, and the agent's container joins it.
-A killed agent therefore restarts with the same address and links. Only the network container may
-reconfigure the network. It also publishes the HTTP API on a loopback port that Docker picks.
+A killed agent therefore restarts with the same address and links. The network container also
+publishes the HTTP API on a loopback port that Docker picks.
 """
 
 from __future__ import annotations
@@ -62,8 +62,6 @@ def compose_file(project: Project, labels: Sequence[str]) -> bytes:
         services[network_of(number)] = {
             **common,
             "container_name": f"{project.name}-{network_of(number)}",
-            "user": "root",
-            "cap_add": ["NET_ADMIN"],
             "entrypoint": ["tini", "--", "sleep", "infinity"],
             "ports": ["127.0.0.1::4646"],
         }

@@ -1,5 +1,5 @@
 """Runs scenarios with each node in its own network namespace.
 
-`backend.py` starts the sandbox. Inside it, `program_backend.py` observes the nodes, `fleet.py`
-connects them, and `node.py` runs the program of each.
+`backend.py` starts the sandbox. Inside it, `fleet.py` connects the nodes, and `node.py` runs the
+program of each.
 """

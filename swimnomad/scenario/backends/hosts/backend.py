@@ -12,6 +12,7 @@ import subprocess
 import sys
 from contextlib import nullcontext
 from pathlib import Path
+from typing import cast
 
 import trio  # noqa: TID251 - real agents run in real time
 
@@ -23,23 +24,35 @@ from swimnomad.scenario.backends.agents.api import AgentApi
 from swimnomad.scenario.backends.agents.backend import run_on_fleet
 from swimnomad.scenario.backends.agents.interrupts import interrupts_deferred
 from swimnomad.scenario.backends.agents.kept_files import run_folder
+from swimnomad.scenario.backends.agents.program_backend import ProgramsBackend
 from swimnomad.scenario.backends.hosts.fleet import HostsFleet
-from swimnomad.scenario.backends.hosts.program_backend import HostsBackend
 from swimnomad.scenario.backends.hosts.requirements import check_requirements
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.kinds import Scenario
-from swimnomad.scenario.runtime.observer import (
-    OnProgress,
-    RunEvent,
-    RunObserver,
-    ignore,
-)
+from swimnomad.scenario.runtime.observer import OnProgress, RunEvent, RunObserver, ignore
 from swimnomad.scenario.runtime.result import Result
 from swimnomad.scenario.steps.loops import all_steps
 from swimnomad.scenario.steps.machines import StarveStep
 
 log = logging.getLogger(__name__)
 MODULE = "swimnomad.scenario.backends.hosts.backend"
+
+
+class HostsBackend(ProgramsBackend):
+    """Implements `Backend` on hosts, which also have cgroups."""
+
+    async def limit_cpu(self, name: str, share: float) -> None:
+        """Limit a node's CPU time with a dedicated cgroup."""
+        await self.feed(name)
+        self._limited.add(name)
+        await cast("HostsFleet", self._fleet).limit_cpu(name, share)
+
+    async def feed(self, name: str) -> None:
+        """End a node's starvation and remove its CPU limit."""
+        await super().feed(name)
+        if name in self._limited:
+            self._limited.remove(name)
+            await cast("HostsFleet", self._fleet).limit_cpu(name, None)
 
 
 def run_hosts(scenario: Scenario, facts: Facts, seed: int, keep_in: Path | None) -> Result:

@@ -4,8 +4,7 @@ from __future__ import annotations
 
 import shutil
 import signal
-from collections.abc import Iterable, Sequence
-from contextlib import suppress
+from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 
 import msgspec
@@ -13,21 +12,20 @@ import trio  # noqa: TID251 - real agents run in real time
 
 from swimnomad.base.faults import LinkFault
 from swimnomad.errors import OperationError
-from swimnomad.live.cluster.agent_addresses import AgentAddresses
 from swimnomad.live.cluster.local import JOIN_TARGETS_MAX
 from swimnomad.live.cluster.spec import JOURNAL
 from swimnomad.live.cluster.starting import wait_until_complete
 from swimnomad.live.hosts.cpu_groups import CpuGroup
 from swimnomad.live.hosts.network import HostNetwork, processes_on
 from swimnomad.live.runtime.nurseries import plain_nursery
-from swimnomad.nomad.config.blocks import Ports
 from swimnomad.nomad.config.gossip_keys import encode_key
 from swimnomad.scenario.backends.agents.api import AgentApi
 from swimnomad.scenario.backends.agents.fleet import agent_settings, can_replay
 from swimnomad.scenario.backends.agents.kept_files import journals_in, node_folder, number_journal
-from swimnomad.scenario.backends.hosts.listings import Listed, MemberEntry
-from swimnomad.scenario.backends.hosts.node import HostNode, ProgramFailed
-from swimnomad.scenario.logs.messages import host_of
+from swimnomad.scenario.backends.agents.listings import MemberEntry
+from swimnomad.scenario.backends.agents.program_fleet import ProgramFleet
+from swimnomad.scenario.backends.agents.program_node import ProgramFailed
+from swimnomad.scenario.backends.hosts.node import HostNode
 from swimnomad.scenario.products.launch import NodeSetup
 from swimnomad.scenario.programs import may_leave, programs_of
 from swimnomad.scenario.runtime.kinds import Scenario
@@ -38,7 +36,7 @@ START_TIME, START_TIME_EACH = 60.0, 3.0
 """Default seconds to wait for nodes to start: a base value, plus an amount per node."""
 
 
-class HostsFleet:
+class HostsFleet(ProgramFleet):
     """A fleet with one network namespace per node. It runs inside `live.hosts.isolation`.
 
     Args:
@@ -51,6 +49,7 @@ class HostsFleet:
     """
 
     backend = "hosts"
+    nodes: Mapping[str, HostNode]
 
     def __init__(
         self,
@@ -127,15 +126,6 @@ class HostsFleet:
                         problem += f"; it lists {stranger[:80]!r}, which matches no node"
                     raise node.error(problem) from None
             raise
-
-    def _alive_in(self, members: Iterable[MemberEntry]) -> list[str]:
-        return [name for name, status in self.statuses(members).items() if status == "alive"]
-
-    async def _introduce(self, name: str, to: str) -> None:
-        """Join `name` to `to`, so that it learns that node's member list."""
-        if "join" in self.nodes[name].program.features:
-            with suppress(OperationError):
-                await self.nodes[name].request("join", target=str(self.place(to).serf))
 
     def _peers(self, node: HostNode) -> list[HostNode]:
         """Return the other nodes with the same label."""
@@ -232,30 +222,6 @@ class HostsFleet:
 
     def member_name(self, name: str) -> str:
         return f"{name}.{self._region}" if self._region else name
-
-    def node_named(self, word: str) -> str | None:
-        """Return the node with this name, member name or address, if there is one."""
-        return self._known_as.get(word) or self._known_as.get(host_of(word))
-
-    def node_of(self, member: MemberEntry) -> str | None:
-        """Return the node behind an entry of a member list, if there is one."""
-        return self.node_named(member.name) or self.node_named(member.address)
-
-    def statuses(self, members: Iterable[MemberEntry]) -> dict[str, Listed]:
-        """Return the status of each node in a member list."""
-        found: dict[str, Listed] = {}
-        for member in members:
-            # Alertmanager takes a new name at each start, so a node can be listed twice.
-            if (name := self.node_of(member)) and found.get(name) != "alive":
-                found[name] = member.status
-        return found
-
-    def place(self, name: str) -> AgentAddresses:
-        """Return the node's address and gossip port. The other ports are those of swimnomad."""
-        return AgentAddresses(self.nodes[name].host, Ports(serf=self.nodes[name].port))
-
-    def http_url(self, name: str) -> str:
-        return f"http://{self.place(name).http}"
 
     def journals(self, name: str) -> Sequence[Path]:
         return journals_in(self.nodes[name].directory)

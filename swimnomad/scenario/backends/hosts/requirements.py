@@ -4,13 +4,12 @@ from __future__ import annotations
 
 from swimnomad.errors import UsageError
 from swimnomad.live.hosts.cpu_groups import group_folder
-from swimnomad.live.hosts.filter import carriers_part
 from swimnomad.live.hosts.packet_forwarder import why_no_device
 from swimnomad.scenario.backends.hosts.node import check_executables
 from swimnomad.scenario.programs import programs_of
-from swimnomad.scenario.runtime.kinds import Scenario, StepKind
-from swimnomad.scenario.runtime.links import standing_rules
-from swimnomad.scenario.steps.links import LinkStep, StallStep
+from swimnomad.scenario.runtime.kinds import Scenario
+from swimnomad.scenario.runtime.links import needs_carrier
+from swimnomad.scenario.steps.links import is_carried
 from swimnomad.scenario.steps.loops import all_steps
 from swimnomad.scenario.steps.machines import StarveStep
 
@@ -24,8 +23,8 @@ def check_requirements(scenario: Scenario) -> None:
     for program in programs_of(scenario):
         check_executables(program)
     steps = list(all_steps(scenario.steps))
-    forwarded = [f'the step "{one.word}"' for one in steps if _is_forwarded(one.args)]
-    if _network_is_forwarded(scenario):
+    forwarded = [f'the step "{one.word}"' for one in steps if is_carried(one.args)]
+    if needs_carrier(scenario.network, scenario.cluster.node_places):
         forwarded.append('the "network" section')
     if forwarded and (why := why_no_device()):
         raise UsageError(f"{forwarded[0]} needs a TUN device: {why}")
@@ -35,17 +34,3 @@ def check_requirements(scenario: Scenario) -> None:
                 pass
         except UsageError as error:
             raise UsageError(f'the step "starve" needs a cgroup for "cpu": {error}') from None
-
-
-def _is_forwarded(step: StepKind) -> bool:
-    """Return whether a step's fault needs the packet forwarder."""
-    if isinstance(step, LinkStep):
-        return any(fault and carriers_part(fault) for fault in (step.fault(), step.tcp_fault()))
-    return isinstance(step, StallStep) and step.packets == "late"
-
-
-def _network_is_forwarded(scenario: Scenario) -> bool:
-    network = scenario.network
-    rules = standing_rules(network, scenario.cluster.node_places, has_links=False)
-    has_late_packets = any(stall.packets == "late" for stall in network.stalls)
-    return has_late_packets or any(carriers_part(rule.fault) for rule in rules.values())

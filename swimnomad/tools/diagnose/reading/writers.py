@@ -9,9 +9,10 @@ from __future__ import annotations
 import re
 from bisect import bisect_left, bisect_right
 from collections import Counter, defaultdict
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from functools import lru_cache
 from itertools import chain, pairwise
+from os.path import commonprefix
 from typing import Final
 
 from swimnomad.scenario.logs.messages import MessageKind
@@ -179,6 +180,25 @@ def guess_names(lives: Sequence[Life], members: Members) -> None:
     hosts_are_names |= not {*map(_short, hosts)}.isdisjoint(map(_short, members))
     for life in lives:
         life.name = life.name or _guess(life, members, hosts_are_names)
+    # If the prefixes name some writers, the others are nodes that do not gossip, such as clients.
+    if any(life.name and is_alike(life.name, life.stream.source) for life in lives):
+        taken = {_short(name) for name in (*members, *(life.name for life in lives))}
+        for life in lives:
+            service = _service_of(life.stream.source, hosts - {""})
+            if not (life.name or life.mixed or life.peers() or _short(service) in taken):
+                life.name = service
+
+
+def _service_of(source: str, sources: Collection[str]) -> str:
+    """Return the service in Compose's prefix, `c1-1` or `demo_c1_1`, if all prefixes are such."""
+    if not source or not all(re.search(r"[-_]\d+$", one) for one in sources):
+        return ""
+    project = re.sub(
+        r"[^-_]*$", "", commonprefix([re.sub(r"[-_]\d+$", "", one) for one in sources])
+    )
+    service, replica = source.removeprefix(project), r"[-_]\d+$"
+    same = [one for one in sources if re.sub(replica, "", one) == re.sub(replica, "", source)]
+    return service if len(same) > 1 else re.sub(replica, "", service)
 
 
 def _guess(life: Life, members: Members, hosts_are_names: bool) -> str:

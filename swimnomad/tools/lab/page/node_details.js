@@ -114,7 +114,7 @@ function showMember({ name, status, incarnation, since }) {
     {},
     html("td", {}, visible(name)),
     html("td", {}, mark, visible(status)),
-    html("td", {}, visible(incarnation)),
+    html("td", {}, visible(incarnation ?? "–")),
     html("td", {}, typeof since === "number" ? clock(since, 1) : ""),
   );
 }

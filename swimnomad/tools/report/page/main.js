@@ -24,6 +24,7 @@ const BACKENDS = {
   live: "real agents",
   hosts: "real agents on separate hosts",
   compose: "containers",
+  attach: "attached cluster",
 };
 
 /** Parse a table of texts that page.py shares with the terminal. */

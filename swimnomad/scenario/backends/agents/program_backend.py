@@ -22,16 +22,16 @@ from swimnomad.protocol.serf.inputs import KeyAction
 from swimnomad.scenario.backends.agents.api import AgentApi
 from swimnomad.scenario.backends.agents.backend import AgentsBackend
 from swimnomad.scenario.backends.agents.fleet import Fleet
+from swimnomad.scenario.backends.agents.listings import MemberEntry
+from swimnomad.scenario.backends.agents.program_fleet import ProgramFleet
+from swimnomad.scenario.backends.agents.program_node import ProgramFailed, ProgramNode
 from swimnomad.scenario.backends.agents.token_calls import ask_for_keys
-from swimnomad.scenario.backends.hosts.fleet import HostsFleet
-from swimnomad.scenario.backends.hosts.listings import MemberEntry
-from swimnomad.scenario.backends.hosts.node import HostNode, ProgramFailed
 from swimnomad.scenario.logs.messages import LogMessage, MessageKind
 from swimnomad.scenario.runtime.backend import RaftInfo
 from swimnomad.scenario.runtime.facts import Facts, Seen
 from swimnomad.scenario.runtime.observer import ClaimRefuted, ViewChanged
 from swimnomad.scenario.runtime.tokens import Then, TokenRequest
-from swimnomad.scenario.spec.cluster import NetworkSpec, NodeSettings, ScenarioCluster
+from swimnomad.scenario.spec.cluster import NodeSettings, ScenarioCluster
 
 POLL_INTERVAL = 0.2
 """Seconds between two reads of a member list or a leader, unless the reads are slow."""
@@ -39,13 +39,13 @@ SILENCE_MAX = 30.0
 """Seconds for which a running node may fail to return its member list before the run ends."""
 
 
-class HostsBackend(AgentsBackend):
+class ProgramsBackend(AgentsBackend):
     """Implements `Backend` for any mix of programs."""
 
     def __init__(self, facts: Facts, fleet: Fleet, api: AgentApi, nursery: trio.Nursery) -> None:
         super().__init__(facts, fleet, api, nursery)
-        assert isinstance(fleet, HostsFleet)
-        self._hosts = fleet
+        assert isinstance(fleet, ProgramFleet)
+        self._programs = fleet
         self._nodes = fleet.nodes
         self._limited: set[str] = set()
         """Nodes that have a CPU limit."""
@@ -59,9 +59,9 @@ class HostsBackend(AgentsBackend):
     def _is_own(self, name: str) -> bool:
         return self._nodes[name].is_own
 
-    async def open(self, cluster: ScenarioCluster, network: NetworkSpec) -> None:
+    async def _observe(self, cluster: ScenarioCluster) -> None:
         self._suspicion_max = cluster.bound(len(self._nodes)).suspicion_max
-        await super().open(cluster, network)
+        await super()._observe(cluster)
 
     async def close(self) -> None:
         for name in self._nodes:
@@ -99,7 +99,7 @@ class HostsBackend(AgentsBackend):
     async def _ask(self, name: str, request: TokenRequest, then: Then) -> None:
         node = self._nodes[name]
         if node.program.launcher and (url := node.program.launcher.key_values):
-            then(await ask_for_keys(self._api.client, url.format(address=node.host), request))
+            then(await ask_for_keys(self._api.client, node.url_of(url, {}), request))
         else:
             await super()._ask(name, request, then)
 
@@ -146,19 +146,6 @@ class HostsBackend(AgentsBackend):
             operation = action.value.removesuffix("-key")
             await self._nodes[name].request("key-rotate", action=operation, key=encode_key(key))
 
-    async def limit_cpu(self, name: str, share: float) -> None:
-        """Limit a node's CPU time with a dedicated cgroup."""
-        await self.feed(name)
-        self._limited.add(name)
-        await self._hosts.limit_cpu(name, share)
-
-    async def feed(self, name: str) -> None:
-        """End a node's starvation and remove its CPU limit."""
-        await super().feed(name)
-        if name in self._limited:
-            self._limited.remove(name)
-            await self._hosts.limit_cpu(name, None)
-
     async def checksum(self, name: str) -> str:
         node, why = self._nodes[name], "no reply"
         with trio.move_on_after(SILENCE_MAX):
@@ -171,7 +158,7 @@ class HostsBackend(AgentsBackend):
         raise node.error(f"did not return its member list for {SILENCE_MAX:g} s: {why}")
 
     def _checksum_of(self, name: str, members: Iterable[MemberEntry]) -> str:
-        statuses = {name: "alive", **self._hosts.statuses(members)}
+        statuses = {name: "alive", **self._programs.statuses(members)}
         products = [node.program.definition for node in self._nodes.values()]
         if not all(product and product.serf for product in products):
             # Only Serf keeps dead members long enough for all nodes to agree on them.
@@ -183,7 +170,7 @@ class HostsBackend(AgentsBackend):
             view = await self._nodes[name].leader()
         except NoAnswer as error:
             raise OperationError(f"{name}: {error}", may_have_happened=False) from None
-        named = self._hosts.node_named
+        named = self._programs.node_named
         leader = view.leader and (named(view.leader) or view.leader)
         return RaftInfo(leader, view.term, tuple(named(one) or one for one in view.peers))
 
@@ -213,7 +200,7 @@ class HostsBackend(AgentsBackend):
         self._polls[name] = trio.CancelScope()
         self._nursery.start_soon(self._poll, node, self._polls[name])
 
-    async def _poll(self, node: HostNode, scope: trio.CancelScope) -> None:
+    async def _poll(self, node: ProgramNode, scope: trio.CancelScope) -> None:
         """Read what the log does not report: the leader, and for some programs the members."""
         name, replied = node.name, self.now
         with scope:
@@ -239,7 +226,7 @@ class HostsBackend(AgentsBackend):
                 # Back off if reads are slow, so that they do not starve the nodes of CPU.
                 await trio.sleep(min(max(POLL_INTERVAL, 2 * (self.now - began)), 1.0))
 
-    async def _poll_once(self, node: HostNode) -> None:
+    async def _poll_once(self, node: ProgramNode) -> None:
         name = node.name
         if not node.logs_members:
             self._note_members(name, await node.members())
@@ -257,7 +244,7 @@ class HostsBackend(AgentsBackend):
 
     def _note_members(self, name: str, members: Iterable[MemberEntry]) -> None:
         """Record the differences between a node's member list and its previous one."""
-        now, statuses = self.now, self._hosts.statuses(members)
+        now, statuses = self.now, self._programs.statuses(members)
         views = self._facts.views.get(name, {})
         for subject in self._nodes:
             before, status = views.get(subject, "none"), statuses.get(subject, "gone")
@@ -271,7 +258,7 @@ class HostsBackend(AgentsBackend):
                 self._facts.saw(now, name, subject, seen)
                 self._facts.observer(ViewChanged(now, name, subject, seen))
 
-    def _note_log(self, node: HostNode, message: LogMessage | None) -> None:
+    def _note_log(self, node: ProgramNode, message: LogMessage | None) -> None:
         name, facts = node.name, self._facts
         if node.logs_members:
             self._note_members(name, node.logged.values())
@@ -279,7 +266,7 @@ class HostsBackend(AgentsBackend):
             return
         # A program with generated member names has logged the address when the member joined.
         member = node.logged.get(message.subject, MemberEntry(message.subject, "alive"))
-        subject = self._hosts.node_of(member)
+        subject = self._programs.node_of(member)
         match message.kind:
             case MessageKind.SUSPECT if subject and facts.views[name].get(subject) == "alive":
                 if (name, subject) not in self._suspicions:
@@ -289,7 +276,7 @@ class HostsBackend(AgentsBackend):
                 facts.warnings.add("tcp-only-probe", name, subject)
             case MessageKind.REFUTED if message.detail != "alive":
                 facts.warnings.add("refutation", name)
-                accuser = self._hosts.node_named(message.other) or message.other
+                accuser = self._programs.node_named(message.other) or message.other
                 facts.observer(ClaimRefuted(self.now, name, message.detail, accuser, 0))
                 for observer in self._nodes:
                     self._end_suspicion(observer, name)

@@ -31,7 +31,7 @@ _EXCERPT = 80
 
 
 class MemberEntry(NamedTuple):
-    """An entry of a member list. `name` may itself be an address."""
+    """An entry of a member list. `name` may itself be an address, with or without a port."""
 
     name: str
     status: Listed
@@ -95,7 +95,12 @@ def _json_members(found: object, source: MemberSource) -> Iterator[MemberEntry]:
         if not isinstance(name, str):
             raise MalformedMessage(f"expected a member's name, got {_excerpt(name)}")
         status = _status(select(entry, source.status), source) if source.status else "alive"
-        yield MemberEntry(name, status)
+        yield MemberEntry(name, status, _address_in(entry) if isinstance(entry, dict) else "")
+
+
+def _address_in(entry: Mapping[str, object]) -> str:
+    """Return a member's address from the fields in which HashiCorp's programs have it."""
+    return f"{entry['Addr']}:{entry.get('Port')}" if "Addr" in entry else str(entry.get("addr", ""))
 
 
 def _status(value: object, source: MemberSource) -> Listed:
@@ -139,7 +144,11 @@ def parse_leader(data: bytes, source: LeaderSource) -> RaftInfo:
 def members_in_state(state: PushPull) -> list[MemberEntry]:
     """Return the members in memberlist's reply to a push/pull."""
     return [
-        MemberEntry(node.name, _LISTED_BY_STATE.get(node.state, "alive"), _ipv4(node.ip or b""))
+        MemberEntry(
+            node.name,
+            _LISTED_BY_STATE.get(node.state, "alive"),
+            f"{_ipv4(node.ip or b'')}:{node.port}",
+        )
         for node in state.nodes
     ]
 

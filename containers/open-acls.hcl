@@ -1,0 +1,5 @@
+# Lets `write` steps store ACL tokens, without making any request need one.
+acl {
+  enabled  = true
+  enforced = false
+}

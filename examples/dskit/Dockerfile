@@ -1,0 +1,3 @@
+FROM scratch
+COPY dskit-node /
+ENTRYPOINT ["/dskit-node"]

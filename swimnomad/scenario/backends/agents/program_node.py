@@ -1,0 +1,280 @@
+"""The one interface through which a node's program is observed, wherever it runs."""
+
+from __future__ import annotations
+
+import secrets
+from abc import ABC, abstractmethod
+from collections.abc import AsyncIterable, Awaitable, Callable, Sequence
+from functools import partial
+from typing import TypeVar
+from urllib.parse import quote
+
+import httpx
+import trio  # noqa: TID251 - real programs run in real time
+
+from swimnomad.base.texts import printable
+from swimnomad.errors import MalformedMessage, OperationError
+from swimnomad.live.cluster.http_probe import NoAnswer
+from swimnomad.protocol.wire.encryption import NONCE_BYTES
+from swimnomad.protocol.wire.frames import StreamCodec, StreamSettings
+from swimnomad.protocol.wire.keyring import Keyring
+from swimnomad.protocol.wire.messages import ErrorReply, PushPull
+from swimnomad.scenario.backends.agents import listings
+from swimnomad.scenario.backends.agents.listings import MemberEntry
+from swimnomad.scenario.backends.agents.log_events import user_event_in
+from swimnomad.scenario.logs.lines import parse_line, without_colours
+from swimnomad.scenario.logs.messages import LogMessage
+from swimnomad.scenario.products.dskit import DSKIT_STREAM
+from swimnomad.scenario.products.launch import MemberSource, NodeRequest, Placeholders, expand
+from swimnomad.scenario.runtime.backend import OPERATION_TIMEOUT, RaftInfo
+from swimnomad.scenario.spec.programs import OWN_AGENT, Program
+
+ANSWER_TIME = 5.0
+"""Seconds that a node may take to return its member list or its leader."""
+PARSE_GRACE = 3.0
+"""Seconds for which replies may be unparsable, as those of a starting program can be."""
+REPLY_BYTES_MAX = 16_000_000
+MEMBERS_MAX = 10_000
+TAIL_LINES, TAIL_WIDTH = 10, 300
+_POLL = 0.05
+Parsed = TypeVar("Parsed")
+
+
+class ProgramFailed(OperationError):
+    """A node's program misbehaved. The message ends with the last lines of its log."""
+
+
+class ProgramNode(ABC):
+    """A node's program, with its member list, its leader and its log.
+
+    Attributes:
+        ports: The ports that differ from the program's defaults, by their default.
+        keyring: The gossip keys, and `label` the cluster label, for a push/pull.
+        logged: The member list according to the log of the current process.
+        on_log: Called with each recognized log message, or None for a match of a user's pattern.
+        on_event: Called with the name of each user event in the log.
+        failure: Set if the program exits although no step stopped it.
+    """
+
+    client: httpx.AsyncClient
+
+    def __init__(self, name: str, host: str, program: Program) -> None:
+        self.name = name
+        self.host = host
+        self.program = program
+        self.ports: dict[int, int] = {}
+        self.keyring, self.label = Keyring(), ""
+        self.logged: dict[str, MemberEntry] = {}
+        self.on_log: Callable[[LogMessage | None], None] = lambda _: None
+        self.on_event: Callable[[str], None] = lambda _: None
+        self.failure: ProgramFailed | None = None
+        self._values: Placeholders = {}
+        self._unparsable_since: dict[str, float] = {}
+
+    @property
+    def is_own(self) -> bool:
+        """Whether the program is swimnomad's agent, which also has an event stream."""
+        return self.program.definition is OWN_AGENT.definition
+
+    @property
+    def port(self) -> int:
+        """The gossip port."""
+        usual = (self.program.launcher or self.program).port
+        return self.ports.get(usual, usual)
+
+    @property
+    def source(self) -> MemberSource:
+        """Where the member list is read."""
+        return (self.program.launcher or self.program).members
+
+    @property
+    def logs_members(self) -> bool:
+        """Whether the log reports every change of the member list, so that no polling is needed."""
+        source = self.program.members
+        return bool(source.log or (self.logged and not source.url and not source.command))
+
+    @abstractmethod
+    async def check_running(self) -> None:
+        """Raise `ProgramFailed` if the program has exited by itself."""
+
+    @abstractmethod
+    async def _output_of(self, command: list[str]) -> bytes:
+        """Run a command next to the program, and return its output or raise `NoAnswer`."""
+
+    @abstractmethod
+    def _last_lines(self) -> list[str]:
+        """Return the end of the program's log."""
+
+    def _has_socket(self) -> bool:
+        """Return whether the program may have opened a port."""
+        return True
+
+    def note_line(self, line: str) -> None:
+        """Process a line of the program's log."""
+        patterns = self.program.members.log
+        if self.is_own:
+            return
+        line = without_colours(line)
+        # Check this first: an event's name is free text, and may look like any other line.
+        if event := user_event_in(line):
+            self.on_event(event)
+            return
+        message = _gossip_message(line)
+        if patterns:
+            member = listings.member_in_line(line, patterns)
+        else:
+            member = listings.member_in_message(message) if message else None
+        if member and (member.name in self.logged or len(self.logged) < MEMBERS_MAX):
+            self.logged[member.name] = member
+        if member or message:
+            self.on_log(message)
+
+    async def wait_ready(self, timeout: float) -> None:
+        """Wait until the program's member list can be read.
+
+        Raises:
+            ProgramFailed: If it exits first, its member list is invalid, or the timeout expires.
+        """
+        why = "no reply"
+        with trio.move_on_after(timeout):
+            while True:
+                began = trio.current_time()
+                try:
+                    await self.members()
+                    return
+                except NoAnswer as error:
+                    why = str(error)
+                await trio.sleep(max(_POLL, 4 * (trio.current_time() - began)))
+        raise self.error(f"was not ready after {timeout:g} s: {why}")
+
+    async def members(self) -> list[MemberEntry]:
+        """Return the current member list.
+
+        Raises:
+            NoAnswer: If the program does not respond, or not yet.
+            ProgramFailed: If it has exited, or keeps returning an invalid list.
+        """
+        await self.check_running()
+        source = self.source
+        if source.url or source.command:
+            return await self._parsed("member list", lambda: self._listed_by(source))
+        if not self.logs_members:
+            return await self._parsed("member list", self._listed_by_memberlist)
+        if not self.logged and not self._has_socket():
+            raise NoAnswer("it has not opened any port")
+        return list(self.logged.values())
+
+    async def leader(self) -> RaftInfo:
+        """Return the node's leader and peers as the program names them. Raises as `members`."""
+        source = (self.program.launcher or self.program).leader
+        assert source is not None, "the loader must reject Raft for this program"
+
+        async def read() -> RaftInfo:
+            return listings.parse_leader(await self._fetch(source, "GET", {}), source)
+
+        return await self._parsed("leader", read)
+
+    async def _parsed(self, what: str, read: Callable[[], Awaitable[Parsed]]) -> Parsed:
+        try:
+            with trio.fail_after(ANSWER_TIME):
+                found = await read()
+        except trio.TooSlowError:
+            raise NoAnswer(f"no {what} within {ANSWER_TIME:g} s") from None
+        except MalformedMessage as error:
+            since = self._unparsable_since.setdefault(what, trio.current_time())
+            if trio.current_time() - since < PARSE_GRACE:
+                raise NoAnswer(f"its {what} cannot be parsed: {error}") from None
+            raise self.error(f"returned a {what} that cannot be parsed: {error}") from None
+        self._unparsable_since.pop(what, None)
+        return found
+
+    async def _listed_by(self, source: MemberSource) -> list[MemberEntry]:
+        return listings.parse_members(await self._fetch(source, "GET", {}), source)
+
+    async def _listed_by_memberlist(self) -> list[MemberEntry]:
+        """Read the member list with a push/pull that offers no state, and so changes nothing."""
+        settings = StreamSettings(compression=False, label=self.label)
+        codec = StreamCodec(settings, self.keyring, partial(secrets.token_bytes, NONCE_BYTES))
+        product = self.program.definition
+        request = DSKIT_STREAM if product and product.packets == "tcp" else b""
+        request += codec.pack(PushPull(is_join=False, nodes=()), dialer=True)
+        reader, why = codec.reader(dialer=True), "connection closed"
+        try:
+            async with await trio.open_tcp_stream(self.host, self.port) as stream:
+                await stream.send_all(request)
+                async for chunk in stream:
+                    if isinstance(reply := reader.feed(bytes(chunk)), PushPull):
+                        return listings.members_in_state(reply)
+                    if isinstance(reply, ErrorReply):
+                        why = reply.text[:TAIL_WIDTH]
+        except (OSError, trio.BrokenResourceError):
+            why = "cannot connect"
+        except MalformedMessage as error:
+            why = str(error)
+        hint = "" if product else "; set `port`, or say in `members` how to read the member list"
+        raise NoAnswer(f"no reply from memberlist on TCP port {self.port} ({why}){hint}")
+
+    async def request(self, step: str, **values: str | Sequence[str]) -> bytes:
+        """Send the product's request for a step, and return the reply.
+
+        Raises:
+            OperationError: If it fails.
+        """
+        assert self.program.launcher is not None, "the loader must reject this step"
+        try:
+            with trio.fail_after(OPERATION_TIMEOUT):
+                return await self._fetch(self.program.launcher.requests[step], "PUT", values)
+        except (NoAnswer, MalformedMessage, trio.TooSlowError) as error:
+            text = f"{self.name}: {step} failed: {str(error) or 'timed out'}"
+            raise OperationError(printable(text), may_have_happened=True) from None
+
+    def url_of(self, template: str, values: Placeholders) -> str:
+        """Return a URL of the program's definition, with the port that this node uses."""
+        for usual, port in self.ports.items():
+            if f"{{address}}:{usual}/" in template:
+                template = template.replace(f":{usual}/", f":{port}/", 1)
+                break
+        return ",".join(expand([template], {**values, "address": self.host}))
+
+    async def _fetch(self, request: NodeRequest, method: str, extra: Placeholders) -> bytes:
+        values = {**self._values, **extra}
+        if request.command:
+            return await self._output_of(expand(request.command, values))
+        texts = {name: quote(text, ":") for name, text in values.items() if isinstance(text, str)}
+        url = self.url_of(request.url, {**values, **texts})
+        try:
+            async with self.client.stream(method, url, timeout=None) as response:
+                body = await read_all(response.aiter_bytes())
+        except (httpx.HTTPError, httpx.InvalidURL) as error:
+            why = "cannot connect" if isinstance(error, httpx.ConnectError) else str(error)
+            raise NoAnswer(f"{url}: {why or type(error).__name__}") from None
+        if not response.is_success:
+            raise NoAnswer(f"{url}: status {response.status_code} {last_line(body)}".rstrip())
+        return body
+
+    def error(self, problem: str) -> ProgramFailed:
+        """Return an error about the program, with the end of its log."""
+        lines = [line.strip()[:TAIL_WIDTH] for line in self._last_lines() if line.strip()]
+        tail = "".join(f"\n    {line}" for line in lines)
+        text = printable(f"{self.name}: {self.program.title} {problem}")
+        ending = f"The end of its log:{tail}" if lines else "Its log is empty."
+        return ProgramFailed(f"{text}\n{ending}", may_have_happened=False)
+
+
+def _gossip_message(line: str) -> LogMessage | None:
+    parsed = parse_line(line)
+    return None if parsed.is_wan else parsed.message()  # Consul's servers log a second pool.
+
+
+async def read_all(stream: AsyncIterable[bytes | bytearray]) -> bytes:
+    """Return a whole reply, or raise `MalformedMessage` if it is too long."""
+    data = bytearray()
+    async for chunk in stream:
+        data += chunk
+        if len(data) > REPLY_BYTES_MAX:
+            raise MalformedMessage(f"longer than {REPLY_BYTES_MAX:,} bytes")
+    return bytes(data)
+
+
+def last_line(output: bytes | bytearray) -> str:
+    return output.decode(errors="replace").strip().rpartition("\n")[2][:TAIL_WIDTH]

@@ -1,0 +1,498 @@
+"""Injects faults into a cluster that is already running, and undoes them."""
+
+from __future__ import annotations
+
+import logging
+import os
+import secrets
+import shlex
+import time  # noqa: TID251 - real agents run in real time
+from abc import abstractmethod
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Sequence
+from contextlib import asynccontextmanager, suppress
+from pathlib import Path
+from typing import TypeVar
+
+import trio  # noqa: TID251 - real agents run in real time
+
+from swimnomad.base.faults import LinkFault, partition_faults
+from swimnomad.errors import OperationError, SwimnomadError
+from swimnomad.live.cluster.http_probe import NoAnswer
+from swimnomad.live.cluster.local import Condition
+from swimnomad.live.cluster.registry import ClusterRefusal
+from swimnomad.live.cluster.starting import wait_until_ready
+from swimnomad.live.runtime.nurseries import plain_nursery
+from swimnomad.scenario.backends.agents.api import AgentApi, opened_api
+from swimnomad.scenario.backends.agents.listings import MemberEntry
+from swimnomad.scenario.backends.agents.program_fleet import ProgramFleet
+from swimnomad.scenario.backends.attach.docker import undisturbed
+from swimnomad.scenario.backends.attach.ledger import KilledNode, Ledger
+from swimnomad.scenario.backends.attach.node import AttachedNode
+from swimnomad.scenario.backends.attach.writes import remove_written
+from swimnomad.scenario.runtime.observer import IsolationChanged, StepDone
+from swimnomad.scenario.spec.capabilities import ATTACHED
+from swimnomad.scenario.spec.cluster import NodeSettings, ScenarioCluster
+from swimnomad.scenario.spec.prose import abbreviated
+from swimnomad.scenario.spec.targets import some_names
+from swimnomad.scenario.steps.links import PartitionStep
+
+START_TIME = 60.0
+"""Seconds to wait for a restarted node to respond."""
+CONVERGE_TIME = 60.0
+"""Seconds to wait for all members to list each other as alive, before and after a run."""
+_AFTER: dict[str, Condition] = {"pause": "paused", "kill": "stopped", "leave": "stopped"}
+Item = TypeVar("Item")
+T = TypeVar("T")
+
+logger = logging.getLogger(__name__)
+
+
+async def each(work: Callable[[Item], Awaitable[object]], items: Iterable[Item]) -> None:
+    """Do the work for all items concurrently, and then raise the first `OperationError`."""
+    errors: list[OperationError] = []
+
+    async def attempt(item: Item) -> None:
+        try:
+            await work(item)
+        except OperationError as error:
+            errors.append(error)
+
+    async with plain_nursery() as nursery:
+        for item in items:
+            nursery.start_soon(attempt, item)
+    if errors:
+        raise errors[0]
+
+
+class AttachedFleet(ProgramFleet):
+    """The nodes of a running cluster, in natural order.
+
+    Attributes:
+        title: The cluster's name in messages.
+        target: The value of `--attach` that selects it.
+        all_nodes: The members and the clients. `nodes` has only the members.
+        notes: Sentences about what was assumed.
+        keeps_faults: Whether `down` leaves the faults in place.
+    """
+
+    backend = ATTACHED
+    nodes: dict[str, AttachedNode]
+
+    def __init__(self) -> None:
+        self.title = self.target = ""
+        self.ledger = Ledger(None, [])
+        self.all_nodes: dict[str, AttachedNode] = {}
+        self.nodes = {}
+        self.notes: list[str] = []
+        self.keeps_faults = False
+        self._is_up = False
+        """Whether a scenario is running."""
+        self._turn = trio.Lock()
+        """Serializes changes, so that `restore` waits for one that is in progress."""
+
+    def _adopt(self, nodes: Iterable[AttachedNode]) -> None:
+        self.all_nodes = {node.name: node for node in nodes}
+        self.nodes = {name: node for name, node in self.all_nodes.items() if not node.is_client}
+        self._learn_addresses()
+
+    # --- what differs between processes and containers --------------------------------------------
+
+    @abstractmethod
+    async def refresh(self) -> None:
+        """Read the condition of every node, which other commands may have changed."""
+
+    @abstractmethod
+    async def _control(self, verb: str, node: AttachedNode) -> None:
+        """Do one of `kill`, `leave`, `start`, `pause` and `resume` to a node."""
+
+    @abstractmethod
+    def _for_shim(self, fault: LinkFault) -> LinkFault | None:
+        """Return the part of a fault that swimnomad's agent must inject itself."""
+
+    async def _filter(self, *, is_forced: bool = False) -> None:
+        """Update the firewalls from the ledger; if `is_forced`, also those that seem current."""
+
+    @abstractmethod
+    async def refusals(self) -> dict[str, str]:
+        """Return why the cluster cannot take some faults; see `AttachedCluster.refusals`."""
+
+    @abstractmethod
+    async def save_logs(self, directory: Path, *, is_whole: bool) -> None:
+        """Write `NAME.log` for every node: its whole log, or the part since it was attached."""
+
+    def follow_log(self, name: str, since: float) -> None:
+        """Pass a node's log lines from a Unix time on to it, if it has no event stream."""
+
+    async def read_settings(self) -> None:
+        """Fill in the `documents` of the members, unless they are known."""
+
+    async def join_network(self) -> None:
+        """Open this event loop's sockets where the members' addresses can be reached."""
+
+    def generated_names(self) -> dict[str, str]:
+        """Return the node behind each member name that is only a container ID."""
+        return {}
+
+    async def check_unused(self) -> None:
+        """Raise `ClusterRefusal` if a run of another user is active."""
+
+    @abstractmethod
+    def process_of(self, name: str) -> str:
+        """Describe a node's process, as in `process 4711` or `container demo-s1-1`."""
+
+    def close(self) -> None:
+        """Release what was needed to reach the nodes."""
+
+    def _as_killed(self, node: AttachedNode) -> KilledNode:
+        return KilledNode()
+
+    # --- observing --------------------------------------------------------------------------------
+
+    def bind(self, api: AgentApi, nursery: trio.Nursery) -> AttachedFleet:
+        """Prepare the fleet for use in the current event loop, and return it."""
+        self._api, self._nursery = api, nursery
+        for node in self.all_nodes.values():
+            node.client, product = api.client, node.program.definition
+            variable, header = (product and product.joining.token) or ("", "")
+            if token := os.environ.get(variable, "").strip():
+                api.client.headers[header] = token
+        return self
+
+    @asynccontextmanager
+    async def bound(self) -> AsyncIterator[None]:
+        """Bind the fleet to a new API client, for work outside a scenario."""
+        async with opened_api() as (api, nursery):
+            self.bind(api, nursery)
+            yield
+
+    def run(self, work: Callable[[], Awaitable[T]]) -> T:
+        """Do some work with the fleet in a new event loop."""
+
+        async def main() -> T:
+            async with self.bound():
+                return await work()
+
+        return trio.run(main)
+
+    def _addresses(self, node: AttachedNode) -> list[str]:
+        """Return a node's IP addresses, and other words by which a member list may name it."""
+        return [node.host]
+
+    def _learn_addresses(self) -> None:
+        self._known_as = {}
+        for name, node in self.nodes.items():
+            hosts, ports = self._addresses(node), (node.port, *node.ports.values())
+            words = [node.member, *hosts, *(f"{host}:{port}" for host in hosts for port in ports)]
+            self._known_as |= dict.fromkeys(filter(None, words), name)
+
+    def node_of(self, member: MemberEntry) -> str | None:
+        """Return the node behind an entry. Addresses decide, since names may be random."""
+        name = self.node_named(member.address) if member.status == "alive" else None
+        if name and member.address:
+            self._known_as[member.name] = name  # for log messages, which have only the name
+        return name or super().node_of(member)
+
+    def member_name(self, name: str) -> str:
+        return self.nodes[name].member
+
+    def _running(self) -> list[AttachedNode]:
+        return [node for node in self.nodes.values() if node.condition == "running"]
+
+    async def examine(self) -> dict[str, list[str]]:
+        """Find out how each running node can be observed; return whom each lists as alive."""
+        seen: dict[str, list[str]] = {}
+
+        async def examine(node: AttachedNode) -> None:
+            # A push/pull costs less than a command, but an HTTP API tells more.
+            ways = (False, True) if node.source.command else (True, False)
+            problems = []
+            for way in ways if node.program.launcher else (True,):
+                node.has_api = way
+                try:
+                    seen[node.name] = await self._identify(node)
+                    return
+                except (NoAnswer, OperationError) as error:
+                    problems.append(str(error))
+            node.has_api, node.problem = True, "; ".join(problems)
+
+        await each(examine, self._running())
+        example = self.nodes[next(iter(seen))] if seen else None
+        for node in self.nodes.values():
+            if node.condition != "running":
+                node.has_api = example.has_api if example else True
+                node.problem = "" if example or not self._running() else "no member can be observed"
+        return seen
+
+    async def _identify(self, node: AttachedNode) -> list[str]:
+        members = await node.members()
+        for entry in members:
+            if (name := self.node_of(entry)) and entry.status == "alive":
+                self._note_member(self.nodes[name], entry)
+            elif name and self.nodes[name].condition != "running":
+                self.nodes[name].member = entry.name
+        alive = self._alive_in(members)
+        if node.name not in alive and not node.program.command:
+            raise NoAnswer("it lists no member at its own address")  # ACLs also hide members.
+        if "raft" in node.program.features:
+            node.is_server = False
+            with suppress(NoAnswer):
+                view = await node.leader()
+                node.is_server = bool(view.term or view.leader or view.peers)
+        return alive
+
+    def _note_member(self, node: AttachedNode, entry: MemberEntry) -> None:
+        node.member = entry.name
+
+    async def leaders(self) -> list[str]:
+        """Return the leader of each region that has one, as the running servers report it."""
+        claims: dict[str, tuple[int, str]] = {}
+
+        async def ask(node: AttachedNode) -> None:
+            with suppress(NoAnswer):
+                view = await node.leader()
+                if view.leader and self.node_named(view.leader) == node.name:
+                    region = self.region_of(node)  # A deposed leader has a lower term.
+                    claims[region] = max(claims.get(region, (0, "")), (view.term, node.name))
+
+        await each(ask, [node for node in self._running() if node.is_server])
+        return [name for _, (_, name) in sorted(claims.items())]
+
+    def region_of(self, node: AttachedNode) -> str:
+        """Return a node's Nomad region, which is the end of its member name."""
+        product = node.program.definition
+        has_regions = product and "nomad" in product.joining.roles and "." in node.member
+        return node.member.rpartition(".")[2] if has_regions else "global"
+
+    async def _wait_converged(self, *, may_join: bool) -> None:
+        """Wait until all running members list each other as alive, or raise `OperationError`."""
+
+        async def look() -> dict[str, str]:
+            running, problems = [node.name for node in self._running()], {}
+            for name in running:
+                try:
+                    alive = {name, *self._alive_in(await self.nodes[name].members())}
+                except NoAnswer as error:
+                    problems[name] = str(error)
+                    continue
+                if missing := [one for one in running if one not in alive]:
+                    problems[name] = f"does not list {some_names(missing)} as alive"
+                    if may_join:
+                        await self._introduce(name, missing[0])
+            if (
+                may_join
+                and any(one.is_server for one in self._running())
+                and not await self.leaders()
+            ):
+                problems["Raft"] = "there is no leader"
+            await trio.sleep(0.2 if problems else 0)
+            return problems
+
+        await wait_until_ready(look, f"{self.title} had not converged", CONVERGE_TIME)
+
+    # --- faults -----------------------------------------------------------------------------------
+
+    async def kill(self, name: str) -> None:
+        await self._change("kill", name)
+
+    async def leave(self, name: str) -> None:
+        await self._change("leave", name)
+
+    async def pause(self, name: str) -> None:
+        await self._change("pause", name)
+
+    async def resume(self, name: str) -> None:
+        await self._change("resume", name)
+
+    async def start(
+        self, name: str, settings: NodeSettings | None = None, *, wipe: bool = False
+    ) -> None:
+        """Restart a stopped node with its data, and wait until it responds."""
+        assert not wipe, "the loader must reject this"
+        node = self.all_nodes[name]
+        await self._change("start", name)
+        await self._wait_ready(node)
+        await self._fill_shim(name, self.ledger.read().links.get(name, {}))
+
+    async def prepare_start(self, names: Sequence[str]) -> None:
+        """Find out what `start` needs to know, or raise if these nodes cannot be started."""
+        await self.examine()
+
+    async def _wait_ready(self, node: AttachedNode) -> None:
+        if not node.is_client and not node.problem:
+            await node.wait_ready(START_TIME)
+
+    async def _change(self, verb: str, name: str) -> None:
+        """Change the state of a node's process, and keep the ledger up to date."""
+        node = self.all_nodes[name]
+        async with self._turn:
+            if verb == "resume" and node.condition != "paused":
+                return  # Starvation ended between two pauses.
+            if verb in ("kill", "leave", "pause"):
+                with self.ledger.edit() as faults:
+                    if verb == "pause":
+                        faults.paused.add(name)
+                    else:
+                        faults.killed[name] = self._as_killed(node)
+                        if self._is_up:  # The runner installs them again after a restart.
+                            faults.links.pop(name, None)
+            with trio.CancelScope(shield=True):
+                await self._control(verb, node)
+                node.condition = _AFTER.get(verb, "running")
+                if verb != "pause":
+                    with self.ledger.edit() as faults:
+                        faults.paused.discard(name)
+                        if verb == "start":
+                            faults.killed.pop(name, None)
+                if verb == "start":
+                    await self._filter()
+
+    async def set_fault(self, name: str, fault_name: str, fault: LinkFault) -> None:
+        """Add a fault to a node's links. If the node is stopped, it applies after its restart."""
+        async with self._turn:
+            with self.ledger.edit() as faults:
+                faults.links.setdefault(name, {})[fault_name] = fault
+            await self._filter()
+            await self._fill_shim(name, {fault_name: fault})
+
+    async def partition(self, side: Sequence[str], others: Sequence[str]) -> None:
+        """Partition nodes outside a scenario, or raise `ClusterRefusal`."""
+        await self.examine()
+        if why := (await self.refusals()).get("links"):
+            raise ClusterRefusal(f"cannot partition {self.title}: {why}")
+        name = f"partition-{secrets.token_hex(2)}"
+        text = PartitionStep(tuple(side)).text(abbreviated(side))
+        members = [one for one in side if one in self.nodes]
+        self.ledger.note(StepDone(0.0, name, "partition", text, members, None))
+        smaller = min(members, [one for one in others if one in self.nodes], key=len)
+        self.ledger.note(IsolationChanged(0.0, {*self.ledger.read().isolated, *smaller}))
+        hosts = [
+            {one: host for one in names if (host := self.all_nodes[one].host)}
+            for names in (side, others)
+        ]
+        for node, fault in partition_faults(*hosts).items() if all(hosts) else ():
+            await self.set_fault(node, name, fault)
+
+    async def _fill_shim(self, name: str, faults: dict[str, LinkFault]) -> None:
+        for fault_name, fault in faults.items():
+            if (part := self._for_shim(fault)) and self._has_shim(name):
+                await self._api.set_fault(self.http_url(name), fault_name, part)
+
+    def _has_shim(self, name: str) -> bool:
+        return name in self.nodes and self.nodes[name].condition == "running"
+
+    async def clear_fault(self, name: str, fault_name: str) -> None:
+        async with self._turn:
+            fault = self.ledger.read().links.get(name, {}).get(fault_name)
+            if fault and self._for_shim(fault) and self._has_shim(name):
+                await self._api.clear_fault(self.http_url(name), fault_name)
+            with self.ledger.edit() as faults:
+                faults.links.get(name, {}).pop(fault_name, None)
+            await self._filter()
+
+    async def other_faults(self) -> dict[str, dict[str, LinkFault]]:
+        """Return the faults that were set through the agents' own API, by node and name."""
+        ours, found = self.ledger.read().links, {}
+        for name, node in self.nodes.items():
+            faults = await node.shim_faults(self.http_url(name)) or {}
+            found[name] = {key: one for key, one in faults.items() if key not in ours.get(name, ())}
+        return {name: faults for name, faults in found.items() if faults}
+
+    def active_faults(self) -> list[str]:
+        """Describe the faults that we have injected and not undone."""
+        faults = self.ledger.read()
+        texts = [step.text for step in faults.steps.values()]
+        if not texts and (names := [name for name, its in faults.links.items() if its]):
+            texts.append(f"degrade the links of {some_names(names)}")
+        for node in self.all_nodes.values():
+            if node.name in faults.killed and node.condition == "stopped":
+                texts.append(f"kill {node.name}")
+            elif node.name in faults.paused and node.condition == "paused":
+                texts.append(f"pause {node.name}")
+        return texts + [f"write data with the prefix {one}" for one in sorted(faults.written)]
+
+    def check_no_faults(self) -> None:
+        """Raise `ClusterRefusal` if an earlier command has left faults."""
+        if faults := self.active_faults():
+            raise ClusterRefusal(
+                f"{self.title} has active faults ({', '.join(faults)}); {self.remedy}"
+            )
+
+    async def restore(self, *, is_thorough: bool = False) -> None:
+        """Undo everything in the ledger. A failure, which is raised at the end, stops nothing else.
+
+        Args:
+            is_thorough: Whether to also remove link faults that are not in the ledger.
+        """
+        errors: list[str] = []
+
+        async def attempt(work: Awaitable[object]) -> None:
+            try:
+                await work
+            except SwimnomadError as error:
+                errors.append(str(error))
+
+        async with self._turn:
+            await attempt(self.refresh())
+        faults = self.ledger.read()
+        for name in self.all_nodes:
+            if name in faults.paused:
+                await attempt(self.resume(name))
+            for fault_name in list(faults.links.get(name, ())):
+                await attempt(self.clear_fault(name, fault_name))
+        for name, others in (await self.other_faults() if is_thorough else {}).items():
+            for fault_name in others:
+                await attempt(self._api.clear_fault(self.http_url(name), fault_name))
+        await attempt(self._filter(is_forced=is_thorough))
+        for name, node in self.all_nodes.items():
+            if name in faults.killed and node.condition == "stopped":
+                await attempt(self.start(name))
+        if errors:
+            raise OperationError(
+                f"could not undo all faults: {errors[0]}; {self.remedy}", may_have_happened=True
+            )
+        with self.ledger.edit() as faults:
+            faults.killed, faults.paused = {}, set()
+            faults.links, faults.steps, faults.isolated = {}, {}, []
+        await self._remove_written()
+
+    @property
+    def remedy(self) -> str:
+        """The advice for faults that are left."""
+        return f"run `swimnomad cluster heal --attach {shlex.quote(self.target)}`"
+
+    async def _remove_written(self) -> None:
+        for prefix in sorted(self.ledger.read().written):
+            try:
+                await remove_written(self._running(), prefix)
+            except OperationError as error:
+                raise OperationError(f"{error}; {self.remedy}", may_have_happened=True) from None
+            with self.ledger.edit() as faults:
+                faults.written.discard(prefix)
+
+    # --- the start and the end of a run -----------------------------------------------------------
+
+    async def up(self, cluster: ScenarioCluster) -> None:
+        """Check that the cluster is healthy. Nodes are not joined, since they may be kept apart."""
+        self.check_no_faults()
+        for name in self.nodes:
+            self.follow_log(name, time.time())
+        await self._wait_converged(may_join=False)
+        self._is_up = True
+
+    async def down(self) -> None:
+        """Undo all faults, even if cancelled. Otherwise also wait for the cluster to recover."""
+        if not self._is_up:
+            return
+        self._is_up = False
+        if self.keeps_faults:
+            await undisturbed(self._remove_written)
+            if faults := self.active_faults():
+                logger.warning(
+                    "kept the faults (%s); to undo them, %s", ", ".join(faults), self.remedy
+                )
+            return
+        await undisturbed(self.restore)
+        try:
+            await self._wait_converged(may_join=True)
+        except OperationError as error:
+            logger.warning("warning: all faults are undone, but %s", error)

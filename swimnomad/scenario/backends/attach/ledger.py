@@ -1,0 +1,121 @@
+"""Remembers the faults on an attached cluster, so that another command can list and undo them.
+
+A fault is written down before it is injected, and crossed out after it is undone. So the ledger of
+a killed command may list too much, but never too little.
+"""
+
+from __future__ import annotations
+
+import fcntl
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+import msgspec
+
+from swimnomad.base.faults import LinkFault
+from swimnomad.base.names import Value
+from swimnomad.errors import OperationError, UsageError, error_text
+from swimnomad.live.cluster.registry import ClusterRefusal
+from swimnomad.live.cluster.state import state_lock
+from swimnomad.live.runtime.whole_file import write_whole
+from swimnomad.scenario.runtime.observer import FaultEnded, IsolationChanged, RunEvent, StepDone
+from swimnomad.scenario.steps import STEPS
+
+
+class KilledNode(Value, frozen=True):
+    """What a stopped container no longer shows: its addresses by network, and its command line."""
+
+    addresses: dict[str, str] = msgspec.field(default_factory=dict)
+    command: str = ""
+
+
+class InjectedFaults(msgspec.Struct):
+    """The contents of a ledger."""
+
+    processes: list[str] = []
+    """Marks of the nodes' processes. If none of them is left, the cluster is a new one."""
+    killed: dict[str, KilledNode] = {}
+    paused: set[str] = set()
+    links: dict[str, dict[str, LinkFault]] = {}
+    """The link faults of each node, by name."""
+    steps: dict[str, StepDone] = {}
+    """The steps behind the link faults and starvation, by ID."""
+    isolated: list[str] = []
+    """The nodes that cannot reach most of the others."""
+    written: set[str] = set()
+    """The prefixes of the keys or tokens that `write` steps may have stored."""
+
+
+class Ledger:
+    """The faults of one cluster, in a directory or, with None, only in memory."""
+
+    def __init__(self, directory: Path | None, processes: list[str]) -> None:
+        self.processes = processes
+        self._directory = directory
+        self._faults = InjectedFaults()
+
+    def read(self) -> InjectedFaults:
+        """Return the current contents, or raise `UsageError`."""
+        if self._directory is None:
+            return self._faults
+        path = self._directory / "faults.json"
+        try:
+            faults = msgspec.json.decode(path.read_bytes(), type=InjectedFaults)
+        except FileNotFoundError:
+            return InjectedFaults()
+        except (OSError, msgspec.DecodeError) as error:
+            raise UsageError(f"cannot read the list of faults in {path}: {error}") from None
+        return InjectedFaults() if set(faults.processes).isdisjoint(self.processes) else faults
+
+    @contextmanager
+    def edit(self) -> Iterator[InjectedFaults]:
+        """Yield the contents, and store them afterwards or raise `OperationError`."""
+        if self._directory is None:
+            yield self._faults
+            return
+        with state_lock(self._directory):
+            faults = self.read()
+            yield faults
+            faults.processes = self.processes
+            try:
+                write_whole(self._directory / "faults.json", msgspec.json.encode(faults))
+            except OSError as error:
+                text = f"cannot write the list of faults in {self._directory}: {error_text(error)}"
+                raise OperationError(text, may_have_happened=False) from None
+
+    def note(self, event: RunEvent) -> None:
+        """Keep the description of each fault that lasts until it is healed."""
+        if isinstance(event, StepDone) and STEPS[event.word].ENDED_BY == "heal":
+            with self.edit() as faults:
+                faults.steps[event.step] = event
+        elif isinstance(event, FaultEnded):
+            with self.edit() as faults:
+                faults.steps.pop(event.step, None)
+        elif isinstance(event, IsolationChanged) and set(event.nodes) != set(self.read().isolated):
+            with self.edit() as faults:
+                faults.isolated = list(event.nodes)
+
+    @contextmanager
+    def locked(self, title: str, *, is_exclusive: bool) -> Iterator[None]:
+        """Hold the cluster's lock, which a run needs for itself and other commands share.
+
+        Raises:
+            ClusterRefusal: If another command holds it.
+        """
+        assert self._directory is not None
+        with state_lock(self._directory):
+            file = (self._directory / "run.lock").open("w")
+        with file:
+            try:
+                fcntl.flock(
+                    file, (fcntl.LOCK_EX if is_exclusive else fcntl.LOCK_SH) | fcntl.LOCK_NB
+                )
+            except BlockingIOError:
+                raise in_use(title) from None
+            yield
+
+
+def in_use(title: str) -> ClusterRefusal:
+    """Return the error for a cluster into which another command is injecting faults."""
+    return ClusterRefusal(f"another run is active on {title}; wait for it, or stop it")

@@ -1,0 +1,111 @@
+"""Adapts a scenario to a running cluster, and refuses what must not or cannot be done to it."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from typing import Any
+
+import msgspec
+from msgspec.structs import replace
+
+from swimnomad.scenario.runtime.kinds import CheckKind, Scenario, StepKind
+from swimnomad.scenario.runtime.links import needs_carrier, standing_rules
+from swimnomad.scenario.spec.attached import AttachedCluster
+from swimnomad.scenario.spec.cluster import ScenarioCluster
+from swimnomad.scenario.spec.problem import Problem, Problems, fields_of
+from swimnomad.scenario.spec.prose import abbreviated, listed
+from swimnomad.scenario.spec.targets import TARGET_FIELDS, is_glob, matching
+from swimnomad.scenario.steps.links import LinkStep, LossStep, PartitionStep, StallStep, is_carried
+from swimnomad.scenario.steps.requests import KeyRotateStep
+
+_SHAPE = ("nodes", "zones", "start", "raft", "program", "programs")
+"""The keys of `cluster` that need no note: they are checked, or say nothing about behaviour."""
+_AS_IT_WAS = "an attached cluster must be left as it was"
+
+
+def fitted(scenario: Scenario, found: AttachedCluster) -> tuple[Scenario, list[Problem]]:
+    """Return the scenario for this cluster, and errors for the nodes that are not in it."""
+    given, cluster = scenario.cluster, found.cluster
+    aliases = {f"node-{number}": name for number, name in enumerate(found.members, 1)}
+    aliases |= {name: name for name in found.members}
+    is_counted = isinstance(given.nodes, int) and not (given.zones or given.regions)
+    problems = []
+    if missing := [] if is_counted else [one for one in given.node_places if one not in aliases]:
+        known = abbreviated(found.members, 8)
+        text = f"{found.title} has no {abbreviated(missing)}; its nodes are {known}"
+        problems.append(Problem("cluster", text))
+    elif given.zones:
+        places = {aliases[name]: zone for name, zone in given.node_places.items()}
+        if others := [name for name in found.members if name not in places]:
+            problems.append(Problem("cluster.zones", f"no zone has {abbreviated(others)}"))
+        zones = {zone: tuple(matching(zone, places, places)) for zone in given.zones}
+        cluster = replace(cluster, zones=dict(zones), regions={})
+    notes = found.notes
+    if ignored := list(_ignored_keys(given, cluster)):
+        notes += (
+            f"The cluster kept its own settings, so the file's {listed(ignored)} did not apply.",
+        )
+    parts = {
+        name: _renamed(getattr(scenario, name), aliases) for name in ("steps", "expect", "network")
+    }
+    return replace(
+        scenario, cluster=cluster, attached=replace(found, notes=notes), **parts
+    ), problems
+
+
+def _ignored_keys(given: ScenarioCluster, real: ScenarioCluster) -> Iterator[str]:
+    plain = ScenarioCluster(product=given.product)
+    for key, field in fields_of(ScenarioCluster).items():
+        value = getattr(given, field.name)
+        usual = "" if key == "product" else getattr(plain, field.name)
+        if key not in _SHAPE and value not in (usual, getattr(real, field.name)):
+            yield f"`{key}`"
+
+
+def _renamed(value: Any, aliases: Mapping[str, str]) -> Any:  # noqa: ANN401 - any part of a scenario
+    """Return a part of a scenario with the real name for each alias among its targets."""
+    if isinstance(value, tuple):
+        return tuple(_renamed(one, aliases) for one in value)
+    if not isinstance(value, msgspec.Struct):
+        return value
+    changes = {}
+    for field in value.__struct_fields__:
+        found = getattr(value, field)
+        if field not in (*TARGET_FIELDS, "between") or not found:
+            changes[field] = _renamed(found, aliases)
+        elif isinstance(found, tuple):
+            changes[field] = tuple(name for one in found for name in _real_names(one, aliases))
+        elif "within" not in value.__struct_fields__:  # The `of` of an expectation is a step.
+            changes[field] = aliases.get(found, found)
+    return replace(value, **changes)
+
+
+def _real_names(target: str, aliases: Mapping[str, str]) -> list[str]:
+    if is_glob(target) and matching(target, aliases.values()):
+        return [target]
+    return [aliases[one] for one in matching(target, aliases)] or [target]
+
+
+def refusals(found: AttachedCluster, args: StepKind | CheckKind, word: str, key: str) -> Problems:
+    """Yield an error if a step or check cannot be used on an attached cluster."""
+    needs = [word]
+    if isinstance(args, LinkStep | PartitionStep | StallStep):
+        needs += ["links", "delays"] if is_carried(args) else ["links"]
+    if isinstance(args, LossStep) and args.transport == "tcp" and args.share < 1:
+        needs.append("tcp-loss")
+    if why := next(filter(None, map(found.refusals.get, needs)), None):
+        yield Problem(key, why)
+    elif getattr(args, "data", "") == "empty":
+        yield Problem(f"{key}.data", f"would delete a node's data, and {_AS_IT_WAS}")
+    elif getattr(args, "label", None) is not None or isinstance(args, KeyRotateStep):
+        yield Problem(key, f"would change a node's settings, and {_AS_IT_WAS}")
+
+
+def network_refusals(scenario: Scenario, found: AttachedCluster) -> Problems:
+    """Yield an error if the `network` section cannot be applied to an attached cluster."""
+    network, places = scenario.network, scenario.cluster.node_places
+    needs = ["links"] if network.stalls or standing_rules(network, places, has_links=False) else []
+    needs += ["delays"] if needs_carrier(network, places) else []
+    needs += ["tcp-loss" for link in network.links if link.transport == "tcp" and link.loss]
+    if why := next(filter(None, map(found.refusals.get, needs)), None):
+        yield Problem("network", why)

@@ -1,0 +1,156 @@
+"""Compose projects for `--attach`, with images that are made from the local binaries."""
+
+from __future__ import annotations
+
+import io
+import json
+import os
+import re
+import secrets
+import shutil
+import subprocess
+import sys
+import tarfile
+from contextlib import contextmanager
+from functools import cache
+from pathlib import Path
+
+from swimnomad.scenario.backends.compose.engine import ContainerEngine
+from tests.containers.containers_support import ROOT, docker, wait_for
+
+ROUTE = "route: {receiver: none}\nreceivers: [{name: none}]\n"
+IMAGES = {
+    "CONSUL_IMAGE": ("consul", "consul"),
+    "NOMAD_IMAGE": ("nomad", "nomad"),
+    "SERF_IMAGE": ("serf", "serf"),
+    "ALERTMANAGER_IMAGE": ("prometheus-alertmanager", "alertmanager"),
+    "DSKIT_IMAGE": ("dskit-node", "dskit-node"),
+}
+"""The program on PATH and its name in the image, by the variable that Compose files use."""
+NO_ROUTE_OUT = "networks: {default: {internal: true}}\n"
+
+
+@cache
+def image_of(program, name):
+    """Import an image with nothing but a program and its libraries: no shell, no nft."""
+    binary, archive, tag = shutil.which(program), io.BytesIO(), f"swimnomad-test/{name}"
+    libraries = subprocess.run(["ldd", binary], capture_output=True, text=True).stdout
+    libraries = [os.path.normpath(one) for one in re.findall(r"(/\S+) \(0x", libraries)]
+    with tarfile.open(fileobj=archive, mode="w", dereference=True) as tar:
+        tar.add(binary, f"bin/{name}")
+        for library in libraries:
+            tar.add(library)
+        if name == "alertmanager":
+            tar.add("/usr/share/prometheus")
+        for path, text in {"etc/alertmanager/alertmanager.yml": ROUTE, "tmp/.keep": ""}.items():
+            member = tarfile.TarInfo(path)
+            member.size = len(text)
+            tar.addfile(member, io.BytesIO(text.encode()))
+    folders = ":".join({os.path.dirname(one) for one in libraries})
+    changes = [f'ENTRYPOINT ["{name}"]', f'ENV PATH=/bin LD_LIBRARY_PATH="{folders}"']
+    command = ["docker", "import", *(f"--change={one}" for one in changes), "-", tag]
+    subprocess.run(command, input=archive.getvalue(), capture_output=True, check=True)
+    return tag
+
+
+class Project:
+    """A Compose project of our own, and a user who has a state directory of their own."""
+
+    def __init__(self, directory, files):
+        self.name, self.directory = f"attach-{secrets.token_hex(3)}", directory
+        self.files = [f"--file={file}" for file in files]
+        text = "".join(Path(file).read_text() for file in files)
+        images = {key: image_of(*one) for key, one in IMAGES.items() if key in text}
+        state = str(directory / "state")
+        self.environment = {**os.environ, **images, "XDG_STATE_HOME": state, "COLUMNS": "200"}
+
+    def compose(self, *words):
+        command = [*ContainerEngine.find().compose, "-p", self.name, *self.files, *words]
+        done = subprocess.run(command, env=self.environment, capture_output=True, text=True)
+        assert done.returncode == 0, done.stderr
+        return done.stdout
+
+    def start(self, *words):
+        """Start a swimnomad command that is attached to the project."""
+        command = [sys.executable, "-m", "swimnomad", *map(str, words), "--attach", self.name]
+        pipes = {"stdout": subprocess.PIPE, "stderr": subprocess.STDOUT}
+        return subprocess.Popen(
+            command, cwd=self.directory, env=self.environment, text=True, **pipes
+        )
+
+    def run(self, *words, status=0):
+        """Run such a command, and return its output on one line."""
+        with self.start(*words) as process:
+            output = process.communicate(timeout=900)[0]
+        assert process.returncode == status, output
+        return " ".join(output.split())
+
+    def scenario(self, text):
+        path = self.directory / f"scenario-{secrets.token_hex(2)}.yaml"
+        path.write_text(text)
+        return path
+
+    def status(self):
+        return json.loads(self.run("cluster", "status", "--json"))
+
+    def wait_until_healthy(self, members, *, has_leader=False):
+        def is_healthy():
+            status = self.status()
+            seen = [node["alive_seen"] for node in status["nodes"] if node["role"] != "client"]
+            return seen == [members] * members and has_leader == bool(status["leaders"])
+
+        wait_for(f"{members} members see each other", is_healthy, 180)
+
+    def containers(self):
+        """Return the details of each container, by service."""
+        label = f"label=com.docker.compose.project={self.name}"
+        found = json.loads(docker("inspect", *docker("ps", "-aq", "--filter", label).split()))
+        return {one["Name"].removeprefix(f"/{self.name}")[1:]: one for one in found}
+
+    def inside(self, container, *command):
+        """Run a command of our image in a container's network, and return its output."""
+        options = f"--network=container:{container}", "--cap-add=NET_ADMIN", "--user=0"
+        return docker(
+            "run", "--rm", *options, "--entrypoint", command[0], "swimnomad", *command[1:]
+        )
+
+    def helpers(self):
+        listing = docker("ps", "-a", "--format", '{{.Label "swimnomad.helper"}}')
+        return [line for line in listing.split() if line.startswith(self.name)]
+
+    def state(self):
+        """Return everything that a run must leave as it was."""
+        state = {}
+        for name, one in self.containers().items():
+            networks = one["NetworkSettings"]["Networks"].values()
+            is_running = one["State"]["Status"] == "running"
+            state[name] = {
+                "id": one["Id"],
+                "status": one["State"]["Status"],
+                "volumes": sorted(mount["Source"] for mount in one["Mounts"]),
+                "networks": [(each["NetworkID"], each["IPAddress"]) for each in networks],
+                "firewall": is_running and self.inside(one["Id"], "nft", "list", "ruleset"),
+            }
+        return state
+
+
+@contextmanager
+def project_up(directory, *files, text=""):
+    """Start Compose files, or one with this text, and remove the project afterwards."""
+    if text:
+        (directory / "compose.yaml").write_text(text)
+        files = (*files, directory / "compose.yaml")
+    project = Project(directory, files)
+    try:
+        project.compose("up", "--detach", "--no-build")
+        yield project
+    finally:
+        project.compose("down", "--volumes", "--timeout", "0")
+
+
+@contextmanager
+def our_cluster(directory):
+    """Start `docker-compose.yml`. On an internal network, Docker publishes no port."""
+    with project_up(directory, ROOT / "docker-compose.yml", text=NO_ROUTE_OUT) as project:
+        project.wait_until_healthy(5, has_leader=True)
+        yield project

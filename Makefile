@@ -33,7 +33,7 @@ define install  # $(1): the lock, of which $@ is a copy afterwards; $(2): megaby
 @touch $@
 endef
 
-.PHONY: setup demo test test-needed test-oldest test-properties test-containers test-nomad-api check format docs bench reproduce lock clean
+.PHONY: setup demo test test-needed test-oldest test-properties test-containers test-attach test-nomad-api check format docs bench reproduce lock clean
 
 setup: $(DEV)
 
@@ -73,7 +73,10 @@ test-properties: $(DEV)  ## convergence of 3 to 30 nodes under random settings a
 	$(BIN)/python -m pytest tests/properties/test_convergence.py -q --hypothesis-profile deep --hypothesis-seed $(SEED)
 
 test-containers: $(DEV)  ## real clusters in containers; the image must have been built
-	$(BIN)/python -m pytest tests/containers -m containers -n 3 --dist loadfile -q --needed
+	$(BIN)/python -m pytest tests/containers --ignore-glob '*/test_attach*' -m containers -q --needed
+
+test-attach: $(DEV)  ## `--attach` on Compose projects; needs the image and the real products
+	$(BIN)/python -m pytest tests/containers/test_attach*.py -m containers -n 3 --dist loadfile -q --needed
 
 test-nomad-api: $(DEV)  ## HashiCorp's tests of its Go client against our agents; needs Go and root
 	$(BIN)/python -m pytest tests/interop/test_nomad_api.py -m nomad_api -q --needed

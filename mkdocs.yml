@@ -46,6 +46,7 @@ nav:
       - how-to/agents.md
       - how-to/observe.md
       - how-to/containers.md
+      - how-to/attach.md
       - how-to/dask.md
       - how-to/upgrade.md
       - how-to/backup.md

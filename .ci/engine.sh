@@ -44,9 +44,10 @@ begin_image() {
 }
 
 wait_for_image() {
-  [ -z "${SWIMNOMAD_NO_ENGINE:-}" ] || return 0
+  [ -n "${image:-}" ] || return 0
   wait "$image" || { cat "$image_log"; return 1; }
   rm "$image_log"
+  image=
 }
 
 end_engine() {

@@ -235,7 +235,7 @@ def fault_looks() -> str:
 def files() -> Iterator[tuple[Path, str]]:
     """Yield each generated file with its text. The reference imports the modules before it."""
     yield from sources()
-    yield ROOT / "swimnomad" / "base" / "web" / "faults.js", fault_looks()
+    yield ROOT / "swimnomad" / "base" / "web" / "fault_looks.js", fault_looks()
     reference: Callable[[], str] = runpy.run_path(str(ROOT / "scripts" / "python_reference.py"))[
         "reference"
     ]

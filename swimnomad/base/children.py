@@ -18,6 +18,11 @@ def module_command(module: str) -> list[str]:
     return [sys.executable, "-P", "-m", module]
 
 
+def base_interpreter() -> str:
+    """Return the real file of this interpreter, outside any virtual environment. Run it with -I."""
+    return os.path.realpath(getattr(sys, "_base_executable", sys.executable))
+
+
 @contextmanager
 def safe_path() -> Iterator[None]:
     """Apply `-P` to interpreters whose command we cannot change, as in `multiprocessing`."""

@@ -10,12 +10,7 @@ import pytest
 import trio
 
 from swimnomad.base.fault_json import fault_to_json
-from swimnomad.base.faults import (
-    Bandwidth,
-    Burst,
-    Latency,
-    LinkFault,
-)
+from swimnomad.base.faults import Bandwidth, Burst, Latency, LinkFault
 from swimnomad.live.agent.agent import open_agent
 from swimnomad.nomad.config.agent import AgentConfig
 from swimnomad.nomad.config.blocks import GossipConfig, Ports, ServerConfig
@@ -60,7 +55,7 @@ async def test_faults_are_set_listed_and_cleared_on_live_agent(swimnomad: Comman
                 line = partial(swimnomad, "faults", *words, "--address", address)
                 return await trio.to_thread.run_sync(line)
 
-            assert (await faults()).out == "No faults\n"
+            assert (await faults()).out.startswith(f"No faults on {address};")
             words = ["--loss", "20%", "--delay", "50ms", "--to", "127.0.0.2"]
             done = await faults("set", "slow", *words)
             text = "Set fault slow: loss 20%, delay 50ms, on links to 127.0.0.2\n"
@@ -70,7 +65,8 @@ async def test_faults_are_set_listed_and_cleared_on_live_agent(swimnomad: Comman
                 "slow": LinkFault(hosts=("127.0.0.2",), loss=0.2, latency=Latency(a=0.05)),
                 "cut": LinkFault(hosts=(agent.config.bind_addr,), direction="out", blocked=True),
             }
-            heading, *rows = [line.split() for line in (await faults()).out.splitlines()]
+            asked, heading, *rows = [line.split() for line in (await faults()).out.splitlines()]
+            assert asked == ["Faults", "on", f"{address}:"]
             assert heading == ["Name", "Links", "to", "Direction", "Transport", "Effect"]
             assert rows[0] == ["cut", agent.config.bind_addr, "out", "both", "blocked"]
             assert " ".join(rows[1]) == "slow 127.0.0.2 both both loss 20%, delay 50ms"

@@ -79,7 +79,9 @@ def wait_until_healthy(service: str) -> None:
     wait_for(f"{service} is healthy", lambda: health_of(service) == "healthy")
 
 
-def wait_for(what: str, holds: Callable[[], bool], seconds: float = 60) -> None:
+def wait_for(
+    what: str, holds: Callable[[], bool], seconds: float = 60, interval: float = 0.2
+) -> None:
     """Poll until a condition is true.
 
     Raises:
@@ -88,7 +90,7 @@ def wait_for(what: str, holds: Callable[[], bool], seconds: float = 60) -> None:
     deadline = time.monotonic() + seconds
     while not _holds(holds):
         assert time.monotonic() < deadline, f"not so within {seconds:g} s: {what}"
-        time.sleep(0.2)
+        time.sleep(interval)
 
 
 def _holds(holds: Callable[[], bool]) -> bool:

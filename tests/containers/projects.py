@@ -16,7 +16,7 @@ from functools import cache
 from pathlib import Path
 
 from swimnomad.scenario.backends.compose.engine import ContainerEngine
-from tests.containers.containers_support import ROOT, docker, wait_for
+from tests.containers.containers_support import PORTS, ROOT, docker, wait_for
 
 ROUTE = "route: {receiver: none}\nreceivers: [{name: none}]\n"
 IMAGES = {
@@ -99,7 +99,7 @@ class Project:
             seen = [node["alive_seen"] for node in status["nodes"] if node["role"] != "client"]
             return seen == [members] * members and has_leader == bool(status["leaders"])
 
-        wait_for(f"{members} members see each other", is_healthy, 180)
+        wait_for(f"{members} members see each other", is_healthy, 180, interval=3)
 
     def containers(self):
         """Return the details of each container, by service."""
@@ -151,6 +151,9 @@ def project_up(directory, *files, text=""):
 @contextmanager
 def our_cluster(directory):
     """Start `docker-compose.yml`. On an internal network, Docker publishes no port."""
-    with project_up(directory, ROOT / "docker-compose.yml", text=NO_ROUTE_OUT) as project:
+    # Health checks would take more CPU time than the agents.
+    services = {name: {"healthcheck": {"disable": True}} for name in PORTS}
+    text = f"services: {json.dumps(services)}\n{NO_ROUTE_OUT}"
+    with project_up(directory, ROOT / "docker-compose.yml", text=text) as project:
         project.wait_until_healthy(5, has_leader=True)
         yield project

@@ -2,6 +2,12 @@
 
 from __future__ import annotations
 
+import json
+import os
+import re
+import shutil
+import subprocess
+import sys
 import time
 from collections.abc import Iterator
 
@@ -10,6 +16,7 @@ import pytest
 from tests.containers.containers_support import (
     PORTS,
     PROJECT,
+    ROOT,
     ask,
     compose,
     composed,
@@ -26,7 +33,7 @@ SERVERS = {f"s{number}.global" for number in range(1, 6)}
 ALL_ALIVE = dict.fromkeys(SERVERS, "alive")
 
 
-@pytest.fixture(scope="module", autouse=True)
+@pytest.fixture(scope="module")
 def cluster() -> Iterator[None]:
     """Five servers and two clients, all healthy."""
     composed("down", "--volumes", "--timeout", "0")
@@ -42,16 +49,55 @@ def cluster() -> Iterator[None]:
         assert docker(kind, "ls", "--quiet", "--filter", label) == ""
 
 
+# Keep this test first: it needs the ports that `cluster` publishes.
+def test_first_readme_example_runs_from_an_installed_wheel(tmp_path):
+    example = re.search(r"^```sh\n(.*?)^```", (ROOT / "README.md").read_text(), re.M | re.S)[1]
+    site, directory = tmp_path / "site", tmp_path / "readme-example"
+    environment = {**os.environ, "SWIMNOMAD_COMPILE": "none", "XDG_STATE_HOME": str(tmp_path)}
+    install = [sys.executable, "-m", "pip", "install", "-q", "--no-deps", "--no-build-isolation"]
+    subprocess.run(
+        [*install, "--ignore-installed", "--target", site, ROOT], env=environment, check=True
+    )
+    (directory / "containers").mkdir(parents=True)
+    for name in ("docker-compose.yml", ".env", "containers/open-acls.hcl"):
+        shutil.copy(ROOT / name, directory / name)
+    # Without masquerading, the network has published ports but no route out.
+    (directory / "docker-compose.override.yml").write_text(
+        "networks:\n  default:\n    driver_opts:\n"
+        "      com.docker.network.bridge.enable_ip_masquerade: 'false'\n"
+    )
+    environment |= {"PYTHONPATH": str(site), "PATH": f"{site / 'bin'}:{os.environ['PATH']}"}
+
+    def shell(script):
+        options = {"cwd": directory, "env": environment, "capture_output": True, "text": True}
+        return subprocess.run(["bash", "-ec", script], **options, timeout=600)
+
+    try:
+        where = shell(f"{sys.executable} -c 'import swimnomad; print(swimnomad.__file__)'")
+        assert where.stdout.startswith(str(site))
+        done = shell(example)
+    finally:
+        shell("docker compose down --volumes --timeout 0")
+    assert done.returncode == 0, done.stdout + done.stderr
+    assert done.stdout.count("PASS") == 6
+    members = json.loads(done.stdout.splitlines()[-1])["Members"]
+    assert [member["Status"] for member in members] == ["alive"] * 5
+    assert (directory / "out" / "report.html").exists()
+
+
 @pytest.mark.parametrize("service", PORTS)
+@pytest.mark.usefixtures("cluster")
 def test_every_published_port_reports_all_members_alive(service: str) -> None:
     wait_until_seen(service, ALL_ALIVE)
 
 
+@pytest.mark.usefixtures("cluster")
 def test_image_includes_c_extensions() -> None:
     code = "import swimnomad.protocol.wire._lzw, swimnomad.sim._schedule as c; print(c.__file__)"
     assert docker("exec", container_of("s1"), "python3", "-c", code).strip().endswith(".abi3.so")
 
 
+@pytest.mark.usefixtures("cluster")
 def test_clients_register_with_the_servers() -> None:
     wait_for(
         "both clients are ready",
@@ -62,6 +108,7 @@ def test_clients_register_with_the_servers() -> None:
     )
 
 
+@pytest.mark.usefixtures("cluster")
 def test_killed_server_is_marked_failed_until_it_restarts() -> None:
     composed("kill", "s3")
     others = [service for service in PORTS if service != "s3"]
@@ -73,6 +120,7 @@ def test_killed_server_is_marked_failed_until_it_restarts() -> None:
         wait_until_seen(service, ALL_ALIVE)
 
 
+@pytest.mark.usefixtures("cluster")
 def test_agent_exits_promptly_on_sigterm() -> None:
     container = container_of("s5")
     begin = time.monotonic()
@@ -84,6 +132,7 @@ def test_agent_exits_promptly_on_sigterm() -> None:
     wait_until_seen("s1", ALL_ALIVE)
 
 
+@pytest.mark.usefixtures("cluster")
 def test_only_faults_profile_can_change_the_network() -> None:
     refused = compose("exec", "-T", "--user", "root", "s2", "nft", "list", "ruleset")
     assert refused.returncode != 0
@@ -98,6 +147,7 @@ def test_only_faults_profile_can_change_the_network() -> None:
     wait_until_seen("s1", ALL_ALIVE)
 
 
+@pytest.mark.usefixtures("cluster")
 def test_image_has_no_compiler_root_user_or_build_host_settings() -> None:
     look = "id -u; command -v cc gcc c++ make; cat /etc/pip.conf; env | grep PIP"
     shown = compose("exec", "-T", "s1", "sh", "-c", look).stdout
@@ -105,6 +155,7 @@ def test_image_has_no_compiler_root_user_or_build_host_settings() -> None:
     assert "PIP_" not in docker("history", "--no-trunc", "swimnomad")
 
 
+@pytest.mark.usefixtures("cluster")
 def test_agent_leaves_on_sigterm_when_configured() -> None:
     # Keep this test last: the guest remains in the member list.
     flags = "--config /etc/swimnomad --server --node guest --retry-join s1 --leave-on-terminate"

@@ -1,6 +1,6 @@
 // A node's condition over time: its process state and the faults injected into it.
 
-import { FAULTS } from "./faults.js";
+import { FAULTS } from "./fault_looks.js";
 
 const ISOLATED = FAULTS.get("partition");
 

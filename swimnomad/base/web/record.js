@@ -2,7 +2,7 @@
 // `[time, kind, …]` per event, and a trailer. Unknown kinds are skipped.
 
 import { faultsAt } from "./conditions.js";
-import { FAULTS } from "./faults.js";
+import { FAULTS } from "./fault_looks.js";
 
 // Control and bidirectional characters could hide or reorder text, so they are shown as codes.
 const HIDDEN = /[\u0000-\u001f\u007f-\u009f\u061c\u200b-\u200f\u2028-\u202e\u2060-\u2069\ufeff]/g;

@@ -304,6 +304,7 @@ class Runs:
         """Load every scenario up front, so that an invalid file is reported before any run."""
         from msgspec.structs import replace
 
+        from swimnomad.scenario.run import check_machine
         from swimnomad.scenario.skipping import skipping_hint
         from swimnomad.scenario.spec.capabilities import capabilities
 
@@ -319,7 +320,9 @@ class Runs:
             elif self.backend == "sim" and (hint := skipping_hint(scenario)):
                 click.echo(hint, err=True)
         self._capabilities = capabilities(self.backend)
-        if not self._capabilities.is_simulated:
+        if not self._capabilities.is_simulated and self.base is None:  # The demo says so itself.
+            for scenario in self.scenarios.values():
+                check_machine(self.backend, scenario)
             echo_cluster(self.backend, found)
         self.is_quiet = self.json_path == STDOUT
         self._unwritten = Unwritten()

@@ -21,7 +21,7 @@ from swimnomad.base.faults import LinkFault
 from swimnomad.base.names import Value
 from swimnomad.errors import OperationError
 from swimnomad.scenario.runtime.agenda import Agenda
-from swimnomad.scenario.runtime.backend import Backend, Clocks, Disks, Starvation, ability
+from swimnomad.scenario.runtime.backend import Backend, ClockControl, Disks, Starvation, ability
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.fault_log import Fault
 from swimnomad.scenario.runtime.links import LinkRule, lossy_links, standing_rules
@@ -259,7 +259,7 @@ class LastingFaults:
                         name, crash="keep", full=False, slow=0.0
                     )
                 case "skew":
-                    await ability(self.backend, Clocks).skew(
+                    await ability(self.backend, ClockControl).skew(
                         name, rate=1.0, jump=0.0, drift=0.0, every=0.0
                     )
 

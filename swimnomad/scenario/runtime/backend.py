@@ -214,7 +214,7 @@ class Starvation(Protocol):
 
 
 @runtime_checkable
-class Clocks(Protocol):
+class ClockControl(Protocol):
     """A backend that controls its nodes' clocks."""
 
     async def skew(

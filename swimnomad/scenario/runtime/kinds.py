@@ -33,7 +33,7 @@ def _key(field: str) -> str:
     return "for" if field == "lasting" else field.replace("_", "-")
 
 
-class Look(NamedTuple):
+class FaultLook(NamedTuple):
     """The appearance of a fault on a page. An instant fault has no duration."""
 
     label: str
@@ -58,7 +58,7 @@ class StepKind(Value, frozen=True, rename=_key):
     """Whether the step works on any program, since it needs only a process and a host."""
     NOUN: ClassVar[str] = ""
     """The step's fault in a sentence, such as `a packet flood`."""
-    LOOK: ClassVar[Look | None] = None
+    LOOK: ClassVar[FaultLook | None] = None
     """How pages show the fault on a node; None if the step changes the state of its process."""
     RANGES: ClassVar[Mapping[str, tuple[int, int]]] = {}
     """The minimum and maximum of each integer argument."""

@@ -7,7 +7,7 @@ from typing import ClassVar, Literal
 from swimnomad.base.faults import Latency, LinkFault, Transport
 from swimnomad.base.suggestions import choices
 from swimnomad.live.hosts.filter import carriers_part
-from swimnomad.scenario.runtime.kinds import Look, StepKind, Survey
+from swimnomad.scenario.runtime.kinds import FaultLook, StepKind, Survey
 from swimnomad.scenario.runtime.links import LinkRule, stall_rule, stall_text
 from swimnomad.scenario.runtime.step_context import StepContext
 from swimnomad.scenario.spec.cluster import LinkFields, Stalled, Targets
@@ -30,7 +30,7 @@ class PartitionStep(StepKind, frozen=True, tag="partition"):
 
     IS_UNIVERSAL: ClassVar[bool] = True
     NOUN: ClassVar[str] = "a partition"
-    LOOK: ClassVar = Look("partitioned", "cut")
+    LOOK: ClassVar = FaultLook("partitioned", "cut")
     SHORT: ClassVar[str] = "side"
     LIVE: ClassVar[str] = f"{SHIM}; TCP connections stall"
     ENDED_BY: ClassVar[str] = "heal"
@@ -145,7 +145,7 @@ class LossStep(ShareStep, frozen=True, tag="loss"):
     """
 
     NOUN: ClassVar[str] = "packet loss"
-    LOOK: ClassVar = Look("packet loss", "link")
+    LOOK: ClassVar = FaultLook("packet loss", "link")
     burst: float = 0.0
     transport: Literal["udp", "tcp", "both"] = "udp"
 
@@ -182,7 +182,7 @@ class LatencyStep(LinkStep, frozen=True, tag="latency"):
     """Adds `delay` to each packet. `transport` is `udp`, `tcp` or `both` (the default)."""
 
     NOUN: ClassVar[str] = "added latency"
-    LOOK: ClassVar = Look("added latency", "link")
+    LOOK: ClassVar = FaultLook("added latency", "link")
     SHORT: ClassVar[str] = "delay"
     delay: Latency = Latency("constant", 0.1)
     transport: Literal["udp", "tcp", "both"] = "both"
@@ -200,7 +200,7 @@ class DuplicateStep(ShareStep, frozen=True, tag="duplicate"):
     """Duplicates UDP packets at a `rate`."""
 
     NOUN: ClassVar[str] = "packet duplication"
-    LOOK: ClassVar = Look("duplicate packets", "link")
+    LOOK: ClassVar = FaultLook("duplicate packets", "link")
     VERB: ClassVar[str] = "duplicate"
 
     def fault(self) -> LinkFault:
@@ -211,7 +211,7 @@ class ReorderStep(ShareStep, frozen=True, tag="reorder"):
     """Holds UDP packets back at a `rate`, for up to `delay`, so that later ones overtake them."""
 
     NOUN: ClassVar[str] = "packet reordering"
-    LOOK: ClassVar = Look("reordered packets", "link")
+    LOOK: ClassVar = FaultLook("reordered packets", "link")
     VERB: ClassVar[str] = "reorder"
     delay: Duration = 0.05
 
@@ -223,7 +223,7 @@ class CorruptStep(ShareStep, frozen=True, tag="corrupt"):
     """Flips one bit in UDP packets, at a `rate`."""
 
     NOUN: ClassVar[str] = "packet corruption"
-    LOOK: ClassVar = Look("corrupt packets", "link")
+    LOOK: ClassVar = FaultLook("corrupt packets", "link")
     VERB: ClassVar[str] = "corrupt"
 
     def fault(self) -> LinkFault:
@@ -234,7 +234,7 @@ class BlockStep(LinkStep, frozen=True, tag="block"):
     """Blocks all traffic of a `transport`: `udp`, `tcp` or `both` (the default)."""
 
     NOUN: ClassVar[str] = "a traffic block"
-    LOOK: ClassVar = Look("blocked", "cut")
+    LOOK: ClassVar = FaultLook("blocked", "cut")
     SHORT: ClassVar[str] = "target"
     transport: Literal["udp", "tcp", "both"] = "both"
 
@@ -256,7 +256,7 @@ class StallStep(StepKind, frozen=True, tag="stall"):
 
     IS_UNIVERSAL: ClassVar[bool] = True
     NOUN: ClassVar[str] = "a network stall"
-    LOOK: ClassVar = Look("network stall", "link")
+    LOOK: ClassVar = FaultLook("network stall", "link")
     SHORT: ClassVar[str] = "for"
     LIVE: ClassVar[str] = SHIM
     ENDED_BY: ClassVar[str] = "heal"

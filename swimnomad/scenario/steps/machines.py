@@ -7,9 +7,9 @@ from typing import ClassVar, Protocol, runtime_checkable
 from swimnomad.base.faults import Latency
 from swimnomad.errors import UsageError
 from swimnomad.live.hosts.cpu_groups import SHARE_MIN
-from swimnomad.scenario.runtime.backend import Clocks, Disks, Starvation, ability
+from swimnomad.scenario.runtime.backend import ClockControl, Disks, Starvation, ability
 from swimnomad.scenario.runtime.fault_log import Fault
-from swimnomad.scenario.runtime.kinds import Look, NodeStep, Survey
+from swimnomad.scenario.runtime.kinds import FaultLook, NodeStep, Survey
 from swimnomad.scenario.runtime.step_context import StepContext
 from swimnomad.scenario.spec.capabilities import supports
 from swimnomad.scenario.spec.cluster import DiskCrash
@@ -41,7 +41,7 @@ class StarveStep(NodeStep, frozen=True, tag="starve"):
     NEEDS: ClassVar = Starvation
     IS_UNIVERSAL: ClassVar[bool] = True
     NOUN: ClassVar[str] = "CPU starvation"
-    LOOK: ClassVar = Look("starved", "host")
+    LOOK: ClassVar = FaultLook("starved", "host")
     LIVE: ClassVar[str] = (
         "alternately stopped for `delay` and run for 10 ms; `cpu` only on hosts, with a cgroup"
     )
@@ -90,9 +90,9 @@ class SkewStep(NodeStep, frozen=True, tag="skew"):
     fraction of 1 is picked at intervals of `every`. Rate and drift end after `for`, or on `heal`.
     """
 
-    NEEDS: ClassVar = Clocks
+    NEEDS: ClassVar = ClockControl
     NOUN: ClassVar[str] = "clock skew"
-    LOOK: ClassVar = Look("clock skew", "host")
+    LOOK: ClassVar = FaultLook("clock skew", "host")
     ENDED_BY: ClassVar[str] = "heal"
     rate: float | None = None
     jump: SignedDuration = 0.0
@@ -121,7 +121,7 @@ class SkewStep(NodeStep, frozen=True, tag="skew"):
     async def do(self, run: StepContext, place: str) -> tuple[str, ...]:
         names = run.choose(self.target)
         for name in names:
-            await ability(run.backend, Clocks).skew(
+            await ability(run.backend, ClockControl).skew(
                 name, rate=self.rate, jump=self.jump, drift=self.drift, every=self.every
             )
         if self.rate is not None or self.drift:
@@ -152,7 +152,7 @@ class DiskStep(NodeStep, frozen=True, tag="disk"):
     """
 
     NEEDS: ClassVar = Disks
-    LOOK: ClassVar = Look("disk fault", "host")
+    LOOK: ClassVar = FaultLook("disk fault", "host")
     ENDED_BY: ClassVar[str] = "heal"
     NEEDS_RAFT: ClassVar[bool] = True
     crash: DiskCrash = "keep"

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from swimnomad.errors import UsageError
 from swimnomad.scenario.runtime.backend import Growth, SerfRequests, ability
 from swimnomad.scenario.runtime.fault_log import Fault
-from swimnomad.scenario.runtime.kinds import Look, NodeStep, StepKind, Survey, word_of
+from swimnomad.scenario.runtime.kinds import FaultLook, NodeStep, StepKind, Survey, word_of
 from swimnomad.scenario.runtime.observer import Life
 from swimnomad.scenario.runtime.step_context import StepContext
 from swimnomad.scenario.spec.cluster import Targets
@@ -73,7 +73,7 @@ class ForceLeaveStep(NodeStep, frozen=True, tag="force-leave"):
 
     NEEDS: ClassVar = SerfRequests
     NOUN: ClassVar[str] = "a force-leave"
-    LOOK: ClassVar = Look("force-leave", "host", is_instant=True)
+    LOOK: ClassVar = FaultLook("force-leave", "host", is_instant=True)
     LIVE: ClassVar[str] = "`PUT /v1/agent/force-leave`"
     NEEDS_SERF: ClassVar[bool] = True
     ENDED_BY: ClassVar[str] = "join, or restart if the node is dead"
@@ -99,7 +99,7 @@ class PruneStep(ForceLeaveStep, frozen=True, tag="prune"):
     """Like `force-leave` by the node `by`, but also removes the nodes from all member lists."""
 
     NOUN: ClassVar[str] = "a prune"
-    LOOK: ClassVar = Look("prune", "host", is_instant=True)
+    LOOK: ClassVar = FaultLook("prune", "host", is_instant=True)
     LIVE: ClassVar[str] = "with `prune`"
     TEXT: ClassVar[str] = "prune {who}"
 
@@ -318,7 +318,7 @@ class ConflictStep(NodeStep, frozen=True, tag="conflict"):
 
     NEEDS: ClassVar = Twins
     NOUN: ClassVar[str] = "a name conflict"
-    LOOK: ClassVar = Look("name conflict", "host")
+    LOOK: ClassVar = FaultLook("name conflict", "host")
     LIVES: ClassVar[tuple[Life, ...]] = ("running",)
     TEXT: ClassVar[str] = "start a second node named {who}"
     lasting: Duration | None = None

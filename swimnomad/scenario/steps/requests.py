@@ -15,7 +15,7 @@ from swimnomad.protocol.serf.sent_queries import RELAY_FACTOR_MAX
 from swimnomad.scenario.runtime.backend import RaftAccess, SerfRequests, ability
 from swimnomad.scenario.runtime.clients import Clients
 from swimnomad.scenario.runtime.fault_log import Fault
-from swimnomad.scenario.runtime.kinds import Look, NodeStep, StepKind, Survey, word_of
+from swimnomad.scenario.runtime.kinds import FaultLook, NodeStep, StepKind, Survey, word_of
 from swimnomad.scenario.runtime.observer import Life
 from swimnomad.scenario.runtime.step_context import StepContext
 from swimnomad.scenario.runtime.tokens import ANSWER_TIME, Workload
@@ -203,7 +203,7 @@ class WriteStep(StepKind, frozen=True, tag="write", rename=_write_key):
 
 
 @runtime_checkable
-class Floods(Protocol):
+class Flooding(Protocol):
     """A backend that can send junk to its nodes."""
 
     async def flood(
@@ -219,10 +219,10 @@ class FloodStep(StepKind, frozen=True, tag="flood"):
     Each node gets `rate` UDP packets of `size` bytes per second, `for` a time.
     """
 
-    NEEDS: ClassVar = Floods
+    NEEDS: ClassVar = Flooding
     IS_UNIVERSAL: ClassVar[bool] = True
     NOUN: ClassVar[str] = "a packet flood"
-    LOOK: ClassVar = Look("packet flood", "link")
+    LOOK: ClassVar = FaultLook("packet flood", "link")
     SHORT: ClassVar[str] = "target"
     LIVE: ClassVar[str] = "from a UDP socket"
     RANGES: ClassVar[Mapping[str, tuple[int, int]]] = {"rate": (1, 100_000), "size": (1, 65_507)}
@@ -236,7 +236,9 @@ class FloodStep(StepKind, frozen=True, tag="flood"):
         names = run.choose(self.target)
         rng = random.Random(run.rng.getrandbits(64))
         for name in names:
-            await ability(run.backend, Floods).flood(name, self.rate, self.size, self.lasting, rng)
+            await ability(run.backend, Flooding).flood(
+                name, self.rate, self.size, self.lasting, rng
+            )
         end = run.backend.now + self.lasting
         run.facts.faults.add(Fault("flood", run.backend.now, frozenset(names), end=end))
         run.agenda.add(end, f"{place} (flood)", _nothing)
@@ -256,7 +258,7 @@ class AnnounceStep(NodeStep, frozen=True, tag="announce"):
     """Announces `count` (default: 3) nonexistent servers to nodes, from outside the cluster."""
 
     NEEDS: ClassVar = Forgery
-    LOOK: ClassVar = Look("forged members", "host", is_instant=True)
+    LOOK: ClassVar = FaultLook("forged members", "host", is_instant=True)
     RANGES: ClassVar[Mapping[str, tuple[int, int]]] = {"count": (1, 100)}
     TEXT: ClassVar[str] = "announce nonexistent servers to {who}"
     count: int = 3

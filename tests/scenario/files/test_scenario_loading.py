@@ -338,7 +338,7 @@ expect:
         (
             "steps:\n  - heal:\nexpect:\n  - agree:\n    within: bound\n",
             5,
-            "`bound` is supported only by converged, peers",
+            "`bound` is supported only by converged, status, peers",
         ),
         ("steps:\n  - kill: node-1\nexpect:\n  - detected:\n", 4, "detected requires `within`"),
         (

@@ -21,7 +21,7 @@ from swimnomad.live.hosts.filter import carriers_part
 from swimnomad.live.runtime.nurseries import plain_nursery
 from swimnomad.scenario.backends.agents.api import AgentApi
 from swimnomad.scenario.backends.agents.listings import MemberEntry
-from swimnomad.scenario.backends.attach.docker import docker, save_log
+from swimnomad.scenario.backends.attach.docker import docker, save_log, undisturbed
 from swimnomad.scenario.backends.attach.firewall import NO_RULES, node_rules
 from swimnomad.scenario.backends.attach.fleet import AttachedFleet, each
 from swimnomad.scenario.backends.attach.helper import HELPER_LABEL, Helper, relay_sockets
@@ -61,6 +61,7 @@ class ContainerFleet(AttachedFleet):
         self._stopped_helpers: list[Helper] = []
         self._rules: dict[str, str] = {}
         """The rules that this process has installed, by the same marks."""
+        self._filtering = trio.Lock()
 
     def adopt(self, nodes: Sequence[AttachedNode], containers: Sequence[ComposeContainer]) -> None:
         """Take over nodes, given all containers of the project: one may own a node's network."""
@@ -229,7 +230,7 @@ class ContainerFleet(AttachedFleet):
             await self._start(node)
         elif verb == "leave":
             await self._leave(node)
-        else:
+        elif verb != "resume" or node.condition == "paused":  # Starvation may end between pauses.
             await docker("unpause" if verb == "resume" else verb, node.container)
         if verb in ("kill", "leave"):
             self._take(await inspect(node.container))
@@ -318,7 +319,6 @@ class ContainerFleet(AttachedFleet):
         return ""
 
     async def _filter(self, *, is_forced: bool = False) -> None:
-        links = self.ledger.read().links
         # A scenario has only members, so its faults must not reach clients.
         nodes = self.nodes if self._is_up else self.all_nodes
         addresses = {name: list(self._last_addresses.get(name, {}).values()) for name in nodes}
@@ -327,11 +327,13 @@ class ContainerFleet(AttachedFleet):
             owner, rules = self._owner(node), node_rules(node.name, addresses, links)
             if is_forced or rules != self._rules.get(owner.process, NO_RULES):
                 self._rules[owner.process] = "unknown"
-                await self._helper_of(node).filter(rules)
+                await undisturbed(partial(self._helper_of(node).filter, rules))
                 self._rules[owner.process] = rules
 
         reachable = (one for one in nodes.values() if self._owner(one).condition != "stopped")
-        await each(install, [one for one in reachable if not self._unfilterable(one)])
+        async with self._filtering:
+            links = self.ledger.read().links
+            await each(install, [one for one in reachable if not self._unfilterable(one)])
 
     async def refusals(self) -> dict[str, str]:
         found = {"flood": "junk packets cannot be sent into the containers' network"}

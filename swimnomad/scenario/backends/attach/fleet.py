@@ -9,7 +9,7 @@ import shlex
 import time  # noqa: TID251 - real agents run in real time
 from abc import abstractmethod
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Sequence
-from contextlib import asynccontextmanager, suppress
+from contextlib import asynccontextmanager, nullcontext, suppress
 from pathlib import Path
 from typing import TypeVar
 
@@ -324,35 +324,33 @@ class AttachedFleet(ProgramFleet):
     async def _change(self, verb: str, name: str) -> None:
         """Change the state of a node's process, and keep the ledger up to date."""
         node = self.all_nodes[name]
-        async with self._turn:
-            if verb == "resume" and node.condition != "paused":
-                return  # Starvation ended between two pauses.
-            if verb in ("kill", "leave", "pause"):
-                with self.ledger.edit() as faults:
-                    if verb == "pause":
-                        faults.paused.add(name)
-                    else:
-                        faults.killed[name] = self._as_killed(node)
-                        if self._is_up:  # The runner installs them again after a restart.
-                            faults.links.pop(name, None)
-            with trio.CancelScope(shield=True):
+        # `restore` must not overlook a change in progress. A run's own cluster is just removed.
+        is_guarded = self.backend == ATTACHED
+        async with self._turn if is_guarded else nullcontext():
+            with self.ledger.edit() as faults:
+                if verb == "pause":
+                    faults.paused.add(name)
+                elif verb in ("kill", "leave"):
+                    faults.killed[name] = self._as_killed(node)
+                    if self._is_up:  # The runner installs them again after a restart.
+                        faults.links.pop(name, None)
+            with trio.CancelScope(shield=is_guarded or verb != "leave"):
                 await self._control(verb, node)
                 node.condition = _AFTER.get(verb, "running")
-                if verb != "pause":
-                    with self.ledger.edit() as faults:
+                with self.ledger.edit() as faults:
+                    if verb != "pause":
                         faults.paused.discard(name)
-                        if verb == "start":
-                            faults.killed.pop(name, None)
+                    if verb == "start":
+                        faults.killed.pop(name, None)
                 if verb == "start":
                     await self._filter()
 
     async def set_fault(self, name: str, fault_name: str, fault: LinkFault) -> None:
         """Add a fault to a node's links. If the node is stopped, it applies after its restart."""
-        async with self._turn:
-            with self.ledger.edit() as faults:
-                faults.links.setdefault(name, {})[fault_name] = fault
-            await self._filter()
-            await self._fill_shim(name, {fault_name: fault})
+        with self.ledger.edit() as faults:
+            faults.links.setdefault(name, {})[fault_name] = fault
+        await self._filter()
+        await self._fill_shim(name, {fault_name: fault})
 
     async def partition(self, side: Sequence[str], others: Sequence[str]) -> None:
         """Partition nodes outside a scenario, or raise `ClusterRefusal`."""
@@ -378,16 +376,20 @@ class AttachedFleet(ProgramFleet):
                 await self._api.set_fault(self.http_url(name), fault_name, part)
 
     def _has_shim(self, name: str) -> bool:
-        return name in self.nodes and self.nodes[name].condition == "running"
+        """Return whether an agent can take a request. During a run, a paused one is starved."""
+        usable = ("running", "paused") if self._is_up else ("running",)
+        return name in self.nodes and self.nodes[name].condition in usable
 
     async def clear_fault(self, name: str, fault_name: str) -> None:
-        async with self._turn:
-            fault = self.ledger.read().links.get(name, {}).get(fault_name)
-            if fault and self._for_shim(fault) and self._has_shim(name):
-                await self._api.clear_fault(self.http_url(name), fault_name)
-            with self.ledger.edit() as faults:
-                faults.links.get(name, {}).pop(fault_name, None)
-            await self._filter()
+        await self._empty_shim(name, fault_name)
+        with self.ledger.edit() as faults:
+            faults.links.get(name, {}).pop(fault_name, None)
+        await self._filter()
+
+    async def _empty_shim(self, name: str, fault_name: str) -> None:
+        fault = self.ledger.read().links.get(name, {}).get(fault_name)
+        if fault and self._for_shim(fault) and self._has_shim(name):
+            await self._api.clear_fault(self.http_url(name), fault_name)
 
     async def other_faults(self) -> dict[str, dict[str, LinkFault]]:
         """Return the faults that were set through the agents' own API, by node and name."""
@@ -434,14 +436,16 @@ class AttachedFleet(ProgramFleet):
         async with self._turn:
             await attempt(self.refresh())
         faults = self.ledger.read()
-        for name in self.all_nodes:
-            if name in faults.paused:
+        for name, node in self.all_nodes.items():
+            if name in faults.paused and node.condition == "paused":
                 await attempt(self.resume(name))
             for fault_name in list(faults.links.get(name, ())):
-                await attempt(self.clear_fault(name, fault_name))
+                await attempt(self._empty_shim(name, fault_name))
         for name, others in (await self.other_faults() if is_thorough else {}).items():
             for fault_name in others:
                 await attempt(self._api.clear_fault(self.http_url(name), fault_name))
+        with self.ledger.edit() as emptied:  # If anything fails, `steps` still lists the faults.
+            emptied.links = {}
         await attempt(self._filter(is_forced=is_thorough))
         for name, node in self.all_nodes.items():
             if name in faults.killed and node.condition == "stopped":
@@ -452,7 +456,7 @@ class AttachedFleet(ProgramFleet):
             )
         with self.ledger.edit() as faults:
             faults.killed, faults.paused = {}, set()
-            faults.links, faults.steps, faults.isolated = {}, {}, []
+            faults.steps, faults.isolated = {}, []
         await self._remove_written()
 
     @property

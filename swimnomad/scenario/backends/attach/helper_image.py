@@ -13,6 +13,7 @@ import sys
 import tarfile
 from pathlib import Path
 
+from swimnomad.base.children import base_interpreter
 from swimnomad.errors import OperationError, UsageError
 from swimnomad.scenario.backends.attach import helper_program
 from swimnomad.scenario.backends.attach.docker import agent_image, docker, run_command
@@ -57,7 +58,7 @@ async def helper_image() -> str:
 
 async def _import_local_programs(nft: str) -> None:
     """Make the image from this machine's Python and `nft`, which needs no registry."""
-    python = os.path.realpath(getattr(sys, "_base_executable", sys.executable))  # noqa: ASYNC240
+    python = base_interpreter()
     imports = inspect.getsource(helper_program).rpartition("if __name__")[0]
     modules = (await run_command([python, "-ISc", imports + _LIST_MODULES])).decode().splitlines()
     # Python finds its library by `os.py`, and its extension modules by their directory.

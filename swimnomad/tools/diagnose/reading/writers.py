@@ -24,6 +24,7 @@ _EXTENSIONS: Final = re.compile(
 )
 _RANDOM_SUFFIX: Final = re.compile(r"-(?:[0-9a-f]{8}|[0-9a-f]{12})$")
 _IP: Final = re.compile(r"(?<!\d)\d{1,3}(?:[._-]\d{1,3}){3}(?!\d)")
+_REPLICA: Final = re.compile(r"[-_]\d+$")
 _REFUTED_WITHIN: Final = 30.0
 
 Members = Mapping[str, Sequence[str]]
@@ -191,14 +192,13 @@ def guess_names(lives: Sequence[Life], members: Members) -> None:
 
 def _service_of(source: str, sources: Collection[str]) -> str:
     """Return the service in Compose's prefix, `c1-1` or `demo_c1_1`, if all prefixes are such."""
-    if not source or not all(re.search(r"[-_]\d+$", one) for one in sources):
+    services = [_REPLICA.sub("", one) for one in sources]
+    if not source or not all(map(_REPLICA.search, sources)):
         return ""
-    project = re.sub(
-        r"[^-_]*$", "", commonprefix([re.sub(r"[-_]\d+$", "", one) for one in sources])
-    )
-    service, replica = source.removeprefix(project), r"[-_]\d+$"
-    same = [one for one in sources if re.sub(replica, "", one) == re.sub(replica, "", source)]
-    return service if len(same) > 1 else re.sub(replica, "", service)
+    if services.count(service := _REPLICA.sub("", source)) > 1:
+        service = source
+    project = re.match(r".*[-_]|", commonprefix(services))  # noqa: RUF071 - not paths
+    return service[project.end() :] if project else service
 
 
 def _guess(life: Life, members: Members, hosts_are_names: bool) -> str:

@@ -1,0 +1,140 @@
+"""Scenarios and faults on the cluster of `cluster up`."""
+
+from __future__ import annotations
+
+import json
+import os
+import signal
+import subprocess
+import sys
+from contextlib import contextmanager
+
+import httpx
+import pytest
+
+from swimnomad.scenario.run import run_file
+from swimnomad.tools.report.reader import read_record
+from swimnomad.tools.report.record import CutLine, NodeLine, StepLine
+from tests.containers.containers_support import wait_for
+
+pytestmark = [pytest.mark.live, pytest.mark.needs("time"), pytest.mark.long]
+NAMED_DRILL = """\
+cluster: {nodes: [s1, s2, s3, s4, s5], raft: true}
+steps:
+  - {after: leader, kill: leader, id: crash}
+  - {after: 10s, restart: of crash}
+  - {after: converged, partition: {side: [s4, s5], for: 12s}}
+expect:
+  - {leader: , within: 10s, of: crash}
+  - {converged: , within: 60s}
+"""
+
+
+def start(*words):
+    command = [sys.executable, "-m", "swimnomad", *map(str, words)]
+    return subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+
+
+def run(*words, status=0):
+    with start(*words) as process:
+        output = process.communicate(timeout=600)[0]
+    assert process.returncode == status, output
+    return " ".join(output.split())
+
+
+def cluster_status():
+    return json.loads(run("cluster", "status", "--json"))
+
+
+@pytest.fixture
+def cluster_at(tmp_path, monkeypatch):
+    monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))
+    for name in [name for name in os.environ if name.startswith("NOMAD_")]:
+        monkeypatch.delenv(name)
+
+    @contextmanager
+    def up(base, *words):
+        run("cluster", "up", "--base", base, "--detach", *words)
+        try:
+            yield f"http://{base}:4646"
+        finally:
+            run("cluster", "down")
+
+    return up
+
+
+def test_gc_pause_passes(cluster_at):
+    with cluster_at("127.62.1.1", "-n", "3"):
+        assert "paused s3 for 8" in run("run", "gc-pause", "--attach", "local")
+
+
+def test_scenarios_act_on_the_running_agents_and_undo_their_faults(cluster_at, tmp_path):
+    with cluster_at("127.62.2.1") as url:
+        for name in ("leader-killed", "kill-one", "drill"):
+            output = run("run", name, "--attach", "local")
+            assert output.startswith("Attached to the local cluster at 127.62.2.1: 5 nodes")
+        assert httpx.get(f"{url}/v1/acl/tokens", trust_env=False).json() == []
+        before = cluster_status()
+        (tmp_path / "drill.yaml").write_text(NAMED_DRILL)
+        result = run_file(tmp_path / "drill.yaml", attach="local")
+        assert (result.passed, result.backend) == (True, "attach")
+        after = cluster_status()
+        pairs = zip(before["nodes"], after["nodes"], strict=True)
+        assert [old["name"] for old, new in pairs if old["pid"] != new["pid"]] == before["leaders"]
+        assert [node["alive_seen"] for node in after["nodes"]] == [5] * 5
+        assert after["faults"] == []
+
+
+def test_partition_is_listed_recorded_and_healed(cluster_at, tmp_path):
+    path = tmp_path / "record.jsonl"
+
+    def seen():
+        return [node["alive_seen"] for node in cluster_status()["nodes"][:5]]
+
+    with cluster_at("127.62.3.1", "--clients", "1") as url:
+        with start("record", "--address", url, "-o", path) as record:
+            try:
+                wait_for("the record", lambda: path.exists() and path.read_text().count("\n") > 5)
+                run("cluster", "partition", "s4", "s5")
+                assert cluster_status()["faults"] == ["partition s4 and s5 from the other nodes"]
+                wait_for("both sides give up", lambda: seen() == [3, 3, 3, 2, 2])
+                assert f"Faults on {url}" in run("faults", "--address", url)
+                assert "Undone: partition s4 and s5" in run("cluster", "heal")
+                assert f"No faults on {url}" in run("faults", "--address", url)
+            finally:
+                record.send_signal(signal.SIGINT)
+                record.communicate(timeout=60)
+        lines = read_record(path).lines
+        names = [line.name for line in lines if isinstance(line, NodeLine)]
+        assert names == [f"s{number}.global" for number in range(1, 6)]
+        steps = [(line.word, line.nodes) for line in lines if isinstance(line, StepLine)]
+        assert steps == [("partition", (3, 4))]
+        assert {line.node for line in lines if isinstance(line, CutLine)} == {3, 4}
+
+        wait_for("a leader", lambda: bool(cluster_status()["leaders"]))
+        killed = run("cluster", "kill", "leader").split()[1]
+        run("faults", "set", "slow", "--delay", "1ms", "--address", "http://127.62.3.5:4646")
+        faults = cluster_status()["faults"]
+        assert faults == [f"kill {killed}", "fault slow of s5: delay 1ms, on links to all hosts"]
+        run("cluster", "heal")
+        assert cluster_status()["faults"] == []
+        assert {node["state"] for node in cluster_status()["nodes"]} == {"running"}
+
+
+def test_compare_predicts_the_attached_cluster(cluster_at, tmp_path):
+    path = tmp_path / "idle.yaml"
+    path.write_text("duration: 1s\nexpect: [converged]")
+    with cluster_at("127.62.4.1", "-n", "3"):
+        words = ["--on", "sim", "--attach", "local", "--sim-runs", "3", "--json", tmp_path / "j"]
+        with start("compare", path, *words) as compare:  # Traffic may differ in so short a run.
+            output = compare.communicate(timeout=120)[0]
+    assert (tmp_path / "j").exists(), output
+    table = json.loads((tmp_path / "j").read_text())
+    assert table["runs"] == {"sim": 3, "attach": 1}
+    assert [cell["middle"] for cell in table["rows"][0]["cells"].values()] == [3, 1]
+
+
+def test_run_without_attach_says_that_it_starts_a_cluster(tmp_path):
+    (tmp_path / "one.yaml").write_text("cluster: {nodes: 1}\nduration: 1s")
+    output = run("run", tmp_path / "one.yaml", "--on", "live")
+    assert output.startswith("Starting a new cluster on live")

@@ -1,0 +1,182 @@
+"""`--attach` on `docker-compose.yml`, and on projects with real programs."""
+
+from __future__ import annotations
+
+import json
+import signal
+import subprocess
+import sys
+
+import pytest
+import trio
+
+from swimnomad.base.faults import LinkFault
+from swimnomad.scenario.backends.attach import helper_image
+from swimnomad.scenario.backends.attach.firewall import node_rules
+from swimnomad.scenario.backends.attach.helper import Helper
+from swimnomad.tools.report.reader import read_record
+from swimnomad.tools.report.record import LifeLine, NodeLine, OverLine, SeesLine, StepLine
+from tests.containers.containers_support import ROOT, docker, wait_for
+from tests.containers.projects import NO_ROUTE_OUT, our_cluster, project_up
+
+pytestmark = [pytest.mark.containers, pytest.mark.needs("engine")]
+EXAMPLES = ROOT / "examples"
+KEY = "pUqJrVyVRj5jsiYEkM/tFQYfWyJIv4s3XkvDwy7Cu5s="
+EVERY_FAULT = """
+steps:
+  - {after: leader, write: {rate: 10, for: 10m}}
+  - {after: 3s, partition: node-1}
+  - pause: node-2
+  - kill: [node-4, node-5]
+"""
+FETCH = "import sys, urllib.request as u; print(u.urlopen(sys.argv[1]).read().decode())"
+
+
+def fetch(project, service, url):
+    container = project.containers()[f"{service}-1"]["Id"]
+    return json.loads(project.inside(container, "python3", "-c", FETCH, url))
+
+
+def test_built_in_scenarios_leave_our_compose_file_as_it_was(tmp_path):
+    with our_cluster(tmp_path) as project:
+        before = project.state()
+        for name in ("leader-killed", "kill-one", "drill"):
+            output = project.run("run", name, "--report", "out")
+            assert "5 nodes running swimnomad (s1, s2, s3, s4 and s5)" in output
+        assert project.state() == before
+        assert project.helpers() == []
+        assert fetch(project, "s1", "http://127.0.0.1:4646/v1/acl/tokens") == []
+        assert (tmp_path / "out" / "report.html").exists()
+        assert "EventMemberFailed" in (tmp_path / "out" / "agents" / "s2.log").read_text()
+        inside = docker("exec", project.containers()["s1-1"]["Id"], "swimnomad", "probe", "s2")
+        assert "Assumed port 4648" in inside
+        assert "No findings" in inside
+        (tmp_path / "all.log").write_text(project.compose("logs"))
+        command = [sys.executable, "-m", "swimnomad", "diagnose", tmp_path / "all.log"]
+        diagnosis = subprocess.run(command, capture_output=True, text=True, check=True).stdout
+        assert "from 7 nodes (c1, c2, s1.global," in diagnosis
+
+
+@pytest.mark.needs("consul")
+def test_interrupted_and_killed_runs_are_undone(tmp_path):
+    keys = "http://127.0.0.1:8500/v1/kv/?keys"
+    with project_up(tmp_path, EXAMPLES / "consul" / "compose.yaml") as project:
+        project.wait_until_healthy(5, has_leader=True)
+        first = project.containers()["server-1-1"]["Id"]
+        docker("exec", first, "consul", "kv", "put", "mine", "1")
+        project.inside(first, "nft", "add table inet mine")
+        before, scenario = project.state(), project.scenario(EVERY_FAULT)
+        for number in (signal.SIGINT, signal.SIGKILL):
+            with project.start("run", scenario) as run:
+                wait_for(
+                    "all faults", lambda: "kill server-3" in project.status()["faults"], 120, 3
+                )
+                assert "another run is active" in project.run("run", "drill", status=1)
+                assert "another run is active" in project.run("cluster", "heal", status=1)
+                run.send_signal(number)
+                run.communicate(timeout=180)
+            if number == signal.SIGKILL:
+                assert "has active faults" in project.run("run", "drill", status=1)
+                assert "Undone: partition client-1" in project.run("cluster", "heal")
+            assert project.state() == before
+            project.wait_until_healthy(5, has_leader=True)
+            assert fetch(project, "server-1", keys) == ["mine"]
+            assert project.status()["faults"] == project.helpers() == []
+
+
+@pytest.mark.needs("serf")
+def test_commands_and_record_share_one_encrypted_cluster(tmp_path):
+    text = f"""
+services:
+  node:
+    image: ${{SERF_IMAGE}}
+    deploy: {{replicas: 3}}
+    command: agent -profile=local -encrypt={KEY} -retry-join=seed -retry-interval=1s
+  seed:
+    image: ${{SERF_IMAGE}}
+    command: agent -profile=local -encrypt={KEY}
+  other:
+    image: swimnomad
+    entrypoint: sleep infinity
+{NO_ROUTE_OUT}"""
+    with project_up(tmp_path, text=text) as project:
+        project.wait_until_healthy(4)
+        before, path = project.state(), tmp_path / "record.jsonl"
+
+        def has(kind, **fields):
+            lines = [one for one in read_record(path).lines if isinstance(one, kind)]
+            return any(all(getattr(one, key) == fields[key] for key in fields) for one in lines)
+
+        with project.start("record", "-o", path) as record:
+            try:
+                wait_for("the record", lambda: path.exists() and path.read_text().count("\n") > 5)
+                project.run("cluster", "partition", "node-1")
+                wait_for("a failure event", lambda: has(SeesLine, subject=0, seen="failed"))
+                kill = project.scenario("duration: 1s\nsteps: [kill: node-4]")
+                assert "has active faults" in project.run("run", kill, status=1)
+                project.run("cluster", "heal")
+                project.run("cluster", "kill", "node-2", "node-3")
+                # Docker would give one of them the other's address.
+                project.run("cluster", "start", "node-3", "node-2")
+                wait_for("the kill", lambda: has(LifeLine, node=1, life="killed"))
+            finally:
+                record.send_signal(signal.SIGINT)
+                output = record.communicate(timeout=60)[0]
+        assert record.returncode == 0, output
+        assert has(StepLine, word="partition")
+        assert has(OverLine)
+        names = [one.name for one in read_record(path).lines if isinstance(one, NodeLine)]
+        assert names == ["node-1", "node-2", "node-3", "seed"]
+        assert project.state() == before
+        assert "4 nodes (seed, node-1, node-2 and node-3)" in project.run("diagnose")
+
+        project.wait_until_healthy(4)
+        project.run("run", kill, "--keep-faults")
+        assert project.status()["faults"] == ["kill seed"]
+        project.run("cluster", "heal")
+        for step, why in {
+            "latency: 50ms": "only partitions, blocks and random loss",
+            "restart: {target: seed, data: empty}": "must be left as it was",
+            "replace: seed": "not supported on an attached cluster",
+            "kill: node-9": "unknown target 'node-9'",
+        }.items():
+            assert why in project.run("run", project.scenario(f"steps: [{step}]"), status=2)
+        assert project.state() == before
+
+
+def test_link_faults_are_refused_on_the_network_of_the_host(tmp_path):
+    services = "".join(
+        f"""  s{number}:
+    image: swimnomad
+    network_mode: host
+    healthcheck: {{disable: true}}
+    command: >
+      agent --server --node s{number} --bind 127.61.7.{number} --data-dir /tmp/data --profile local
+      --retry-join 127.61.7.1 --retry-interval 1s
+"""
+        for number in (1, 2)
+    )
+    with project_up(tmp_path, text=f"services:\n{services}") as project:
+        project.wait_until_healthy(2)
+        assert "shares the host's network" in project.run("run", "drill", status=2)
+        assert "shares the host's network" in project.run("cluster", "partition", "s1", status=1)
+        assert "Paused s2" in project.run("cluster", "pause", "s2")
+        assert "Undone: pause s2" in project.run("cluster", "heal")
+
+
+def test_helper_image_is_made_from_local_programs(monkeypatch):
+    monkeypatch.setattr(helper_image, "IMAGE", "swimnomad-test/helper")
+    monkeypatch.setenv("SWIMNOMAD_IMAGE", "swimnomad-test/missing")
+    image = trio.run(helper_image.helper_image)
+    helper = Helper(image, ["--network=none", "--cap-add=NET_ADMIN"])
+    try:
+        assert image == "swimnomad-test/helper"
+        loss = LinkFault(transport="udp", loss=0.1)
+        trio.run(
+            helper.filter,
+            node_rules("a", {"a": ["10.0.0.1"], "b": ["10.0.0.2"]}, {"a": {"x": loss}}),
+        )
+    finally:
+        helper.stop()
+        helper.wait(30)
+        docker("image", "rm", image)

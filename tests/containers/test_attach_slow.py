@@ -1,0 +1,75 @@
+"""Tests of `--attach` that mostly wait, in a file of their own so that they run in parallel."""
+
+from __future__ import annotations
+
+import re
+import signal
+
+import httpx
+import pytest
+
+from tests.containers.containers_support import wait_for
+from tests.containers.projects import NO_ROUTE_OUT, our_cluster, project_up
+
+pytestmark = [pytest.mark.containers, pytest.mark.needs("engine")]
+
+
+def test_gc_pause_passes_on_our_compose_file(tmp_path):
+    with our_cluster(tmp_path) as project:
+        assert "paused s3 for 8" in project.run("run", "gc-pause")
+
+
+@pytest.mark.needs("nomad")
+def test_lab_kills_a_real_nomad_server_and_restarts_it_at_the_end(tmp_path):
+    (tmp_path / "server.hcl").write_text("""
+        data_dir = "/tmp/data"
+        disable_update_check = true
+        ports { http = 5656 }
+        advertise {
+          http = "{{ GetInterfaceIP \\"eth0\\" }}"
+          rpc  = "{{ GetInterfaceIP \\"eth0\\" }}"
+          serf = "{{ GetInterfaceIP \\"eth0\\" }}"
+        }
+        consul {
+          auto_advertise   = false
+          server_auto_join = false
+          client_auto_join = false
+        }
+        server {
+          enabled          = true
+          bootstrap_expect = 3
+          server_join {
+            retry_join     = ["a", "b", "c"]
+            retry_interval = "1s"
+          }
+        }
+    """)
+    service = (
+        "{image: '${NOMAD_IMAGE}', command: agent -config /s.hcl, volumes: [./server.hcl:/s.hcl]}"
+    )
+    text = f"services: {{a: &one {service}, b: *one, c: *one}}\n{NO_ROUTE_OUT}"
+    with project_up(tmp_path, text=text) as project:
+        project.wait_until_healthy(3, has_leader=True)
+        before, (leader,) = project.state(), project.status()["leaders"]
+        with project.start("lab", "--no-open", "--port", "0") as lab:
+            try:
+                url = next(found for line in lab.stdout if (found := re.search("http://.+", line)))
+                root, token = url[0].split("/?token=")
+                client = httpx.Client(
+                    base_url=root, headers={"x-lab-token": token}, trust_env=False
+                )
+                with client:
+                    wait_for(
+                        "the kill",
+                        lambda: (
+                            client.post("/api/do", json={"step": {"kill": "leader"}}).is_success
+                        ),
+                    )
+                    other = "a" if leader != "a" else "b"
+                    assert len(client.get(f"/api/node/{other}").json()["table"]) == 2
+                assert project.status()["faults"] == [f"kill {leader}"]
+            finally:
+                lab.send_signal(signal.SIGINT)
+                output = lab.communicate(timeout=120)[0]
+        assert lab.returncode == 0, output
+        assert project.state() == before

@@ -1,0 +1,88 @@
+"""Fitting scenario files to a running cluster, and recognizing its product."""
+
+import pytest
+
+from swimnomad.errors import ConfigError
+from swimnomad.scenario.backends.attach.settings import product_in
+from swimnomad.scenario.files.loader import load_attached, load_text
+from swimnomad.scenario.files.shipped import find_scenario
+from swimnomad.scenario.run import run_scenario
+from swimnomad.scenario.spec.attached import AttachedCluster
+from swimnomad.scenario.spec.cluster import ScenarioCluster
+from swimnomad.scenario.spec.programs import Program
+
+NAMES = ("web-2", "web-9", "web-10")
+
+
+@pytest.fixture
+def load(tmp_path):
+    def load(text, product="consul", **refusals):
+        cluster = ScenarioCluster(nodes=NAMES, product=product, program=Program(product=product))
+        (tmp_path / "s.yaml").write_text(text)
+        found = AttachedCluster("the project", cluster, NAMES, refusals)
+        return load_attached(tmp_path / "s.yaml", found)
+
+    return load
+
+
+def test_numbered_nodes_stand_for_the_members_in_order(load):
+    scenario = load("""
+        cluster: {nodes: 10, profile: wan}
+        steps:
+          - {kill: node-3, id: node-1}
+          - after: {status: {of: node-3, as: failed, seen-by: "node-[12]"}}
+            repeat: {times: 1, steps: [partition: {side: node-1, against: web-9}]}
+        expect: [{transitions: {of: node-3, as: [alive, failed]}, of: node-1, within: 1m}]
+    """)
+    kill, loop = scenario.steps
+    assert (scenario.cluster.nodes, scenario.cluster.profile) == (NAMES, "lan")
+    assert kill.args.target == ("web-10",)
+    assert loop.after.args.by == ("web-2", "web-9")
+    assert loop.args.steps[0].args.side == ("web-2",)
+    assert (scenario.expect[0].args.of, scenario.expect[0].of) == ("web-10", "node-1")
+    assert "`profile` did not apply" in scenario.attached.notes[0]
+
+
+def test_loss_affects_tcp_if_the_attached_product_sends_no_udp(load):
+    assert load("steps: [loss: 10%]", "dskit").steps[0].args.transport == "both"
+
+
+@pytest.mark.parametrize(
+    ("text", "refusals", "error"),
+    [
+        ("cluster: {nodes: [web-2, db]}", {}, "the project has no db"),
+        ("steps: [kill: node-4]", {}, "unknown target 'node-4'"),
+        ("steps: [kill: leader]", {}, "requires Raft, which was not found in the project"),
+        ("steps: [churn: {data: empty}]", {}, "must be left as it was"),
+        ("steps: [replace: node-1]", {}, "not supported on an attached cluster"),
+        ("steps: [block: node-1]", {"links": "no firewall"}, "no firewall"),
+        ("steps: [latency: 5ms]", {"delays": "no delays"}, "no delays"),
+        ("network: {latency: 5ms}", {"delays": "no delays"}, "no delays"),
+    ],
+)
+def test_impossible_scenario_is_refused_with_its_line(load, text, refusals, error):
+    with pytest.raises(ConfigError, match=rf"s\.yaml:1: .*{error}"):
+        load(text, **refusals)
+
+
+@pytest.mark.parametrize(
+    ("line", "product"),
+    [
+        ("consul agent -data-dir=/consul/data -server", "consul"),
+        ("/opt/bin/python /opt/bin/swimnomad agent --server", "swimnomad"),
+        ("/bin/alertmanager --cluster.peer=am:9094", "alertmanager"),
+        ("/bin/mimir -target=alertmanager -memberlist.join=a", "mimir"),
+        ("/app -memberlist.join=a", "dskit"),
+        ("consul connect envoy -sidecar-for agent", None),
+        ("consul-template -once", None),
+        ("tail -f /alertmanager", None),
+    ],
+)
+def test_product_is_recognized_by_its_command_line(line, product):
+    assert getattr(product_in(line), "name", None) == product
+
+
+@pytest.mark.parametrize("product", ["consul", "nomad", "serf", "alertmanager", "dskit"])
+def test_drill_passes_on_three_simulated_nodes_of_each_product(product):
+    text = find_scenario("drill").read_text() + f"cluster: {{nodes: 3, product: {product}}}"
+    assert run_scenario(load_text(text), has_journal=False).passed

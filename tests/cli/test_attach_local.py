@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import signal
 import subprocess
 import sys
@@ -65,7 +66,8 @@ def cluster_at(tmp_path, monkeypatch):
 
 def test_gc_pause_passes(cluster_at):
     with cluster_at("127.62.1.1", "-n", "3"):
-        assert "paused s3 for 8" in run("run", "gc-pause", "--attach", "local")
+        output = run("run", "gc-pause", "--attach", "local")
+        assert re.search(r"paused s3 for .{1,12} s \(5 times\)", output)
 
 
 def test_scenarios_act_on_the_running_agents_and_undo_their_faults(cluster_at, tmp_path):

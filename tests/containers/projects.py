@@ -114,6 +114,11 @@ class Project:
             "run", "--rm", *options, "--entrypoint", command[0], "swimnomad", *command[1:]
         )
 
+    def firewall(self, container):
+        """Return the rules, without the ports that Docker's DNS server picks at each start."""
+        rules = self.inside(container, "nft", "--stateless", "list", "ruleset").splitlines()
+        return [re.sub(r"\b\d{5}\b", "PORT", one) if "127.0.0.11" in one else one for one in rules]
+
     def helpers(self):
         listing = docker("ps", "-a", "--format", '{{.Label "swimnomad.helper"}}')
         return [line for line in listing.split() if line.startswith(self.name)]
@@ -129,7 +134,7 @@ class Project:
                 "status": one["State"]["Status"],
                 "volumes": sorted(mount["Source"] for mount in one["Mounts"]),
                 "networks": [(each["NetworkID"], each["IPAddress"]) for each in networks],
-                "firewall": is_running and self.inside(one["Id"], "nft", "list", "ruleset"),
+                "firewall": is_running and self.firewall(one["Id"]),
             }
         return state
 

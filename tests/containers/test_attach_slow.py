@@ -16,7 +16,7 @@ pytestmark = [pytest.mark.containers, pytest.mark.needs("engine")]
 
 def test_gc_pause_passes_on_our_compose_file(tmp_path):
     with our_cluster(tmp_path) as project:
-        assert "paused s3 for 8" in project.run("run", "gc-pause")
+        assert re.search(r"paused s3 for .{1,12} s \(5 times\)", project.run("run", "gc-pause"))
 
 
 @pytest.mark.needs("nomad")

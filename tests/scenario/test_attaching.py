@@ -27,7 +27,7 @@ def load(tmp_path):
 
 def test_numbered_nodes_stand_for_the_members_in_order(load):
     scenario = load("""
-        cluster: {nodes: 10, profile: wan}
+        cluster: {nodes: 10, profile: local}
         steps:
           - {kill: node-3, id: node-1}
           - after: {status: {of: node-3, as: failed, seen-by: "node-[12]"}}

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Container, Iterator, Mapping
 from typing import Any
 
 import msgspec
@@ -23,8 +23,13 @@ _SHAPE = ("nodes", "zones", "start", "raft", "program", "programs")
 _AS_IT_WAS = "an attached cluster must be left as it was"
 
 
-def fitted(scenario: Scenario, found: AttachedCluster) -> tuple[Scenario, list[Problem]]:
-    """Return the scenario for this cluster, and errors for the nodes that are not in it."""
+def fitted(
+    scenario: Scenario, found: AttachedCluster, keys: Container[str]
+) -> tuple[Scenario, list[Problem]]:
+    """Return the scenario for this cluster, and errors for the nodes that are not in it.
+
+    `keys` are the dotted keys that the file contains.
+    """
     given, cluster = scenario.cluster, found.cluster
     aliases = {f"node-{number}": name for number, name in enumerate(found.members, 1)}
     aliases |= {name: name for name in found.members}
@@ -41,7 +46,7 @@ def fitted(scenario: Scenario, found: AttachedCluster) -> tuple[Scenario, list[P
         zones = {zone: tuple(matching(zone, places, places)) for zone in given.zones}
         cluster = replace(cluster, zones=dict(zones), regions={})
     notes = found.notes
-    if ignored := list(_ignored_keys(given, cluster)):
+    if ignored := list(_ignored_keys(given, cluster, keys)):
         notes += (
             f"The cluster kept its own settings, so the file's {listed(ignored)} did not apply.",
         )
@@ -53,13 +58,14 @@ def fitted(scenario: Scenario, found: AttachedCluster) -> tuple[Scenario, list[P
     ), problems
 
 
-def _ignored_keys(given: ScenarioCluster, real: ScenarioCluster) -> Iterator[str]:
-    plain = ScenarioCluster(product=given.product)
+def _ignored_keys(
+    given: ScenarioCluster, real: ScenarioCluster, keys: Container[str]
+) -> Iterator[str]:
     for key, field in fields_of(ScenarioCluster).items():
-        value = getattr(given, field.name)
-        usual = "" if key == "product" else getattr(plain, field.name)
-        if key not in _SHAPE and value not in (usual, getattr(real, field.name)):
+        differs = getattr(given, field.name) != getattr(real, field.name)
+        if differs and key not in _SHAPE and f"cluster.{key}" in keys:
             yield f"`{key}`"
+    yield from (f"`{key}`" for key in ("config", "clients") if f"cluster.{key}" in keys)
 
 
 def _renamed(value: Any, aliases: Mapping[str, str]) -> Any:  # noqa: ANN401 - any part of a scenario

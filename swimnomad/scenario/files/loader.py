@@ -228,7 +228,7 @@ def _load(
             if getattr(scenario.cluster, places) and "cluster.nodes" in reader.lines:
                 reader.fail_at("cluster.nodes", f"cannot be combined with {places}")
         if found is not None:
-            scenario, missing = fitted(scenario, found)
+            scenario, missing = fitted(scenario, found, reader.lines)
             reader.report(iter(missing))
         if on:
             reader.report(parser.certain(problems(scenario, on)))

@@ -14,6 +14,7 @@ from swimnomad.scenario.runtime.kinds import Scenario
 from swimnomad.scenario.runtime.result import Result
 from tests.cli.cli_support import CommandLine
 
+STARTING = "Starting a new cluster on live; --attach uses one that is already running.\n"
 KILLS = """\
 cluster: {nodes: 3, profile: local, scale: 0.2}
 steps:
@@ -55,7 +56,7 @@ def test_matching_runs_exit_with_0(
 
     monkeypatch.setattr("swimnomad.scenario.run.run_scenario", run_as_live)
     outcome = swimnomad("compare", scenario(tmp_path, KILLS), "--sim-runs", "30")
-    assert (outcome.status, outcome.err) == (0, ""), outcome.out
+    assert (outcome.status, outcome.err) == (0, STARTING), outcome.out
     lines = outcome.out.splitlines()
     assert lines[0] == "All measurements on live are within the simulated range."
     assert ["flaps", "0", "0"] in [line.split() for line in lines]
@@ -85,7 +86,7 @@ def test_real_cluster_is_compared_with_the_simulator(
     said = [row.split(": ")[1] for row in rows if row.startswith("live differs: ")]
     assert said == differing
     assert rows[0].startswith("All measurements") == (not differing)
-    assert (outcome.status, outcome.err) == (int(bool(differing)), "")
+    assert (outcome.status, outcome.err) == (int(bool(differing)), STARTING)
 
 
 def test_markup_in_a_heading_is_printed_literally(

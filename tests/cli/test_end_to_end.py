@@ -354,8 +354,10 @@ def test_interrupted_scenario_cleans_up_and_exits_with_1(
         output, _ = process.communicate(timeout=STOP_SECONDS)
         assert process.returncode == 1
         # An empty line follows the terminal's ^C.
-        assert output.strip().startswith("swimnomad: interrupted")
-        assert output.strip().count("\n") == 0
+        started, interrupted = output.strip().split("\n\n")
+        assert started.startswith("Starting a new cluster on live")
+        assert interrupted.startswith("swimnomad: interrupted")
+        assert "\n" not in started + interrupted
     assert machine.agents() == []
 
 

@@ -119,7 +119,8 @@ def up(*, nodes: int, clients: int, base: str, detach: bool, **given: Any) -> in
         text = f"--nodes and --clients must add up to at most {NODES_MAX}, got {nodes + clients}"
         raise click.UsageError(text)
     plan_places(base, nodes + clients)  # Report an invalid --base as a usage error.
-    spec = ClusterSpec(nodes, base=base, clients=clients, elects=True, open_acls=True, **given)
+    open_acls = not given["serf_rpc"]  # With ACLs, Serf's RPC would need an auth token.
+    spec = ClusterSpec(nodes, base=base, clients=clients, elects=True, open_acls=open_acls, **given)
     return trio.run(_up, spec, detach)
 
 

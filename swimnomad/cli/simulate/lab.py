@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 import click
 
+from swimnomad.base.platforms import require_unix
 from swimnomad.cli.common.attaching import (
     attach_options,
     attached,
@@ -127,6 +128,7 @@ def command(
             else _scenario(file, nodes, product, profile, backend)
         )
         if not capabilities(backend).is_simulated:
+            require_unix("the lab on real agents")
             echo_cluster(backend, found)
         trio.run(main)
 

@@ -242,6 +242,11 @@ class LocalCluster:
         if self.is_remembered():
             forget_state(self.directory)
 
+    def detach(self) -> None:
+        """Leave the agents that this process has started running without it."""
+        for process in self._processes.values():
+            process.detach()
+
     def is_remembered(self) -> bool:
         """Return whether the state file still describes this cluster."""
         state = read_state(self.directory)

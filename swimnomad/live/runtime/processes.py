@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import signal
 import subprocess
+import threading
 from pathlib import Path
 
 import trio
@@ -90,6 +91,11 @@ class OwnProcess:
     def exit_status(self) -> int | None:
         """Exit status, negative for a signal; None if unknown or still running."""
         return None if self._child is None else self._child.poll()
+
+    def detach(self) -> None:
+        """Let a child outlive this object. A thread reaps it if it exits before we do."""
+        if self._child is not None:
+            threading.Thread(target=self._child.wait, daemon=True).start()
 
     def signal(self, number: signal.Signals) -> bool:
         """Send a signal; return False if the process has exited."""

@@ -8,7 +8,7 @@ from pathlib import Path
 
 SIMULATION_PARTS = (
     *("errors", "base", "protocol", "nomad", "journal", "sim", "scenario"),
-    "live/hosts/cpu_groups",
+    *("live/hosts/cpu_groups", "live/hosts/filter"),
 )
 """The directories and modules in this package that a simulated run imports."""
 

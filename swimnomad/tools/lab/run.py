@@ -10,7 +10,6 @@ from typing import TYPE_CHECKING
 import trio
 
 from swimnomad.base.names import Address
-from swimnomad.base.platforms import require_unix
 from swimnomad.live.http.serve import serve
 from swimnomad.live.runtime.nurseries import plain_nursery
 from swimnomad.scenario.runtime.kinds import Scenario
@@ -61,7 +60,6 @@ async def run_lab(
 def _session(scenario: Scenario, on: str, seed: int, fleet: AttachedFleet | None) -> LabSession:
     if on == "sim":
         return SimSession(scenario, seed)
-    require_unix("the lab on real agents")
     from swimnomad.tools.lab.live_session import LiveSession
 
     return LiveSession(scenario, seed, fleet)

@@ -96,6 +96,9 @@ class LocalFleet(AttachedFleet):
                 found["links"] = f"{node.name} was started without --allow-faults"
         return found
 
+    def close(self) -> None:
+        self.cluster.detach()
+
     def process_of(self, name: str) -> str:
         return f"process {self.cluster.pid(self._agents[name])}"
 

@@ -12,7 +12,6 @@ from collections import Counter, defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from functools import lru_cache
 from itertools import chain, pairwise
-from os.path import commonprefix
 from typing import Final
 
 from swimnomad.scenario.logs.messages import MessageKind
@@ -185,9 +184,9 @@ def guess_names(lives: Sequence[Life], members: Members) -> None:
     if any(life.name and is_alike(life.name, life.stream.source) for life in lives):
         taken = {_short(name) for name in (*members, *(life.name for life in lives))}
         for life in lives:
-            service = _service_of(life.stream.source, hosts - {""})
-            if not (life.name or life.mixed or life.peers() or _short(service) in taken):
-                life.name = service
+            if not (life.name or life.mixed or life.peers()):
+                service = _service_of(life.stream.source, hosts - {""})
+                life.name = "" if _short(service) in taken else service
 
 
 def _service_of(source: str, sources: Collection[str]) -> str:
@@ -197,8 +196,9 @@ def _service_of(source: str, sources: Collection[str]) -> str:
         return ""
     if services.count(service := _REPLICA.sub("", source)) > 1:
         service = source
-    project = re.match(r".*[-_]|", commonprefix(services))  # noqa: RUF071 - not paths
-    return service[project.end() :] if project else service
+    prefixes = (service[: found.end()] for found in re.finditer("[-_]", service))
+    shared = [one for one in prefixes if all(other.startswith(one) for other in services)]
+    return service.removeprefix(shared[-1] if shared else "")
 
 
 def _guess(life: Life, members: Members, hosts_are_names: bool) -> str:

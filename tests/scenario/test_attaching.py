@@ -3,7 +3,7 @@
 import pytest
 
 from swimnomad.errors import ConfigError
-from swimnomad.scenario.backends.attach.settings import product_in
+from swimnomad.scenario.backends.attach.settings import product_in, read_settings, timings_of
 from swimnomad.scenario.files.loader import load_attached, load_text
 from swimnomad.scenario.files.shipped import find_scenario
 from swimnomad.scenario.run import run_scenario
@@ -86,3 +86,19 @@ def test_product_is_recognized_by_its_command_line(line, product):
 def test_drill_passes_on_three_simulated_nodes_of_each_product(product):
     text = find_scenario("drill").read_text() + f"cluster: {{nodes: 3, product: {product}}}"
     assert run_scenario(load_text(text), has_journal=False).passed
+
+
+async def test_inline_hcl_settings_are_read_or_listed_as_unread():
+    async def settings_of(flags):
+        consul, notes = Program(product="consul"), []
+        documents = await read_settings(f"consul agent {flags} -server", consul, None, {}, notes)
+        return timings_of(documents, consul, notes).overrides, notes
+
+    assert await settings_of("-hcl gossip_lan { suspicion_mult = 9 }") == (
+        {"suspicion_mult": 9},
+        [],
+    )
+    assert await settings_of("-hcl=gossip_lan {") == (
+        {},
+        ["Could not read the settings in -hcl, so defaults were assumed."],
+    )

@@ -68,6 +68,7 @@ class ProcessFleet(LocalFleet):
             has_journals=self._has_journals and can_replay(cluster),
         )
         self.adopt(await LocalCluster.up(spec, self._directory), names)
+        self.bind(self._api, self._nursery)
         self._is_up = True
 
     async def down(self) -> None:

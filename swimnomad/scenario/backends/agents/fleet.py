@@ -6,21 +6,27 @@ implements the steps. A `Fleet` manages loopback processes, network namespaces o
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from abc import ABC, abstractmethod
+from collections.abc import Iterable, Mapping, Sequence
+from contextlib import suppress
 from pathlib import Path
-from typing import Protocol
 
 from msgspec.structs import asdict, replace
 
 from swimnomad.base.faults import LinkFault
+from swimnomad.errors import OperationError
 from swimnomad.live.cluster.agent_addresses import AgentAddresses
+from swimnomad.nomad.config.blocks import Ports
 from swimnomad.nomad.config.gossip_keys import encode_key
+from swimnomad.scenario.backends.agents.listings import Listed, MemberEntry
+from swimnomad.scenario.backends.agents.program_node import ProgramNode
+from swimnomad.scenario.logs.messages import host_of
 from swimnomad.scenario.products.agent_settings import AgentDefaults
 from swimnomad.scenario.spec.cluster import NodeSettings, ScenarioCluster
 from swimnomad.scenario.spec.settings import agent_keys
 
 
-class Fleet(Protocol):
+class Fleet(ABC):
     """The nodes of one cluster, identified by their names in the scenario.
 
     Methods return once the action is complete. They raise `OperationError` on failure, and
@@ -29,19 +35,23 @@ class Fleet(Protocol):
 
     backend: str
     """The backend's name, as passed to `--on`."""
+    nodes: Mapping[str, ProgramNode]
+    _known_as: dict[str, str]
+    """The node behind each name, member name and address."""
 
+    @abstractmethod
     async def up(self, cluster: ScenarioCluster) -> None:
         """Start all nodes, and wait until those with the same label see each other.
 
         Agents use `agent_settings(cluster)` with the cluster's profile and labels, and join
         automatically. `down` is called even if this method raises.
         """
-        ...
 
+    @abstractmethod
     async def down(self) -> None:
         """Stop all nodes, including paused ones, and clean up. Safe to call before `up`."""
-        ...
 
+    @abstractmethod
     async def start(self, name: str, settings: NodeSettings, *, wipe: bool) -> None:
         """Restart a dead node at its address, and wait until it responds. It joins automatically.
 
@@ -50,35 +60,26 @@ class Fleet(Protocol):
             settings: Its settings. The label also determines the nodes that it joins.
             wipe: Whether to delete its data first, making it a new node with the same name.
         """
-        ...
 
+    @abstractmethod
     async def leave(self, name: str) -> None:
         """Ask a node to leave the pool, and wait until it has stopped."""
-        ...
 
+    @abstractmethod
     async def kill(self, name: str) -> None:
         """Kill a running or paused node, as in a crash."""
-        ...
 
+    @abstractmethod
     async def pause(self, name: str) -> None:
         """Pause a node, so that it keeps its sockets open but does not respond."""
-        ...
 
+    @abstractmethod
     async def resume(self, name: str) -> None:
         """Resume a paused node."""
-        ...
 
+    @abstractmethod
     def member_name(self, name: str) -> str:
         """Return a node's member name as it appears in agent events, such as `s1.global`."""
-        ...
-
-    def place(self, name: str) -> AgentAddresses:
-        """Return the address and ports at which other nodes reach a node."""
-        ...
-
-    def http_url(self, name: str) -> str:
-        """Return the base URL of a node's HTTP API, such as `http://127.0.0.1:4646`."""
-        ...
 
     def public_url(self, name: str) -> str | None:
         """Return the URL at which other programs on this machine reach a node's API, if any."""
@@ -88,6 +89,7 @@ class Fleet(Protocol):
         """Return a node's journals, one per agent process. Call this after `down`."""
         return ()
 
+    @abstractmethod
     async def set_fault(self, name: str, fault_name: str, fault: LinkFault) -> None:
         """Add a fault to a running node's links, replacing any fault with the same name.
 
@@ -95,11 +97,45 @@ class Fleet(Protocol):
         node clears its faults. To use the agents' built-in shim, a fleet starts them with
         `--allow-faults` and calls `AgentApi.set_fault`.
         """
-        ...
 
+    @abstractmethod
     async def clear_fault(self, name: str, fault_name: str) -> None:
         """Remove a fault from a running node. Unknown fault names are ignored."""
-        ...
+
+    def node_named(self, word: str) -> str | None:
+        """Return the node with this name, member name or address, if there is one."""
+        return self._known_as.get(word) or self._known_as.get(host_of(word))
+
+    def node_of(self, member: MemberEntry) -> str | None:
+        """Return the node behind an entry of a member list, if there is one."""
+        return self.node_named(member.name) or self.node_named(member.address)
+
+    def statuses(self, members: Iterable[MemberEntry]) -> dict[str, Listed]:
+        """Return the status of each node in a member list."""
+        found: dict[str, Listed] = {}
+        for member in members:
+            # Alertmanager takes a new name at each start, so a node can be listed twice.
+            if (name := self.node_of(member)) and found.get(name) != "alive":
+                found[name] = member.status
+        return found
+
+    def place(self, name: str) -> AgentAddresses:
+        """Return the node's address and gossip port. The other ports are those of swimnomad."""
+        node, usual = self.nodes[name], Ports()
+        http, rpc = (node.ports.get(port, port) for port in (usual.http, usual.rpc))
+        return AgentAddresses(node.host, Ports(http, rpc, node.port))
+
+    def http_url(self, name: str) -> str:
+        return f"http://{self.place(name).http}"
+
+    def _alive_in(self, members: Iterable[MemberEntry]) -> list[str]:
+        return [name for name, status in self.statuses(members).items() if status == "alive"]
+
+    async def _introduce(self, name: str, to: str) -> None:
+        """Join `name` to `to`, so that it learns that node's member list."""
+        if "join" in self.nodes[name].program.features:
+            with suppress(OperationError):
+                await self.nodes[name].request("join", target=str(self.place(to).serf))
 
 
 def can_replay(cluster: ScenarioCluster) -> bool:

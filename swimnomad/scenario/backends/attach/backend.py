@@ -14,8 +14,7 @@ import trio  # noqa: TID251 - real agents run in real time
 
 from swimnomad.errors import OperationError, error_text
 from swimnomad.live.cluster.local import Condition
-from swimnomad.scenario.backends.agents.backend import run_on_fleet
-from swimnomad.scenario.backends.agents.program_backend import ProgramsBackend
+from swimnomad.scenario.backends.agents.backend import AgentsBackend, run_on_fleet
 from swimnomad.scenario.backends.attach.fleet import AttachedFleet
 from swimnomad.scenario.backends.attach.writes import ask_under
 from swimnomad.scenario.runtime.facts import Facts
@@ -48,7 +47,7 @@ def run_attached(
     return result
 
 
-class AttachedBackend(ProgramsBackend):
+class AttachedBackend(AgentsBackend):
     """Implements `Backend` for an `AttachedFleet`."""
 
     _prefix = ""

@@ -11,6 +11,7 @@ from contextlib import suppress
 from functools import partial
 from ipaddress import IPv4Address, IPv4Network, ip_network
 from pathlib import Path
+from typing import Self
 
 import msgspec
 import trio  # noqa: TID251 - as above
@@ -23,11 +24,12 @@ from swimnomad.scenario.backends.agents.api import AgentApi
 from swimnomad.scenario.backends.agents.listings import MemberEntry
 from swimnomad.scenario.backends.attach.docker import docker, save_log, undisturbed
 from swimnomad.scenario.backends.attach.firewall import NO_RULES, node_rules
-from swimnomad.scenario.backends.attach.fleet import AttachedFleet, each
+from swimnomad.scenario.backends.attach.fleet import AttachedFleet
 from swimnomad.scenario.backends.attach.helper import HELPER_LABEL, Helper, relay_sockets
 from swimnomad.scenario.backends.attach.helper_image import helper_image
 from swimnomad.scenario.backends.attach.ledger import KilledNode, in_use
 from swimnomad.scenario.backends.attach.node import AttachedNode
+from swimnomad.scenario.backends.attach.observed import each
 from swimnomad.scenario.backends.attach.project import ComposeContainer, inspect
 from swimnomad.scenario.files.config_values import last_value
 from swimnomad.scenario.logs.messages import host_of
@@ -174,7 +176,7 @@ class ContainerFleet(AttachedFleet):
         while self._stopped_helpers:
             self._stopped_helpers.pop().wait(REMOVE_TIME)
 
-    def bind(self, api: AgentApi, nursery: trio.Nursery) -> AttachedFleet:
+    def bind(self, api: AgentApi, nursery: trio.Nursery) -> Self:
         relay_sockets(self._route)
         return super().bind(api, nursery)
 

@@ -65,6 +65,11 @@ async def read_settings(
                 documents.append(parse_document(expanded(text, environment), Path(name), BLOCKS))
         except (OSError, OperationError, UsageError):  # The error may quote a secret.
             notes.append(f"Could not read the settings in {path}, so defaults were assumed.")
+    for text in re.findall(r" --?hcl[= ](.*?)(?= --?[a-z]|$)", line):  # Consul's inline settings
+        try:
+            documents.append(parse_document(text, Path("the -hcl flag.hcl"), BLOCKS))
+        except UsageError:
+            notes.append("Could not read the settings in -hcl, so defaults were assumed.")
     return [*documents, command]
 
 

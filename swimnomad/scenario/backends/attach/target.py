@@ -23,10 +23,11 @@ from swimnomad.live.cluster.state import state_home
 from swimnomad.scenario.backends.agents.interrupts import interrupts_deferred
 from swimnomad.scenario.backends.attach.containers import ContainerFleet
 from swimnomad.scenario.backends.attach.docker import check_engine, engine_address
-from swimnomad.scenario.backends.attach.fleet import AttachedFleet, each
+from swimnomad.scenario.backends.attach.fleet import AttachedFleet
 from swimnomad.scenario.backends.attach.ledger import Ledger
 from swimnomad.scenario.backends.attach.local import LocalFleet
 from swimnomad.scenario.backends.attach.node import AttachedNode
+from swimnomad.scenario.backends.attach.observed import each
 from swimnomad.scenario.backends.attach.project import by_node_name, find_project
 from swimnomad.scenario.backends.attach.settings import (
     ATTACHABLE,
@@ -236,13 +237,8 @@ async def _describe(fleet: AttachedFleet) -> AttachedCluster:
     if first.is_own and (why := await why_unwritable(first)):
         refusals["write"] = why
     product = first.program.definition
-    if (
-        product
-        and first.command
-        and PurePosixPath(first.command.split()[0]).name not in ATTACHABLE
-        and product is DSKIT
-    ):
-        notes.append(f"Assumed {product.title}'s defaults, since the nodes have -memberlist flags.")
+    if product is DSKIT and PurePosixPath(first.command.split()[0]).name not in ATTACHABLE:
+        notes.append(f"Assumed {DSKIT.title}'s defaults, since the nodes have -memberlist flags.")
     if hidden := next((one for one in nodes.values() if one.source.url != _api_of(one)), None):
         why = f"needs the HTTP API, which {hidden.name} does not offer without TLS or a token"
         refusals |= {word: why for word, kind in STEPS.items() if not kind.IS_UNIVERSAL}

@@ -78,8 +78,9 @@ class ComposeFleet(ContainerFleet):
         nodes = [AttachedNode(name, "", OWN_AGENT) for name in self._labels]
         for number, node in enumerate(nodes):
             node.container = f"{self._project.name}-{agent_of(number)}"
-            node.member, node.client = f"{node.name}.global", self._api.client
+            node.member = f"{node.name}.global"
         self.adopt(nodes, (await find_project(self._project.name))[1])
+        self.bind(self._api, self._nursery)
         await self._find_image()
         await wait_until_complete(self._labels, self._count_alive, self._introduce, READY_TIMEOUT)
         self._is_up = True

@@ -21,10 +21,9 @@ from swimnomad.live.hosts import isolation
 from swimnomad.live.hosts.cpu_groups import group_folder
 from swimnomad.live.hosts.network import TOOLS
 from swimnomad.scenario.backends.agents.api import AgentApi
-from swimnomad.scenario.backends.agents.backend import run_on_fleet
+from swimnomad.scenario.backends.agents.backend import AgentsBackend, run_on_fleet
 from swimnomad.scenario.backends.agents.interrupts import interrupts_deferred
 from swimnomad.scenario.backends.agents.kept_files import run_folder
-from swimnomad.scenario.backends.agents.program_backend import ProgramsBackend
 from swimnomad.scenario.backends.hosts.fleet import HostsFleet
 from swimnomad.scenario.backends.hosts.requirements import check_requirements
 from swimnomad.scenario.runtime.facts import Facts
@@ -38,7 +37,7 @@ log = logging.getLogger(__name__)
 MODULE = "swimnomad.scenario.backends.hosts.backend"
 
 
-class HostsBackend(ProgramsBackend):
+class HostsBackend(AgentsBackend):
     """Implements `Backend` on hosts, which also have cgroups."""
 
     async def limit_cpu(self, name: str, share: float) -> None:

@@ -20,10 +20,9 @@ from swimnomad.live.hosts.network import HostNetwork, processes_on
 from swimnomad.live.runtime.nurseries import plain_nursery
 from swimnomad.nomad.config.gossip_keys import encode_key
 from swimnomad.scenario.backends.agents.api import AgentApi
-from swimnomad.scenario.backends.agents.fleet import agent_settings, can_replay
+from swimnomad.scenario.backends.agents.fleet import Fleet, agent_settings, can_replay
 from swimnomad.scenario.backends.agents.kept_files import journals_in, node_folder, number_journal
 from swimnomad.scenario.backends.agents.listings import MemberEntry
-from swimnomad.scenario.backends.agents.program_fleet import ProgramFleet
 from swimnomad.scenario.backends.agents.program_node import ProgramFailed
 from swimnomad.scenario.backends.hosts.node import HostNode
 from swimnomad.scenario.products.launch import NodeSetup
@@ -36,7 +35,7 @@ START_TIME, START_TIME_EACH = 60.0, 3.0
 """Default seconds to wait for nodes to start: a base value, plus an amount per node."""
 
 
-class HostsFleet(ProgramFleet):
+class HostsFleet(Fleet):
     """A fleet with one network namespace per node. It runs inside `live.hosts.isolation`.
 
     Args:

@@ -48,6 +48,7 @@ RAFT_EFFECTS: Mapping[str, type[msgspec.Struct]] = {
     kind.__name__: kind for kind in typing.get_args(RaftEffect)
 }
 _BASES = (Event, Timer, DeferrableTimer, SerfTimer, MemberEvent, RaftEvent, _raft_timers.Timer)
+_ABSENT = (type(None), msgspec.UnsetType)
 _RAFT = "swimnomad.protocol.raft."
 _CORE = (
     "swimnomad.protocol.swim.",
@@ -115,7 +116,7 @@ def _read(value: Any, hint: Any) -> Any:  # noqa: ANN401 - see `read`
     if origin in (typing.Union, types.UnionType):
         if value is None:
             return None
-        named = {kind.__name__: kind for kind in arguments if kind is not type(None)}
+        named = {kind.__name__: kind for kind in arguments if kind not in _ABSENT}
         return read(value, named[value["type"]] if len(named) > 1 else next(iter(named.values())))
     if origin is typing.Literal:
         return value
@@ -153,7 +154,7 @@ def schema_of(hint: Any) -> Json:  # noqa: ANN401 - any annotation
     """Return the JSON Schema for a type annotation."""
     origin, arguments = typing.get_origin(hint), typing.get_args(hint)
     if origin in (typing.Union, types.UnionType):
-        return {"anyOf": [schema_of(one) for one in arguments]}
+        return {"anyOf": [schema_of(one) for one in arguments if one is not msgspec.UnsetType]}
     if origin is typing.Literal:
         return {"enum": list(arguments)}
     if origin is tuple:

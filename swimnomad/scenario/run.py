@@ -14,7 +14,6 @@ import msgspec
 
 from swimnomad.base.platforms import require_linux, require_unix
 from swimnomad.errors import OperationError, UsageError, error_text
-from swimnomad.scenario.deferred_hash import with_deferred_hash
 from swimnomad.scenario.files.loader import load_attached, load_scenario
 from swimnomad.scenario.programs import (
     as_configured,
@@ -64,8 +63,7 @@ def run_file(
         path: The scenario file.
         on: `sim`, `model`, `live`, `hosts` or `compose`.
         seed: Random seed. On real agents it determines only the random choices of steps.
-        journal_path: File for the journal on `sim`; None writes no file, and the first use of
-            `journal_sha256` then repeats the run.
+        journal_path: File for the journal on `sim`; None writes no file.
         program: On `hosts` or with `attach`, the product or the program file that the nodes run.
         allow_commands: Whether to run commands that the scenario or the program file names.
         attach: The cluster to use instead of `on`: `local`, or a Compose directory, file or
@@ -92,10 +90,8 @@ def run_file(
             scenario = load_attached(Path(path), target.describe(fleet))
             return run_scenario(scenario, seed, on=ATTACHED, fleet=fleet)
     scenario = load_scenario(Path(path), on, program=os.fspath(program))
-    run = partial(run_scenario, scenario, seed, on=on, allow_commands=allow_commands)
-    if on == "sim" and journal_path is None:
-        return with_deferred_hash(run(has_journal=False), run)
-    return run(journal_path=None if journal_path is None else Path(journal_path))
+    journal = None if journal_path is None else Path(journal_path)
+    return run_scenario(scenario, seed, on=on, journal_path=journal, allow_commands=allow_commands)
 
 
 def run_scenario(

@@ -122,9 +122,14 @@ class Runner:
                     await self._do_agenda()
                 if scenario.waits_for_effects:
                     await self._wait_for_effects()
-            except StepFailed:
-                pass  # Already recorded as a failure. The checks are still decided.
-            await self._finish()
+                await self._wait_for_checks()
+                lives = self._facts.lives.values()
+                has_faults = "paused" in lives or self._context.lasting.steps_in_force()
+                if scenario.waits_for_convergence and not has_faults:
+                    await self._wait_for_convergence()
+            except StepFailed:  # Already recorded as a failure. The checks are still decided.
+                await self._wait_for_checks()
+            await self._checker.finish(self._calm_since)
             result = await self._result()
             return msgspec.structs.replace(result, summary=self._summarize(result, is_over=True))
         finally:
@@ -455,18 +460,20 @@ class Runner:
         """Give peers time to react to the last step, then wait for convergence."""
         bound = self._scenario.cluster.bound(self._node_count())
         await self.wait_until(self._calm_since + bound.detection)
-        limit = self._calm_since + bound.total
+        await self._wait_for_convergence()
+
+    async def _wait_for_convergence(self) -> None:
+        limit = self._calm_since + self._scenario.cluster.bound(self._node_count()).total
         while self._converged_since() is None and self._backend.now < limit - EPSILON:
             await self.wait_until(min(self._backend.now + POLL, limit))
 
-    async def _finish(self) -> None:
-        """Wait for all timed checks to finish, then finalize the rest."""
+    async def _wait_for_checks(self) -> None:
+        """Wait until all timed checks are decided."""
         self._agenda.clear()
         if undecided := self._checker.undecided():
             self._progress(f"waiting for checks: {', '.join(dict.fromkeys(undecided))}")
         while self._checker.undecided():
             await self._pause(POLL)
-        await self._checker.finish(self._calm_since)
 
     def _fail_step(self, label: str, expected: str, measured: str) -> NoReturn:
         self._note_failure(label, expected, measured)

@@ -19,10 +19,14 @@ from swimnomad.protocol.serf.events import Member
 from swimnomad.protocol.serf.inputs import ForceLeave
 from swimnomad.protocol.serf.node import SerfNode
 from swimnomad.protocol.serf.snapshot import PoolSnapshot
+from swimnomad.protocol.swim.codecs import codecs
 from swimnomad.protocol.swim.core import Core
 from swimnomad.protocol.swim.effects import Event
 from swimnomad.protocol.swim.events import JoinFinished
 from swimnomad.protocol.swim.inputs import Join, JoinTarget, Leave
+from swimnomad.protocol.wire.encryption import NONCE_BYTES
+from swimnomad.protocol.wire.keyring import Keyring
+from swimnomad.protocol.wire.messages import PushPull
 from swimnomad.sim.collector import collected_rarely
 from swimnomad.sim.converged import converge
 from swimnomad.sim.host import Host
@@ -247,6 +251,16 @@ class SimCluster:
             if self.servers is not None:
                 self.servers.disk(name).wipe()
         self._boot(name, tuple(join))
+
+    def look_ahead(self, name: str, seeds: Sequence[str]) -> None:
+        """Send the empty push/pulls with which swimnomad's agent looks for real Nomad servers."""
+        host, serf = self.host(name), self._cores[name].serf
+        config = serf.config.swim
+        nonces = partial(bytes, NONCE_BYTES)
+        _, codec = codecs(config, serf.keyring or Keyring(), nonces, compression=config.compression)
+        request = codec.pack(PushPull(False, ()), dialer=True)
+        for seed in seeds:
+            host.send_aside(self.host(seed).address, request, config.probe_interval)
 
     def command(
         self,

@@ -57,6 +57,8 @@ DRIFT_MAX = 0.9
 DRIFT_INTERVAL_MIN = 0.001
 BACKLOG_MAX = 128
 """Size of the accept backlog of a paused process."""
+_ASIDE_STREAMS = 1 << 40
+"""A stream number that no core reaches."""
 
 Observer = Callable[[float, str, Event], None]
 """Event callback, given the time, node name and event. Must not call back into the world."""
@@ -399,6 +401,13 @@ class Host:
                     observer(now, self.name, effect.event)
             else:
                 self._carry_out_stream(effect)
+
+    def send_aside(self, to: Address, data: bytes, timeout: float) -> None:
+        """Send a request on a connection that the core does not know, so it ignores the reply."""
+        self._inbound += 1
+        stream = Stream(False, _ASIDE_STREAMS + self._inbound)
+        self._carry_out_stream(OpenStream(stream, to, data))
+        self._schedule.at(self._schedule.now + timeout, self._carry_out_stream, CloseStream(stream))
 
     def catch_up(self) -> None:
         """Report the timers that were withheld during a jump to the core."""

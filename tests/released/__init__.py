@@ -5,3 +5,4 @@ from pathlib import Path
 FIRST = Path(__file__).parent / "1"
 SECOND = Path(__file__).parent / "2"
 THIRD = Path(__file__).parent / "3"
+FOURTH = Path(__file__).parent / "4"

@@ -20,7 +20,7 @@ from swimnomad.live.storage.identity import client_ids
 from swimnomad.nomad.config.load import load_config
 from swimnomad.testing import local_cluster
 from tests.live.live_support import until
-from tests.released import FIRST, SECOND, THIRD
+from tests.released import FIRST, FOURTH, SECOND, THIRD
 
 LIMIT = 60.0
 
@@ -117,12 +117,12 @@ async def test_second_release_server_data_is_preserved(tmp_path: Path) -> None:
                     assert versions == list(range(version, -1, -1))
 
 
-async def assert_holds_third_release(
+async def assert_holds_jobs_and_tokens(
     http: AsyncClient, agent: LiveAgent, expected: dict[str, Any]
 ) -> None:
     for what in ("nodes", "jobs", "allocations"):
         await assert_holds(http, agent, what, [{"ID": one} for one in expected[what]])
-    expiry = {one["AccessorID"]: one["ExpirationTime"] for one in expected["tokens"]}
+    expiry = {one["AccessorID"]: one.get("ExpirationTime") for one in expected["tokens"]}
     now = datetime.now(UTC).isoformat()
     valid = {accessor for accessor, end in expiry.items() if end is None or end > now}
     tokens = await listed(http, agent, "acl/tokens", len(valid))
@@ -132,21 +132,27 @@ async def assert_holds_third_release(
 
 
 @pytest.mark.live
-async def test_third_release_server_data_is_preserved(tmp_path: Path) -> None:
-    expected = unpack(THIRD, tmp_path)
+@pytest.mark.parametrize(
+    ("release", "network"), [(THIRD, "127.0.98"), (FOURTH, "127.0.99")], ids=["3", "4"]
+)
+async def test_later_release_server_data_is_preserved(
+    release: Path, network: str, tmp_path: Path
+) -> None:
+    expected = unpack(release, tmp_path)
     settings = {"server.fake_jobs": True, "server.raft_protocol": 3}
     with trio.fail_after(LIMIT):
         async with (
             client_with(expected["management_token"]) as http,
-            servers(tmp_path, "127.0.98", settings) as agents,
+            servers(tmp_path, network, settings) as agents,
         ):
             for agent in agents:
-                await assert_holds_third_release(http, agent, expected)
+                await assert_holds_jobs_and_tokens(http, agent, expected)
 
 
 @pytest.mark.live
-async def test_third_release_backup_can_be_restored(tmp_path: Path) -> None:
-    expected, backup = unpack(THIRD, tmp_path), (THIRD / "backup.snap").read_bytes()
+@pytest.mark.parametrize("release", [THIRD, FOURTH], ids=["3", "4"])
+async def test_later_release_backup_can_be_restored(release: Path, tmp_path: Path) -> None:
+    expected, backup = unpack(release, tmp_path), (release / "backup.snap").read_bytes()
     with trio.fail_after(LIMIT):
         async with local_cluster(1, fake_jobs=True, acl={}) as cluster:
             agent = cluster["s1"]
@@ -154,13 +160,16 @@ async def test_third_release_backup_can_be_restored(tmp_path: Path) -> None:
                 answer = await http.put(f"{agent.http_url}/v1/operator/snapshot", content=backup)
                 assert answer.status_code == 200, answer.text
             async with client_with(expected["management_token"]) as http:
-                await assert_holds_third_release(http, agent, expected)
+                await assert_holds_jobs_and_tokens(http, agent, expected)
 
 
 @pytest.mark.parametrize(
     ("release", "node_id"),
-    [(FIRST, lambda nodes: nodes[0]["ID"]), (SECOND, itemgetter(0)), (THIRD, itemgetter(0))],
-    ids=["1", "2", "3"],
+    [
+        (FIRST, lambda nodes: nodes[0]["ID"]),
+        *((one, itemgetter(0)) for one in (SECOND, THIRD, FOURTH)),
+    ],
+    ids=list("1234"),
 )
 def test_client_identity_is_preserved(
     release: Path, node_id: Callable[[list[Any]], str], tmp_path: Path

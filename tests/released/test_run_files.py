@@ -14,7 +14,7 @@ import pytest
 from swimnomad.journal.replay import replay
 from swimnomad.tools.report.reader import read_record
 from tests.cli.cli_support import CommandLine
-from tests.released import FIRST, SECOND, THIRD
+from tests.released import FIRST, FOURTH, SECOND, THIRD
 from tests.tools.tune.formula_engine import FormulaEngine
 
 
@@ -34,8 +34,9 @@ def swimnomad(
         (FIRST / "raft-journal.jsonl.gz", [45, 117, 148, 177]),
         (SECOND / "raft-journal.jsonl.gz", [45, 117, 161, 192]),
         (THIRD / "raft-journal.jsonl.gz", [45, 117, 161, 192]),
+        (FOURTH / "raft-journal.jsonl.gz", [45, 117, 161, 192]),
     ],
-    ids=["1-gossip", "1-raft", "2-raft", "3-raft"],
+    ids=["1-gossip", "1-raft", "2-raft", "3-raft", "4-raft"],
 )
 def test_released_journal_replays_identically(
     swimnomad: CommandLine, journal: Path, counts: list[int]
@@ -45,6 +46,16 @@ def test_released_journal_replays_identically(
     assert [found[key] for key in ("inputs", "effects", "raft_inputs", "raft_effects")] == counts
     for node in ("node-2", "node-3"):
         assert swimnomad("replay", str(journal), "--node", node).status == 0
+
+
+@pytest.mark.parametrize("node", ["node-1", "node-2", "node-3"])
+def test_released_journal_with_product_and_raft_replays(swimnomad: CommandLine, node: str) -> None:
+    journal = FOURTH / "consul-journal.jsonl.gz"
+    found = swimnomad("replay", str(journal), "--node", node, "--json").json()
+    assert found["difference"] is None
+    assert found["raft_effects"] > 0
+    today = swimnomad("run", str(FOURTH / "consul.yaml"), "--seed", "7", "--json", "-").json()
+    assert lost_fields(FOURTH / "consul-result.json", today) == set()
 
 
 def test_first_release_raft_scenarios_replay() -> None:
@@ -71,7 +82,9 @@ def test_replay_mismatch_reports_line_and_release(
     assert f"written by swimnomad 0.1.0 at commit {commit}" in outcome.out
 
 
-@pytest.mark.parametrize(("release", "scenario"), [(SECOND, "leader-frozen"), (THIRD, "raft")])
+@pytest.mark.parametrize(
+    ("release", "scenario"), [(SECOND, "leader-frozen"), (THIRD, "raft"), (FOURTH, "raft")]
+)
 def test_released_record_loads_fully_and_renders(
     swimnomad: CommandLine, release: Path, scenario: str
 ) -> None:
@@ -103,7 +116,7 @@ def lost_fields(released: Path, today: object) -> set[str]:
 def test_run_output_keeps_released_fields(swimnomad: CommandLine) -> None:
     outcome = swimnomad("run", str(SECOND / "raft.yaml"), "--seed", "7", "--json", "-")
     assert outcome.status == 0, outcome
-    for release in (FIRST, SECOND, THIRD):
+    for release in (FIRST, SECOND, THIRD, FOURTH):
         assert lost_fields(release / "result.json", outcome.json()) == set()
 
 
@@ -121,16 +134,22 @@ def test_files_written_by_diagnose_and_measure_still_run(swimnomad: CommandLine)
     assert swimnomad("run", "stalls.yaml").status == 0
 
 
+@pytest.mark.parametrize("name", ["incident.yaml", "probed.yaml"])
+def test_files_written_by_fourth_release_still_run(swimnomad: CommandLine, name: str) -> None:
+    assert swimnomad("run", str(FOURTH / name), "--json", "-").json()["passed"]
+
+
 def test_diagnose_output_keeps_released_fields(swimnomad: CommandLine) -> None:
     logs = THIRD.parents[1] / "tools" / "diagnose" / "incidents" / "consul-freeze-debug.tar.gz"
     today = swimnomad("diagnose", str(logs), "--scenario", "incident.yaml", "--json", "-").json()
-    assert lost_fields(THIRD / "diagnose.json", today) == set()
+    for release in (THIRD, FOURTH):
+        assert lost_fields(release / "diagnose.json", today) == set()
 
 
 def test_sweep_output_keeps_released_fields_and_columns(swimnomad: CommandLine) -> None:
     grid = ("--set", "cluster.overrides.probe_interval=500ms,1s", "--seeds", "1..3", "--jobs", "1")
     outcome = swimnomad("sweep", "kill-one", *grid, "--json", "-", "--csv", "sweep.csv")
-    for release in (SECOND, THIRD):
+    for release in (SECOND, THIRD, FOURTH):
         assert lost_fields(release / "sweep.json", outcome.json()) == set()
         released, today = (
             set(file.read_text().splitlines()[0].split(","))
@@ -149,5 +168,5 @@ def test_tune_output_keeps_released_fields(
     network = ("--latency", "1ms", "--loss", "0.3%")
     targets = ("--detect-within", "15s", "--false-verdicts", "1/month")
     outcome = swimnomad("tune", "--members", "3", *network, *targets, "--json", "-")
-    for release in (SECOND, THIRD):
+    for release in (SECOND, THIRD, FOURTH):
         assert lost_fields(release / "tune.json", outcome.json()) == set()

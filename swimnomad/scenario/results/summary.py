@@ -282,6 +282,8 @@ class Summary:
         if count := self.result.failed_members:
             names = self.facts.failed_members()
             who = self._members(names) if names else plural(count, "member")
+            if self.converged_since is None and not set(names).isdisjoint(self.facts.running):
+                return  # `_convergence` has listed these views.
             if self.scenario.cluster.definition.serf:
                 yield f"{who} {'is' if count == 1 else 'are'} still listed as failed"
             else:

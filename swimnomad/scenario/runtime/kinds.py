@@ -348,6 +348,14 @@ class Scenario(Setup, frozen=True):
         counts_flaps = any(one.word == "flaps" for one in self.expect)
         return not (self.duration or self.exact_timing) and (counts_flaps or not self.expect)
 
+    @property
+    def waits_for_convergence(self) -> bool:
+        """Whether the run may continue after its checks, because none is about the final state."""
+        return not (self.duration or self.exact_timing) and all(
+            one.always or one.args.KIND == "count" or (one.at, one.within) != (None, None)
+            for one in self.expect
+        )
+
 
 class Survey:
     """The state of a scenario's validation: what the file has defined so far."""

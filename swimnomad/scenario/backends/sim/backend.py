@@ -16,9 +16,7 @@ from swimnomad.errors import OperationError, UsageError
 from swimnomad.journal.writer import Journal
 from swimnomad.live.hosts.cpu_groups import quota_of
 from swimnomad.nomad.gossip.gossip_view import Checksums
-from swimnomad.protocol.serf.events import (
-    Outcome,
-)
+from swimnomad.protocol.serf.events import Outcome
 from swimnomad.protocol.serf.inputs import (
     ChangeKeys,
     ForceLeave,
@@ -55,13 +53,7 @@ from swimnomad.scenario.runtime.observer import StartedConverged, ignore
 from swimnomad.scenario.runtime.tokens import Then, TokenRequest
 from swimnomad.scenario.spec.cluster import DiskCrash, NetworkSpec, NodeSettings, ScenarioCluster
 from swimnomad.scenario.spec.wiring import default_link, links_of, sites_in_turn
-from swimnomad.sim.cluster import (
-    BOOT_SPACING,
-    CoreFactory,
-    GossipCore,
-    NodeSpec,
-    SimCluster,
-)
+from swimnomad.sim.cluster import BOOT_SPACING, CoreFactory, GossipCore, NodeSpec, SimCluster
 from swimnomad.sim.converged import converge
 from swimnomad.sim.host import Host
 from swimnomad.sim.idle import IdleSkipper
@@ -272,6 +264,9 @@ class SimBackend(Backend):
         spec = self._cores.configure(name, settings, before.region, before.expect)
         self.cluster.specs[name] = spec
         self.cluster.restart(name, same_data=same_data, new_address=new_address, join=join)
+        has_raft_peers = same_data and self.cluster.server(name) is not None
+        if self._spec.definition.name == "swimnomad" and not has_raft_peers:
+            self.cluster.look_ahead(name, join)
 
     async def join(self, names: Sequence[str], to: Sequence[str]) -> None:
         targets = self.cluster.join_targets(to)

@@ -9,7 +9,7 @@ from __future__ import annotations
 import math
 import random
 from collections.abc import Callable, Collection, Sequence
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from functools import partial
 from typing import TYPE_CHECKING, NoReturn
 
@@ -114,7 +114,9 @@ class Runner:
             await self.open()
             try:
                 for number, step in enumerate(scenario.steps, 1):
-                    await self.do(step, f"step {number}", str(number))
+                    # A script may catch the failure of a step, and continue.
+                    with suppress(StepFailed) if scenario.exact_timing else nullcontext():
+                        await self.do(step, f"step {number}", str(number))
                 await self.wait_until(self._origin + scenario.duration)
                 while self._agenda.next_time < math.inf and not scenario.exact_timing:
                     await self.wait_until(self._agenda.next_time)

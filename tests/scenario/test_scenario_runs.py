@@ -101,11 +101,11 @@ def test_persistently_wrong_views_never_converge(lab: Lab) -> None:
     result = lab.run("""
 cluster: {nodes: 3, profile: local, start: converged}
 steps:
-  - {after: 1s, kill: node-3}
-expect:
-  - false-positives: 0
+  - {after: 1s, partition: node-3}
+duration: 60s
 """)
     assert result.convergence_s is None
+    assert "Membership did not converge" in result.summary[-1]
 
 
 def test_failed_check_fails_the_run_and_reports_the_measurement(lab: Lab) -> None:

@@ -57,7 +57,9 @@ class Summary:
         flaps = [flap for flap in self.result.flap_episodes if not flap.across_partition]
         done = describe_steps(self.scenario, self._shown_steps(), self.result, self.now)
         if self.has_failed_step and self.is_over:
-            done += "; a step failed, so the run ended early"
+            done += "; a step failed" + (
+                "" if self.scenario.exact_timing else ", so the run ended early"
+            )
         failures = [*self._kills(), *self._partitions()]
         if flaps:
             parts = [[describe_flaps(flaps, self._name)], [done], failures]
@@ -224,7 +226,10 @@ class Summary:
     def _convergence(self) -> str:
         since, facts = self.converged_since, self.facts
         if since is None:
-            text = "did not converge" if self.is_over else "has not converged yet"
+            last = max((time for time, _ in self._changes() if time <= self.now), default=0.0)
+            is_early = self.now - last < self.scenario.cluster.bound(self.result.nodes).detection
+            text = "had not converged yet when the run ended" if is_early else "did not converge"
+            text = text if self.is_over else "has not converged yet"
             views = wrong_views(facts.converged, facts)
             return f"membership {text}: {views}" if views else f"membership {text}"
         # A paused node has no correct status, so it does not count against convergence.

@@ -11,6 +11,7 @@ across a partition is expected, and is listed separately.
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 
@@ -65,7 +66,7 @@ class FlapEpisode:
             first_observer=self.first_observer,
             fault=None if fault is None else fault.word,
             fault_node=self.blame.node,
-            fault_start_s=None if fault is None else round(fault.start, 6),
+            fault_start_s=round(fault.start, 6) if fault and fault.start > -math.inf else None,
             fault_had_ended=fault is not None and fault.end <= self.start,
             across_partition=self.blame.across_partition,
         )

@@ -21,6 +21,7 @@ from swimnomad.scenario.runtime.step_context import StepContext
 from swimnomad.scenario.runtime.tokens import ANSWER_TIME, Workload
 from swimnomad.scenario.spec.cluster import Targets
 from swimnomad.scenario.spec.problem import Problem, Problems
+from swimnomad.scenario.spec.prose import plural
 from swimnomad.scenario.spec.quantities import Duration
 from swimnomad.scenario.spec.targets import is_random
 
@@ -171,7 +172,7 @@ class WriteStep(StepKind, frozen=True, tag="write", rename=_write_key):
 
     def text(self, who: str) -> str:
         source = f" from {', '.join(self.source)}" if self.source else ""
-        return f"send {self.rate} client requests per second{source}"
+        return f"send {plural(self.rate, 'client request')} per second{source}"
 
     async def do(self, run: StepContext, place: str) -> tuple[str, ...]:
         """Schedule all requests. Each one's kind and server are picked when it is due."""

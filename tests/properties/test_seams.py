@@ -1,0 +1,107 @@
+"""Whatever one command writes for a random scenario, the next command reads.
+
+`SEAMS_EXAMPLES=2000 pytest -n 2 tests/properties/test_seams.py` runs more seeds.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import pickle
+import re
+from contextlib import suppress
+from pathlib import Path
+
+import msgspec
+import pytest
+
+from swimnomad import Simulation
+from swimnomad.errors import UsageError
+from swimnomad.scenario.run import run_file
+from swimnomad.scenario.runtime.result import Result
+from swimnomad.tools.scripting.simulation import ExpectationFailed
+from tests.cli.cli_support import CommandLine
+from tests.properties.schema_scenarios import random_scenario
+
+SEEDS = range(int(os.environ.get("SEAMS_EXAMPLES", "12")))
+UNTIMED = {"wall_seconds": 0}
+
+
+@pytest.fixture
+def swimnomad(capsys, monkeypatch, tmp_path):
+    monkeypatch.chdir(tmp_path)
+    return CommandLine(capsys, monkeypatch)
+
+
+@pytest.mark.parametrize("seed", SEEDS)
+def test_commands_read_each_others_output(swimnomad, seed):
+    document = random_scenario(seed)
+    Path("case.yaml").write_text(json.dumps(document))
+    outcome = swimnomad("run", "case.yaml", "--report", "out", "--logs", "logs", "--json", "-")
+    assert outcome.status in (0, 1), (document, outcome.err)
+    result = run_file("case.yaml")
+    assert outcome.json() | UNTIMED == json.loads(msgspec.json.encode(result)) | UNTIMED
+    check_plain_data(result)
+    check_summary(result)
+    check_replay(swimnomad)
+    assert swimnomad("report", "out/record.jsonl", "-o", "page.html").status == 0
+    check_diagnosis(swimnomad)
+    check_saved_simulation(document)
+
+
+def check_plain_data(result):
+    fields = msgspec.structs.asdict(result)
+    assert type(fields["journal_sha256"]) is str
+    assert Result(**fields) == pickle.loads(pickle.dumps(result)) == result
+    assert msgspec.convert(json.loads(msgspec.json.encode(fields)), Result) == result
+
+
+def check_summary(result):
+    text = " ".join(result.summary).lower()
+
+    def says(pattern):
+        return re.search(pattern, text) is not None
+
+    assert says("did not converge|had not converged") == (result.convergence_s is None), text
+    assert says(r"no (live )?node was marked failed") == (result.flaps == 0), text
+    assert not (says(r"no node was marked failed[.;]") and result.detection.count), text
+    assert not (says("no peer detected") and result.detection.count), text
+    assert not (says("no leader was elected") and result.leader_changes), text
+    assert not (says("took over from") and not result.leader_changes), text
+    assert not (says("still listed as failed|as dead") and not result.failed_members), text
+    assert not (says("refuted (in time|the suspicion)") and not result.close_calls), text
+
+
+def check_replay(swimnomad):
+    journal = next(Path("out").glob("journal*"))
+    lines = map(json.loads, journal.read_text().splitlines())
+    boots = {line["node"]: line["recipe"] for line in lines if line.get("fault") == "boot"}
+    assert boots
+    for node in boots:
+        outcome = swimnomad("replay", str(journal), "--node", node)
+        assert outcome.status == 0, outcome
+
+
+def check_diagnosis(swimnomad):
+    outcome = swimnomad("diagnose", "logs", "--scenario", "incident.yaml", "--json", "-")
+    assert outcome.status == 0, outcome
+    if Path("incident.yaml").exists():
+        outcome = swimnomad("run", "incident.yaml")
+        assert outcome.status in (0, 1), outcome
+
+
+def check_saved_simulation(document):
+    given = {key: value for key, value in document["cluster"].items() if value not in (None, {})}
+    cluster = {key.replace("-", "_"): value for key, value in given.items()}
+    sim = Simulation(
+        network=document["network"], skip_idle=document.get("skip-idle", False), **cluster
+    )
+    for step in document["steps"]:
+        with suppress(UsageError, ExpectationFailed):
+            sim._step(step)  # The public methods take the same mapping as keyword arguments.
+        with suppress(ExpectationFailed):
+            sim.run("3s")
+    sim.save("simulation.yaml")
+    live, saved = sim.result(), run_file("simulation.yaml")
+    for field in ("cluster_seconds", "detection", "flap_episodes", "messages", "bytes", "passed"):
+        assert getattr(saved, field) == getattr(live, field), field

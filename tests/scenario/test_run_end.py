@@ -1,0 +1,87 @@
+"""When a run ends, and what its result then says."""
+
+import json
+
+import msgspec
+import pytest
+
+from swimnomad import Simulation
+from swimnomad.scenario.files.loader import load_text
+from swimnomad.scenario.run import run_file, run_scenario
+from swimnomad.scenario.runtime.result import Result
+from swimnomad.tools.scripting.simulation import ExpectationFailed
+
+ENDS_AT_RESTART = """
+cluster: {nodes: 3, product: weaviate, raft: true}
+steps:
+  - {after: leader, kill: {target: node-1, for: 50s}, id: crash}
+expect:
+  - {leader: , within: 20s, of: crash}
+"""
+
+
+def run(text):
+    return run_scenario(load_text(text))
+
+
+def test_run_continues_until_peers_have_seen_the_last_restart():
+    result = run(ENDS_AT_RESTART)
+    assert result.passed
+    assert result.convergence_s > 0
+    assert result.failed_members == 0
+    assert any(one.endswith("after the restart.") for one in result.summary)
+
+
+def test_check_of_the_final_state_is_not_postponed():
+    result = run(ENDS_AT_RESTART + "  - status: {of: node-1, as: failed, seen-by: node-2}")
+    assert result.passed
+    summary = " ".join(result.summary)
+    assert (
+        "had not converged yet when the run ended: node-2, node-3 list node-1 as failed" in summary
+    )
+    assert "removed" not in summary
+
+
+def test_run_does_not_wait_for_convergence_during_a_partition():
+    text = "steps: {after: converged, partition: node-1}\n"
+    result = run(text + "expect: {status: {of: node-1, as: failed, seen-by: node-2}, within: 60s}")
+    assert result.cluster_seconds < result.checks[0].after_s + 2
+
+
+def test_flaps_under_permanent_loss_survive_json():
+    result = run("cluster: {nodes: 4}\nnetwork: {loss: 60%}\nduration: 60s")
+    assert {one.fault for one in result.flap_episodes} == {"network-loss"}
+    assert msgspec.json.decode(msgspec.json.encode(result), type=Result) == result
+
+
+def test_saved_simulation_continues_after_a_caught_failure(tmp_path):
+    sim = Simulation(3)
+    sim.partition("node-1")
+    with pytest.raises(ExpectationFailed):
+        sim.join("node-1", to="node-2")
+    sim.kill("node-3")
+    sim.run("20s")
+    sim.save(tmp_path / "saved.yaml")
+    saved = run_file(tmp_path / "saved.yaml")
+    assert (saved.cluster_seconds, saved.bytes) == (
+        sim.result().cluster_seconds,
+        sim.result().bytes,
+    )
+
+
+@pytest.mark.parametrize(
+    ("cluster", "data", "looks"),
+    [
+        ("", "same", 3),
+        ("raft: true", "same", 0),
+        ("raft: true", "empty", 3),
+        ("product: nomad", "same", 0),
+    ],
+)
+def test_restarted_own_agent_asks_its_seeds_for_their_members(cluster, data, looks, tmp_path):
+    steps = f"[{{at: 10s, kill: node-5}}, {{at: 11s, restart: {{target: node-5, data: {data}}}}}]"
+    scenario = load_text(f"cluster: {{{cluster}}}\nsteps: {steps}\nduration: 12s")
+    run_scenario(scenario, journal_path=tmp_path / "journal")
+    lines = map(json.loads, (tmp_path / "journal").read_text().splitlines())
+    streams = {one.get("stream", "") for one in lines if one.get("node") == "node-5"}
+    assert sum(one.startswith("out-") and int(one[4:]) > 1 << 40 for one in streams) == looks

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import re
 import signal
 
@@ -73,3 +74,34 @@ def test_lab_kills_a_real_nomad_server_and_restarts_it_at_the_end(tmp_path):
                 output = lab.communicate(timeout=120)[0]
         assert lab.returncode == 0, output
         assert project.state() == before
+
+
+@pytest.mark.needs("consul")
+def test_consul_with_enforced_acls_and_inline_settings(tmp_path):
+    token = "5b1e9d3c-0000-4000-8000-000000000001"
+    acl = f'acl {{ enabled = true default_policy = "deny" tokens {{ master = "{token}" }} }}'
+    command = ["agent", "-server", "-bootstrap-expect=3", "-data-dir=/tmp/data", "-retry-join=a"]
+    command += ["-retry-interval=1s", "-hcl", acl, "-hcl", "gossip_lan { suspicion_mult = 3 }"]
+    service = {
+        "image": "${CONSUL_IMAGE}",
+        "command": command,
+        "environment": ["CHECKPOINT_DISABLE=1"],
+    }
+    text = f"services: {json.dumps(dict.fromkeys('abc', service))}\n{NO_ROUTE_OUT}"
+    with project_up(tmp_path, text=text) as project:
+        scenario = project.scenario("""
+            steps:
+              - {after: converged, leave: c, id: leave}
+              - {after: {status: {of: c, as: left}}, restart: c}
+            expect: {converged: , within: bound}
+        """)
+        project.environment["CONSUL_HTTP_TOKEN"] = token
+        project.wait_until_healthy(3, has_leader=True)
+        before = project.state()
+        output = project.run("run", scenario, "--report", "out")
+        assert "suspicion_mult = 3" in output
+        assert project.state() == before
+        files = [one for one in (tmp_path / "out").rglob("*") if one.is_file()]
+        assert not any(token in text for text in (output, *(one.read_text() for one in files)))
+        del project.environment["CONSUL_HTTP_TOKEN"]
+        assert "needs the HTTP API" in project.run("run", scenario, status=2)

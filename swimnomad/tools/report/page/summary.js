@@ -27,7 +27,7 @@ export function figures(run, flaps, episodes) {
   return [
     ["Flaps", result?.flaps ?? flaps.filter((one) => !one.isAcrossPartition).length],
     ["False positives", result?.false_positives],
-    ["Close calls", result?.close_calls ?? calls],
+    ["Close calls", result?.close_calls ?? (result && !calls ? null : calls)],
     ["Leader changes", result?.leader_changes],
     ["Longest without a leader", time(result?.leaderless_s)],
     ["Longest write outage", time(result?.write_outage_s)],

@@ -8,6 +8,7 @@ from typing import NamedTuple
 
 import msgspec
 
+from swimnomad.base.redaction import REDACTED
 from swimnomad.errors import UsageError
 
 PORT_MAX = 65_535
@@ -35,7 +36,7 @@ class Redacted(Value, frozen=True):
 
 def _shown(name: str, value: object) -> str:
     if isinstance(value, str) and value and name.endswith(SECRET_NAMES):
-        return "<redacted>"
+        return REDACTED
     if isinstance(value, dict):  # For example, settings keyed by path.
         return "{" + ", ".join(f"{key!r}: {_shown(str(key), value[key])}" for key in value) + "}"
     return repr(value)

@@ -41,6 +41,7 @@ def command(*, agent: AgentClient, as_json: bool, level: str, server_id: str, no
     Runs until you press Ctrl-C. With --json, each line is a JSON object. If the agent logs faster
     than the output is read, a line reports how much was dropped.
     """
+    from swimnomad.base.redaction import redact
     from swimnomad.base.texts import printable
     from swimnomad.cli.common.output import escape_json
 
@@ -58,7 +59,7 @@ def command(*, agent: AgentClient, as_json: bool, level: str, server_id: str, no
     try:
         decode = codecs.getincrementaldecoder("utf-8")("replace").decode
         for data in agent.log("/v1/agent/monitor", params):
-            text = decode(data)
+            text = redact(decode(data))
             text = escape_json(text) if as_json else text
             click.echo(printable(text, keep="\n\t"), nl=False)
     except KeyboardInterrupt:

@@ -1,4 +1,4 @@
-"""Tails a log file, escaping its lines for safe display in a terminal."""
+"""Tails a log file, masking and escaping its lines for display in a terminal."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ from pathlib import Path
 from types import TracebackType
 from typing import Self
 
+from swimnomad.base.redaction import redact
 from swimnomad.base.texts import printable
 
 _BLOCK_BYTES = 64 * 1024
@@ -87,4 +88,4 @@ def last_lines(path: Path, count: int) -> list[str]:
 
 
 def _readable(line: bytes) -> str:
-    return printable(line.removesuffix(b"\r").decode("utf-8", "backslashreplace"), keep="\t")
+    return printable(redact(line.removesuffix(b"\r").decode("utf-8", "backslashreplace")), "\t")

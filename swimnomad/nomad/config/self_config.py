@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from swimnomad.base.durations import duration_text
+from swimnomad.base.redaction import REDACTED
 from swimnomad.nomad.config.agent import AgentConfig, Service
 from swimnomad.nomad.config.blocks import ServerJoin
 from swimnomad.nomad.config.keys import Block, Key, KeyKind
@@ -16,7 +17,6 @@ from swimnomad.nomad.config.tags import NOMAD_VERSION
 
 Json = dict[str, object]
 
-REDACTED = "<redacted>"
 
 _SERVICES: dict[str, Service] = {"HTTP": "http", "RPC": "rpc", "Serf": "serf"}
 

@@ -11,8 +11,8 @@ import ipaddress
 from collections.abc import Mapping
 
 from swimnomad.base.names import Value
+from swimnomad.base.redaction import REDACTED
 from swimnomad.nomad.api.agents import DiskUse, HostData
-from swimnomad.nomad.config.self_config import REDACTED
 
 SKIPPED_FILE_SYSTEMS = frozenset(
     [
@@ -37,17 +37,8 @@ SKIPPED_FILE_SYSTEMS = frozenset(
 )
 """File system types that are not disks. Querying their size could trigger an automount."""
 
-_SECRET_NAMES = frozenset(
-    [
-        "CONSUL_TOKEN",
-        "CONSUL_HTTP_TOKEN",
-        "VAULT_TOKEN",
-        "AWS_ACCESS_KEY_ID",
-        "AWS_SECRET_ACCESS_KEY",
-        "AWS_SESSION_TOKEN",
-        "GOOGLE_APPLICATION_CREDENTIALS",
-    ]
-)
+_SECRET_NAMES = ("AWS_ACCESS_KEY_ID", "GOOGLE_APPLICATION_CREDENTIALS")
+"""The variables that Nomad redacts although their names contain neither TOKEN nor SECRET."""
 _MIB = 1024 * 1024
 
 

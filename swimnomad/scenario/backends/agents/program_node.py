@@ -12,6 +12,7 @@ from urllib.parse import quote
 import httpx
 import trio  # noqa: TID251 - real programs run in real time
 
+from swimnomad.base.redaction import redact
 from swimnomad.base.texts import printable
 from swimnomad.errors import MalformedMessage, OperationError
 from swimnomad.live.cluster.http_probe import NoAnswer
@@ -254,7 +255,7 @@ class ProgramNode(ABC):
 
     def error(self, problem: str) -> ProgramFailed:
         """Return an error about the program, with the end of its log."""
-        lines = [line.strip()[:TAIL_WIDTH] for line in self._last_lines() if line.strip()]
+        lines = [redact(line.strip())[:TAIL_WIDTH] for line in self._last_lines() if line.strip()]
         tail = "".join(f"\n    {line}" for line in lines)
         text = printable(f"{self.name}: {self.program.title} {problem}")
         ending = f"The end of its log:{tail}" if lines else "Its log is empty."

@@ -9,6 +9,7 @@ from typing import Final
 
 import msgspec
 
+from swimnomad.base.redaction import redact
 from swimnomad.errors import UsageError
 from swimnomad.scenario.logs.kinds import GOSSIP_KINDS
 from swimnomad.scenario.logs.lines import ParsedLine, parse_line, without_colours
@@ -147,7 +148,7 @@ class Collector:
 
     def _visit(self, raw: str, number: int, run: int) -> None:
         # Text copied from a web page may have no-break spaces.
-        raw = without_colours(raw).replace("\xa0", " ").strip()
+        raw = redact(without_colours(raw).replace("\xa0", " ").strip())
         if not raw:
             return
         if raw.endswith("<==") and (section := _SECTION.search(raw)):

@@ -1,0 +1,49 @@
+"""Masks secrets in text from logs and configuration files, on a best-effort basis.
+
+Every repetition is bounded or is never rescanned, so the time is linear in the length of the text.
+"""
+
+from __future__ import annotations
+
+import re
+
+REDACTED = "<redacted>"
+
+_WORDS = ("pass", "token", "secret", "credential", "encrypt", "auth", "key", "bearer")
+_NAMED = re.compile(
+    r"""(?:
+      (?: (?P<password>pass(?:word|wd|phrase)) | token | secret(?:[_-]?id)? | credentials?
+        | encrypt | auth(?:orization)? | (?:api|access|account|secret|private|encrypt)[_-]?key )
+      (?: (?:\\*+["'])?+ [ \t]*+ [=:] [ \t]*+ \[?+ (?P<escape>\\*+) (?P<quote>["']) (?![,}\s])
+        | (?: [ \t]++ = [ \t]*+ | = | :\[?+ (?!\d{1,5}\b) )          # not HOST:PORT
+        | (?(password) (?: :[ \t]++ | (?<=-password)[ ] )
+          | :[ \t]++ (?=basic[ ]|[a-z]*+[\d_@*+/=-]) (?!\d{1,5}\b) ) # not "bad token: timeout"
+        | [ \t]++ \\*+ ["']?+ (?=[\w+/.-]{20}) (?=[^\s\d]{0,40}\d) ) # a flag, or a sentence
+      (?:(?:basic|bearer)[ ])?+ (?!true\b|false\b|null\b|(?(quote)$|[{\[]))
+    | (?: key (?:\\*+["'])?+ [ \t=:]++ (?:\\*+["'])?+ | bearer[ ] )
+      (?=[\w+/.-]{20}) (?=[\w+/.-]{0,40}(?-i:[A-Z\d]))               # not key=collectors/ring
+    ) (?P<secret>(?(quote)
+        (?: (?P=escape)\\++["'] | \\++(?!["']) | (?!(?P=quote))[^"\\\n] )++
+      | (?: (?! &\w{1,40}= | [,;:)}\]]{1,4}(?![^\s"'\\]) ) [^\s"'\\] )++ ))
+    """,
+    re.VERBOSE | re.IGNORECASE,
+)
+"""A value that follows a secret's name, in logfmt, JSON, HCL, YAML, a URL, a header or a flag."""
+_USER = re.compile(r'://(?P<secret>(?:[^\s"/:\[]*+:(?!\d++[^\w@])[^\s"@]{1,256}+)?[^\s"/,]*)(?=@)')
+"""The credentials in a URL. The password may contain slashes, as those of S3 do."""
+_KEY = re.compile(r"(?<![\w+/])(?P<secret>[A-Za-z\d+/]{22}==|[A-Za-z\d+/]{43}=)(?![\w=])")
+"""16 or 32 bytes in Base64, such as a gossip key."""
+_PADDING = re.compile(r"=(?<=[A-Za-z\d+/]{22}=)")
+
+
+def redact(text: str) -> str:
+    """Mask tokens, keys, passwords and the credentials in URLs. Call this before truncating."""
+    text = _USER.sub(_masked, text)
+    # The two conditions spare most log lines the slow patterns.
+    if any(map(text.lower().__contains__, _WORDS)):
+        text = _NAMED.sub(_masked, text)
+    return _KEY.sub(_masked, text) if _PADDING.search(text) else text
+
+
+def _masked(found: re.Match[str]) -> str:
+    return found[0].removesuffix(found["secret"]) + REDACTED

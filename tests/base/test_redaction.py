@@ -1,0 +1,128 @@
+"""Masking of secrets in log lines and configuration text."""
+
+from __future__ import annotations
+
+import json
+import time
+
+import pytest
+
+from reproduce.diagnosis.recorded import DIRECTORY, MIXED, recorded_incidents
+from swimnomad.base.redaction import REDACTED, redact
+
+TOKEN = "00000000-1111-2222-3333-444444444444"
+KEY = "EXAMPLEEXAMPLEEXAMPLEEXAMPLEEXAMPLEEXAMPLEA="
+SECRETS = [
+    ("url=/v1/kv/app?token=§ from=10.0.0.9:5555", TOKEN),
+    ("url=/v1/kv/app?token=§&stale=1", TOKEN),
+    ("failed (token=§), retrying", "abc"),
+    ('error="bad request: token=§"', "abc"),
+    ('Failed to install key: key=§ error="timeout"', KEY),
+    ("key=§", "EXAMPLE+EXAMPLE/EXAMPLE1EXAMPLEA"),
+    ("Successfully installed §.", KEY),
+    ("expected true or false, got '§'", "EXAMPLEEXAMPLEEXAMPLEA=="),
+    ("url=https://§@vault.example.com:8200", "admin:example-password"),
+    ("url=https://§@vault.example.com/a", "admin:p@ss"),
+    ("s3://§@eu-west-1/bucket", "EXAMPLE:ab/cd+ef"),
+    ("redis://§@cache:6379", ":1234"),
+    ("https://§@example.com/repo.git", "example-token"),
+    ("http://a:1,http://§@b:2", "user:word"),
+    ("password=§ user=admin", "a&b,c;d"),
+    ('password="§" user=admin', 'two \\" words'),
+    ("password = '§'", "two words"),
+    ('password="§', "cut off"),
+    ("password: §", "swordfish"),
+    ("password=§", "1234"),
+    ("login --password § --user admin", "swordfish"),
+    ('password="§"', "{braces}"),
+    ("      secretAccessKey: §", "*example-password"),
+    ("provider=aws secret_access_key=§ tag_key=role", "ab/cd"),
+    ("CONSUL_HTTP_TOKEN=§", TOKEN),
+    ("X-Consul-Token: §", "abcdefab-1111-2222-3333-444444444444"),
+    ("map[X-Nomad-Token:[§]]", TOKEN),
+    ("{AccessorID:a SecretID:§ Name:b}", TOKEN),
+    ('{"SecretID": "§", "Name": "b"}', TOKEN),
+    ('{"X-Vault-Token":["§"]}', "hvs.example"),
+    ('{"log":"login password=\\"§\\" failed"}', "two words"),
+    ('{"log":"{\\"api_key\\":\\"§\\"}"}', "abc"),
+    ("Authorization: Bearer §", "eyJhbGciOiJIUzI1NiJ9.e30.abc"),
+    ("Authorization: Basic §", "YTpi"),
+    ("consul members -token § -wan", TOKEN),
+    ("serf agent -encrypt §", "EXAMPLE+EXAMPLE/EXAMPLE1EXAMPLEA"),
+    ('token "§" has expired', TOKEN),
+]
+
+
+@pytest.mark.parametrize(("form", "secret"), SECRETS)
+def test_only_the_secret_is_masked(form, secret):
+    masked = form.replace("§", REDACTED)
+    assert redact(form.replace("§", secret)) == masked
+    assert redact(masked) == masked
+
+
+@pytest.mark.parametrize(("form", "secret"), SECRETS)
+def test_json_line_stays_valid(form, secret):
+    line = json.dumps({"msg": form.replace("§", secret), "level": "warn"})
+    assert json.loads(redact(line)) == {"msg": form.replace("§", REDACTED), "level": "warn"}
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        "vault: cannot renew token: connection refused",
+        "failed to read token: EOF",
+        "cannot create token: 403 (Permission denied)",
+        'msg="notify queue full, dropping message" key=collectors/ring',
+        "provider=aws tag_key=role tag_value=server",
+        "Encrypt: Gossip: false, TLS-Outgoing: false",
+        "encrypt=true tokens=128 token= next=1",
+        "serf: EventMemberJoin: vault-token 10.0.0.1",
+        "dial tcp my-secret:7946: i/o timeout",
+        "Failed to resolve loki-auth:7946: no such host",
+        "GET http://10.0.0.1:8500/v1/kv/admin@example.com",
+        "GET http://[::1]:8500/v1/kv/admin@example.com",
+        "pulling https://example.com/loki@sha256:0123",
+        '{"url":"/v1/kv?token=","level":"warn"}',
+        '{"token":null,"auth":{"kind":"none"},"secret":5}',
+        f"Node {TOKEN} has a conflicting ID",
+    ],
+)
+def test_ordinary_line_is_unchanged(line):
+    assert redact(line) == line
+
+
+def test_unterminated_quote_masks_only_its_own_line():
+    assert redact('token="abc\nnext') == f'token="{REDACTED}\nnext'
+
+
+@pytest.mark.parametrize("directory", [DIRECTORY, MIXED], ids=["plain", "mixed"])
+def test_recorded_logs_are_unchanged(directory):
+    for incident in recorded_incidents(directory):
+        for text in incident.texts.values():
+            assert [line for line in text.split("\n") if redact(line) != line] == []
+
+
+@pytest.mark.parametrize(
+    "piece",
+    [
+        "token",
+        "token:",
+        "token ",
+        'token="',
+        "key=",
+        "://",
+        "://a:",
+        "@",
+        "\\",
+        " ",
+        ")",
+        "&a",
+        "A",
+    ],
+)
+@pytest.mark.parametrize("start", ["token", "token=", 'token="', "key", "@://a:"])
+def test_time_is_linear_on_hostile_lines(start, piece):
+    # This takes milliseconds of CPU time; a quadratic pattern would take minutes.
+    before = time.thread_time()
+    redact(start + piece * (200_000 // len(piece)))
+    assert time.thread_time() - before < 5

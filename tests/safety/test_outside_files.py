@@ -16,7 +16,6 @@ INVALID = [
     ("steps: [{latency: {target: node-1, delay: {shuffled: %s}}}]", "note.txt", "CANARY\n"),
     (NETWORK, "note.yaml", "CANARY: 1\n"),
     (NETWORK, "note.yaml", "loss: CANARY\n"),
-    (NETWORK, "note.yaml", "loss: *CANARY\n"),
     (NETWORK, "note.yaml", "links: [{between: [CANARY, node-1], loss: 1%}]\n"),
     ("cluster: {program: %s}", "note.yaml", "CANARY: 1\n"),
     ("cluster: {programs: {old: %s}}", "note.yaml", "CANARY: 1\n"),

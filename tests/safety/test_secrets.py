@@ -67,3 +67,56 @@ def test_program_error_masks_log_before_truncating_it():
     text = str(ProgramNode.error(node, "exited"))
     assert "EventMemberJoin: n1" in text
     assert_no_secret(text)
+
+
+READERS = {
+    "tune": ("tune", "--product", "consul", "--current"),
+    "probe": ("probe", "127.0.0.1:1", "--config"),
+    "agent": ("agent", "-c"),
+}
+BROKEN = {
+    "unquoted-key": ("a.hcl", f"encrypt = {KEY}", "1:11"),
+    "no-assignment": ("a.hcl", f'token "{PASSWORD}"\nserver = true', "2:8"),
+    "no-comma": ("a.hcl", f'keys = ["a" "{PASSWORD}"]', "1:13"),
+    "here-document": ("a.hcl", f"a = 1\n<<END\n{PASSWORD}\nEND\n", "2:1"),
+    "json": ("a.json", f'{{"password": {PASSWORD}}}', "1:14"),
+    "alias": ("a.yaml", f"loki:\n  s3:\n    secretAccessKey: *{PASSWORD}", "3:22"),
+    "tag": ("a.yaml", f"password: !{PASSWORD}!x", "1:11"),
+}
+
+
+@pytest.mark.parametrize(
+    ("reader", "case"),
+    [
+        (reader, case)
+        for reader in (*READERS, "scenario")
+        for case, (name, _, _) in BROKEN.items()
+        if (reader, name) != ("agent", "a.yaml")
+    ],
+)
+def test_syntax_error_gives_position_without_text(swimnomad, reader, case):
+    name, text, position = BROKEN[case]
+    Path(name).write_text(text, encoding="utf-8")
+    Path("s.yaml").write_text(f"cluster: {{config: {name}}}\nduration: 1s", encoding="utf-8")
+    outcome = swimnomad(*READERS[reader], name) if reader in READERS else swimnomad("run", "s.yaml")
+    outcome.assert_usage_error(name, f"{position}: ")
+    assert_no_secret(outcome.err)
+
+
+@pytest.mark.parametrize(
+    ("command", "name", "text"),
+    [
+        (("run",), "s.yaml", f"cluster: {{overrides: {{encrypt: *{PASSWORD}}}}}"),
+        (("run",), "s.yaml", f"name: &{PASSWORD} [*{PASSWORD}]"),
+        (("run",), "s.yaml", f"cluster: {{encrypt: {KEY}}}"),
+        (("run",), "s.yaml", f"cluster: https://admin:{PASSWORD}@example.com"),
+        (READERS["tune"], "a.hcl", f'gossip_lan {{ probe_interval = "{KEY}" }}'),
+        (READERS["agent"], "a.hcl", f'server = "{KEY}"'),
+        (READERS["agent"], "a.hcl", f'server {{ retry_join = "provider=aws secret={PASSWORD}" }}'),
+    ],
+)
+def test_error_about_a_value_masks_it(swimnomad, command, name, text):
+    Path(name).write_text(text, encoding="utf-8")
+    outcome = swimnomad(*command, name)
+    outcome.assert_usage_error(f"{name}:1:")
+    assert_no_secret(outcome.err)

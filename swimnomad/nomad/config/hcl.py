@@ -69,7 +69,7 @@ def parse(text: str) -> Object:
     """Parse a complete HCL or JSON document.
 
     Raises:
-        ConfigError: `At <line>:<column>: <problem>`.
+        ConfigError: `At <line>:<column>: <problem>`, which never quotes the text.
     """
     text = plain_lines(text)  # ACL policy rules arrive without newline normalization
     is_json = text.lstrip("\ufeff \t\r\n").startswith("{")
@@ -130,7 +130,10 @@ _LETTERS = {
     "\\": "\\",
     '"': '"',
 }
-_NAMES = {"{": "LBRACE", "}": "RBRACE", "[": "LBRACK", "]": "RBRACK", "=": "ASSIGN", ",": "COMMA"}
+_NAMES = {
+    **{"{": "LBRACE", "}": "RBRACE", "[": "LBRACK", "]": "RBRACK", "=": "ASSIGN", ",": "COMMA"},
+    **{"name": "IDENT", "end": "EOF"},
+}
 
 
 class _Parser:
@@ -146,8 +149,7 @@ class _Parser:
 
     def hcl_file(self) -> Object:
         """Parse HCL entries up to the end of the input."""
-        entries = self._entries("end")
-        return Object(1, entries)
+        return Object(1, self._entries("end"))
 
     def json_file(self) -> Object:
         """Parse a single top-level JSON object."""
@@ -177,9 +179,7 @@ class _Parser:
             self._token = self._next()
             return HclEntry(line, keys[0], self._value())
         if self._token.kind != "{":
-            raise self._error(
-                f"key '{' '.join(keys)}' expected start of object ('{{') or assignment ('=')"
-            )
+            raise self._error("expected start of object ('{') or assignment ('=') after a key")
         value = self._value()
         for key in reversed(keys[1:]):
             value = Object(line, (HclEntry(line, key, value),))
@@ -202,7 +202,8 @@ class _Parser:
             case "[":
                 return self._nested(self._list)
             case _:
-                raise self._error(f"Unknown token: {self._found()}")
+                hint = "; a string needs double quotes" if token.kind == "name" else ""
+                raise self._error(f"Unknown token: {self._found()}{hint}")
 
     def _object(self) -> Tree:
         line = self._line(self._take())
@@ -299,8 +300,8 @@ class _Parser:
         return _Token("heredoc", body, opening.start())
 
     def _found(self) -> str:
-        token = self._token
-        return "EOF" if token.kind == "end" else _NAMES.get(token.kind, token.text)
+        """Return the kind of the current token. Its text may be a secret."""
+        return _NAMES.get(self._token.kind, self._token.kind.upper())
 
     def _line(self, token: _Token) -> int:
         return bisect_left(self._line_ends, token.start) + 1
@@ -323,7 +324,7 @@ def _unescape(match: re.Match[str]) -> str:
                 raise ValueError("escape sequence is invalid Unicode code point")
             return chr(int(digits, base))
     if match["c"] not in _LETTERS:
-        raise ValueError(f"illegal char escape \\{match['c']}")
+        raise ValueError("illegal char escape")
     return _LETTERS[match["c"]]
 
 

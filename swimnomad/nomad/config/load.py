@@ -16,6 +16,7 @@ from pathlib import Path
 import msgspec
 
 from swimnomad.base.names import Value
+from swimnomad.base.redaction import redact
 from swimnomad.base.texts import decode_text
 from swimnomad.errors import ConfigError, UsageError, error_text
 from swimnomad.nomad.config import hcl
@@ -133,12 +134,12 @@ def _with_place(error: ConfigError, places: Places) -> ConfigError:
 
     Nomad's messages omit the key's block, and some spell the key like its flag.
     """
-    text = str(error)
+    text = redact(str(error))
     named = text.partition(" ")[0].replace("-", "_")
     named = "log_level" if text.startswith("Invalid log level") else named
     found = [path for path in places if path == named or path.endswith(f".{named}")]
     place = places[found[0]] if len(found) == 1 else ""
-    return ConfigError(f"{place}: {text}") if place else error
+    return ConfigError(f"{place}: {text}" if place else text)
 
 
 def build_config(

@@ -10,6 +10,7 @@ import math
 from collections.abc import Iterator, Mapping
 
 from swimnomad.base.durations import parse_duration
+from swimnomad.base.redaction import redact
 from swimnomad.base.suggestions import choices, did_you_mean
 from swimnomad.errors import ConfigError, UsageError
 from swimnomad.nomad.config.hcl import Items, Leaf, Object, Tree, plain_object
@@ -214,7 +215,7 @@ def _checked_range(key: Key, value: object, path: str, where: str) -> object:
 def _shown(tree: Tree) -> str:
     match tree:
         case Leaf(value=str(value)):
-            return f'"{value}"'
+            return f'"{redact(value)}"'
         case Leaf(value=bool(value)):
             return str(value).lower()
         case Leaf(value=value):

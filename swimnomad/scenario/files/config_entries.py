@@ -81,17 +81,13 @@ def parse_document(text: str, path: Path, blocks: Sequence[str]) -> ConfigDocume
         entries = parser.entries(text, path.suffix.lower())
     except ConfigError:
         is_structured = path.suffix.lower() in _SUFFIXES or parser.has_block(uncommented)
-        if is_structured or not (_COMMAND.search(uncommented) or _is_one_line(uncommented)):
+        if is_structured or ("\n" in uncommented.strip() and not _COMMAND.search(uncommented)):
             raise
         entries = []
     return ConfigDocument(path, uncommented, entries, list(_flags(uncommented)), parser.unread)
 
 
 _SUFFIXES = (".hcl", ".json", ".yaml", ".yml")
-
-
-def _is_one_line(text: str) -> bool:
-    return "\n" not in text.strip()
 
 
 def _flags(text: str) -> Iterator[ConfigFlag]:
@@ -126,8 +122,7 @@ class _Flattener:
             return list(_hcl_entries(hcl.parse(text), ()))
         except ConfigError as error:
             if suffix in _SUFFIXES or not re.search(r"^[\w -]*+:(?!\S)|^- ", text, re.MULTILINE):
-                place = re.sub(r"^ At (\d+):\d+:", r"\1:", f" {error}")
-                place = place.replace(": ", ": not HCL or JSON: ", 1)
+                place = re.sub(r"^ At (\d+:\d+:)", r"\1 not HCL or JSON:", f" {error}")
                 raise ConfigError(f"{self._path}:{place}") from None
         return self._yaml(text)
 

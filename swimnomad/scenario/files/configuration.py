@@ -9,6 +9,7 @@ from pathlib import Path
 
 from swimnomad.base.durations import parse_duration
 from swimnomad.base.names import Value
+from swimnomad.base.redaction import redact
 from swimnomad.base.texts import printable
 from swimnomad.errors import ConfigError, UsageError
 from swimnomad.nomad.config.gossip_settings import SHARES, check_for_agents
@@ -262,7 +263,7 @@ def _settings(
         try:
             value = _value(product, found, notes)
         except UsageError as error:
-            raise ConfigError(printable(f"{found.place}: {found.key}: {error}")) from None
+            raise ConfigError(printable(redact(f"{found.place}: {found.key}: {error}"))) from None
         if found.key in layout.negated:
             value = not value
         earlier = places.get((found.setting, found.is_flag))

@@ -41,7 +41,7 @@ def unquoted_outside(directory: Path | None, kind: str) -> Iterator[None]:
             if others := [path for path in hidden if not path.is_file()]:
                 raise ConfigError(f"{others[0]}: not a regular file") from None
             paths = "|".join(re.escape(str(path)) for path in read)
-            place = re.search(rf"(?:{paths})(?::\d+)?(?=: )", str(error))
+            place = re.search(rf"(?:{paths})(?::\d+){{0,2}}(?=: )", str(error))
             raise ConfigError(
                 f"{place[0] if place else hidden[0]}: not a valid {kind}; to see why, copy "
                 f"{hidden[0].name} into {directory}{os.sep} (files elsewhere are never quoted)"

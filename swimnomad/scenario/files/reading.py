@@ -27,6 +27,7 @@ import yaml
 
 from swimnomad.base.faults import QUANTILES_MAX, Bandwidth, Latency
 from swimnomad.base.names import Value
+from swimnomad.base.redaction import redact
 from swimnomad.base.suggestions import choices
 from swimnomad.base.texts import printable
 from swimnomad.errors import KeyringError, UsageError
@@ -116,7 +117,8 @@ class Reader:
         errors.raise_any()
 
     def _error(self, line: int, key: str, text: str) -> InvalidFile:
-        return InvalidFile([(line, f"{self._source}:{line}: {printable(key)}: {printable(text)}")])
+        problem = printable(redact(f"{key}: {text}"))
+        return InvalidFile([(line, f"{self._source}:{line}: {problem}")])
 
     def pairs(self, node: _Node, key: str) -> dict[str, _Node]:
         """Return the values of a mapping by key. An empty value is an empty mapping."""
@@ -449,7 +451,7 @@ def is_empty(node: _Node) -> bool:
 def show(node: _Node) -> str:
     """Return a short, one-line description of a node for an error message."""
     if isinstance(node, yaml.ScalarNode):
-        return repr(node.value[:80])
+        return repr(redact(node.value)[:80])
     return "a list" if isinstance(node, yaml.SequenceNode) else "a mapping"
 
 

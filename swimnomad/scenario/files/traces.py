@@ -12,6 +12,7 @@ from pathlib import Path
 import msgspec
 
 from swimnomad.base.faults import DELAY_MAX, TRACE_LENGTH_MAX, Latency
+from swimnomad.base.redaction import redact
 from swimnomad.base.texts import read_text
 from swimnomad.errors import UsageError
 from swimnomad.scenario.files.outside import unquoted_outside
@@ -48,7 +49,7 @@ def read_trace(path: Path, *, shuffled: bool = False) -> Latency:
             seconds = math.nan
         if not 0.0 <= seconds <= DELAY_MAX:
             allowed = f"a number of seconds from 0 to {DELAY_MAX:g}"
-            raise UsageError(f"{path}:{number}: expected {allowed}, got {text[:40]!r}")
+            raise UsageError(f"{path}:{number}: expected {allowed}, got {redact(text)[:40]!r}")
         values.append(round(abs(seconds), 9))  # `abs` turns -0.0 into 0.0.
     if not 0 < len(values) <= TRACE_LENGTH_MAX:
         allowed = f"1 to {TRACE_LENGTH_MAX} delays, one per line"

@@ -22,6 +22,8 @@ VALUES_MAX = 100_000
 DEPTH_MAX = 64
 _INDENT_OR_TAB = re.compile(r"^([ \t]++)(?![#\r\n\0])|\t", re.MULTILINE)
 """Matches the indentation of a non-blank line, or a tab outside indentation."""
+_QUOTED = re.compile(r"""(?:, but found|(?<=handle)|(?<=character)) (['"])(?!<\w).*\1""")
+"""Matches the text that PyYAML quotes from the document, which may be a secret."""
 
 
 class _LimitReached(Exception):
@@ -54,7 +56,7 @@ class _LimitedLoader(yaml.SafeLoader):
         if isinstance(event, yaml.AliasEvent):
             size = self._sizes.get(anchor, 1)
             if not size:
-                raise _LimitReached(line, f"the alias *{anchor} appears inside its own anchor")
+                raise _LimitReached(line, "an alias appears inside its own anchor")
             self._add(size, line)
             return super().compose_node(parent, index)
         self._add(1, line)
@@ -85,13 +87,15 @@ def _explain(problem: str, document: str, line: int) -> str:
     """Return the likely cause of a syntax error if it is hard to see, or else PyYAML's message."""
     if "character '\\t'" in problem:
         return "indent with spaces, not tabs"
+    if "undefined alias" in problem:
+        return "undefined alias; a value that starts with * needs quotes"
     lines = document.split("\n")[:line]
     if lines[-1].startswith("```"):
         return "remove the Markdown code fence"
     for number, text in enumerate(lines, 1):
         if re.match(r"[\s-]*([\w-]+:)?\u00a0", text):
             return f"line {number} has a no-break space (U+00A0); replace it with a space"
-    return problem
+    return _QUOTED.sub("", problem)
 
 
 def compose(data: bytes, source: str, what: str = "a scenario") -> yaml.MappingNode:
@@ -137,8 +141,9 @@ def _syntax_errors(document: str, source: str) -> Iterator[None]:
         line, text = error.args
         raise ConfigError(f"{source}:{line + 1}: {text}") from None
     except yaml.MarkedYAMLError as error:
-        line = error.problem_mark.line + 1 if error.problem_mark else 1
+        mark = error.problem_mark
+        line, column = (mark.line + 1, mark.column + 1) if mark else (1, 1)
         problem = _explain(str(error.problem), document, line)
-        raise ConfigError(f"{source}:{line}: not YAML: {problem}") from None
+        raise ConfigError(f"{source}:{line}:{column}: not YAML: {problem}") from None
     except yaml.YAMLError as error:
         raise ConfigError(f"{source}: not YAML: {error}") from None

@@ -84,10 +84,7 @@ def read_request(
 ) -> ProbeRequest:
     """Return the request for the arguments of `swimnomad.probe`, or raise `UsageError`."""
     known = None if product is None else product_named(product)
-    try:
-        documents = [] if config is None else read_documents(config)
-    except ConfigError as error:  # The parser quotes the text at fault, which may be the key.
-        raise ConfigError(re.sub(r"(?<=not HCL or JSON): .*", "", str(error))) from None
+    documents = [] if config is None else read_documents(config)
     settings, notes = None, []
     try:
         settings = None if config is None else read_configuration(config, known)

@@ -467,5 +467,5 @@ def _from_option(key: str, text: str) -> object:
         return _KEYS[key](source, pairs[key], key)
     except ConfigError as error:
         # Line numbers are meaningless for an option.
-        problem = re.sub(rf"^{name}:\d+: ", "", str(error)).removeprefix(f"{key}: ")
+        problem = re.sub(rf"^{name}[:\d]+: ", "", str(error)).removeprefix(f"{key}: ")
         raise UsageError(f"{flag}: {problem}") from None

@@ -368,7 +368,7 @@ expect:
             1,
             "expected a mapping with the keys nodes, regions, zones, product, profile",
         ),
-        ("name: [\n", 2, "not YAML"),
+        ("name: [\n", "2:1", "not YAML"),
         ("- a\n", 1, "a scenario must be a mapping of keys to values"),
         ("", 1, "a scenario must be a mapping of keys to values"),
         (
@@ -380,7 +380,7 @@ expect:
     ],
 )
 def test_error_includes_file_line_and_expected_value(
-    tmp_path: Path, text: str, line: int, message: str
+    tmp_path: Path, text: str, line: int | str, message: str
 ) -> None:
     path = written(tmp_path, text)
     with pytest.raises(ConfigError) as caught:
@@ -473,7 +473,7 @@ def test_exponential_alias_expansion_is_rejected(tmp_path: Path) -> None:
     [
         (
             "steps: &a\n  - repeat: {times: 1, steps: *a}\n",
-            ":2: the alias *a appears inside its own anchor",
+            ":2: an alias appears inside its own anchor",
         ),
         ("name: " + "[" * 100_000, ":1: more than 64 levels deep"),
         ("name: x\n" + "#" * 1024 * 1024, "larger than 1048576 bytes"),

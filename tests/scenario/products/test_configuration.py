@@ -248,7 +248,7 @@ def test_alertmanager_yml_suggests_using_flags(read):
 
 
 def test_syntax_error_includes_the_expected_format(read):
-    with pytest.raises(UsageError, match=r"consul\.hcl\.j2:2: not HCL or JSON: "):
+    with pytest.raises(UsageError, match=r"consul\.hcl\.j2:2:\d+: not HCL or JSON: "):
         read("consul.hcl.j2", "a = 1\n{% if x %}\ngossip_lan {}")
 
 
@@ -456,13 +456,13 @@ def test_assumptions_are_reported(read, text, settings, note):
             "a.hcl",
             '\ngossip_lan { probe_interval = "2s"',
             None,
-            "a.hcl:2: not HCL or JSON: object expected",
+            "a.hcl:2:35: not HCL or JSON: object expected",
         ),
-        ("a.conf", 'a="b"\ngossip_lan { probe_interval = 2s }', None, "a.conf:2: "),
-        ("a.conf", "memberlist:\n\tgossip_nodes: 1\nb: [", None, ":2: not YAML"),
+        ("a.conf", 'a="b"\ngossip_lan { probe_interval = 2s }', None, "a.conf:2:34: "),
+        ("a.conf", "memberlist:\n\tgossip_nodes: 1\nb: [", None, ":2:1: not YAML"),
         ("a.yaml", "memberlist:gossip_nodes:1", "loki", "expected keys and values"),
         ("a.yaml", "a: &a [*a]", "loki", "appears inside its own anchor"),
-        ("a.txt", "Dear team,\nplease see below.\n", "consul", "a.txt:1: "),
+        ("a.txt", "Dear team,\nplease see below.\n", "consul", "a.txt:1:10: "),
         ("a.yaml", "colour: blue", None, "cannot detect the product"),
         ("a.hcl", "", "memberlist", "the configuration of memberlist cannot be read"),
         ("a.hcl", b"\x7fELF\0\0", None, "NUL characters"),

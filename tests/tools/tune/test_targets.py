@@ -98,7 +98,7 @@ def test_explicit_product_keeps_its_profile_on_a_slow_network() -> None:
 def test_a_malformed_targets_file_is_not_read_as_a_configuration(tmp_path: Path) -> None:
     path = tmp_path / "consul.yaml"
     path.write_text("members: 5\nloss: [1%\n")
-    with pytest.raises(SwimnomadError, match=r"consul\.yaml:[23]: "):
+    with pytest.raises(SwimnomadError, match=r"consul\.yaml:3:1: "):
         read_targets(path, {})
 
 

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import codecs
+import os
 from pathlib import Path
 
 from swimnomad.base.inputs import note_input
-from swimnomad.errors import UsageError
+from swimnomad.errors import ConfigError
 
 SAVE_AS = "save the file as UTF-8"
 
@@ -17,7 +18,7 @@ def decode_text(data: bytes, source: object) -> str:
     PowerShell's `>` writes UTF-16, as does Notepad when saving as "Unicode".
 
     Raises:
-        UsageError: If decoding fails. The message names `source` and the line.
+        ConfigError: If decoding fails. The message names `source` and the line.
     """
     is_wide = data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
     encoding, name = ("utf-16", "UTF-16") if is_wide else ("utf-8-sig", "UTF-8")
@@ -27,10 +28,10 @@ def decode_text(data: bytes, source: object) -> str:
         line = plain_lines(data[: error.start].decode(encoding, "ignore")).count("\n") + 1
         found = data[error.start : error.end][:4].hex()
         problem = f"invalid {name} bytes ({found}); {SAVE_AS}"
-        raise UsageError(f"{source}:{line}: {problem}") from None
+        raise ConfigError(f"{source}:{line}: {problem}") from None
     if "\0" in text:  # Probably UTF-16 without a byte order mark.
         line = text.count("\n", 0, text.index("\0")) + 1
-        raise UsageError(f"{source}:{line}: the file contains NUL characters; {SAVE_AS}")
+        raise ConfigError(f"{source}:{line}: the file contains NUL characters; {SAVE_AS}")
     return text
 
 
@@ -51,21 +52,21 @@ def printable(text: str, keep: str = "") -> str:
     )
 
 
-def read_text(path: Path, bytes_max: int) -> str:
-    """Read a text file of at most `bytes_max` bytes; see `decode_text`.
-
-    Raises:
-        UsageError: If the path is not a readable text file or the file is too large.
-    """
-    note_input(path)
+def read_file(path: Path, bytes_max: int) -> bytes:
+    """Read a file or a pipe, or raise `ConfigError` if it is unreadable or too large."""
     try:
-        if path.exists() and not path.is_file():  # Reading a pipe could block forever.
-            raise UsageError(f"{path}: not a regular file; expected a text file")
         with path.open("rb") as file:
             data = file.read(bytes_max + 1)
-        if len(data) > bytes_max:
-            raise UsageError(f"{path}: the file exceeds the limit of {bytes_max} bytes")
-        return decode_text(data, path)
     except (OSError, ValueError) as error:  # ValueError: the path is invalid.
-        found = getattr(error, "strerror", None) or error
-        raise UsageError(f"{path}: {found}") from None
+        raise ConfigError(f"{path}: {getattr(error, 'strerror', None) or error}") from None
+    if len(data) > bytes_max:
+        raise ConfigError(f"{path}: the file is larger than {bytes_max} bytes")
+    return data
+
+
+def read_text(path: Path, bytes_max: int) -> str:
+    """Read a regular file as text; see `read_file` and `decode_text`."""
+    note_input(path)
+    if os.path.exists(path) and not os.path.isfile(path):  # Reading a pipe could block forever.
+        raise ConfigError(f"{path}: not a regular file; expected a text file")
+    return decode_text(read_file(path, bytes_max), path)

@@ -17,8 +17,8 @@ import msgspec
 
 from swimnomad.base.names import Value
 from swimnomad.base.redaction import redact
-from swimnomad.base.texts import decode_text
-from swimnomad.errors import ConfigError, UsageError, error_text
+from swimnomad.base.texts import decode_text, read_file
+from swimnomad.errors import ConfigError, error_text
 from swimnomad.nomad.config import hcl
 from swimnomad.nomad.config.addresses import NO_ADDRESS, ReadInterfaces, settle_address, this_host
 from swimnomad.nomad.config.agent import AgentConfig
@@ -194,17 +194,7 @@ def _is_temporary(name: str) -> bool:
 
 
 def _read_file(path: Path) -> tuple[Settings, Places]:
-    try:
-        with path.open("rb") as file:
-            data = file.read(FILE_BYTES_MAX + 1)
-    except OSError as error:
-        raise ConfigError(f"{path}: {error_text(error)}") from None
-    if len(data) > FILE_BYTES_MAX:
-        raise ConfigError(f"{path}: file is larger than {FILE_BYTES_MAX} bytes")
-    try:
-        text = decode_text(data, path)
-    except UsageError as error:
-        raise ConfigError(str(error)) from None
+    text = decode_text(read_file(path, FILE_BYTES_MAX), path)
     try:
         tree = hcl.parse(text)
     except ConfigError as error:

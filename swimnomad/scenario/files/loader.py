@@ -17,6 +17,7 @@ import msgspec
 import yaml
 
 from swimnomad.base.suggestions import choices
+from swimnomad.base.texts import read_file
 from swimnomad.errors import ConfigError
 from swimnomad.scenario.expect import CHECKS, CONDITIONS
 from swimnomad.scenario.files.attaching import fitted
@@ -92,14 +93,7 @@ def read_tree(path: Path) -> yaml.MappingNode:
     Raises:
         ConfigError: If the file is unreadable, is not YAML, or exceeds a limit.
     """
-    try:
-        with path.open("rb") as file:
-            data = file.read(TEXT_BYTES_MAX + 1)
-    except OSError as error:
-        raise ConfigError(f"{path}: {error.strerror or error}") from None
-    if len(data) > TEXT_BYTES_MAX:
-        raise ConfigError(f"{path}: larger than {TEXT_BYTES_MAX} bytes")
-    return compose(data, str(path))
+    return compose(read_file(path, TEXT_BYTES_MAX), str(path))
 
 
 def load_tree(

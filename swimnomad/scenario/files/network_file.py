@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from swimnomad.base.inputs import note_input
 from swimnomad.base.suggestions import did_you_mean
-from swimnomad.base.texts import decode_text
+from swimnomad.base.texts import decode_text, read_file
 from swimnomad.errors import ConfigError, UsageError
 from swimnomad.scenario.files.outside import unquoted_outside
 from swimnomad.scenario.files.reading import Reader
@@ -66,12 +66,9 @@ def _load(path: Path) -> tuple[Path, bytes]:
         path = shipped
     note_input(path)
     try:
-        with path.open("rb") as file:
-            data = file.read(TEXT_BYTES_MAX + 1)
-    except OSError as error:
-        guess = did_you_mean(path.stem, network_names())
-        raise ConfigError(f"{path}: {error.strerror or error}{guess}") from None
-    return path, data
+        return path, read_file(path, TEXT_BYTES_MAX)
+    except ConfigError as error:
+        raise ConfigError(f"{error}{did_you_mean(path.stem, network_names())}") from None
 
 
 def read_named(name: str, folder: Path | None, reader: Reader) -> NetworkSpec:

@@ -8,6 +8,7 @@ from msgspec.structs import replace
 
 from swimnomad.base.inputs import note_input
 from swimnomad.base.suggestions import choices
+from swimnomad.base.texts import read_file
 from swimnomad.errors import ConfigError
 from swimnomad.scenario.files.outside import unquoted_outside
 from swimnomad.scenario.files.reading import Reader
@@ -42,11 +43,7 @@ def read_program(path: Path) -> Program:
         ConfigError: If the file is invalid.
     """
     note_input(path)
-    try:
-        with path.open("rb") as file:
-            data = file.read(TEXT_BYTES_MAX + 1)
-    except OSError as error:
-        raise ConfigError(f"{path}: {error.strerror or error}") from None
+    data = read_file(path, TEXT_BYTES_MAX)
     reader = Reader(str(path), path.parent)
     program: Program = reader.read(compose(data, str(path), "a program file"), Program, "program")
     reader.report(definition_problems(program, "program"))

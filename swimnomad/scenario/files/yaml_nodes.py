@@ -14,7 +14,7 @@ from contextlib import contextmanager
 import yaml
 
 from swimnomad.base.texts import decode_text
-from swimnomad.errors import ConfigError, UsageError
+from swimnomad.errors import ConfigError
 
 TEXT_BYTES_MAX = 1024 * 1024
 VALUES_MAX = 100_000
@@ -111,10 +111,7 @@ def compose(data: bytes, source: str, what: str = "a scenario") -> yaml.MappingN
     """
     if len(data) > TEXT_BYTES_MAX:
         raise ConfigError(f"{source}: expected at most {TEXT_BYTES_MAX} bytes, got {len(data)}")
-    try:
-        document = decode_text(data, source)
-    except UsageError as error:
-        raise ConfigError(str(error)) from None
+    document = decode_text(data, source)
     with _syntax_errors(document, source):
         root = _LimitedLoader(document).get_single_node()
     if not isinstance(root, yaml.MappingNode):

@@ -61,8 +61,6 @@ CAPABILITIES: Mapping[str, Capabilities] = {
         runs_protocol=False,
     ),
 }
-SIMULATORS = tuple(name for name, backend in CAPABILITIES.items() if backend.is_simulated)
-"""Names of the backends that run in virtual time."""
 ATTACHED = "attach"
 """The backend of a run on a cluster that is already running. It is not a choice of `--on`."""
 _ALL = {**CAPABILITIES, ATTACHED: Capabilities(implementation="attach.backend:AttachedBackend")}

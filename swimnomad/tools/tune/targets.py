@@ -17,7 +17,7 @@ import yaml
 from swimnomad.base.faults import Latency
 from swimnomad.base.names import Value
 from swimnomad.base.suggestions import choices, did_you_mean
-from swimnomad.base.texts import printable
+from swimnomad.base.texts import printable, read_file
 from swimnomad.errors import ConfigError, UsageError
 from swimnomad.protocol.swim.config import profile_settings
 from swimnomad.scenario.files.configuration import ProductConfig, read_configuration
@@ -416,19 +416,11 @@ def base_for(network: NetworkSpec) -> Profile:
     return "wan" if median >= WAN_LATENCY else "lan"
 
 
-def _read(path: Path) -> bytes:
-    try:
-        with path.open("rb") as file:
-            return file.read(TEXT_BYTES_MAX + 1)
-    except OSError as error:
-        raise UsageError(f"{path}: {error.strerror or error}") from None
-
-
 def _is_configuration(path: Path) -> bool:
     """Return whether a path holds a product's configuration rather than targets."""
     if not path.is_file():
         return path.is_dir()  # A pipe can be read only once, so it must hold targets.
-    data = _read(path)
+    data = read_file(path, TEXT_BYTES_MAX)
     try:
         keys = {str(key.value) for key, _ in compose(data, str(path)).value}
     except ConfigError:
@@ -445,7 +437,7 @@ def _is_configuration(path: Path) -> bool:
 def _from_file(path: Path) -> dict[str, Any]:
     source = _Source(Reader(str(path), path.parent), path.parent)
     found: dict[str, Any] = {}
-    for key, node in source.reader.pairs(compose(_read(path), str(path)), "").items():
+    for key, node in source.reader.pairs(read_tree(path), "").items():
         name = _RELEASED_KEY if key == _STANDARD_KEY else key
         if name not in _KEYS:
             known = [display_name(one) for one in _KEYS]

@@ -195,7 +195,7 @@ def test_trace_file_may_use_utf16_or_cr_line_endings(tmp_path: Path, data: bytes
         (b"# nothing\n", ": expected 1 to 1000000 delays, one per line, got 0"),
         (b"0.1\n\xff\n", ":2: invalid UTF-8 bytes (ff); save the file as UTF-8"),
         (b"# x\r0.1\r#DIV/0!\r", ":3: expected a number of seconds from 0 to 3600, got '#DIV/0!'"),
-        (b"#" * (traces.TRACE_BYTES_MAX + 1), ": the file exceeds the limit of 16777216 bytes"),
+        (b"#" * (traces.TRACE_BYTES_MAX + 1), ": the file is larger than 16777216 bytes"),
     ],
     ids=["word", "below", "nan", "above", "two", "empty", "binary", "sheet", "long"],
 )

@@ -466,7 +466,7 @@ def test_assumptions_are_reported(read, text, settings, note):
         ("a.yaml", "colour: blue", None, "cannot detect the product"),
         ("a.hcl", "", "memberlist", "the configuration of memberlist cannot be read"),
         ("a.hcl", b"\x7fELF\0\0", None, "NUL characters"),
-        pytest.param("a.hcl", "#" * (2**20 + 1), None, "exceeds the limit", id="large"),
+        pytest.param("a.hcl", "#" * (2**20 + 1), None, "is larger than", id="large"),
     ],
 )
 def test_error_includes_location_and_cause(read, name, text, given, message):

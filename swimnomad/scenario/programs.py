@@ -10,13 +10,13 @@ from swimnomad.base.texts import printable
 from swimnomad.errors import UsageError
 from swimnomad.protocol.swim.config import PROFILES, profile_settings
 from swimnomad.scenario.products.product import Product
-from swimnomad.scenario.runtime.kinds import Scenario, TimedStep
+from swimnomad.scenario.runtime.kinds import Scenario, StepKind
 from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.spec.programs import OWN_AGENT, Program
 from swimnomad.scenario.spec.prose import listed
 from swimnomad.scenario.steps.boots import RestartStep
-from swimnomad.scenario.steps.loops import LoopStep, all_steps
+from swimnomad.scenario.steps.loops import all_steps, map_steps
 from swimnomad.scenario.steps.machines import DiskStep
 
 
@@ -178,14 +178,9 @@ def for_simulator(scenario: Scenario) -> Scenario:
 def without_programs(scenario: Scenario) -> Scenario:
     """Return the scenario with swimnomad's agent on every node."""
     cluster = replace(scenario.cluster, program=None, programs={}, kind={})
-    steps = tuple(map(_without_program, scenario.steps))
+    steps = tuple(map_steps(scenario.steps, _without_program))
     return replace(scenario, cluster=cluster, steps=steps, attached=None)
 
 
-def _without_program(step: TimedStep) -> TimedStep:
-    args = step.args
-    if isinstance(args, RestartStep):
-        return replace(step, args=replace(args, program=""))
-    if isinstance(args, LoopStep):
-        return replace(step, args=replace(args, steps=tuple(map(_without_program, args.steps))))
-    return step
+def _without_program(args: StepKind) -> StepKind:
+    return replace(args, program="") if isinstance(args, RestartStep) else args

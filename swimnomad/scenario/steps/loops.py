@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import ClassVar, TypeVar
 
 from msgspec.structs import replace
@@ -90,6 +90,17 @@ def all_steps(steps: Iterable[TimedStep]) -> Iterator[TimedStep]:
         yield step
         if isinstance(step.args, LoopStep):
             yield from all_steps(step.args.steps)
+
+
+def map_steps(
+    steps: Iterable[TimedStep], change: Callable[[StepKind], StepKind]
+) -> Iterator[TimedStep]:
+    """Yield the steps with changed arguments, also inside `repeat` and `rolling`."""
+    for step in steps:
+        args = change(step.args)
+        if isinstance(args, LoopStep):
+            args = replace(args, steps=tuple(map_steps(args.steps, change)))
+        yield replace(step, args=args)
 
 
 def _words(steps: Iterable[TimedStep]) -> str:

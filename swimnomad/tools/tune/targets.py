@@ -19,6 +19,7 @@ from swimnomad.base.names import Value
 from swimnomad.base.suggestions import choices, did_you_mean
 from swimnomad.base.texts import printable, read_file
 from swimnomad.errors import ConfigError, UsageError
+from swimnomad.nomad.config.gossip_keys import encode_key
 from swimnomad.protocol.swim.config import profile_settings
 from swimnomad.scenario.files.configuration import ProductConfig, read_configuration
 from swimnomad.scenario.files.loader import check_scenario, load_tree, read_tree
@@ -33,6 +34,7 @@ from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster, StallS
 from swimnomad.scenario.spec.quantities import LARGE, Share
 from swimnomad.scenario.spec.units import parse_bytes, parse_duration
 from swimnomad.scenario.spec.wiring import network_problems
+from swimnomad.scenario.steps.loops import map_steps
 from swimnomad.tools.tune.distributions import quantile
 from swimnomad.tools.tune.timings import TUNED, Timings
 
@@ -344,7 +346,7 @@ def _for_scenario(path: Path, found: dict[str, Any]) -> Targets:
     """Return the targets for a scenario; `found` has the values of the other options."""
     for key in sorted(found.keys() - {*TARGETS, "current"}):
         raise UsageError(f"--{key} cannot be combined with --scenario; set it in {path}")
-    scenario = _load_scenario(path)
+    scenario = _without_keys(_load_scenario(path))
     cluster, notes = scenario.cluster, []
     members, profile = sum(cluster.sizes.values()), cluster.profile
     if not MEMBERS_MIN <= members <= MEMBERS_MAX:
@@ -385,6 +387,21 @@ def _load_scenario(path: Path) -> Scenario:
         return load_tree(tree, path, on)  # Its errors have line numbers.
     check_scenario(scenario, on)
     return scenario
+
+
+def _without_keys(scenario: Scenario) -> Scenario:
+    """Replace gossip keys, which `--json` and `--save` would copy. Equal keys stay equal."""
+    cluster = scenario.cluster
+    stand_ins: dict[bytes, object] = {cluster.key_of(True): True}
+
+    def replaced(part: Any) -> Any:  # noqa: ANN401 - the cluster, or any step
+        if not isinstance(key := getattr(part, "overrides", {}).get("encrypt"), str):
+            return part
+        other = stand_ins.setdefault(cluster.key_of(key), encode_key(b"%032d" % len(stand_ins)))
+        return msgspec.structs.replace(part, overrides={**part.overrides, "encrypt": other})
+
+    steps = tuple(map_steps(scenario.steps, replaced))
+    return msgspec.structs.replace(scenario, cluster=replaced(cluster), steps=steps)
 
 
 def _defaults(product: Product, profile: Profile | None) -> ProductConfig:

@@ -166,3 +166,27 @@ def test_a_small_cluster_is_saved_at_full_size() -> None:
     scenario = demonstration("shown", targets, targets.current)
     assert scenario.cluster.nodes == 6
     assert "suspicion_min_fixed" not in scenario.cluster.overrides
+
+
+def test_gossip_keys_of_a_scenario_are_not_copied(tune: CommandLine, tmp_path: Path) -> None:
+    own, other = "EXAMPLE" * 6 + "A=", "WRONG" * 8 + "KEA="
+    restarts = ", ".join(
+        f"{{after: 1s, restart: {{target: node-1, overrides: {{encrypt: {key}}}}}}}"
+        for key in (other, own, other)
+    )
+    path, out = tmp_path / "incident.yaml", tmp_path / "out"
+    path.write_text(
+        f"cluster: {{nodes: 3, product: consul, overrides: {{encrypt: {own}}}}}\n"
+        f"steps: [{{repeat: {{times: 1, steps: [{restarts}]}}}}]\n"
+    )
+    out.mkdir()
+    outputs = ("--save", str(out), "--report", str(out), "--json", str(out / "advice.json"))
+    outcome = tune("tune", "--scenario", str(path), *outputs)
+    texts = [outcome.out, outcome.err, *(file.read_text("utf-8") for file in out.iterdir())]
+    assert not [text for text in texts if own in text or other in text]
+    saved = load_scenario(out / "recommended.yaml")
+    assert saved.cluster.encrypt
+    wrong, right, again = (
+        saved.cluster.key_of(step.args.overrides["encrypt"]) for step in saved.steps[0].args.steps
+    )
+    assert wrong == again != right == saved.cluster.key_of(True)

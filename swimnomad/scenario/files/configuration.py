@@ -14,12 +14,15 @@ from swimnomad.base.texts import printable
 from swimnomad.errors import ConfigError, UsageError
 from swimnomad.nomad.config.gossip_settings import SHARES, check_for_agents
 from swimnomad.scenario.files.config_entries import ConfigDocument, read_document
+from swimnomad.scenario.products.agent_settings import RAFT_TYPES
 from swimnomad.scenario.products.catalog import PRODUCTS
 from swimnomad.scenario.products.layout import ConfigLayout
 from swimnomad.scenario.products.product import Product, Profile
 from swimnomad.scenario.products.swimnomad_agent import SWIMNOMAD
 from swimnomad.scenario.products.syntax import bare
 from swimnomad.scenario.spec.prose import listed
+from swimnomad.scenario.spec.validate_cluster import RANGES
+from swimnomad.sim.tcp_packets import TCP_TYPES
 
 FILES_MAX = 1000
 """Maximum number of files in a configuration directory."""
@@ -35,6 +38,8 @@ _GOSSIP_NAMES = {
     if product is not SWIMNOMAD  # Some of its names, such as `protocol_version`, have other uses.
     for name in (*product.settings, *product.settings.values())
 } - {"compression", "verify_incoming", "verify_outgoing"}  # These are also keys of TLS and storage.
+_SECONDARY = {*RAFT_TYPES, *TCP_TYPES, "verify_incoming", "verify_outgoing"}
+"""Settings that many runs do not depend on, so an unusable value gets a note, not an error."""
 _DISTINCTIVE = re.compile(
     r"(?:probe|gossip|push[_-]?pull|pull[_-]?push)[_-]?interval"
     r"|probe[_-]?timeout|gossip[_-]?nodes|(?:suspicion|retransmit)[_-]?(?:mult|factor)"
@@ -260,16 +265,23 @@ def _settings(
         if not found.setting:
             _check_unknown(product, layout, found)
             continue
+        where = f"{found.place}: {found.key}"
         try:
-            value = _value(product, found, notes)
+            value = _value(product, layout, found, notes)
         except UsageError as error:
-            raise ConfigError(printable(redact(f"{found.place}: {found.key}: {error}"))) from None
+            if found.setting not in _SECONDARY:
+                raise ConfigError(printable(redact(f"{where}: {error}"))) from None
+            value = product.values()[found.setting]
+            problem = "has no known value" if "$" in found.value else "has an unsupported value"
+            notes.append(f"{where} {problem}; assumed the default, {bare(value)}.")
         if found.key in layout.negated:
             value = not value
         earlier = places.get((found.setting, found.is_flag))
         if earlier and values[found.setting] != value:
-            problem = f"has a different value at {earlier}; keep only one"
-            raise ConfigError(f"{found.place}: {found.key} {problem}")
+            problem = f"{where} has a different value at {earlier}"
+            if found.setting not in _SECONDARY and found.setting != "encrypt":
+                raise ConfigError(f"{problem}; keep only one")
+            notes.append(f"{problem}; assumed {bare(value)}.")
         places[found.setting, found.is_flag] = found.place
         values[found.setting] = value
     notes += [
@@ -359,7 +371,7 @@ def _known(
     return [found for one in documents for found in _find(product, layout, one) if found.setting]
 
 
-def _value(product: Product, found: _Found, notes: list[str]) -> object:
+def _value(product: Product, layout: ConfigLayout, found: _Found, notes: list[str]) -> object:
     """Parse and validate the value of a setting."""
     text = found.value.strip()
     if found.setting == "encrypt":
@@ -368,13 +380,17 @@ def _value(product: Product, found: _Found, notes: list[str]) -> object:
         name, text = variable.groups()
         if not text:
             raise UsageError(f"the value of ${name} is unknown; write the value, or use envsubst")
+    value: object = text
+    if found.setting != "profile":
+        value = _parse(found.setting, product.values()[found.setting], text[:100])
+        check_for_agents({found.setting: value})
+    elif text not in product.profiles:
+        raise UsageError(f"expected {' or '.join(product.profiles)}, got {text[:80]!r}")
+    is_default = not value and found.setting in layout.zero_is_default
+    if not is_default and value not in RANGES.get(found.setting, [value]):
+        raise UsageError("out of range")
+    if variable:
         notes.append(f"{found.place}: assumed that ${name} is unset, so {found.key} is {text}.")
-    if found.setting == "profile":
-        if text not in product.profiles:
-            raise UsageError(f"expected {' or '.join(product.profiles)}, got {text[:80]!r}")
-        return text
-    value = _parse(found.setting, product.values()[found.setting], text[:100])
-    check_for_agents({found.setting: value})
     return value
 
 

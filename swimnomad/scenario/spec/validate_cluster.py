@@ -170,7 +170,7 @@ def setting_problems(
         serf_settings(settings, SerfConfig(swim=swim)).validate()
     except UsageError as error:
         yield Problem(key, str(error))
-    for name, allowed in _RANGES.items():
+    for name, allowed in RANGES.items():
         if name in overrides and overrides[name] not in allowed:
             text = f"expected {allowed[0]} to {allowed[-1]}, got {overrides[name]}"
             yield Problem(f"{key}.{name}", text)
@@ -183,7 +183,7 @@ def setting_problems(
         yield from override_problems(cluster.profile, overrides, key)
 
 
-_RANGES = {"raft_multiplier": range(1, MULTIPLIER_MAX + 1), "raft_protocol": range(2, 4)}
+RANGES = {"raft_multiplier": range(1, MULTIPLIER_MAX + 1), "raft_protocol": range(2, 4)}
 
 
 def _labels(cluster: ScenarioCluster, names: Iterable[str]) -> Problems:

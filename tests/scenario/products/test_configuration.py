@@ -472,3 +472,48 @@ def test_assumptions_are_reported(read, text, settings, note):
 def test_error_includes_location_and_cause(read, name, text, given, message):
     with pytest.raises(UsageError, match=re.escape(message)):
         read(name, text, given)
+
+
+@pytest.mark.parametrize(
+    ("name", "text", "key", "assumed"),
+    [
+        ("loki.yaml", "memberlist: {packet_dial_timeout: ${DIAL}}", "packet_dial_timeout", "2s"),
+        ("mimir", "mimir -memberlist.max-concurrent-writes=$N", "max-concurrent-writes", "5"),
+        ("consul.hcl", 'performance { raft_multiplier = "${MULT}" }', "raft_multiplier", "5"),
+        ("consul.hcl", "performance { raft_multiplier = 0 }", "raft_multiplier", "5"),
+        ("consul.hcl", "performance { raft_multiplier = 12 }", "raft_multiplier", "5"),
+        ("consul.hcl", "raft_protocol = 1", "raft_protocol", "3"),
+        ("consul.hcl", 'raft_protocol = "${V:-CANARY}"', "raft_protocol", "3"),
+        ("consul.hcl", 'encrypt_verify_incoming = "{{ x }}"', "encrypt_verify_incoming", "true"),
+        ("nomad.hcl", "server { raft_multiplier = 12 }", "raft_multiplier", "1"),
+    ],
+)
+def test_unusable_raft_or_tcp_value_gets_the_default_and_a_note(
+    read, tmp_path, caplog, name, text, key, assumed
+):
+    found = read(name, text)
+    (note,) = found.notes
+    assert note.startswith(f"{tmp_path / name}:1: {key} has ")
+    assert note.endswith(f"; assumed the default, {assumed}.")
+    assert "CANARY" not in note
+    assert found.product.values(found.settings) == found.product.values()
+    (tmp_path / "s.yaml").write_text(f"cluster: {{nodes: 3, config: {name}}}\nduration: 1s\n")
+    assert run_file(tmp_path / "s.yaml").passed
+    assert note in caplog.text
+
+
+def test_other_settings_are_read_next_to_an_unusable_value(read):
+    text = 'gossip_lan { suspicion_mult = 5 }\nencrypt = "${K}"\nraft_protocol = "${V}"'
+    expected = {"suspicion_mult": 5, "encrypt": True, "raft_protocol": 3}
+    assert read("consul.hcl", text).settings == expected
+
+
+def test_zero_selects_nomads_default_without_a_warning(read):
+    found = read("nomad.hcl", "server { raft_multiplier = 0\nraft_protocol = 2 }")
+    assert (found.settings, found.notes) == ({"raft_protocol": 2}, ())
+
+
+def test_last_of_two_raft_values_applies(read):
+    found = read("consul.hcl", "raft_protocol = 3\nraft_protocol = 2")
+    assert found.settings == {"raft_protocol": 2}
+    assert re.search(r":2: raft_protocol has a different value at .*:1; assumed 2", found.notes[0])

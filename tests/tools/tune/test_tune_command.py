@@ -190,3 +190,12 @@ def test_gossip_keys_of_a_scenario_are_not_copied(tune: CommandLine, tmp_path: P
         saved.cluster.key_of(step.args.overrides["encrypt"]) for step in saved.steps[0].args.steps
     )
     assert wrong == again != right == saved.cluster.key_of(True)
+
+
+def test_variable_in_a_tcp_setting_gets_a_note(tune: CommandLine, tmp_path: Path) -> None:
+    path = tmp_path / "loki.yaml"
+    path.write_text("memberlist:\n  gossip_nodes: 4\n  packet_dial_timeout: ${DIAL}\n")
+    outcome = tune("tune", "--current", str(path), "--members", "3", "--json", "-")
+    assert outcome.status == 0, outcome
+    note = f"{path}:3: packet_dial_timeout has no known value; assumed the default, 2s."
+    assert note in outcome.json()["notes"]

@@ -53,7 +53,7 @@ def connected(address: str, notify: Notify) -> Iterator[Client]:
         from distributed import Client
         from distributed.versions import VersionMismatchWarning
     except ImportError:
-        text = "--cluster needs Dask, which is not installed: pip install 'swimnomad[cluster]'"
+        text = "--cluster needs Dask; run pip install '.[cluster]' in a clone of swimnomad"
         raise UsageError(text) from None
     _check_reachable(address)
     # Silence Dask's tracebacks for errors that are reported here in one line.

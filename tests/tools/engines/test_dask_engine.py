@@ -211,7 +211,7 @@ def test_incompatible_options_are_rejected(
 def test_missing_dask_error_names_the_extra(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setitem(sys.modules, "distributed", None)
     with (
-        pytest.raises(UsageError, match=r"pip install 'swimnomad\[cluster\]'"),
+        pytest.raises(UsageError, match=r"pip install '\.\[cluster\]' in a clone"),
         open_engine(cluster=f"{HOST}:8786"),
     ):
         pass

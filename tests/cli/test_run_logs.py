@@ -68,3 +68,18 @@ def test_real_logs_are_never_overwritten(run):
 @pytest.mark.parametrize("words", [("--seeds", "1..2"), ("--on", "model")])
 def test_logs_require_a_single_simulated_run(run, words):
     run("--logs", "logs", *words).assert_usage_error("--logs requires a single local run on sim")
+
+
+@pytest.mark.parametrize(
+    "option",
+    [
+        *("--journal j", "--report r", "--open", "--logs d", "--narrate", "--skip-idle"),
+        *("--program consul", "--binary incident.yaml"),
+    ],
+)
+def test_flag_that_the_model_rejects_is_documented(run, option):
+    flag = option.split()[0]
+    run("--on", "model", *option.split()).assert_usage_error(flag)
+    page = Path(__file__).parents[2] / "docs" / "explanation" / "scale.md"
+    (row,) = [line for line in page.read_text("utf-8").split("\n") if "flags of `run`" in line]
+    assert f"`{flag}`" in row

@@ -33,7 +33,7 @@ if TYPE_CHECKING:
 ARROWS = {-1: " ↓", 0: "", 1: " ↑"}
 LEGEND = (
     "Counts are means per run; times and rates are medians.",
-    "Below each value: its 95% confidence interval (– if there are too few runs).",
+    "Below each value: its 95% confidence interval (– if runs are too few, or all agree).",
     "↓ ↑: significantly lower or higher than the first row, paired by seed.",
 )
 Row = Mapping[str, CellValue]
@@ -176,7 +176,7 @@ def _check_parquet(path: Path) -> None:
     try:
         import pyarrow.parquet  # noqa: F401 - only checks that it is installed
     except ImportError:
-        text = "--parquet needs pyarrow: install swimnomad[parquet]"
+        text = "--parquet needs pyarrow; run pip install '.[parquet]' in a clone of swimnomad"
         raise UsageError(text) from None
 
 

@@ -118,7 +118,8 @@ class _Conclusion:
                 yield f"{first}; {self._name(worst)} has {most} per run."
             else:
                 yield f"{self._without(fewest)} no {noun}s; {others}."
-        if (best.measures[name].high or 0.0) >= (worst.measures[name].low or 0.0):
+        high = best.measures[name].high
+        if high is None or high >= (worst.measures[name].low or 0.0):
             yield "The difference may be due to chance; run more seeds to confirm it."
 
     def _without(self, fewest: Sequence[Combination]) -> str:

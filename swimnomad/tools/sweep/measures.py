@@ -165,9 +165,9 @@ def show_round(number: float, quantity: Quantity) -> str:
 
 
 def show_interval(found: Estimate, quantity: Quantity) -> str:
-    """Format an interval with a single unit, or as `–` if both bounds are unknown."""
+    """Format an interval with a single unit, or as `–` if it is unknown or has no width."""
     is_unobserved = found.value == NEVER and quantity is not Quantity.SECONDS
-    if is_unobserved or (found.low is None and found.high is None):
+    if is_unobserved or found.low == found.high:
         return "–"
     scale, unit = _unit(quantity, found.high or found.low)
     return f"{_digits(found.low, scale)} … {_digits(found.high, scale)}{unit}"
@@ -201,6 +201,7 @@ def estimate(values: Sequence[float], quantity: Quantity) -> Estimate:
         values: One value per run, possibly `NEVER`. Must not be empty.
         quantity: The kind of value.
     """
-    if quantity is not Quantity.COUNT:
+    # A count that never varies, such as that of killed nodes, does not come from rare events.
+    if quantity is not Quantity.COUNT or 0 < min(values) == max(values) < NEVER:
         return percentile(values, 0.5)
     return Estimate(NEVER, None, None) if NEVER in values else mean_count(values)

@@ -22,8 +22,8 @@ ROWS_MAX = 2_000
 """Maximum number of table rows; browsers are slow to lay out more."""
 LEGEND = (
     "Times and rates are medians over all seeds, and counts are means per run. Below each value is"
-    " its 95% confidence interval (– if there are too few runs). ↓ ↑: significantly lower or higher"
-    " than the first row (sign test, paired by seed)."
+    " its 95% confidence interval (– if runs are too few, or all agree). ↓ ↑: significantly lower"
+    " or higher than the first row (sign test, paired by seed)."
 )
 ARROWS = {-1: " ↓", 0: "", 1: " ↑"}
 

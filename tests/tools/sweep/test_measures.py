@@ -58,3 +58,14 @@ def test_numbers_have_three_significant_digits_and_one_unit() -> None:
     assert show_number(None, Quantity.RATE) == "–"
     assert show_interval(Estimate(5.0, 4.5, 1200.0), Quantity.BYTES) == "0.004 … 1.20 kB/s"
     assert show_interval(Estimate(5.0, None, 12.0), Quantity.SECONDS) == "– … 12.0 s"
+
+
+@pytest.mark.parametrize("runs", [1, 3, 10, 1000])
+def test_constant_count_has_no_interval(runs: int) -> None:
+    found = estimate([1.0] * runs, Quantity.COUNT)
+    assert (found.value, show_interval(found, Quantity.COUNT)) == (1, "–")
+    assert {found.low, found.high} == ({1} if runs >= 6 else {None})
+
+
+def test_event_that_was_never_seen_keeps_its_upper_bound() -> None:
+    assert show_interval(estimate([0.0] * 10, Quantity.COUNT), Quantity.COUNT) == "0 … 0.367"

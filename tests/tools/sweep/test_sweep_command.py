@@ -6,6 +6,7 @@ import csv
 import io
 import json
 import sqlite3
+import sys
 from pathlib import Path
 
 import pytest
@@ -180,3 +181,15 @@ def test_a_full_cache_disk_causes_one_warning(swimnomad, monkeypatch, pages, see
     assert len(list(csv.DictReader(io.StringIO(found.out)))) == 2 * seeds
     (warning,) = [line for line in found.err.splitlines() if "warning" in line]
     assert "disk is full; continuing without" in warning
+
+
+def test_killed_member_is_counted_without_an_interval(swimnomad: CommandLine) -> None:
+    words = ("sweep", "lab.yaml", "--set", "network.loss=0,0.01", "--seeds", "1..6", "--jobs", "1")
+    for one in swimnomad(*words, "--json", "-").json()["combinations"]:
+        assert one["measures"]["failed_members"] == {"value": 1, "low": 1, "high": 1}
+
+
+def test_missing_pyarrow_advises_installing_from_a_clone(swimnomad: CommandLine) -> None:
+    swimnomad.environment.setitem(sys.modules, "pyarrow.parquet", None)
+    outcome = swimnomad("sweep", "lab.yaml", "--set", PROBES, "--parquet", "out.parquet")
+    outcome.assert_usage_error("pip install '.[parquet]' in a clone")

@@ -120,3 +120,18 @@ def test_error_about_a_value_masks_it(swimnomad, command, name, text):
     outcome = swimnomad(*command, name)
     outcome.assert_usage_error(f"{name}:1:")
     assert_no_secret(outcome.err)
+
+
+def test_probe_masks_credentials_in_a_join_address(swimnomad):
+    Path("consul.hcl").write_text(f'retry_join = ["https://admin:{PASSWORD}@127.0.0.1:1"]')
+    swimnomad("probe", "--config", "consul.hcl").assert_usage_error("https://<redacted>@127.0.0.1")
+
+
+def test_report_of_a_run_omits_the_gossip_key(swimnomad):
+    text = f"cluster: {{nodes: 3, overrides: {{encrypt: {KEY}}}}}\nduration: 1s"
+    Path("s.yaml").write_text(text, encoding="utf-8")
+    outcome = swimnomad("run", "s.yaml", "--report", "out", "--no-journal", "--verbose")
+    assert outcome.status == 0, outcome
+    files = [path for path in Path("out").rglob("*") if path.is_file()]
+    assert [path.name for path in files if KEY.encode() in path.read_bytes()] == []
+    assert_no_secret(outcome.out, outcome.err)

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any, Final
 import msgspec
 
 from swimnomad.base.names import Address, Value
+from swimnomad.base.redaction import redact
 from swimnomad.base.texts import printable
 from swimnomad.errors import ConfigError, UsageError
 from swimnomad.nomad.gossip.joining import BadAddress, split_address
@@ -174,7 +175,7 @@ def _address(text: str, port: int, notes: list[str]) -> Address:
     # `NAME/HOST` is a join address, but `10.0.0.0/24` is not: there is no scanning.
     is_host = written and _HOST.fullmatch(written.host) and not written.host.isdecimal()
     if not (written and is_host and 0 < written.port < 65_536) or "://" in text:
-        raise UsageError(f"expected HOST or HOST:PORT, got {text[:100]!r}")
+        raise UsageError(f"expected HOST or HOST:PORT, got {redact(text)[:100]!r}")
     return Address(written.host, written.port)
 
 

@@ -75,8 +75,7 @@ def parse(text: str) -> Object:
     is_json = text.lstrip("\ufeff \t\r\n").startswith("{")
     if is_json:
         _check_json(text)
-    parser = _Parser(text.removeprefix("\ufeff"), is_json)
-    return parser.json_file() if is_json else parser.hcl_file()
+    return _Parser(text.removeprefix("\ufeff"), is_json).document()
 
 
 def plain(tree: Tree) -> object:
@@ -109,7 +108,7 @@ _TOKENS = re.compile(
     (?P<skip>[\s\ufeff]+ | (?:\#|//)[^\n]* | /\*.*?\*/)
   | (?P<heredoc><<-?(?P<tag>\w+)[ \t\r]*\n)
   | (?P<number>-?(?:0[xX][0-9a-fA-F]+|(?:[0-9]+(?:\.[0-9]*)?|\.[0-9]+)(?:[eE][+-]?[0-9]+)?))
-  | (?P<name>[^\W\d][\w.-]*)
+  | (?P<ident>[^\W\d][\w.-]*)
   | (?P<sign>[{}\[\]=,:])
     """,
     re.VERBOSE | re.DOTALL,
@@ -130,10 +129,7 @@ _LETTERS = {
     "\\": "\\",
     '"': '"',
 }
-_NAMES = {
-    **{"{": "LBRACE", "}": "RBRACE", "[": "LBRACK", "]": "RBRACK", "=": "ASSIGN", ",": "COMMA"},
-    **{"name": "IDENT", "end": "EOF"},
-}
+_NAMES = {"{": "LBRACE", "}": "RBRACE", "[": "LBRACK", "]": "RBRACK", "=": "ASSIGN", ",": "COMMA"}
 
 
 class _Parser:
@@ -147,20 +143,16 @@ class _Parser:
         self._depth = 0
         self._token = self._next()
 
-    def hcl_file(self) -> Object:
-        """Parse HCL entries up to the end of the input."""
-        return Object(1, self._entries("end"))
-
-    def json_file(self) -> Object:
-        """Parse a single top-level JSON object."""
-        value = self._value()
-        assert isinstance(value, Object)
-        return value
+    def document(self) -> Object:
+        """Parse a top-level JSON object, or HCL entries up to the end of the input."""
+        tree = self._value() if self._is_json else Object(1, self._entries("eof"))
+        assert isinstance(tree, Object)
+        return tree
 
     def _entries(self, closing: str) -> tuple[HclEntry, ...]:
         entries: list[HclEntry] = []
         while self._token.kind != closing:
-            if self._token.kind == "end":
+            if self._token.kind == "eof":
                 raise self._error("object expected closing RBRACE got: EOF")
             entries.append(self._entry())
             if self._token.kind == ",":
@@ -170,7 +162,7 @@ class _Parser:
     def _entry(self) -> HclEntry:
         first = self._token
         keys: list[str] = []
-        while self._token.kind in ("name", "string"):
+        while self._token.kind in ("ident", "string"):
             keys.append(self._take().text)
         if not keys:
             raise self._error(f"expected: IDENT | STRING got: {self._found()}")
@@ -194,7 +186,7 @@ class _Parser:
             case "number" if len(token.text) <= NUMBER_LENGTH_MAX:
                 self._token = self._next()
                 return Leaf(line, _number(token.text), token.text)
-            case "name" if token.text in _WORDS and (token.text != "null" or self._is_json):
+            case "ident" if token.text in _WORDS and (token.text != "null" or self._is_json):
                 self._token = self._next()
                 return Leaf(line, _WORDS[token.text])
             case "{":
@@ -202,7 +194,7 @@ class _Parser:
             case "[":
                 return self._nested(self._list)
             case _:
-                hint = "; a string needs double quotes" if token.kind == "name" else ""
+                hint = "; a string needs double quotes" if token.kind == "ident" else ""
                 raise self._error(f"Unknown token: {self._found()}{hint}")
 
     def _object(self) -> Tree:
@@ -241,7 +233,7 @@ class _Parser:
         while True:
             start = self._at
             if start == len(self._text):
-                return _Token("end", "", start)
+                return _Token("eof", "", start)
             if self._text[start] == '"':
                 return self._string(start)
             match = _TOKENS.match(self._text, start)

@@ -6,7 +6,7 @@ import codecs
 import os
 from pathlib import Path
 
-from swimnomad.base.texts import decode_text
+from swimnomad.base.texts import decode_text, read_file
 from swimnomad.errors import UsageError
 from swimnomad.tools.report.record import Ending, RecordLine, RunRecord, decode_header, decode_line
 
@@ -50,16 +50,9 @@ def read_record_bytes(path: Path) -> bytes:
     Raises:
         UsageError: If the file is unreadable or too large.
     """
-    try:
-        if path.exists() and not path.is_file():  # a pipe might never end
-            raise UsageError(f"{path}: not a regular file")
-        with path.open("rb") as file:
-            data = file.read(RECORD_BYTES_MAX + 1)
-    except (OSError, ValueError) as error:  # ValueError: the path is invalid
-        found = getattr(error, "strerror", None) or error
-        raise UsageError(f"{path}: cannot read the file: {found}") from None
-    if len(data) > RECORD_BYTES_MAX:
-        raise UsageError(f"{path}: the file exceeds the limit of {RECORD_BYTES_MAX} bytes")
+    if os.path.exists(path) and not os.path.isfile(path):  # a pipe might never end
+        raise UsageError(f"{path}: not a regular file")
+    data = read_file(path, RECORD_BYTES_MAX)
     if data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
         data = decode_text(data, path).encode()
     # After a power failure, a file may end in NUL bytes where data was never written.

@@ -153,7 +153,7 @@ def test_invalid_record_is_rejected_with_a_message(path, data, said):
 
 
 def test_missing_record_is_rejected(path):
-    with pytest.raises(UsageError, match="cannot read the file"):
+    with pytest.raises(UsageError, match="No such file"):
         read_record(path)
 
 

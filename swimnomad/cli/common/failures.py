@@ -38,6 +38,15 @@ def writing(path: Path) -> Iterator[None]:
         raise FileNotWritten(f"{path} cannot be written: {error_text(error)}") from None
 
 
+def make_directory(directory: Path | None, flag: str) -> None:
+    """Create an output directory up front, so that a long run does not end in an error."""
+    try:
+        if directory is not None:
+            directory.mkdir(parents=True, exist_ok=True)
+    except OSError as error:
+        raise click.UsageError(f"{flag}: {directory}: {error_text(error)}") from None
+
+
 class Unwritten:
     """A collector of file write errors, which are reported after the result is printed."""
 

@@ -20,7 +20,7 @@ from swimnomad.cli.common.attaching import (
 from swimnomad.cli.common.failures import OPERATION_FAILED, STDOUT, write_json
 from swimnomad.cli.common.options import option, option_reader
 from swimnomad.cli.simulate.program_options import ProgramChoice, program_options
-from swimnomad.cli.simulate.run import FILE, SEED_MAX, check_parent
+from swimnomad.cli.simulate.run import SEED_MAX, output_option
 from swimnomad.cli.simulate.scenario_file import ScenarioFile, ScenarioType
 
 if TYPE_CHECKING:
@@ -82,13 +82,8 @@ def _listed(text: str) -> tuple[str, ...]:
     is_flag=True,
     help="Skip backends that cannot run the scenario instead of failing.",
 )
-@option(
-    "--json",
-    "json_path",
-    type=FILE,
-    metavar="FILE",
-    callback=check_parent,
-    help="Write the table to FILE as JSON; use - for standard output.",
+@output_option(
+    "--json", "json_path", help="Write the table to FILE as JSON; use - for standard output."
 )
 def command(
     *,

@@ -107,7 +107,9 @@ def check_parent(path: Path) -> Path:
     return path
 
 
-FILE = click.Path(path_type=Path)
+output_option = partial(
+    option, type=click.Path(path_type=Path), metavar="FILE", callback=check_parent
+)
 
 
 @click.command("run")
@@ -132,19 +134,13 @@ FILE = click.Path(path_type=Path)
 @seeds_option()
 @skip_idle_option
 @engine_options
-@option(
+@output_option(
     "--json",
     "json_path",
-    type=FILE,
-    metavar="FILE",
-    callback=check_parent,
     help="Write the result to FILE as JSON (a list for several runs); use - for standard output.",
 )
-@option(
+@output_option(
     "--journal",
-    type=FILE,
-    metavar="FILE",
-    callback=check_parent,
     help="Write a journal of every node's inputs for `replay` (single run on sim only).",
 )
 @option(

@@ -11,12 +11,12 @@ from typing import TYPE_CHECKING
 import click
 
 from swimnomad.base.inputs import check_outputs, files_read
-from swimnomad.cli.common.failures import OPERATION_FAILED
+from swimnomad.cli.common.failures import OPERATION_FAILED, make_directory
 from swimnomad.cli.common.options import option, option_reader
 from swimnomad.cli.simulate.engine_options import engine_options, opened_engine
 from swimnomad.cli.simulate.kept_runs import cache_option, open_store
 from swimnomad.cli.simulate.report_directory import INDEX, clear_report
-from swimnomad.cli.simulate.run import FILE, check_parent, seeds_option, simulator_option
+from swimnomad.cli.simulate.run import output_option, seeds_option, simulator_option
 from swimnomad.cli.simulate.scenario_file import ScenarioFile, ScenarioType
 
 if TYPE_CHECKING:
@@ -55,30 +55,13 @@ def _settings(texts: tuple[str, ...]) -> tuple[Setting, ...]:
 @simulator_option
 @option("--skip-idle", is_flag=True, help="Skip the time in which nothing can change (sim only).")
 @engine_options
-@option(
-    "--json",
-    "json_path",
-    type=FILE,
-    metavar="FILE",
-    callback=check_parent,
-    help="Write the table to FILE as JSON; use - for standard output.",
+@output_option(
+    "--json", "json_path", help="Write the table to FILE as JSON; use - for standard output."
 )
-@option(
-    "--csv",
-    "csv_path",
-    type=FILE,
-    metavar="FILE",
-    callback=check_parent,
-    help="Write the table to FILE as CSV; use - for standard output.",
+@output_option(
+    "--csv", "csv_path", help="Write the table to FILE as CSV; use - for standard output."
 )
-@option(
-    "--parquet",
-    "parquet_path",
-    type=FILE,
-    metavar="FILE",
-    callback=check_parent,
-    help="Write the table to FILE as Parquet.",
-)
+@output_option("--parquet", "parquet_path", help="Write the table to FILE as Parquet.")
 @option("--each-run", is_flag=True, help="Write one row per run with --csv and --parquet.")
 @option(
     "--report",
@@ -135,9 +118,7 @@ def command(
     if grid.on == "sim" and (hint := skipping_hint(sweep.scenarios[0])):
         click.echo(hint, err=True)
     if report is not None:
-        from swimnomad.cli.simulate.sweep_report import make_directory
-
-        make_directory(report)
+        make_directory(report, "--report")
         clear_report(report, inputs, [INDEX], keeps_single_run=True)
     is_complete = False
     try:

@@ -7,12 +7,9 @@ from contextlib import closing
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-import click
-
 from swimnomad.cli.common.failures import writing
 from swimnomad.cli.common.progress import run_progress
 from swimnomad.cli.simulate.report_directory import INDEX
-from swimnomad.errors import error_text
 from swimnomad.tools.engines import open_engine
 from swimnomad.tools.sweep.page import sweep_page
 from swimnomad.tools.sweep.slowest import PAGES_MAX, SlowestRuns
@@ -21,18 +18,6 @@ if TYPE_CHECKING:
     from swimnomad.tools.sweep.grid import Grid
     from swimnomad.tools.sweep.outcomes import SweepTable
     from swimnomad.tools.sweep.sweep import Sweep
-
-
-def make_directory(directory: Path) -> None:
-    """Create the report directory before any run starts.
-
-    Raises:
-        click.UsageError: If it cannot be created.
-    """
-    try:
-        directory.mkdir(parents=True, exist_ok=True)
-    except OSError as error:
-        raise click.UsageError(f"--report: {directory}: {error_text(error)}") from None
 
 
 def write_report(

@@ -11,12 +11,18 @@ from typing import TYPE_CHECKING
 
 import click
 
-from swimnomad.cli.common.failures import OPERATION_FAILED, STDOUT, write_json, writing
+from swimnomad.cli.common.failures import (
+    OPERATION_FAILED,
+    STDOUT,
+    make_directory,
+    write_json,
+    writing,
+)
 from swimnomad.cli.common.options import option, positive_seconds
 from swimnomad.cli.simulate.engine_options import engine_options, opened_engine
 from swimnomad.cli.simulate.kept_runs import cache_option, open_store
 from swimnomad.cli.simulate.program_options import binary_option
-from swimnomad.cli.simulate.run import FILE, check_parent, simulator_option
+from swimnomad.cli.simulate.run import output_option, simulator_option
 from swimnomad.cli.simulate.scenario_file import ScenarioFile, ScenarioType
 
 if TYPE_CHECKING:
@@ -118,13 +124,8 @@ def _input(name: str, metavar: str, text: str) -> Callable[..., Callable[..., ob
 @simulator_option
 @engine_options
 @cache_option
-@option(
-    "--json",
-    "json_path",
-    type=FILE,
-    metavar="FILE",
-    callback=check_parent,
-    help="Write the result to FILE as JSON; use - for standard output.",
+@output_option(
+    "--json", "json_path", help="Write the result to FILE as JSON; use - for standard output."
 )
 def command(
     *,
@@ -156,13 +157,7 @@ def command(
     simulator, 2 for invalid usage or impossible targets.
     """
     from swimnomad.base.inputs import check_outputs, files_read
-    from swimnomad.cli.simulate.tune_files import (
-        check_real,
-        compare_files,
-        make_directory,
-        saved,
-        saved_path,
-    )
+    from swimnomad.cli.simulate.tune_files import check_real, compare_files, saved, saved_path
     from swimnomad.tools.tune.limits import check_possible
     from swimnomad.tools.tune.page import advice_page
     from swimnomad.tools.tune.targets import read_targets

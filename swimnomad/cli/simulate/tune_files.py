@@ -65,17 +65,6 @@ def _real_product(targets: Targets, binary: str) -> str:
     return product.name
 
 
-def make_directory(directory: Path | None, flag: str) -> None:
-    """Create an output directory up front, so that a long search does not end in an error."""
-    from swimnomad.errors import error_text
-
-    try:
-        if directory is not None:
-            directory.mkdir(parents=True, exist_ok=True)
-    except OSError as error:
-        raise click.UsageError(f"{flag}: {directory}: {error_text(error)}") from None
-
-
 def saved_path(directory: Path, name: str) -> Path:
     """Return the path of the scenario file that `--save` writes for the named settings."""
     return directory / f"{name.replace(' ', '-')}.yaml"

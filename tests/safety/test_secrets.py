@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import base64
 import json
 from pathlib import Path
 from types import SimpleNamespace
@@ -10,7 +11,7 @@ import pytest
 
 from swimnomad.live.logs.log_tail import last_lines
 from swimnomad.scenario.backends.agents.program_node import TAIL_WIDTH, ProgramNode
-from tests.cli.cli_support import CommandLine
+from tests.cli.cli_support import CommandLine, fake_agent, reply
 
 TOKEN = "00000000-1111-2222-3333-444444444444"
 KEY = "EXAMPLEEXAMPLEEXAMPLEEXAMPLEEXAMPLEEXAMPLEA="
@@ -135,3 +136,11 @@ def test_report_of_a_run_omits_the_gossip_key(swimnomad):
     files = [path for path in Path("out").rglob("*") if path.is_file()]
     assert [path.name for path in files if KEY.encode() in path.read_bytes()] == []
     assert_no_secret(outcome.out, outcome.err)
+
+
+def test_monitor_masks_the_log_of_an_agent(swimnomad):
+    data = base64.b64encode("\n".join([*LINES, ""]).encode()).decode()
+    with fake_agent({"GET /v1/agent/monitor": reply({"Data": data})}) as agent:
+        shown = swimnomad("monitor", "--address", agent.address).out
+    assert shown.startswith(LINES[0])
+    assert_no_secret(shown)

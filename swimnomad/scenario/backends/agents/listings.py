@@ -9,6 +9,7 @@ from typing import Literal, NamedTuple
 
 import msgspec
 
+from swimnomad.base.redaction import redact
 from swimnomad.base.suggestions import choices
 from swimnomad.errors import MalformedMessage
 from swimnomad.protocol.wire.messages import NodeState, PushPull
@@ -187,5 +188,5 @@ def _json(text: str) -> object:
 
 
 def _excerpt(value: object) -> str:
-    text = repr(value)
+    text = redact(repr(value))
     return text if len(text) <= _EXCERPT else f"{text[:_EXCERPT]}…"

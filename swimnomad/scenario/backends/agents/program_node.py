@@ -278,4 +278,4 @@ async def read_all(stream: AsyncIterable[bytes | bytearray]) -> bytes:
 
 
 def last_line(output: bytes | bytearray) -> str:
-    return output.decode(errors="replace").strip().rpartition("\n")[2][:TAIL_WIDTH]
+    return redact(output.decode(errors="replace").strip().rpartition("\n")[2])[:TAIL_WIDTH]

@@ -92,6 +92,7 @@ def timings_of(
     try:
         config = configuration_in(documents, documents[0].path, product)
         profile, settings = config.profile, config.settings
+        notes += [one for one in config.notes if "; assumed " in one]
     except UsageError:
         notes.append(
             f"Could not read the gossip settings, so those of {product.title} were assumed."

@@ -77,7 +77,7 @@ class Runner:
         self._backend = backend
         self._facts = facts
         self._seed = seed
-        self._is_endless = is_endless
+        self._is_endless = is_endless or scenario.exact_timing  # A script may catch a failure.
         self._progress = facts.on_progress
         self._observer = facts.observer
         rng = random.Random(f"{seed}/scenario")
@@ -114,8 +114,7 @@ class Runner:
             await self.open()
             try:
                 for number, step in enumerate(scenario.steps, 1):
-                    # A script may catch the failure of a step, and continue.
-                    with suppress(StepFailed) if scenario.exact_timing else nullcontext():
+                    with suppress(StepFailed) if self._is_endless else nullcontext():
                         await self.do(step, f"step {number}", str(number))
                 await self.wait_until(self._origin + scenario.duration)
                 while self._agenda.next_time < math.inf and not scenario.exact_timing:

@@ -85,3 +85,8 @@ def test_restarted_own_agent_asks_its_seeds_for_their_members(cluster, data, loo
     lines = map(json.loads, (tmp_path / "journal").read_text().splitlines())
     streams = {one.get("stream", "") for one in lines if one.get("node") == "node-5"}
     assert sum(one.startswith("out-") and int(one[4:]) > 1 << 40 for one in streams) == looks
+
+
+def test_copy_of_something_that_is_no_server_fails_the_step():
+    result = run("cluster: {raft: true}\nsteps: {start: {target: new, copy-of: leader}}")
+    assert result.checks[0].measured == "copy-of: expected the name of a server, got 'leader'"

@@ -102,6 +102,8 @@ class StartStep(BootStep, frozen=True, tag="start"):
             survey.names[name] = survey.places[name] = self.region
 
     async def do(self, run: StepContext, place: str) -> tuple[str, ...]:
+        if self.copy_of and run.cluster.raft and self.copy_of not in run.facts.places.servers:
+            raise UsageError(f"copy-of: expected the name of a server, got {self.copy_of!r}")
         for name in self.target:
             if name in run.facts.lives:
                 raise UsageError(f"node {name} already exists; use restart for a dead node")

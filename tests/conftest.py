@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import gc
 import importlib
+import inspect
 import signal
 import zlib
 from contextlib import suppress
@@ -14,10 +15,12 @@ from hypothesis.internal.conjecture import providers
 
 from tests.loopback import stay_on_loopback
 from tests.needs import (  # noqa: F401 - pytest finds hooks by their names
+    needs_of,
     pytest_addoption,
     pytest_collection_modifyitems,
     pytest_runtest_setup,
 )
+from tests.steady_clock import run_steadily
 
 stay_on_loopback()
 
@@ -63,6 +66,12 @@ def pytest_collection(session: pytest.Session) -> None:
             # Collection reports import errors later.
             with suppress(Exception, pytest.skip.Exception):
                 importlib.import_module(".".join(path.relative_to(root).with_suffix("").parts))
+
+
+def pytest_itemcollected(item: pytest.Item) -> None:
+    """Run the quick async tests on a `SteadyClock`. Some of the others measure real time."""
+    if inspect.iscoroutinefunction(getattr(item, "obj", None)) and not needs_of(item):
+        item.add_marker(pytest.mark.trio(run=run_steadily))
 
 
 @pytest.hookimpl(specname="pytest_collection_modifyitems", trylast=True)

@@ -171,7 +171,7 @@ async def test_error_response_reaches_client_that_is_still_sending():
 async def test_unread_body_does_not_hold_connection_open():
     class Late(App):
         async def __call__(self, scope, receive, send):
-            await trio.testing.wait_all_tasks_blocked(0.05)  # until reading stops
+            await trio.testing.wait_all_tasks_blocked(0.01)  # until reading stops
             await self.answer(send, b"plain")
 
     chunked = b"PUT / HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n"

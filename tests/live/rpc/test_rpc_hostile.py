@@ -199,7 +199,7 @@ async def test_hostile_connections_leak_no_resources() -> None:
                 for number in range(WORKERS):
                     hostile.start_soon(work, number)
             while acceptor.open_count > 1:
-                await wait_all_tasks_blocked(0.02)
+                await wait_all_tasks_blocked(0.01)
             await call()
             service.calls.clear()  # they reference their sessions
             # Only the well-behaved client remains, on its original connection.
@@ -232,7 +232,7 @@ async def test_connection_above_per_client_limit_is_closed_silently() -> None:
             await other.send_all(b"\x01" + request_bytes("Status.Ping"))
             assert await other.receive_some()
         await streams[0].aclose()
-        await wait_all_tasks_blocked(0.05)
+        await wait_all_tasks_blocked(0.01)
         async with await trio.open_tcp_stream(*address) as again:
             await again.send_all(b"\x01" + request_bytes("Status.Ping"))
             assert await again.receive_some()
@@ -307,7 +307,7 @@ async def test_stalled_reader_does_not_block_other_peers() -> None:
             nursery.start_soon(push)
         pool = Pool()
         await nursery.start(pool.run)
-        await wait_all_tasks_blocked(0.05)
+        await wait_all_tasks_blocked(0.01)
         for _ in range(50):
             await pool.call(address, "global", "Status.Ping", b"\x80", timeout=PATIENCE)
         nursery.cancel_scope.cancel()

@@ -33,6 +33,7 @@ from tests.live.rpc_clusters import logged_agent, server_config
 from tests.live.tls.pki import Pki, user_context
 
 FAST = {"server.raft_multiplier": 0.2}
+PATIENCE = 60.0
 
 
 def expecting(count: int, name: str, data_dir: Path | None = None) -> AgentConfig:
@@ -46,13 +47,16 @@ def expecting(count: int, name: str, data_dir: Path | None = None) -> AgentConfi
 
 @asynccontextmanager
 async def region_of(configs: Sequence[AgentConfig]) -> AsyncIterator[list[LiveAgent]]:
-    """Start agents and join them."""
-    async with AsyncExitStack() as stack:
-        agents: list[LiveAgent] = []
-        for config in configs:
-            agents.append(await stack.enter_async_context(open_agent(config)))
-            await agents[-1].facade.join([str(agents[0].config.bind("serf"))])
-        yield agents
+    """Start agents, join them, and wait until each has all members."""
+    with trio.fail_after(PATIENCE):
+        async with AsyncExitStack() as stack:
+            agents: list[LiveAgent] = []
+            for config in configs:
+                agents.append(await stack.enter_async_context(open_agent(config)))
+                # Join all of them: gossip can miss a server, and Raft does not wait for it.
+                await agents[-1].facade.join([str(one.config.bind("serf")) for one in agents])
+            await until(lambda: all(len(one.core.serf.members) == len(agents) for one in agents))
+            yield agents
 
 
 def known_leader(agents: Sequence[LiveAgent]) -> Address | None:
@@ -206,9 +210,10 @@ async def test_leaving_leader_transfers_leadership_and_is_removed_from_raft(tmp_
         await until(lambda: all(peers_of(agent) == wanted for agent in agents))
         await until(lambda: known_leader(others) is not None)
         assert known_leader(others) in wanted
-        for agent in others:
-            assert agent.core is not None
-            assert agent.core.serf.members[leader.config.member_name].status is Status.LEFT
+        name = leader.config.member_name
+        await until(
+            lambda: all(one.core.serf.members[name].status is Status.LEFT for one in others)
+        )
         await write_policy(at(others, known_leader(others)), "writers")
 
 

@@ -29,20 +29,20 @@ PATIENCE = 30.0
 
 @asynccontextmanager
 async def reading(agent: LiveAgent, query: str) -> AsyncIterator[trio.SocketStream]:
-    """Open a monitor connection with a small receive buffer."""
-    with trio.socket.socket() as one:
-        one.setsockopt(trio.socket.SOL_SOCKET, trio.socket.SO_RCVBUF, 2048)
-        await one.connect(tuple(agent.http))
-        stream = trio.SocketStream(one)
-        await stream.send_all(f"GET /v1/agent/monitor?{query} HTTP/1.1\r\nHost: x\r\n\r\n".encode())
+    """Open a monitor connection."""
+    async with await trio.open_tcp_stream(*agent.http) as stream:
+        # HTTP/1.0 has no chunked encoding, whose headers could appear in the middle of a log line.
+        await stream.send_all(f"GET /v1/agent/monitor?{query} HTTP/1.0\r\nHost: x\r\n\r\n".encode())
         yield stream
 
 
 async def text_until(stream: trio.SocketStream, wanted: bytes) -> re.Match[bytes]:
-    """Read the chunked response until the pattern matches, and return the match."""
+    """Read the response until the pattern matches, and return the match."""
     found = b""
     while not (match := re.search(wanted, found)):
-        found += await stream.receive_some()
+        part = await stream.receive_some()
+        assert part, found[-200:]
+        found += part
     return match
 
 
@@ -103,9 +103,7 @@ async def test_slow_reader_loses_lines_and_gets_drop_notice() -> None:
                 for _ in range(LINES_MAX):
                     agent.log.write(Level.WARN, "test", "x" * 2000)
                 await trio.lowlevel.checkpoint()
-            found = b""
-            while b"[WARN] Monitor dropped " not in found:
-                found = found[-200:] + await stream.receive_some()
+            await text_until(stream, rb"\[WARN\] Monitor dropped \d+ logs during monitor request\n")
 
 
 async def test_disconnected_reader_is_unsubscribed() -> None:

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import gc
 import re
-import tracemalloc
+import sys
 from collections.abc import Callable
 from pathlib import Path
+from types import ModuleType
 
 import pytest
 
@@ -170,19 +171,34 @@ def test_run_restores_garbage_collector_threshold() -> None:
     assert during[0][0] >= before[0]
 
 
-def test_converged_cluster_uses_few_bytes_per_node_pair() -> None:
-    def bytes_per_node(size: int) -> float:
-        tracemalloc.start()
-        try:
-            cluster = SimCluster(World(1))
-            cluster.build_converged({"global": size}, "lan")
-            return tracemalloc.get_traced_memory()[0] / size
-        finally:
-            tracemalloc.stop()
+def reachable_bytes(root: object) -> int:
+    """Return the size of all objects reachable from `root`, except classes and module globals.
 
-    # Warm the name and address caches, so that test order does not matter.
-    SimCluster(World(1)).build_converged({"global": 60}, "lan")
-    assert (bytes_per_node(60) - bytes_per_node(20)) / 40 < 16  # over 200 without table sharing
+    Unlike `tracemalloc`, this does not depend on the free lists and caches that earlier tests left.
+    """
+    seen = {id(getattr(module, "__dict__", None)) for module in list(sys.modules.values())}
+    pending, total = [root], 0
+    while pending:
+        one = pending.pop()
+        if id(one) not in seen and not isinstance(one, type | ModuleType):
+            seen.add(id(one))
+            total += sys.getsizeof(one)
+            pending += gc.get_referents(one)
+    return total
+
+
+def test_converged_cluster_uses_few_bytes_per_node_pair() -> None:
+    def size_of(nodes: int) -> int:
+        cluster = SimCluster(World(1))
+        cluster.build_converged({"global": nodes}, "lan")
+        return reachable_bytes(cluster)
+
+    size_of(40)  # The first instances of a class reserve space for more attributes.
+    # These weights cancel the fixed cost and the cost per node.
+    weights = {20: 2, 40: -3, 80: 1}
+    size = sum(weight * size_of(nodes) for nodes, weight in weights.items())
+    pairs = sum(weight * nodes**2 for nodes, weight in weights.items())
+    assert 0 < size / pairs < 16  # A single dict of members per node would add 19.
 
 
 def test_crash_changes_one_entry_per_table_and_updates_checksums() -> None:

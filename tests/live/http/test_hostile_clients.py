@@ -227,14 +227,17 @@ async def test_disconnect_during_request_leaks_nothing() -> None:
         await until(lambda: agent.services.task_count() <= tasks)
 
 
-def cut_off_after(seconds: float, patch: pytest.MonkeyPatch) -> None:
-    patch.setattr(serve, "IDLE_MAX", seconds)
-    patch.setattr(bodies, "BODY_SECONDS_MAX", seconds)
+def cut_off_after(seconds: float, request: bytes, patch: pytest.MonkeyPatch) -> None:
+    """Shorten only the timeout for the unfinished part, so that the other cannot expire first."""
+    if request.startswith(b"PUT"):
+        patch.setattr(bodies, "BODY_SECONDS_MAX", seconds)
+    else:
+        patch.setattr(serve, "IDLE_MAX", seconds)
 
 
 @pytest.mark.parametrize("what", UNFINISHED)
 async def test_stalled_request_times_out(what: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    cut_off_after(0.2, monkeypatch)
+    cut_off_after(0.2, UNFINISHED[what], monkeypatch)
     late = [plain(408, "the body took longer than 0.2 s")] if UNFINISHED[what][:3] == b"PUT" else []
     async with an_agent() as agent:
         assert answers_in(await bytes_for(agent.http, UNFINISHED[what])) == late
@@ -244,16 +247,16 @@ async def test_stalled_request_times_out(what: str, monkeypatch: pytest.MonkeyPa
 async def test_slow_sender_cannot_extend_request_timeout(
     what: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    cut_off_after(0.5, monkeypatch)
-    async with an_agent() as agent, await trio.open_tcp_stream(*agent.http) as stream:
-        await stream.send_all(UNFINISHED[what])
-        begin, sent = trio.current_time(), 0
-        with suppress(trio.BrokenResourceError):
-            while sent < 90:  # never finish the body
-                await stream.send_all(b"x")
-                await trio.sleep(0.05)
-                sent += 1
-        assert 0.4 < trio.current_time() - begin < 4.0
+    cut_off_after(0.5, UNFINISHED[what], monkeypatch)
+    async with an_agent() as agent:
+        begin = trio.current_time()  # The idle timeout starts with the connection.
+        async with await trio.open_tcp_stream(*agent.http) as stream:
+            await stream.send_all(UNFINISHED[what])
+            with suppress(trio.BrokenResourceError):
+                for _ in range(90):  # never finish the body
+                    await stream.send_all(b"x")
+                    await trio.sleep(0.05)
+        assert 0.5 <= trio.current_time() - begin < 4.0
 
 
 async def test_idle_connections_are_evicted_but_busy_ones_are_not(

@@ -9,6 +9,7 @@ import trio
 import trio.testing
 
 from swimnomad.base.incremental import collect, one_step, run_now, sort
+from swimnomad.live.runtime import timeslices
 from swimnomad.live.runtime.timeslices import SLICE, SMALL_INPUT_BYTES, offload, run_sliced
 from tests.stalls import measure_stalls
 
@@ -49,7 +50,9 @@ async def test_concurrent_atomic_calls_run_in_separate_turns():
     assert stalls.longest < 0.05
 
 
-async def test_short_computation_is_not_blocked_by_queued_long_one():
+async def test_short_computation_is_not_blocked_by_queued_long_one(monkeypatch):
+    # Measure slices in CPU time, or preemption could use up the first one.
+    monkeypatch.setattr(timeslices, "perf_counter", time.thread_time)
     async with trio.open_nursery() as nursery:
         nursery.start_soon(run_sliced, spin(60))
         await trio.sleep(0.05)

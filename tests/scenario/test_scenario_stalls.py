@@ -147,14 +147,13 @@ def test_failure_is_a_false_positive_during_a_stall_but_not_during_a_block() -> 
 
 
 def test_heal_ends_step_stalls_but_not_network_stalls(tmp_path: Path) -> None:
-    text = """
-duration: 15s
-network: {stalls: {every: 500ms, for: 1m}}
-steps: [{at: 7s, stall: 50s, id: a}, {after: 1s, heal: a}]
-"""
-    path = tmp_path / "journal"
-    run(text, path=path)
-    assert received(path, 8.0, 15.0) == 0
+    text = "duration: 15s\nsteps: [{at: 7s, stall: 50s, id: a}, {after: 1s, heal: a}]\n"
+    healed, stalled = tmp_path / "healed", tmp_path / "stalled"
+    run(text, path=healed)
+    assert received(healed, 7.0, 8.0) == 0
+    assert received(healed, 8.0, 15.0) > 5
+    run(text + "network: {stalls: {every: 500ms, for: 1m}}\n", path=stalled)
+    assert received(stalled, 8.0, 15.0) == 0
 
 
 def test_stalls_round_trip() -> None:

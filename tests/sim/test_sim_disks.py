@@ -18,6 +18,7 @@ from swimnomad.protocol.raft.log import LogEntry
 from swimnomad.protocol.raft.servers import Configuration
 from swimnomad.protocol.raft.snapshot import Snapshot
 from swimnomad.sim.servers.disk import SYNC_TIME, Disk
+from swimnomad.sim.servers.invariants import RaftInvariants
 from tests.sim.server_regions import Region, refusal
 
 
@@ -144,14 +145,25 @@ def test_corrupt_log_prevents_start_and_empty_disk_catches_up() -> None:
     assert not region.violations
 
 
-def test_no_violation_is_reported_after_voter_loses_its_disk() -> None:
+def lose_acknowledged_write() -> Region:
+    """Wipe all voters' disks, so that they elect a leader that lacks an acknowledged write."""
     region = Region(3)
-    region.written("one")
-    # Both followers lose their disks and elect a leader that lacks the acknowledged write.
-    names = [one.name for one in region.followers()]
-    region.cluster.kill(region.leader().name)
-    for name in names:
+    region.written("lost")
+    for name in region.names:
         region.cluster.kill(name)
+    for name in region.names:
         region.restart(name, same_data=False)
-    region.run(30.0)
-    assert not region.violations
+    region.written("kept")
+    region.run_until(region.agree)
+    for name in region.names:
+        assert [policy.name for policy in region.server(name).state.policies()] == ["kept"]
+    return region
+
+
+def test_no_violation_is_reported_after_voter_loses_its_disk(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    assert not lose_acknowledged_write().violations
+    # The same history is a violation if the checker is unaware of the wiped disks.
+    monkeypatch.setattr(RaftInvariants, "note_emptied", lambda *_: None)
+    assert "state-machine-safety" in {name for name, *_ in lose_acknowledged_write().violations}

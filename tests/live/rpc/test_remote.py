@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import inspect
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 
@@ -56,9 +57,14 @@ class FakePool:
             yield piece
 
 
-def test_pool_implements_the_caller_protocol() -> None:
-    caller: Caller = Pool()
-    assert PoolRemote(caller)
+@pytest.mark.parametrize("method", [name for name in vars(Caller) if not name.startswith("_")])
+def test_pool_implements_the_caller_protocol(method: str) -> None:
+    wanted, found = getattr(Caller, method), getattr(Pool, method)
+    assert inspect.iscoroutinefunction(found) == inspect.iscoroutinefunction(wanted)
+    parameters = inspect.signature(wanted).parameters
+    # Binding fails if the pool lacks one of these parameters or requires another.
+    bound = inspect.signature(found).bind(**parameters)
+    assert list(bound.arguments) == list(parameters)
 
 
 async def test_request_is_encoded_as_rpc_call() -> None:

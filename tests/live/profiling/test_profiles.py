@@ -113,9 +113,9 @@ async def test_trace_records_task_activity() -> None:
     """pprof-5"""
     async with server() as (_, http), trio.open_nursery() as nursery:
         nursery.start_soon(keep_busy, http, 0.03)  # an idle agent may not start any tasks
-        began = trio.current_time()
+        began = time.perf_counter()  # the clock of the trace
         answer = await http.get("/v1/agent/pprof/trace", params={"seconds": 1})
-        waited_us = 1e6 * (trio.current_time() - began)
+        waited_us = 1e6 * (time.perf_counter() - began)
         nursery.cancel_scope.cancel()
     events = msgspec.json.decode(answer.content)["traceEvents"]
     assert {event["ph"] for event in events} == {"M", "X", "i"}

@@ -74,6 +74,12 @@ def pytest_itemcollected(item: pytest.Item) -> None:
         item.add_marker(pytest.mark.trio(run=run_steadily))
 
 
+@pytest.fixture
+def steady_threads(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Use a `SteadyClock` in the threads of `running_cluster` and `swimnomad.join`."""
+    monkeypatch.setattr("trio.run", run_steadily)
+
+
 @pytest.hookimpl(specname="pytest_collection_modifyitems", trylast=True)
 def pytest_balance_workers(config: pytest.Config, items: list[pytest.Item]) -> None:
     """Order the tests so that pytest-xdist workers keep the CPUs busy until the end.

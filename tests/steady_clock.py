@@ -9,6 +9,7 @@ child processes, because it skips ahead while they work.
 import time
 
 import trio
+from trio import run
 
 WAIT_MAX = 0.02
 """Longest I/O wait in seconds. The cushion of `wait_all_tasks_blocked` must be shorter."""
@@ -40,5 +41,5 @@ class SteadyClock(trio.abc.Clock):
 
 
 def run_steadily(main, *, clock=None, instruments=()):
-    """Run a test like `trio.run`, on a `SteadyClock` unless it has its own clock fixture."""
-    return trio.run(main, clock=clock or SteadyClock(), instruments=instruments)
+    """Run a function like `trio.run`, but on a `SteadyClock` by default."""
+    return run(main, clock=clock or SteadyClock(), instruments=instruments)

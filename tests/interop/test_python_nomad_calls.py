@@ -17,7 +17,7 @@ from tests.interop.test_python_nomad import Refused, library
 from tests.live.http.job_support import job
 from tests.nomad.state.state_support import uuid
 
-pytestmark = pytest.mark.live
+pytestmark = [pytest.mark.live, pytest.mark.usefixtures("steady_threads")]
 
 
 def unsupported(feature):

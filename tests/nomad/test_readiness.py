@@ -38,6 +38,7 @@ def test_only_caught_up_voter_is_ready(changes: dict[str, object], problem: str)
 
 
 @pytest.mark.live
+@pytest.mark.usefixtures("steady_threads")
 def test_nonvoter_is_healthy_but_not_ready() -> None:
     def s1_bootstraps(config: AgentConfig) -> AgentConfig:
         is_first = config.name == "s1"

@@ -13,7 +13,7 @@ import pytest
 from swimnomad.errors import OperationError, UsageError
 from swimnomad.testing import running_cluster
 
-pytestmark = pytest.mark.live
+pytestmark = [pytest.mark.live, pytest.mark.usefixtures("steady_threads")]
 
 USERS_TEST = """
 import nomad

@@ -20,7 +20,7 @@ from swimnomad.errors import OperationError, UsageError
 from swimnomad.live.embed import session
 from swimnomad.live.embed.thread import result_of
 
-pytestmark = pytest.mark.live
+pytestmark = [pytest.mark.live, pytest.mark.usefixtures("steady_threads")]
 
 DEADLINE = 30.0
 QUICK = {"gossip_interval": 0.02, "leave_propagate_delay": 0.05}

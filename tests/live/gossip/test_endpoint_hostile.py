@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 import os
 import random
 import socket
@@ -68,6 +69,7 @@ async def watched(core: Toy, limits: EndpointLimits) -> AsyncIterator[GossipEndp
     """Open an endpoint, and assert after the block that it leaked nothing."""
     async with open_endpoint(core, fresh_address(), limits=limits) as endpoint:
         await assert_alive(endpoint)
+        gc.collect()  # Garbage of earlier tests may hold files, and close them at any time.
         before = usage()
         yield endpoint
         await assert_alive(endpoint)

@@ -79,6 +79,7 @@ async def region(
                 config = msgspec.structs.replace(config, dev_mode=True)
                 places.append(Place(await stack.enter_async_context(open_agent(config))))
                 if number > 1:
-                    assert not (await places[-1].agent.facade.join([places[0].serf])).error
+                    seeds = [place.serf for place in places[:-1]]
+                    assert not (await places[-1].agent.facade.join(seeds)).error
             await until(lambda: all(place.is_ready(count) for place in places))
             yield places

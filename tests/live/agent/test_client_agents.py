@@ -60,7 +60,7 @@ class Servers:
         async with open_agent(config) as agent:
             self.agents.append(agent)
             self._ends[rpc_of(agent)] = stop, stopped
-            await agent.facade.join([str(self.agents[0].config.bind("serf"))])
+            await agent.facade.join([str(one.config.bind("serf")) for one in self.agents])
             task_status.started()
             await stop.wait()
         stopped.set()

@@ -114,7 +114,7 @@ async def test_three_servers_with_bootstrap_expect_elect_a_leader() -> None:
         await write_policy(at(agents, leader), "readers")
         await until(lambda: all(policies_of(agent) == ["readers"] for agent in agents))
         async with open_agent(expecting(3, "s4")) as fourth:
-            await fourth.facade.join([str(agents[0].config.bind("serf"))])
+            await fourth.facade.join([str(one.config.bind("serf")) for one in agents])
             await until(lambda: policies_of(fourth) == ["readers"])
             await until(lambda: all(len(peers_of(agent)) == 4 for agent in (*agents, fourth)))
 

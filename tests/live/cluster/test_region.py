@@ -86,8 +86,8 @@ class Region:
         others = self.running
         await self._nursery.start(server.run)
         if others:
-            seed = str(others[0].running.config.bind("serf"))
-            assert (await server.running.facade.join([seed])).joined == 1
+            seeds = [str(other.running.config.bind("serf")) for other in others]
+            assert (await server.running.facade.join(seeds)).joined == len(seeds)
 
     async def get(self, server: Server, path: str) -> Any:
         answer = await self._client.get(server.running.http_url + path)

@@ -30,7 +30,8 @@ _LITERAL = re.compile(r"`[^`]*`|(?<![\w-])(--[a-z][\w-]*|\S*[*<_]\S*\w)")
 
 def render() -> str:
     """Return the text of the page."""
-    top = click.Context(root, info_name="swimnomad")
+    # Click caches the help option of each command, with the names from its first context.
+    top = click.Context(root, info_name="swimnomad", **root.context_settings)
     shared = _connection_options(top)
     blocks = [INTRODUCTION.rstrip()]
     for package, summaries in SECTIONS.items():

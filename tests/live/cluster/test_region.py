@@ -178,9 +178,8 @@ async def test_writes_survive_leader_loss_full_restart_and_peers_json_recovery(
         await found.put_token(second, "second")
         await found.start(leader)
         await found.leader()
-        assert await found.get(leader, "/v1/status/peers?stale") == sorted(
-            server.rpc for server in found.servers
-        )
+        peers_by_name = [server.rpc for server in found.servers]
+        assert await found.get(leader, "/v1/status/peers?stale") == peers_by_name
         for server in found.servers:
             await server.stop()
         for server in found.servers:

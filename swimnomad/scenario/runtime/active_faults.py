@@ -121,7 +121,7 @@ class LastingFaults:
         """End the faults of these steps, or of all steps; return the nodes whose links healed."""
         rules = [
             name
-            for step in steps or tuple(dict.fromkeys(cause.rule for cause in self._causes.values()))
+            for step in dict.fromkeys(steps or (cause.rule for cause in self._causes.values()))
             for name, cause in self._causes.items()
             if cause.rule == step
         ]

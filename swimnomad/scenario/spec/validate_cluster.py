@@ -174,6 +174,10 @@ def setting_problems(
         if name in overrides and overrides[name] not in allowed:
             text = f"expected {allowed[0]} to {allowed[-1]}, got {overrides[name]}"
             yield Problem(f"{key}.{name}", text)
+    if isinstance(limit := overrides.get("name_bytes_max"), int):
+        name = max(map(".".join, cluster.node_regions.items()), key=len, default="")
+        if len(name) > limit:
+            yield Problem(f"{key}.name_bytes_max", f"too small for the member name {name}")
     if address := overrides.get("advertise_addr"):
         try:
             IPv4Address(address)

@@ -13,6 +13,7 @@ from collections.abc import Callable, Iterable, Iterator
 from datetime import UTC, datetime, timedelta
 
 from swimnomad.base.names import Address, Stream, Value, host_of_ip
+from swimnomad.base.texts import printable
 from swimnomad.protocol.serf import events as serf
 from swimnomad.protocol.serf.node import SerfNode
 from swimnomad.protocol.swim import events as swim
@@ -71,7 +72,7 @@ class NodeLogs:
     def _log(self, node: str, level: str, text: str) -> None:
         time = EPOCH + timedelta(seconds=self._world.hosts[node].clock_time)
         stamp = time.isoformat(timespec="milliseconds").replace("+00:00", "Z")
-        self._write(node, f"{stamp} [{level}] {text}")
+        self._write(node, f"{stamp} [{level}] {printable(text)}")  # Corruption garbles names.
 
 
 class _Process:

@@ -1,4 +1,4 @@
-"""When a run ends, and what its result then says."""
+"""When a run ends, and cases that the random scenarios of `test_seams.py` have found."""
 
 import json
 
@@ -6,6 +6,7 @@ import msgspec
 import pytest
 
 from swimnomad import Simulation
+from swimnomad.errors import ConfigError
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.run import run_file, run_scenario
 from swimnomad.scenario.runtime.result import Result
@@ -90,3 +91,23 @@ def test_restarted_own_agent_asks_its_seeds_for_their_members(cluster, data, loo
 def test_copy_of_something_that_is_no_server_fails_the_step():
     result = run("cluster: {raft: true}\nsteps: {start: {target: new, copy-of: leader}}")
     assert result.checks[0].measured == "copy-of: expected the name of a server, got 'leader'"
+
+
+def test_healing_one_step_twice_is_harmless():
+    assert run("steps: [{stall: 1s, id: a}, {heal: [a, a]}]").passed
+
+
+def test_name_limit_below_the_node_names_is_rejected_when_loading():
+    with pytest.raises(ConfigError, match=r"too small for the member name node-1\.global"):
+        load_text("cluster: {overrides: {name_bytes_max: 4}}")
+
+
+def test_corrupted_names_are_escaped_in_logs():
+    sim = Simulation(2, product="memberlist")
+    sim.corrupt(rate="100%")
+    for _ in range(3):
+        sim.announce("node-1", count=100)
+    sim.run("5s")
+    log = sim.logs()["node-1"]
+    assert "\\" in log
+    assert log.replace("\n", "").isprintable()

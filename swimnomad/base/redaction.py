@@ -1,6 +1,7 @@
 """Masks secrets in text from logs and configuration files, on a best-effort basis.
 
 Every repetition is bounded or is never rescanned, so the time is linear in the length of the text.
+Groups are atomic instead of possessive, which Python mismatches before 3.11.5.
 """
 
 from __future__ import annotations
@@ -14,17 +15,17 @@ _NAMED = re.compile(
     r"""(?:
       (?: (?P<password>pass(?:word|wd|phrase)) | token | secret(?:[_-]?id)? | credentials?
         | encrypt | auth(?:orization)? | (?:api|access|account|secret|private|encrypt)[_-]?key )
-      (?: (?:\\*+["'])?+ [ \t]*+ [=:] [ \t]*+ \[?+ (?P<escape>\\*+) (?P<quote>["']) (?![,}\s])
+      (?: (?>\\*+["']|) [ \t]*+ [=:] [ \t]*+ \[?+ (?P<escape>\\*+) (?P<quote>["']) (?![,}\s])
         | (?: [ \t]++ = [ \t]*+ | = | :\[?+ (?!\d{1,5}\b) )          # not HOST:PORT
         | (?(password) (?: :[ \t]++ | (?<=-password)[ ] )
           | :[ \t]++ (?=basic[ ]|[a-z]*+[\d_@*+/=-]) (?!\d{1,5}\b) ) # not "bad token: timeout"
         | [ \t]++ \\*+ ["']?+ (?=[\w+/.-]{20}) (?=[^\s\d]{0,40}\d) ) # a flag, or a sentence
-      (?:(?:basic|bearer)[ ])?+ (?!true\b|false\b|null\b|(?(quote)$|[{\[]))
-    | (?: key (?:\\*+["'])?+ [ \t=:]++ (?:\\*+["'])?+ | bearer[ ] )
+      (?>(?:basic|bearer)[ ]|) (?!true\b|false\b|null\b|(?(quote)$|[{\[]))
+    | (?: key (?>\\*+["']|) [ \t=:]++ (?>\\*+["']|) | bearer[ ] )
       (?=[\w+/.-]{20}) (?=[\w+/.-]{0,40}(?-i:[A-Z\d]))               # not key=collectors/ring
     ) (?P<secret>(?(quote)
-        (?: (?P=escape)\\++["'] | \\++(?!["']) | (?!(?P=quote))[^"\\\n] )++
-      | (?: (?! &\w{1,40}= | [,;:)}\]]{1,4}(?![^\s"'\\]) ) [^\s"'\\] )++ ))
+        (?>(?: (?P=escape)\\++["'] | \\++(?!["']) | (?!(?P=quote))[^"\\\n] )+)
+      | (?>(?: (?! &\w{1,40}= | [,;:)}\]]{1,4}(?![^\s"'\\]) ) [^\s"'\\] )+) ))
     """,
     re.VERBOSE | re.IGNORECASE,
 )

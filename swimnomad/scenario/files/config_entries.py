@@ -23,7 +23,7 @@ _COMMENT = re.compile(r"(?:^[ \t]*+(?:;|//)|(?<!\S)#).*", re.MULTILINE)
 _VARIABLE = re.compile(r"\$\{([^{}\n]*+)\}")
 _FLAG = re.compile(
     r"""(?<![\w./-])(?P<dashes>[-\u2013\u2014]{0,2})
-    (?P<name>(?<=-)[a-z]++(?:\.[\w-]++)++ | [a-z]++\.[\w-]++)(?![./])  # not a host name
+    (?P<name>(?<=-)[a-z]++(?>(?:\.[\w-]++)+) | [a-z]++\.[\w-]++)(?![./])  # not a host name
     (?=(?:
         (?P<equals>=|["']:|:[ \t])
       | [\s\\"',]++(?:-[ \t]|value:)?  # the next argument, or the next item of a list

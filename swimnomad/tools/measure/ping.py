@@ -28,7 +28,7 @@ _TIME = r"\d{1,6}(?:[.,]\d{1,9})?"
 _ADDRESS = r"(?:\d{1,3}(?:\.\d{1,3}){3}|(?<![\w:])[\da-f]{0,4}(?::[\da-f]{0,4}){1,6}:[\da-f]{1,4})"
 
 _SEQUENCE = re.compile(r" (?:icmp_[sr]eq[= ]|seq=)(\d{1,9})\b")
-_TRIP = re.compile(rf"\W? (?:(?:ident|ttl|hlim)=\d+ ?)*+[^=<]+[=<]({_TIME}) ?[^\d\s.,]")
+_TRIP = re.compile(rf"\W? (?>(?:(?:ident|ttl|hlim)=\d+ ?)*)[^=<]+[=<]({_TIME}) ?[^\d\s.,]")
 _HEAD = re.compile(
     r"\bPING6? ?(?:\([^)]*\) \S+ --> )?([^\s(]+(?: ?\([^)]*\))?)\)?:?(?: .*\d\D*[^:\d]|$)$"
 )

@@ -40,6 +40,7 @@ class Machine:
             "XDG_STATE_HOME": str(home / "state"),
             "TMPDIR": str(home),
             "NO_COLOR": "1",
+            "TERM": "xterm",  # sudo may set "unknown", for which Rich draws no progress bar.
         }
 
     def run(self, *words: str, seconds: float = START_SECONDS) -> subprocess.CompletedProcess[str]:

@@ -67,9 +67,10 @@ def test_outdated_address_is_reported():
 def test_graceful_leaves_seen_as_failures_are_reported():
     result = run(text_of("rolling"))
     assert result.summary[0].startswith(
-        "node-12, node-17 and node-22 were marked failed once each despite a graceful leave"
+        "node-10, node-12, node-17 and node-20 were marked failed 5 times in total "
+        "despite a graceful leave"
     )
-    assert [flap.fault for flap in result.flap_episodes] == ["leave"] * 3
+    assert [flap.fault for flap in result.flap_episodes] == ["leave"] * 5
 
 
 def test_probes_answered_only_over_tcp_are_counted():

@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 from bisect import bisect_left
 from collections.abc import Iterator, Sequence
+from itertools import accumulate
 
 from msgspec.structs import replace
 
@@ -50,7 +51,7 @@ def write_outage(
     """Return a workload's longest time without a successful write; None if it tried no write.
 
     The time between two acknowledged writes counts in full if a request sent in it did not succeed.
-    Otherwise the clients were idle for part of it, and only their wait for the second write counts.
+    Otherwise the clients were idle for part of it, and only the wait of the oldest write counts.
     """
     start, end = workload.start, min(workload.end, now)
     if first_election is not None and first_election < end:
@@ -72,7 +73,10 @@ def write_outage(
     pauses = [(time, time) for pause in _pauses(its) for time in pause]
     failures = sorted(one.invoked for one in its if one.outcome is not AccessOutcome.DONE)
     longest = 0.0, start, bool(pauses)
-    for number, (returned, invoked) in enumerate([*sorted(acks + pauses), (end, end)]):
+    ends = [*sorted(acks + pauses), (end, end)]
+    # After an outage, the first write to be acknowledged need not be the one that waited longest.
+    oldest = list(accumulate((invoked for _, invoked in reversed(ends)), min))[::-1]
+    for number, ((returned, _), invoked) in enumerate(zip(ends, oldest, strict=True)):
         has_failure = bisect_left(failures, start) < bisect_left(failures, returned)
         since = start if has_failure else max(start, invoked)
         longest = max(longest, (returned - since, since, bool(pauses) or number == len(acks)))

@@ -101,6 +101,7 @@ def test_stale_leadership_claim_is_not_counted_as_an_election():
         pytest.param([(0, 0.1, OK), (1, 1.2, OK)], (0.2, 1, False), id="idle clients"),
         pytest.param([(0, 1, OK), (2, 7, FAILED), (8, 9, OK)], (8, 1, False), id="failed write"),
         pytest.param([(0, 1, OK), (2, 9, OK)], (7, 2, False), id="slow write"),
+        pytest.param([(0, 1, OK), (2, 9.1, OK), (8, 9, OK)], (7, 2, False), id="overtaken write"),
         pytest.param([(1, 4, FAILED)], (20, 0, True), id="no success"),
         pytest.param([(0, 0.1, OK), (9, 9, FAILED), (9, 10, OK)], (1, 9, True), id="delayed"),
     ],

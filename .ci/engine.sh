@@ -55,6 +55,6 @@ end_engine() {
     as_root kill "$(cat "$engine/pid")" || true
     wait || true
   fi
-  as_root umount "$engine"/run/netns/* 2>/dev/null || true
+  as_root sh -c 'umount "$0"/run/netns/*' "$engine" 2>/dev/null || true # Only root can list it.
   as_root rm -rf --one-file-system "$engine"
 }

@@ -55,9 +55,10 @@ RULE = Rule(
     order=92,
     searches=((SearchStage.OUTAGES, search),),
     advice=(
-        "Look for short stalls on the servers: disk latency, CPU throttling, garbage collection"
-        " and packet loss. Raft notices them long before gossip does.",
+        "Look for short stalls on the servers: CPU throttling, garbage collection, swapping and"
+        " packet loss. Raft notices them long before gossip does. A slow disk alone delays writes,"
+        " but not heartbeats.",
         "If they cannot be avoided, raise `{raft_timing}`, at the price of slower failover.",
     ),
-    check="read the log of the former leader at that time, and its disk and CPU metrics",
+    check="read the log of the former leader at that time, and its CPU and memory metrics",
 )

@@ -1,27 +1,18 @@
-# The leader's disk stalls for 2 s. Which raft_multiplier prevents elections, and at what cost?
+# The leader's disk hangs for a minute. Does Consul fail over?
 #
-# 5, Consul's default, is the smallest: the leader's lease is then 2.5 s. The cost is about 14 s
-# without a leader when one really dies, against 3 s with a multiplier of 1. To see both:
+# No. hashicorp/raft sends heartbeats apart from its writes, so the followers see a healthy leader,
+# which cannot commit anything. No write succeeds until the disk returns, and `raft_multiplier`
+# makes no difference. Alert on write latency, and stop the leader to force an election.
 #
-#   swimnomad sweep slow-leader-disk --set cluster.overrides.raft_multiplier=1,3,4,5,10
+# Try `full: true` in place of `frozen: true`: a leader whose write fails does step down. Without
+# the product, the nodes are swimnomad's own servers, whose heartbeats wait for the disk.
 #
-# This is the worst case, a stall that also holds up heartbeats. When only fsync was delayed, real
-# Consul 1.7.3 kept its leader even with a multiplier of 1, and writes only waited.
-#
-# In the report: the leader lane has no gap at the stalls, and a long one after the kill.
+# In the report: the leader lane has no gap, while all client requests time out.
 #
 # Topic: leaders and writes. Backends: sim.
-description: The disk of Consul's leader stalls for 2 s three times, and then the leader dies.
-cluster: {product: consul, nodes: 3, raft: true, overrides: {raft_multiplier: 5}}
+description: The disk of Consul's leader is frozen for a minute during writes.
+cluster: {product: consul, nodes: 3, raft: true}
 steps:
-  - {after: leader, write: {for: 100s}}
-  - repeat:
-      times: 3
-      every: 20s
-      steps:
-        - {after: leader, disk: {target: leader, slow: 2s}, id: stall}
-        - {after: 2s, heal: stall}
-  - {after: leader, kill: leader, id: crash}
-expect:
-  - {leader: , within: 40s, of: crash}
-  - no-lost-writes
+  - {after: leader, write: {rate: 2, for: 100s}}
+  - {after: 20s, disk: {target: leader, frozen: true, for: 1m}}
+expect: [linearizable, no-lost-writes, {leader: }]

@@ -1,13 +1,13 @@
 # A zone with two of five servers is cut off for 90 s. How long do writes fail on each side?
 #
 # In that zone, writes fail for the whole 90 s, and for up to half a minute more while its clients
-# find the servers again. The other zones keep their quorum, and lose only about 10 s for each
-# election: one if the leader was cut off, and one when the two servers return with a higher term.
+# find the servers again. The other zones keep their quorum, and lose about 10 s for an
+# election if the leader was cut off.
 #
-# Try `overrides: {raft_prevote_disabled: false}` under `cluster`, as in Consul 1.20 and later. The
-# returning servers then no longer depose the leader.
+# Try `version: 1.19` under `cluster`. Without a pre-vote, the two servers return with a higher term
+# and depose the leader.
 #
-# In the report: the matrix splits into two blocks, and the leader lane has a gap after the heal.
+# In the report: the matrix splits into two blocks.
 #
 # Topic: leaders and writes. Backends: sim.
 description: A zone with two of five Consul servers is partitioned for 90 s during writes.
@@ -18,7 +18,7 @@ cluster:
   clients: 100
   start: converged
 steps:
-  - {after: leader, write: {from: az-a, for: 150s, clients: 50}}
-  - {write: {from: [az-b, az-c], for: 150s, clients: 50}}
+  - {after: leader, write: {from: az-a, for: 150s}}
+  - {write: {from: [az-b, az-c], for: 150s}}
   - {after: 5s, partition: {side: az-a, for: 90s}}
 expect: [linearizable, no-lost-writes, {leader: }]

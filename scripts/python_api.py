@@ -68,7 +68,6 @@ class ClusterOptions(TypedDict, total=False):
 
 {fields}
     config: str | os.PathLike[str]
-    clients: int
 
 
 def cluster_section(options: ClusterOptions) -> dict[str, object]:

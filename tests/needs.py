@@ -37,6 +37,7 @@ PROGRAMS = {
     "ping": "the Debian package iputils-ping",
     "prometheus-alertmanager": "the Debian package prometheus-alertmanager",
     "serf": "the Debian package serf",
+    "strace": "the Debian package strace",
 }
 """How to install each program."""
 

@@ -2,7 +2,13 @@
 
 from __future__ import annotations
 
+import os
+import shutil
+import subprocess
 from collections.abc import Iterator
+from contextlib import suppress
+from functools import cache
+from pathlib import Path
 
 from msgspec.structs import replace
 
@@ -10,6 +16,7 @@ from swimnomad.base.texts import printable
 from swimnomad.errors import UsageError
 from swimnomad.protocol.swim.config import PROFILES, profile_settings
 from swimnomad.scenario.products.product import Product
+from swimnomad.scenario.products.versions import is_before, version_in
 from swimnomad.scenario.runtime.kinds import Scenario, StepKind
 from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.scenario.spec.cluster import ScenarioCluster
@@ -76,6 +83,39 @@ def as_configured(scenario: Scenario) -> Scenario:
     return replace(scenario, cluster=cluster)
 
 
+def with_real_version(scenario: Scenario) -> Scenario:
+    """Return the scenario with the version that its program's binary reports.
+
+    This runs the binary, so call `check_commands_allowed` first.
+
+    Raises:
+        UsageError: If the scenario names another version.
+    """
+    cluster, program = scenario.cluster, scenario.cluster.main_program
+    if scenario.attached or not (program.launcher and program.launcher.version_path):
+        return scenario
+    binary = os.path.expanduser(program.binary or program.launcher.binaries[0])
+    path = str(Path(program.directory, binary).absolute()) if "/" in binary else binary
+    real = _version_of(shutil.which(path, path=program.env.get("PATH")) or "")
+    if real and cluster.version and not f"{real}.".startswith(f"{version_in(cluster.version)}."):
+        raise UsageError(
+            f"cluster.version is {cluster.version}, but the binary is {program.title} {real}; "
+            "remove the key, or select another binary with --binary"
+        )
+    return replace(scenario, cluster=replace(cluster, version=real or cluster.version))
+
+
+@cache
+def _version_of(binary: str) -> str:
+    """Return the version that a binary prints; empty if it cannot be run."""
+    with suppress(OSError, subprocess.SubprocessError):
+        done = subprocess.run(
+            [binary, "version"], stdin=subprocess.DEVNULL, capture_output=True, timeout=10
+        )
+        return version_in(done.stdout.decode(errors="replace"))
+    return ""
+
+
 def _real_products(scenario: Scenario) -> list[Product]:
     products = [one.definition for one in programs_of(scenario) if one.definition]
     return [product for product in products if product is not OWN_AGENT.definition]
@@ -102,6 +142,11 @@ def may_leave(scenario: Scenario) -> bool:
     """Return whether a step of the scenario makes a node leave gracefully."""
     steps = all_steps(scenario.steps)
     return any("leave" in (one.word, getattr(one.args, "how", "")) for one in steps)
+
+
+def disk_steps(scenario: Scenario) -> list[DiskStep]:
+    """Return the steps that inject disk faults."""
+    return [one.args for one in all_steps(scenario.steps) if isinstance(one.args, DiskStep)]
 
 
 def launch_changes(scenario: Scenario) -> dict[str, str]:
@@ -159,15 +204,17 @@ def _stand_in_notes(scenario: Scenario, on: str) -> Iterator[str]:
         return
     if not capabilities(on).is_simulated:
         yield f"The nodes ran swimnomad, which elects a leader sooner than {product.title}."
+    elif not product.has_raft:
+        yield f"{product.title} has no Raft; the Raft servers were simulated with Nomad's timings."
     elif "raft_multiplier" not in product.agent_settings:
         yield f"Raft had Nomad's timings, because none are defined for {product.title}."
-    elif product.raft_note and "raft_prevote_disabled" not in cluster.overrides:
-        yield product.raft_note
-    if any(isinstance(one.args, DiskStep) and one.args.slow for one in all_steps(scenario.steps)):
-        yield (
-            "A slow disk is simulated as the worst case, in which it also delays heartbeats; "
-            "real Consul kept its leader when only fsync was slow."
-        )
+    limit = product.drops_protocol_2
+    if (
+        limit
+        and cluster.agent_values["raft_protocol"] == 2
+        and not is_before(cluster.version, limit)
+    ):
+        yield f"{product.title} {limit} and later refuses to start with Raft protocol 2."
 
 
 def for_simulator(scenario: Scenario) -> Scenario:

@@ -20,6 +20,7 @@ from swimnomad.scenario.programs import (
     check_commands_allowed,
     launch_changes,
     program_notes,
+    with_real_version,
 )
 from swimnomad.scenario.runner import Runner
 from swimnomad.scenario.runtime.backend import run_to_end
@@ -137,6 +138,8 @@ def run_scenario(
     start = perf_counter()
     if not allow_commands and fleet is None:
         check_commands_allowed(scenario, "pass allow_commands=True")
+    if on == "hosts":
+        scenario = with_real_version(scenario)
     notes = program_notes(scenario, on)
     scenario = as_configured(scenario)
     facts = Facts(excuse_grace(scenario))

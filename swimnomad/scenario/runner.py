@@ -25,6 +25,7 @@ from swimnomad.scenario.runtime.backend import Backend, IdleSkipping, ability
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.fault_log import NETWORK_LOSS, Fault
 from swimnomad.scenario.runtime.kinds import Condition, Scenario, TimedStep
+from swimnomad.scenario.runtime.leaderless import leaderless_causes
 from swimnomad.scenario.runtime.observer import (
     CheckDecided,
     FaultEnded,
@@ -38,6 +39,7 @@ from swimnomad.scenario.runtime.stalls import StallSource
 from swimnomad.scenario.runtime.step_context import StepContext
 from swimnomad.scenario.runtime.traffic import TrafficMeter
 from swimnomad.scenario.skipping import skipped_sentences, skipped_time
+from swimnomad.scenario.spec.bounds import heartbeat_bounds
 from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.scenario.spec.units import DURATION_MAX, show_seconds
 from swimnomad.scenario.steps.links import HealStep
@@ -131,8 +133,7 @@ class Runner:
             except StepFailed:  # Already recorded as a failure. The checks are still decided.
                 await self._wait_for_checks()
             await self._checker.finish(self._calm_since)
-            result = await self._result()
-            return msgspec.structs.replace(result, summary=self._summarize(result, is_over=True))
+            return await self._with_summary(await self._result(), is_over=True)
         finally:
             await backend.close()
 
@@ -148,9 +149,11 @@ class Runner:
         labels = {name: scenario.cluster.label_of(name) for name in names}
         self._facts.labels.update({name: label for name, label in labels.items() if label})
         self._facts.regions.update(names)
-        self._facts.places = scenario.cluster.node_places
+        self._facts.places = scenario.cluster.all_places
+        self._facts.clients.lives = dict.fromkeys(scenario.cluster.client_places, "running")
         self._facts.set_lives(0.0, dict.fromkeys(names, "running"))
         await backend.open(scenario.cluster, scenario.network)
+        self._facts.clients.begin()
         await self._context.lasting.install_network(scenario.network)
         for number in range(len(scenario.network.stalls)):
             StallSource(scenario.network, number, self._context.lasting, self._seed).plan()
@@ -229,14 +232,14 @@ class Runner:
 
     def summary(self) -> tuple[str, ...]:
         """Return the sentences that summarize the run so far."""
-        return self._summarize(self._figures(), is_over=False)
+        return self._summarize(self._figures(), {}, is_over=False)
 
     async def preview(self) -> Result:
         """Return the result as if the run ended now. The run can continue afterwards."""
         checks = (*self._failures, *await self._checker.preview(self._calm_since))
         passed = all(check.passed for check in checks)
         result = msgspec.structs.replace(await self._result(), checks=checks, passed=passed)
-        return msgspec.structs.replace(result, summary=self._summarize(result, is_over=False))
+        return await self._with_summary(result, is_over=False)
 
     async def wait_for_last_check(self, has_tasks: Callable[[], bool]) -> None:
         """Advance until the last check, which is timed, has a result or can no longer start.
@@ -326,7 +329,8 @@ class Runner:
         name = step.id or f"step-{place}"
         if step.args.ENDED_BY == "heal" and name not in self._context.lasting.steps_in_force():
             end = start  # It left nothing to heal, as a clock jump does.
-        self._observer(StepDone(start, name, step.word, step.text(hit), hit, end))
+        members = tuple(one for one in hit if one not in self._facts.clients.lives)
+        self._observer(StepDone(start, name, step.word, step.text(hit), members, end))
         self._report_faults()
 
     def _report_faults(self) -> None:
@@ -462,6 +466,19 @@ class Runner:
         bound = self._scenario.cluster.bound(self._node_count())
         await self.wait_until(self._calm_since + bound.detection)
         await self._wait_for_convergence()
+        if self._facts.clients.lives:
+            await self._wait_for_clients()
+
+    async def _wait_for_clients(self) -> None:
+        """Wait until a missed heartbeat has had its effect, and all statuses are right again."""
+        clients = self._facts.clients
+        usual, longest = heartbeat_bounds(self._scenario.cluster.agent_values, len(clients.lives))
+        await self.wait_until(self._calm_since + usual)
+        while self._backend.now < self._calm_since + longest - EPSILON:
+            # A new leader may still be waiting for a client that is cut off.
+            if clients.are_settled and not self._context.lasting.steps_in_force():
+                return
+            await self.wait_until(self._backend.now + COSTLY_POLL)
 
     async def _wait_for_convergence(self) -> None:
         limit = self._calm_since + self._scenario.cluster.bound(self._node_count()).total
@@ -530,7 +547,14 @@ class Runner:
         )
         return with_availability(result, self._scenario, facts, self._backend.now)
 
-    def _summarize(self, result: Result, *, is_over: bool) -> tuple[str, ...]:
+    async def _with_summary(self, result: Result, *, is_over: bool) -> Result:
+        causes = await leaderless_causes(self._backend, self._facts)
+        summary = self._summarize(result, causes, is_over=is_over)
+        return msgspec.structs.replace(result, summary=summary)
+
+    def _summarize(
+        self, result: Result, causes: dict[str, str], *, is_over: bool
+    ) -> tuple[str, ...]:
         summary = Summary(
             scenario=self._scenario,
             result=result,
@@ -540,5 +564,6 @@ class Runner:
             converged_since=self._converged_since(),
             is_over=is_over,
             has_failed_step=bool(self._failures),
+            causes=causes,
         )
         return (*summary.sentences(), *skipped_sentences(result))

@@ -89,6 +89,7 @@ class Host:
     """A machine that drives one core at a time; each restart creates a new core."""
 
     is_logged: ClassVar[bool] = True
+    needs_acks: ClassVar[bool] = False
     __slots__ = (
         "_clock",
         "_drifts",

@@ -51,6 +51,14 @@ class StreamHost(Endpoint, Protocol):
     boots: int
     streams: dict[Stream, StreamEnd]
 
+    @property
+    def needs_acks(self) -> bool:
+        """Whether sending also stops if only the way back is blocked.
+
+        That matters on long-lived connections. A short exchange fits in TCP's first window.
+        """
+        ...
+
     def can_accept(self) -> bool:
         """Return whether a process is listening and its backlog has space."""
         ...
@@ -201,7 +209,9 @@ class StreamNetwork:
         schedule, network = self._schedule, self._network
         to = peer.host.address
         while end.queue:
-            if network.blocks_stream(end.host, peer.host, to):
+            if network.blocks_stream(end.host, peer.host, to) or (
+                end.host.needs_acks and network.blocks_stream(peer.host, end.host, end.host.address)
+            ):
                 end.attempts += 1
                 if end.attempts > SEGMENT_ATTEMPTS_MAX:
                     end.queue.clear()

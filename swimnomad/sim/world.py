@@ -60,20 +60,26 @@ class World:
         """
         if name in self.hosts:
             raise UsageError(f"a host named {name!r} already exists")
-        host = Host(
+        host = self.hosts[name] = self.make_host(name, region)
+        return host
+
+    def make_host(self, name: str, region: str = "global", *, is_observed: bool = True) -> Host:
+        """Return a host with a new address, without adding it to `hosts`.
+
+        Unless it `is_observed`, it appears in no journal, and its events reach no observer.
+        """
+        return Host(
             name,
             self.new_address(),
             region,
             self.schedule,
             self.network,
             self.streams,
-            self.journal,
-            self.observers,
+            self.journal if is_observed else None,
+            self.observers if is_observed else [],
             rests=self.rests,
             seed=self.seed,
         )
-        self.hosts[name] = host
-        return host
 
     def new_address(self) -> Address:
         """Return an address that has not been used in this world.

@@ -140,3 +140,26 @@ def test_run_without_attach_says_that_it_starts_a_cluster(tmp_path):
     (tmp_path / "one.yaml").write_text("cluster: {nodes: 1}\nduration: 1s")
     output = run("run", tmp_path / "one.yaml", "--on", "live")
     assert output.startswith("Starting a new cluster on live")
+
+
+def test_clients_take_part_only_in_a_scenario_that_has_clients(cluster_at, tmp_path):
+    path = tmp_path / "s.yaml"
+    with cluster_at("127.62.9.1", "-n", "3", "--clients", "2"):
+        path.write_text("duration: 1s")
+        assert "the scenario has no clients: c1 and c2." in run("run", path, "--attach", "local")
+        path.write_text("""
+            cluster: {product: nomad, zones: {a: 3, b: 0}, clients: 60}
+            steps: [{block: {target: b, for: 35s}}]
+            duration: 36s
+        """)
+        result = run_file(path, attach="local")
+        assert [(one.client, one.was_running) for one in result.client_down_periods] == [
+            ("c2", True)
+        ]
+        assert cluster_status()["faults"] == []
+        path.write_text("cluster: {product: nomad, clients: 1}\nsteps: [block: c1]\nduration: 1s")
+        run("run", path, "--attach", "local", "--keep-faults")
+        faults = "http://127.62.9.4:4646/v1/swimnomad/faults"
+        assert httpx.get(faults, trust_env=False).json() != {}
+        run("cluster", "heal")
+        assert httpx.get(faults, trust_env=False).json() == {}

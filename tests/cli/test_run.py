@@ -51,6 +51,9 @@ FIELDS = [
     "mtu",
     "skipped",
     "settings",
+    "clients_down",
+    "running_clients_down",
+    "client_down_periods",
 ]
 HOLDS = """\
 cluster: {nodes: 3, profile: lan}

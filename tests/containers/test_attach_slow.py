@@ -105,3 +105,18 @@ def test_consul_with_enforced_acls_and_inline_settings(tmp_path):
         assert not any(token in text for text in (output, *(one.read_text() for one in files)))
         del project.environment["CONSUL_HTTP_TOKEN"]
         assert "needs the HTTP API" in project.run("run", scenario, status=2)
+
+
+def test_our_client_is_marked_down_while_it_is_partitioned(tmp_path):
+    with our_cluster(tmp_path) as project:
+        before = project.state()
+        scenario = project.scenario("""
+            cluster: {product: nomad, nodes: 3, clients: 10}
+            steps: [{partition: {side: client-1, for: 35s}}]
+            duration: 36s
+        """)
+        output = project.run("run", scenario)
+        assert re.search(
+            r"c1 was marked down [\d.]+ s after the fault began, while running", output
+        )
+        assert project.state() == before

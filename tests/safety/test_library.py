@@ -102,4 +102,4 @@ def test_run_file_accepts_strings(tmp_path):
 
 def test_script_result_lists_product_assumptions():
     summary = Simulation(3, product="serf", raft=True).result().summary
-    assert any("Raft had Nomad's timings" in sentence for sentence in summary)
+    assert any("Serf agent has no Raft" in sentence for sentence in summary)

@@ -33,10 +33,10 @@ def median_failover(cluster):
 @pytest.mark.parametrize(
     ("cluster", "low", "high"),
     [
-        ("product: consul", 10.7, 17.7),  # Range measured in six Consul 1.7.3 runs.
+        ("product: consul, version: 1.7.3", 10.7, 17.7),  # Range measured in six Consul 1.7.3 runs.
         ("product: nomad", 1.6, 2.4),  # Median of six runs on Nomad 1.11.3: 2 s.
-        ("product: consul, overrides: {raft_multiplier: 1}", 2.1, 3.6),
-        ("product: consul, overrides: {raft_prevote_disabled: false}", 8.5, 12),
+        ("product: consul, version: 1.7.3, overrides: {raft_multiplier: 1}", 2.1, 3.6),
+        ("product: consul", 8.5, 12),  # Real Nomad with these timings: about 10 s.
         ("profile: lan", 1.0, 1.6),
     ],
 )
@@ -178,19 +178,12 @@ def test_replacement_gets_the_rotated_key():
     assert run(f"cluster: {{encrypt: true, start: converged}}\n{text}").passed
 
 
-@pytest.mark.parametrize(("multiplier", "changes"), [(3, 4), (5, 1)])
-def test_slow_leader_disk_requires_raft_multiplier_of_five(multiplier, changes):
-    text = (SCENARIOS / "slow-leader-disk.yaml").read_text()
-    assert "write: {for: 100s}" in text
-    text = text.replace("write: {for: 100s}", "write: {rate: 2, for: 65s}")
-    result = run(text.replace("raft_multiplier: 5", f"raft_multiplier: {multiplier}"))
-    assert result.leader_changes == changes
-    assert "worst case" in result.summary[-1]
-
-
 @pytest.mark.parametrize(
     "name",
-    ["zone-with-servers", "slow-leader-disk", "encryption-rollout", "mimir-rollout"],
+    [
+        *("zone-with-servers", "slow-leader-disk", "encryption-rollout", "mimir-rollout"),
+        *("clients-cut-off", "client-dies-in-failover"),
+    ],
 )
 def test_operator_scenarios_have_at_most_15_lines(name):
     lines = (SCENARIOS / f"{name}.yaml").read_text().splitlines()

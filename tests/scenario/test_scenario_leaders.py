@@ -64,7 +64,7 @@ def only_check(text: str) -> CheckResult:
         ),
         (
             FIVE + "steps: [disk: leader]\nexpect: [agree: ]\n",
-            "expected at least one of crash, full and slow",
+            "expected at least one of slow, frozen, full and crash",
         ),
         (FIVE + "steps: [write: 0]\nexpect: [agree: ]\n", "write.rate: expected 1 to 1000, got 0"),
         (

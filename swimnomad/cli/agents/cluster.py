@@ -96,7 +96,7 @@ def _check_profile(name: str) -> str:
 @option(
     "--allow-faults/--no-allow-faults",
     default=True,
-    help="Allow link faults on every server, as `cluster partition` needs. [default: allow]",
+    help="Allow link faults on every agent, as `cluster partition` needs. [default: allow]",
 )
 @option("--serf-rpc", is_flag=True, help="Serve RPC for the `serf` CLI on each server (port 7373).")
 @option("--detach", is_flag=True, help="Exit once the cluster is ready and leave it running.")

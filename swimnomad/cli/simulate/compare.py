@@ -177,10 +177,11 @@ def _measure(
     fleet: AttachedFleet | None = None,
 ) -> tuple[Comparison, dict[str, list[Result]]]:
     """Run `seeds` on each real backend, and `sim_runs` seeds from the same first seed on sim."""
+    from swimnomad.scenario.programs import with_real_version
     from swimnomad.tools.batch.compare import TRIAL_RUNS, YARDSTICK, compare, lasting, standing
 
     seed = seeds[0]
-    scenario = standing(scenario)
+    scenario = standing(with_real_version(scenario))
     scenario = lasting(scenario, simulate(scenario, range(seed, seed + min(sim_runs, TRIAL_RUNS))))
     results = {YARDSTICK: simulate(scenario, range(seed, seed + sim_runs))}
     results |= {backend: _run(scenario, backend, seeds, fleet) for backend in real}

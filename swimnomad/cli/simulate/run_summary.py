@@ -33,6 +33,8 @@ def outcome(result: Result) -> str:
         parts.append(f"leaderless {show_seconds(result.leaderless_s)}")
     if result.write_outage_s is not None:
         parts.append(f"write outage {show_seconds(result.write_outage_s)}")
+    if result.clients_down is not None:
+        parts.append(f"{plural(result.clients_down, 'client')} down")
     return ", ".join(parts)
 
 

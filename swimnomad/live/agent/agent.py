@@ -97,7 +97,7 @@ class LiveAgent:
         self._leave_step = LeaveStep.RECORD
         self._tls = AgentTls(config)
         shim: FaultShim | None = None
-        if config.server.enabled and config.gossip.allow_faults:
+        if config.gossip.allow_faults:
             shim = FaultShim(random.Random())
         self._rpc = RpcEnds(config, self._tls, log, shim)
         resources.callback(self._rpc.close)

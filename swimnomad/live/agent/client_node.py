@@ -9,7 +9,6 @@ Source: Nomad v1.0.4, client/client.go, registerAndHeartbeat, watchAllocations.
 
 from __future__ import annotations
 
-import math
 import random
 from collections.abc import Callable, Sequence
 from typing import Any, Final, Protocol, TypeVar
@@ -25,6 +24,7 @@ from swimnomad.live.storage.identity import client_ids
 from swimnomad.nomad.api.nodes import Node
 from swimnomad.nomad.api.operations import Request
 from swimnomad.nomad.client.node import (
+    ANSWER_TIMES,
     Beaten,
     CallFailed,
     CallServers,
@@ -48,16 +48,6 @@ from swimnomad.nomad.config.agent import AgentConfig
 Reply = TypeVar("Reply")
 
 MODULE: Final = "client"
-ANSWER_TIMES: Final = {
-    # A server may wait for a leader, and then for a quorum.
-    NodeCall.REGISTER: 20.0,
-    # Longer than a server waits for a leader, yet leaves time to try another server within
-    # Nomad's 10 s grace period.
-    NodeCall.BEAT: 6.0,
-    # A blocking query. If the server is gone, the connection eventually fails.
-    NodeCall.POLL: math.inf,
-}
-"""Timeout in seconds for each kind of call."""
 NO_ANSWER: Final = "rpc error: i/o deadline reached: no response within {:.0f} s"
 _OUTCOMES: Final[dict[NodeCall, Callable[[Any], NodeInput]]] = {
     NodeCall.REGISTER: Registered,

@@ -105,7 +105,8 @@ def _client_command(
     spec: ClusterSpec, name: str, place: AgentAddresses, directory: Path
 ) -> tuple[str, ...]:
     """Return a client's command, without its server list."""
-    return tuple(_agent("--client", spec, name, place, directory))
+    flags = ["--allow-faults"] if spec.allow_faults else []
+    return (*_agent("--client", spec, name, place, directory), *flags)
 
 
 def _agent(

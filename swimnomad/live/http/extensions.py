@@ -174,8 +174,9 @@ async def one_fault(agent: Agent, call: Call) -> object:
 
 
 def _faults_of(agent: Agent) -> FaultPort:
-    """Return the agent's fault table, which only servers have."""
-    agent.require_server()
+    """Return the agent's fault table. A client has these endpoints only if it allows faults."""
+    if not agent.config.gossip.allow_faults:
+        agent.require_server()
     return agent.faults
 
 

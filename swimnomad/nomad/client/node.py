@@ -18,9 +18,10 @@ Source: nomad v1.0.4, client/client.go, registerAndHeartbeat, watchAllocations.
 from __future__ import annotations
 
 import enum
+import math
 import random
 from collections.abc import Sequence
-from typing import Literal, assert_never
+from typing import Final, Literal, assert_never
 
 import msgspec
 
@@ -64,6 +65,18 @@ class NodeCall(enum.Enum):
     REGISTER = "Node.Register"
     BEAT = "Node.UpdateStatus"
     POLL = "Node.GetClientAllocs"
+
+
+ANSWER_TIMES: Final = {
+    # A server may wait for a leader, and then for a quorum.
+    NodeCall.REGISTER: 20.0,
+    # Longer than a server waits for a leader, yet leaves time to try another server within
+    # Nomad's 10 s grace period.
+    NodeCall.BEAT: 6.0,
+    # A blocking query. If the server is gone, the connection eventually fails.
+    NodeCall.POLL: math.inf,
+}
+"""Timeout in seconds for each kind of call, which the driver enforces."""
 
 
 # --- inputs ---------------------------------------------------------------------------------------

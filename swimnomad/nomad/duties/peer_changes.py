@@ -108,7 +108,7 @@ class PeerChanges:
             server, is_reaped = found
             if not is_reaped and admission.is_refused(server, now):
                 continue
-            former = admission.former_address(server)
+            former = admission.former_address(server) if view.removes_old_addresses else None
             step = next_step(server, view, is_reaped=is_reaped, former=former)
             if step is None:
                 continue

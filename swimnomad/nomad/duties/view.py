@@ -28,6 +28,10 @@ INTRODUCING: Final = (ServerAdded, ServerRemoved, MemberReaped, ConfigurationCha
 class ServerView:
     """A live view of one server. `kept_cluster_id` is the cluster ID found in its log."""
 
+    removes_old_addresses = True
+    """Whether a leader removes a moved server's old address under Raft protocol 2. Nomad leaves
+    that to Autopilot's cleanup."""
+
     def __init__(
         self,
         core: NomadCore,
@@ -121,6 +125,11 @@ class Moment:
     def region(self) -> str:
         """This server's region."""
         return self._view.region
+
+    @property
+    def removes_old_addresses(self) -> bool:
+        """See `ServerView`."""
+        return self._view.removes_old_addresses
 
     @property
     def servers(self) -> Mapping[str, Server]:

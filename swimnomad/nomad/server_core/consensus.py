@@ -144,7 +144,7 @@ class ConsensusCore(ConsensusView):
         self._stream = EffectStream(
             storage,
             applier,
-            send=self._send,
+            send=self.send,
             answer=process.answer,
             receive=process.receive,
             give=self.give,
@@ -276,7 +276,8 @@ class ConsensusCore(ConsensusView):
                 stream.append(effect)
         self._stream.add(stream)
 
-    def _send(self, effect: Send) -> None:
+    def send(self, effect: Send) -> None:
+        """Send a request now, at the receiver's latest address."""
         # Only a leader can update addresses in the configuration. If all servers restarted at new
         # addresses, they could never elect one without this redirection.
         to = self.moved.get(effect.to)

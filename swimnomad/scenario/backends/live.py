@@ -61,14 +61,16 @@ class ProcessFleet(LocalFleet):
             base=self._base or loopback_base(f"127.{one}.{two}.1"),
             allow_faults=True,
             count=len(names),
+            clients=len(cluster.client_places),
             profile=cluster.profile,
             flags=("--config", str(config)),
             labels=tuple(map(cluster.label_of, names)),
             elects=cluster.raft,
             has_journals=self._has_journals and can_replay(cluster),
         )
-        self.adopt(await LocalCluster.up(spec, self._directory), names)
+        self.adopt(await LocalCluster.up(spec, self._directory), list(cluster.all_places))
         self.bind(self._api, self._nursery)
+        self._take_clients(cluster)
         self._is_up = True
 
     async def down(self) -> None:
@@ -83,7 +85,7 @@ class ProcessFleet(LocalFleet):
         assert settings is not None
         number_journal(self._folder(name))
         await self.cluster.start(self._agents[name], wipe=wipe, label=settings.label)
-        self.nodes[name].condition = "running"
+        self.all_nodes[name].condition = "running"
 
     def journals(self, name: str) -> Sequence[Path]:
         return journals_in(self._folder(name))

@@ -18,6 +18,7 @@ from swimnomad.scenario.runtime.check_context import (
 from swimnomad.scenario.runtime.facts import Report
 from swimnomad.scenario.runtime.fault_log import ENDS_PROCESS
 from swimnomad.scenario.runtime.kinds import CheckKind, Expectation, Survey, TimedStep
+from swimnomad.scenario.runtime.nomad_clients import clients_in
 from swimnomad.scenario.runtime.outages import Outage
 from swimnomad.scenario.spec.cluster import Targets
 from swimnomad.scenario.spec.problem import Problem, Problems
@@ -58,6 +59,10 @@ class DetectedCheck(CheckKind, tag="detected"):
             place = next(name for name, one in survey.steps.items() if one is step)
             allowed = "a kill, a pause or a partition; for other steps use `status`"
             yield Problem(key, f"counts from {place} ({step.word}), but needs {allowed}")
+        elif (
+            nodes := survey.matching(getattr(step.args, "target", ()))
+        ) and nodes <= survey.clients.keys():
+            yield Problem(key, "its step acts only on Nomad clients, which no member list has")
         elif self.of and not any(map(is_late, self.of)):
             hit = [*getattr(step.args, "target", ()), *getattr(step.args, "side", ())]
             hit += getattr(step.args, "against", ())
@@ -210,6 +215,41 @@ class FalsePositivesCheck(CheckKind, tag="false-positives"):
         if not found:
             return NO_FALSE_POSITIVES
         return f"{plural(len(found), 'false positive')}: {some(shown)}"
+
+
+class ClientsDownCheck(CheckKind, tag="clients-down"):
+    """At most `max` Nomad clients are marked down while their process is running or paused."""
+
+    NEEDS_RAFT: ClassVar[bool] = True
+    KIND: ClassVar = "count"
+    SHORT: ClassVar[str] = "max"
+    max: int = 0
+
+    def problems(self, survey: Survey, key: str) -> Problems:
+        if not survey.clients:
+            yield Problem(
+                key, "requires Nomad clients; set cluster.product: nomad and cluster.clients"
+            )
+
+    def expected(self) -> str:
+        """Describe the limit."""
+        limit = f"at most {plural(self.max, 'running client')}" if self.max else "no running client"
+        return f"{limit} marked down"
+
+    def _clients(self) -> list[str]:
+        downs = self.scene.facts.clients.running_downs
+        return clients_in([one for one in downs if one.start_s >= self.scene.start])
+
+    async def judge(self) -> Judgement:
+        """Compare the number of clients with the limit."""
+        looked = self.scene.backend.now > self.scene.start
+        return Judgement(len(self._clients()) <= self.max, looked=looked)
+
+    def measured(self) -> str:
+        """Return the number of clients, and the first few."""
+        if not (names := self._clients()):
+            return "no running client was marked down"
+        return f"{plural(len(names), 'running client')} marked down: {some(names)}"
 
 
 class DisseminationCheck(CheckKind, tag="dissemination"):

@@ -18,7 +18,7 @@ from swimnomad.scenario.spec.targets import TARGET_FIELDS, is_glob, matching
 from swimnomad.scenario.steps.links import LinkStep, LossStep, PartitionStep, StallStep, is_carried
 from swimnomad.scenario.steps.requests import KeyRotateStep
 
-_SHAPE = ("nodes", "zones", "start", "raft", "program", "programs")
+_SHAPE = ("nodes", "zones", "start", "raft", "program", "programs", "clients")
 """The keys of `cluster` that need no note: they are checked, or say nothing about behaviour."""
 _AS_IT_WAS = "an attached cluster must be left as it was"
 
@@ -32,9 +32,17 @@ def fitted(
     """
     given, cluster = scenario.cluster, found.cluster
     aliases = {f"node-{number}": name for number, name in enumerate(found.members, 1)}
-    aliases |= {name: name for name in found.members}
+    clients = found.clients if given.clients else ()
+    aliases |= {f"client-{number}": name for number, name in enumerate(clients, 1)}
+    aliases |= {name: name for name in (*found.members, *clients)}
+    cluster = replace(cluster, clients=clients or 0)
     is_counted = isinstance(given.nodes, int) and not (given.zones or given.regions)
     problems = []
+    if given.clients and not clients:
+        problems.append(Problem("cluster.clients", f"{found.title} has no running Nomad client"))
+    if given.zones and all(isinstance(one, int) for one in given.zones.values()):
+        # The names of such zones are generated, and stand for the members in the same order.
+        aliases = dict(zip(given.node_places, found.members, strict=False)) | aliases
     if missing := [] if is_counted else [one for one in given.node_places if one not in aliases]:
         known = abbreviated(found.members, 8)
         text = f"{found.title} has no {abbreviated(missing)}; its nodes are {known}"
@@ -46,6 +54,10 @@ def fitted(
         zones = {zone: tuple(matching(zone, places, places)) for zone in given.zones}
         cluster = replace(cluster, zones=dict(zones), regions={})
     notes = found.notes
+    if found.clients and not clients:
+        notes += (
+            f"Left alone, because the scenario has no clients: {abbreviated(found.clients, 8)}.",
+        )
     if ignored := list(_ignored_keys(given, cluster, keys)):
         notes += (
             f"The cluster kept its own settings, so the file's {listed(ignored)} did not apply.",
@@ -65,7 +77,10 @@ def _ignored_keys(
         differs = getattr(given, field.name) != getattr(real, field.name)
         if differs and key not in _SHAPE and f"cluster.{key}" in keys:
             yield f"`{key}`"
-    yield from (f"`{key}`" for key in ("config", "clients") if f"cluster.{key}" in keys)
+    if "cluster.config" in keys:
+        yield "`config`"
+    if "cluster.clients" in keys and not given.clients:  # The loader has made them nodes.
+        yield "`clients`"
 
 
 def _renamed(value: Any, aliases: Mapping[str, str]) -> Any:  # noqa: ANN401 - any part of a scenario
@@ -92,14 +107,22 @@ def _real_names(target: str, aliases: Mapping[str, str]) -> list[str]:
     return [aliases[one] for one in matching(target, aliases)] or [target]
 
 
-def refusals(found: AttachedCluster, args: StepKind | CheckKind, word: str, key: str) -> Problems:
+def _refusal(scenario: Scenario, found: AttachedCluster, needs: list[str]) -> str | None:
+    if scenario.cluster.clients:
+        needs = [*needs, *(f"client-{one}" for one in needs)]
+    return next(filter(None, map(found.refusals.get, needs)), None)
+
+
+def refusals(
+    scenario: Scenario, found: AttachedCluster, args: StepKind | CheckKind, word: str, key: str
+) -> Problems:
     """Yield an error if a step or check cannot be used on an attached cluster."""
     needs = [word]
     if isinstance(args, LinkStep | PartitionStep | StallStep):
         needs += ["links", "delays"] if is_carried(args) else ["links"]
     if isinstance(args, LossStep) and args.transport == "tcp" and args.share < 1:
         needs.append("tcp-loss")
-    if why := next(filter(None, map(found.refusals.get, needs)), None):
+    if why := _refusal(scenario, found, needs):
         yield Problem(key, why)
     elif getattr(args, "data", "") == "empty":
         yield Problem(f"{key}.data", f"would delete a node's data, and {_AS_IT_WAS}")
@@ -109,9 +132,9 @@ def refusals(found: AttachedCluster, args: StepKind | CheckKind, word: str, key:
 
 def network_refusals(scenario: Scenario, found: AttachedCluster) -> Problems:
     """Yield an error if the `network` section cannot be applied to an attached cluster."""
-    network, places = scenario.network, scenario.cluster.node_places
+    network, places = scenario.network, scenario.cluster.all_places
     needs = ["links"] if network.stalls or standing_rules(network, places, has_links=False) else []
     needs += ["delays"] if needs_carrier(network, places) else []
     needs += ["tcp-loss" for link in network.links if link.transport == "tcp" and link.loss]
-    if why := next(filter(None, map(found.refusals.get, needs)), None):
+    if why := _refusal(scenario, found, needs):
         yield Problem("network", why)

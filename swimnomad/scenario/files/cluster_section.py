@@ -17,7 +17,8 @@ from swimnomad.scenario.files.configuration import ProductConfig, read_configura
 from swimnomad.scenario.files.outside import outside, unquoted_outside
 from swimnomad.scenario.files.reading import Reader, is_empty
 from swimnomad.scenario.products.catalog import product_named
-from swimnomad.scenario.spec.cluster import ScenarioCluster
+from swimnomad.scenario.products.nomad import NOMAD
+from swimnomad.scenario.spec.cluster import ScenarioCluster, size_of
 from swimnomad.scenario.spec.quantities import NODES_MAX, Nodes
 from swimnomad.scenario.spec.targets import matching
 
@@ -26,7 +27,7 @@ def read_cluster(reader: Reader, node: yaml.Node, folder: Path | None) -> Scenar
     """Parse the `cluster` section.
 
     The settings of a `config` file become overrides, so the result does not depend on the file.
-    `clients` becomes a list of nodes.
+    Clients that gossip become nodes.
     """
     found = reader.pairs(node, "cluster") if isinstance(node, yaml.MappingNode) else {}
     if "product" in found and not is_empty(found["product"]):
@@ -36,37 +37,36 @@ def read_cluster(reader: Reader, node: yaml.Node, folder: Path | None) -> Scenar
         read = partial(_read_named, folder=folder, reader=reader)
         config = reader.quantity(found["config"], "cluster.config", read)
         reader.product = config.product
-    others = ("config", "clients")
-    cluster: ScenarioCluster = reader.struct(node, ScenarioCluster, "cluster", others=others)
-    if "clients" in found:
-        if not {"nodes", "zones"} & found.keys() and isinstance(cluster.servers, int):
-            cluster = msgspec.structs.replace(cluster, nodes=cluster.servers)
-        count = reader.read(found["clients"], int, "cluster.clients")
-        if cluster.regions or not 1 <= count + sum(cluster.sizes.values()) <= NODES_MAX:
-            text = f"expected a single region with at most {NODES_MAX} nodes"
-            reader.fail_at("cluster.clients", text)
-        cluster = _with_clients(cluster, count)
-    if config is None:
+    cluster: ScenarioCluster = reader.struct(node, ScenarioCluster, "cluster", others=("config",))
+    if config is not None:
+        cluster = msgspec.structs.replace(
+            cluster,
+            product=cluster.product or config.product.name,
+            profile=cluster.profile if "profile" in found else config.profile,
+            compat=cluster.compat if "compat" in found else config.product.compat,
+            overrides={**config.settings, **cluster.overrides},
+        )
+    if "clients" not in found:
         return cluster
-    return msgspec.structs.replace(
-        cluster,
-        product=cluster.product or config.product.name,
-        profile=cluster.profile if "profile" in found else config.profile,
-        compat=cluster.compat if "compat" in found else config.product.compat,
-        overrides={**config.settings, **cluster.overrides},
-    )
+    if not {"nodes", "zones"} & found.keys() and isinstance(cluster.servers, int):
+        cluster = msgspec.structs.replace(cluster, nodes=cluster.servers)
+    total = size_of(cluster.clients) + sum(cluster.sizes.values())
+    if cluster.regions or not 1 <= total <= NODES_MAX:
+        reader.fail_at(
+            "cluster.clients", f"expected a single region with at most {NODES_MAX} nodes"
+        )
+    return cluster if cluster.definition is NOMAD else _with_gossiping_clients(cluster)
 
 
-def _with_clients(cluster: ScenarioCluster, count: int) -> ScenarioCluster:
-    """Add the nodes `client-1` and so on, spread over the zones. The servers stay the same."""
-    places, clients = cluster.node_places, [f"client-{number + 1}" for number in range(count)]
-    cluster = msgspec.structs.replace(cluster, servers=cluster.server_names or tuple(places))
+def _with_gossiping_clients(cluster: ScenarioCluster) -> ScenarioCluster:
+    """Add the clients to the nodes. The servers stay the same."""
+    places = cluster.all_places
+    servers = cluster.server_names or tuple(cluster.node_places)
+    names = (*cluster.node_places, *cluster.client_places)
+    cluster = msgspec.structs.replace(cluster, servers=servers, clients=0)
     if not cluster.zones:
-        return msgspec.structs.replace(cluster, nodes=(*places, *clients))
-    zones: dict[str, Nodes] = {
-        zone: (*matching(zone, places, places), *clients[first :: len(cluster.zones)])
-        for first, zone in enumerate(cluster.zones)
-    }
+        return msgspec.structs.replace(cluster, nodes=names)
+    zones: dict[str, Nodes] = {zone: tuple(matching(zone, names, places)) for zone in cluster.zones}
     return msgspec.structs.replace(cluster, zones=zones)
 
 

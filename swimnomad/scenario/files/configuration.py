@@ -14,7 +14,7 @@ from swimnomad.base.texts import printable
 from swimnomad.errors import ConfigError, UsageError
 from swimnomad.nomad.config.gossip_settings import SHARES, check_for_agents
 from swimnomad.scenario.files.config_entries import ConfigDocument, read_document
-from swimnomad.scenario.products.agent_settings import RAFT_TYPES
+from swimnomad.scenario.products.agent_settings import HEARTBEAT_TYPES, RAFT_TYPES
 from swimnomad.scenario.products.catalog import PRODUCTS
 from swimnomad.scenario.products.layout import ConfigLayout
 from swimnomad.scenario.products.product import Product, Profile
@@ -38,7 +38,7 @@ _GOSSIP_NAMES = {
     if product is not SWIMNOMAD  # Some of its names, such as `protocol_version`, have other uses.
     for name in (*product.settings, *product.settings.values())
 } - {"compression", "verify_incoming", "verify_outgoing"}  # These are also keys of TLS and storage.
-_SECONDARY = {*RAFT_TYPES, *TCP_TYPES, "verify_incoming", "verify_outgoing"}
+_SECONDARY = {*RAFT_TYPES, *HEARTBEAT_TYPES, *TCP_TYPES, "verify_incoming", "verify_outgoing"}
 """Settings that many runs do not depend on, so an unusable value gets a note, not an error."""
 _DISTINCTIVE = re.compile(
     r"(?:probe|gossip|push[_-]?pull|pull[_-]?push)[_-]?interval"

@@ -76,7 +76,7 @@ def scenario_schema() -> Json:
     definitions["expectation"] = _words(CHECKS, _expectation_keys())
     cluster = _struct(ScenarioCluster)
     cluster["properties"]["config"] = _FILE
-    cluster["properties"]["clients"] = _kind(int)
+    cluster["properties"]["nodes"]["anyOf"][0]["minimum"] = 1
     kind = cluster["properties"]["kind"]
     kind["properties"] = dict.fromkeys(BUILT_IN, kind["additionalProperties"])
     name = {"description": f"{', '.join(BUILT_IN)}, a key of programs, or a file", "type": "string"}
@@ -229,7 +229,9 @@ def _kind(kind: Any) -> Json:  # noqa: ANN401 - any type of the model
 def _annotated(marker: str) -> Json:
     if marker == "nodes":
         names = {"type": "array", "items": _kind(str), "minItems": 1}
-        return {"anyOf": [{"type": "integer", "minimum": 1}, names]}
+        return {
+            "anyOf": [{"type": "integer", "minimum": 0}, names]
+        }  # A zone may have only clients.
     if marker == "selection":
         return _kind(tuple[str, ...])
     if marker == "key":

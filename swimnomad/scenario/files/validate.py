@@ -14,7 +14,7 @@ from __future__ import annotations
 
 import math
 import re
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 
 from swimnomad.base.faults import Latency
 from swimnomad.base.suggestions import choices, did_you_mean
@@ -51,7 +51,7 @@ from swimnomad.scenario.spec.targets import (
     leader_region,
     matching,
     of_step,
-    random_count,
+    random_pick,
     rewritten,
 )
 from swimnomad.scenario.spec.units import is_duration
@@ -171,7 +171,7 @@ class _Validator(Survey):
         yield from self._requirements(args, word, key)
         for field, (least, most) in args.RANGES.items():
             found = getattr(args, field)
-            if not least <= found <= most:
+            if found is not None and not least <= found <= most:
                 yield Problem(f"{key}.{field}", f"expected {least} to {most}, got {found}")
         if getattr(args, "share", None) == 0:
             yield Problem(f"{key}.rate", "must be greater than 0%")
@@ -188,7 +188,7 @@ class _Validator(Survey):
         found = self.scenario.attached
         if not supports(self.on, args.NEEDS):
             yield Problem(key, f"not supported on {'an attached cluster' if found else self.on}")
-        elif found and (refused := list(refusals(found, args, word, key))):
+        elif found and (refused := list(refusals(self.scenario, found, args, word, key))):
             yield from refused
             return
         product = self.cluster.definition
@@ -318,6 +318,8 @@ class _Validator(Survey):
 
     def _targets(self, args: StepKind | CheckKind, key: str) -> Problems:
         """Check that each target matches an initial node, or one that an earlier step starts."""
+        has_clients = isinstance(args, StepKind) and args.HITS_CLIENTS
+        names = {**self.names, **self.clients} if has_clients else self.names
         for field in TARGET_FIELDS:
             value = getattr(args, field, None)
             if value is None:
@@ -328,18 +330,27 @@ class _Validator(Survey):
             for target in (value,) if isinstance(value, str) else value:
                 if leader_region(target) is not None or of_step(target) is not None:
                     yield from self._late_target(target, where)
-                elif (count := random_count(target)) is not None:
-                    if not 1 <= count <= len(self.names):
-                        text = f"expected 1 to {len(self.names)} random nodes, got {target!r}"
-                        yield Problem(where, text)
-                elif target and not self._may_match(target):
+                elif is_random(target):
+                    yield from self._random_target(target, names, where)
+                elif target and not self._may_match(target, names):
                     yield Problem(where, self._unknown_target(target, key), is_local=True)
 
-    def _may_match(self, target: str) -> bool:
+    def _random_target(self, target: str, names: Collection[str], key: str) -> Problems:
+        pick = random_pick(target)
+        assert pick is not None
+        most = len(matching(pick.among, names, self.places))
+        if not most:
+            yield Problem(key, self._unknown_target(pick.among, key), is_local=True)
+        elif pick.percent is not None and not 0 < pick.percent <= 100:
+            yield Problem(key, f"expected a percentage above 0 and at most 100, got {target!r}")
+        elif not 1 <= pick.number <= most:
+            yield Problem(key, f"expected 1 to {most} random nodes, got {target!r}")
+
+    def _may_match(self, target: str, names: Collection[str]) -> bool:
         """Return whether a target matches a known node, or one that may have replaced it."""
         has_replaced = any(step.word == "replace" for step in self.steps.values())
         forms = (target, _REPLACEMENT.sub("", target)) if has_replaced else (target,)
-        return any(matching(form, self.names, self.places) for form in forms)
+        return any(matching(form, names, self.places) for form in forms)
 
     def _unknown_target(self, target: str, key: str) -> str:
         """Return the error for an unknown target, with a suggestion if there is one."""
@@ -349,6 +360,9 @@ class _Validator(Survey):
         text = f"unknown target {target!r}; expected a node ({some}), a glob, random"
         if target == EACH:
             return f"`{EACH}` can only be used inside `rolling`"
+        if matching(target, self.clients, self.places):
+            steps = "only kill, pause, resume, restart and link faults act on them"
+            return f"{target!r} selects only Nomad clients, which do not gossip; {steps}"
         if self.cluster.zones or self.cluster.regions:
             text += f", {', '.join(self.cluster.zones or self.cluster.regions)}"
         if target in (SERVERS, CLIENTS):

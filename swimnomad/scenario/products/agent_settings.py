@@ -1,4 +1,4 @@
-"""The settings of an agent outside its gossip layer: Raft, the gossip key and its address."""
+"""The settings of an agent outside its gossip layer: Raft, heartbeats, key and address."""
 
 from __future__ import annotations
 
@@ -7,6 +7,7 @@ from types import MappingProxyType
 from typing import Annotated, Any
 
 from swimnomad.base.names import Value
+from swimnomad.nomad.duties.heartbeats import HeartbeatSettings
 
 Key = Annotated[bool | str, "key"]
 """A gossip key in Base64, True for the cluster's key, or False for no encryption."""
@@ -20,14 +21,24 @@ RAFT_TYPES: Mapping[str, Any] = MappingProxyType(
     }
 )
 """The type of each setting that only servers use."""
+HEARTBEAT_TYPES: Mapping[str, Any] = MappingProxyType(
+    {
+        "heartbeat_grace": float,
+        "min_heartbeat_ttl": float,
+        "max_heartbeats_per_second": int,
+        "failover_heartbeat_ttl": float,
+    }
+)
+"""The type of each setting with which Nomad's servers watch its clients."""
 AGENT_TYPES: Mapping[str, Any] = MappingProxyType(
-    {**RAFT_TYPES, "encrypt": Key, "advertise_addr": str}
+    {**RAFT_TYPES, **HEARTBEAT_TYPES, "encrypt": Key, "advertise_addr": str}
 )
 AUTOPILOT_NOT_SIMULATED = (
     *("autopilot.last_contact_threshold", "autopilot.max_trailing_logs"),
     *("autopilot.server_stabilization_time", "autopilot.min_quorum"),
 )
 """The settings of Consul's and Nomad's Autopilot that are not simulated."""
+_HEARTBEATS = HeartbeatSettings()
 
 
 class AgentDefaults(Value, frozen=True, kw_only=True):
@@ -40,6 +51,10 @@ class AgentDefaults(Value, frozen=True, kw_only=True):
     raft_prevote_disabled: bool = False
     cleanup_dead_servers: bool = False
     """Whether Autopilot forces out failed servers."""
+    heartbeat_grace: float = _HEARTBEATS.grace
+    min_heartbeat_ttl: float = _HEARTBEATS.ttl_min
+    max_heartbeats_per_second: int = int(_HEARTBEATS.per_second_max)
+    failover_heartbeat_ttl: float = _HEARTBEATS.failover_ttl
     encrypt: bool = False
     advertise_addr: str = ""
     """The IP address that a node announces; empty for its own."""

@@ -40,7 +40,7 @@ def _launch(node: NodeSetup) -> Launch:
         f"--storage.path={node.data}",
         f"--web.listen-address={node.host}:9093",
         f"--cluster.listen-address={node.host}:9094",
-        *(f"--cluster.peer={seed}" for seed in node.seeds),
+        *(f"--cluster.peer={seed}" for seed in node.pool),
         "--log.level=debug",  # Changes of membership are logged only at this level.
         *node.gossip.split(),
     ]
@@ -76,6 +76,8 @@ ALERTMANAGER = Product(
         "reconnect_interval": 10.0,
         "reconnect_timeout": 6 * 3600.0,
     },
+    # It counts the --cluster.peer flags. The Prometheus Operator has one for every replica.
+    sized_defaults=lambda nodes: {"gossip_nodes": nodes // 2} if nodes // 2 > 3 else {},
     settings=_FLAGS,
     agent_settings={"advertise_addr": "advertise-address"},
     not_simulated=("cluster.tls_config", "clustertls"),

@@ -13,11 +13,13 @@ import msgspec
 from swimnomad.scenario.products.agent_settings import (
     AGENT_TYPES,
     AUTOPILOT_NOT_SIMULATED,
+    HEARTBEAT_TYPES,
     AgentDefaults,
 )
 from swimnomad.scenario.products.hints import ProductHints
 from swimnomad.scenario.products.joining import Joining
 from swimnomad.scenario.products.launch import (
+    BOLT_SYNCS,
     Launch,
     Launcher,
     LeaderSource,
@@ -29,6 +31,7 @@ from swimnomad.scenario.products.layout import ConfigLayout
 from swimnomad.scenario.products.log_format import SIGNALLED, LogFormat
 from swimnomad.scenario.products.product import Product, Profile
 from swimnomad.scenario.products.syntax import hcl_blocks
+from swimnomad.scenario.products.versions import Earlier
 
 _IN_BLOCK = (
     *("gossip_interval", "gossip_nodes", "probe_interval", "probe_timeout"),
@@ -97,6 +100,8 @@ _LAUNCHER = Launcher(
     },
     features=frozenset({"encrypt", "clients", "write", "linearizable", "no-lost-writes"}),
     changes={"disable_update_check": "true"},
+    syncs_per_write=BOLT_SYNCS,
+    version_path="Config.Version",
     key_values="http://{address}:8500/v1/kv",
 )
 
@@ -152,13 +157,14 @@ CONSUL = Product(
     aliases=("consul-lan",),
     defaults=_DEFAULTS,
     settings={**{name: name for name in (*_IN_BLOCK, "reconnect_timeout")}, **_VERIFY},
-    # Pre-vote is on from 1.20. The default here is that of 1.7.3, which the tests compare with.
-    agent_defaults=AgentDefaults(
-        raft_multiplier=5, raft_protocol=3, raft_prevote_disabled=True, cleanup_dead_servers=True
+    agent_defaults=AgentDefaults(raft_multiplier=5, raft_protocol=3, cleanup_dead_servers=True),
+    agent_settings={name: name for name in AGENT_TYPES if name not in HEARTBEAT_TYPES},
+    has_raft=True,
+    hold_time=7.0,
+    earlier=(
+        Earlier(before="1.20", agent_defaults={"raft_prevote_disabled": True}),
+        Earlier(before="1.11", transfers_leadership=False),  # hashicorp/consul#11376
     ),
-    agent_settings={name: name for name in AGENT_TYPES},
-    raft_note="Elections were simulated as in Consul before 1.20; for later versions, "
-    "which elect a leader sooner, override raft_prevote_disabled with false.",
     not_simulated=_NOT_SIMULATED,
     join_retry=_JOIN_RETRY,
     layout=_LAYOUT,
@@ -194,6 +200,7 @@ CONSUL_WAN = Product(
     agent_settings={"encrypt": "encrypt", "advertise_addr": "advertise_addr_wan"},
     not_simulated=("retry_interval_wan", "retry_max_wan", "serf_wan_allowed_cidrs"),
     clients_gossip=False,
+    has_raft=True,
     join_retry=_JOIN_RETRY,
     joining=msgspec.structs.replace(
         _JOINING,

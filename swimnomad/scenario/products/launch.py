@@ -13,6 +13,8 @@ import msgspec
 
 from swimnomad.base.names import Value
 
+BOLT_SYNCS = 2
+"""The fsync calls in a BoltDB transaction: one for the data, and one for the meta page."""
 _PLACEHOLDER = re.compile(r"\{(\{[a-z][a-z_-]*\})\}|(?<!\$)\{([a-z][a-z_-]*)\}")
 
 
@@ -67,6 +69,8 @@ class NodeSetup(Value, frozen=True, kw_only=True):
     """The data directory, which `restart` keeps or empties."""
     seeds: tuple[str, ...]
     """The gossip addresses of the nodes to join."""
+    pool: tuple[str, ...] = ()
+    """The gossip addresses of all nodes, including this one."""
     gossip: str
     """The changed settings, except for the key, in the product's syntax."""
     profile: str
@@ -112,6 +116,10 @@ class Launcher(Value, frozen=True, kw_only=True, eq=False):
     """The settings that differ from the product's defaults in every run, with their values."""
     leave_setting: str = ""
     """The setting that is turned on if `NodeSetup.may_leave`, so that SIGTERM is a leave."""
+    syncs_per_write: int = 1
+    """The number of fsync calls with which the program appends to its Raft log."""
+    version_path: str = ""
+    """The JSON path of the version in the reply of `leader`. `BINARY version` prints it too."""
     key_values: str = ""
     """The URL of Consul's key-value API, which `write` then uses in place of ACL tokens."""
 

@@ -8,10 +8,15 @@ from __future__ import annotations
 import json
 from collections.abc import Mapping
 
-from swimnomad.scenario.products.agent_settings import AUTOPILOT_NOT_SIMULATED, AgentDefaults
+from swimnomad.scenario.products.agent_settings import (
+    AUTOPILOT_NOT_SIMULATED,
+    HEARTBEAT_TYPES,
+    AgentDefaults,
+)
 from swimnomad.scenario.products.hints import ProductHints
 from swimnomad.scenario.products.joining import Joining
 from swimnomad.scenario.products.launch import (
+    BOLT_SYNCS,
     Launch,
     Launcher,
     LeaderSource,
@@ -23,9 +28,10 @@ from swimnomad.scenario.products.layout import ConfigLayout
 from swimnomad.scenario.products.log_format import SIGNALLED, LogFormat
 from swimnomad.scenario.products.product import Product, Profile
 from swimnomad.scenario.products.syntax import hcl_blocks
+from swimnomad.scenario.products.versions import Earlier
 
 NOMAD_BLOCKS = {
-    **dict.fromkeys(("raft_multiplier", "raft_protocol", "encrypt"), "server"),
+    **dict.fromkeys(("raft_multiplier", "raft_protocol", "encrypt", *HEARTBEAT_TYPES), "server"),
     "cleanup_dead_servers": "autopilot",
     "advertise_addr": "advertise",
 }
@@ -34,6 +40,7 @@ NOMAD_KEYS = {
     f"{block}.{name}": name for name, block in NOMAD_BLOCKS.items() if name != "advertise_addr"
 }
 """The paths of the settings that apply to a whole cluster."""
+ZERO_IS_DEFAULT = ("raft_multiplier", "raft_protocol", *HEARTBEAT_TYPES)
 _CONSUL_OFF = ("auto_advertise", "server_auto_join", "client_auto_join")
 
 
@@ -89,7 +96,10 @@ NOMAD_LAUNCHER = Launcher(
         "force-leave": NodeRequest(url=_API + "/force-leave?node={member}"),
         "prune": NodeRequest(url=_API + "/force-leave?node={member}&prune=true"),
     },
-    features=frozenset({"encrypt"}),
+    # Its reads do not confirm leadership, so they are not meant to be linearizable.
+    features=frozenset({"encrypt", "write", "no-lost-writes"}),
+    syncs_per_write=BOLT_SYNCS,
+    version_path="member.Tags.build",
     changes={"disable_update_check": "true", **{f"consul.{name}": "false" for name in _CONSUL_OFF}},
     leave_setting="leave_on_terminate",
 )
@@ -135,13 +145,19 @@ NOMAD = Product(
     ),
     clients_gossip=False,
     transfers_leadership=False,
+    has_raft=True,
+    earlier=(
+        Earlier(before="1.9", agent_defaults={"raft_prevote_disabled": True}),
+        Earlier(before="1.3", agent_defaults={"raft_protocol": 2}),
+    ),
+    drops_protocol_2="1.4",
     join_retry=30.0,
     syntax=_syntax,
     layout=ConfigLayout(
         programs=("nomad",),
         markers=r"^(?:region|datacenter|data_dir|server\.enabled|client\.enabled)$",
         keys=NOMAD_KEYS,
-        zero_is_default=("raft_multiplier", "raft_protocol"),
+        zero_is_default=ZERO_IS_DEFAULT,
     ),
     joining=_JOINING,
     serf=True,

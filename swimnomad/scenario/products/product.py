@@ -24,6 +24,7 @@ from swimnomad.scenario.products.joining import Joining
 from swimnomad.scenario.products.launch import Launcher
 from swimnomad.scenario.products.layout import ConfigLayout
 from swimnomad.scenario.products.log_format import LogFormat
+from swimnomad.scenario.products.versions import Earlier, is_before
 
 Profile = Literal["lan", "wan", "local", "nomad", "paper"]
 
@@ -47,6 +48,8 @@ class Product(Value, frozen=True, kw_only=True, eq=False):
     """Values that differ from the profile. Those not in `settings` are fixed."""
     profile_defaults: Mapping[Profile, Mapping[str, object]] = msgspec.field(default_factory=dict)
     """Values that replace `defaults` with another profile."""
+    sized_defaults: Callable[[int], Mapping[str, object]] | None = None
+    """Returns the values that depend on the number of nodes."""
     settings: Mapping[str, str] = msgspec.field(default_factory=dict)
     """The gossip settings that users can change, each with the product's own name for it."""
     agent_defaults: AgentDefaults = AgentDefaults()
@@ -61,8 +64,13 @@ class Product(Value, frozen=True, kw_only=True, eq=False):
     """Whether a leader that leaves transfers leadership, instead of causing an election."""
     join_retry: float = 2.0
     """Seconds before an agent retries a failed initial join."""
-    raft_note: str = ""
-    """What a simulated result assumes about the version, unless pre-vote is set explicitly."""
+    has_raft: bool = False
+    hold_time: float = 5.0
+    """Seconds for which a server holds a request while it knows no leader."""
+    earlier: tuple[Earlier, ...] = ()
+    """What differed in earlier versions. The other fields describe the current release."""
+    drops_protocol_2: str = ""
+    """The first version that refuses to start with Raft protocol 2."""
     note: str = ""
     """What every result assumes about the product."""
     serf: bool = False
@@ -101,20 +109,38 @@ class Product(Value, frozen=True, kw_only=True, eq=False):
         """
         return {own: ours for ours, own in self.changeable.items() if own.islower()}
 
+    def agent_values(self, version: str = "") -> dict[str, object]:
+        """Return the defaults of the settings in `AGENT_TYPES`."""
+        values = msgspec.structs.asdict(self.agent_defaults)
+        for earlier in self._differences(version):
+            values |= earlier.agent_defaults
+        return values
+
+    def transfers(self, version: str = "") -> bool:
+        """Return whether a leader of this version transfers leadership when it leaves."""
+        earlier = self._differences(version)
+        return self.transfers_leadership and all(one.transfers_leadership for one in earlier)
+
+    def _differences(self, version: str) -> list[Earlier]:
+        return [one for one in self.earlier if is_before(version, one.before)]
+
     def defaults_for(self, profile: Profile) -> dict[str, object]:
         """Return the values that differ from those of a profile."""
         own = self.profile_defaults.get("wan" if profile == "nomad" else profile, {})
         return {**({} if self.serf else _WITHOUT_SERF), **self.defaults, **own}
 
     def values(
-        self, changed: Mapping[str, object] | None = None, profile: Profile | None = None
+        self,
+        changed: Mapping[str, object] | None = None,
+        profile: Profile | None = None,
+        version: str = "",
     ) -> dict[str, object]:
         """Return the effective value of every setting, after applying `changed`."""
         given = {**self.defaults_for(profile or self.profile), **(changed or {})}
         base = SerfConfig(swim=gossip_settings(profile or self.profile))
         config = serf_settings(given, base)
         return {
-            **msgspec.structs.asdict(self.agent_defaults),
+            **self.agent_values(version),
             **given,
             **{name: getattr(config.swim, name) for name in SWIM_TYPES},
             **{name: getattr(config, name) for name in SERF_TYPES},

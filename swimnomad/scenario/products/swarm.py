@@ -23,6 +23,7 @@ SWARM = Product(
     aliases=("docker-swarm", "docker"),
     defaults={"reconnect_interval": 1.0},
     agent_settings={"advertise_addr": "advertise-addr"},
+    has_raft=True,
     logs=_LOGS,
     hints=ProductHints(
         port="port 7946",

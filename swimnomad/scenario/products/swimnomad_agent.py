@@ -9,17 +9,14 @@ from msgspec.structs import replace
 from swimnomad.nomad.config.blocks import GossipConfig
 from swimnomad.nomad.config.gossip_settings import SERF_TYPES, SWIM_TYPES
 from swimnomad.scenario.products.agent_settings import AGENT_TYPES
-from swimnomad.scenario.products.launch import (
-    Launch,
-    NodeRequest,
-    NodeSetup,
-)
+from swimnomad.scenario.products.launch import Launch, NodeRequest, NodeSetup
 from swimnomad.scenario.products.layout import ConfigLayout
 from swimnomad.scenario.products.nomad import (
     NOMAD,
     NOMAD_BLOCKS,
     NOMAD_KEYS,
     NOMAD_LAUNCHER,
+    ZERO_IS_DEFAULT,
     nomad_syntax,
 )
 from swimnomad.scenario.products.product import Product, Profile
@@ -54,6 +51,8 @@ _LAUNCHER = replace(
     requests={**NOMAD_LAUNCHER.requests, "leave": _LEAVE},
     changes={},
     leave_setting="",
+    syncs_per_write=1,
+    version_path="",
 )
 
 SWIMNOMAD = Product(
@@ -68,11 +67,12 @@ SWIMNOMAD = Product(
         blocks=("gossip",),
         profile=GossipConfig().profile,
         keys=NOMAD_KEYS,
-        zero_is_default=("raft_multiplier", "raft_protocol"),
+        zero_is_default=ZERO_IS_DEFAULT,
     ),
     not_simulated=("gossip.scale", "gossip.compat", *NOMAD.not_simulated),
     joining=replace(NOMAD.joining, label_at=("gossip.label",)),
     serf=True,
+    has_raft=True,
     compat="safe",
     syntax=_syntax,
     launcher=_LAUNCHER,

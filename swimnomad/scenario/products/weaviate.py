@@ -35,6 +35,7 @@ WEAVIATE = Product(
         *("raft_timeouts_multiplier", "raft_multiplier"),
     ),
     agent_settings={"advertise_addr": "CLUSTER_ADVERTISE_ADDR"},
+    has_raft=True,
     note="Weaviate was assumed to have RAFT_BOOTSTRAP_EXPECT set to the number of nodes; "
     "a node that sees that many members does not rejoin.",
     syntax=_syntax,

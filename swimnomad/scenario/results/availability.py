@@ -19,8 +19,8 @@ def was_unavailable(result: Result) -> bool:
     return has_outage or bool(result.leader_changes or result.leaderless_s)
 
 
-def describe_leader(region: RegionLeadership, now: float) -> str:
-    """Describe the elections and leaderless periods of one region."""
+def describe_leader(region: RegionLeadership, now: float, because: str = "") -> str:
+    """Describe the elections and leaderless periods of a region, and why the last continues."""
     leaders, gaps = region.leaders, region.gaps
     if len(leaders) == 1:
         change = f"{leaders[0]} {'resumed as' if gaps else 'remained'} the leader"
@@ -40,6 +40,7 @@ def describe_leader(region: RegionLeadership, now: float) -> str:
     if region.leaderless_since is None:
         return text
     last = f"there was no leader for the last {show_seconds(now - region.leaderless_since)}"
+    last += because
     if not gaps:
         return last if len(leaders) == 1 else f"{change}, and {last}"
     return f"{last}; before that, {text}"

@@ -9,9 +9,9 @@ from typing import NamedTuple
 from swimnomad.scenario.runtime.fault_log import Fault
 from swimnomad.scenario.runtime.kinds import Scenario, StepKind, word_of
 from swimnomad.scenario.runtime.result import Result
-from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster
+from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster, size_of
 from swimnomad.scenario.spec.prose import all_of, listed, plural, times
-from swimnomad.scenario.spec.targets import natural_order, some_names
+from swimnomad.scenario.spec.targets import NAMES_SHOWN_MAX, natural_order, some_names
 from swimnomad.scenario.spec.units import show_seconds, write_share
 
 PHRASES_MAX = 5
@@ -24,6 +24,7 @@ _PAST_TENSE = {
     "run": "ran",
     "hold": "held",
     "make": "made",
+    "freeze": "froze",
 }
 _WHO = "\0"
 
@@ -48,7 +49,7 @@ def describe_steps(
 ) -> str:
     """Summarize the cluster, and the steps executed up to `now`."""
     nodes = result.nodes
-    cluster = f"cluster of {_size(scenario.cluster, nodes)}{_product(scenario.cluster, result)}"
+    cluster = f"cluster of {_size(scenario.cluster)}{_product(scenario.cluster, result)}"
     cluster += _network(scenario.network)
     phrases = list(_phrases(scenario, steps, nodes, now))
     if not phrases:
@@ -63,14 +64,16 @@ def describe_steps(
 def describe_nodes(nodes: Collection[str], scenario: Scenario, total: int) -> str:
     """Describe a subset of `total` nodes by zone or region if possible, otherwise by name."""
     cluster = scenario.cluster
-    if len(nodes) == total > 1:
+    if len(nodes) == total > 1 and cluster.client_places.keys().isdisjoint(nodes):
         return all_of(total, "node")
     if len(nodes) > 1 and (cluster.zones or cluster.regions):
-        places: Mapping[str, str] = cluster.node_places
+        places: Mapping[str, str] = cluster.all_places
         (place, count), *others = Counter(map(places.get, nodes)).items()
         if not others and count == sum(one == place for one in places.values()):
             return f"{'zone' if cluster.zones else 'region'} {place}"
-    return some_names(sorted(nodes, key=natural_order))
+    text = some_names(sorted(nodes, key=natural_order))
+    are_clients = cluster.client_places.keys() >= set(nodes)
+    return plural(len(nodes), "client") if are_clients and len(nodes) > NAMES_SHOWN_MAX else text
 
 
 def _phrases(
@@ -128,11 +131,11 @@ def _targets(group: Sequence[ExecutedStep], names: str) -> tuple[str, str]:
     return size if min(sizes) == max(sizes) else f"up to {size}", f" ({count}, across {names})"
 
 
-def _size(cluster: ScenarioCluster, nodes: int) -> str:
-    if not cluster.has_clients:
-        return plural(nodes, "node")
+def _size(cluster: ScenarioCluster) -> str:
+    if not cluster.has_clients and not cluster.clients:
+        return plural(sum(cluster.sizes.values()), "node")
     servers = len(cluster.server_names)
-    clients = sum(cluster.sizes.values()) - servers
+    clients = sum(cluster.sizes.values()) + size_of(cluster.clients) - servers
     return f"{plural(servers, 'server')} and {plural(clients, 'client')}"
 
 
@@ -141,7 +144,8 @@ def _product(cluster: ScenarioCluster, result: Result) -> str:
         return ""
     changed = (f"{name} = {value}" for name, value in result.settings.items())
     settings = ", ".join(changed) or "default settings"
-    return f" running {cluster.definition.title} ({settings})"
+    title = f"{cluster.definition.title} {cluster.version}".strip()
+    return f" running {title} ({settings})"
 
 
 def _network(network: NetworkSpec) -> str:

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Collection, Iterable, Iterator, Sequence
-from dataclasses import dataclass
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
 
 from swimnomad.base.texts import printable
 from swimnomad.scenario.results.availability import (
@@ -13,12 +13,13 @@ from swimnomad.scenario.results.availability import (
     describe_writes,
     was_unavailable,
 )
+from swimnomad.scenario.results.clients_down import describe_clients
 from swimnomad.scenario.results.executed import ExecutedStep, describe_nodes, describe_steps
 from swimnomad.scenario.results.flap_text import FAULT_NOUNS, describe_flaps
 from swimnomad.scenario.runtime.agent_warnings import WARNING_TEXTS
 from swimnomad.scenario.runtime.check_context import wrong_views
 from swimnomad.scenario.runtime.facts import Facts
-from swimnomad.scenario.runtime.fault_log import ENDS_PROCESS, NETWORK_LOSS
+from swimnomad.scenario.runtime.fault_log import ENDS_PROCESS, NETWORK_LOSS, Fault
 from swimnomad.scenario.runtime.kinds import Scenario
 from swimnomad.scenario.runtime.linearizability import AccessOutcome
 from swimnomad.scenario.runtime.result import Result
@@ -51,6 +52,8 @@ class Summary:
     is_over: bool
     """False while the run continues, as in the lab."""
     has_failed_step: bool
+    causes: Mapping[str, str] = field(default_factory=dict)
+    """Why a region has no leader, for those where that is known."""
 
     def sentences(self) -> tuple[str, ...]:
         """Return the sentences. Flaps usually come first, and availability follows the steps."""
@@ -71,14 +74,19 @@ class Summary:
         if flaps and any(one.source for one in writes):  # The scenario asks about writes.
             parts[:2] = parts[1], parts[0]
         is_early = writes or was_unavailable(self.result)
-        parts.insert(parts.index([done]) + 1 if is_early else len(parts), service)
+        if writes and any(step.word == "disk" for step in self.steps):  # Gossip needs no disk.
+            parts.insert(0, service)
+        else:
+            parts.insert(parts.index([done]) + 1 if is_early else len(parts), service)
         recovery = [self._convergence(), *self._failed_members(), *self._final_statuses()]
         parts += [
             list(self._warnings()),
             [*recovery, *self._checked("peers", "health-score")],
         ]
+        if self.facts.clients.lives:
+            parts.insert(0, list(describe_clients(self.facts, self.scenario.cluster.agent_values)))
         parts = [clauses for clauses in parts if clauses]
-        if len(parts) > SENTENCES_MAX:
+        if len(parts) > SENTENCES_MAX + bool(self.facts.clients.lives):
             del parts[-2]  # The terminal and the report also list the warnings on their own.
         return tuple(self._sentence(clauses) for clauses in parts)
 
@@ -86,7 +94,7 @@ class Summary:
         text = "; ".join(clauses)
         first = text.partition(" ")[0].rstrip(",")
         # Node names are case-sensitive. On the model they are known only from flaps and steps.
-        is_name = first in self.facts.lives or "-" in first
+        is_name = first in self.facts.processes or "-" in first
         return printable(f"{text if is_name else text[0].upper() + text[1:]}.")
 
     def _name(self, nodes: Collection[str]) -> str:
@@ -99,6 +107,11 @@ class Summary:
             return some_names(names)
         return (all_of if len(names) == replaced else plural)(len(names), "replaced member")
 
+    def _member_faults(self) -> list[Fault]:
+        """Return the faults, except for those that affect only Nomad's clients."""
+        clients, faults = self.facts.clients.lives.keys(), self.facts.faults.all
+        return [one for one in faults if not (one.nodes and clients >= set(one.nodes))]
+
     def _shown_steps(self) -> list[ExecutedStep]:
         """Return the steps, excluding user events that only serve as markers for checks."""
         checks = [expectation.word for expectation in self.scenario.expect]
@@ -108,7 +121,7 @@ class Summary:
     # --- who was marked failed --------------------------------------------------------------------
 
     def _kills(self) -> Iterator[str]:
-        kills = [fault.nodes or () for fault in self.facts.faults.all if fault.word == "kill"]
+        kills = [fault.nodes or () for fault in self._member_faults() if fault.word == "kill"]
         count, detection = sum(map(len, kills)), self.result.detection
         if not count:
             return
@@ -163,10 +176,12 @@ class Summary:
 
     def _leaders(self) -> Iterator[str]:
         regions = self.facts.leadership.regions
+        because = {name: f", because {cause}" for name, cause in self.causes.items()}
         if self.scenario.cluster.raft and not regions:
-            yield "no leader was elected"
+            yield "no leader was elected" + next(iter(because.values()), "")
         for name, region in list(regions.items())[:CLAUSES_MAX]:
-            yield (f"in {name}, " if len(regions) > 1 else "") + describe_leader(region, self.now)
+            text = describe_leader(region, self.now, because.get(name, ""))
+            yield f"in {name}, {text}" if len(regions) > 1 else text
 
     def _clients(self) -> Iterator[str]:
         yield from describe_writes(self.result.write_outages)
@@ -257,7 +272,7 @@ class Summary:
 
     def _changes(self) -> Iterator[tuple[float, str]]:
         """Yield the time and name of each event that may have changed membership."""
-        for fault in self.facts.faults.all:
+        for fault in self._member_faults():
             if (
                 fault.word in ENDS_PROCESS
                 and set(fault.nodes or ()) <= self.facts.successors.keys()

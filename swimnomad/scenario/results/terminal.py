@@ -105,6 +105,9 @@ def _figures(result: Result, verbose: bool) -> Iterator[str]:
         if result.write_outage_s is not None:
             text += f", longest write outage: {show_seconds(result.write_outage_s)}"
         yield text
+    if result.clients_down is not None:
+        running = result.running_clients_down
+        yield f"clients marked down: {result.clients_down:,}, while running: {running:,}"
     if verbose:
         yield from _details(result)
     if result.busy_seconds:

@@ -77,7 +77,7 @@ class LastingFaults:
 
     async def install_network(self, network: NetworkSpec) -> None:
         """Install the rules of the `network` section on the running nodes."""
-        names = self.cluster.node_places
+        names = self.cluster.all_places
         has_links = capabilities(self.backend.name).simulates_links
         self._standing = standing_rules(network, names, has_links=has_links)
         for number, (text, nodes) in enumerate(lossy_links(network, names), 1):
@@ -148,7 +148,7 @@ class LastingFaults:
             self._is_installing = False
 
     async def _install(self) -> None:
-        lives, installed = self.facts.lives, self._installed
+        lives, installed = self.facts.processes, self._installed
         all_nodes, host_of = tuple(lives), self.backend.host_of
         wanted = {
             (node, f"{rule_name}.{suffix}"): fault
@@ -238,7 +238,7 @@ class LastingFaults:
         still_cut = self.cut_off()
         await self.install()
         names = {name: None for rule in healed for name in rule.targets + rule.peers}
-        lives = self.facts.lives
+        lives = self.facts.processes
         free = [name for name in names if name not in still_cut]
         for name in free:
             self.facts.outages.end(name, "partition")
@@ -269,18 +269,19 @@ class LastingFaults:
         return {cause.rule: None for cause in causes}
 
     def isolated(self) -> dict[str, None]:
-        """Return the nodes that cannot reach most of the others.
+        """Return the members that cannot reach most of the others.
 
         For a partition, that is the smaller side. A node that still has UDP or TCP is not isolated.
         """
-        most = (len(self.facts.lives) - 1) / 2
+        members = self.facts.lives
+        most = (len(members) - 1) / 2
         found: dict[str, None] = {}
         for rule in self._rules.values():
             if not rule.fault.blocked or rule.fault.transport != "both" or rule.is_stall:
                 continue
             for names, others in ((rule.targets, rule.peers), (rule.peers, rule.targets)):
-                apart = set(others)
-                found |= {name: None for name in names if len(apart) - (name in apart) > most}
+                apart, near = members.keys() & others, filter(members.__contains__, names)
+                found |= {name: None for name in near if len(apart) - (name in apart) > most}
         return found
 
     def partitions(self) -> list[tuple[tuple[str, ...], tuple[str, ...]]]:

@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import math
 from bisect import bisect_left
-from collections.abc import Iterator, Sequence
+from collections.abc import Container, Iterator, Sequence
 from itertools import accumulate
 
 from msgspec.structs import replace
 
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.linearizability import AccessKind, AccessOutcome, KeyAccess
+from swimnomad.scenario.runtime.nomad_clients import clients_in
 from swimnomad.scenario.runtime.result import MtuTraffic, Result, WriteOutage
 from swimnomad.scenario.runtime.tokens import Workload
 from swimnomad.scenario.spec.cluster import NetworkSpec, Setup
@@ -26,7 +27,9 @@ def with_availability(result: Result, scenario: Setup, facts: Facts, now: float)
     accesses = (*history.registers, *history.kept)
     by_step: dict[str, WriteOutage] = {}
     for workload in history.workloads:
-        outage = write_outage(workload, accesses, leadership.first_election, now)
+        outage = write_outage(
+            workload, accesses, leadership.first_election, now, history.misdirected
+        )
         known = by_step.get(workload.step)  # A step in a loop has a workload for each round.
         if outage is not None and (known is None or outage.outage_s > known.outage_s):
             by_step[workload.step] = outage
@@ -38,6 +41,13 @@ def with_availability(result: Result, scenario: Setup, facts: Facts, now: float)
         mtu=_mtu_traffic(scenario.network, facts),
         settings=changed_settings(scenario.cluster) if scenario.cluster.product else None,
     )
+    if facts.clients.lives:
+        result = replace(
+            result,
+            clients_down=len(clients_in(facts.clients.downs)),
+            running_clients_down=len(clients_in(facts.clients.running_downs)),
+            client_down_periods=tuple(facts.clients.downs),
+        )
     if not scenario.cluster.raft:
         return result
     gaps = (region.longest_gap(now) for region in leadership.regions.values())
@@ -46,12 +56,17 @@ def with_availability(result: Result, scenario: Setup, facts: Facts, now: float)
 
 
 def write_outage(
-    workload: Workload, accesses: Sequence[KeyAccess], first_election: float | None, now: float
+    workload: Workload,
+    accesses: Sequence[KeyAccess],
+    first_election: float | None,
+    now: float,
+    misdirected: Container[tuple[str, float]] = (),
 ) -> WriteOutage | None:
     """Return a workload's longest time without a successful write; None if it tried no write.
 
     The time between two acknowledged writes counts in full if a request sent in it did not succeed.
     Otherwise the clients were idle for part of it, and only the wait of the oldest write counts.
+    A `misdirected` request says nothing about the cluster, since its node was dead or paused.
     """
     start, end = workload.start, min(workload.end, now)
     if first_election is not None and first_election < end:
@@ -59,7 +74,8 @@ def write_outage(
     its = [
         one
         for one in accesses
-        if one.client in workload.clients and workload.start <= one.invoked < workload.end
+        if one.client.rpartition(".")[0] == workload.clients
+        and workload.start <= one.invoked < workload.end
     ]
     writes = [one for one in its if one.action is AccessKind.WRITE]
     if not writes:
@@ -71,7 +87,11 @@ def write_outage(
     ]
     # Nothing is known about a time in which no request was sent, so it ends any outage.
     pauses = [(time, time) for pause in _pauses(its) for time in pause]
-    failures = sorted(one.invoked for one in its if one.outcome is not AccessOutcome.DONE)
+    failures = sorted(
+        one.invoked
+        for one in its
+        if one.outcome is not AccessOutcome.DONE and (one.client, one.invoked) not in misdirected
+    )
     longest = 0.0, start, bool(pauses)
     ends = [*sorted(acks + pauses), (end, end)]
     # After an outage, the first write to be acknowledged need not be the one that waited longest.

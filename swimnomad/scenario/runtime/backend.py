@@ -44,6 +44,12 @@ class RaftInfo(Value, frozen=True):
     leader: str | None
     term: int
     peers: tuple[str, ...]
+    non_voters: tuple[str, ...] = ()
+
+    @property
+    def voters(self) -> list[str]:
+        """The peers that count towards a quorum."""
+        return [name for name in self.peers if name not in self.non_voters]
 
 
 class Backend(Protocol):

@@ -1,7 +1,8 @@
 """Clients that write and read ACL tokens during a scenario, and record their history.
 
 Each client sends one request at a time, to a random node in any state, and times out after a few
-seconds. There are two kinds of token:
+seconds. If all are waiting, another one is added, so that the rate stays the same during an outage.
+There are two kinds of token:
 
 - A few registers are renamed and read repeatedly. Their history must be linearizable.
 - Many others are written once. Each must exist at the end if its write was acknowledged, and none
@@ -26,6 +27,8 @@ REGISTERS = 4
 """Number of tokens that are written repeatedly."""
 SHARES = {"read": 0.4, "rename": 0.3, "create": 0.3}
 """The probability of each operation, once the registers exist."""
+CLIENTS, CLIENTS_MAX = 5, 1000
+"""The initial and the maximum number of clients, unless a step sets their number."""
 KEPT = "kept"
 """Name prefix of the tokens that are written once."""
 
@@ -34,7 +37,7 @@ class Clients:
     """The clients of one `write` step.
 
     Args:
-        count: The number of clients.
+        count: The number of clients; None for as many as the rate needs.
         place: The step's position in the file, which is used in client names.
         backend: The cluster.
         facts: Provides the servers, and records the history.
@@ -44,7 +47,7 @@ class Clients:
 
     def __init__(
         self,
-        count: int,
+        count: int | None,
         place: str,
         backend: Backend,
         facts: Facts,
@@ -57,34 +60,44 @@ class Clients:
         self._rng = rng
         self._source = Names(source or ("*",), facts.places)
         self._is_local = bool(source)
-        self._idle = [f"client-{place}.{number}" for number in range(1, count + 1)]
-        self.names = frozenset(self._idle)
+        self.prefix = f"client-{place}"
+        """The part of the clients' names before their number."""
+        self._count, self._count_max = count or CLIENTS, count or CLIENTS_MAX
+        self._idle = [f"{self.prefix}.{number + 1}" for number in range(self._count)]
         self._registers: dict[str, str] = {}
         """The accessor ID of each register, by key."""
         self._making = 0
         """Number of registers whose creation is in flight."""
 
     async def turn(self) -> None:
-        """Send one request from an idle client; do nothing if all clients are busy."""
+        """Send one request from an idle client; do nothing if there can be none."""
+        if not self._idle and self._count < self._count_max:
+            self._count += 1
+            self._idle.append(f"{self.prefix}.{self._count}")
         if not self._idle:
             return
-        rng = self._rng
+        rng, now = self._rng, self._backend.now
         client = self._idle.pop(rng.randrange(len(self._idle)))
-        server = rng.choice([name for name in self._facts.current if name in self._source])
+        lives = self._facts.lives
+        nodes = [name for name in self._facts.current if name in self._source]
+        server = rng.choice(nodes)
+        if lives[server] != "running" and any(lives[name] == "running" for name in nodes):
+            self._history.misdirected.add((client, now))
         if len(self._registers) + self._making < REGISTERS:
-            self._create(client, server, "register")
+            self._create(client, server, now, "register")
             return
         (action,) = rng.choices(list(SHARES), list(SHARES.values()))
         if action == "create" or not self._registers:
-            self._create(client, server, KEPT)
+            self._create(client, server, now, KEPT)
         else:
-            self._use(client, server, rng.choice(list(self._registers)), is_read=action == "read")
+            self._use(
+                client, server, now, rng.choice(list(self._registers)), is_read=action == "read"
+            )
 
-    def _create(self, client: str, server: str, kind: str) -> None:
+    def _create(self, client: str, server: str, now: float, kind: str) -> None:
         """Create a register, or a token that is written only once."""
         history, is_kept = self._history, kind == KEPT
         name = history.next_name(kind)
-        now = self._backend.now
         access = KeyAccess(client, name, AccessKind.WRITE, name, now, None, AccessOutcome.UNKNOWN)
         number = history.begin(access, is_kept=is_kept)
         self._making += not is_kept
@@ -99,12 +112,11 @@ class Clients:
 
         self._ask(server, TokenRequest("create", name=name), then)
 
-    def _use(self, client: str, server: str, key: str, *, is_read: bool) -> None:
+    def _use(self, client: str, server: str, now: float, key: str, *, is_read: bool) -> None:
         """Read or rename a register."""
         history, accessor = self._history, self._registers[key]
         value = None if is_read else history.next_name("value")
         action = AccessKind.READ if is_read else AccessKind.WRITE
-        now = self._backend.now
         access = KeyAccess(client, key, action, value, now, None, AccessOutcome.UNKNOWN)
         number = history.begin(access, is_kept=False)
 

@@ -36,6 +36,7 @@ from swimnomad.scenario.runtime.close_calls import CloseCall, CloseCalls
 from swimnomad.scenario.runtime.fault_log import Fault, FaultLog
 from swimnomad.scenario.runtime.flaps import FlapLog, FlapTracker
 from swimnomad.scenario.runtime.leadership import Leadership
+from swimnomad.scenario.runtime.nomad_clients import NomadClients
 from swimnomad.scenario.runtime.observer import (
     ErrorOccurred,
     Life,
@@ -78,6 +79,8 @@ class Facts:
 
     def __init__(self, excuse_grace: float) -> None:
         self.lives: dict[str, Life] = {}
+        """The process of each member of the gossip pool."""
+        self.clients = NomadClients()
         self.labels: dict[str, str] = {}
         """The label of each node that has one. Different labels mean different clusters."""
         self.regions: dict[str, str] = {}
@@ -134,6 +137,11 @@ class Facts:
         self._grace = excuse_grace
         self._exempt_until: dict[str, float] = {}
         self.converged = self.watch(self.expected_view, 0.0, self.kind_of)
+
+    @property
+    def processes(self) -> Mapping[str, Life]:
+        """The process of each member and of each Nomad client."""
+        return {**self.lives, **self.clients.lives} if self.clients.lives else self.lives
 
     @property
     def running(self) -> list[str]:
@@ -210,7 +218,7 @@ class Facts:
         hit = self.hits.get(step.step)
         if hit is None:
             return []
-        return [name for name in self.lives if (name in hit) != step.others]
+        return [name for name in self.processes if (name in hit) != step.others]
 
     def set_hits(self, now: float, step: str, names: tuple[str, ...]) -> None:
         """Record the nodes that a step acts on."""
@@ -241,6 +249,10 @@ class Facts:
             lives: The new state of each node.
             place: The position of the responsible step in the file, if there is one.
         """
+        for name in filter(self.clients.lives.__contains__, lives):
+            self._note_life_fault(now, name, lives[name])
+            self.clients.lives[name] = lives[name]
+        lives = {name: life for name, life in lives.items() if name not in self.clients.lives}
         counted = [watch.count_pairs_of(lives) for watch in self.watches]
         for name, life in lives.items():
             before = self.lives.get(name, "absent")
@@ -266,12 +278,15 @@ class Facts:
         for watch, before_it in zip(self.watches, counted, strict=True):
             watch.add_pairs(now, watch.count_pairs_of(lives), before_it)
 
-    def _note_life(self, now: float, name: str, life: Life) -> None:
-        """Update the faults, flaps and leadership of a node whose process changes state."""
+    def _note_life_fault(self, now: float, name: str, life: Life) -> None:
         if (ended := self.life_faults.pop(name, None)) is not None:
             ended.end = now
         if life in FAULT_OF_LIFE:
             self.life_faults[name] = self.faults.add(Fault(FAULT_OF_LIFE[life], now, (name,)))
+
+    def _note_life(self, now: float, name: str, life: Life) -> None:
+        """Update the faults, flaps and leadership of a node whose process changes state."""
+        self._note_life_fault(now, name, life)
         self.leadership.set_paused(now, name, is_paused=life == "paused")
         if life == "paused":
             self._flap_tracker.paused(now, name)

@@ -56,6 +56,8 @@ class StepKind(Value, frozen=True, rename=_key):
     """The optional protocol that the backend must implement; see `backend.py`."""
     IS_UNIVERSAL: ClassVar[bool] = False
     """Whether the step works on any program, since it needs only a process and a host."""
+    HITS_CLIENTS: ClassVar[bool] = False
+    """Whether its targets include Nomad's clients, which do not gossip."""
     NOUN: ClassVar[str] = ""
     """The step's fault in a sentence, such as `a packet flood`."""
     LOOK: ClassVar[FaultLook | None] = None
@@ -134,7 +136,7 @@ class NodeStep(StepKind, frozen=True):
     target: Targets
 
     async def do(self, run: StepContext, place: str) -> tuple[str, ...]:
-        names = run.choose(self.target, *self.LIVES)
+        names = run.choose(self.target, *self.LIVES, has_clients=self.HITS_CLIENTS)
         for name in names:
             await self.act(run, name, place)
         return names
@@ -345,7 +347,7 @@ class Scenario(Setup, frozen=True):
 
         Otherwise a scenario with no checks, or one that counts flaps, would end too early.
         """
-        counts_flaps = any(one.word == "flaps" for one in self.expect)
+        counts_flaps = any(one.word in ("flaps", "clients-down") for one in self.expect)
         return not (self.duration or self.exact_timing) and (counts_flaps or not self.expect)
 
     @property
@@ -367,7 +369,9 @@ class Survey:
         """The backend."""
         self.names = dict(scenario.cluster.node_regions)
         """The region of each node defined so far."""
-        self.places = scenario.cluster.node_places
+        self.clients = scenario.cluster.client_places
+        """Nomad's clients, which are not in `names`."""
+        self.places = scenario.cluster.all_places
         """The zone of each node, or its region if it has no zone."""
         self.steps: dict[str, TimedStep] = {}
         """The steps so far by dotted name, including those inside loops."""
@@ -376,4 +380,5 @@ class Survey:
 
     def matching(self, targets: Sequence[str]) -> set[str]:
         """Return the known nodes that match these names, globs, zones and regions."""
-        return {name for one in targets for name in matching(one, self.names, self.places)}
+        names = {**self.names, **self.clients}
+        return {name for one in targets for name in matching(one, names, self.places)}

@@ -12,6 +12,8 @@ class RegionLeadership:
 
     leaders: list[str] = field(default_factory=list)
     """The winner of each election, in order."""
+    elected_at: list[float] = field(default_factory=list)
+    """The time of each election."""
     gaps: list[float] = field(default_factory=list)
     """Duration of each completed leaderless period, in seconds."""
     leaderless_since: float | None = None
@@ -61,6 +63,7 @@ class Leadership:
         self._deposed.discard(node)
         its.claimant = node
         its.leaders.append(node)
+        its.elected_at.append(now)
         if self.first_election is None:
             self.first_election = now
         self._update(now, its)

@@ -80,6 +80,21 @@ class MtuTraffic(Value, frozen=True):
     dropped: int | None = None
 
 
+class ClientDown(Value, frozen=True):
+    """A period in which the servers listed a Nomad client as down.
+
+    Attributes:
+        was_running: Whether its process existed then, paused or not. Its allocations would have
+            been replaced needlessly.
+        end_s: When it was ready again; null if it was not.
+    """
+
+    client: str
+    start_s: float
+    was_running: bool
+    end_s: float | None = None
+
+
 class SkippedTime(Value, frozen=True):
     """The idle time that a run with `skip-idle` skipped. Traffic in that time is extrapolated.
 
@@ -121,6 +136,9 @@ class Result(Value, frozen=True):
         skipped: Null without `skip-idle`.
         settings: Every setting that differs from the product's default, under the product's name
             for it; null without a product.
+        clients_down: Nomad clients that were marked down at least once; null without clients.
+        running_clients_down: Those among them that were running or paused at that time.
+        client_down_periods: Every such period, in order of its start.
     """
 
     scenario: str
@@ -155,6 +173,9 @@ class Result(Value, frozen=True):
     mtu: tuple[MtuTraffic, ...] = ()
     skipped: SkippedTime | None = None
     settings: dict[str, str] | None = None
+    clients_down: int | None = None
+    running_clients_down: int | None = None
+    client_down_periods: tuple[ClientDown, ...] = ()
 
     def to_json(self) -> builtins.bytes:
         """Encode the result as JSON, with the fields in declaration order."""

@@ -58,32 +58,38 @@ class StepContext:
             self.facts.set_hits(self.backend.now, self.acting, tuple(names))
 
     def choose(
-        self, targets: Sequence[str], *lives: Life, among: Container[str] | None = None
+        self,
+        targets: Sequence[str],
+        *lives: Life,
+        among: Container[str] | None = None,
+        has_clients: bool = False,
     ) -> tuple[str, ...]:
         """Return the selected nodes, which must be in one of the given states (default: any).
 
-        With `among`, globs and random picks select only those nodes.
+        With `among`, globs and random picks select only those nodes. Nomad's clients are
+        included only if `has_clients`.
 
         Raises:
             UsageError: If a target matches no node, or a node in another state.
         """
         facts, lives = self.facts, lives or ANY_LIFE
-        eligible = [name for name in facts.current if facts.lives[name] in lives]
+        known = facts.processes if has_clients else facts.lives
+        eligible = [one for one in known if one not in facts.successors and known[one] in lives]
         if among is not None:
             eligible = [name for name in eligible if name in among]
-        names = resolve(targets, list(facts.lives), eligible, self.rng, facts.places)
+        names = resolve(targets, list(known), eligible, self.rng, facts.places)
         for name in names:
             if name in facts.successors and lives is not ANY_LIFE:
                 raise UsageError(f"{name} has been replaced by {facts.successor(name)}")
-            if facts.lives[name] not in lives:
+            if known[name] not in lives:
                 allowed = " or ".join(lives)
-                raise UsageError(f"{name} is {facts.lives[name]}; it must be {allowed}")
+                raise UsageError(f"{name} is {known[name]}; it must be {allowed}")
         self.note_hit(names)
         return tuple(names)
 
     def draw(self, targets: Sequence[str], eligible: Sequence[str]) -> list[str]:
         """Resolve targets, limiting globs and random picks to the eligible nodes."""
-        return resolve(targets, list(self.facts.lives), eligible, self.rng, self.facts.places)
+        return resolve(targets, list(self.facts.processes), eligible, self.rng, self.facts.places)
 
     def seeds(self, name: str) -> list[str]:
         """Return the nodes that a booting node joins: the first few running in its cluster."""

@@ -44,7 +44,8 @@ class Workload(Value, frozen=True):
 
     step: str
     source: str | None
-    clients: frozenset[str]
+    clients: str
+    """The part of its clients' names before the last dot."""
     start: float
     end: float
 
@@ -54,6 +55,8 @@ class History:
 
     def __init__(self) -> None:
         self.workloads: list[Workload] = []
+        self.misdirected: set[tuple[str, float]] = set()
+        """The client and time of each request to a stopped node while another one was running."""
         self._registers: dict[int, KeyAccess] = {}
         self._kept: dict[int, KeyAccess] = {}
         self._count = 0

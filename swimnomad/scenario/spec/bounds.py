@@ -37,9 +37,11 @@ from __future__ import annotations
 import math
 from collections.abc import Mapping
 from types import MappingProxyType
+from typing import Any
 
 from swimnomad.base.names import Value
 from swimnomad.nomad.config.gossip_settings import gossip_settings, serf_settings
+from swimnomad.nomad.duties.heartbeats import TICK_INTERVAL
 from swimnomad.nomad.duties.node import AUTOPILOT_INTERVAL, SWEEP_INTERVAL
 from swimnomad.protocol.raft.config import timings
 from swimnomad.protocol.serf.config import SerfConfig
@@ -114,3 +116,11 @@ def push_pull_scale(nodes: int) -> int:
     if nodes <= PUSH_PULL_SCALE_THRESHOLD:
         return 1
     return math.ceil(math.log2(nodes) - math.log2(PUSH_PULL_SCALE_THRESHOLD)) + 1
+
+
+def heartbeat_bounds(settings: Mapping[str, Any], clients: int) -> tuple[float, float]:
+    """Return the seconds until a silent Nomad client is down: usually, and with a new leader."""
+    ttl = max(settings["min_heartbeat_ttl"], clients / settings["max_heartbeats_per_second"])
+    usual = 2 * ttl + settings["heartbeat_grace"] + TICK_INTERVAL
+    waits = max(usual, settings["failover_heartbeat_ttl"])
+    return usual, election_bound(settings["raft_multiplier"]) + waits + usual

@@ -35,6 +35,8 @@ class Capabilities(Value, frozen=True, kw_only=True):
     """Whether nodes can run programs other than swimnomad's agent."""
     has_node_settings: bool = False
     """Whether nodes can differ in their settings and in their role."""
+    has_nomad_clients: bool = False
+    """Whether it can start Nomad's client nodes."""
 
 
 CAPABILITIES: Mapping[str, Capabilities] = {
@@ -44,8 +46,9 @@ CAPABILITIES: Mapping[str, Capabilities] = {
         has_journal=True,
         has_node_settings=True,
         simulates_links=True,
+        has_nomad_clients=True,
     ),
-    "live": Capabilities(nodes_max=LOCAL_NODES_MAX, has_tcp_loss=False),
+    "live": Capabilities(nodes_max=LOCAL_NODES_MAX, has_tcp_loss=False, has_nomad_clients=True),
     "hosts": Capabilities(
         implementation="hosts.backend:HostsBackend",
         nodes_max=LOCAL_NODES_MAX,

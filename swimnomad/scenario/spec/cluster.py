@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Mapping
 from functools import lru_cache
+from itertools import cycle
 from typing import Any, Literal
 
 import msgspec
@@ -98,9 +99,14 @@ class ScenarioCluster(Value, frozen=True, rename={"raft_protocol": "raft-protoco
     servers: Selection = ()
     """The nodes that run Raft: a number per region, spread over the zones, or targets. The other
     nodes are clients, which only gossip. This implies `raft`; without it, all nodes are servers."""
+    version: str = ""
+    """The product's version, such as 1.7.3. Default: the real program's, or the current release."""
+    clients: Nodes = 0
+    """The clients besides the nodes, spread over the zones. Those of Nomad send heartbeats; those
+    of any other product gossip, and the loader adds them to the nodes."""
 
     def __post_init__(self) -> None:
-        if self.servers != ():
+        if self.servers != () or self.clients:
             msgspec.structs.force_setattr(self, "raft", True)
         if not self.profile:
             profile = self.definition.profile if self.product else "local"
@@ -123,7 +129,9 @@ class ScenarioCluster(Value, frozen=True, rename={"raft_protocol": "raft-protoco
     def settings(self) -> dict[str, object]:
         """The gossip settings that replace the profile's: the product's, then `overrides`."""
         given = {name: value for name, value in self.overrides.items() if name not in AGENT_TYPES}
-        return {**self.definition.defaults_for(self.profile), **given}
+        product = self.definition
+        sized = product.sized_defaults(sum(self.sizes.values())) if product.sized_defaults else {}
+        return {**product.defaults_for(self.profile), **sized, **given}
 
     @property
     def agent_values(self) -> dict[str, Any]:
@@ -131,7 +139,7 @@ class ScenarioCluster(Value, frozen=True, rename={"raft_protocol": "raft-protoco
         protocol = self.raft_protocol and int(self.raft_protocol)
         keys = {"raft_protocol": protocol, "cleanup_dead_servers": self.cleanup}
         return {
-            **msgspec.structs.asdict(self.definition.agent_defaults),
+            **self.definition.agent_values(self.version),
             **{name: value for name, value in keys.items() if value is not None},
             "encrypt": self.encrypt,
             **{name: value for name, value in self.overrides.items() if name in AGENT_TYPES},
@@ -161,9 +169,15 @@ class ScenarioCluster(Value, frozen=True, rename={"raft_protocol": "raft-protoco
         Raises:
             UsageError: If the product is unknown.
         """
-        implied = ScenarioCluster(product=name)
+        implied, is_same = ScenarioCluster(product=name), self.product in ("", name)
         return msgspec.structs.replace(
-            self, product=name, profile=implied.profile, scale=1.0, compat=implied.compat
+            self,
+            product=name,
+            profile=implied.profile,
+            scale=1.0,
+            compat=implied.compat,
+            version=self.version if is_same else "",
+            clients=self.clients if is_same else 0,
         )
 
     @property
@@ -189,6 +203,19 @@ class ScenarioCluster(Value, frozen=True, rename={"raft_protocol": "raft-protoco
     def node_places(self) -> NodePlaces:
         """The zone of every node, or its region if there are no zones, in boot order."""
         return NodePlaces(self._places, self.server_names)
+
+    @property
+    def client_places(self) -> dict[str, str]:
+        """The zone of each of `clients`, or their region if there are no zones."""
+        names = self.clients
+        if isinstance(names, int):
+            names = tuple(f"client-{number + 1}" for number in range(names))
+        return dict(zip(names, cycle(self.zones or self.groups)))
+
+    @property
+    def all_places(self) -> NodePlaces:
+        """Like `node_places`, followed by Nomad's clients."""
+        return NodePlaces({**self._places, **self.client_places}, self.server_names)
 
     @property
     def _places(self) -> Mapping[str, str]:

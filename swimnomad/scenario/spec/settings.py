@@ -22,7 +22,7 @@ from swimnomad.nomad.config.gossip_settings import (
 )
 from swimnomad.protocol.serf.config import SerfConfig
 from swimnomad.protocol.swim.config import PROFILES
-from swimnomad.scenario.products.agent_settings import AGENT_TYPES, RAFT_TYPES
+from swimnomad.scenario.products.agent_settings import AGENT_TYPES, HEARTBEAT_TYPES, RAFT_TYPES
 from swimnomad.scenario.products.product import Product
 from swimnomad.scenario.products.syntax import plain
 from swimnomad.scenario.spec.cluster import ScenarioCluster
@@ -83,11 +83,13 @@ def setting_texts(product: Product, settings: Mapping[str, object]) -> dict[str,
 def changed_settings(cluster: ScenarioCluster) -> dict[str, str]:
     """Return every setting of the cluster that differs from its product's default, for display."""
     product = cluster.definition
-    defaults = product.values(None, cluster.profile)
+    defaults = product.values(None, cluster.profile, cluster.version)
     changed: dict[str, object] = {
         name: value
         for name, value in {**cluster.overrides, **cluster.agent_values}.items()
-        if value != defaults.get(name) and (cluster.raft or name not in RAFT_TYPES)
+        if value != defaults.get(name)
+        and (cluster.raft or name not in RAFT_TYPES)
+        and (cluster.clients or name not in HEARTBEAT_TYPES)
     }
     if PROFILES[cluster.profile] != PROFILES[product.profile]:
         changed["profile"] = cluster.profile

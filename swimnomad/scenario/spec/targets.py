@@ -1,5 +1,7 @@
 """Targets, which select nodes by name, glob, zone, region or role, or at random.
 
+A random target may be limited to a group: `random 3 of clients`, `random 30% of az-a`.
+
 `servers` and `clients` select the nodes that run Raft and those that only gossip. Other roles are
 resolved only when a step begins: `leader`, `leader eu` (of one region), `of crash` (the nodes that
 the step `crash` acted on), `not of crash` (all others).
@@ -19,7 +21,7 @@ from swimnomad.scenario.spec.prose import listed, plural
 
 TARGET_FIELDS = ("target", "peers", "side", "against", "to", "by", "of", "source")
 """The step and check arguments that hold targets."""
-_RANDOM = re.compile(r"random(?: (\d{1,5}))?")
+_RANDOM = re.compile(r"random(?: (\d{1,5})| (\d{1,3}(?:\.\d{1,3})?)%)?(?: of (\S+))?")
 _LEADER = re.compile(r"leader(?: (\S+))?")
 _OF_STEP = re.compile(r"(not )?of (.+)")
 
@@ -50,15 +52,31 @@ class OfStep(NamedTuple):
     others: bool
 
 
+class RandomPick(NamedTuple):
+    """A random target: a `number` or a `percent` of the nodes that `among` selects."""
+
+    number: int
+    percent: float | None
+    among: str
+
+    def size(self, available: int) -> int:
+        """Return how many of the available nodes to pick. A percentage is at least one node."""
+        if self.percent is None:
+            return self.number
+        return max(1, int(available * self.percent / 100 + 0.5))
+
+
 def is_random(text: str) -> bool:
     """Return whether a target picks nodes at random."""
     return _RANDOM.fullmatch(text) is not None
 
 
-def random_count(text: str) -> int | None:
-    """Return how many nodes a random target picks; None for other targets."""
+def random_pick(text: str) -> RandomPick | None:
+    """Parse a random target; return None for other targets."""
     match = _RANDOM.fullmatch(text)
-    return None if match is None else int(match[1] or 1)
+    if match is None:
+        return None
+    return RandomPick(int(match[1] or 1), float(match[2]) if match[2] else None, match[3] or "*")
 
 
 def leader_region(text: str) -> str | None:
@@ -158,7 +176,7 @@ def resolve(
     """Return the nodes that targets select, without duplicates.
 
     Args:
-        targets: Names, globs, zones, regions, `random`, `random 3`.
+        targets: Names, globs, zones, regions, `random`, `random 3`, `random 30% of az-a`.
         names: All nodes.
         eligible: The nodes that a glob or a random pick may select; a name selects any node.
         rng: Source of the random picks.
@@ -169,9 +187,9 @@ def resolve(
     """
     chosen: dict[str, None] = {}
     for target in targets:
-        if match := _RANDOM.fullmatch(target):
-            count = int(match[1] or 1)
-            free = [name for name in eligible if name not in chosen]
+        if pick := random_pick(target):
+            free = [name for name in matching(pick.among, eligible, places) if name not in chosen]
+            count = pick.size(len(free))
             if count > len(free):
                 raise UsageError(f"{target}: only {len(free)} nodes to choose from")
             found = rng.sample(free, count)

@@ -6,6 +6,7 @@ every packet and connection whose label differs from its own.
 
 from __future__ import annotations
 
+import re
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from ipaddress import IPv4Address
@@ -15,9 +16,11 @@ from swimnomad.nomad.config.gossip_settings import gossip_settings, serf_setting
 from swimnomad.protocol.raft.config import MULTIPLIER_MAX, RaftConfig
 from swimnomad.protocol.serf.config import SerfConfig
 from swimnomad.protocol.wire.labels import LABEL_BYTES_MAX
+from swimnomad.scenario.products.agent_settings import HEARTBEAT_TYPES
 from swimnomad.scenario.products.swimnomad_agent import SWIMNOMAD
+from swimnomad.scenario.products.versions import VERSION
 from swimnomad.scenario.spec.capabilities import capabilities
-from swimnomad.scenario.spec.cluster import ScenarioCluster
+from swimnomad.scenario.spec.cluster import ScenarioCluster, size_of
 from swimnomad.scenario.spec.problem import Problem, Problems
 from swimnomad.scenario.spec.settings import override_problems
 from swimnomad.scenario.spec.targets import NAME_ALLOWED, is_late, is_name, is_random, matching
@@ -30,7 +33,7 @@ SERVERS_MAX = RaftConfig(id="any", address="any").servers_max
 
 def size_problems(cluster: ScenarioCluster, on: str) -> Problems:
     """Yield an error if the backend does not support a cluster of this size."""
-    total = sum(cluster.sizes.values())
+    total = sum(cluster.sizes.values()) + size_of(cluster.clients)
     least, most = capabilities(on).nodes_min, capabilities(on).nodes_max
     if not least <= total <= most:
         hint = f", or up to {MEMBERS_MAX} with `run --on model`" if on == "sim" and total else ""
@@ -59,6 +62,8 @@ def cluster_problems(cluster: ScenarioCluster, on: str, later: Sequence[str]) ->
                 yield Problem(f"cluster.{kind}s.{place}", f"not a name for a {kind}")
     yield from _node_names(cluster)
     yield from _product(cluster, on)
+    yield from _version(cluster)
+    yield from _nomad_clients(cluster, on)
     yield from setting_problems(cluster, cluster.overrides, "cluster.overrides", on)
     if "advertise_addr" in cluster.overrides:
         text = "belongs to a single node; set it in the `overrides` of a step"
@@ -112,8 +117,8 @@ def _servers(cluster: ScenarioCluster) -> Problems:
 def no_clients(title: str) -> str:
     """Return the error for clients in a pool that has only servers."""
     return (
-        f"the clients of {title} do not gossip, so they are not part of a scenario; "
-        "give only the servers as nodes, with raft: true"
+        f"the clients of {title} do not gossip, so they cannot be among the nodes; "
+        "give only the servers as nodes, and the number of clients in `clients`"
     )
 
 
@@ -160,6 +165,27 @@ def _product(cluster: ScenarioCluster, on: str) -> Problems:
         yield Problem("cluster.product", f"{text}; use --on sim")
 
 
+def _nomad_clients(cluster: ScenarioCluster, on: str) -> Problems:
+    key, clients = "cluster.clients", cluster.client_places
+    if clients and not capabilities(on).has_nomad_clients:
+        yield Problem(key, f"Nomad clients are not supported on {on}; use sim, live or --attach")
+    elif clients and (cluster.regions or cluster.labels):
+        yield Problem(key, "not supported with several regions or labelled clusters")
+    for name in clients:
+        if name in cluster.node_regions or not is_name(name):
+            yield Problem(key, f"expected {NAME_ALLOWED} that no server has, got {name!r}")
+
+
+def _version(cluster: ScenarioCluster) -> Problems:
+    product = cluster.main_program.definition if cluster.program else cluster.definition
+    if cluster.version and not re.fullmatch(VERSION, cluster.version):
+        yield Problem(
+            "cluster.version", f"expected a version such as 1.7.3, got {cluster.version!r}"
+        )
+    elif cluster.version and not (product and product.earlier):
+        yield Problem("cluster.version", "only the versions of Consul and Nomad are simulated")
+
+
 def setting_problems(
     cluster: ScenarioCluster, overrides: Mapping[str, object], key: str, on: str
 ) -> Problems:
@@ -174,6 +200,9 @@ def setting_problems(
         if name in overrides and overrides[name] not in allowed:
             text = f"expected {allowed[0]} to {allowed[-1]}, got {overrides[name]}"
             yield Problem(f"{key}.{name}", text)
+    for name in HEARTBEAT_TYPES:
+        if isinstance(value := overrides.get(name), int | float) and value <= 0:
+            yield Problem(f"{key}.{name}", "must be greater than 0")
     if isinstance(limit := overrides.get("name_bytes_max"), int):
         name = max(map(".".join, cluster.node_regions.items()), key=len, default="")
         if len(name) > limit:

@@ -105,7 +105,7 @@ class StartStep(BootStep, frozen=True, tag="start"):
         if self.copy_of and run.cluster.raft and self.copy_of not in run.facts.places.servers:
             raise UsageError(f"copy-of: expected the name of a server, got {self.copy_of!r}")
         for name in self.target:
-            if name in run.facts.lives:
+            if name in run.facts.processes:
                 raise UsageError(f"node {name} already exists; use restart for a dead node")
             settings = self.applied(run, run.cluster.node_settings(name))
             if self.server:
@@ -130,6 +130,7 @@ class RestartStep(BootStep, frozen=True, tag="restart"):
     """
 
     IS_UNIVERSAL: ClassVar[bool] = True
+    HITS_CLIENTS: ClassVar[bool] = True
     LIVE: ClassVar[str] = "same address only"
     LIVES: ClassVar[tuple[Life, ...]] = ("killed", "left")
     data: Literal["same", "empty"] = "same"
@@ -150,6 +151,8 @@ class RestartStep(BootStep, frozen=True, tag="restart"):
         yield from text_problems(self.label or "", f"{key}.label")
 
     async def act(self, run: StepContext, name: str, place: str) -> None:
+        if name in run.facts.clients.lives and self != RestartStep(self.target):
+            raise UsageError(f"{name} is a Nomad client, which can only be restarted as it was")
         # A new process has no faults installed, and may have an address that the rules lack.
         run.lasting.forget(name)
         settings = self.applied(run, run.settings[name])

@@ -29,6 +29,7 @@ class PartitionStep(StepKind, frozen=True, tag="partition"):
     """
 
     IS_UNIVERSAL: ClassVar[bool] = True
+    HITS_CLIENTS: ClassVar[bool] = True
     NOUN: ClassVar[str] = "a partition"
     LOOK: ClassVar = FaultLook("partitioned", "cut")
     SHORT: ClassVar[str] = "side"
@@ -53,7 +54,7 @@ class PartitionStep(StepKind, frozen=True, tag="partition"):
             yield Problem(key, "there is no node on the other side")
 
     async def do(self, run: StepContext, place: str) -> tuple[str, ...]:
-        all_nodes = tuple(run.facts.lives)
+        all_nodes = tuple(run.facts.processes)
         targets = tuple(run.draw(self.side, all_nodes))
         others = [name for name in all_nodes if name not in targets]
         peers = tuple(run.draw(self.against, others))
@@ -76,6 +77,7 @@ class LinkStep(StepKind, frozen=True):
     LIVE: ClassVar[str] = SHIM
     ENDED_BY: ClassVar[str] = "heal"
     RECURS: ClassVar[bool] = True
+    HITS_CLIENTS: ClassVar[bool] = True
     target: Targets = ALL_NODES
     peers: Targets = ALL_NODES
     direction: Literal["in", "out", "both"] = "both"
@@ -97,7 +99,7 @@ class LinkStep(StepKind, frozen=True):
         raise NotImplementedError
 
     async def do(self, run: StepContext, place: str) -> tuple[str, ...]:
-        all_nodes = tuple(run.facts.lives)
+        all_nodes = tuple(run.facts.processes)
         targets = tuple(run.draw(self.target, all_nodes))
         peers = tuple(run.draw(self.peers, all_nodes))
         rule = LinkRule(
@@ -255,6 +257,7 @@ class StallStep(StepKind, frozen=True, tag="stall"):
     """
 
     IS_UNIVERSAL: ClassVar[bool] = True
+    HITS_CLIENTS: ClassVar[bool] = True
     NOUN: ClassVar[str] = "a network stall"
     LOOK: ClassVar = FaultLook("network stall", "link")
     SHORT: ClassVar[str] = "for"
@@ -269,7 +272,7 @@ class StallStep(StepKind, frozen=True, tag="stall"):
     times: int | None = None
 
     async def do(self, run: StepContext, place: str) -> tuple[str, ...]:
-        all_nodes = tuple(run.facts.lives)
+        all_nodes = tuple(run.facts.processes)
         targets = run.draw(self.target, all_nodes)
         peers = None if self.peers == ALL_NODES else run.draw(self.peers, all_nodes)
         for_all = self.target == ALL_NODES

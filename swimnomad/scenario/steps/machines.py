@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from typing import ClassVar, Protocol, runtime_checkable
 
 from swimnomad.base.faults import Latency
@@ -11,9 +12,10 @@ from swimnomad.scenario.runtime.backend import ClockControl, Disks, Starvation, 
 from swimnomad.scenario.runtime.fault_log import Fault
 from swimnomad.scenario.runtime.kinds import FaultLook, NodeStep, Survey
 from swimnomad.scenario.runtime.step_context import StepContext
-from swimnomad.scenario.spec.capabilities import supports
+from swimnomad.scenario.spec.capabilities import capabilities, supports
 from swimnomad.scenario.spec.cluster import DiskCrash
 from swimnomad.scenario.spec.problem import Problem, Problems
+from swimnomad.scenario.spec.programs import OWN_AGENT, Program
 from swimnomad.scenario.spec.quantities import Duration, Share, SignedDuration
 from swimnomad.scenario.spec.units import show_latency, show_short
 from swimnomad.sim.clock import JUMP_MAX, RATE_MAX, RATE_MIN
@@ -144,24 +146,47 @@ class SkewStep(NodeStep, frozen=True, tag="skew"):
 
 
 class DiskStep(NodeStep, frozen=True, tag="disk"):
-    """Injects disk faults into servers until a `heal`. A later step replaces an earlier one.
+    """Injects disk faults into servers. A later step replaces an earlier one.
 
-    `crash` is what a crash does to the latest write: `keep`, `lose` (a power cut loses everything
-    that was not synced) or `tear` (half of it is written). With `full: true`, writes fail and the
-    server stops. `slow` adds that much time to every write.
+    `slow` adds that much time to every write. With `frozen: true` no write completes, and with
+    `full: true` writes fail. `crash` is what a crash does to the latest write: `keep`, `lose` (a
+    power cut loses everything that was not synced) or `tear` (half of it is written). The fault
+    ends after `for`, or on `heal`, and a waiting write then completes. `every` and `times` make it
+    recur.
     """
 
     NEEDS: ClassVar = Disks
+    IS_UNIVERSAL: ClassVar[bool] = True
     LOOK: ClassVar = FaultLook("disk fault", "host")
+    LIVE: ClassVar[str] = "only on hosts, without `crash`; `slow` and `frozen` need strace"
     ENDED_BY: ClassVar[str] = "heal"
     NEEDS_RAFT: ClassVar[bool] = True
+    RECURS: ClassVar[bool] = True
     crash: DiskCrash = "keep"
     full: bool = False
     slow: Duration = 0.0
+    frozen: bool = False
+    lasting: Duration | None = None
+    every: Duration | None = None
+    times: int | None = None
+
+    @property
+    def delay_per_write(self) -> float:
+        """Seconds added to each write; infinite if the disk is frozen."""
+        return math.inf if self.frozen else self.slow
 
     def problems(self, survey: Survey, key: str) -> Problems:
-        if self.crash == "keep" and not self.full and not self.slow:
-            yield Problem(key, "expected at least one of crash, full and slow")
+        if self.crash == "keep" and not self.full and not self.delay_per_write:
+            yield Problem(key, "expected at least one of slow, frozen, full and crash")
+        if self.frozen and self.slow:
+            yield Problem(f"{key}.frozen", "cannot be combined with slow")
+        is_real = supports(survey.on, Disks) and not capabilities(survey.on).is_simulated
+        if self.crash != "keep" and is_real:
+            yield Problem(f"{key}.crash", f"not supported on {survey.on}")
+        product = survey.cluster.definition
+        if is_real and survey.cluster.main_program == OWN_AGENT != Program(product=product.name):
+            text = f"swimnomad's agent treats its disk differently from {product.title}"
+            yield Problem(key, f"{text}; use --on sim, or run the product with --program")
 
     async def do(self, run: StepContext, place: str) -> tuple[str, ...]:
         names = run.choose(self.target, among=run.facts.places.servers)
@@ -169,14 +194,16 @@ class DiskStep(NodeStep, frozen=True, tag="disk"):
             raise UsageError(f"{client} is a client, and so has no Raft log")
         for name in names:
             await ability(run.backend, Disks).set_disk(
-                name, crash=self.crash, full=self.full, slow=self.slow
+                name, crash=self.crash, full=self.full, slow=self.delay_per_write
             )
-        run.lasting.add_node_fault("disk", names)
+        run.lasting.add_node_fault("disk", names, self.lasting)
         return names
 
     def text(self, who: str) -> str:
         if self.full:
             return f"fill the disk of {who}"
+        if self.frozen:
+            return f"freeze the disk of {who}"
         if self.slow:
             return f"slow the disk of {who} by {show_short(self.slow)} per write"
         return f"make crashes {self.crash} unsynced writes on {who}"

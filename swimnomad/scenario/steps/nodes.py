@@ -109,6 +109,7 @@ class OutageStep(NodeStep, frozen=True):
 
     IS_UNIVERSAL: ClassVar[bool] = True
     IS_DETECTED: ClassVar[bool] = True
+    HITS_CLIENTS: ClassVar[bool] = True
     RECURS: ClassVar[bool] = True
     lasting: Duration | None = None
     every: Duration | None = None
@@ -169,6 +170,7 @@ class ResumeStep(NodeStep, frozen=True, tag="resume"):
     """Resumes paused nodes: overdue timers fire first, then queued input is read."""
 
     IS_UNIVERSAL: ClassVar[bool] = True
+    HITS_CLIENTS: ClassVar[bool] = True
     LIVE: ClassVar[str] = "SIGCONT"
     LIVES: ClassVar[tuple[Life, ...]] = ("paused",)
     TEXT: ClassVar[str] = "resume {who}"

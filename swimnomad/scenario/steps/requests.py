@@ -147,9 +147,10 @@ def _write_key(field: str) -> str:
 
 
 class WriteStep(StepKind, frozen=True, tag="write", rename=_write_key):
-    """Runs `clients` that write and read ACL tokens, while the following steps run.
+    """Runs clients that write and read ACL tokens, while the following steps run.
 
-    Together they send `rate` requests per second `for` a time, to any node, even a dead one.
+    Together they send `rate` requests per second `for` a time, to any node, even a dead one. They
+    keep that rate while requests hang, unless `clients` limits the number of concurrent requests.
     With `from`, such as a zone, they use only the agents there, which must reach a leader.
     """
 
@@ -161,7 +162,7 @@ class WriteStep(StepKind, frozen=True, tag="write", rename=_write_key):
     DISTURBS: ClassVar[bool] = False
     rate: int = 10
     lasting: Duration = 30.0
-    clients: int = 5
+    clients: int | None = None
     source: Targets = ()
 
     def problems(self, survey: Survey, key: str) -> Problems:
@@ -181,7 +182,7 @@ class WriteStep(StepKind, frozen=True, tag="write", rename=_write_key):
         clients = Clients(self.clients, place, backend, run.facts, rng, self.source)
         start = backend.now
         workload = Workload(
-            place, ", ".join(self.source) or None, clients.names, start, start + self.lasting
+            place, ", ".join(self.source) or None, clients.prefix, start, start + self.lasting
         )
         run.facts.history.workloads.append(workload)
         turns = int(self.lasting * self.rate + ROUNDING)

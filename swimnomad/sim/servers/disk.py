@@ -10,7 +10,7 @@ If a process dies during a write, the kernel may or may not complete it. Faults 
     tear            only half of the latest write survives. A write in progress is discarded;
                     if it was already acknowledged, the log is corrupt
     fill            the disk is full, and a server that tries to write stops
-    slow            every write takes longer
+    slow            every write takes longer, or never completes
 """
 
 from __future__ import annotations
@@ -34,6 +34,8 @@ from swimnomad.protocol.raft.stored import Stored, check_sequence
 
 SYNC_TIME: Final = 0.001
 """Seconds per write on a healthy disk, typical of a shared SSD."""
+FROZEN: Final = 1e9
+"""The delay in seconds that a journal shows for a frozen disk, since JSON has no infinity."""
 SNAPSHOTS_KEPT: Final = 2
 NO_SPACE: Final = "no space left on device"
 
@@ -60,11 +62,13 @@ class Disk:
             acknowledged entries.
         marks: The server's stored peer metadata.
         observer: Called with each change just before it becomes durable.
+        on_delay: Called when the duration of writes has changed.
     """
 
     def __init__(self, rng: random.Random, note: Note) -> None:
         self.number = 1
         self.observer: Callable[[Change], None] | None = None
+        self.on_delay: Callable[[], None] = lambda: None
         self._rng = rng
         self._note = note
         self._loses_unsynced = False
@@ -103,7 +107,7 @@ class Disk:
         self._note("disk-fill", on=on)
 
     def slow(self, seconds: float) -> None:
-        """Add `seconds` to every write; 0 restores normal speed.
+        """Add `seconds` to every write, including one in progress; 0 restores normal speed.
 
         Raises:
             UsageError: If `seconds` is negative.
@@ -111,7 +115,8 @@ class Disk:
         if not seconds >= 0:
             raise UsageError(f"disk delay must be at least 0 s, got {seconds:g}")
         self._delay = seconds
-        self._note("disk-slow", seconds=seconds)
+        self._note("disk-slow", seconds=min(seconds, FROZEN))
+        self.on_delay()
 
     # --- process interface ------------------------------------------------------------------------
 

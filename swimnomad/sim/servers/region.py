@@ -16,6 +16,7 @@ from swimnomad.sim.servers.disk import Disk
 from swimnomad.sim.servers.invariants import RaftInvariants, Report
 from swimnomad.sim.servers.server import MakeNode, Place, RaftObserver, SimServer
 from swimnomad.sim.servers.settings import RaftSettings
+from swimnomad.sim.servers.upstream import UpstreamServer
 from swimnomad.sim.world import World
 
 
@@ -103,7 +104,8 @@ class Servers:
             watch=watch,
             observers=self.observers,
         )
-        server = SimServer(place, nomad_core_of(host.core), stored, expect)
+        kind = UpstreamServer if settings.is_upstream else SimServer
+        server = kind(place, nomad_core_of(host.core), stored, expect)
         if watch is not None and disk.number > 1:
             watch.note_emptied(str(server.address))
         self._running[name] = server

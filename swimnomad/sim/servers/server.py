@@ -19,7 +19,7 @@ from swimnomad.journal.writer import Journal
 from swimnomad.nomad.api import operations as api
 from swimnomad.nomad.api.operators import AutopilotConfig
 from swimnomad.nomad.api.status import StatusPeers, SwimnomadIdentity
-from swimnomad.nomad.duties.heartbeats import HeartbeatDeadlines, HeartbeatSettings
+from swimnomad.nomad.duties.heartbeats import HeartbeatDeadlines
 from swimnomad.nomad.duties.node import DutyNode
 from swimnomad.nomad.duties.view import ServerView
 from swimnomad.nomad.duty_executor import ServerDuties
@@ -44,12 +44,7 @@ from swimnomad.protocol.raft.effects import (
     ReceiveSnapshot,
     Send,
 )
-from swimnomad.protocol.raft.events import (
-    OperationFailed,
-    ProposalDone,
-    ReadReady,
-    TransferDone,
-)
+from swimnomad.protocol.raft.events import OperationFailed, ProposalDone, ReadReady, TransferDone
 from swimnomad.protocol.raft.inputs import (
     Failure,
     Propose,
@@ -66,6 +61,7 @@ from swimnomad.protocol.raft.node import RaftNode
 from swimnomad.protocol.raft.stored import Stored
 from swimnomad.sim.host import Host
 from swimnomad.sim.servers.disk import Disk
+from swimnomad.sim.servers.heartbeats import HeartbeatRequests, NodeRequest
 from swimnomad.sim.servers.invariants import RaftInvariants
 from swimnomad.sim.servers.process_loop import ProcessLoop
 from swimnomad.sim.servers.settings import RaftSettings, server_id_of
@@ -147,7 +143,9 @@ class SimServer(ConsensusView):
             recipe = raft_recipe_of(config, seed, stored)
             self._journal.fault(world.now, self.name, "raft-boot", recipe=recipe)
         node = place.make_node(config, random.Random(seed), stored)
-        self._storage = DiskAccess(self._disk, self.loop, world.schedule)
+        self._storage = DiskAccess(
+            self._disk, self.loop, world.schedule, fails_if_full=not place.settings.is_upstream
+        )
         applier = Applier(self.state)
         if self._watch is not None:
             self._watch.begin(self._watched_name)
@@ -159,9 +157,13 @@ class SimServer(ConsensusView):
         super().__init__(node, self.core.lead, applier, self.loop)
         cluster_id = cluster_id_of(self.state, stored.log)
         self._view = ServerView(core, self, self.state, cluster_id)
+        self._view.removes_old_addresses = not place.settings.is_upstream
         rng = random.Random(f"{seed}/duties")
         autopilot = AutopilotConfig(cleanup_dead_servers=place.settings.cleanup_dead_servers)
-        heartbeats = HeartbeatDeadlines(HeartbeatSettings(), rng)
+        heartbeats = HeartbeatDeadlines(place.settings.heartbeats, rng)
+        self._clients = HeartbeatRequests(
+            self.core, self.state, core, self._port, heartbeats, rng, self.wall_time
+        )
         node_of_duties = DutyNode(expect, self._view, heartbeats, rng, self.wall_time, autopilot)
         self.duties = ServerDuties(node_of_duties, self.core, core, self)
 
@@ -296,7 +298,9 @@ class SimServer(ConsensusView):
             self._visitors[ticket] = visitor, request
             self.core.give(RequestReceived(ticket, request, str(visitor.remote)))
             return
-        if isinstance(request, StatusPeers):
+        if isinstance(request, NodeRequest):
+            self._clients.serve(request, partial(self._port.answer, visitor))
+        elif isinstance(request, StatusPeers):
             self._port.answer(visitor, tuple(map(str, voters_of(self.configuration))))
         elif isinstance(request, SwimnomadIdentity):
             process = self._process_name, self._started

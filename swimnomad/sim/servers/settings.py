@@ -8,6 +8,7 @@ from typing import Any
 import msgspec
 
 from swimnomad.base.names import Address, Value
+from swimnomad.nomad.duties.heartbeats import HeartbeatSettings
 from swimnomad.nomad.duties.view import UUID_PROTOCOL
 from swimnomad.nomad.gossip.core import NomadCore
 from swimnomad.protocol.raft.config import RaftConfig, timings
@@ -19,7 +20,8 @@ class RaftSettings(Value, frozen=True):
     `multiplier` is Nomad's `raft_multiplier` and `cleanup_dead_servers` is the autopilot setting.
     `protocol` is Nomad's `raft_protocol`: version 3 identifies servers by ID, version 2 by address.
     `limits` overrides fields of `RaftConfig`. With `transfers`, a leader that leaves transfers its
-    leadership first.
+    leadership first. `is_upstream` selects the behaviour of Consul and Nomad where swimnomad's own
+    servers differ: with a faulty disk, and after a peer has changed its address.
     """
 
     multiplier: float = 1.0
@@ -27,6 +29,8 @@ class RaftSettings(Value, frozen=True):
     protocol: int = 2
     limits: Mapping[str, Any] = msgspec.field(default_factory=dict)
     transfers: bool = True
+    is_upstream: bool = False
+    heartbeats: HeartbeatSettings = HeartbeatSettings()
 
     def config(self, address: Address, server_id: str = "") -> RaftConfig:
         """Return the Raft configuration for a server; its ID defaults to its address.

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable, Iterable, Sequence
 from functools import partial
 from typing import TypeVar
@@ -31,16 +32,31 @@ class DiskAccess:
         disk: The underlying disk.
         loop: The process's event loop.
         schedule: The simulation's schedule; disks ignore the host's local clock.
+        fails_if_full: Whether a full disk fails writes to the log. If not, the caller must keep
+            new entries away.
     """
 
-    def __init__(self, disk: Disk, loop: ProcessLoop, schedule: Schedule) -> None:
+    def __init__(
+        self, disk: Disk, loop: ProcessLoop, schedule: Schedule, *, fails_if_full: bool = True
+    ) -> None:
+        self._fails_if_full = fails_if_full
+        self._pending: dict[Callable[[], None], float] = {}
+        """The action that completes each write in progress, with the write's start time."""
+        disk.on_delay = self._reschedule
+        self.on_written: Callable[[], None] = lambda: None
+        """Called when a write has finished, before the effects that waited for it."""
         self._disk = disk
         self._loop = loop
         self._schedule = schedule
         self._aside: dict[Ticket, bytes] = {}
 
+    @property
+    def is_writing(self) -> bool:
+        """Whether a write is in progress."""
+        return bool(self._pending)
+
     def write(self, changes: Sequence[Change], then: OnWritten) -> None:
-        if self._disk.is_full:
+        if self._disk.is_full and self._fails_if_full:
             then(NO_SPACE)
         else:
             self._disk.begin(changes)
@@ -65,8 +81,26 @@ class DiskAccess:
         self._finish_later(finish, then)
 
     def _finish_later(self, finish: Callable[[], str | None], then: OnWritten) -> None:
-        at = self._schedule.now + self._disk.write_time()
-        self._schedule.at(at, self._finish, finish, then)
+        write = partial(self._finish, finish, then)
+        self._pending[write] = self._schedule.now
+        self._schedule_end(write)
+
+    def _reschedule(self) -> None:
+        for write in self._pending:
+            self._schedule_end(write)
+
+    def _end_of(self, write: Callable[[], None]) -> float:
+        return self._pending.get(write, math.inf) + self._disk.write_time()
+
+    def _schedule_end(self, write: Callable[[], None]) -> None:
+        if (end := self._end_of(write)) < math.inf:
+            self._schedule.at(max(end, self._schedule.now), self._finish_if_due, write)
+
+    def _finish_if_due(self, write: Callable[[], None]) -> None:
+        if self._end_of(write) <= self._schedule.now:
+            del self._pending[write]
+            self.on_written()
+            write()
 
     def _finish(self, finish: Callable[[], str | None], then: OnWritten) -> None:
         if not self._loop.has_ended:  # otherwise `Disk.crash` has decided the write's fate

@@ -139,6 +139,7 @@ class RequestPort:
         self.address = Address(host.address.host, RPC_PORT)
         self.faults: FaultTable = host.faults
         self.boots = host.boots
+        self.needs_acks = False
         self.streams: dict[Stream, StreamEnd] = {}
         self._loop = loop
         self._network = network
@@ -170,6 +171,10 @@ class RequestPort:
     def ask_status(self, to: Address, request: api.Request[Any], report: Report) -> None:
         """Send a non-Raft request on the shared connection."""
         self._send(_Call(to, Frame(request), IO_TIMEOUT, report), _STATUS)
+
+    def ask_alone(self, to: Address, request: api.Request[Any], report: Report) -> None:
+        """Send a request that may be slow on a pooled connection, where it delays no other."""
+        self._send(_Call(to, Frame(request), IO_TIMEOUT, report), None)
 
     def _send(self, call: _Call, lane: Hashable) -> None:
         if lane is None:

@@ -170,6 +170,8 @@ def _measures(scenario: Scenario, example: Result) -> Iterator[tuple[str, Unit, 
     yield "flaps", Unit.COUNT, attrgetter("flaps")
     yield "false positives", Unit.COUNT, attrgetter("false_positives")
     yield "failed members at the end", Unit.COUNT, attrgetter("failed_members")
+    yield "clients marked down", Unit.COUNT, attrgetter("clients_down")
+    yield "… while running", Unit.COUNT, attrgetter("running_clients_down")
     yield "leader changes", Unit.COUNT, attrgetter("leader_changes")
     yield "longest time without a leader", Unit.SECONDS, attrgetter("leaderless_s")
     yield "longest write outage", Unit.SECONDS, attrgetter("write_outage_s")

@@ -16,6 +16,7 @@ if TYPE_CHECKING:
 
 def summarize_runs(results: Sequence[Result]) -> Iterator[str]:
     """Yield sentences on the flaps, availability, detection and convergence of one or more runs."""
+    yield from _clients(results)
     yield from _flaps(results)
     yield from _leaders(results)
     yield from _writes(results)
@@ -48,6 +49,18 @@ def show_interval(found: Estimate) -> str:
     if found.low is None or found.high is None:
         return f"{value} (too few runs for a confidence interval)"
     return f"{value} ({show_seconds(found.low)} to {show_seconds(found.high)})"
+
+
+def _clients(results: Sequence[Result]) -> Iterator[str]:
+    """Yield a sentence on Nomad's clients, if the runs have any."""
+
+    def span(counts: Sequence[int]) -> str:
+        low, high = min(counts), max(counts)
+        return f"{low:,}" if low == high else f"{low:,} to {high:,}"
+
+    if downs := [run.clients_down for run in results if run.clients_down is not None]:
+        running = [run.running_clients_down or 0 for run in results]
+        yield f"Clients marked down per run: {span(downs)}; while running: {span(running)}."
 
 
 def _flaps(results: Sequence[Result]) -> Iterator[str]:

@@ -8,6 +8,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from swimnomad.scenario.spec.prose import listed
 from swimnomad.scenario.spec.units import duration_seconds
 from swimnomad.tools.sweep.measures import (
+    CLIENTS_DOWN,
     DETECTION,
     FAILED_MEMBERS,
     FLAPS,
@@ -50,6 +51,8 @@ class _Conclusion:
         safest = self._fewest(FLAPS) if FLAPS in measured else self._all
         flaps = list(self._events(FLAPS, "flap")) if FLAPS in measured else []
         availability = list(self._availability())
+        if CLIENTS_DOWN in measured:
+            yield from self._events(CLIENTS_DOWN, "down client")
         # The first sentence is the headline, so it goes to the fault that the settings affect.
         is_about_raft = len(safest) == len(self._all) and any(
             name in measured and self._differs(name)

@@ -21,6 +21,7 @@ NEVER = math.inf
 """The time recorded for an event that never occurred."""
 
 FLAPS, DETECTION, TRAFFIC = "flaps", "detection_p99_s", "bytes_per_node_second"
+CLIENTS_DOWN = "running_clients_down"
 LEADER_CHANGES, LEADERLESS, WRITE_OUTAGE = "leader_changes", "leaderless_s", "write_outage_s"
 FAILED_MEMBERS, SKIPPED = "failed_members", "skipped_s"
 """Names of the measures that the conclusion and the trade-off chart use."""
@@ -138,13 +139,19 @@ MEASURES: Mapping[str, Measure] = {
         "idle time that was skipped, in which traffic is extrapolated",
         lambda result: result.skipped.seconds if result.skipped else None,
     ),
+    CLIENTS_DOWN: Measure(
+        "clients down",
+        Quantity.COUNT,
+        "Nomad clients that were marked down while they were running",
+        lambda result: result.running_clients_down,
+    ),
 }
 """The measures by column name in JSON, CSV and Parquet output, in column order."""
 
 
 def display_order(names: Iterable[str]) -> list[str]:
     """Sort the names of measures for display, with flaps and availability first."""
-    first = FLAPS, LEADER_CHANGES, LEADERLESS, WRITE_OUTAGE
+    first = CLIENTS_DOWN, FLAPS, LEADER_CHANGES, LEADERLESS, WRITE_OUTAGE
     return sorted(names, key=lambda name: first.index(name) if name in first else len(first))
 
 

@@ -156,7 +156,8 @@ def _about_product(targets: Targets) -> Iterator[str]:
     if not targets.tunable and len(product.profiles) > 1:
         yield f"{title} has no settings for failure detection, only a choice of profile."
     elif not product.settings and targets.tunable:
-        yield f"{title} has no gossip settings; only its Raft timing can be changed."
+        others = "Raft and heartbeat timings" if targets.has_clients else "Raft timing"
+        yield f"{title} has no gossip settings; only its {others} can be changed."
     elif not targets.tunable:
         yield f"{title} has no gossip settings; the table shows what its fixed timings do."
     elif "probe_interval" not in targets.tunable:

@@ -16,7 +16,7 @@ from typing import Any
 from msgspec.structs import replace
 
 from swimnomad.tools.tune.estimates import PROMPT_FRACTION, ClosedForms
-from swimnomad.tools.tune.scorecard import INSTABILITY, LEADER_CHANGES, Scorecard
+from swimnomad.tools.tune.scorecard import CLIENTS_DOWN, INSTABILITY, LEADER_CHANGES, Scorecard
 from swimnomad.tools.tune.timings import Timings
 
 PROBE_INTERVALS = (
@@ -40,6 +40,7 @@ PROBE_INTERVALS = (
 SUSPICION_MULTS = (*range(2, 13), 14, 16, 18, 20, 23, 26, 30, 35, 40, 50)
 RAFT_MULTIPLIER_MAX = 10
 """The highest value that Consul and Nomad accept."""
+HEARTBEAT_GRACES = (15.0, 20.0, 30.0, 45.0, 60.0, 90.0, 120.0, 180.0, 300.0, 600.0, 1800.0, 3600.0)
 PROBE_TIMEOUT_MIN = 0.1
 """Shortest timeout in seconds, because real processes have delays that are not simulated."""
 RETRANSMIT_MULT, GOSSIP_INTERVAL, PUSH_PULL_INTERVAL = 8, 0.2, 10.0
@@ -61,19 +62,25 @@ class Candidates:
 
     Args:
         start: The scorecard of the settings to vary, with their traffic measured.
-        wanted: The names of the targets. With `leader-changes`, only Raft's timing is varied.
+        wanted: The names of the targets. With `leader-changes`, only Raft's timing is varied, and
+            with `clients-down`, only `heartbeat_grace`.
     """
 
     def __init__(self, start: Scorecard, wanted: Collection[str]) -> None:
         targets = self._targets = start.targets
         self._start, self._wanted = start, wanted
-        self._current = replace(targets.current, raft_multiplier=start.timings.raft_multiplier)
+        self._current = replace(
+            targets.current,
+            raft_multiplier=start.timings.raft_multiplier,
+            heartbeat_grace=start.timings.heartbeat_grace,
+        )
+        self._is_for_servers = LEADER_CHANGES in wanted or CLIENTS_DOWN in wanted
         self._estimates = ClosedForms(targets)
         self._traffic = cache(self._estimates.traffic)
         self._detection = cache(self._estimates.typical_detection)
         self.cost = cache(self._cost)
         """Returns the rank of some settings; the lowest wins."""
-        ladders = self._raft_ladders() if LEADER_CHANGES in wanted else self._gossip_ladders()
+        ladders = self._server_ladders() if self._is_for_servers else self._gossip_ladders()
         self._ladders = [list(filter(self._may_fit, ladder)) for ladder in ladders]
 
     def best(self, misses: Misses) -> Timings | None:
@@ -105,7 +112,7 @@ class Candidates:
             stronger = replace(one, retransmit_mult=max(one.retransmit_mult, RETRANSMIT_MULT))
             if {*missed, *misses.get(stronger, ())} & INSTABILITY or "bandwidth" in missed:
                 rungs.clear()
-            elif one not in misses and LEADER_CHANGES in self._wanted:
+            elif one not in misses and self._is_for_servers:
                 rungs.append(one)
             elif one not in misses:
                 if self._detection(one) <= self._detection(self._current):
@@ -125,7 +132,7 @@ class Candidates:
         cost = CHANGE_COST ** len(timings.changes_from(current))
         cost *= max(self._detection(timings) / self._detection(current), 1.0)
         cost *= max(self._traffic(timings) / self._traffic(current), 1.0)
-        return cost, -self._detection(timings), timings.raft_multiplier
+        return cost, -self._detection(timings), timings.raft_multiplier, timings.heartbeat_grace
 
     def _may_fit(self, timings: Timings) -> bool:
         """Return whether the estimated detection time and traffic are within the targets."""
@@ -136,9 +143,12 @@ class Candidates:
         is_fast = self._estimates.detection(timings) <= DETECTION_SLACK * (within or math.inf)
         return is_fast and traffic <= (limit or math.inf)
 
-    def _raft_ladders(self) -> Iterator[Ladder]:
-        if "raft_multiplier" in self._targets.tunable:
-            start = self._start.timings
+    def _server_ladders(self) -> Iterator[Ladder]:
+        start = self._start.timings
+        if CLIENTS_DOWN in self._wanted:
+            graces = (one for one in HEARTBEAT_GRACES if one > start.heartbeat_grace)
+            yield [start, *(replace(start, heartbeat_grace=one) for one in graces)]
+        elif "raft_multiplier" in self._targets.tunable:
             values = range(start.raft_multiplier, RAFT_MULTIPLIER_MAX + 1)
             yield [replace(start, raft_multiplier=value) for value in values]
 

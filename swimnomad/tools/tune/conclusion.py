@@ -8,7 +8,7 @@ from collections.abc import Iterator
 
 from swimnomad.scenario.spec.prose import abbreviated, listed, plural
 from swimnomad.tools.tune.limits import rounded
-from swimnomad.tools.tune.scorecard import FLAPS, LEADER_CHANGES, STEPS, Scorecard
+from swimnomad.tools.tune.scorecard import CLIENTS_DOWN, FLAPS, LEADER_CHANGES, STEPS, Scorecard
 from swimnomad.tools.tune.search import OUTAGE_MIN, SettingsSearch
 from swimnomad.tools.tune.targets import MONTH
 from swimnomad.tools.tune.trials import longest_outage
@@ -19,6 +19,7 @@ MISSES = {
     "bandwidth": "traffic is too high",
     FLAPS: "live nodes flap",
     LEADER_CHANGES: "the leader changes",
+    CLIENTS_DOWN: "running clients are marked down",
     STEPS: "a step of the scenario fails",
 }
 CAUSES = {"burst": "the loss bursts", "suspicion": "the packet loss or delay"}
@@ -59,6 +60,7 @@ def conclusion(search: SettingsSearch, *, is_confirmed: bool) -> Iterator[str]:
     met = "all targets" if is_confirmed else "the targets as far as they can be checked"
     if targets.scenario is not None:
         effects = "no flap or election" if targets.has_servers else "no flap"
+        effects += " and no running client marked down" if targets.has_clients else ""
         met += f", with {effects} in {plural(len(best.runs), 'run')} of the scenario"
     if best is not current:
         yield f"The recommended settings meet {met}."
@@ -120,12 +122,14 @@ def _price(current: Scorecard, best: Scorecard) -> Iterator[str]:
 
     if best.timings.profile != current.timings.profile or set(
         best.timings.changes_from(current.timings)
-    ) - {"raft_multiplier"}:
+    ) - {"raft_multiplier", "heartbeat_grace"}:
         typical = old.typical_detection, new.typical_detection
         yield change("Detecting a crash", *typical, old.detection, new.detection)
     if best.timings.raft_multiplier != current.timings.raft_multiplier and old.failover:
         typical_failover = old.typical_failover, new.typical_failover
         yield change("Replacing a dead leader", *typical_failover, old.failover, new.failover)
+    if later := best.timings.heartbeat_grace - current.timings.heartbeat_grace:
+        yield f"A dead client is marked down {later:g} s later."
     is_unlimited = best.targets.false_verdicts is None and best.targets.scenario is None
     if is_unlimited and new.failed_trials and new.false_positives > old.false_positives:
         yield (

@@ -62,7 +62,7 @@ def _points(advice: Advice, what: str) -> Iterator[Point]:
         figures = one.figures
         rate = figures.false_positives * PERIODS["day"]
         if figures.flaps is not None:
-            rate = figures.flaps + (figures.leader_changes or 0.0)
+            rate = figures.flaps + (figures.leader_changes or 0.0) + (figures.clients_down or 0.0)
         is_measured = figures.trials or not one.is_rough
         if is_measured and math.isfinite(rate + figures.typical_detection):
             label = "" if one.name == "candidate" else row_name(one, targets)

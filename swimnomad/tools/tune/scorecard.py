@@ -20,9 +20,9 @@ from swimnomad.tools.tune.trials import OutageKind
 ERROR = 0.025
 """Error probability of a bound at a fixed number of trials. It is half of the advertised 5%,
 because the search looks at the bound repeatedly and stops when it is low enough."""
-FLAPS, LEADER_CHANGES, STEPS = "flaps", "leader-changes", "steps"
+FLAPS, LEADER_CHANGES, CLIENTS_DOWN, STEPS = "flaps", "leader-changes", "clients-down", "steps"
 """The names of a scenario's targets. The last is missed if most runs end early at a failed step."""
-INSTABILITY = frozenset({"false-verdicts", FLAPS, LEADER_CHANGES})
+INSTABILITY = frozenset({"false-verdicts", FLAPS, LEADER_CHANGES, CLIENTS_DOWN})
 """The targets that are missed because the settings tolerate too little."""
 
 
@@ -54,6 +54,8 @@ class Figures(Value, frozen=True):
         failover: Longest time from killing the leader until the servers agreed on another, in
             seconds; infinity on timeout, and None if it was not measured.
         typical_failover: The median of these times.
+        clients_down: Mean number of running Nomad clients that were marked down in a run; None
+            without clients.
     """
 
     detection: float
@@ -73,6 +75,7 @@ class Figures(Value, frozen=True):
     leader_changes: float | None = None
     failover: float | None = None
     typical_failover: float | None = None
+    clients_down: float | None = None
 
 
 @dataclass(eq=False)
@@ -157,6 +160,7 @@ class Scorecard:
         names = [name for name, ratio in self.ratios().items() if ratio > 1]
         names += [FLAPS] * any(one.flaps for one in self.runs)
         names += [LEADER_CHANGES] * any(one.elections for one in self.runs)
+        names += [CLIENTS_DOWN] * any(one.clients_down for one in self.runs)
         names += [STEPS] * (2 * sum(one.has_failed_step for one in self.runs) > len(self.runs))
         return tuple(names)
 
@@ -167,9 +171,11 @@ class Scorecard:
 
     @property
     def instability(self) -> float:
-        """Flaps and elections per run, or the estimated false positives per second."""
+        """Flaps, elections and clients down per run, or estimated false positives per second."""
         if self.runs:
-            return statistics.fmean(len(one.flaps) + len(one.elections) for one in self.runs)
+            return statistics.fmean(
+                len(one.flaps) + len(one.elections) + one.clients_down for one in self.runs
+            )
         rates = (cause.per_second * self.probability(cause).best for cause in self.results)
         return math.inf if self.targets.scenario else math.fsum(rates)
 
@@ -216,8 +222,10 @@ class Scorecard:
             return figures
         runs = len(self.runs)
         elections = sum(len(one.elections) for one in self.runs)
+        downs = sum(one.clients_down for one in self.runs)
         return msgspec.structs.replace(
             figures,
+            clients_down=downs / runs if runs and self.targets.has_clients else None,
             false_positives=math.nan,
             false_positives_max=math.nan,
             trials=runs,

@@ -29,7 +29,14 @@ from swimnomad.tools.tune.causes import (
 )
 from swimnomad.tools.tune.distributions import quantile
 from swimnomad.tools.tune.estimates import ClosedForms
-from swimnomad.tools.tune.scorecard import FLAPS, INSTABILITY, LEADER_CHANGES, STEPS, Scorecard
+from swimnomad.tools.tune.scorecard import (
+    CLIENTS_DOWN,
+    FLAPS,
+    INSTABILITY,
+    LEADER_CHANGES,
+    STEPS,
+    Scorecard,
+)
 from swimnomad.tools.tune.simulation import Trial, TrialResult, run_trial
 from swimnomad.tools.tune.targets import Targets
 from swimnomad.tools.tune.timings import Timings
@@ -49,7 +56,8 @@ CLEAR_ROUNDS = 3
 interval, it is e times rarer that no member has probed the crashed one."""
 GOSSIP_TARGETS = frozenset({"detect-within", "bandwidth", "false-verdicts", FLAPS, STEPS})
 RAFT_TARGETS = frozenset({LEADER_CHANGES, STEPS})
-STAGES_MAX = 4
+CLIENT_TARGETS = frozenset({CLIENTS_DOWN, STEPS})
+STAGES_MAX = 5
 FEW_CRASHES = 6
 """Number of crashes for a candidate's typical detection time."""
 FEW_RUNS = 4
@@ -212,15 +220,15 @@ class SettingsSearch:
     def _solve(self, *ignored: str) -> Scorecard | None:
         """Return the cheapest settings that meet all targets except the ignored ones."""
         found: Scorecard | None = self.current
-        gossip, raft = GOSSIP_TARGETS - {*ignored}, RAFT_TARGETS - {*ignored}
-        # Gossip and Raft have separate timings, but the runs for one can show a miss of the other.
+        layers = [one - {*ignored} for one in (GOSSIP_TARGETS, RAFT_TARGETS, CLIENT_TARGETS)]
+        # Each layer has its own timings, but the runs for one can show a miss of another.
         for _ in range(STAGES_MAX):
             if found is None:
                 break
-            self._evaluate(found, gossip | raft)
+            self._evaluate(found, frozenset().union(*layers))
             if found.missed <= {*ignored}:
                 return found
-            wanted = gossip if found.missed & gossip else raft
+            wanted = next(one for one in layers if found.missed & one)
             found = self._bisect(Candidates(found, wanted), wanted, is_final=not ignored)
         return None
 

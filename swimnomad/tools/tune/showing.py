@@ -46,6 +46,7 @@ def _wanted(targets: Targets) -> dict[str, str]:
         "false positives/month": "any" if rate is None else f"{rounded(rate * MONTH)}",
         "flaps/run": "0",
         "elections/run": "0",
+        "clients down/run": "0",
         "traffic/member": "any" if bandwidth is None else f"{bandwidth:,.0f} B/s",
     }
 
@@ -68,6 +69,8 @@ def _figures(one: Option, targets: Targets) -> dict[str, str]:
         cells["elections/run"] = _mean(figures.leader_changes)
         cells["typical failover"] = time_text(figures.typical_failover)
         cells["slowest failover"] = time_text(figures.failover)
+    if targets.has_clients:
+        cells["clients down/run"] = _mean(figures.clients_down)
     cells["traffic/member"] = _marked(f"{figures.bandwidth:,.0f} B/s", "bandwidth" in one.unmet)
     cells["longest pause"] = outage_text(figures.longest_pause)
     if targets.scenario is None or longest_outage(targets, "stall"):

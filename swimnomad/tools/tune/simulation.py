@@ -88,6 +88,7 @@ class TrialResult(Value, frozen=True):
             ended the suspicion in time, had gossip failed to deliver the refutation.
         flaps: The fault behind each flap in a scenario, such as `the pause on n4`.
         elections: The fault behind each election that a longer timeout might have prevented.
+        clients_down: The number of Nomad clients that were marked down while they were running.
         failed_checks: The names of the scenario's failed steps and checks.
     """
 
@@ -102,6 +103,7 @@ class TrialResult(Value, frozen=True):
     flaps: tuple[str, ...] = ()
     elections: tuple[str, ...] = ()
     failed_checks: tuple[str, ...] = ()
+    clients_down: int = 0
 
     @property
     def has_failed_step(self) -> bool:
@@ -137,6 +139,7 @@ def _scenario_result(
             _fault_text(one.fault, one.fault_node) for one in flaps if not one.across_partition
         ),
         elections=tuple(elections),
+        clients_down=result.running_clients_down or 0,
         failed_checks=tuple(check.name for check in result.checks if not check.passed),
     )
 

@@ -113,11 +113,17 @@ class Targets(Value, frozen=True):
         return self.scenario is not None and self.scenario.cluster.raft
 
     @property
+    def has_clients(self) -> bool:
+        """Whether the cluster has Nomad clients."""
+        return self.scenario is not None and bool(self.scenario.cluster.clients)
+
+    @property
     def tunable(self) -> tuple[str, ...]:
         """The names of the timings that the product lets users change."""
         product = self.definition
         known = product.changeable if self.has_servers else product.settings
-        return tuple(name for name in TUNED if name in known)
+        names = (name for name in TUNED if name in known)
+        return tuple(name for name in names if self.has_clients or name != "heartbeat_grace")
 
     @property
     def has_target(self) -> bool:

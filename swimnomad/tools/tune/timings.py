@@ -9,11 +9,12 @@ from typing import Any, Self
 from swimnomad.base.names import Value
 from swimnomad.protocol.swim.pushpull import push_pull_interval
 from swimnomad.protocol.swim.suspicion import suspicion_timeout_min
+from swimnomad.scenario.products.agent_settings import AgentDefaults
 from swimnomad.scenario.products.product import Profile
 
 
 class Timings(Value, frozen=True):
-    """A profile and the settings that matter for flaps and elections, in seconds or counts."""
+    """A profile and the settings that matter for flaps, elections and Nomad's clients."""
 
     gossip_interval: float
     gossip_nodes: int
@@ -24,6 +25,7 @@ class Timings(Value, frozen=True):
     push_pull_interval: float
     profile: Profile
     raft_multiplier: int = 1
+    heartbeat_grace: float = AgentDefaults().heartbeat_grace
 
     @classmethod
     def of(cls, values: Mapping[str, Any], profile: Profile) -> Self:
@@ -38,7 +40,7 @@ class Timings(Value, frozen=True):
     @property
     def common_settings(self) -> dict[str, object]:
         """The six gossip settings that Consul and the Go libraries have in common."""
-        others = ("push_pull_interval", "raft_multiplier")
+        others = ("push_pull_interval", "raft_multiplier", "heartbeat_grace")
         return {name: one for name, one in self.settings.items() if name not in others}
 
     def changes_from(self, other: Timings) -> dict[str, object]:

@@ -237,7 +237,7 @@ class Trials:
         elif not has_stalls:
             network = msgspec.structs.replace(network, stalls=())
         cluster = self._targets.cluster(self._timings, members)
-        cluster = msgspec.structs.replace(cluster, start="converged", labels={})
+        cluster = msgspec.structs.replace(cluster, start="converged", labels={}, clients=0)
         if not has_raft:
             cluster = _without_raft(cluster)
         if members < self._targets.members:

@@ -282,3 +282,40 @@ def test_excessive_output_is_capped(tmp_path):
 def test_missing_binary_is_reported_before_run(program, error):
     with pytest.raises(UsageError, match=error):
         run(cluster_of(program) + CRASH)
+
+
+@pytest.mark.needs("nomad", "strace")
+def test_real_nomad_keeps_a_leader_whose_disk_is_frozen():
+    # With Consul's timings, a busy machine causes no election either.
+    result = run("""
+        cluster: {program: nomad, nodes: 3, raft: true, overrides: {raft_multiplier: 5}}
+        duration: 1s
+        steps:
+          - {after: leader, write: {rate: 5, for: 30s}}
+          - {after: 3s, disk: {target: leader, frozen: true, for: 20s}}
+        expect: [no-lost-writes]
+    """)
+    assert "running Nomad 1.11.3 (" in result.summary[1]
+    assert result.leader_changes == 0
+    assert result.write_outage_s >= 19
+
+
+@pytest.mark.needs("strace")
+@pytest.mark.parametrize(("fault", "failed"), [("frozen: true", 0), ("full: true", 1)])
+def test_own_leader_with_a_disk_fault_is_replaced_as_in_the_simulator(fault, failed):
+    text = f"""
+        cluster: {{nodes: 3, raft: true}}
+        steps:
+          - {{after: leader, write: {{rate: 20, for: 25s}}}}
+          - {{after: 2s, disk: {{target: leader, {fault}, for: 20s}}}}
+        expect: [no-lost-writes, {{converged: , at: 40s}}]
+    """
+    for result in (run(text), run_scenario(load_text(text), has_journal=False)):
+        assert result.leader_changes >= 1
+        assert result.failed_members == failed
+
+
+@pytest.mark.needs("consul")
+def test_version_that_differs_from_the_binary_is_refused():
+    with pytest.raises(UsageError, match=r"version is 1\.20, but the binary is Consul 1\.7\.3"):
+        run(cluster_of("consul", version="1.20") + "duration: 1s")

@@ -20,7 +20,7 @@ LARGE = (
     *("churn", "detached-node", "detached-node-without-lifeguard", "flip-flop", "mass-prune"),
     *("leader-killed", "leader-cut-off", "one-lossy-node", "power-cuts", "rolling-restart-30"),
     *("zone-with-servers", "zone-loss", "zone-isolated", "encryption-rollout"),
-    *("slow-leader-disk", "mimir-rollout"),
+    *("slow-leader-disk", "mimir-rollout", "clients-cut-off", "client-dies-in-failover"),
 )
 """Scenarios that take over half a second. CI still runs them in the `compiled` stage."""
 SLOW = (

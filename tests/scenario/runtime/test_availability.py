@@ -81,8 +81,8 @@ steps:
       steps: [{disk: {target: leader, slow: 2s}, id: slow}, {after: 2s, heal: slow}]
 """)
     assert (result.leader_changes, result.flaps) == (3, 0)
-    assert 2 <= result.write_outage_s < 4
-    assert "slowed the disk of the leader by 2 s per write for 2 s (3 times)" in result.summary[0]
+    assert result.leaderless_s <= 1 < result.write_outage_s < 4
+    assert "slowed the disk of the leader by 2 s per write for 2 s (3 times)" in result.summary[1]
 
 
 def test_stale_leadership_claim_is_not_counted_as_an_election():
@@ -107,9 +107,9 @@ def test_stale_leadership_claim_is_not_counted_as_an_election():
     ],
 )
 def test_write_outage(writes, expected):
-    accesses = [KeyAccess("a", "key", AccessKind.WRITE, "", *write) for write in writes]
-    other_side = KeyAccess("b", "key", AccessKind.WRITE, "", 5, 5.1)
-    workload = Workload("1", "east", frozenset("a"), 0, 20)
+    accesses = [KeyAccess("a.1", "key", AccessKind.WRITE, "", *write) for write in writes]
+    other_side = KeyAccess("b.1", "key", AccessKind.WRITE, "", 5, 5.1)
+    workload = Workload("1", "east", "a", 0, 20)
     found = write_outage(workload, [*accesses, other_side], first_election=0, now=30)
     assert found == WriteOutage("1", "east", *expected)
 

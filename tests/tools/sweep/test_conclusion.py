@@ -86,7 +86,7 @@ def test_slow_disk_sweep_shows_the_write_outage(swimnomad):
     assert "longest write outage ranges from 0.1" in outcome.out
     fast, slow = csv.DictReader(Path("out.csv").read_text().splitlines())
     assert (float(fast["leader_changes"]), float(fast["leaderless_s"])) == (0, 0)
-    assert float(slow["leader_changes"]) >= 1
+    assert float(slow["leader_changes"]) == 0
     assert float(fast["write_outage_s"]) < 1 < float(slow["write_outage_s"])
 
 

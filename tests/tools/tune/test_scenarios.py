@@ -126,3 +126,22 @@ def test_a_failing_step_is_not_mistaken_for_stability(targets_of):
     step = "after: {status: {of: node-1, as: failed}}, timeout: 1s, pause: node-2"
     advice = advised(targets_of(CONSUL, step, "2s"), replace(SMALL, candidates=0, crashes=1))
     assert advice.recommended.unmet == ("steps",)
+
+
+@pytest.mark.needs("time")
+def test_heartbeat_grace_is_raised_until_no_running_client_is_marked_down(targets_of):
+    cluster = "nodes: 3, product: nomad, clients: 4"
+    advice = advised(targets_of(cluster, "partition: {side: clients, for: 45s}", "2m"))
+    assert advice.configuration == 'server {\n  heartbeat_grace = "1m0s"\n}\n'
+
+
+@pytest.mark.needs("time")
+@pytest.mark.parametrize("fault", ["slow: 2s", "frozen: true", "full: true"])
+def test_raft_multiplier_is_not_offered_for_a_disk(tmp_path, fault):
+    (tmp_path / "disk.yaml").write_text(f"""
+        cluster: {{{SERVERS}}}
+        steps:
+          - {{after: leader, write: {{rate: 2, for: 40s}}}}
+          - {{after: 2s, disk: {{target: leader, {fault}, for: 20s}}}}
+    """)
+    assert advised(read_targets(None, {}, scenario=tmp_path / "disk.yaml")).changes == {}

@@ -22,8 +22,13 @@ from swimnomad.scenario.backends.agents.fleet import Fleet
 from swimnomad.scenario.backends.agents.interrupts import interrupts_deferred
 from swimnomad.scenario.backends.agents.observing import ObservingBackend
 from swimnomad.scenario.backends.agents.program_node import ProgramFailed
-from swimnomad.scenario.backends.agents.token_calls import ask_for_keys, ask_for_tokens
+from swimnomad.scenario.backends.agents.token_calls import (
+    ask_for_keys,
+    ask_for_namespaces,
+    ask_for_tokens,
+)
 from swimnomad.scenario.backends.shared.junk import junk
+from swimnomad.scenario.products.nomad import NOMAD
 from swimnomad.scenario.runner import Runner
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.kinds import Scenario
@@ -234,7 +239,8 @@ class AgentsBackend(ObservingBackend):
         if node.program.launcher and (url := node.program.launcher.key_values):
             then(await ask_for_keys(self._api.client, node.url_of(url, {}), request))
         else:
-            then(await ask_for_tokens(self._api.client, self._fleet.http_url(name), request))
+            ask = ask_for_namespaces if node.program.definition is NOMAD else ask_for_tokens
+            then(await ask(self._api.client, self._fleet.http_url(name), request))
 
 
 async def send_junk(to: Address, rate: int, size: int, duration: float, rng: random.Random) -> None:

@@ -13,6 +13,7 @@ from pathlib import Path
 
 from msgspec.structs import asdict, replace
 
+from swimnomad.base.durations import duration_text
 from swimnomad.base.faults import LinkFault
 from swimnomad.errors import OperationError
 from swimnomad.live.cluster.agent_addresses import AgentAddresses
@@ -21,7 +22,7 @@ from swimnomad.nomad.config.gossip_keys import encode_key
 from swimnomad.scenario.backends.agents.listings import Listed, MemberEntry
 from swimnomad.scenario.backends.agents.program_node import ProgramNode
 from swimnomad.scenario.logs.messages import host_of
-from swimnomad.scenario.products.agent_settings import AgentDefaults
+from swimnomad.scenario.products.agent_settings import HEARTBEAT_TYPES, AgentDefaults
 from swimnomad.scenario.spec.cluster import NodeSettings, ScenarioCluster
 from swimnomad.scenario.spec.settings import agent_keys
 
@@ -36,6 +37,7 @@ class Fleet(ABC):
     backend: str
     """The backend's name, as passed to `--on`."""
     nodes: Mapping[str, ProgramNode]
+    """The members of the gossip pool."""
     _known_as: dict[str, str]
     """The node behind each name, member name and address."""
 
@@ -121,9 +123,16 @@ class Fleet(ABC):
 
     def place(self, name: str) -> AgentAddresses:
         """Return the node's address and gossip port. The other ports are those of swimnomad."""
-        node, usual = self.nodes[name], Ports()
+        node, usual = self._node(name), Ports()
         http, rpc = (node.ports.get(port, port) for port in (usual.http, usual.rpc))
         return AgentAddresses(node.host, Ports(http, rpc, node.port))
+
+    def _node(self, name: str) -> ProgramNode:
+        return self.nodes[name]
+
+    def client_at(self, registered: str, address: str) -> str | None:
+        """Return the Nomad client that has registered with this name and address, if any."""
+        return None
 
     def http_url(self, name: str) -> str:
         return f"http://{self.place(name).http}"
@@ -156,8 +165,12 @@ def agent_settings(
     server: dict[str, object] = {"encrypt": encode_key(node.key)} if node.key else {}
     if cluster.raft:
         usual = asdict(AgentDefaults())
-        timing = ("raft_protocol", "raft_multiplier")
-        server |= {name: values[name] for name in timing if values[name] != usual[name]}
+        timing = ("raft_protocol", "raft_multiplier", *HEARTBEAT_TYPES)
+        server |= {
+            name: duration_text(value) if isinstance(value, float) else value
+            for name in timing
+            if (value := values[name]) != usual[name]
+        }
         settings["autopilot"] = {"cleanup_dead_servers": values["cleanup_dead_servers"]}
         # Scenario clients write ACL tokens, and start without a token of their own.
         settings["acl"] = {"enabled": True, "enforced": False}

@@ -118,6 +118,11 @@ def _status(value: object, source: MemberSource) -> Listed:
     )
 
 
+def value_at(data: bytes, path: str) -> object:
+    """Return the value at a path in a JSON reply, or raise `MalformedMessage`."""
+    return select(_json(_text(data)), path)
+
+
 def parse_leader(data: bytes, source: LeaderSource) -> RaftInfo:
     """Parse a node's leader and peers, as the program names them.
 
@@ -131,7 +136,9 @@ def parse_leader(data: bytes, source: LeaderSource) -> RaftInfo:
     leader = select(document, source.path)
     term = select(document, source.term) if source.term else 0
     peers = select(document, source.peers) if source.peers else []
+    non_voters = []
     if isinstance(peers, str):  # hashicorp/raft's statistics print a Go value.
+        non_voters = re.findall(r"Suffrage:Nonvoter ID:\S+ Address:(\S+)}", peers)
         peers = re.findall(r"Address:(\S+)}", peers)
     if not isinstance(leader, str | None):
         raise MalformedMessage(f"expected the leader's name, got {_excerpt(leader)}")
@@ -139,7 +146,7 @@ def parse_leader(data: bytes, source: LeaderSource) -> RaftInfo:
         raise MalformedMessage(
             f"expected a term and a list of peers, got {_excerpt([term, peers])}"
         )
-    return RaftInfo(leader or None, int(str(term)), tuple(map(str, peers)))
+    return RaftInfo(leader or None, int(str(term)), tuple(map(str, peers)), tuple(non_voters))
 
 
 def members_in_state(state: PushPull) -> list[MemberEntry]:

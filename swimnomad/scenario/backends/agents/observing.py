@@ -15,7 +15,7 @@ from typing import Any, cast
 
 import httpx
 import msgspec
-import trio  # noqa: TID251 - real agents run in real time  # noqa: TID251 - real agents run in real time
+import trio  # noqa: TID251 - real agents run in real time
 
 from swimnomad.errors import OperationError
 from swimnomad.live.agent.host_counters import BusyMeter
@@ -33,6 +33,7 @@ from swimnomad.scenario.runtime.backend import Backend, RaftInfo, Usage
 from swimnomad.scenario.runtime.facts import Facts, Seen
 from swimnomad.scenario.runtime.observer import ApiListening, ClaimRefuted, ViewChanged, ignore
 from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster
+from swimnomad.scenario.spec.targets import some_names
 
 WATCH_TIMEOUT = 10.0
 """Seconds to wait for a new agent to open its event stream."""
@@ -107,6 +108,29 @@ class ObservingBackend(Backend):
                 self._facts.observer(ApiListening(name, url))
         for name in self._facts.running:
             await self._watch(name)
+        if clients := self._facts.clients.lives.keys():
+            self.start_soon(self._poll_clients)
+            while missing := sorted(clients - self._facts.clients.ready):
+                if self.now > SILENCE_MAX:
+                    text = f"no leader lists {some_names(missing)} as ready in /v1/nodes"
+                    raise OperationError(text, may_have_happened=False)
+                await trio.sleep(POLL_INTERVAL)
+
+    async def _poll_clients(self) -> None:
+        """Follow the status of Nomad's clients, as the leader lists them."""
+        names: dict[str, str] = {}  # By node ID, since an earlier node may have had the same name.
+        while True:
+            for region in list(self._facts.leadership.regions.values()):
+                with trio.move_on_after(2 * RAFT_TIMEOUT), suppress(OperationError):
+                    if not region.claimant or region.leaderless_since is not None:
+                        continue
+                    nodes = await self._request("GET", region.claimant, "/v1/nodes")
+                    for one in (one for one in nodes if one["Status"] == "ready"):
+                        if name := self._fleet.client_at(one["Name"], one["Address"]):
+                            names.setdefault(one["ID"], name)
+                    found = {names[one["ID"]]: one["Status"] for one in nodes if one["ID"] in names}
+                    self._facts.clients.saw(self.now, found)
+            await trio.sleep(POLL_INTERVAL)
 
     async def close(self) -> None:
         """Stop all agents, and publish the final traffic and packet events."""
@@ -197,7 +221,10 @@ class ObservingBackend(Backend):
             raise OperationError(f"{name}: {error}", may_have_happened=False) from None
         named = self._fleet.node_named
         leader = view.leader and (named(view.leader) or view.leader)
-        return RaftInfo(leader, view.term, tuple(named(one) or one for one in view.peers))
+        peers, non_voters = (
+            tuple(named(one) or one for one in its) for its in (view.peers, view.non_voters)
+        )
+        return RaftInfo(leader, view.term, peers, non_voters)
 
     async def usage(self) -> dict[str, Usage]:
         """Return the traffic that each running swimnomad agent has sent since it started."""
@@ -243,6 +270,8 @@ class ObservingBackend(Backend):
         return name in self._facts.places.servers
 
     def _gone(self, name: str) -> None:
+        if name in self._facts.clients.lives:
+            return
         if self._facts.lives[name] != "paused":
             self._facts.leadership.stepped_down(self.now, name)
             self._unwatch(name)
@@ -267,6 +296,8 @@ class ObservingBackend(Backend):
 
     async def _watch(self, name: str) -> None:
         """Record a node's current member list, and follow its changes."""
+        if name in self._facts.clients.lives:
+            return
         node = self._nodes[name]
         if node.is_own:
             await self._subscribe(name)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import secrets
 from abc import ABC, abstractmethod
 from collections.abc import AsyncIterable, Awaitable, Callable, Sequence
+from contextlib import suppress
 from functools import partial
 from typing import TypeVar
 from urllib.parse import quote
@@ -27,6 +28,7 @@ from swimnomad.scenario.logs.lines import parse_line, without_colours
 from swimnomad.scenario.logs.messages import LogMessage
 from swimnomad.scenario.products.dskit import DSKIT_STREAM
 from swimnomad.scenario.products.launch import MemberSource, NodeRequest, Placeholders, expand
+from swimnomad.scenario.products.versions import version_in
 from swimnomad.scenario.runtime.backend import OPERATION_TIMEOUT, RaftInfo
 from swimnomad.scenario.spec.programs import OWN_AGENT, Program
 
@@ -174,6 +176,15 @@ class ProgramNode(ABC):
             return listings.parse_leader(await self._fetch(source, "GET", {}), source)
 
         return await self._parsed("leader", read)
+
+    async def version(self) -> str:
+        """Return the version that the product's API reports; empty if it is unknown."""
+        launcher = self.program.launcher
+        if launcher and launcher.leader and launcher.version_path:
+            with trio.move_on_after(ANSWER_TIME), suppress(NoAnswer, MalformedMessage):
+                reply = await self._fetch(launcher.leader, "GET", {})
+                return version_in(str(listings.value_at(reply, launcher.version_path)))
+        return ""
 
     async def _parsed(self, what: str, read: Callable[[], Awaitable[Parsed]]) -> Parsed:
         try:

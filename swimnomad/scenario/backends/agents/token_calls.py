@@ -1,6 +1,7 @@
 """Sends the token requests of scenario clients to real agents over HTTP.
 
-Consul's tokens need an ACL system, so there a token is a key, and its name is the value.
+Consul's tokens need an ACL system, so there a token is a key, and its name is the value. In
+Nomad it is a namespace, and its name is the description.
 """
 
 from __future__ import annotations
@@ -60,6 +61,20 @@ async def ask_for_keys(client: httpx.AsyncClient, root: str, request: TokenReque
     return await _send(call, request, _keys_in)
 
 
+async def ask_for_namespaces(
+    client: httpx.AsyncClient, root: str, request: TokenRequest
+) -> TokenAnswer:
+    """Like `ask_for_tokens`, with the namespaces of real Nomad."""
+    key = request.accessor or request.name
+    url = f"{root}/v1/namespaces" if request.action == "list" else f"{root}/v1/namespace/{key}"
+    if request.action in ("create", "rename"):
+        body = {"Name": key, "Description": request.name}
+        call = partial(client.put, url, json=body, timeout=None)
+    else:
+        call = partial(client.get, url, timeout=None)
+    return await _send(call, request, _namespaces_in)
+
+
 async def _send(
     call: Callable[[], Awaitable[httpx.Response]],
     request: TokenRequest,
@@ -92,6 +107,15 @@ def _keys_in(request: TokenRequest, body: bytes) -> TokenAnswer:
     if request.action in ("create", "rename"):
         return TokenAnswer(AccessOutcome.DONE, request.accessor or request.name)
     names = tuple(base64.b64decode(one["Value"]).decode() for one in msgspec.json.decode(body))
+    return TokenAnswer(AccessOutcome.DONE, request.accessor, names)
+
+
+def _namespaces_in(request: TokenRequest, body: bytes) -> TokenAnswer:
+    if request.action in ("create", "rename"):
+        return TokenAnswer(AccessOutcome.DONE, request.accessor or request.name)
+    found = msgspec.json.decode(body)
+    spaces = found if request.action == "list" else [found]
+    names = tuple(one["Description"] for one in spaces if one["Name"] != "default")
     return TokenAnswer(AccessOutcome.DONE, request.accessor, names)
 
 

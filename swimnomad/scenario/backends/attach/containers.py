@@ -313,16 +313,15 @@ class ContainerFleet(AttachedFleet):
         owner = self._owner(node)
         if self._on_host(node):
             return f"{node.name} shares the host's network, whose firewall is never changed"
-        others = [
-            one for one in self.nodes.values() if one is not node and self._owner(one) is owner
-        ]
+        nodes = self.all_nodes if node.is_client else self.nodes
+        others = [one for one in nodes.values() if one is not node and self._owner(one) is owner]
         if others or owner.network_mode.startswith("container:"):
             return f"{node.name} shares its network with another member, or with another project"
         return ""
 
     async def _filter(self, *, is_forced: bool = False) -> None:
-        # A scenario has only members, so its faults must not reach clients.
-        nodes = self.nodes if self._is_up else self.all_nodes
+        # The faults of a scenario without clients must not reach them.
+        nodes = self.nodes | self._clients if self._is_up else self.all_nodes
         addresses = {name: list(self._last_addresses.get(name, {}).values()) for name in nodes}
 
         async def install(node: AttachedNode) -> None:
@@ -359,6 +358,11 @@ class ContainerFleet(AttachedFleet):
                 and settings["RestartPolicy"]["Name"] in ("always", "unless-stopped")
             ):
                 found["leave"] = f"Docker would restart {node.name} at once, by its restart policy"
+        for node in self.running_clients().values():
+            if why := self._unfilterable(node):
+                found["client-links"] = why
+            if await node.shim_faults(self.http_url(node.name)) is None:
+                found["client-delays"] = f"{node.name} cannot inject such a fault itself"
         if "links" not in found:
             try:  # The kernel may have no nftables.
                 await each(

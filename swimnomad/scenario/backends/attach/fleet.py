@@ -50,6 +50,8 @@ class AttachedFleet(ObservedFleet):
         self.keeps_faults = False
         self._is_up = False
         """Whether a scenario is running."""
+        self._clients: dict[str, AttachedNode] = {}
+        """The Nomad clients that take part in that scenario."""
         self._turn = trio.Lock()
         """Serializes changes, so that `restore` waits for one that is in progress."""
 
@@ -165,7 +167,8 @@ class AttachedFleet(ObservedFleet):
     def _has_shim(self, name: str) -> bool:
         """Return whether an agent can take a request. During a run, a paused one is starved."""
         usable = ("running", "paused") if self._is_up else ("running",)
-        return name in self.nodes and self.nodes[name].condition in usable
+        node = self.nodes.get(name) or self._clients.get(name)
+        return node is not None and node.condition in usable
 
     async def clear_fault(self, name: str, fault_name: str) -> None:
         await self._empty_shim(name, fault_name)
@@ -226,6 +229,12 @@ class AttachedFleet(ObservedFleet):
         for name, node in self.all_nodes.items():
             if name in faults.paused and node.condition == "paused":
                 await attempt(self.resume(name))
+            if (
+                node.is_client
+                and faults.links.get(name)
+                and await node.shim_faults(self.http_url(name))
+            ):
+                self._clients[name] = node  # An earlier run has left them.
             for fault_name in list(faults.links.get(name, ())):
                 await attempt(self._empty_shim(name, fault_name))
         for name, others in (await self.other_faults() if is_thorough else {}).items():
@@ -265,10 +274,18 @@ class AttachedFleet(ObservedFleet):
     async def up(self, cluster: ScenarioCluster) -> None:
         """Check that the cluster is healthy. Nodes are not joined, since they may be kept apart."""
         self.check_no_faults()
+        self._take_clients(cluster)
+        if self._clients:
+            logger.warning(
+                "note: the clients %s take part too", abbreviated(list(self._clients), 50)
+            )
         for name in self.nodes:
             self.follow_log(name, time.time())
         await self._wait_converged(may_join=False)
         self._is_up = True
+
+    def _take_clients(self, cluster: ScenarioCluster) -> None:
+        self._clients = {name: self.all_nodes[name] for name in cluster.client_places}
 
     async def down(self) -> None:
         """Undo all faults, even if cancelled. Otherwise also wait for the cluster to recover."""

@@ -76,7 +76,7 @@ class LocalFleet(AttachedFleet):
         """Wait for a client to register. `LocalCluster.start` has waited for a response."""
         if node.is_client:
             with suppress(OperationError):  # A client cannot register while there is no leader.
-                await self.cluster.wait_registered(REGISTRATION_TIME, [node.name])
+                await self.cluster.wait_registered(REGISTRATION_TIME, [self._agents[node.name]])
 
     @property
     def _shares_address(self) -> bool:
@@ -94,6 +94,9 @@ class LocalFleet(AttachedFleet):
         for node in self._running():
             if await node.shim_faults(self.http_url(node.name)) is None:
                 found["links"] = f"{node.name} was started without --allow-faults"
+        for name, node in self.running_clients().items():
+            if await node.shim_faults(self.http_url(name)) is None:
+                found["client-links"] = f"{name} was started without --allow-faults"
         return found
 
     def close(self) -> None:
@@ -101,6 +104,10 @@ class LocalFleet(AttachedFleet):
 
     def process_of(self, name: str) -> str:
         return f"process {self.cluster.pid(self._agents[name])}"
+
+    def client_at(self, registered: str, address: str) -> str | None:
+        """Return the node with this agent name. The agents may share one address."""
+        return next((name for name, agent in self._agents.items() if agent == registered), None)
 
     def public_url(self, name: str) -> str:
         return self.http_url(name)

@@ -86,7 +86,7 @@ class AttachedNode(ProgramNode):
 
     async def shim_faults(self, url: str) -> dict[str, LinkFault] | None:
         """Return the link faults that the agent at `url` injects itself; None if it cannot."""
-        if self.is_own and self.condition == "running" and not self.is_client:
+        if self.is_own and self.condition == "running":
             with suppress(OperationError, msgspec.DecodeError):
                 found = await AgentApi(self.client).request("GET", f"{url}/v1/swimnomad/faults")
                 return msgspec.convert(found, dict[str, LinkFault])

@@ -139,11 +139,23 @@ class ObservedFleet(Fleet):
             self._known_as[member.name] = name  # for log messages, which have only the name
         return name or super().node_of(member)
 
+    def _node(self, name: str) -> AttachedNode:
+        return self.all_nodes[name]
+
     def member_name(self, name: str) -> str:
         return self.nodes[name].member
 
     def _running(self) -> list[AttachedNode]:
         return [node for node in self.nodes.values() if node.condition == "running"]
+
+    def client_at(self, registered: str, address: str) -> str | None:
+        clients = (one for one in self.all_nodes.values() if one.is_client)
+        return next((one.name for one in clients if address in self._addresses(one)), None)
+
+    def running_clients(self) -> dict[str, AttachedNode]:
+        """Return the Nomad clients that are running, by name."""
+        nodes = self.all_nodes.items()
+        return {name: one for name, one in nodes if one.is_client and one.condition == "running"}
 
     async def examine(self) -> dict[str, list[str]]:
         """Find out how each running node can be observed; return whom each lists as alive."""

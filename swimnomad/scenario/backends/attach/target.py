@@ -43,6 +43,7 @@ from swimnomad.scenario.files.loader import load_tree, read_tree
 from swimnomad.scenario.files.program_file import find_program
 from swimnomad.scenario.products.catalog import BY_NAME
 from swimnomad.scenario.products.dskit import DSKIT
+from swimnomad.scenario.products.nomad import NOMAD
 from swimnomad.scenario.spec.attached import AttachedCluster
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.spec.programs import OWN_AGENT, Program
@@ -236,6 +237,8 @@ async def _describe(fleet: AttachedFleet) -> AttachedCluster:
     refusals, first = await fleet.refusals(), next(iter(nodes.values()))
     if first.is_own and (why := await why_unwritable(first)):
         refusals["write"] = why
+    elif first.program.definition is NOMAD:
+        refusals["write"] = "would create namespaces, and is not supported on an attached Nomad"
     product = first.program.definition
     if product is DSKIT and PurePosixPath(first.command.split()[0]).name not in ATTACHABLE:
         notes.append(f"Assumed {DSKIT.title}'s defaults, since the nodes have -memberlist flags.")
@@ -246,8 +249,9 @@ async def _describe(fleet: AttachedFleet) -> AttachedCluster:
         refusals |= {"leave": why} if "leave" in hidden.program.features else {}
         notes.append(f"The HTTP API of {hidden.name} could not be used, so Raft was not observed.")
         cluster = replace(cluster, raft=False, servers=())
+    clients = tuple(fleet.running_clients())
     return AttachedCluster(
-        fleet.title, cluster, tuple(nodes), refusals, tuple(dict.fromkeys(notes))
+        fleet.title, cluster, tuple(nodes), refusals, tuple(dict.fromkeys(notes)), clients
     )
 
 
@@ -267,7 +271,7 @@ async def cluster_of(fleet: AttachedFleet, notes: list[str]) -> ScenarioCluster:
         notes.append(
             f"The nodes' gossip settings differ; time limits follow those of {first.name}."
         )
-    if alone := [name for name in fleet.all_nodes if name not in nodes]:
+    if alone := [name for name in fleet.all_nodes if name not in nodes | fleet.running_clients()]:
         notes.append(f"Left alone, because stopped or not gossiping: {abbreviated(alone, 8)}.")
     regions: dict[str, tuple[str, ...]] = {}
     for name, node in nodes.items():
@@ -281,4 +285,5 @@ async def cluster_of(fleet: AttachedFleet, notes: list[str]) -> ScenarioCluster:
         servers=servers if len(servers) < len(nodes) else (),
         program=None if first.program == OWN_AGENT else first.program,
         start="converged",
+        version=await first.version(),
     )

@@ -10,9 +10,10 @@ import logging
 import pickle
 import subprocess
 import sys
+from collections.abc import Sequence
 from contextlib import nullcontext
+from functools import partial
 from pathlib import Path
-from typing import cast
 
 import trio  # noqa: TID251 - real agents run in real time
 
@@ -22,6 +23,7 @@ from swimnomad.live.hosts.cpu_groups import group_folder
 from swimnomad.live.hosts.network import TOOLS
 from swimnomad.scenario.backends.agents.api import AgentApi
 from swimnomad.scenario.backends.agents.backend import AgentsBackend, run_on_fleet
+from swimnomad.scenario.backends.agents.fleet import Fleet
 from swimnomad.scenario.backends.agents.interrupts import interrupts_deferred
 from swimnomad.scenario.backends.agents.kept_files import run_folder
 from swimnomad.scenario.backends.hosts.fleet import HostsFleet
@@ -30,6 +32,7 @@ from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.kinds import Scenario
 from swimnomad.scenario.runtime.observer import OnProgress, RunEvent, RunObserver, ignore
 from swimnomad.scenario.runtime.result import Result
+from swimnomad.scenario.spec.cluster import DiskCrash, NodeSettings
 from swimnomad.scenario.steps.loops import all_steps
 from swimnomad.scenario.steps.machines import StarveStep
 
@@ -38,20 +41,55 @@ MODULE = "swimnomad.scenario.backends.hosts.backend"
 
 
 class HostsBackend(AgentsBackend):
-    """Implements `Backend` on hosts, which also have cgroups."""
+    """Implements `Backend` on hosts, which also have cgroups and disks."""
+
+    _fleet: HostsFleet
+
+    def __init__(self, facts: Facts, fleet: Fleet, api: AgentApi, nursery: trio.Nursery) -> None:
+        super().__init__(facts, fleet, api, nursery)
+        self._disks: dict[str, tuple[bool, float]] = {}
+        """The latest `full` and `slow` of each node's disk."""
+
+    async def set_disk(self, name: str, *, crash: DiskCrash, full: bool, slow: float) -> None:
+        """Replace the faults of a node's disk. A program may exit because its disk is full."""
+        assert crash == "keep", "the loader must reject power cuts"
+        node = self._fleet.nodes[name]
+        self._disks[name] = full, slow
+        node.on_exit = partial(self._on_exit, name) if full else None
+        await node.set_disk(full=full, slow=slow)
+
+    def _on_exit(self, name: str) -> None:
+        self._facts.set_lives(self.now, {name: "killed"})
+        self._gone(name)
+
+    async def restart(
+        self,
+        name: str,
+        settings: NodeSettings,
+        *,
+        same_data: bool,
+        new_address: bool,
+        join: Sequence[str],
+    ) -> None:
+        """Restart a dead node. The faults of its disk apply again once it is ready."""
+        await super().restart(
+            name, settings, same_data=same_data, new_address=new_address, join=join
+        )
+        full, slow = self._disks.get(name, (False, 0.0))
+        await self._fleet.nodes[name].set_disk(full=full, slow=slow)
 
     async def limit_cpu(self, name: str, share: float) -> None:
         """Limit a node's CPU time with a dedicated cgroup."""
         await self.feed(name)
         self._limited.add(name)
-        await cast("HostsFleet", self._fleet).limit_cpu(name, share)
+        await self._fleet.limit_cpu(name, share)
 
     async def feed(self, name: str) -> None:
         """End a node's starvation and remove its CPU limit."""
         await super().feed(name)
         if name in self._limited:
             self._limited.remove(name)
-            await cast("HostsFleet", self._fleet).limit_cpu(name, None)
+            await self._fleet.limit_cpu(name, None)
 
 
 def run_hosts(scenario: Scenario, facts: Facts, seed: int, keep_in: Path | None) -> Result:

@@ -26,7 +26,7 @@ from swimnomad.scenario.backends.agents.listings import MemberEntry
 from swimnomad.scenario.backends.agents.program_node import ProgramFailed
 from swimnomad.scenario.backends.hosts.node import HostNode
 from swimnomad.scenario.products.launch import NodeSetup
-from swimnomad.scenario.programs import may_leave, programs_of
+from swimnomad.scenario.programs import disk_steps, may_leave, programs_of
 from swimnomad.scenario.runtime.kinds import Scenario
 from swimnomad.scenario.spec.cluster import NodeSettings, ScenarioCluster
 from swimnomad.scenario.spec.targets import some_names
@@ -71,6 +71,7 @@ class HostsFleet(Fleet):
         }
         self._settings = {name: cluster.node_settings(name) for name in self.nodes}
         self._may_leave = may_leave(scenario)
+        self._may_fill = any(step.full for step in disk_steps(scenario))
         products = [one.definition.name for one in programs_of(scenario) if one.definition]
         self._region = "global" if {"nomad", "swimnomad"} & set(products) else ""
         self._known_as = {
@@ -85,6 +86,8 @@ class HostsFleet(Fleet):
         # A program that cannot be told to join starts alone, when its seeds are already up.
         starting: list[HostNode] = []
         for node in self.nodes.values():
+            if self._may_fill:
+                await node.disk.mount()
             await self._spawn(node)
             starting.append(node)
             if "join" not in node.program.features:
@@ -143,6 +146,7 @@ class HostsFleet(Fleet):
             directory=node.directory,
             data=node.directory / "data",
             seeds=tuple(f"{one.host}:{one.port}" for one in seeds[:JOIN_TARGETS_MAX]),
+            pool=tuple(f"{one.host}:{one.port}" for one in (node, *peers)),
             gossip=self._gossip(node),
             profile=cluster.profile,
             key=encode_key(settings.key),
@@ -162,7 +166,7 @@ class HostsFleet(Fleet):
         if product is None:
             return ""
         profile = "wan" if cluster.profile == "nomad" else cluster.profile
-        defaults = product.values(None, profile)
+        defaults = product.values(None, profile, cluster.version)
         changed = {
             name: value
             for name, value in settings.values.items()

@@ -6,8 +6,9 @@ import os
 import shutil
 import signal
 import subprocess
-from collections.abc import AsyncIterable, Sequence
+from collections.abc import AsyncIterable, Callable, Sequence
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
 
 import httpx
@@ -19,6 +20,7 @@ from swimnomad.errors import OperationError, UsageError, error_text
 from swimnomad.live.cluster.http_probe import NoAnswer
 from swimnomad.live.cluster.local import STOP_TIME
 from swimnomad.live.hosts.capped_log import CappedLog
+from swimnomad.live.hosts.disks import HostDisk
 from swimnomad.live.hosts.network import address_of, inside, processes_on, signal_host
 from swimnomad.live.logs.log_tail import last_lines
 from swimnomad.live.runtime.nurseries import plain_nursery
@@ -109,6 +111,9 @@ class HostNode(ProgramNode):
         self.number = number
         self.directory = directory
         self.client = client
+        self.disk = HostDisk(directory / "data")
+        self.on_exit: Callable[[], None] | None = None
+        """Called if the program exits by itself; if None, that is a `failure`."""
         self._log = CappedLog(directory / "log")
         self._process: trio.Process | None = None
         self._is_stopping = False
@@ -177,7 +182,9 @@ class HostNode(ProgramNode):
                 status = await process.wait()
                 signal_host(self.number, signal.SIGKILL)  # Its children keep the pipe open.
                 nursery.cancel_scope.deadline = trio.current_time() + _DRAIN_TIME
-            if not self._is_stopping:
+            if not self._is_stopping and self.on_exit:
+                self.on_exit()
+            elif not self._is_stopping:
                 self.failure = self.error(_exit_text(status))
         finally:
             ended.set()
@@ -254,6 +261,7 @@ class HostNode(ProgramNode):
 
     async def stop(self) -> None:
         """Stop the program at the end of the run."""
+        await self.disk.release()
         if self.is_own and self._process is not None and self.is_running:
             # SIGTERM lets swimnomad's agent complete its journal; it does not leave.
             self._is_stopping = True
@@ -270,6 +278,14 @@ class HostNode(ProgramNode):
             self._process.kill()
             self.send_signal(signal.SIGKILL)
             await self._ended.wait()
+
+    async def set_disk(self, *, full: bool, slow: float) -> None:
+        """Replace the faults of the disk. `slow` applies until the current process exits."""
+        await self.disk.release()
+        await trio.to_thread.run_sync(partial(self.disk.set_full, is_full=full))
+        if slow and self._process is not None and self.is_running:
+            syncs = self.program.launcher.syncs_per_write if self.program.launcher else 1
+            await self.disk.delay_syncs(self._process.pid, slow / syncs)
 
     def send_signal(self, sent: signal.Signals) -> None:
         """Send a signal to every process on the host."""

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import shutil
+
 from swimnomad.errors import UsageError
 from swimnomad.live.hosts.cpu_groups import group_folder
 from swimnomad.live.hosts.packet_forwarder import why_no_device
 from swimnomad.scenario.backends.hosts.node import check_executables
-from swimnomad.scenario.programs import programs_of
+from swimnomad.scenario.programs import disk_steps, programs_of
 from swimnomad.scenario.runtime.kinds import Scenario
 from swimnomad.scenario.runtime.links import needs_carrier
 from swimnomad.scenario.steps.links import is_carried
@@ -15,7 +17,7 @@ from swimnomad.scenario.steps.machines import StarveStep
 
 
 def check_requirements(scenario: Scenario) -> None:
-    """Check that the scenario's programs exist, and a TUN device and cgroups if it needs them.
+    """Check that the scenario's programs exist, and the tools and devices that its steps need.
 
     Raises:
         UsageError: If not, naming the part of the scenario and the remedy.
@@ -28,6 +30,8 @@ def check_requirements(scenario: Scenario) -> None:
         forwarded.append('the "network" section')
     if forwarded and (why := why_no_device()):
         raise UsageError(f"{forwarded[0]} needs a TUN device: {why}")
+    if any(step.delay_per_write for step in disk_steps(scenario)) and not shutil.which("strace"):
+        raise UsageError('the step "disk" needs the program strace; install the package strace')
     if any(isinstance(one.args, StarveStep) and one.args.cpu for one in steps):
         try:
             with group_folder():

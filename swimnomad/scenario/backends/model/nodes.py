@@ -10,7 +10,7 @@ import numpy as np
 
 from swimnomad.errors import UsageError
 from swimnomad.scenario.runtime.check_context import EXAMPLES_SHOWN_MAX
-from swimnomad.scenario.spec.targets import Places, matching, of_step, random_count
+from swimnomad.scenario.spec.targets import Places, matching, of_step, random_pick
 from swimnomad.sim.model.arrays import Ints, Mask, where
 
 SEARCHED_MAX = 8
@@ -43,8 +43,9 @@ class NodeNumbers:
         """
         chosen = ~self.all_nodes
         for target in targets:
-            if (count := random_count(target)) is not None:
-                free = where(eligible & ~chosen)
+            if pick := random_pick(target):
+                free = where(self._one(pick.among) & eligible & ~chosen)
+                count = pick.size(len(free))
                 if count > len(free):
                     raise UsageError(f"{target}: only {len(free)} nodes to choose from")
                 chosen[free[rng.sample(range(len(free)), count)]] = True

@@ -34,6 +34,7 @@ from swimnomad.protocol.swim.remarks import (
     StreamOnlyContact,
     SuspicionEnded,
 )
+from swimnomad.scenario.backends.sim.client_nodes import ClientNodes
 from swimnomad.scenario.backends.sim.clients import OutsideClients
 from swimnomad.scenario.backends.sim.events import SimEvents
 from swimnomad.scenario.backends.sim.junk_sender import JunkSender
@@ -115,6 +116,7 @@ class SimBackend(Backend):
         self.cluster: SimCluster
         """The simulated cluster, set by `open`."""
         self._clients: OutsideClients
+        self._nodes: ClientNodes
         self._spec = ScenarioCluster()
         self._tcp_packets = TcpPackets(self.world.network)
         self._junk_sender: JunkSender | None = None
@@ -132,11 +134,26 @@ class SimBackend(Backend):
 
     async def open(self, cluster: ScenarioCluster, network: NetworkSpec) -> None:
         """Set up the links and boot every node; time counts from the first boot."""
+        await self._open_pool(cluster, network)
+        if clients := self._facts.clients.lives:
+            # As on real agents, the scenario starts when all clients are ready.
+            await self._run_until(
+                self.now + OPERATION_TIMEOUT, lambda: not self._nodes.has_leader()
+            )
+            for name in clients:
+                self._nodes.start(name)
+            limit, ready = self.now + OPERATION_TIMEOUT, self._facts.clients.ready
+            await self._run_until(limit, lambda: len(ready) < len(clients))
+
+    async def _open_pool(self, cluster: ScenarioCluster, network: NetworkSpec) -> None:
         self._spec, self._cores = cluster, NodeCores(cluster)
         guard_memory(self.world, sum(cluster.sizes.values()))
         self.cluster = self._make_cluster(cluster)
         self.cluster.join_retry = cluster.definition.join_retry
-        self._clients = OutsideClients(self.cluster, are_local=bool(cluster.product))
+        self._clients = OutsideClients(
+            self.cluster, cluster.definition.hold_time, are_local=bool(cluster.product)
+        )
+        self._nodes = ClientNodes(self.cluster, self._facts.clients)
         events = SimEvents(self._facts, self._names, self.host_of)
         self.world.observers.append(events.on_event)
         self._facts.close_calls.is_followed = True
@@ -150,12 +167,12 @@ class SimBackend(Backend):
             events.add_handlers(self.watch.handlers)
         self._sites = sites_in_turn(network.sites)
         if cluster.zones:
-            self.world.network.places.update(cluster.node_places)
-        self._assign_sites(*cluster.node_regions)
+            self.world.network.places.update(cluster.all_places)
+        self._assign_sites(*cluster.all_places)
         if cluster.definition.packets == "tcp":
             self.world.network.send_over_tcp = self._tcp_packets.send
         self.world.network.default_link = default_link(network)
-        for way, link in links_of(network, cluster.node_places):
+        for way, link in links_of(network, cluster.all_places):
             self.world.set_link(way.source, way.target, link, way.transport)
         self._names.update(
             {f"{name}.{region}": name for name, region in cluster.node_regions.items()}
@@ -257,6 +274,9 @@ class SimBackend(Backend):
         join: Sequence[str],
     ) -> None:
         """Restart a dead node. Its link faults ended with its previous process."""
+        if name in self._nodes.hosts:
+            self._nodes.start(name)
+            return
         self.world.clear_faults(name)
         if not same_data:
             self._cores.forget_keys(name)
@@ -306,13 +326,19 @@ class SimBackend(Backend):
         await self._finish([by], lambda number: ForceLeave(number, member, prune), "force-leave")
 
     async def kill(self, name: str) -> None:
-        self.cluster.kill(name)
+        if client := self._nodes.hosts.get(name):
+            client.kill()
+        else:
+            self.cluster.kill(name)
 
     async def pause(self, name: str) -> None:
-        self.cluster.host(name).pause()
+        self._host(name).pause()
 
     async def resume(self, name: str) -> None:
-        self.cluster.host(name).resume()
+        self._host(name).resume()
+
+    def _host(self, name: str) -> Host:
+        return self._nodes.hosts.get(name) or self.cluster.host(name)
 
     async def set_tags(self, name: str, changes: Mapping[str, str], remove: Sequence[str]) -> None:
         tags = {**self._core(name).serf.local_member.tags, **changes}
@@ -382,13 +408,19 @@ class SimBackend(Backend):
         self._sender_outside.flood(self.cluster.host(name).address, rate, size, duration, rng)
 
     async def set_fault(self, name: str, fault_name: str, fault: LinkFault) -> None:
-        self.world.set_fault(name, fault_name, fault)
+        if client := self._nodes.hosts.get(name):
+            client.faults.set_fault(fault_name, fault)
+        else:
+            self.world.set_fault(name, fault_name, fault)
 
     async def clear_fault(self, name: str, fault_name: str) -> None:
-        self.world.clear_faults(name, fault_name)
+        if client := self._nodes.hosts.get(name):
+            client.faults.clear_faults(fault_name)
+        else:
+            self.world.clear_faults(name, fault_name)
 
     def host_of(self, name: str) -> str:
-        return self.cluster.host(name).address.host
+        return self._host(name).address.host
 
     async def checksum(self, name: str) -> str:
         return self._checksums.of(self._core(name).serf.table)
@@ -411,6 +443,9 @@ class SimBackend(Backend):
                 leader=None if server.leader is None else name_of(server.leader),
                 term=server.term,
                 peers=tuple(name_of(peer.address) for peer in server.configuration),
+                non_voters=tuple(
+                    name_of(peer.address) for peer in server.configuration if not peer.is_voter
+                ),
             )
             for name, server in servers.items()
         }

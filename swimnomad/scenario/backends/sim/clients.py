@@ -1,15 +1,20 @@
 """Simulated clients, which send their requests to an agent.
 
 A client agent forwards a request to a server that it lists as alive, and a follower forwards it to
-the leader. A request to a paused node times out, and a dead node refuses the connection. Requests
-are not packets, so only blocked links affect them, and only if the client is local: it then runs
-next to its agent. Any other client is redirected, and reaches every server.
+the leader. A server that knows no leader holds the request for a while. A request to a paused node
+times out, and a dead node refuses the connection. Links affect a forwarded request only if its
+client is local: it then runs next to its agent. Any other client is redirected, and reaches every
+server at once.
+
+Source: nomad v1.0.4, nomad/rpc.go, forward.
 """
 
 from __future__ import annotations
 
 import random
+from collections.abc import Callable
 from functools import partial
+from typing import NamedTuple, TypeVar
 
 import msgspec
 
@@ -25,9 +30,23 @@ from swimnomad.scenario.runtime.linearizability import AccessOutcome
 from swimnomad.scenario.runtime.tokens import ANSWER_TIME, Then, TokenAnswer, TokenRequest
 from swimnomad.sim.cluster import SimCluster
 from swimnomad.sim.servers.server import SimServer
+from swimnomad.sim.servers.transport import MESSAGE_BYTES
 
 NO_LEADER = TokenAnswer(AccessOutcome.NOT_DONE, why="No cluster leader")
 REFUSED = TokenAnswer(AccessOutcome.NOT_DONE, why="connection refused")
+SILENCE = TokenAnswer(AccessOutcome.UNKNOWN, why="no answer")
+T = TypeVar("T")
+HOLD_JITTER = 16
+"""A held request is retried after a random time of up to 1/16 of the hold time."""
+
+
+class _Call(NamedTuple):
+    """A request, and when its client sent it."""
+
+    request: TokenRequest
+    then: Then
+    sent: float
+    is_local: bool
 
 
 class OutsideClients:
@@ -35,48 +54,71 @@ class OutsideClients:
 
     Args:
         cluster: The cluster.
+        hold_time: Seconds for which a server holds a request while it knows no leader.
         are_local: Whether every client counts as local.
     """
 
-    def __init__(self, cluster: SimCluster, *, are_local: bool = False) -> None:
+    def __init__(self, cluster: SimCluster, hold_time: float, *, are_local: bool = False) -> None:
         self._cluster = cluster
+        self._schedule = cluster.world.schedule
+        self._hold_time = hold_time
         self._are_local = are_local
+        self._arrivals: dict[tuple[str, str], float] = {}
+        """When the latest forwarded message from one node arrives at another."""
         self._rng = random.Random(f"{cluster.world.seed}/clients")
 
     def ask(self, name: str, request: TokenRequest, then: Then, *, is_local: bool = False) -> None:
-        """Send a request to a node. `then` receives the reply within about `ANSWER_TIME`."""
-        cluster = self._cluster
-        if not cluster.host(name).is_running:
-            then(REFUSED)
-        elif self._is_paused(name):
-            self._time_out(then)
-        elif (server := cluster.server(name)) and server.leads:
-            if request.action in ("read", "list"):
-                server.read(ANSWER_TIME, partial(self._on_read, server, request, then))
-            else:
-                self._write(server, request, then)
-        else:
-            self._forward(name, request, then, is_local=is_local or self._are_local)
+        """Send a request to a node. `then` receives the reply within `ANSWER_TIME`."""
+        now, waiting = self._schedule.now, [then]
 
-    def _forward(self, name: str, request: TokenRequest, then: Then, *, is_local: bool) -> None:
-        """Pass a request from a client agent to a server, or from a follower to its leader."""
-        server = self._cluster.server(name)
-        to = self._leader_of(server) if server else self._server_for(name)
-        if to is None:
-            then(NO_LEADER)
-        elif self._is_paused(to.name) or (is_local and self._is_blocked(name, to.name)):
-            self._time_out(then)
+        def answer(reply: TokenAnswer) -> None:
+            if waiting:
+                waiting.pop()(reply)
+
+        self._schedule.at(now + ANSWER_TIME, answer, SILENCE)
+        self._receive(name, _Call(request, answer, now, is_local or self._are_local))
+
+    def _receive(self, name: str, call: _Call) -> None:
+        host, server = self._cluster.host(name), self._cluster.server(name)
+        waited = self._schedule.now - call.sent
+        if not host.is_running:
+            call.then(REFUSED)
+        elif host.is_paused or waited >= ANSWER_TIME:
+            return  # The client times out.
         elif server is None:
-            self.ask(to.name, request, then, is_local=is_local)
-        elif request.action in ("read", "list"):  # A request is forwarded to a leader only once.
-            to.read(ANSWER_TIME, partial(self._on_read, to, request, then))
+            self._forward(name, self._server_for(name), call)
+        elif server.leads and call.request.action in ("read", "list"):
+            on_read = partial(self._on_read, server, call.request, call.then)
+            server.read(ANSWER_TIME - waited, on_read)
+        elif server.leads:
+            self._write(server, call.request, ANSWER_TIME - waited, call.then)
+        elif server.leader not in (None, server.address):
+            self._forward(name, self._leader_of(server), call)
+        elif waited < self._hold_time:
+            pause = self._rng.uniform(0.0, self._hold_time / HOLD_JITTER)
+            self._schedule.at(self._schedule.now + pause, self._receive, name, call)
         else:
-            self._write(to, request, then)
+            call.then(NO_LEADER)
 
-    def _time_out(self, then: Then) -> None:
-        schedule = self._cluster.world.schedule
-        silence = TokenAnswer(AccessOutcome.UNKNOWN, why="no answer")
-        schedule.at(schedule.now + ANSWER_TIME, then, silence)
+    def _forward(self, name: str, to: SimServer | None, call: _Call) -> None:
+        """Pass a request from a client agent to a server, or from a follower to its leader."""
+        if to is None:
+            call.then(REFUSED)
+        elif not call.is_local:
+            self._receive(to.name, call)
+        elif not self._is_blocked(name, to.name):
+            back = partial(self._carry, to.name, name, call.then)
+            self._carry(name, to.name, partial(self._receive, to.name), call._replace(then=back))
+
+    def _carry(self, source: str, target: str, deliver: Callable[[T], None], message: T) -> None:
+        """Deliver a message on the one TCP connection between two agents, behind earlier ones."""
+        one, two = self._cluster.host(source), self._cluster.host(target)
+        delay = self._cluster.world.network.stream_delay(
+            one, two, two.address, bytes(MESSAGE_BYTES)
+        )
+        at = max(self._schedule.now + delay, self._arrivals.get((source, target), 0.0))
+        self._arrivals[source, target] = at
+        self._schedule.at(at, deliver, message)
 
     def _is_blocked(self, name: str, other: str) -> bool:
         one, two = self._cluster.host(name), self._cluster.host(other)
@@ -95,9 +137,6 @@ class OutsideClients:
         ]
         return self._rng.choice(known) if known else None
 
-    def _is_paused(self, name: str) -> bool:
-        return self._cluster.host(name).is_paused
-
     def _leader_of(self, server: SimServer) -> SimServer | None:
         for name in self._cluster.specs:
             other = self._cluster.server(name)
@@ -105,7 +144,7 @@ class OutsideClients:
                 return other
         return None
 
-    def _write(self, server: SimServer, request: TokenRequest, then: Then) -> None:
+    def _write(self, server: SimServer, request: TokenRequest, seconds: float, then: Then) -> None:
         if request.action == "create":
             accessor, secret = uuid_of(self._rng), uuid_of(self._rng)
             token = Token(
@@ -127,7 +166,7 @@ class OutsideClients:
             else:
                 then(TokenAnswer(AccessOutcome.DONE, token.accessor_id))
 
-        server.propose(UpsertTokens((token,)), ANSWER_TIME, on_end)
+        server.propose(UpsertTokens((token,)), seconds, on_end)
 
     def _on_read(
         self, server: SimServer, request: TokenRequest, then: Then, error: OperationError | None

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
+from swimnomad.nomad.duties.heartbeats import HeartbeatSettings
 from swimnomad.protocol.raft.effects import Event
 from swimnomad.protocol.raft.events import BecameLeader, LostLeadership
 from swimnomad.scenario.runtime.facts import Facts
@@ -17,14 +18,22 @@ from swimnomad.sim.world import World
 def raft_settings(cluster: ScenarioCluster, values: Mapping[str, Any]) -> RaftSettings:
     """Return the Raft settings of a server with these values of `AGENT_TYPES`."""
     limits = {"pre_vote": not values["raft_prevote_disabled"]}
-    if cluster.definition.compat == "upstream":
+    is_upstream = cluster.definition.compat == "upstream"
+    if is_upstream:
         limits["periodic_timer"] = True
     return RaftSettings(
         values["raft_multiplier"],
         values["cleanup_dead_servers"],
         values["raft_protocol"],
         limits,
-        cluster.definition.transfers_leadership,
+        cluster.definition.transfers(cluster.version),
+        is_upstream,
+        HeartbeatSettings(
+            ttl_min=values["min_heartbeat_ttl"],
+            grace=values["heartbeat_grace"],
+            per_second_max=values["max_heartbeats_per_second"],
+            failover_ttl=values["failover_heartbeat_ttl"],
+        ),
     )
 
 

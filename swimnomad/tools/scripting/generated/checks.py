@@ -74,6 +74,10 @@ class CheckBuilder:
         """
         return CheckSpec("false-positives", {"max": max})
 
+    def clients_down(self, max: int = 0) -> CheckSpec:
+        """At most `max` Nomad clients are marked down while their process is running or paused."""
+        return CheckSpec("clients-down", {"max": max})
+
     def dissemination(
         self, of: str, as_: Literal["alive", "failed", "left"], max: Duration
     ) -> CheckSpec:

@@ -30,8 +30,9 @@ class ClusterOptions(TypedDict, total=False):
     encrypt: bool
     start: Literal["empty", "converged"]
     servers: int | str | Sequence[str]
+    version: str
+    clients: int | Sequence[str]
     config: str | os.PathLike[str]
-    clients: int
 
 
 def cluster_section(options: ClusterOptions) -> dict[str, object]:

@@ -179,16 +179,21 @@ class StepMethods(Generic[T]):
 
     def disk(
         self, target: Targets, *, crash: Literal["keep", "lose", "tear"] = "keep",
-        full: bool = False, slow: Duration = "0s", **options: Unpack[StepOptions]
+        full: bool = False, slow: Duration = "0s", frozen: bool = False,
+        duration: Duration | None = None, every: Duration | None = None, times: int | None = None,
+        **options: Unpack[StepOptions]
     ) -> T:
-        """Injects disk faults into servers until a `heal`. A later step replaces an earlier one.
+        """Injects disk faults into servers. A later step replaces an earlier one.
 
-        `crash` is what a crash does to the latest write: `keep`, `lose` (a power cut loses
-        everything that was not synced) or `tear` (half of it is written). With `full=True`, writes
-        fail and the server stops. `slow` adds that much time to every write.
+        `slow` adds that much time to every write. With `frozen=True` no write completes, and with
+        `full=True` writes fail. `crash` is what a crash does to the latest write: `keep`, `lose` (a
+        power cut loses everything that was not synced) or `tear` (half of it is written). The fault
+        ends after `duration`, or on `heal`, and a waiting write then completes. `every` and `times`
+        make it recur.
         """
         return self._step(StepSpec("disk", {
-            "target": target, "crash": crash, "full": full, "slow": timed(slow)
+            "target": target, "crash": crash, "full": full, "slow": timed(slow), "frozen": frozen,
+            "for": timed(duration), "every": timed(every), "times": times
         }, options))
 
     def partition(
@@ -349,14 +354,15 @@ class StepMethods(Generic[T]):
         }, options))
 
     def write(
-        self, rate: int = 10, *, duration: Duration = "30s", clients: int = 5, from_: Targets = (),
-        **options: Unpack[StepOptions]
+        self, rate: int = 10, *, duration: Duration = "30s", clients: int | None = None,
+        from_: Targets = (), **options: Unpack[StepOptions]
     ) -> T:
-        """Runs `clients` that write and read ACL tokens, while the following steps run.
+        """Runs clients that write and read ACL tokens, while the following steps run.
 
         Together they send `rate` requests per second for a `duration`, to any node, even a dead
-        one. With `from_`, such as a zone, they use only the agents there, which must reach a
-        leader.
+        one. They keep that rate while requests hang, unless `clients` limits the number of
+        concurrent requests. With `from_`, such as a zone, they use only the agents there, which
+        must reach a leader.
         """
         return self._step(StepSpec("write", {
             "rate": rate, "for": timed(duration), "clients": clients, "from": from_

@@ -1,0 +1,47 @@
+"""The Nomad clients of a simulated scenario."""
+
+from __future__ import annotations
+
+from swimnomad.base.names import Address
+from swimnomad.nomad.state.tables import Table
+from swimnomad.protocol.raft.effects import Event
+from swimnomad.protocol.raft.events import ProposalDone
+from swimnomad.scenario.runtime.nomad_clients import NomadClients
+from swimnomad.sim.cluster import SimCluster
+from swimnomad.sim.host import Host
+from swimnomad.sim.nomad_clients import start_client
+from swimnomad.sim.servers.transport import RPC_PORT
+
+
+class ClientNodes:
+    """Starts clients, and reports every change of their status that a leader commits."""
+
+    def __init__(self, cluster: SimCluster, clients: NomadClients) -> None:
+        self._cluster = cluster
+        self._clients = clients
+        self._index = 0
+        self.hosts: dict[str, Host] = {}
+        if clients.lives and cluster.servers is not None:
+            cluster.servers.observers.append(self._on_raft)
+
+    def has_leader(self) -> bool:
+        """Return whether a leader is ready to register clients."""
+        servers = map(self._cluster.server, self._cluster.specs)
+        return any(server and server.is_ready for server in servers)
+
+    def start(self, name: str) -> None:
+        """Boot a client, which is configured with the current addresses of all servers."""
+        cluster, world = self._cluster, self._cluster.world
+        if name not in self.hosts:
+            self.hosts[name] = world.make_host(name, is_observed=False)
+        self.hosts[name].faults.clear_faults()
+        servers = [Address(cluster.host(one).address.host, RPC_PORT) for one in cluster.specs]
+        start_client(world, self.hosts[name], servers)
+
+    def _on_raft(self, now: float, node: str, event: Event) -> None:
+        server = self._cluster.server(node)
+        if not isinstance(event, ProposalDone) or server is None:
+            return
+        if (index := server.state.index_of(Table.NODES)) > self._index:
+            self._index = index
+            self._clients.saw(now, {one.name: one.status for one in server.state.nodes()})

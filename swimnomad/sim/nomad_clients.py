@@ -1,0 +1,134 @@
+"""Nomad's client nodes in the simulator. They do not gossip, but send heartbeats to the servers.
+
+Each runs the state machine of a live client, over simulated TCP. There are no jobs, so its blocking
+query for allocations is never sent. Clients are not part of the journal; the writes that they cause
+are.
+"""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+from functools import partial
+
+from swimnomad.base.names import Address
+from swimnomad.nomad.api.nodes import NodeUpdate
+from swimnomad.nomad.client import node as client
+from swimnomad.nomad.client.node import ANSWER_TIMES, CallServers, NodeCall
+from swimnomad.nomad.client.node_map import NodeFacts, NodeIdentity, make_node
+from swimnomad.nomad.client.server_list import ServerList
+from swimnomad.nomad.interfaces.failures import NO_LEADER
+from swimnomad.nomad.interfaces.identifiers import uuid_of
+from swimnomad.nomad.routing.region_leader import HOLD_TIME, PAUSE_MAX
+from swimnomad.protocol.raft.inputs import Failure
+from swimnomad.protocol.swim.effects import Effect
+from swimnomad.sim.host import Host
+from swimnomad.sim.servers.process_loop import ProcessLoop
+from swimnomad.sim.servers.transport import Failed, RequestPort
+from swimnomad.sim.world import World
+
+
+class _NoGossip:
+    """The gossip core of a process that has none."""
+
+    def handle(self, incoming: object, now: float) -> list[Effect]:
+        return []
+
+
+def start_client(world: World, host: Host, servers: Sequence[Address]) -> None:
+    """Boot a client on its host. It has the same node ID after every restart."""
+    ids = random.Random(f"{world.seed}/{host.name}/id")
+    identity = NodeIdentity(
+        id=uuid_of(ids), secret_id=uuid_of(ids), name=host.name, datacenter="dc1", http=host.address
+    )
+    rng = random.Random(f"{world.seed}/{host.name}/{host.boots}")
+    host.boot(_NoGossip())
+    node = client.ClientNode(make_node(identity, NodeFacts()), host.region, rng)
+    _Process(world, host, node, ServerList(servers, rng), rng).feed(client.Started())
+
+
+@dataclass(eq=False)
+class _Call:
+    """A request in progress, which may be sent to several servers in turn."""
+
+    effect: CallServers
+    held_until: float
+    unreached: set[Address] = field(default_factory=set)
+    is_over: bool = False
+
+
+class _Process:
+    """Executes the effects of one client. It picks servers as `nomad/client/rpc.py` does."""
+
+    def __init__(
+        self,
+        world: World,
+        host: Host,
+        node: client.ClientNode,
+        servers: ServerList,
+        rng: random.Random,
+    ) -> None:
+        self._node = node
+        self._servers = servers
+        self._rng = rng
+        self._loop = ProcessLoop(host, world.schedule, self._close)
+        self._port = RequestPort(host, self._loop, world.network, world.streams, lambda *_: None)
+
+    def _close(self) -> None:
+        self._port.close()
+
+    def feed(self, incoming: client.NodeInput) -> None:
+        """Pass an input to the state machine, and execute its effects."""
+        loop = self._loop
+        for effect in self._node.handle(incoming, loop.now):
+            match effect:
+                case CallServers(kind) if kind is not NodeCall.POLL:
+                    call = _Call(effect, loop.now + HOLD_TIME)
+                    loop.set_timer(call, loop.now + ANSWER_TIMES[kind], partial(self._expire, call))
+                    self._send(call)
+                case client.SetTimer(kind, at):
+                    loop.set_timer(kind, at, partial(self.feed, client.TimerFired(kind)))
+                case client.CancelTimer(kind):
+                    loop.cancel_timer(kind)
+                case client.UseServers(servers):
+                    self._servers.replace(servers)
+                case _:
+                    pass
+
+    def _send(self, call: _Call) -> None:
+        left = [one for one in self._servers.in_order if one not in call.unreached]
+        if not left:
+            self._end(call, client.CallFailed(call.effect.call, "no servers"))
+        elif not call.is_over:
+            report = partial(self._on_reply, call, left[0])
+            self._port.ask_alone(left[0], call.effect.request, report)
+
+    def _on_reply(self, call: _Call, server: Address, reply: object) -> None:
+        kind, loop = call.effect.call, self._loop
+        if call.is_over:
+            return
+        if isinstance(reply, NodeUpdate):
+            is_beat = kind is NodeCall.BEAT
+            self._end(call, client.Beaten(reply) if is_beat else client.Registered(reply))
+            return
+        assert isinstance(reply, Failed)
+        self._servers.note_failure(server)
+        if reply.failure is Failure.UNREACHABLE:
+            call.unreached.add(server)
+            self._send(call)
+        elif NO_LEADER in reply.reason and loop.now < call.held_until:
+            again = partial(self._send, call)
+            loop.set_timer(again, loop.now + self._rng.uniform(0.0, PAUSE_MAX), again)
+        else:
+            self._end(call, client.CallFailed(kind, reply.reason))
+
+    def _expire(self, call: _Call) -> None:
+        self._servers.note_failure(self._servers.in_order[0])
+        self._end(call, client.CallFailed(call.effect.call, "no response"))
+
+    def _end(self, call: _Call, outcome: client.NodeInput) -> None:
+        if not call.is_over:
+            call.is_over = True
+            self._loop.cancel_timer(call)
+            self.feed(outcome)

@@ -12,8 +12,8 @@
 #
 # In the report: another server becomes leader a second or two into the pause. The number of peers
 # that suspect the paused server rises to four, until it resumes and refutes (▲). Close calls shows
-# how much time was left. No write succeeds during the pause: all five clients end up waiting for
-# the paused server.
+# how much time was left. No write succeeds until the election, and requests to the paused server
+# time out.
 #
 # Topic: leaders and writes. Backends: all.
 description: The leader pauses during writes and is replaced; it resumes in time to refute the suspicion.

@@ -36,8 +36,8 @@ STORIES = {
         "#messages": ["ping node-5 #", ", lost", "indirect-ping node-5", "suspects node-5"],
     },
     "leader-frozen": {
-        "#timeline": ["node-1, term 2", "node-5, term 3", "write for 4.55 s"],
-        "#operations": ["No write succeeded for 4.5", "write 129 125 0 4"],
+        "#timeline": ["node-1, term 2", "node-5, term 3", "1.5 s"],
+        "#operations": ["No write succeeded for 1.5", "write 182 161 0 21"],
     },
     "one-lossy-node": {"#timeline": ["node-100 packet loss", "99 quiet nodes are collapsed"]},
     "partition-heal": {

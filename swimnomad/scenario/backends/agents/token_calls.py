@@ -50,11 +50,24 @@ async def ask_for_tokens(
     return await _send(call, request, _tokens_in)
 
 
-async def ask_for_keys(client: httpx.AsyncClient, root: str, request: TokenRequest) -> TokenAnswer:
-    """Like `ask_for_tokens`, with the key-value API at `root`."""
+async def ask_for_keys(
+    client: httpx.AsyncClient, root: str, request: TokenRequest, *, fence: str = ""
+) -> TokenAnswer:
+    """Like `ask_for_tokens`, with the key-value API at `root`.
+
+    With `fence`, a write is a transaction that fails unless that token exists.
+    """
     if request.action in ("create", "rename"):
-        url = f"{root}/tokens/{request.accessor or request.name}"
-        call = partial(client.put, url, content=request.name, timeout=None)
+        key = f"tokens/{request.accessor or request.name}"
+        call = partial(client.put, f"{root}/{key}", content=request.name, timeout=None)
+        agent, _, prefix = root.partition("/v1/kv/")
+        if fence and prefix:
+            value = base64.b64encode(request.name.encode()).decode()
+            operations = [
+                {"KV": {"Verb": "get", "Key": f"{prefix}/tokens/{fence}"}},
+                {"KV": {"Verb": "set", "Key": f"{prefix}/{key}", "Value": value}},
+            ]
+            call = partial(client.put, f"{agent}/v1/txn", json=operations, timeout=None)
     else:
         query = "consistent&recurse" if request.action == "list" else "consistent"
         call = partial(client.get, f"{root}/tokens/{request.accessor}?{query}", timeout=None)

@@ -52,6 +52,8 @@ class AttachedBackend(AgentsBackend):
 
     _prefix = ""
     """The prefix of everything that this run writes."""
+    _fence = ""
+    """The first token that this run has created."""
 
     @property
     def _attached(self) -> AttachedFleet:
@@ -92,4 +94,7 @@ class AttachedBackend(AgentsBackend):
             self._prefix = f"swimnomad-{secrets.token_hex(4)}"
             with self._attached.ledger.edit() as faults:
                 faults.written.add(self._prefix)
-        then(await ask_under(self._nodes[name], self._prefix, request))
+        answer = await ask_under(self._nodes[name], self._prefix, self._fence, request)
+        if request.action == "create":
+            self._fence = self._fence or answer.accessor
+        then(answer)

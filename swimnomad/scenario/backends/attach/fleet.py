@@ -226,6 +226,7 @@ class AttachedFleet(ObservedFleet):
         async with self._turn:
             await attempt(self.refresh())
         faults = self.ledger.read()
+        had_faults = bool(faults.killed or faults.paused or any(faults.links.values()))
         for name, node in self.all_nodes.items():
             if name in faults.paused and node.condition == "paused":
                 await attempt(self.resume(name))
@@ -253,17 +254,17 @@ class AttachedFleet(ObservedFleet):
         with self.ledger.edit() as faults:
             faults.killed, faults.paused = {}, set()
             faults.steps, faults.isolated = {}, []
-        await self._remove_written()
+        await self._remove_written(after_faults=had_faults)
 
     @property
     def remedy(self) -> str:
         """The advice for faults that are left."""
         return f"run `swimnomad cluster heal --attach {shlex.quote(self.target)}`"
 
-    async def _remove_written(self) -> None:
+    async def _remove_written(self, *, after_faults: bool = False) -> None:
         for prefix in sorted(self.ledger.read().written):
             try:
-                await remove_written(self._running(), prefix)
+                await remove_written(self._running(), prefix, after_faults=after_faults)
             except OperationError as error:
                 raise OperationError(f"{error}; {self.remedy}", may_have_happened=True) from None
             with self.ledger.edit() as faults:

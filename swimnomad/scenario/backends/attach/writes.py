@@ -16,7 +16,7 @@ from swimnomad.errors import OperationError
 from swimnomad.scenario.backends.agents.api import AgentApi
 from swimnomad.scenario.backends.agents.program_node import ProgramNode
 from swimnomad.scenario.backends.agents.token_calls import ask_for_keys, ask_for_tokens
-from swimnomad.scenario.runtime.tokens import TokenAnswer, TokenRequest
+from swimnomad.scenario.runtime.tokens import ANSWER_TIME, TokenAnswer, TokenRequest
 
 REMOVE_TIME = 60.0
 """Seconds to keep trying to remove the data, which needs a leader."""
@@ -32,10 +32,16 @@ def _keys_url(node: ProgramNode, prefix: str) -> str:
     )
 
 
-async def ask_under(node: ProgramNode, prefix: str, request: TokenRequest) -> TokenAnswer:
-    """Send a client's request to a node. It sees only what was stored under `prefix`."""
+async def ask_under(
+    node: ProgramNode, prefix: str, fence: str, request: TokenRequest
+) -> TokenAnswer:
+    """Send a client's request to a node. It sees only what was stored under `prefix`.
+
+    A fault can delay a write until the prefix has been removed. Consul then rejects it, because
+    the token `fence` no longer exists.
+    """
     if url := _keys_url(node, prefix):
-        return await ask_for_keys(node.client, url, request)
+        return await ask_for_keys(node.client, url, request, fence=fence)
     named = replace(request, name=f"{prefix}-{request.name}")
     answer = await ask_for_tokens(node.client, _root(node), named, policy=prefix)
     ours = (name for name in answer.names if name.startswith(prefix))
@@ -57,8 +63,16 @@ async def why_unwritable(node: ProgramNode) -> str:
     return ""
 
 
-async def remove_written(nodes: Sequence[ProgramNode], prefix: str) -> None:
+async def remove_written(nodes: Sequence[ProgramNode], prefix: str, *, after_faults: bool) -> None:
     """Remove everything under a prefix, trying each node in turn, or raise `OperationError`."""
+    await _remove(nodes, prefix)
+    if after_faults and not _keys_url(nodes[0], prefix):
+        # ACL tokens have no fence, and a server may still hold a write.
+        await trio.sleep(ANSWER_TIME)
+        await _remove(nodes, prefix)
+
+
+async def _remove(nodes: Sequence[ProgramNode], prefix: str) -> None:
     why = "no node is running"
     with trio.move_on_after(REMOVE_TIME):
         for node in itertools.cycle(nodes):

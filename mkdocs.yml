@@ -41,6 +41,7 @@ nav:
       - how-to/lab.md
       - how-to/python.md
       - how-to/embed.md
+      - how-to/app.md
       - how-to/own-program.md
       - how-to/testing.md
       - how-to/agents.md

@@ -12,6 +12,7 @@ BENCHMARKS = (
     "http",
     "pool",
     "embedded",
+    "app",
     "sim",
     "rpc",
     "raft",

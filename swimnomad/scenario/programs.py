@@ -47,6 +47,8 @@ def check_commands_allowed(scenario: Scenario, remedy: str) -> None:
         for program in programs_of(scenario)
         for line in program.commands
     ]
+    if app := scenario.cluster.app:
+        commands.append(f"the Python function {app}  (in {scenario.cluster.app_dir or '.'})")
     if commands:
         lines = "".join(f"\n    {printable(line)}" for line in dict.fromkeys(commands))
         raise UsageError(

@@ -20,6 +20,7 @@ from swimnomad.scenario.checker import COSTLY_POLL, EPSILON, Checker
 from swimnomad.scenario.results.executed import ExecutedStep
 from swimnomad.scenario.results.summary import Summary
 from swimnomad.scenario.runtime.agenda import Agenda
+from swimnomad.scenario.runtime.app_failures import APP_PASSED, app_check
 from swimnomad.scenario.runtime.availability import with_availability
 from swimnomad.scenario.runtime.backend import Backend, IdleSkipping, ability
 from swimnomad.scenario.runtime.facts import Facts
@@ -131,8 +132,10 @@ class Runner:
                 if scenario.waits_for_convergence and not has_faults:
                     await self._wait_for_convergence()
             except StepFailed:  # Already recorded as a failure. The checks are still decided.
-                await self._wait_for_checks()
-            await self._checker.finish(self._calm_since)
+                with suppress(StepFailed):
+                    await self._wait_for_checks()
+            if self._is_endless or not self._facts.app_errors:
+                await self._checker.finish(self._calm_since)
             return await self._with_summary(await self._result(), is_over=True)
         finally:
             await backend.close()
@@ -236,7 +239,11 @@ class Runner:
 
     async def preview(self) -> Result:
         """Return the result as if the run ended now. The run can continue afterwards."""
-        checks = (*self._failures, *await self._checker.preview(self._calm_since))
+        checks = (
+            *self._app_checks(),
+            *self._failures,
+            *await self._checker.preview(self._calm_since),
+        )
         passed = all(check.passed for check in checks)
         result = msgspec.structs.replace(await self._result(), checks=checks, passed=passed)
         return await self._with_summary(result, is_over=False)
@@ -417,6 +424,12 @@ class Runner:
         while self._backend.now < time - EPSILON:
             await self._poll(time)
 
+    async def wait_for_app_error(self, limit: float) -> None:
+        """Like `wait_until`, but stop early if the application fails."""
+        known = len(self._facts.app_errors)
+        while self._backend.now < limit - EPSILON and len(self._facts.app_errors) == known:
+            await self._poll(limit)
+
     async def _pause(self, seconds: float, limit: float = math.inf) -> None:
         """Wait before a condition is evaluated again. It cannot change while time is skipped."""
         if self._is_idle():
@@ -428,6 +441,8 @@ class Runner:
         return self._idle is not None and self._idle.is_skipping
 
     async def _poll(self, limit: float) -> None:
+        if self._facts.app_errors and not self._is_endless:
+            raise StepFailed
         backend = self._backend
         due = self._checker.next_deadline(), max(self._agenda.next_time, backend.now)
         if self._is_idle():
@@ -493,6 +508,12 @@ class Runner:
         while self._checker.undecided():
             await self._pause(POLL)
 
+    def _app_checks(self) -> list[CheckResult]:
+        """Return the check that every run with an application has. Its first error decides it."""
+        for error in self._facts.app_errors:
+            return [app_check(error, self._seed)]
+        return [APP_PASSED] if self._scenario.cluster.app else []
+
     def _fail_step(self, label: str, expected: str, measured: str) -> NoReturn:
         self._note_failure(label, expected, measured)
         raise StepFailed
@@ -518,7 +539,7 @@ class Runner:
 
     def _figures(self) -> Result:
         """Return the partial result, computed from the facts so far."""
-        checks = [*self._failures, *self._checker.results()]
+        checks = [*self._app_checks(), *self._failures, *self._checker.results()]
         facts, since = self._facts, self._converged_since()
         calls = facts.close_calls
         result = Result(
@@ -544,6 +565,7 @@ class Runner:
             skipped=skipped_time(self._idle) if self._scenario.skip_idle else None,
             flap_episodes=facts.flaps.episodes,
             warnings=dict(facts.warnings.counts.most_common()),
+            app_errors=tuple(facts.app_errors),
         )
         return with_availability(result, self._scenario, facts, self._backend.now)
 

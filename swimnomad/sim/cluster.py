@@ -15,6 +15,7 @@ from swimnomad.journal.recipe import NODE_ID_BITS
 from swimnomad.nomad.config.agent import AgentConfig
 from swimnomad.nomad.config.blocks import GossipConfig, ServerConfig
 from swimnomad.nomad.gossip.core import NomadCore
+from swimnomad.protocol.serf.config import SerfConfig
 from swimnomad.protocol.serf.events import Member
 from swimnomad.protocol.serf.inputs import ForceLeave
 from swimnomad.protocol.serf.node import SerfNode
@@ -49,7 +50,8 @@ class NodeSpec(Value, frozen=True):
     `expect` is the Raft `bootstrap_expect` value, or 0 for a server that joins a region with a
     leader. When it boots a Raft server, the cluster fills in the host address, the stored node ID
     and the Raft protocol version. `raft` replaces the cluster's Raft settings, a client runs no
-    Raft at all, and `advertise` is an IP address to announce in place of the host's.
+    Raft at all, and `advertise` is an IP address to announce in place of the host's. `serf` and
+    `keys` configure an application's plain Serf member, which runs in place of a Nomad server.
     """
 
     name: str
@@ -63,11 +65,13 @@ class NodeSpec(Value, frozen=True):
     raft: RaftSettings | None = None
     is_client: bool = False
     advertise: str = ""
+    serf: SerfConfig | None = None
+    keys: tuple[bytes, ...] = ()
 
     @property
     def member_name(self) -> str:
         """The node's name in member lists."""
-        return f"{self.name}.{self.region}"
+        return self.serf.swim.name if self.serf else f"{self.name}.{self.region}"
 
 
 def node_names(sizes: Mapping[str, int]) -> dict[str, str]:
@@ -207,6 +211,12 @@ class SimCluster:
         host.kill()
         del self._cores[name]
 
+    def pause(self, name: str) -> None:
+        self.host(name).pause()
+
+    def resume(self, name: str) -> None:
+        self.host(name).resume()
+
     def leave(self, name: str, done: Callable[[], None]) -> None:
         """Make a node leave the gossip pool and Raft; it keeps running until `stop`.
 
@@ -272,6 +282,8 @@ class SimCluster:
 
         `then` receives the outcome. It may be called synchronously, so it must only schedule work.
         """
+        if name not in self._cores:
+            raise UsageError(f"{name} has no running member")
         self._operation = operation = self._operation + 1
         self._waiting[operation] = then
         self.host(name).give(make(operation))

@@ -112,6 +112,7 @@ class Host:
         "_timers",
         "address",
         "boots",
+        "clock_changed",
         "companions",
         "core",
         "faults",
@@ -150,6 +151,8 @@ class Host:
         self.streams: dict[Stream, StreamEnd] = {}
         self.companions: list[Companion] = []
         """Components that run alongside the core for the lifetime of the process."""
+        self.clock_changed: Callable[[], None] | None = None
+        """Reschedules the timers of an application, which may run without a core."""
         self.traffic = Traffic()
         self._schedule = schedule
         self._network = network
@@ -562,6 +565,8 @@ class Host:
             self._timers.set(setting, clock.world(setting.at))
         for companion in self.companions:
             companion.reschedule_timers()
+        if self.clock_changed is not None:
+            self.clock_changed()
 
     def _own_clock(self) -> Clock:
         """Return the clock in order to change it."""

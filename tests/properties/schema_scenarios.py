@@ -5,9 +5,11 @@ A file grows one key, step or check at a time, and each is kept only if the load
 
 from __future__ import annotations
 
+import asyncio
 import json
 import random
 
+import swimnomad
 from swimnomad.errors import ConfigError
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.files.schema import scenario_schema
@@ -29,6 +31,7 @@ VALUES = {
     "null": [None],
 }
 VALUES_BY_KEY = {"nodes": [1, 2, 3, 3, 3, 4, 5, 5], "mtu": [600, 1400], "id": ["a", "b"]}
+VALUES_BY_KEY |= {"app": [f"{__name__}:chatty_app"], "app-loop": ["asyncio"]}
 
 
 def sample(schema, rng, key=""):
@@ -70,6 +73,13 @@ def is_accepted(document):
     return True
 
 
+async def chatty_app(name):
+    async with swimnomad.join(["node-1", "a-1"], wait=False) as member:
+        while True:
+            await asyncio.sleep(2)
+            await member.broadcast(member.owners(name)[0].name)
+
+
 def random_scenario(seed):
     """Return the contents of a scenario file that the simulator accepts."""
     rng, top = random.Random(seed), SCHEMA["properties"]
@@ -91,7 +101,7 @@ def random_scenario(seed):
 
     cluster, network = (top[name]["anyOf"][0]["properties"] for name in ("cluster", "network"))
     # Most features depend on the product or on Raft, so these appear more often than other keys.
-    common = [key for key in ("product", "raft") if rng.random() < 0.6]
+    common = [key for key in ("product", "raft") if rng.random() < 0.6] or ["app"]
     add_keys("cluster", cluster, [*common, *rng.sample(list(cluster), 3), "nodes"])
     add_keys("network", network, rng.sample(list(network), rng.choice([0, 0, 1, 2])))
     for _ in range(rng.randint(1, 4)):

@@ -9,6 +9,7 @@ import json
 import os
 import pickle
 import re
+import sys
 from contextlib import suppress
 from pathlib import Path
 
@@ -30,6 +31,7 @@ UNTIMED = {"wall_seconds": 0}
 @pytest.fixture
 def swimnomad(capsys, monkeypatch, tmp_path):
     monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr(sys, "path", list(sys.path))  # Importing an app extends it.
     return CommandLine(capsys, monkeypatch)
 
 
@@ -37,9 +39,11 @@ def swimnomad(capsys, monkeypatch, tmp_path):
 def test_commands_read_each_others_output(swimnomad, seed):
     document = random_scenario(seed)
     Path("case.yaml").write_text(json.dumps(document))
-    outcome = swimnomad("run", "case.yaml", "--report", "out", "--logs", "logs", "--json", "-")
+    outcome = swimnomad(
+        "run", "case.yaml", "--allow-commands", "--report", "out", "--logs", "logs", "--json", "-"
+    )
     assert outcome.status in (0, 1), (document, outcome.err)
-    result = run_file("case.yaml")
+    result = run_file("case.yaml", allow_commands=True)
     assert outcome.json() | UNTIMED == json.loads(msgspec.json.encode(result)) | UNTIMED
     check_plain_data(result)
     check_summary(result)
@@ -102,6 +106,6 @@ def check_saved_simulation(document):
         with suppress(ExpectationFailed):
             sim.run("3s")
     sim.save("simulation.yaml")
-    live, saved = sim.result(), run_file("simulation.yaml")
+    live, saved = sim.result(), run_file("simulation.yaml", allow_commands=True)
     for field in ("cluster_seconds", "detection", "flap_episodes", "messages", "bytes", "passed"):
         assert getattr(saved, field) == getattr(live, field), field

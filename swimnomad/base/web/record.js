@@ -188,6 +188,9 @@ const KINDS = {
       contents: (contents ?? []).map(visible),
     });
   },
+  log(run, at, [node, level, words]) {
+    run.log.push({ at, node, level: visible(level), text: visible(words) });
+  },
   error(run, at, [node, words]) {
     run.errors.push({ at, node, text: visible(words) });
   },
@@ -242,6 +245,7 @@ export const newRun = (head) => ({
   operations: [],
   sent: [],
   messages: [],
+  log: [],
   errors: [],
   result: null,
   isCutOff: true,

@@ -16,6 +16,7 @@ import click
 from swimnomad.cli.common.failures import OPERATION_FAILED, Unwritten
 from swimnomad.cli.common.options import option
 from swimnomad.cli.simulate.engine_options import engine_options, opened_engine
+from swimnomad.cli.simulate.program_options import ProgramChoice, allow_commands_option
 from swimnomad.cli.simulate.run import check_parent
 from swimnomad.cli.simulate.scenario_file import ScenarioFile, ScenarioType
 
@@ -46,6 +47,7 @@ RUNS_MAX = 1_000_000
     metavar="S",
     help="Random seed.",
 )
+@allow_commands_option
 @engine_options
 @option(
     "--out",
@@ -64,6 +66,7 @@ def command(
     file: ScenarioFile,
     runs: int,
     seed: int,
+    allow_commands: bool,
     jobs: int | None,
     cluster: str | None,
     out: Path | None,
@@ -76,6 +79,8 @@ def command(
     invariant is shrunk and saved as a scenario that `run` reproduces. A second violated invariant
     is saved as FILE-2, and so on.
 
+    With cluster.app, it searches for exceptions in your application instead.
+
     Ctrl-C stops the search and saves the violations found so far.
 
     Exit status: 0 if no violation was found, 1 after a violation or an interruption, 2 for invalid
@@ -84,11 +89,10 @@ def command(
     import msgspec
 
     from swimnomad.base.inputs import check_outputs, files_read
-    from swimnomad.scenario.files.loader import load_scenario
     from swimnomad.tools.explore.search import search
 
     with files_read(file.path) as inputs:
-        scenario = load_scenario(file.path, "sim")
+        scenario = ProgramChoice(allow_commands=allow_commands).load(file.path, "sim")
     if compat is not None:
         nodes = msgspec.structs.replace(scenario.cluster, compat=compat)
         scenario = msgspec.structs.replace(scenario, cluster=nodes)
@@ -119,7 +123,7 @@ def command(
         for line in _lines(target, found):
             click.echo(line)
         with unwritten.deferred(target):
-            _write(target, found, _command_of(file, runs, seed, compat))
+            _write(target, found, _command_of(file, runs, seed, compat) + _permission(found.shrunk))
     unwritten.raise_any()
     return OPERATION_FAILED
 
@@ -132,7 +136,11 @@ def _command_of(file: ScenarioFile, runs: int, seed: int, compat: str | None) ->
 def _run_command(file: Path, shrunk: Shrunk) -> str:
     """Return the command that reproduces a violation."""
     words = ["swimnomad", "run", str(file), "--on", "sim", "--seed", str(shrunk.seed)]
-    return shlex.join(words)
+    return shlex.join(words) + _permission(shrunk)
+
+
+def _permission(shrunk: Shrunk) -> str:
+    return " --allow-commands" if shrunk.scenario.cluster.app else ""
 
 
 def _write(file: Path, found: Found, search_command: str) -> None:
@@ -141,8 +149,9 @@ def _write(file: Path, found: Found, search_command: str) -> None:
     from swimnomad.scenario.files.writing import to_yaml
 
     shrunk = found.shrunk
+    verb = "Raises" if shrunk.scenario.cluster.app else "Violates the invariant"
     comment = (
-        f"Violates the invariant `{found.invariant}`. Found by\n  {search_command}\n"
+        f"{verb} `{found.invariant}`. Found by\n  {search_command}\n"
         f"in run {found.runs[0]}. To reproduce it, run\n  {_run_command(file, shrunk)}\n\n"
         f"{_folded(shrunk.failure.text)}"
     )
@@ -158,10 +167,15 @@ def _folded(text: str) -> str:
 
 
 def _lines(file: Path, found: Found) -> Iterator[str]:
-    shrunk = found.shrunk
-    yield f"{found.invariant}: violated in {len(found.runs)} runs, first in run {found.runs[0]}"
+    from swimnomad.scenario.files.writing import step_text
+    from swimnomad.scenario.spec.prose import plural
+
+    shrunk, steps = found.shrunk, found.shrunk.scenario.steps
+    verb, runs = "raised" if shrunk.scenario.cluster.app else "violated", len(found.runs)
+    yield f"{found.invariant}: {verb} in {plural(runs, 'run')}, first in run {found.runs[0]}"
     yield f"  {shrunk.failure.text}"
-    yield f"  shrunk to {len(shrunk.scenario.steps)} steps in {shrunk.runs} runs, saved as {file}"
+    yield f"  shrunk to {plural(len(steps), 'step')} in {shrunk.runs} runs, saved as {file}"
+    yield from (f"    - {step_text(step)}" for step in steps)
     yield f"  repeat: {_run_command(file, shrunk)}"
 
 

@@ -15,6 +15,7 @@ from swimnomad.cli.common.attaching import (
     refuse_with_attach,
 )
 from swimnomad.cli.common.options import option
+from swimnomad.cli.simulate.program_options import ProgramChoice, allow_commands_option
 from swimnomad.cli.simulate.run import SEED_MAX
 from swimnomad.cli.simulate.scenario_file import ScenarioFile, ScenarioType
 
@@ -46,7 +47,8 @@ PROFILES = ("lan", "wan", "local", "nomad", "paper")
     show_default=True,
     help="Backend: the simulator, or real agents on this machine.",
 )
-@attach_options("program", "allow_commands", "key_file", "keep_faults")
+@attach_options("program", "key_file", "keep_faults", shared=("allow_commands",))
+@allow_commands_option
 @option(
     "--seed",
     type=click.IntRange(0, SEED_MAX),
@@ -83,6 +85,7 @@ def command(
     nodes: int | None,
     backend: str,
     attach: AttachOptions | None,
+    allow_commands: bool,
     seed: int,
     product: str | None,
     profile: str | None,
@@ -125,7 +128,9 @@ def command(
         scenario = (
             _attached_scenario(file, found)
             if found
-            else _scenario(file, nodes, product, profile, backend)
+            else ProgramChoice(allow_commands=allow_commands).apply(
+                _scenario(file, nodes, product, profile, backend)
+            )
         )
         if not capabilities(backend).is_simulated:
             require_unix("the lab on real agents")

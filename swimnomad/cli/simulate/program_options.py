@@ -24,6 +24,12 @@ binary_option = option(
     help="Executable of the product on hosts. [default: found on PATH]",
 )
 
+allow_commands_option = option(
+    "--allow-commands",
+    is_flag=True,
+    help="Run the app or commands that the scenario or program file names, with your permissions.",
+)
+
 
 def program_options(command: Command) -> Command:
     """Add `--program`, `--binary` and `--allow-commands` to a command."""
@@ -34,12 +40,7 @@ def program_options(command: Command) -> Command:
         help="Program that the nodes run on hosts or with --attach: a product such as consul,"
         " nomad, serf or alertmanager, or a YAML file that describes your own.",
     )
-    allow = option(
-        "--allow-commands",
-        is_flag=True,
-        help="Run the commands that the scenario or program file names, with your permissions.",
-    )
-    return program(binary_option(allow(command)))
+    return program(binary_option(allow_commands_option(command)))
 
 
 @dataclass(frozen=True)

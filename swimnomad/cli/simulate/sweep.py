@@ -15,6 +15,7 @@ from swimnomad.cli.common.failures import OPERATION_FAILED, make_directory
 from swimnomad.cli.common.options import option, option_reader
 from swimnomad.cli.simulate.engine_options import engine_options, opened_engine
 from swimnomad.cli.simulate.kept_runs import cache_option, open_store
+from swimnomad.cli.simulate.program_options import allow_commands_option
 from swimnomad.cli.simulate.report_directory import INDEX, clear_report
 from swimnomad.cli.simulate.run import output_option, seeds_option, simulator_option
 from swimnomad.cli.simulate.scenario_file import ScenarioFile, ScenarioType
@@ -54,6 +55,7 @@ def _settings(texts: tuple[str, ...]) -> tuple[Setting, ...]:
 @seeds_option(default=SEEDS, show_default=True)
 @simulator_option
 @option("--skip-idle", is_flag=True, help="Skip the time in which nothing can change (sim only).")
+@allow_commands_option
 @engine_options
 @output_option(
     "--json", "json_path", help="Write the table to FILE as JSON; use - for standard output."
@@ -80,6 +82,7 @@ def command(
     seeds: range,
     on: str,
     skip_idle: bool,
+    allow_commands: bool,
     jobs: int | None,
     cluster: str | None,
     json_path: Path | None,
@@ -111,7 +114,7 @@ def command(
     with files_read(file.path) as inputs:
         grid, which = choose_grid(file.path, settings, on, skip_idle=skip_idle)
         store = open_store(cache_dir, "sweep")
-        sweep = Sweep(grid, seeds, store)
+        sweep = Sweep(grid, seeds, store, "" if allow_commands else "add --allow-commands")
     check_outputs(inputs, {"--json": json_path, "--csv": csv_path, "--parquet": parquet_path})
     if which:
         click.echo(which, err=True)
@@ -123,13 +126,14 @@ def command(
     is_complete = False
     try:
         with opened_engine(jobs, cluster) as engine:
-            is_complete = _run(sweep, engine, store, confirm=not yes)
+            is_complete = _run(sweep, engine, sweep.store, confirm=not yes)
     finally:  # Write even if a run crashed: the other results are still useful.
         files.write(sweep.outcomes)
     if report is not None:
         words = ["swimnomad", "sweep", file.word, "--seeds", f"{seeds[0]}..{seeds[-1]}"]
         words += ["--on", on] if on != "auto" else []
         words += ["--skip-idle"] if skip_idle else []
+        words += ["--allow-commands"] if allow_commands else []
         _report(sweep, report, jobs, words, is_complete=is_complete, open_browser=open_browser)
     return 0 if is_complete else OPERATION_FAILED
 

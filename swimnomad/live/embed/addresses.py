@@ -13,21 +13,13 @@ from swimnomad.base.names import Address
 from swimnomad.errors import UsageError
 from swimnomad.live.embed.options import SERF_PORT
 from swimnomad.live.gossip.bind import BoundSockets, bind_pair, family_of
-from swimnomad.nomad.gossip.joining import find_targets
 from swimnomad.protocol.swim.inputs import JoinTarget
 
 
-async def resolve_seeds(seeds: Sequence[str]) -> tuple[list[JoinTarget], list[str]]:
-    """Return the addresses of the seeds, and an error message for each that does not resolve."""
-
-    async def resolve(host: str, port: int) -> list[str]:
-        found = await trio.socket.getaddrinfo(host, port, type=socket.SOCK_STREAM)
-        hosts = dict.fromkeys(str(entry[4][0]) for entry in found)
-        return sorted(hosts, key=lambda host: ":" in host)  # IPv4 first, as in Go
-
-    found = await find_targets(seeds, SERF_PORT, resolve)
-    targets = [one for one in found if isinstance(one, JoinTarget)]
-    return targets, [one for one in found if isinstance(one, str)]
+async def resolve_host(host: str, port: int) -> list[str]:
+    """Return the IP addresses of a host name, IPv4 first as in Go."""
+    found = await trio.socket.getaddrinfo(host, port, type=socket.SOCK_STREAM)
+    return sorted(dict.fromkeys(str(entry[4][0]) for entry in found), key=lambda host: ":" in host)
 
 
 def local_host(targets: Sequence[JoinTarget]) -> str | None:

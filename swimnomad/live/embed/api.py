@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import hashlib
 import secrets
 import socket
 from collections.abc import AsyncIterator, Iterator, Mapping, Sequence
@@ -31,7 +32,8 @@ from swimnomad.live.embed.records import (
     pool_member,
 )
 from swimnomad.live.embed.session import MemberSession
-from swimnomad.live.embed.thread import result_of
+from swimnomad.live.embed.socket_session import SocketSession
+from swimnomad.live.embed.thread import result_of, simulated
 from swimnomad.nomad.config.gossip_keys import encode_key
 from swimnomad.protocol.serf.inputs import KeyAction
 
@@ -53,6 +55,8 @@ def join(
 ) -> PendingMember:
     """Run a real Serf member during a `with` or `async with` block, and leave gracefully after it.
 
+    In the `app` of a `Simulation`, the member is simulated, and the node names are host names.
+
     Args:
         seeds: Members to join, as `HOST` or `HOST:PORT`. With none, a new pool is started.
         name: A name that is unique in the pool. The default is the host name and a random suffix.
@@ -71,9 +75,14 @@ def join(
     Raises:
         UsageError: If an argument is invalid.
     """
-    name = f"{socket.gethostname()}-{secrets.token_hex(3)}" if name is None else name
+    if name is None:
+        process = simulated.process
+        name = (
+            process.default_name() if process else f"{socket.gethostname()}-{secrets.token_hex(3)}"
+        )
     options = MemberOptions(
         config=serf_config(name, tags or {}, label, profile, settings or {}),
+        keys=tuple(map(checked_key, [keys] if isinstance(keys, str | bytes) else keys)),
         seeds=checked_seeds(seeds),
         bind=checked_address("bind", bind, SERF_PORT),
         advertise=checked_address("advertise", advertise, 0),
@@ -85,19 +94,20 @@ def join(
     public = options.advertise or (None if options.seeds else options.bind)
     if public is not None and is_wildcard(public):
         raise UsageError(f"other members cannot reach {public.host}; pass advertise=IP")
-    listed = [keys] if isinstance(keys, str | bytes) else keys
-    return PendingMember(options, tuple(map(checked_key, listed)))
+    return PendingMember(options)
 
 
 class PendingMember:
     """The result of `join`. `async with` gives an `AsyncMember`, and `with` a `BlockingMember`."""
 
-    def __init__(self, options: MemberOptions, keys: tuple[bytes, ...]) -> None:
-        self._options, self._keys = options, keys
+    def __init__(self, options: MemberOptions) -> None:
+        self._options = options
         self._session: MemberSession | None = None
 
     def start(self) -> BlockingMember:
         """Join without a `with` block. The member runs until `leave` or the program's exit."""
+        if simulated.process is not None:
+            raise UsageError("blocking code is not simulated; use `async with swimnomad.join()`")
         session = self._begin()
         try:
             session.ready.result()
@@ -122,14 +132,18 @@ class PendingMember:
             raise
         return AsyncMember(session)
 
-    async def __aexit__(self, *_: object) -> None:
+    async def __aexit__(self, _kind: object = None, error: object = None, *_: object) -> None:
         assert self._session is not None
-        await result_of(self._session.leave(), shield=True)
+        left = self._session.leave()
+        # A simulation could end during the leave, and would then never see the error.
+        if not (simulated.process and isinstance(error, Exception)):
+            await result_of(left, shield=True)
 
     def _begin(self) -> MemberSession:
         if self._session is not None:
             raise UsageError("the result of join() can be used only once; call join() again")
-        self._session = MemberSession(self._options, self._keys)
+        start = simulated.process.join if simulated.process else SocketSession
+        self._session = start(self._options)
         return self._session
 
 
@@ -184,6 +198,33 @@ class LocalMember:
             for one in sorted(records, key=lambda one: one.name)
             if status in (None, one.status.text) and wanted.items() <= one.tags.items()
         ]
+
+    def owners(
+        self, key: str | bytes, count: int = 1, *, tags: Mapping[str, str] | None = None
+    ) -> list[PoolMember]:
+        """Return the live members that own a key, by rendezvous hashing, the primary owner first.
+
+        Members are ranked by `SHA-256(SHA-256(key) + name)`, highest first, with text in UTF-8.
+        This is the same in every process and release. When a member joins or goes, only its own
+        keys move. Members whose lists differ, as during a partition, get different owners.
+
+        Args:
+            key: The key.
+            count: The number of owners. Fewer are returned if there are fewer members.
+            tags: Tag values that an owner must have.
+        """
+        count = checked_count("count", count)
+        data = _utf8(key) if isinstance(key, str) else checked("key", key, bytes)
+        prefix = hashlib.sha256(data).digest()
+        members = self.members(tags=tags)
+        members.sort(
+            key=lambda one: hashlib.sha256(prefix + _utf8(one.name)).digest(), reverse=True
+        )
+        return members[:count]
+
+
+def _utf8(text: str) -> bytes:
+    return text.encode(errors="surrogateescape")  # A peer's name can be any bytes.
 
 
 class AsyncMember(LocalMember):

@@ -25,7 +25,7 @@ class Backlog:
         self._events: deque[PoolEvent] = deque()
         self._bytes = 0
         self._lost = 0
-        self._waiters: set[Future[None]] = set()
+        self._waiters: dict[Future[None], None] = {}
         self._is_closed = False
         self._failure = ""
 
@@ -76,16 +76,16 @@ class Backlog:
             if self._events or self._lost or self._is_closed:
                 waiter.set_result(None)
             else:
-                self._waiters.add(waiter)
+                self._waiters[waiter] = None
         try:
             yield waiter
         finally:
             with self._lock:
-                self._waiters.discard(waiter)
+                self._waiters.pop(waiter, None)
 
     def _wake(self) -> None:
         with self._lock:
-            waiters, self._waiters = self._waiters, set()
+            waiters, self._waiters = self._waiters, {}
         for waiter in waiters:
             waiter.set_result(None)
 

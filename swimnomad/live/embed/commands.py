@@ -89,7 +89,7 @@ def query(
     def make_query(operation: Operation) -> SendQuery:
         return SendQuery(operation, name, payload, tuple(filters), wants_acks=True, timeout=seconds)
 
-    return session.submit(partial(session.query, make_query, wanted))
+    return session.query(make_query, wanted)
 
 
 def _exact_pattern(text: str) -> str:

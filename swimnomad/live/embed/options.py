@@ -33,6 +33,7 @@ class MemberOptions(Value, frozen=True):
     """The validated arguments of `join`."""
 
     config: SerfConfig
+    keys: tuple[bytes, ...]
     seeds: tuple[str, ...]
     bind: Address | None
     advertise: Address | None

@@ -8,9 +8,12 @@ from collections.abc import Callable
 from concurrent.futures import Future
 from contextlib import suppress
 from functools import partial
-from typing import ClassVar, TypeVar
+from typing import ClassVar, Protocol, TypeVar
 
 import trio
+
+from swimnomad.live.embed.options import MemberOptions
+from swimnomad.live.embed.session import MemberSession
 
 T = TypeVar("T")
 
@@ -77,6 +80,22 @@ if hasattr(os, "register_at_fork"):
     os.register_at_fork(after_in_child=GossipThread.forget)
 
 
+class SimulatedProcess(Protocol):
+    """What `join` needs from the simulator, which this package cannot import."""
+
+    def default_name(self) -> str: ...
+
+    def join(self, options: MemberOptions) -> MemberSession: ...
+
+
+class _Simulated(threading.local):
+    process: SimulatedProcess | None = None
+
+
+simulated = _Simulated()
+"""Holds the simulated process whose code the current thread is running, if any."""
+
+
 def _in_trio() -> bool:
     try:
         trio.lowlevel.current_task()
@@ -100,8 +119,10 @@ async def result_of(future: Future[T], *, shield: bool = False) -> T:
             wake()
 
     if _in_trio():
-        token, done = trio.lowlevel.current_trio_token(), trio.Event()
-        wake = partial(token.run_sync_soon, done.set)
+        done = trio.Event()
+        wake = done.set
+        if simulated.process is None:
+            wake = partial(trio.lowlevel.current_trio_token().run_sync_soon, done.set)
         future.add_done_callback(on_done)
         with trio.CancelScope(shield=shield):
             await done.wait()

@@ -224,6 +224,11 @@ class SerfNode:
     # -- for observers
 
     @property
+    def serf(self) -> SerfNode:
+        """The node itself, under the name that it has in the cores that wrap one."""
+        return self
+
+    @property
     def name(self) -> str:
         return self._context.name
 

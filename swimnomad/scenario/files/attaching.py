@@ -37,7 +37,7 @@ def fitted(
     aliases |= {name: name for name in (*found.members, *clients)}
     cluster = replace(cluster, clients=clients or 0)
     is_counted = isinstance(given.nodes, int) and not (given.zones or given.regions)
-    problems = []
+    problems = [Problem("cluster.app", "not supported with --attach")] if given.app else []
     if given.clients and not clients:
         problems.append(Problem("cluster.clients", f"{found.title} has no running Nomad client"))
     if given.zones and all(isinstance(one, int) for one in given.zones.values()):

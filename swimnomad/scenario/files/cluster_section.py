@@ -46,6 +46,12 @@ def read_cluster(reader: Reader, node: yaml.Node, folder: Path | None) -> Scenar
             compat=cluster.compat if "compat" in found else config.product.compat,
             overrides={**config.settings, **cluster.overrides},
         )
+    if cluster.app and folder is not None:
+        # Absolute, so that a scenario that is saved elsewhere finds the module too.
+        directory = os.path.abspath(folder / cluster.app_dir)
+        cluster = msgspec.structs.replace(
+            cluster, app_dir="" if directory == os.getcwd() else directory
+        )
     if "clients" not in found:
         return cluster
     if not {"nodes", "zones"} & found.keys() and isinstance(cluster.servers, int):

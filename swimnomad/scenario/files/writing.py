@@ -62,6 +62,11 @@ def to_yaml(scenario: Scenario, comment: str = "") -> str:
     return _text(document, comment)
 
 
+def step_text(step: TimedStep) -> str:
+    """Return a step as one line of YAML."""
+    return yaml.safe_dump(_step(step), default_flow_style=True, sort_keys=False, width=1e9).strip()
+
+
 def network_to_yaml(network: NetworkSpec, comment: str = "") -> str:
     """Return a network as YAML that `read_network` loads to an equal value.
 

@@ -63,6 +63,12 @@ class Summary:
             done += "; a step failed" + (
                 "" if self.scenario.exact_timing else ", so the run ended early"
             )
+        if errors := self.result.app_errors:  # The failed node's crash would only distract.
+            where = f"on {errors[0].node} at {show_seconds(errors[0].time_s)}"
+            failed = f"the application failed {where} with {errors[0].error.rstrip('.')}"
+            return self._sentence([failed]), self._sentence([done])
+        if self.facts.has_app_timings:
+            done += "; members used the timings given to join(), which time limits do not reflect"
         failures = [*self._kills(), *self._partitions()]
         if flaps:
             parts = [[describe_flaps(flaps, self._name)], [done], failures]

@@ -61,6 +61,7 @@ def report_lines(result: Result, width: int = WIDTH, *, verbose: bool = False) -
             for text in check_lines(check)
             for line in wrap(text, INDENT)
         ],
+        [line for error in result.app_errors[:1] for line in error.traceback.splitlines()],
         [line for text in _flap_table(result) for line in wrap(text, INDENT)],
         [line for text in _warning_list(result) for line in wrap(text, INDENT + "  ")],
         [line for text in _figures(result, verbose) for line in wrap(text, "  ")],

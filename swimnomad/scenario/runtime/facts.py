@@ -48,6 +48,7 @@ from swimnomad.scenario.runtime.observer import (
 )
 from swimnomad.scenario.runtime.outages import Cause, Outage, Outages
 from swimnomad.scenario.runtime.pair_watch import Allowed, KindOf, PairWatch
+from swimnomad.scenario.runtime.result import AppError
 from swimnomad.scenario.runtime.tokens import History
 from swimnomad.scenario.spec.targets import NodePlaces, OfStep
 from swimnomad.sim.traffic import MtuCounts
@@ -128,6 +129,9 @@ class Facts:
         """The arrival times of the replies to each query, by replying node."""
         self.errors: list[tuple[float, str, str]] = []
         self.error_count = 0
+        self.app_errors: dict[AppError, BaseException] = {}
+        self.has_app_timings = False
+        """Whether the application gave a member other timings than the cluster's."""
         self.watches: list[PairWatch] = []
         self.listeners: list[Callable[[Report], None]] = []
         self.history = History()

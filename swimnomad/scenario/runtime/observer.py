@@ -153,6 +153,15 @@ class ErrorOccurred(RunEvent, frozen=True):
 # --- reports from nodes ---------------------------------------------------------------------------
 
 
+class AppLogged(RunEvent, frozen=True):
+    """The application on a node logged a line."""
+
+    time: float
+    node: str
+    level: str
+    text: str
+
+
 class ViewChanged(RunEvent, frozen=True):
     """A node now lists a member as `alive`, `suspect`, `failed`, `left` or `none` (removed)."""
 

@@ -106,6 +106,21 @@ class SkippedTime(Value, frozen=True):
     reason: str | None
 
 
+class AppError(Value, frozen=True):
+    """An exception in the cluster's `app`.
+
+    Attributes:
+        error: Its type, and the first line of its message.
+        origin: Its type, with the application's function and line that raised it.
+    """
+
+    node: str
+    time_s: float
+    error: str
+    origin: str
+    traceback: str
+
+
 class Result(Value, frozen=True):
     """The result of one run of one scenario.
 
@@ -139,6 +154,7 @@ class Result(Value, frozen=True):
         clients_down: Nomad clients that were marked down at least once; null without clients.
         running_clients_down: Those among them that were running or paused at that time.
         client_down_periods: Every such period, in order of its start.
+        app_errors: The exceptions in the cluster's `app`, in order.
     """
 
     scenario: str
@@ -176,6 +192,7 @@ class Result(Value, frozen=True):
     clients_down: int | None = None
     running_clients_down: int | None = None
     client_down_periods: tuple[ClientDown, ...] = ()
+    app_errors: tuple[AppError, ...] = ()
 
     def to_json(self) -> builtins.bytes:
         """Encode the result as JSON, with the fields in declaration order."""

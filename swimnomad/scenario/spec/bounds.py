@@ -85,7 +85,12 @@ def convergence_bound(
         UsageError: If the profile is unknown or the scale is not positive.
     """
     swim = gossip_settings(profile, scale, overrides)
-    reconnect = serf_settings(overrides, SerfConfig(swim=swim)).reconnect_interval
+    return bound_of(serf_settings(overrides, SerfConfig(swim=swim)), nodes)
+
+
+def bound_of(config: SerfConfig, nodes: int) -> ConvergenceBound:
+    """Return the convergence bound for `nodes` members with this configuration."""
+    swim, reconnect = config.swim, config.reconnect_interval
     suspicion_min = swim.suspicion_mult * max(1.0, math.log10(max(nodes, 1))) * swim.probe_interval
     fanout = max(swim.gossip_nodes, 1)
     rounds = math.log(nodes, 1 + fanout) + math.log(nodes) / fanout + SPREAD_ROUNDS_EXTRA

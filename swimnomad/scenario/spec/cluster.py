@@ -58,7 +58,7 @@ class NodeSettings(Value, frozen=True, kw_only=True):
         return {name: value for name, value in self.values.items() if name not in AGENT_TYPES}
 
 
-class ScenarioCluster(Value, frozen=True, rename={"raft_protocol": "raft-protocol"}):
+class ScenarioCluster(Value, frozen=True, rename="kebab"):
     """The initial nodes of a scenario, and their configuration."""
 
     nodes: Nodes = 5
@@ -70,7 +70,7 @@ class ScenarioCluster(Value, frozen=True, rename={"raft_protocol": "raft-protoco
     product: ProductName = ""
     """The product whose gossip settings the nodes have. Use `with_product` to change it."""
     profile: Profile = _IMPLIED
-    """The timing profile. The default is the product's, or `local`."""
+    """The timing profile. The default is the product's, `lan` with `app`, or `local`."""
     scale: float = 1.0
     """Multiplier for every duration of the profile."""
     compat: Literal["safe", "upstream"] = _IMPLIED
@@ -104,12 +104,18 @@ class ScenarioCluster(Value, frozen=True, rename={"raft_protocol": "raft-protoco
     clients: Nodes = 0
     """The clients besides the nodes, spread over the zones. Those of Nomad send heartbeats; those
     of any other product gossip, and the loader adds them to the nodes."""
+    app: str = ""
+    """The async function that each simulated node calls with its name: `package.module:main`."""
+    app_dir: str = ""
+    """The first directory in which to look for `app`. Default: that of the scenario file."""
+    app_loop: Literal["asyncio", "trio"] | None = None
+    """The event loop of `app`. Default: the one that it or its module uses, or asyncio."""
 
     def __post_init__(self) -> None:
         if self.servers != () or self.clients:
             msgspec.structs.force_setattr(self, "raft", True)
         if not self.profile:
-            profile = self.definition.profile if self.product else "local"
+            profile = self.definition.profile if self.product else "lan" if self.app else "local"
             msgspec.structs.force_setattr(self, "profile", profile)
         if not self.compat:
             msgspec.structs.force_setattr(self, "compat", self.definition.compat)

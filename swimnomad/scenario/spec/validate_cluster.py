@@ -54,6 +54,7 @@ def cluster_problems(cluster: ScenarioCluster, on: str, later: Sequence[str]) ->
     if cluster.regions and not capabilities(on).is_simulated:
         yield Problem("cluster.regions", f"not supported on {on}; use nodes or zones")
     yield from _raft(cluster)
+    yield from _app(cluster, on)
     if cluster.zones and cluster.regions:
         yield Problem("cluster.zones", "cannot be combined with regions; use one of them")
     for kind, places in (("region", cluster.regions), ("zone", cluster.zones)):
@@ -70,6 +71,20 @@ def cluster_problems(cluster: ScenarioCluster, on: str, later: Sequence[str]) ->
         yield Problem("cluster.overrides.advertise_addr", text)
     if cluster.labels:
         yield from _labels(cluster, dict.fromkeys([*cluster.node_regions, *later]))
+
+
+def _app(cluster: ScenarioCluster, on: str) -> Problems:
+    if not cluster.app:
+        if cluster.app_dir or cluster.app_loop:
+            yield Problem(f"cluster.app-{'dir' if cluster.app_dir else 'loop'}", "requires `app`")
+    elif not re.fullmatch(r"[\w.]+:[\w.]+", cluster.app):
+        yield Problem("cluster.app", f"expected package.module:function, got {cluster.app!r}")
+    elif on != "sim":
+        yield Problem("cluster.app", f"not supported on {on}; use --on sim")
+    elif cluster.product or cluster.raft:
+        yield Problem("cluster.app", "runs plain Serf members; remove the product and the servers")
+    elif cluster.start == "converged":
+        yield Problem("cluster.start", "cannot be converged with `app`, which joins by itself")
 
 
 def _raft(cluster: ScenarioCluster) -> Problems:

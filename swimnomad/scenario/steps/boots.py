@@ -37,6 +37,8 @@ class BootStep(NodeStep, frozen=True, kw_only=True):
         return {**({} if self.encrypt is None else {"encrypt": self.encrypt}), **self.overrides}
 
     def problems(self, survey: Survey, key: str) -> Problems:
+        if survey.cluster.app and not getattr(self, "join", True):
+            yield Problem(f"{key}.join", "cannot be false with `app`, which joins by itself")
         if not self.changes:
             return
         key = f"{key}.overrides"

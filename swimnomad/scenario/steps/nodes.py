@@ -325,6 +325,12 @@ class ConflictStep(NodeStep, frozen=True, tag="conflict"):
     TEXT: ClassVar[str] = "start a second node named {who}"
     lasting: Duration | None = None
 
+    def problems(self, survey: Survey, key: str) -> Problems:
+        if survey.cluster.app:
+            yield Problem(
+                key, "not supported with `app`; start a node that passes the name to join"
+            )
+
     async def act(self, run: StepContext, name: str, place: str) -> None:
         run.facts.excuse((name,))
         run.facts.wrong_addresses.setdefault(name, set())

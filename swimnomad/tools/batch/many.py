@@ -24,6 +24,8 @@ from swimnomad.tools.engines.engine import Engine
 class Job(Value, frozen=True):
     """One run on `sim` or `model`: the scenario, the seed and the files to write.
 
+    Whoever loads the scenario must have checked that its `app` may run.
+
     Attributes:
         has_journal: Whether to keep a journal. Hashing it takes a quarter of the run time.
         recorder: Factory for the observer that writes to `record_path`. It is called in the worker,
@@ -99,6 +101,7 @@ def run_job(job: Job) -> Answer:
         has_journal=job.has_journal,
         watched_by=watched_by,
         on_unwritten=unwritten.append,
+        allow_commands=True,
     )
     return Answer(result, tuple(unwritten))
 

@@ -310,6 +310,8 @@ def random_scenario(base: Scenario, rng: random.Random, settle: float) -> Scenar
     if not cluster.definition.serf:
         serf_only = {word for word, kind in STEPS.items() if kind.NEEDS_SERF}
         trouble = {word: draw for word, draw in trouble.items() if word not in serf_only}
+    if cluster.app:  # These test the decoder. A real kernel drops a corrupt packet by its checksum.
+        trouble = {word: draw for word, draw in trouble.items() if word not in ("corrupt", "flood")}
     words, weights = _vocabulary(rng, trouble)
     count = rng.randint(1, STEPS_MAX)
     pause_mean = rng.uniform(*WINDOW) * cluster.scale / count

@@ -55,7 +55,9 @@ class SearchReport(Value, frozen=True):
 def schedule_of(base: Scenario, seed: int, number: int) -> Scenario:
     """Return the scenario for run `number` of the search with this seed."""
     rng = random.Random(f"{seed}/{number}")
-    return random_scenario(base, rng, settle_time(base.cluster))
+    # An application may take much longer than gossip to notice that something is wrong.
+    watched = base.duration if base.cluster.app else 0.0
+    return random_scenario(base, rng, max(settle_time(base.cluster), watched))
 
 
 def settle_time(cluster: ScenarioCluster) -> float:

@@ -66,7 +66,8 @@ class Shrinker:
         on_run: Callable[[int], None] | None = None,
     ) -> None:
         # Fix the duration: nothing else ends a run that only checks invariants.
-        self._best = replace(scenario, expect=INVARIANTS_HOLD, duration=float(math.ceil(seconds)))
+        expect = () if scenario.cluster.app else INVARIANTS_HOLD
+        self._best = replace(scenario, expect=expect, duration=float(math.ceil(seconds)))
         self._seed = seed
         self._failure = failure
         self._on_run = on_run
@@ -146,7 +147,7 @@ def _without_steps(scenario: Scenario, start: int, end: int) -> Scenario:
 def _fewer_nodes(scenario: Scenario) -> Iterator[Scenario]:
     """Yield the scenario with each node removed in turn and the rest renumbered."""
     cluster = scenario.cluster
-    if len(cluster.node_regions) < 2:
+    if len(cluster.node_regions) < 2 or cluster.app:  # An application may name its seeds.
         return
     for victim, region in cluster.node_regions.items():
         groups = dict(cluster.groups)
@@ -264,10 +265,10 @@ def _plainer_cluster(scenario: Scenario) -> Iterator[Scenario]:
     """Yield variants of the scenario with one cluster setting reset to its default."""
     if scenario.network != NetworkSpec():
         yield replace(scenario, network=NetworkSpec())
-    usual = ScenarioCluster(product=scenario.cluster.product)
+    usual = ScenarioCluster(product=scenario.cluster.product, app=scenario.cluster.app)
     for field in ScenarioCluster.__struct_fields__:
-        is_size = field in ("nodes", "regions")
-        if not is_size and getattr(scenario.cluster, field) != getattr(usual, field):
+        is_fixed = field in ("nodes", "regions", "app_dir", "app_loop")
+        if not is_fixed and getattr(scenario.cluster, field) != getattr(usual, field):
             cluster = replace(scenario.cluster, **{field: getattr(usual, field)})
             yield replace(scenario, cluster=cluster)
 

@@ -7,7 +7,7 @@ from collections.abc import Iterable
 import msgspec
 
 from swimnomad.base.names import Value
-from swimnomad.errors import OperationError
+from swimnomad.errors import ConfigError, OperationError
 from swimnomad.scenario.backends.sim.backend import SimBackend
 from swimnomad.scenario.runner import Runner
 from swimnomad.scenario.runtime.backend import run_to_end
@@ -54,23 +54,25 @@ def run_trial(scenario: Scenario, seed: int) -> TrialOutcome:
 def _run(scenario: Scenario, seed: int) -> tuple[TrialOutcome, float]:
     """Return the outcome, and the run duration needed to evaluate the `agreement` invariant."""
     facts = Facts(0.0)  # No generated check uses the grace period.
-    backend = SimBackend(facts, seed, has_journal=False, has_invariants=True)
+    backend = SimBackend(facts, seed, has_journal=False, has_invariants=not scenario.cluster.app)
     try:
         result = run_to_end(Runner(scenario, backend, facts, seed).run())
-    except OperationError:
+    except (OperationError, ConfigError):
         raise
     except Exception as error:
         text = f"{type(error).__name__}: {error}"
         return TrialOutcome(BrokenInvariant(BUG, text), "", backend.now), 0.0
-    assert backend.invariants is not None
-    violations = backend.invariants.violations
+    for raised in result.app_errors:
+        broken = BrokenInvariant(raised.origin, result.checks[0].measured)
+        return TrialOutcome(broken, "", result.cluster_seconds), 0.0
+    violations = backend.invariants.violations if backend.invariants else []
     failure = BrokenInvariant(violations[0].invariant, str(violations[0])) if violations else None
     if failure is None:
         failure = unexplained(facts.history.registers)
     failed = [check for check in result.checks if not check.passed and check.name[:5] == "step "]
     cut_short = f"{failed[0].name}: {failed[0].measured}" if failed else ""
     has_agreed = all(check.passed for check in result.checks if check.name == "converged")
-    rest = 0.0 if has_agreed else backend.patience(result.nodes)
+    rest = 0.0 if has_agreed or scenario.cluster.app else backend.patience(result.nodes)
     return TrialOutcome(failure, cut_short, result.cluster_seconds), rest
 
 

@@ -205,6 +205,15 @@ class ErrorLine(RecordLine, frozen=True, array_like=True):
     text: str
 
 
+class LogLine(RecordLine, frozen=True, array_like=True):
+    """A line that the application on a node logged."""
+
+    kind = "log"
+    node: int
+    level: str
+    text: str
+
+
 KINDS = {cls.kind: cls for cls in RecordLine.__subclasses__()}
 """The class for each kind of line."""
 _ROWS = {cls: attrgetter("time", "kind", *cls.__struct_fields__[1:]) for cls in KINDS.values()}

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Collection, Mapping, Sequence
 from itertools import chain
 from math import floor
@@ -16,6 +17,7 @@ from swimnomad.base.version import __version__
 from swimnomad.errors import OperationError
 from swimnomad.scenario.runtime.linearizability import AccessOutcome, KeyAccess
 from swimnomad.scenario.runtime.observer import (
+    AppLogged,
     CheckDecided,
     ClaimRefuted,
     ErrorOccurred,
@@ -52,6 +54,7 @@ from swimnomad.tools.report.record import (
     HealthLine,
     LeadsLine,
     LifeLine,
+    LogLine,
     MeetsLine,
     MessageLine,
     NodeLine,
@@ -78,6 +81,8 @@ MESSAGES_MAX = 50_000
 OPERATIONS_MAX = 100_000
 """Maximum number of client operations in a record. Keep in sync with `page/operations.js`."""
 ERRORS_MAX = 2_000
+LOG_LINES_MAX = 10_000
+"""Maximum number of application log lines of each level, so that errors are not crowded out."""
 TEXT_MAX = 300
 """Maximum length of a string in characters, because some strings come from the network."""
 _OUTCOMES: Mapping[AccessOutcome, OperationOutcome] = {
@@ -101,6 +106,7 @@ class LineMaker:
         self._messages = 0
         self._operations = 0
         self._errors = 0
+        self._logged: Counter[str] = Counter()
         self._met: tuple[float, str] | None = None
         """Time and observer of the pending `meets` line, which will list `_subjects`."""
         self._subjects: list[int] = []
@@ -151,6 +157,11 @@ class LineMaker:
             case StartedConverged(now, nodes):
                 numbers = tuple(self._number(now, node) for node in nodes)
                 self._write(MeetsLine(_time(now), None, numbers))
+            case AppLogged(now, node, level, text) if self._logged[level] <= LOG_LINES_MAX:
+                self._logged[level] += 1
+                if self._logged[level] > LOG_LINES_MAX:
+                    text = f"Later {level} lines are not recorded."
+                self._write(LogLine(_time(now), self._number(now, node), _text(level), _text(text)))
             case ErrorOccurred(now, source, text) if self._errors < ERRORS_MAX:
                 self._errors += 1
                 number = None if source is None else self._number(now, source)

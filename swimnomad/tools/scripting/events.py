@@ -22,6 +22,7 @@ EventKind: TypeAlias = Literal[
     "operation",
     "check",
     "error",
+    "log",
 ]
 
 
@@ -43,6 +44,7 @@ class EventRecord(TypedDict):
     | `operation` | a client called the server `node` | `ok`, `failed`, `indeterminate` | latency in seconds | `read`, `write` |
     | `check` | a check ended | `passed`, `failed` | | what was measured |
     | `error` | `node` reported an error | | | message |
+    | `log` | the application on `node` logged a line | level | | logger and message |
     """  # noqa: E501 - a table cannot be wrapped
 
     time: float
@@ -132,6 +134,8 @@ def _events(line: record.RecordLine, names: Mapping[int, str]) -> Iterator[Event
             yield row("operation", server, result, latency, action)
         case record.CheckLine(_, _, passed, _, measured):
             yield row("check", status="passed" if passed else "failed", detail=measured)
+        case record.LogLine(_, node, level, text):
+            yield row("log", node, level, detail=text)
         case record.ErrorLine(_, source, text):
             yield row("error", source, detail=text)
         case _:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Coroutine
 from contextlib import suppress
-from typing import Any, TypeVar
+from typing import TYPE_CHECKING, Any, TypeVar
 
 import msgspec
 
@@ -23,17 +23,17 @@ from swimnomad.sim.collector import collected_rarely
 from swimnomad.tools.report.record import RecordLine
 from swimnomad.tools.report.recorder import LineMaker
 
+if TYPE_CHECKING:
+    from swimnomad.scenario.backends.sim.app.application import Application
+
 T = TypeVar("T")
 
 
 class Playback:
-    """The runner of scenario files, held between steps.
-
-    It starts by replaying the steps and the duration of `scenario`. With `has_new_limit`, it also
-    waits for the result of the last check, which has `within`.
+    """The runner of scenario files, held between steps. Call `replay` first.
 
     Attributes:
-        failures: The steps and checks that have failed, in order.
+        failures: The steps and checks that have failed, in order, without the application's errors.
     """
 
     def __init__(
@@ -41,9 +41,9 @@ class Playback:
         scenario: Scenario,
         seed: int,
         logs: NodeLogs | None = None,
-        *,
-        has_new_limit: bool = False,
+        app: Application | None = None,
     ) -> None:
+        self._scenario = scenario
         self._lines: list[RecordLine] = []
         self._line_maker = LineMaker(self._lines.append)
         self.failures: list[CheckResult] = []
@@ -56,19 +56,27 @@ class Playback:
             has_invariants=expects_invariants(scenario),
             is_driven=True,
             logs=logs,
+            app=app,
         )
         assert self.backend.tasks is not None
         self._tasks = self.backend.tasks
         # The end is not known yet, and recurring faults must continue until then.
         endless = msgspec.structs.replace(scenario, duration=DURATION_MAX)
         self._runner = Runner(endless, self.backend, self.facts, seed, is_endless=True)
+
+    def replay(self, *, has_new_limit: bool = False) -> None:
+        """Run the scenario's steps and duration.
+
+        With `has_new_limit`, also wait for the result of the last check, which has `within`.
+        """
+        scenario = self._scenario
         self._run(self._runner.open())
         for number, step in enumerate(scenario.steps, 1):
             self.do(step, number)
         # Poll at the same times as a file would; stopping at the duration first would shift them.
         if has_new_limit:
             self._run(self._runner.wait_for_last_check(lambda: self._tasks.is_busy))
-        self.wait_until(scenario.duration)
+        self._run(self._runner.wait_until(scenario.duration))
 
     @property
     def now(self) -> float:
@@ -82,8 +90,8 @@ class Playback:
         return self._lines
 
     def wait_until(self, time: float) -> None:
-        """Advance to a time."""
-        self._run(self._runner.wait_until(time))
+        """Advance to a time, or until the application fails."""
+        self._run(self._runner.wait_for_app_error(time))
 
     def wait_for(self, condition: Condition, timeout: float) -> CheckResult | None:
         """Advance until a condition holds; return the failure if it does not in time."""
@@ -117,5 +125,9 @@ class Playback:
 
     def _observe(self, event: RunEvent) -> None:
         self._line_maker(event)
-        if isinstance(event, CheckDecided) and not event.result.passed:
+        if (
+            isinstance(event, CheckDecided)
+            and not event.result.passed
+            and event.result.name != "app"
+        ):
             self.failures.append(event.result)

@@ -2,7 +2,8 @@
 
 The runner of scenario files executes everything, and a `Script` records it. Runs are deterministic,
 so the state can be rebuilt from the script. That starts a check in the past, undoes a step that
-failed, and recovers from a `KeyboardInterrupt`.
+failed, and recovers from a `KeyboardInterrupt`. An application is not run again: its recorded
+effects are replayed, and its processes then continue in the rebuilt cluster.
 """
 
 from __future__ import annotations
@@ -10,12 +11,14 @@ from __future__ import annotations
 import html
 import operator
 import os
-from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import contextmanager, suppress
+import sys
+import weakref
+from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from copy import copy
 from pathlib import Path
 from time import perf_counter  # noqa: TID251 - measures the run; nothing in it depends on this
-from typing import Literal, NamedTuple, Unpack, get_args
+from typing import Literal, NamedTuple, Self, Unpack, get_args
 
 import msgspec
 from msgspec.structs import replace
@@ -30,6 +33,7 @@ from swimnomad.scenario.files.writing import to_yaml
 from swimnomad.scenario.programs import program_notes
 from swimnomad.scenario.results.terminal import check_lines
 from swimnomad.scenario.runner import POLL
+from swimnomad.scenario.runtime.app_failures import app_check
 from swimnomad.scenario.runtime.kinds import STEP_TIMEOUT, Condition, Scenario, TimedStep
 from swimnomad.scenario.runtime.observer import Life
 from swimnomad.scenario.runtime.result import CheckResult, Result
@@ -59,6 +63,8 @@ from swimnomad.tools.scripting.script import PLACES, Script, is_endless
 
 MOMENT = 0.001
 """Seconds between a step and a check that follows it immediately."""
+UNNAMED_APP = "__main__:app"
+"""The `cluster.app` of a function that cannot be imported."""
 FRAME_HEIGHT = 760
 """Height of the report in a notebook, in pixels."""
 
@@ -66,7 +72,8 @@ FRAME_HEIGHT = 760
 class ExpectationFailed(SwimnomadError, AssertionError):
     """A check failed, a condition did not hold in time, or a step failed after it had started.
 
-    The simulation can still be inspected, saved and continued.
+    An exception in the `app` also raises this, with the original as its `__cause__`. The simulation
+    can still be inspected, saved and continued.
 
     Attributes:
         check: What was expected and what was measured.
@@ -113,7 +120,7 @@ class Simulation(StepMethods[StepResult]):
     """A simulated cluster. The same calls with the same seed give the same events.
 
     Every step of the scenario language is a method. Time passes only in `run`, in `expect`, and in
-    steps that wait, such as `leave`. Nothing needs to be closed.
+    steps that wait, such as `leave`.
 
     Args:
         nodes: The number of nodes, or their names; the default is 5.
@@ -122,6 +129,8 @@ class Simulation(StepMethods[StepResult]):
         network: The `network` section of a scenario file, or the name of a network file or of a
             built-in network.
         skip_idle: Whether to skip the time in which nothing can change.
+        app: An async function that each node calls with its name, or `package.module:function`.
+            In it, `join` gives a simulated member, and time is simulated.
         cluster: The other keys of a scenario file's `cluster` section; see `ClusterOptions`.
 
     Raises:
@@ -136,12 +145,13 @@ class Simulation(StepMethods[StepResult]):
         name: str = "simulation",
         network: Mapping[str, object] | str | os.PathLike[str] | None = None,
         skip_idle: bool = False,
+        app: Callable[[str], Awaitable[object]] | str | None = None,
         **cluster: Unpack[ClusterOptions],
     ) -> None:
-        known = ["nodes", "seed", "network", "skip_idle", *ClusterOptions.__annotations__]
+        known = ["nodes", "seed", "network", "skip_idle", "app", *ClusterOptions.__annotations__]
         reject_unknown("Simulation", cluster, known)
         self._seed = operator.index(seed)
-        section = given({"nodes": nodes, **cluster_section(cluster)})
+        section = given({"nodes": nodes, **_app_keys(app), **cluster_section(cluster)})
         with files_read() as self._inputs:
             top = {"name": name, "cluster": section, "network": network, "skip-idle": skip_idle}
             setup = replace(parse(given(top)), exact_timing=True)
@@ -149,15 +159,22 @@ class Simulation(StepMethods[StepResult]):
         self._script = Script(setup)
         self._wall_seconds = 0.0
         self._playback: Playback | None = None
-        self._reported = 0
-        """Number of the playback's failures that have been raised."""
+        self._reported = self._app_reported = 0
+        """Numbers of the playback's failures and application errors that have been raised."""
+        self._app = None
+        if app:
+            from swimnomad.scenario.backends.sim.app.application import Application
+
+            main = None if isinstance(app, str) else app
+            self._app = Application(setup.cluster, main, is_recorded=True)
+            weakref.finalize(self, self._app.close)
         with self._advancing() as playback:
             self._script.started(playback.now)
 
     @property
     def now(self) -> float:
         """Simulated seconds since the first node started. Nodes start 10 ms apart."""
-        return round(self._script.now, PLACES)
+        return round((self._playback or self._script).now, PLACES)
 
     @property
     def nodes(self) -> dict[str, Life]:
@@ -181,10 +198,11 @@ class Simulation(StepMethods[StepResult]):
 
         Raises:
             ExpectationFailed: If the wait timed out, or a background step or a check with
-                `always` failed in the meantime.
+                `always` failed in the meantime, or the application did.
         """
         if (duration is None) == (until is None):
             raise TypeError("run() needs either a duration or `until`")
+        self._raise_app_failure()
         start = self._script.now
         limit = STEP_TIMEOUT if timeout is None else seconds_of("timeout", timeout)
         if isinstance(until, CheckSpec):
@@ -210,8 +228,8 @@ class Simulation(StepMethods[StepResult]):
     ) -> CheckResult:
         """Assert that a check passes now, and add it to the result and the saved scenario.
 
-        A check needs to observe the run from its start, so each call simulates the run again. To
-        wait for a condition in a long run, use `run`.
+        A check needs to observe the run from its start, so each call simulates the run again,
+        though not its `app`. To wait for a condition in a long run, use `run`.
 
         Args:
             check: A check from `checks`.
@@ -240,8 +258,7 @@ class Simulation(StepMethods[StepResult]):
             limit = expectation.within
             if limit == "bound":
                 limit = expectation.args.time_needed(script.setup.cluster, len(self.nodes))
-            with suppress(ExpectationFailed):  # The check below fails as well.
-                self._wait_for(self._condition(check, "check"), limit)
+            self._try_waiting(self._condition(check, "check"), limit)  # If not, the check fails.
             within, expectation = None, replace(expectation, within=None)
         # In a scenario, a check at the time of a step is evaluated before the step.
         end = self.now if script.has_waited or within else round(self.now + MOMENT, PLACES)
@@ -255,17 +272,49 @@ class Simulation(StepMethods[StepResult]):
                 if step.id == of and is_endless(step):
                     text = f"{step.word} recurs without end, and `within` counts from its end"
                     raise ConfigError(f"within: {text}; pass `times` to the step")
-        self._playback, start = None, perf_counter()
-        playback = Playback(scenario, self._seed, has_new_limit=within is not None)
-        script.add_check(expectation, playback.now)
-        self._playback = playback
-        self._wall_seconds += perf_counter() - start
+        with self._timed():
+            playback = self._replay(scenario, has_new_limit=within is not None)
+            script.add_check(expectation, playback.now)
+        self._raise_app_failure()
         result = playback.result().checks[-1]
         if not result.passed:
             self._reported = len(playback.failures)
             raise ExpectationFailed(result)
         self._raise_failures()
         return result
+
+    def always(self, condition: Callable[[], object]) -> None:
+        """Assert a condition on the application's objects, now and whenever its tasks have run.
+
+        It fails if it raises an exception, or returns a false value other than None. It is not
+        part of the saved scenario.
+
+        Raises:
+            AssertionError: If it fails now. Later, the call that advances the time raises.
+        """
+        if self._app is None:
+            raise UsageError("always() requires an app; for the cluster, use expect(always=True)")
+
+        def check() -> None:
+            if isinstance(answer := condition(), Awaitable):
+                raise TypeError("always() expects a plain function, not an async one")
+            if answer is not None and not answer:
+                name = getattr(condition, "__name__", "condition")
+                raise AssertionError(f"always({name}) returned {answer!r}")
+
+        check()
+        self._app.conditions.append(check)
+
+    def close(self) -> None:
+        """Unwind the application's tasks, as leaving a `with` block or garbage collection does."""
+        if self._app is not None:
+            self._app.close()
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
 
     def members(self, node: str) -> list[MemberView]:
         """Return a node's member list, including the node itself, in order of first start.
@@ -312,10 +361,13 @@ class Simulation(StepMethods[StepResult]):
         return [event for event in events if event["kind"] in kinds] if kinds else events
 
     def logs(self) -> dict[str, str]:
-        """Simulate the run again, and return what each node would log, in Serf's wording."""
+        """Return what each node would log, in Serf's wording, and what its application logged."""
         lines: dict[str, list[str]] = {}
         logs = NodeLogs(lambda node, line: lines.setdefault(node, []).append(f"{line}\n"))
-        Playback(self._script.scenario(), self._seed, logs)
+        if self._app is None:
+            Playback(self._script.scenario(), self._seed, logs).replay()
+        else:  # The processes move to the new cluster.
+            self._replay(self._script.scenario(), logs)
         return {node: "".join(its) for node, its in lines.items()}
 
     def result(self) -> Result:
@@ -333,7 +385,12 @@ class Simulation(StepMethods[StepResult]):
 
         With the same seed, the file gives the same events and ends at the current time.
         """
+        if self._script.setup.cluster.app == UNNAMED_APP:
+            raise UsageError(
+                "to be saved, the app must be a top-level function of an imported module"
+            )
         comment = f"Saved from Python. To replay: swimnomad run FILE --seed {self._seed}"
+        comment += " --allow-commands" if self._app else ""
         return to_yaml(self._script.finished(), comment)
 
     def save(self, path: str | os.PathLike[str]) -> None:
@@ -366,7 +423,8 @@ class Simulation(StepMethods[StepResult]):
         with self._advancing() as playback:
             nodes = playback.do(step, len(steps) + 1)
             if nodes is None and playback.now == script.now:
-                self._script = before  # Undo the wait for the step as well.
+                if self._app is None:  # An application cannot go back in time.
+                    self._script = before  # Undo the wait for the step as well.
                 raise UsageError(f"{python_name(step.word)}: {playback.failures[-1].measured}")
             script.add_step(step, playback.now)
         self._raise_failures()
@@ -397,16 +455,24 @@ class Simulation(StepMethods[StepResult]):
         with self._advancing() as playback:
             playback.wait_until(time)
             self._script.waited(playback.now)
+        self._raise_app_failure()
 
     def _wait_for(self, condition: Condition, timeout: float) -> None:
+        failure = self._try_waiting(condition, timeout)
+        self._raise_app_failure()
+        if failure:
+            expected = f"the condition holds within {show_seconds(timeout)}"
+            raise ExpectationFailed(replace(failure, name=condition.word, expected=expected))
+
+    def _try_waiting(self, condition: Condition, timeout: float) -> CheckResult | None:
         if timeout <= 0:
             raise ConfigError("timeout: must be greater than 0 s")
         with self._advancing() as playback:
             failure = playback.wait_for(condition, timeout)
             self._script.waited(playback.now, None if failure else (condition, timeout))
-            if failure:  # This discards the playback, which has recorded a failed step.
-                expected = f"the condition holds within {show_seconds(timeout)}"
-                raise ExpectationFailed(replace(failure, name=condition.word, expected=expected))
+        if failure:
+            self._playback = None  # It has recorded a failed step.
+        return failure
 
     def _poll(self, condition: Callable[[], object], timeout: float) -> None:
         limit = self._script.now + timeout
@@ -420,20 +486,49 @@ class Simulation(StepMethods[StepResult]):
             raise TypeError(f"call the check: until=checks.{python_name(answer.name)}()")
 
     def _current(self) -> Playback:
-        if self._playback is None:
-            self._playback = Playback(self._script.scenario(), self._seed)
-        return self._playback
+        return self._playback or self._replay(self._script.scenario())
+
+    def _replay(
+        self, scenario: Scenario, logs: NodeLogs | None = None, *, has_new_limit: bool = False
+    ) -> Playback:
+        self._playback = playback = Playback(scenario, self._seed, logs, self._app)
+        try:
+            playback.replay(has_new_limit=has_new_limit)
+        except BaseException:
+            self._playback = None
+            raise
+        return playback
 
     @contextmanager
     def _advancing(self) -> Iterator[Playback]:
-        """Yield the playback, and discard it if the block raises, since it may be ahead."""
+        with self._timed():
+            yield self._current()
+
+    @contextmanager
+    def _timed(self) -> Iterator[None]:
+        """Discard the playback if the block raises, since it may be ahead of the script."""
+        if self._app is not None and self._app.is_closed:
+            raise UsageError("the application was closed or interrupted; start a new Simulation")
         start = perf_counter()
-        playback, self._playback = self._current(), None
-        yield playback
-        self._playback = playback
+        try:
+            yield
+        except BaseException as error:
+            self._playback = None
+            if not isinstance(error, UsageError):
+                self.close()
+            raise
         self._wall_seconds += perf_counter() - start
 
+    def _raise_app_failure(self) -> None:
+        """Raise the application's first new exception, which explains any other failure."""
+        __tracebackhide__ = True
+        errors = list(self._current().facts.app_errors.items()) if self._app else []
+        new, self._app_reported = errors[self._app_reported :], len(errors)
+        for failure, error in new:
+            raise ExpectationFailed(app_check(failure, self._seed)) from error
+
     def _raise_failures(self) -> None:
+        self._raise_app_failure()
         failures = self._current().failures
         new, self._reported = failures[self._reported :], len(failures)
         if new:
@@ -447,3 +542,15 @@ class Simulation(StepMethods[StepResult]):
     def _write(self, path: str | os.PathLike[str], text: str) -> None:
         check_outputs(self._inputs, {"path": Path(path)})
         Path(path).write_text(text, encoding="utf-8", newline="\n")
+
+
+def _app_keys(app: object) -> dict[str, object]:
+    """Return the keys with which a scenario file names an application."""
+    if app is None or isinstance(app, str):
+        return {"app": app}
+    module, name = sys.modules.get(getattr(app, "__module__", "")), getattr(app, "__name__", "")
+    spec = getattr(module, "__spec__", None)
+    if spec is None or not spec.has_location or getattr(module, name, None) is not app:
+        return {"app": UNNAMED_APP}
+    depth = len(spec.parent.split(".")) if spec.parent else 0
+    return {"app": f"{spec.name}:{name}", "app-dir": Path(spec.origin).parents[depth]}

@@ -51,6 +51,7 @@ def sweep(
     skip_idle: bool = False,
     jobs: int | None = 1,
     cache_dir: str | os.PathLike[str] | None = None,
+    allow_commands: bool = False,
 ) -> SweepResult:
     """Run a scenario with every combination of the given settings.
 
@@ -64,6 +65,7 @@ def sweep(
         jobs: Number of parallel runs; None for one per core. With more than one, the script needs
             an `if __name__ == "__main__":` guard, as with `multiprocessing`.
         cache_dir: Directory for caching results; by default nothing is cached.
+        allow_commands: Whether to run the `app` that a scenario file names.
 
     Raises:
         UsageError: If the scenario, a setting or a combination is invalid.
@@ -79,7 +81,8 @@ def sweep(
     with _scenario_path(scenario) as path, workers(jobs, cache_dir) as (engine, store):
         try:
             grid, _ = choose_grid(path, parsed, on, skip_idle=skip_idle)
-            running = Sweep(grid, chosen, store)
+            is_allowed = allow_commands or isinstance(scenario, Simulation)
+            running = Sweep(grid, chosen, store, "" if is_allowed else "pass allow_commands=True")
         except UsageError as error:
             if "--set" not in str(error):
                 raise

@@ -99,7 +99,9 @@ def write_run(run: RecordedRun) -> None:
         run.directory.mkdir(parents=True, exist_ok=True)
         (run.directory / SCENARIO).write_text(to_yaml(run.scenario, run.about), encoding="utf-8")
         recorder = Recorder(record)
-        run_scenario(run.scenario, run.seed, has_journal=False, watched_by=recorder)
+        run_scenario(
+            run.scenario, run.seed, has_journal=False, watched_by=recorder, allow_commands=True
+        )
         if recorder.problem is not None:
             raise recorder.problem
         # An existing report is assumed to be complete, so it must appear atomically.

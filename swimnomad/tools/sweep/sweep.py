@@ -6,6 +6,7 @@ from collections import deque
 from collections.abc import Generator, Iterator
 
 from swimnomad.errors import UsageError
+from swimnomad.scenario.programs import check_commands_allowed
 from swimnomad.scenario.runtime.result import Result
 from swimnomad.tools.batch.many import Job
 from swimnomad.tools.engines import Engine, JobCrashed
@@ -27,12 +28,19 @@ class Sweep:
         grid: The combinations.
         seeds: Random seeds.
         store: The result cache, or None to disable caching.
+        remedy: How to allow a scenario's `app` to run; empty if it is allowed.
 
     Raises:
         UsageError: If there are too many runs or a combination is invalid.
     """
 
-    def __init__(self, grid: Grid, seeds: range, store: RunStore | None = None) -> None:
+    def __init__(
+        self,
+        grid: Grid,
+        seeds: range,
+        store: RunStore | None = None,
+        remedy: str = "add --allow-commands",
+    ) -> None:
         self.total = len(grid) * len(seeds)
         if self.total > RUNS_MAX:
             text = f"{len(grid):,} combinations with {len(seeds):,} seeds need {self.total:,} runs"
@@ -43,15 +51,19 @@ class Sweep:
         self.outcomes = Outcomes(grid, seeds)
         self.crashed = ""
         """The combination and seed of the run that hit an internal error, if any."""
-        self._store = store
+        self.store = store
+        for scenario in (one for one in self.scenarios if one.cluster.app):
+            self.store = None  # The cache would not notice a change in the user's code.
+            if remedy:
+                check_commands_allowed(scenario, remedy)
 
     def find_kept(self) -> int:
         """Load cached results and return how many were found."""
         found = 0
-        if self._store is not None:
+        if self.store is not None:
             for combination, scenario in enumerate(self.scenarios):
                 for seed in self.seeds:
-                    result = self._store.get(scenario, seed, self.grid.on)
+                    result = self.store.get(scenario, seed, self.grid.on)
                     if result is not None:
                         self.outcomes.add(combination, result)
                         found += 1
@@ -87,7 +99,7 @@ class Sweep:
                 under_way[number] = combination, seed
                 yield Job(self.scenarios[combination], seed, on=self.grid.on, has_journal=False)
 
-        results = run_all(engine, requests(), self._store)
+        results = run_all(engine, requests(), self.store)
         try:
             for number, result in results:
                 self.outcomes.add(under_way.pop(number)[0], result)

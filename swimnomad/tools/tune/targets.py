@@ -388,6 +388,8 @@ def _load_scenario(path: Path) -> Scenario:
     """Load a scenario for the simulator, with the settings of any real program that it names."""
     tree = read_tree(path)
     given = load_tree(tree, path, None)
+    if given.cluster.app:
+        raise UsageError(f"{path}: tune does not run cluster.app; remove it, or use sweep")
     on = "model" if sum(given.cluster.sizes.values()) > LARGE else "sim"
     if (scenario := for_simulator(given)) == given:
         return load_tree(tree, path, on)  # Its errors have line numbers.

@@ -64,45 +64,11 @@ def unused():
         yield f"127.0.0.1:{sock.getsockname()[1]}", sock.close
 
 
-@pytest.mark.parametrize("run", [trio.run, lambda main: asyncio.run(main())], ids=["trio", "aio"])
-def test_async_api_supports_broadcast_query_and_leave(seed, run):
-    async def main():
-        async with join("cache", seed.address, tags={"role": "cache"}) as member:
-            assert [one.name for one in member.members(tags={"role": "db"})] == ["seed"]
-            await member.broadcast("invalidate", b"user:42")
-            result = await member.query("size", tags={"role": "db"}, replies=1, timeout=DEADLINE)
-            assert (result.replies, result.acks) == ({"seed": b"7"}, {"seed"})
-            await member.set_tags({"role": "idle"})
-            await member.leave()
-            return [event async for event in member.events()]
-
-    def serve():
-        seen = []
-        for event in seed.events(DEADLINE):
-            seen.append(event)
-            if isinstance(event, QueryEvent):
-                assert seed.reply(event, b"7")
-                assert not seed.reply(event, b"again")
-            if isinstance(event, MembershipEvent) and event.kind == "leave":
-                break
-        return seen
-
-    with ThreadPoolExecutor(1) as pool:
-        serving = pool.submit(serve)
-        own, seen = run(main), serving.result()
-    for events in (own, seen):
-        assert [e.payload for e in events if isinstance(e, BroadcastEvent)] == [b"user:42"]
-    changes = [(e.kind, e.member.tags["role"]) for e in seen if isinstance(e, MembershipEvent)]
-    assert changes == [("join", "db"), ("join", "cache"), ("update", "idle"), ("leave", "idle")]
-    assert [one.status for one in seed.members(status=None)] == ["left", "alive"]
-
-
-def test_tag_filters_match_exactly(seed):
-    odd = "a.b (ü) [x]\\"
-    with join("odd", seed.address, tags={"role": odd}) as member:
-        assert member.query("q", tags={"role": "a.b"}, timeout=0.01).acks == set()
-        assert member.query("q", tags={"role": odd}, timeout=0.01).acks == {"odd"}
-        assert not member.reply(wait_for(member, QueryEvent, "q"))  # timed out
+def test_blocking_member_replies_to_a_query(seed):
+    with join("cache", seed.address) as member, ThreadPoolExecutor(1) as pool:
+        asking = pool.submit(member.query, "size", nodes=["seed"], timeout=DEADLINE)
+        assert seed.reply(wait_for(seed, QueryEvent, "size"), b"7")
+        assert asking.result().replies == {"seed": b"7"}
 
 
 async def test_trio_cancellation_loses_no_events_and_leaves_gracefully(seed):

@@ -52,6 +52,7 @@ from swimnomad.scenario.runtime.backend import (
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.observer import StartedConverged, ignore
 from swimnomad.scenario.runtime.tokens import Then, TokenRequest
+from swimnomad.scenario.spec.bounds import bound_of
 from swimnomad.scenario.spec.cluster import DiskCrash, NetworkSpec, NodeSettings, ScenarioCluster
 from swimnomad.scenario.spec.wiring import default_link, links_of, sites_in_turn
 from swimnomad.sim.cluster import BOOT_SPACING, CoreFactory, GossipCore, NodeSpec, SimCluster
@@ -63,6 +64,7 @@ from swimnomad.sim.tcp_packets import TcpPackets, tcp_settings
 from swimnomad.sim.world import World
 
 if TYPE_CHECKING:
+    from swimnomad.scenario.backends.sim.app.application import Application
     from swimnomad.scenario.backends.sim.node_logs import NodeLogs
     from swimnomad.scenario.backends.sim.watch import SimWatch
 
@@ -95,8 +97,9 @@ class SimBackend(Backend):
         has_invariants: bool = False,
         is_driven: bool = False,
         logs: NodeLogs | None = None,
+        app: Application | None = None,
     ) -> None:
-        self._logs = logs
+        self._logs, self._app = logs, app
         self._facts = facts
         self._journal = Journal(seed, journal_path, on_disk_full) if has_journal else None
         self._observe = observe
@@ -196,6 +199,14 @@ class SimBackend(Backend):
             await self._run_until(self.world.now + BOOT_SPACING)
 
     def _make_cluster(self, cluster: ScenarioCluster) -> SimCluster:
+        if cluster.app:  # Importing the event loops would slow down every other run.
+            from swimnomad.scenario.backends.sim.app.application import Application
+            from swimnomad.scenario.backends.sim.app.cluster import AppCluster
+
+            self._app = app = self._app or Application(cluster)
+            return AppCluster(
+                self.world, self._core_factory, app, self._facts, self._names, self._logs
+            )
         if not cluster.raft:
             return SimCluster(self.world, self._core_factory)
         settings = raft_settings(cluster, cluster.agent_values)
@@ -212,6 +223,8 @@ class SimBackend(Backend):
             self.watch.finish()
         if self._journal is not None:
             self._journal.close()
+        if self._app is not None:
+            self._app.close()
 
     async def wait_until(self, time: float) -> None:
         """Advance the simulation to `time`."""
@@ -285,7 +298,7 @@ class SimBackend(Backend):
         self.cluster.specs[name] = spec
         self.cluster.restart(name, same_data=same_data, new_address=new_address, join=join)
         has_raft_peers = same_data and self.cluster.server(name) is not None
-        if self._spec.definition.name == "swimnomad" and not has_raft_peers:
+        if self._spec.definition.name == "swimnomad" and not (has_raft_peers or self._app):
             self.cluster.look_ahead(name, join)
 
     async def join(self, names: Sequence[str], to: Sequence[str]) -> None:
@@ -300,17 +313,17 @@ class SimBackend(Backend):
         """Make nodes leave gracefully, then stop them as a real agent would."""
         if self._logs is not None:
             self._logs.note_leave(names)
-        if self.cluster.servers is None:
+        if self.cluster.servers is None and self._app is None:
             await self._finish(names, Leave, "leave")
         else:
-            await self._leave_with_votes(names)
-        for name in names:
+            await self._leave_in_stages(names)
+        for name in () if self._app else names:  # An application stops by itself.
             # A server with a copied disk may have stopped by itself in the meantime.
             if self.cluster.host(name).is_running:
                 self.cluster.stop(name)
 
-    async def _leave_with_votes(self, names: Sequence[str]) -> None:
-        """Make servers leave Raft and the gossip pool, and wait until all have left."""
+    async def _leave_in_stages(self, names: Sequence[str]) -> None:
+        """Make servers or applications leave, and wait until all have left."""
         left: dict[str, None] = {}
         for name in names:
             self.cluster.leave(name, partial(left.setdefault, name))
@@ -332,13 +345,16 @@ class SimBackend(Backend):
             self.cluster.kill(name)
 
     async def pause(self, name: str) -> None:
-        self._host(name).pause()
+        if client := self._nodes.hosts.get(name):
+            client.pause()
+        else:
+            self.cluster.pause(name)
 
     async def resume(self, name: str) -> None:
-        self._host(name).resume()
-
-    def _host(self, name: str) -> Host:
-        return self._nodes.hosts.get(name) or self.cluster.host(name)
+        if client := self._nodes.hosts.get(name):
+            client.resume()
+        else:
+            self.cluster.resume(name)
 
     async def set_tags(self, name: str, changes: Mapping[str, str], remove: Sequence[str]) -> None:
         tags = {**self._core(name).serf.local_member.tags, **changes}
@@ -420,13 +436,14 @@ class SimBackend(Backend):
             self.world.clear_faults(name, fault_name)
 
     def host_of(self, name: str) -> str:
-        return self._host(name).address.host
+        return (self._nodes.hosts.get(name) or self.cluster.host(name)).address.host
 
     async def checksum(self, name: str) -> str:
-        return self._checksums.of(self._core(name).serf.table)
+        core = self.cluster.core(name)  # An application may run without a member.
+        return self._checksums.of(core.serf.table) if core else ""
 
     async def health_score(self, name: str) -> int:
-        return self._core(name).serf.swim.health_score
+        return core.serf.swim.health_score if (core := self.cluster.core(name)) else 0
 
     async def raft_views(self, names: Sequence[str]) -> dict[str, RaftInfo]:
         """Return the Raft status of those nodes that are running servers."""
@@ -497,7 +514,10 @@ class SimBackend(Backend):
         return terms.total + (RECONNECT_ROUNDS - 1) * terms.reconnect
 
     def _make_core(self, spec: NodeSpec, rng: random.Random) -> GossipCore:
-        return self._cores.make(spec, rng)
+        core = self._cores.make(spec, rng)
+        if spec.serf is not None and bound_of(core.serf.config, 1) != self._spec.bound(1):
+            self._facts.has_app_timings = True
+        return core
 
     def _followed(self, make_core: CoreFactory) -> CoreFactory:
         """Wrap a core factory so that its cores report diagnostics to this backend."""
@@ -533,7 +553,7 @@ class SimBackend(Backend):
     def _core(self, name: str) -> GossipCore:
         core = self.cluster.core(name)
         if core is None:
-            raise UsageError(f"{name} is not running")
+            raise UsageError(f"{name} has no running member")
         return core
 
     async def _finish(

@@ -6,13 +6,19 @@ import random
 from collections.abc import Sequence
 from functools import partial
 
+from msgspec.structs import replace
+
 from swimnomad.nomad.config.agent import AgentConfig
 from swimnomad.nomad.config.blocks import GossipConfig
+from swimnomad.nomad.config.gossip_settings import serf_settings
 from swimnomad.nomad.gossip.core import NomadCore
+from swimnomad.protocol.serf.config import SerfConfig
+from swimnomad.protocol.serf.node import SerfNode
+from swimnomad.protocol.swim.config import profile_settings
 from swimnomad.protocol.wire.keyring import Keyring
 from swimnomad.scenario.backends.sim.server_cluster import raft_settings
 from swimnomad.scenario.spec.cluster import NodeSettings, ScenarioCluster
-from swimnomad.scenario.spec.settings import TunedAgent
+from swimnomad.scenario.spec.settings import USUAL, TunedAgent
 from swimnomad.sim.cluster import GossipCore, NodeSpec, node_id_of, server_settings
 
 TWIN_MARK = "+twin"
@@ -58,6 +64,10 @@ class NodeCores:
     def make(self, spec: NodeSpec, rng: random.Random) -> GossipCore:
         """Create the gossip stack of a node with its current settings."""
         name, settings = spec.name.removesuffix(TWIN_MARK), self.settings_of(spec.name)
+        if spec.serf is not None:
+            own = spec.keys or tuple(filter(None, [settings.key]))
+            keyring = Keyring(own, own[0]) if own else None
+            return SerfNode(self._member_config(spec.serf, settings), rng, keyring=keyring)
         config = TunedAgent(
             name=name,
             region=spec.region,
@@ -81,6 +91,14 @@ class NodeCores:
             keyring=Keyring(keys, primary=keys[0]) if settings.key else None,
             keep_keys=partial(self._keep_keys, name),
         )
+
+    def _member_config(self, asked: SerfConfig, settings: NodeSettings) -> SerfConfig:
+        """Return what an application has passed to `join`, with the scenario's changes."""
+        cluster = self._cluster
+        is_default = (cluster.profile, cluster.scale) == ("lan", 1)
+        timings = {} if is_default else profile_settings(cluster.profile, cluster.scale)
+        swim = replace(asked.swim, label=settings.label or asked.swim.label, compat=cluster.compat)
+        return serf_settings({**timings, **USUAL, **settings.gossip}, replace(asked, swim=swim))
 
     def _keep_keys(self, name: str, keys: Sequence[bytes]) -> str:
         self._keys[name] = keys

@@ -43,6 +43,8 @@ class NodeLogs:
         self._write = write
         self._world: World
         self._processes: dict[str, _Process] = {}
+        self._early: set[str] = set()
+        """The nodes whose application has logged before its first member started."""
 
     def watch(self, world: World) -> None:
         """Log the events of a world. Diagnostics are not events: pass them to `note`."""
@@ -52,11 +54,20 @@ class NodeLogs:
     def note_start(self, node: str, core: SerfNode, product: str = "") -> None:
         """Log that a process is about to boot, and which product it simulates."""
         self._processes[node] = _Process(self._world, node, core)
-        self._write(node, BANNER)
+        if node not in self._early:
+            self._write(node, BANNER)
+        self._early.discard(node)
         self._write(node, f"    Node name: '{core.name}'")
         if product:
             self._write(node, f"    Simulated product: {product}")
         self._log(node, "INFO", "agent: Serf agent starting")
+
+    def note_app(self, node: str, level: str, text: str) -> None:
+        """Log a line of a node's application."""
+        if node not in self._processes and node not in self._early:
+            self._early.add(node)
+            self._write(node, BANNER)
+        self._log(node, level, text)
 
     def note_leave(self, nodes: Iterable[str]) -> None:
         """Log that nodes were asked to leave."""

@@ -60,6 +60,11 @@ export class EventLog {
         if (node === null) return [{ style: "bad", text: "there is no leader" }];
         return [{ style: "good", text: `${name(node)} is elected leader (term ${term})` }];
       }
+      case "log": {
+        const [node, level, text] = fields;
+        const style = level === "ERROR" ? "bad" : undefined;
+        return [{ style, text: `${name(node)}: ${visible(text)}` }];
+      }
       case "error": {
         const [node, text] = fields;
         return [{ style: "bad", text: (node === null ? "" : `${name(node)}: `) + visible(text) }];

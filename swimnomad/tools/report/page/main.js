@@ -6,6 +6,7 @@ import { Curves } from "./curves.js";
 import { html } from "./draw.js";
 import { drawFlaps, findFlaps, markFlaps } from "./flaps.js";
 import { drawIncidents, findIncidents, markRecoveries } from "./incidents.js";
+import { makeLongTable } from "./long_table.js";
 import { Messages } from "./messages.js";
 import { findMoments } from "./moments.js";
 import { drawOperations } from "./operations.js";
@@ -132,6 +133,16 @@ function showWarnings(run) {
   showSection("warnings", rows, () => makeTable(["Count", "Log message"], rows));
 }
 
+function showLog(run) {
+  const failure = run.result?.app_errors?.[0];
+  if (failure) $("log").append(html("pre", {}, String(failure.traceback)));
+  showSection("log", run.log, () =>
+    makeLongTable(["Time", "Node", "Level", "Message"], run.log, ({ at, node, level, text }) => ({
+      cells: [clock(at, 3), run.nodes[node]?.short ?? "", level, text],
+    })),
+  );
+}
+
 function showErrors(run) {
   $("errors").hidden = !run.errors.length;
   $("errors")
@@ -183,6 +194,7 @@ function start(run) {
   showChecks(run);
   showWarnings(run);
   showErrors(run);
+  showLog(run);
   $("curves").append(curves.element);
   const draw = () => [timeline, sees, curves, messages].forEach((part) => part?.draw());
   drawAtEachWidth(draw);

@@ -62,10 +62,37 @@ SCENARIOS = {
           - {at: 15m, restart: {target: of crash, address: new}}
           - {at: 20m, kill: random}
     """,
+    "two live members": """
+        cluster: {nodes: 3, product: consul}
+        steps:
+          - {at: 10s, kill: node-3}
+          - {at: 200s, pause: {target: random, for: 6s}}
+          - {at: 400s, kill: random}
+    """,
+    "a fault every minute": """
+        cluster: {nodes: 6, product: consul}
+        steps:
+          - {at: 20s, pause: {target: random, for: 6s, every: 1m, times: 4}}
+          - {at: 260s, kill: random}
+    """,
+    "Consul leader dies": """
+        cluster: {nodes: 5, servers: 3, product: consul}
+        steps:
+          - {at: 300s, kill: leader}
+    """,
+    "Nomad leader dies": """
+        cluster: {nodes: 3, clients: 4, product: nomad}
+        steps:
+          - {at: 250s, kill: client-1}
+          - {at: 600s, kill: leader}
+        duration: 650s
+    """,
 }
 MEASURES: Mapping[str, Callable[[Result], float]] = {
     "detection": lambda result: result.detection.p50_s or 0.0,
     "flaps": lambda result: result.flaps,
+    "leaderless": lambda result: result.leaderless_s or 0.0,
+    "client down": lambda result: sum(one.start_s for one in result.client_down_periods),
 }
 
 
@@ -94,23 +121,25 @@ def main() -> int:
     parser = argparse.ArgumentParser(prog="python -m reproduce.skip_idle", description=__doc__)
     parser.add_argument("--seeds", type=int, default=200, help="runs per sample")
     count = parser.parse_args().seeds
-    print("| Scenario | Skipped | Mean detection (s) | p | Mean flaps | p | Messages | Bytes |")
-    print("|---|---|---|---|---|---|---|---|")
-    lowest = 1.0
+    print("| Scenario | Skipped | Means without / with skipping (p) | Messages | Bytes |")
+    print("|---|---|---|---|---|")
+    found: list[float] = []
     for name in SCENARIOS:
         full = run_seeds(name, range(1, count + 1), skip_idle=False)
         fast = run_seeds(name, range(count + 1, 2 * count + 1), skip_idle=True)
         skipped = fmean(one.skipped.seconds / one.cluster_seconds for one in fast if one.skipped)
-        cells = [name, f"{skipped:.0%}"]
-        for measure in MEASURES.values():
+        means = []
+        for title, measure in MEASURES.items():
             first, second = ([measure(one) for one in runs] for runs in (full, fast))
-            lowest = min(lowest, p := p_value(first, second))
-            cells += [f"{fmean(first):.3g} / {fmean(second):.3g}", f"{p:.2f}"]
+            if any(first + second):
+                found.append(p := p_value(first, second))
+                means.append(f"{title} {fmean(first):.3g} / {fmean(second):.3g} ({p:.2f})")
+        cells = [name, f"{skipped:.0%}", ", ".join(means)]
         for field in ("messages", "bytes"):
             sent = [fmean(getattr(one, field) for one in runs) for runs in (full, fast)]
             cells.append(f"{sent[1] / sent[0] - 1:+.1%}")
         print(f"| {' | '.join(cells)} |", flush=True)
-    return int(lowest < SIGNIFICANCE / (len(SCENARIOS) * len(MEASURES)))
+    return int(min(found) < SIGNIFICANCE / len(found))
 
 
 if __name__ == "__main__":

@@ -20,8 +20,8 @@ from msgspec.structs import replace
 
 from swimnomad.base.names import Value
 from swimnomad.tools.engines import Engine, open_engine
+from swimnomad.tools.tune.conclusion import changes_text
 from swimnomad.tools.tune.search import SEEDS_APART, Effort, SettingsSearch
-from swimnomad.tools.tune.showing import changes_text
 from swimnomad.tools.tune.simulation import Trial, TrialResult, run_trial
 from swimnomad.tools.tune.targets import Targets, read_targets
 from swimnomad.tools.tune.timings import Timings

@@ -15,7 +15,8 @@ from swimnomad.tools.batch.statistics import nearest_rank
 from swimnomad.tools.engines import Engine, open_engine
 from swimnomad.tools.tune.advice import Option
 from swimnomad.tools.tune.causes import FalsePositiveCause
-from swimnomad.tools.tune.showing import changes_text, false_positives_text
+from swimnomad.tools.tune.conclusion import changes_text
+from swimnomad.tools.tune.showing import false_positives_text
 from swimnomad.tools.tune.simulation import Trial, TrialResult, run_trial
 from swimnomad.tools.tune.targets import Targets, read_targets
 from swimnomad.tools.tune.trials import Trials

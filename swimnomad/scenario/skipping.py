@@ -2,25 +2,33 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
+from swimnomad.nomad.config.gossip_settings import gossip_settings
 from swimnomad.scenario.files.validate import minimum_length
-from swimnomad.scenario.runtime.kinds import Scenario
+from swimnomad.scenario.runtime.kinds import Scenario, TimedStep
 from swimnomad.scenario.runtime.result import Result, SkippedTime
 from swimnomad.scenario.spec.prose import plural
 from swimnomad.scenario.spec.units import show_seconds
-from swimnomad.sim.idle import IdleSkipper
+from swimnomad.scenario.spec.wiring import default_link, links_of
+from swimnomad.scenario.steps.loops import LoopStep, RepeatStep
+from swimnomad.sim.idle import IdleSkipper, link_obstacle, longest_delay
 
-LONG_SECONDS = 1800.0
-LONG_NODE_SECONDS = 300_000.0
-"""A run is long if it exceeds both limits. It then takes at least ten CPU seconds."""
+LONG_NODE_SECONDS = 200_000.0
+"""Nodes times simulated seconds from which runs take about ten CPU seconds."""
+RECOVERY_PROBES = 20
+"""Typical number of probe intervals from the end of a fault until a cluster is idle."""
 
 
 def skipped_time(idle: IdleSkipper | None) -> SkippedTime:
     """Return what a run with `skip-idle` has skipped; `idle` is None if its backend cannot."""
     if idle is None:
         return SkippedTime(0.0, 0, "only the sim backend can do that")
-    return SkippedTime(round(idle.skipped, 6), idle.jumps, None if idle.jumps else idle.obstacle)
+    return SkippedTime(
+        round(idle.skipped, 6),
+        idle.jumps,
+        None if idle.skipped or idle.is_skipping else idle.obstacle,
+    )
 
 
 def skipped_sentences(result: Result) -> Iterator[str]:
@@ -33,19 +41,47 @@ def skipped_sentences(result: Result) -> Iterator[str]:
     simulated = show_seconds(max(result.cluster_seconds - skipped.seconds, 0.0))
     yield (
         f"Skipped {show_seconds(skipped.seconds)} of idle time in {plural(skipped.jumps, 'jump')} "
-        f"and simulated {simulated}; traffic in the skipped time is extrapolated."
+        f"and simulated {simulated}; traffic in the skipped time is computed."
     )
 
 
-def skipping_hint(scenario: Scenario) -> str:
-    """Return a suggestion to skip idle time if a run on `sim` is long and might benefit."""
-    network = scenario.network
-    links = (network, *network.links)
-    is_lossy = any(one.loss or one.mtu or one.bandwidth for one in links)
-    if scenario.skip_idle or scenario.cluster.raft or is_lossy:
-        return ""
+def skipping_hint(scenario: Scenario, runs: int = 1) -> str:
+    """Return a suggestion to skip idle time if runs on `sim` are long and mostly idle."""
+    network, cluster, steps = scenario.network, scenario.cluster, scenario.steps
+    recurring = (one.args.period * (one.args.injections(scenario.duration) - 1) for one in steps)
     checks = (one.at or 0.0 for one in scenario.expect)
-    seconds = max(scenario.duration, minimum_length(scenario.steps), *checks)
-    if seconds < LONG_SECONDS or seconds * sum(scenario.cluster.sizes.values()) < LONG_NODE_SECONDS:
+    seconds = max(scenario.duration, minimum_length(steps), *recurring, *checks)
+    nodes = sum(cluster.sizes.values())
+    if scenario.skip_idle or runs * seconds * nodes < LONG_NODE_SECONDS:
         return ""
-    return f"hint: this run simulates {show_seconds(seconds)}; --skip-idle can make it much faster"
+    swim = gossip_settings(cluster.profile, cluster.scale, cluster.settings)
+    links = [default_link(network), *(link for _, link in links_of(network, cluster.all_places))]
+    is_faulty = any(
+        one.corrupt or one.duplicate or one.reorder for one in (network, *network.links)
+    )
+    if is_faulty or link_obstacle(links) or 2 * longest_delay(links) >= swim.probe_timeout:
+        return ""
+    recovery = RECOVERY_PROBES * swim.probe_interval
+    stalls = sum(seconds / one.every for one in network.stalls)
+    if recovery * (1 + stalls) + _busy_seconds(steps, seconds, recovery, nodes) > seconds / 2:
+        return ""
+    return f"hint: this run simulates {show_seconds(seconds)}; --skip-idle can skip most of that"
+
+
+def _busy_seconds(steps: Sequence[TimedStep], seconds: float, recovery: float, nodes: int) -> float:
+    """Estimate how long the faults of some steps and their effects last, in a run of `seconds`."""
+    busy = now = 0.0
+    since: dict[str, float] = {}
+    for step in steps:
+        args = step.args
+        now = max(now, step.at) if step.at is not None else now + minimum_length([step])
+        busy += now - since.pop(step.word, now)
+        if isinstance(args, LoopStep):
+            rounds = args.times if isinstance(args, RepeatStep) else nodes
+            busy += rounds * _busy_seconds(args.steps, seconds, recovery, nodes)
+        elif args.ENDED_BY in ("heal", "resume") and not args.length:
+            since.setdefault(args.ENDED_BY, now)
+        else:  # A cluster is idle while a node stays dead.
+            lasting = min(args.span, recovery) if step.word == "kill" else args.span
+            busy += args.injections(seconds) * (lasting + recovery)
+    return busy + seconds - min(since.values(), default=seconds)

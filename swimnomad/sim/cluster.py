@@ -223,6 +223,7 @@ class SimCluster:
         `done` is called once the process may exit, unless it has already died. The callback must
         only schedule actions.
         """
+        self.world.wake()
         command = partial(self.command, name)
         if server := self.server(name):
             leave_raft_and_gossip(server, command, done)

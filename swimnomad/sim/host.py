@@ -8,8 +8,9 @@ clock can deviate from simulated time.
 
 from __future__ import annotations
 
+import math
 import random
-from collections.abc import Callable
+from collections.abc import Callable, Hashable
 from functools import partial
 from typing import Any, ClassVar, Protocol
 
@@ -111,6 +112,7 @@ class Host:
         "_stream_network",
         "_timers",
         "address",
+        "booted_at",
         "boots",
         "clock_changed",
         "companions",
@@ -145,6 +147,7 @@ class Host:
         self.core: Core | None = None
         """The core of the running process, or None if there is no process."""
         self.boots = 0
+        self.booted_at = 0.0
         self.is_paused = False
         self.jump: Jump | None = None
         """The current jump, during which periodic timers are withheld."""
@@ -214,6 +217,7 @@ class Host:
             recipe = recipe_of(core, core_seed(self._seed, self.name, self.boots))
             self._note("boot", address=self.address, recipe=recipe)
         self.boots += 1
+        self.booted_at = self._schedule.now
         self._network.attach(self)
         self.give(Start(advertise or self.address, incarnation))
         self._let_ticks_rest(True)
@@ -413,12 +417,17 @@ class Host:
         self._carry_out_stream(OpenStream(stream, to, data))
         self._schedule.at(self._schedule.now + timeout, self._carry_out_stream, CloseStream(stream))
 
+    def due(self, timer: Hashable) -> float:
+        """Return the simulated time at which one of the core's timers fires, or infinity."""
+        setting = self._timers.settings.get(timer)
+        return math.inf if setting is None else self.world_time(setting.at)
+
     def catch_up(self) -> None:
         """Report the timers that were withheld during a jump to the core."""
         overdue, self._overdue = self._overdue, []
         for setting, _ in overdue:
             if self._is_set(setting):
-                self.give(TimerSkipped(setting.timer, setting.at), setting.at)
+                self.give(TimerSkipped(setting.timer, setting.at, True), setting.at)
 
     def _wake(self) -> None:
         if self.jump is not None:

@@ -87,7 +87,7 @@ class World:
         Raises:
             UsageError: If no addresses are left.
         """
-        self._wake()
+        self.wake()
         self._addresses += 1
         number = self._addresses
         if number > HOSTS_MAX:
@@ -110,7 +110,7 @@ class World:
 
     def set_fault(self, node: str, name: str, fault: LinkFault) -> None:
         """Add a fault to a node, replacing any fault with the same name."""
-        self._wake()
+        self.wake()
         self.hosts[node].faults.set_fault(name, fault)
         self.network.release(node)
         self._note(node, "set-fault", name=name, rule=fault)
@@ -176,7 +176,8 @@ class World:
                 schedule.step()
         return True
 
-    def _wake(self) -> None:
+    def wake(self) -> None:
+        """End the current jump, if there is one."""
         if self.jump is not None:
             self.jump.wake()
 

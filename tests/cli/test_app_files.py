@@ -14,7 +14,7 @@ from swimnomad.scenario.files.loader import load_scenario
 from swimnomad.scenario.run import run_file
 from swimnomad.tools.lab.saving import save
 from swimnomad.tools.lab.sim_session import SimSession
-from swimnomad.tools.report.record import LogLine
+from swimnomad.tools.report.record import AppLogLine
 from tests.cli.cli_support import CommandLine
 
 EXAMPLE = Path(__file__).parents[2] / "examples/cache"
@@ -90,10 +90,10 @@ async def test_lab_rewinds_and_saves_an_app(swimnomad):
     await session.step(3)
     await session.do({"kill": "node-5"})
     await session.step(12)
-    logged = [line for line in session.stage.lines if isinstance(line, LogLine)]
+    logged = [line for line in session.stage.lines if isinstance(line, AppLogLine)]
     assert "cache: node-5: failed" in [line.text for line in logged]
     await session.go_to(session.stage.now, redo=False)
-    assert [line for line in session.stage.lines if isinstance(line, LogLine)] == logged
+    assert [line for line in session.stage.lines if isinstance(line, AppLogLine)] == logged
     assert "workload:correct" in await save(session.stage)
     session.stage.close()
 

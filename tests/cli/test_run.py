@@ -54,6 +54,7 @@ FIELDS = [
     "clients_down",
     "running_clients_down",
     "client_down_periods",
+    "app_errors",
 ]
 HOLDS = """\
 cluster: {nodes: 3, profile: lan}

@@ -33,7 +33,6 @@ def test_flag_is_rejected_on_other_backends(swimnomad):
 
 
 def test_long_run_suggests_the_flag(swimnomad, tmp_path, monkeypatch):
-    monkeypatch.setattr(skipping, "LONG_SECONDS", 10)
     monkeypatch.setattr(skipping, "LONG_NODE_SECONDS", 10)
-    (path := tmp_path / "long.yaml").write_text(QUIET + "duration: 20s")
-    assert "hint: this run simulates 20 s; --skip-idle" in swimnomad("run", str(path)).err
+    (path := tmp_path / "long.yaml").write_text(QUIET + "duration: 50s")
+    assert "hint: this run simulates 50 s; --skip-idle" in swimnomad("run", str(path)).err

@@ -39,7 +39,7 @@ def test_idle_week_is_skipped_in_one_jump():
     assert result.cluster_seconds == 168 * HOUR
     assert (result.skipped.jumps, result.skipped.reason) == (1, None)
     assert result.skipped.seconds > 168 * HOUR - 60
-    assert "traffic in the skipped time is extrapolated" in result.summary[-1]
+    assert "traffic in the skipped time is computed" in result.summary[-1]
 
 
 @pytest.mark.parametrize(("step", "hours"), [("kill", 72), ("leave", 24)])
@@ -124,9 +124,46 @@ def test_possible_dskit_writer_exhaustion_disables_idle_skipping():
     assert result.skipped.reason == idle.SLOW
 
 
-def test_raft_disables_idle_skipping():
-    result = run("cluster: {nodes: 3, raft: true}\nduration: 10s")
-    assert result.skipped.reason == idle.RAFT
+SERVERS = "cluster: {nodes: 5, servers: 3, product: consul}\n"
+NOMAD = "cluster: {nodes: 3, clients: 4, product: nomad}\n"
+
+
+def test_raft_without_a_quorum_is_not_skipped():
+    result = run(SERVERS + "steps: [{at: 30s, kill: [node-1, node-2]}]\nduration: 3m")
+    assert (result.skipped.seconds, result.skipped.reason) == (0, idle.RAFT)
+
+
+@pytest.mark.parametrize("cluster", [SERVERS, NOMAD, "cluster: {nodes: 3, raft: true}\n"])
+@pytest.mark.parametrize("step", ["kill", "leave"])
+def test_raft_resumes_after_a_jump_and_replays(cluster, step, tmp_path):
+    steps = f"steps: [{{at: 1h, write: {{for: 2s}}}}, {{at: 2h, {step}: leader}}]\nduration: 3h\n"
+    expect = "expect: [leader, linearizable, invariants, {leader-changes: 1}]"
+    result = run(cluster + steps + expect, has_journal=True, journal_path=tmp_path / "journal")
+    assert result.passed
+    assert (result.leader_changes, result.clients_down or 0) == (1, 0)
+    assert result.write_outage_s < 1
+    assert result.skipped.seconds > 2.8 * HOUR
+    with (tmp_path / "journal").open() as lines:
+        assert replay(lines, "node-1").difference is None
+
+
+@pytest.mark.parametrize("step", ["kill: {target", "pause: {target", "partition: {side"])
+def test_nomad_client_is_marked_down_on_time_after_a_jump(step):
+    result = run(NOMAD + f"steps: [{{at: 1h, {step}: client-1, for: 40s}}}}]\nduration: 2h")
+    (period,) = result.client_down_periods
+    assert HOUR + 10 < period.start_s < HOUR + 32 < period.end_s
+    assert result.skipped.seconds > 1.9 * HOUR
+
+
+def test_failover_ttl_of_a_dead_client_is_not_skipped():
+    result = run(NOMAD + "steps: [{at: 1h, kill: [leader, client-1]}]\nduration: 2d")
+    assert result.client_down_periods[0].start_s == pytest.approx(HOUR + 303, abs=4)
+    assert result.skipped.seconds > 47 * HOUR
+
+
+def test_time_between_frequent_faults_is_skipped():
+    pause = "steps: [{pause: {target: random, for: 8s, every: 1m}}]\nduration: 5m"
+    assert run(CONSUL + pause).skipped.seconds > 200
 
 
 def test_unsupported_backend_reports_that_it_cannot_skip():
@@ -217,14 +254,14 @@ def test_idle_skipping_does_not_mask_a_misconfigured_node(overrides):
     assert result.skipped.seconds < HOUR
 
 
-@pytest.mark.parametrize("product", ["consul", "loki"])
-def test_extrapolated_traffic_matches_simulated_traffic(product):
-    text = f"cluster: {{nodes: 6, product: {product}}}\nduration: 10m\n"
-    text += "steps: [{at: 10s, kill: node-6}]"
+@pytest.mark.parametrize(("product", "nodes"), [("consul", 3), ("consul", 4), ("loki", 6)])
+def test_computed_traffic_matches_simulated_traffic(product, nodes):
+    text = f"cluster: {{nodes: {nodes}, product: {product}}}\nduration: 20m\n"
+    text += "steps: [{at: 10s, kill: node-3}]"
     fast, full = run(text), run(text, skip_idle=False)
     assert fast.skipped.seconds > 400
     assert fast.messages == pytest.approx(full.messages, rel=0.02)
-    assert fast.bytes == pytest.approx(full.bytes, rel=0.05)
+    assert fast.bytes == pytest.approx(full.bytes, rel=0.02)
 
 
 def test_journal_with_jumps_replays(tmp_path):
@@ -265,6 +302,11 @@ def test_splitting_waits_does_not_change_the_simulation(tmp_path):
         ("duration: 1d", True),
         ("steps: [{repeat: {times: 24, every: 1h, steps: [{event: tick}]}}]", True),
         ("duration: 10m", False),
+        ("duration: 1d\nsteps: [{pause: {target: random, for: 5s, every: 1m}}]", True),
+        ("duration: 1d\nsteps: [{pause: {target: random, for: 5s, every: 10s}}]", False),
+        ("duration: 1d\nsteps: [{partition: {side: node-1}}]", False),
+        ("duration: 1d\nsteps: [{partition: {side: node-1}}, {after: 1h, heal: }]", True),
+        ("duration: 1d\nnetwork: {latency: 300ms}", False),
         ("duration: 1d\nskip-idle: true", False),
         ("duration: 1d\nnetwork: {loss: 1%}", False),
     ],

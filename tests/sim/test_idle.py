@@ -72,3 +72,13 @@ def test_pool_with_an_undetected_crash_is_not_settled():
     assert is_settled(nodes)
     nodes.popitem()
     assert not is_settled(nodes)
+
+
+def test_pool_of_two_probes_as_often_right_after_a_jump():
+    cluster, skipper = cluster_of(2, skips=True)
+    host, probes = cluster.host("node-1"), 0
+    for _ in range(400):
+        cluster.world.run_for(100)
+        skipper.wake()
+        probes += host.core.serf.swim._prober._next_target() is not None
+    assert probes / 400 == pytest.approx(4 / 7, abs=0.07)

@@ -20,7 +20,7 @@ from swimnomad.cli.common.attaching import (
 from swimnomad.cli.common.failures import OPERATION_FAILED, STDOUT, write_json
 from swimnomad.cli.common.options import option, option_reader
 from swimnomad.cli.simulate.program_options import ProgramChoice, program_options
-from swimnomad.cli.simulate.run import SEED_MAX, output_option
+from swimnomad.cli.simulate.run_options import SEED_MAX, output_option
 from swimnomad.cli.simulate.scenario_file import ScenarioFile, ScenarioType
 
 if TYPE_CHECKING:

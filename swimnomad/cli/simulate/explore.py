@@ -17,7 +17,7 @@ from swimnomad.cli.common.failures import OPERATION_FAILED, Unwritten
 from swimnomad.cli.common.options import option
 from swimnomad.cli.simulate.engine_options import engine_options, opened_engine
 from swimnomad.cli.simulate.program_options import ProgramChoice, allow_commands_option
-from swimnomad.cli.simulate.run import check_parent
+from swimnomad.cli.simulate.run_options import check_parent
 from swimnomad.cli.simulate.scenario_file import ScenarioFile, ScenarioType
 
 if TYPE_CHECKING:

@@ -16,7 +16,7 @@ from swimnomad.cli.common.attaching import (
 )
 from swimnomad.cli.common.options import option
 from swimnomad.cli.simulate.program_options import ProgramChoice, allow_commands_option
-from swimnomad.cli.simulate.run import SEED_MAX
+from swimnomad.cli.simulate.run_options import SEED_MAX
 from swimnomad.cli.simulate.scenario_file import ScenarioFile, ScenarioType
 
 if TYPE_CHECKING:

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, TypeVar
 
@@ -14,6 +15,7 @@ from swimnomad.cli.common.options import option
 if TYPE_CHECKING:
     from swimnomad.scenario.runtime.kinds import Scenario
     from swimnomad.scenario.spec.attached import AttachedCluster
+    from swimnomad.tools.sweep.grid import Setting
 
 Command = TypeVar("Command", bound=Callable[..., object])
 
@@ -63,18 +65,34 @@ class ProgramChoice:
         if (self.program or self.binary) and "hosts" not in backends:
             raise click.UsageError(f"{self.arguments[0]} requires the hosts backend; use --on")
 
-    def load(self, path: Path, backend: str, found: AttachedCluster | None = None) -> Scenario:
-        """Load a scenario with the selected program. Its commands may then be run.
+    def load(
+        self,
+        path: Path,
+        backend: str,
+        found: AttachedCluster | None = None,
+        settings: Sequence[Setting] = (),
+    ) -> Scenario:
+        """Load a scenario with the selected program and `--set`. Its commands may then be run.
 
         Raises:
             ConfigError: If the file is invalid, or the backend or program cannot run it.
             UsageError: If it names commands, and they are not allowed.
         """
-        from swimnomad.scenario.files.loader import load_attached, load_scenario
+        from swimnomad.scenario.files.loader import check_backend, load_tree, read_tree
+        from swimnomad.scenario.spec.capabilities import ATTACHED
 
-        if found is not None:
-            return load_attached(path, found)
-        return self.apply(load_scenario(path, backend, program=self.program))
+        if found is None:
+            check_backend(backend)
+        on, program = (ATTACHED, "") if found else (backend, self.program)
+        load = partial(load_tree, path=path, on=on, program=program, found=found)
+        if settings:
+            from swimnomad.tools.sweep.grid import Grid
+
+            grid = Grid(path, settings, None, load=load)
+            scenario = grid.scenario(next(iter(grid)))
+        else:
+            scenario = load(read_tree(path))
+        return scenario if found else self.apply(scenario)
 
     def apply(self, scenario: Scenario) -> Scenario:
         """Check the scenario's commands, then set `--binary`, which needs no permission."""

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 import shlex
 from collections.abc import Generator, Sequence
 from contextlib import AbstractContextManager, closing, nullcontext, suppress
@@ -22,7 +21,7 @@ from swimnomad.cli.common.attaching import (
     refuse_with_attach,
 )
 from swimnomad.cli.common.failures import OPERATION_FAILED, STDOUT, Unwritten, write_json
-from swimnomad.cli.common.options import option, option_reader
+from swimnomad.cli.common.options import option
 from swimnomad.cli.simulate.engine_options import engine_options, opened_engine
 from swimnomad.cli.simulate.program_options import ProgramChoice, program_options
 from swimnomad.cli.simulate.recording import PAGE_NAME, RECORD_NAME, recorded, write_page_in
@@ -36,9 +35,15 @@ from swimnomad.cli.simulate.report_directory import (
     clear_report,
     journals_in,
 )
+from swimnomad.cli.simulate.run_options import (
+    SEED_MAX,
+    output_option,
+    parse_settings,
+    seeds_option,
+    skip_idle_option,
+)
 from swimnomad.cli.simulate.scenario_file import ScenarioFile, ScenarioType
 from swimnomad.errors import DISK_FULL, UsageError, error_text
-from swimnomad.scenario.spec.quantities import LARGE
 
 if TYPE_CHECKING:
     from swimnomad.cli.simulate.run_many import Case
@@ -51,65 +56,10 @@ if TYPE_CHECKING:
     from swimnomad.scenario.runtime.result import Result
     from swimnomad.tools.batch.many import Job
     from swimnomad.tools.engines import Engine
+    from swimnomad.tools.sweep.grid import Setting
 
-SEED_MAX = 2**63 - 1
-"""The largest seed, chosen so that JSON readers can parse it as a signed 64-bit integer."""
-SEEDS_MAX = 1_000_000
 LARGE_JOURNAL_BYTES = 1_000_000
 """Total journal size above which `--report` prints a notice."""
-
-
-@option_reader
-def _parse_seeds(text: str) -> range:
-    match = re.fullmatch(r"(\d{1,19})\.\.(\d{1,19})", text, re.ASCII)
-    seeds = range(int(match[1]), int(match[2]) + 1) if match else range(0)
-    if not seeds or seeds[-1] > SEED_MAX or len(seeds) > SEEDS_MAX:
-        raise click.BadParameter(
-            f"expected a range A..B such as 1..20, with A <= B and at most {SEEDS_MAX} seeds,"
-            f" got {text!r}"
-        )
-    return seeds
-
-
-seeds_option = partial(
-    option,
-    "--seeds",
-    callback=_parse_seeds,
-    metavar="A..B",
-    help="Run every seed from A to B.",
-)
-
-
-simulator_option = option(
-    "--on",
-    # Not read from the capabilities table, which is too slow to import for --help.
-    type=click.Choice(["auto", "sim", "model"]),
-    default="auto",
-    show_default=True,
-    help=f"Exact simulator or large-cluster model. auto selects the model above {LARGE:,} members.",
-)
-
-
-skip_idle_option = option(
-    "--skip-idle", is_flag=True, help="Skip the time in which nothing can change (sim only)."
-)
-
-
-@option_reader
-def check_parent(path: Path) -> Path:
-    """Validate an output path up front, so that a long run does not end in a write error."""
-    if path == STDOUT:
-        return path
-    if not path.parent.is_dir():
-        raise click.BadParameter(f"{path}: directory {path.parent} does not exist")
-    if path.is_dir():
-        raise click.BadParameter(f"{path} is a directory; expected a file")
-    return path
-
-
-output_option = partial(
-    option, type=click.Path(path_type=Path), metavar="FILE", callback=check_parent
-)
 
 
 @click.command("run")
@@ -132,6 +82,15 @@ output_option = partial(
     help="Random seed; on sim and model it determines the whole run. [default: 1]",
 )
 @seeds_option()
+@option(
+    "--set",
+    "settings",
+    multiple=True,
+    callback=parse_settings,
+    metavar="KEY=VALUE",
+    help="Replace a value of the scenario, such as cluster.nodes=50 or steps[0].pause.for=10s."
+    " Repeatable.",
+)
 @skip_idle_option
 @engine_options
 @output_option(
@@ -183,6 +142,7 @@ def command(
     allow_commands: bool,
     seed: int | None,
     seeds: range | None,
+    settings: tuple[Setting, ...],
     skip_idle: bool,
     jobs: int | None,
     cluster: str | None,
@@ -215,6 +175,10 @@ def command(
         backend = ATTACHED
         if attach.keep_faults and (seeds is not None or len(files) > 1):
             raise click.UsageError("--keep-faults requires a single run")
+    for setting in settings:
+        if len(setting.values) > 1:
+            text = "expected one value; write a list as [a, b], or use sweep to try several"
+            raise click.UsageError(f"--set {setting.key}: {text}")
     if seed is not None and seeds is not None:
         raise click.UsageError("--seed and --seeds cannot be combined")
     for flag, value in (("--journal", journal), ("--report", report), ("--narrate", narrate)):
@@ -261,6 +225,7 @@ def command(
         logs=logs,
         programs=programs,
         skip_idle=skip_idle,
+        settings=settings,
     )
     with attached(attach, "run", files[0].path) as fleet:
         runs = make_runs(fleet=fleet)
@@ -289,6 +254,7 @@ class Runs:
     logs: Path | None = None
     programs: ProgramChoice = field(default_factory=ProgramChoice)
     skip_idle: bool = False
+    settings: Sequence[Setting] = ()
     fleet: AttachedFleet | None = None
     """The running cluster that `--attach` selects."""
     has_journals: bool = True
@@ -307,7 +273,8 @@ class Runs:
         found = described(self.fleet)
         with files_read(*(file.path for file in self.files)) as self._inputs:
             self.scenarios = {
-                file: self.programs.load(file.path, self.backend, found) for file in self.files
+                file: self.programs.load(file.path, self.backend, found, self.settings)
+                for file in self.files
             }
         check_outputs(self._inputs, {"--json": self.json_path, "--journal": self.journal})
         for file, scenario in self.scenarios.items():
@@ -579,6 +546,8 @@ class Runs:
         where = ["--attach", self.fleet.target] if self.fleet else ["--on", self.backend]
         words = ["swimnomad", "run", file.word, *where, *self.programs.arguments]
         words += ["--skip-idle"] if self.skip_idle else []
+        for setting in self.settings:
+            words += ["--set", f"{setting.key}={setting.values[0]}"]
         return shlex.join([*words, "--seed", str(seed)])
 
 

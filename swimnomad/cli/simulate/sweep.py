@@ -12,12 +12,18 @@ import click
 
 from swimnomad.base.inputs import check_outputs, files_read
 from swimnomad.cli.common.failures import OPERATION_FAILED, make_directory
-from swimnomad.cli.common.options import option, option_reader
+from swimnomad.cli.common.options import option
 from swimnomad.cli.simulate.engine_options import engine_options, opened_engine
 from swimnomad.cli.simulate.kept_runs import cache_option, open_store
 from swimnomad.cli.simulate.program_options import allow_commands_option
 from swimnomad.cli.simulate.report_directory import INDEX, clear_report
-from swimnomad.cli.simulate.run import output_option, seeds_option, simulator_option
+from swimnomad.cli.simulate.run_options import (
+    output_option,
+    parse_settings,
+    seeds_option,
+    simulator_option,
+    skip_idle_option,
+)
 from swimnomad.cli.simulate.scenario_file import ScenarioFile, ScenarioType
 
 if TYPE_CHECKING:
@@ -33,13 +39,6 @@ CONFIRM_MIN_SECONDS = 600.0
 """Minimum estimated duration, in seconds, that triggers a confirmation prompt."""
 
 
-@option_reader
-def _settings(texts: tuple[str, ...]) -> tuple[Setting, ...]:
-    from swimnomad.tools.sweep.grid import parse_setting
-
-    return tuple(map(parse_setting, texts))
-
-
 @click.command("sweep")
 @click.argument("file", metavar="SCENARIO", type=ScenarioType())
 @option(
@@ -47,14 +46,14 @@ def _settings(texts: tuple[str, ...]) -> tuple[Setting, ...]:
     "settings",
     multiple=True,
     required=True,
-    callback=_settings,
+    callback=parse_settings,
     metavar="KEY=VALUE,...",
     help="Scenario key and the values to try, such as cluster.overrides.probe_interval=1s,3s or"
     " steps[0].loss.rate=1%,5%. Repeat to try every combination.",
 )
 @seeds_option(default=SEEDS, show_default=True)
 @simulator_option
-@option("--skip-idle", is_flag=True, help="Skip the time in which nothing can change (sim only).")
+@skip_idle_option
 @allow_commands_option
 @engine_options
 @output_option(
@@ -118,7 +117,7 @@ def command(
     check_outputs(inputs, {"--json": json_path, "--csv": csv_path, "--parquet": parquet_path})
     if which:
         click.echo(which, err=True)
-    if grid.on == "sim" and (hint := skipping_hint(sweep.scenarios[0])):
+    if grid.on == "sim" and (hint := skipping_hint(sweep.scenarios[0], sweep.total)):
         click.echo(hint, err=True)
     if report is not None:
         make_directory(report, "--report")

@@ -5,12 +5,14 @@ from __future__ import annotations
 import sys
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from functools import partial
 from pathlib import Path
 from time import monotonic
 from typing import TYPE_CHECKING
 
 import click
 
+from swimnomad.base.texts import printable
 from swimnomad.cli.common.failures import (
     OPERATION_FAILED,
     STDOUT,
@@ -22,7 +24,7 @@ from swimnomad.cli.common.options import option, positive_seconds
 from swimnomad.cli.simulate.engine_options import engine_options, opened_engine
 from swimnomad.cli.simulate.kept_runs import cache_option, open_store
 from swimnomad.cli.simulate.program_options import binary_option
-from swimnomad.cli.simulate.run import output_option, simulator_option
+from swimnomad.cli.simulate.run_options import output_option, simulator_option
 from swimnomad.cli.simulate.scenario_file import ScenarioFile, ScenarioType
 
 if TYPE_CHECKING:
@@ -30,6 +32,8 @@ if TYPE_CHECKING:
     from swimnomad.tools.tune.search import TuneProgress
     from swimnomad.tools.tune.targets import Targets
 
+LOG_EVERY = 5.0
+"""Seconds between progress lines if standard error is not a terminal."""
 FORMATS = {
     "consul": "consul",
     "memberlist": "memberlist",
@@ -157,7 +161,12 @@ def command(
     simulator, 2 for invalid usage or impossible targets.
     """
     from swimnomad.base.inputs import check_outputs, files_read
-    from swimnomad.cli.simulate.tune_files import check_real, compare_files, saved, saved_path
+    from swimnomad.cli.simulate.tune_files import (
+        check_real,
+        compare_settings,
+        save_scenarios,
+        saved_path,
+    )
     from swimnomad.tools.tune.limits import check_possible
     from swimnomad.tools.tune.page import advice_page
     from swimnomad.tools.tune.targets import read_targets
@@ -192,11 +201,9 @@ def command(
         with writing(page):
             page.write_text(advice_page(advice), encoding="utf-8", newline="\n")
         click.echo(f"\nwritten: {page}", err=True)
-    differs = False
-    if save is not None or check is not None:
-        with saved(advice, save) as files:
-            if check is not None and programs is not None:
-                differs = compare_files(files, check, seed, programs)
+    if save is not None:
+        save_scenarios(advice, save)
+    differs = check and programs and compare_settings(advice, check, seed, programs)
     return OPERATION_FAILED if advice.recommended.unmet or differs else 0
 
 
@@ -215,6 +222,10 @@ def _print(advice: Advice, *, has_all_formats: bool) -> None:
     click.echo()
     for note in advice.notes[len(advice.conclusion) :]:
         echo_wrapped(note)
+    if advice.commands:
+        click.echo("\nTo repeat a run:")
+    for what, words in advice.commands.items():
+        click.echo(printable(f"  {words}  # {what}"))
     if not advice.configuration:
         return
     click.echo(f"\nFor {product.title}:\n\n{advice.configuration}", nl=False)
@@ -230,26 +241,26 @@ def _print(advice: Advice, *, has_all_formats: bool) -> None:
 
 @contextmanager
 def _progress(targets: Targets, limit: float) -> Iterator[Callable[[TuneProgress], None]]:
-    """Yield a callback that shows what is being simulated, if standard error is a terminal."""
+    """Yield a callback that shows what is being simulated, on standard error."""
+    from swimnomad.tools.tune.showing import progress_text
+
+    shown_at = start = monotonic()
+
+    def show(write: Callable[[str], None], every: float, progress: TuneProgress) -> None:
+        nonlocal shown_at
+        if (now := monotonic()) - shown_at >= every:
+            shown_at = now
+            write(progress_text(targets, progress, max(limit - (now - start), 0)))
+
     if not sys.stderr.isatty():
-        yield lambda progress: None
+        yield partial(show, lambda text: click.echo(text.replace("\n", "; "), err=True), LOG_EVERY)
         return
     from rich.progress import SpinnerColumn, TextColumn
     from rich.table import Column
 
     from swimnomad.cli.common.progress import progress_bar
-    from swimnomad.tools.tune.showing import progress_text
 
-    shown_at, start = 0.0, monotonic()
     text = TextColumn("{task.description}", markup=False, table_column=Column(no_wrap=False))
     with progress_bar(SpinnerColumn(), text) as bar:
         task = bar.add_task("starting")
-
-        def show(progress: TuneProgress) -> None:
-            nonlocal shown_at
-            if (now := monotonic()) - shown_at >= 1:
-                shown_at = now
-                left = max(limit - (now - start), 0)
-                bar.update(task, description=progress_text(targets, progress, left))
-
-        yield show
+        yield partial(show, lambda text: bar.update(task, description=text), 1)

@@ -3,8 +3,7 @@
 from __future__ import annotations
 
 import shutil
-from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Sequence
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import TYPE_CHECKING
@@ -15,6 +14,7 @@ from swimnomad.cli.common.failures import writing
 from swimnomad.cli.simulate.program_options import ProgramChoice
 
 if TYPE_CHECKING:
+    from swimnomad.scenario.runtime.kinds import Scenario
     from swimnomad.tools.tune.advice import Advice
     from swimnomad.tools.tune.targets import Targets
 
@@ -70,34 +70,45 @@ def saved_path(directory: Path, name: str) -> Path:
     return directory / f"{name.replace(' ', '-')}.yaml"
 
 
-@contextmanager
-def saved(advice: Advice, directory: Path | None) -> Iterator[Sequence[Path]]:
-    """Write scenarios for the recommended and baseline settings, and yield their paths.
+def save_scenarios(advice: Advice, directory: Path) -> None:
+    """Write scenarios that fail with the current settings, and pass with any recommended ones."""
+    from swimnomad.tools.tune.saving import saved_scenarios
 
-    If `directory` is None, the files are temporary and are deleted after the block.
-    """
-    from swimnomad.scenario.files.writing import to_yaml
-    from swimnomad.tools.tune.advice import row_name
+    earlier = saved_path(directory, "recommended")
+    with writing(earlier):  # It must not outlast a search that recommends nothing.
+        earlier.unlink(missing_ok=True)
+    scenarios, do_differ = (_plain(advice), True) if advice.keep else saved_scenarios(advice)
+    click.echo(f"\nsaved: {' '.join(map(str, _write(scenarios, directory)))}", err=True)
+    if not do_differ:
+        click.echo("note: no run was found in which only the recommended settings pass", err=True)
+
+
+def _plain(advice: Advice) -> list[Scenario]:
+    """Return small demonstrations. Settings that miss a target are not called recommended."""
     from swimnomad.tools.tune.saving import demonstration
 
-    shown = [one for one in advice.options if one.name in ("recommended", advice.targets.baseline)]
-    with TemporaryDirectory() as other:
-        files = [saved_path(directory or Path(other), one.name) for one in shown]
-        for file, one in zip(files, shown, strict=True):
-            scenario = demonstration(file.stem, advice.targets, one.timings)
-            with writing(file):
-                file.write_text(
-                    to_yaml(scenario, f"Settings: {row_name(one, advice.targets)}."),
-                    encoding="utf-8",
-                )
-        if directory is not None:
-            words = " ".join(map(str, files))
-            click.echo(f"\nsaved: {words}", err=True)
-        yield files
+    targets, best = advice.targets, advice.recommended
+    shown = {} if advice.keep and best.unmet else {"recommended": best.timings}
+    if not advice.keep or best.unmet:
+        shown[targets.baseline] = targets.current
+    return [demonstration(name, targets, timings) for name, timings in shown.items()]
 
 
-def compare_files(files: Sequence[Path], backend: str, seed: int, programs: ProgramChoice) -> bool:
-    """Compare each scenario on real agents with the simulator; return whether any differs."""
+def _write(scenarios: Sequence[Scenario], directory: Path) -> list[Path]:
+    from msgspec.structs import replace
+
+    from swimnomad.scenario.files.writing import to_yaml
+
+    files = [saved_path(directory, one.name) for one in scenarios]
+    for file, one in zip(files, scenarios, strict=True):
+        with writing(file):
+            text = to_yaml(replace(one, name=file.stem), f"Settings: {one.name}.")
+            file.write_text(text, encoding="utf-8")
+    return files
+
+
+def compare_settings(advice: Advice, backend: str, seed: int, programs: ProgramChoice) -> bool:
+    """Compare the settings on real agents with the simulator; return whether any differ."""
     from swimnomad.cli.simulate.compare import compare_file
     from swimnomad.scenario.spec.programs import Program
 
@@ -105,7 +116,8 @@ def compare_files(files: Sequence[Path], backend: str, seed: int, programs: Prog
     title = Program(product=programs.program).title if programs.program else agents
     click.echo(f"\nChecking on {backend} with {title}.", err=True)
     differs = False
-    for file in files:
-        click.echo()
-        differs |= compare_file(file, backend, SIM_RUNS, seed, programs)
+    with TemporaryDirectory() as directory:
+        for file in _write(_plain(advice), Path(directory)):
+            click.echo()
+            differs |= compare_file(file, backend, SIM_RUNS, seed, programs)
     return differs

@@ -8,6 +8,8 @@ import socket
 from collections.abc import AsyncIterator, Iterator, Mapping, Sequence
 from typing import Literal, get_args
 
+from msgspec.structs import replace
+
 from swimnomad.base.names import address_at
 from swimnomad.errors import UsageError
 from swimnomad.live.embed import commands
@@ -82,7 +84,6 @@ def join(
         )
     options = MemberOptions(
         config=serf_config(name, tags or {}, label, profile, settings or {}),
-        keys=tuple(map(checked_key, [keys] if isinstance(keys, str | bytes) else keys)),
         seeds=checked_seeds(seeds),
         bind=checked_address("bind", bind, SERF_PORT),
         advertise=checked_address("advertise", advertise, 0),
@@ -94,14 +95,15 @@ def join(
     public = options.advertise or (None if options.seeds else options.bind)
     if public is not None and is_wildcard(public):
         raise UsageError(f"other members cannot reach {public.host}; pass advertise=IP")
-    return PendingMember(options)
+    listed = [keys] if isinstance(keys, str | bytes) else keys
+    return PendingMember(options, tuple(map(checked_key, listed)))
 
 
 class PendingMember:
     """The result of `join`. `async with` gives an `AsyncMember`, and `with` a `BlockingMember`."""
 
-    def __init__(self, options: MemberOptions) -> None:
-        self._options = options
+    def __init__(self, options: MemberOptions, keys: tuple[bytes, ...]) -> None:
+        self._options = replace(options, keys=keys)
         self._session: MemberSession | None = None
 
     def start(self) -> BlockingMember:

@@ -33,7 +33,6 @@ class MemberOptions(Value, frozen=True):
     """The validated arguments of `join`."""
 
     config: SerfConfig
-    keys: tuple[bytes, ...]
     seeds: tuple[str, ...]
     bind: Address | None
     advertise: Address | None
@@ -41,6 +40,7 @@ class MemberOptions(Value, frozen=True):
     wait: bool
     timeout: float
     event_buffer: int
+    keys: tuple[bytes, ...] = ()
 
 
 def checked(name: str, value: object, kind: type[T]) -> T:

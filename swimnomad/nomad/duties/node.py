@@ -79,7 +79,7 @@ HEALTH_INTERVAL = 2.0
 EXPIRIES_MAX = 64
 """Maximum number of nodes being marked down at once. Others wait for the next tick."""
 
-_LEADERS_TIMERS = {
+LEADERS_TIMERS = {
     DutyTimer.SWEEP: SWEEP_INTERVAL,
     DutyTimer.AUTOPILOT: AUTOPILOT_INTERVAL,
     DutyTimer.HEALTH: HEALTH_INTERVAL,
@@ -188,7 +188,7 @@ class DutyNode:
             time = int(self._wall_time() * NANOSECONDS)
             self._propose(SetClusterId(ClusterId(uuid_of(self._rng), time)))
         self._note_keys()
-        for timer, interval in _LEADERS_TIMERS.items():
+        for timer, interval in LEADERS_TIMERS.items():
             self._effects.append(SetTimer(timer, now + interval))
         self.servers.lead(now)
         self._ask_stats()
@@ -211,7 +211,7 @@ class DutyNode:
         self.servers.end_lead()
         self._asking_stats = self._confirming = None
         self._expiring.clear()
-        self._effects += [CancelTimer(timer) for timer in _LEADERS_TIMERS]
+        self._effects += [CancelTimer(timer) for timer in LEADERS_TIMERS]
         self._effects += self._replication.end()
 
     def _on_timer(self, timer: DutyTimer, now: float) -> None:
@@ -227,7 +227,7 @@ class DutyNode:
         if timer is DutyTimer.COPY_POLICIES or timer is DutyTimer.COPY_TOKENS:
             self._effects += self._replication.on_timer(timer, now)
             return
-        self._effects.append(SetTimer(timer, now + _LEADERS_TIMERS[timer]))
+        self._effects.append(SetTimer(timer, now + LEADERS_TIMERS[timer]))
         match timer:
             case DutyTimer.SWEEP:
                 self.servers.sweep(now)

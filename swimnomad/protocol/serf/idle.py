@@ -16,7 +16,6 @@ from swimnomad.protocol.serf.events import Status
 from swimnomad.protocol.serf.lifecycle import Lifecycle
 from swimnomad.protocol.serf.node import SerfNode
 from swimnomad.protocol.serf.timers import QueueCheckTick, ReapTick, ReconnectTick
-from swimnomad.protocol.swim.pushpull import push_pull_interval
 from swimnomad.protocol.swim.timers import ProbeTick, PushPullTick
 from swimnomad.protocol.wire.messages import NodeState
 
@@ -25,7 +24,7 @@ ROUTINE_TIMERS: Final = (ProbeTick, PushPullTick, ReapTick, ReconnectTick, Queue
 
 def is_quiet(node: SerfNode) -> bool:
     """Return whether a node is healthy, is not leaving and has nothing to gossip."""
-    is_busy = node.has_broadcasts or node.swim.health_score
+    is_busy = node.has_broadcasts or node.swim.health_score or node.swim.is_probe_overdue
     return node.lifecycle is Lifecycle.ALIVE and not is_busy
 
 
@@ -45,16 +44,16 @@ def next_reap(node: SerfNode) -> float:
     return min(times, default=math.inf)
 
 
-def stream_rates(node: SerfNode) -> tuple[float, float]:
-    """Return the push/pulls and the reconnect attempts that a node starts per second."""
-    swim, table, reconnect_interval = node.swim, node.table, node.config.reconnect_interval
-    interval = push_pull_interval(swim.config.push_pull_interval, swim.live_count)
-    return (
-        1 / interval if interval and swim.live_count > 1 else 0.0,
-        min(table.failed_count / swim.live_count, 1.0) / reconnect_interval
-        if reconnect_interval
-        else 0.0,
-    )
+def next_compaction(node: SerfNode) -> float:
+    """Return the local time by which the node has dropped a dead member's entry, or infinity.
+
+    Its push/pulls are smaller from then on.
+    """
+    swim, config = node.swim, node.swim.config
+    if swim.live_count == len(swim.table) or not config.probe_interval:
+        return math.inf
+    died = min(entry.state_change for entry in swim.table if not entry.is_live)
+    return died + config.gossip_to_the_dead_time + len(swim.table) * config.probe_interval
 
 
 def is_settled(nodes: Mapping[Address, SerfNode]) -> bool:

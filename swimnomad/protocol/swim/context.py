@@ -55,7 +55,6 @@ class SwimContext:
     """
 
     __slots__ = (
-        "_sequence",
         "allowed",
         "awareness",
         "can_remind",
@@ -75,6 +74,7 @@ class SwimContext:
         "rng",
         "rules",
         "sent",
+        "sequence",
         "state_bytes",
         "table",
         "timers",
@@ -114,7 +114,7 @@ class SwimContext:
         self.is_compressing = config.compression
         self.now = 0.0
         self.state_bytes = 0
-        self._sequence = 0
+        self.sequence = 0
 
     def emit(self, event: Event) -> None:
         self.effects.append(Emit(event))
@@ -172,8 +172,8 @@ class SwimContext:
 
     def next_sequence(self) -> int:
         """Return the next sequence number, starting at 1."""
-        self._sequence = (self._sequence + 1) & SEQUENCE_MASK
-        return self._sequence
+        self.sequence = (self.sequence + 1) & SEQUENCE_MASK
+        return self.sequence
 
     def port_of(self, port: int) -> int:
         """Return a member's effective port. Before protocol 2, all members shared one port."""

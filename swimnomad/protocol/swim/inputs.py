@@ -125,6 +125,8 @@ class TimerSkipped(Value, frozen=True):
 
     timer: Timer
     due: float
+    counts_empty_ticks: bool = False
+    """Whether some ticks find no member to probe, as in small pools. False in journals of 0.3.0."""
 
 
 class JoinTarget(Value, frozen=True):

@@ -22,7 +22,7 @@ class Joins:
 
     def __init__(self, context: SwimContext, exchanger: Exchanger) -> None:
         self._context = context
-        self._exchanger = exchanger
+        self.exchanger = exchanger
 
     def start(self, join: Join) -> None:
         """Try the targets of a join in order; `JoinFinished` reports the outcome."""
@@ -45,4 +45,4 @@ class Joins:
                 self._context.remark(JoinAttemptFailed(target, problem))
             self._try_next(join, place + 1, failures)
 
-        self._exchanger.exchange(target.address, True, on_done)
+        self.exchanger.exchange(target.address, True, on_done)

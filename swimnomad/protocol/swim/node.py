@@ -74,7 +74,13 @@ from swimnomad.protocol.swim.timers import (
     StreamDeadline,
     SuspicionTimeout,
 )
-from swimnomad.protocol.wire.codec import decode_untrusted, encode_ack, known_claims, known_probes
+from swimnomad.protocol.wire.codec import (
+    decode_untrusted,
+    encode_ack,
+    encode_ping,
+    known_claims,
+    known_probes,
+)
 from swimnomad.protocol.wire.encryption import NONCE_BYTES
 from swimnomad.protocol.wire.keyring import Keyring
 from swimnomad.protocol.wire.messages import (
@@ -116,7 +122,6 @@ class SwimNode:
     __slots__ = (
         "_announcements",
         "_context",
-        "_exchanger",
         "_gossiper",
         "_is_active",
         "_joins",
@@ -131,6 +136,7 @@ class SwimNode:
         "_skips_stale_alive",
         "_streams",
         "_takes_bare",
+        "exchanger",
     )
 
     def __init__(
@@ -158,11 +164,11 @@ class SwimNode:
         self._sender = Sender(self._context, self._packets, plain_packets)
         self._membership = Membership(self._context, self._sender)
         self._streams = Streams(self._context, stream_codec, plain_stream_codec, self._on_request)
-        self._exchanger = Exchanger(self._context, self._membership, self._streams)
+        self.exchanger = Exchanger(self._context, self._membership, self._streams)
         self._prober = Prober(self._context, self._sender, self._membership, self._streams)
         self._relays = Relays(self._context, self._sender)
         self._gossiper = Gossiper(self._context, self._sender)
-        self._joins = Joins(self._context, self._exchanger)
+        self._joins = Joins(self._context, self.exchanger)
         self._announcements = Announcements(self._context, self._membership)
         self._is_active = False
         """Whether the node has been started and not yet shut down."""
@@ -238,6 +244,17 @@ class SwimNode:
     def state_bytes(self) -> int:
         """The size in bytes of the last push/pull sent, or 0 before the first."""
         return self._context.state_bytes
+
+    def sample_probe(self) -> tuple[int, tuple[bytes, bytes]]:
+        """Return the latest sequence number, and a ping and an ack that have it."""
+        own, sequence = self.own, self._context.sequence
+        ping = encode_ping(Ping(sequence, own.name, own.ip, own.port, own.name))
+        return sequence, (ping, encode_ack(sequence, self._context.delegate.ack_payload()))
+
+    @property
+    def is_probe_overdue(self) -> bool:
+        """Whether the direct ping of the current probe has timed out."""
+        return self._prober.is_overdue
 
     @property
     def is_resting(self) -> bool:
@@ -365,8 +382,8 @@ class SwimNode:
                 self._on_shutdown()
             case LetTicksRest(allowed):
                 self._gossiper.let_rest(allowed)
-            case TimerSkipped(timer, due):
-                self._on_skipped(timer, due)
+            case TimerSkipped(timer, due, counts_empty_ticks):
+                self._on_skipped(timer, due, counts_empty_ticks)
             case Converge(roster):
                 self._on_converge(roster)
             case Start():
@@ -403,7 +420,7 @@ class SwimNode:
         context.emit(view_of(own, NodeJoined))
         self._prober.start()
         self._gossiper.start()
-        self._exchanger.start()
+        self.exchanger.start()
         if not self._keyring.enabled and is_public(start.advertise.host):
             context.remark(PublicWithoutKey(start.advertise))
 
@@ -416,18 +433,18 @@ class SwimNode:
             raise UsageError(f"the roster does not include the local node {context.own.name!r}")
         context.table.fill(entries)
         context.queue.prune(0)
-        self._exchanger.settle(roster)
+        self.exchanger.settle(roster)
 
     def _on_push_pull_tick(self, _: PushPullTick) -> None:
         self._gossiper.keep_up()
-        self._exchanger.on_tick()
+        self.exchanger.on_tick()
 
-    def _on_skipped(self, timer: Timer, due: float) -> None:
+    def _on_skipped(self, timer: Timer, due: float, counts_empty_ticks: bool) -> None:
         if isinstance(timer, ProbeTick):
-            self._prober.skip()
+            self._prober.skip(counts_empty_ticks)
             self._gossiper.skip()
         elif isinstance(timer, PushPullTick):
-            self._exchanger.skip(due)
+            self.exchanger.skip(due)
         else:
             raise UsageError(f"the timer {timer!r} cannot be skipped")
 
@@ -540,7 +557,7 @@ class SwimNode:
                 if self._is_for_us(message, peer):
                     self._streams.answer(stream, Ack(message.sequence))
             case PushPull():
-                self._exchanger.answer(
+                self.exchanger.answer(
                     message, peer, lambda state: self._streams.answer(stream, state)
                 )
             case _:

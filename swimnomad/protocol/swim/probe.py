@@ -50,6 +50,7 @@ from swimnomad.protocol.wire.messages import (
 )
 
 _SUSPECT: Final = NodeState.SUSPECT
+_SINGLE_TICKS: Final = 32
 _TICK: Final = ProbeTick()
 
 
@@ -124,7 +125,11 @@ class Prober:
         else:
             self._start_round()
 
-    def skip(self) -> None:
+    @property
+    def is_overdue(self) -> bool:
+        return self._round is not None and self._round.is_indirect
+
+    def skip(self, counts_empty_ticks: bool) -> None:
         """Continue as if every probe since the overdue tick had succeeded."""
         context = self._context
         table, interval = context.table, context.config.probe_interval
@@ -132,12 +137,15 @@ class Prober:
         due = self._ticker.advance(context.now)
         context.set_timer(_TICK, due)
         probes = round((due - first) / interval)
+        # With up to three members, a pass takes a random number of ticks, so do the last singly.
+        single = min(probes, _SINGLE_TICKS) if counts_empty_ticks and table.live_count <= 3 else 0
+        probes -= single
         rest_of_pass = sum(map(self._is_probeable, table.order[self._index :]))
         if probes > rest_of_pass:
             # Only the last pass matters: its shuffle and compaction supersede the earlier ones.
             probes = (probes - rest_of_pass - 1) % max(table.live_count - 1, 1) + 1
             self._start_pass(due - probes * interval)
-        for _ in range(probes):
+        for _ in range(probes + single):
             self._next_target()
 
     # --- choosing ---------------------------------------------------------------------------------

@@ -150,7 +150,7 @@ class Exchanger:
         self._context = context
         self._membership = membership
         self._streams = streams
-        self._has_waited = False
+        self.has_waited = False
         self._roster = _NO_ROSTER
 
     # --- schedule ---------------------------------------------------------------------------------
@@ -168,14 +168,14 @@ class Exchanger:
         self._roster = roster
         wait = push_pull_interval(context.config.push_pull_interval, len(context.table))
         if wait > 0:
-            self._has_waited = True
+            self.has_waited = True
             context.set_timer(PushPullTick(), context.now + context.rng.random() * wait)
 
     def skip(self, due: float) -> None:
         """Schedule the next push/pull as if all those since `due` had taken place."""
         context = self._context
         wait = push_pull_interval(context.config.push_pull_interval, len(context.table))
-        self._has_waited = True
+        self.has_waited = True
         context.set_timer(PushPullTick(), Ticker(due, wait).advance(context.now))
 
     def on_tick(self) -> None:
@@ -183,8 +183,8 @@ class Exchanger:
         context = self._context
         wait = push_pull_interval(context.config.push_pull_interval, len(context.table))
         context.set_timer(PushPullTick(), context.now + wait)
-        if not self._has_waited:
-            self._has_waited = True
+        if not self.has_waited:
+            self.has_waited = True
             return
         own = context.own
         for entry in select_random(
@@ -217,16 +217,16 @@ class Exchanger:
                 finish("the answer to a push/pull is none")
             return ""
 
-        self._streams.open(to, self._local_state(is_join), on_reply, finish)
+        self._streams.open(to, self.local_state(is_join), on_reply, finish)
 
     def answer(self, remote: PushPull, peer: Address, reply: Callable[[PushPull], None]) -> None:
         """Answer a peer's push/pull with the local state, then merge the peer's state."""
-        reply(self._local_state(remote.is_join))
+        reply(self.local_state(remote.is_join))
         problem = self._merge(remote, remote.is_join, peer)
         if problem:
             self._context.emit(ExchangeFailed(peer, problem))
 
-    def _local_state(self, is_join: bool) -> PushPull:
+    def local_state(self, is_join: bool) -> PushPull:
         context = self._context
         # Sort periodic exchanges by name, so that an unchanged state yields the same bytes and
         # hits the encoding cache. Joins use our random order: the new node gossips each record,

@@ -126,6 +126,31 @@ class LeaderCheck(CheckKind, tag="leader"):
         return f"{self._servers()} {what}{after}"
 
 
+class LeaderChangesCheck(CheckKind, tag="leader-changes"):
+    """At most `max` elections are won after each region's first, including re-elections."""
+
+    NEEDS: ClassVar = RaftAccess
+    KIND: ClassVar = "count"
+    SHORT: ClassVar[str] = "max"
+    NEEDS_RAFT: ClassVar[bool] = True
+    max: int = 0
+
+    def expected(self) -> str:
+        return f"at most {plural(self.max, 'leader change')}" if self.max else "no leader change"
+
+    def begin(self, scene: Scene) -> None:
+        super().begin(scene)
+        self._before = scene.facts.leadership.changes
+
+    async def judge(self) -> Judgement:
+        leadership = self.scene.facts.leadership
+        self._count = leadership.changes - self._before
+        return Judgement(self._count <= self.max, looked=bool(leadership.regions))
+
+    def measured(self) -> str:
+        return plural(self._count, "leader change")
+
+
 class PeersCheck(CheckKind, tag="peers"):
     """On every running server, the Raft peers are exactly the running servers of its region.
 

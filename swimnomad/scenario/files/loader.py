@@ -84,7 +84,7 @@ def load_scenario(path: Path, on: str = "sim", *, program: str = "") -> Scenario
 
 def load_attached(path: Path, found: AttachedCluster) -> Scenario:
     """Load a scenario file for a running cluster, which replaces its own; see `load_scenario`."""
-    return _load(read_tree(path), str(path), path.stem, ATTACHED, path.parent, found=found)
+    return load_tree(read_tree(path), path, ATTACHED, found=found)
 
 
 def read_tree(path: Path) -> yaml.MappingNode:
@@ -103,6 +103,7 @@ def load_tree(
     *,
     program: str = "",
     is_trusted: bool = False,
+    found: AttachedCluster | None = None,
 ) -> Scenario:
     """Load a scenario from YAML nodes, which may have been edited since they were read.
 
@@ -112,7 +113,9 @@ def load_tree(
     Raises:
         ConfigError: See `load_scenario`.
     """
-    return _load(root, str(path), path.stem, on, path.parent, program, is_trusted=is_trusted)
+    return _load(
+        root, str(path), path.stem, on, path.parent, program, is_trusted=is_trusted, found=found
+    )
 
 
 def load_text(text: str, on: str = "sim", *, source: str = "scenario") -> Scenario:
@@ -298,7 +301,7 @@ class _Parser:
         if key == "expect":
             return self._readable(node, key, self._expectation)
         kinds = {"name": str, "description": str, "duration": Duration}
-        kinds |= {"skip-idle": bool, "exact-timing": bool}
+        kinds |= {"skip-idle": bool, "exact-timing": bool, "settle": Duration}
         return self._reader.read(node, kinds[key], key)
 
     def _readable(

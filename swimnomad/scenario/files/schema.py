@@ -94,6 +94,7 @@ def scenario_schema() -> Json:
                 "duration": _ref("duration"),
                 "skip-idle": _kind(bool),
                 "exact-timing": _kind(bool),
+                "settle": _ref("duration"),
                 "steps": {
                     "anyOf": [{"type": "array", "items": _ref("step")}, _ref("step"), _NOTHING]
                 },

@@ -28,6 +28,7 @@ TOP_KEYS = (
     "duration",
     "skip-idle",
     "exact-timing",
+    "settle",
     "steps",
     "expect",
 )

@@ -51,6 +51,8 @@ def to_yaml(scenario: Scenario, comment: str = "") -> str:
         document["network"] = network
     if scenario.duration:
         document["duration"] = write_duration(scenario.duration)
+    if scenario.settle:
+        document["settle"] = write_duration(scenario.settle)
     if scenario.skip_idle:
         document["skip-idle"] = True
     if scenario.exact_timing:

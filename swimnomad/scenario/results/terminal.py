@@ -134,7 +134,7 @@ def _details(result: Result) -> Iterator[str]:
         events = plural(result.excused_reports, "failure event")
         yield f"during a fault: {events} about paused, partitioned or restarted nodes"
     if result.messages is not None:
-        how = " (partly extrapolated)" if result.skipped and result.skipped.jumps else ""
+        how = " (partly computed)" if result.skipped and result.skipped.jumps else ""
         yield f"sent: {result.messages} messages, {result.bytes} bytes{how}"
     if result.journal_sha256:
         yield f"journal: sha256 {result.journal_sha256}"

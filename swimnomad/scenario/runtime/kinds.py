@@ -331,8 +331,7 @@ class Scenario(Setup, frozen=True):
     duration: float = 0.0
     """Minimum length of the run, in seconds."""
     settle: float = 0.0
-    """Warm-up time in seconds before traffic is measured; 0 disables both.
-    Scenario files cannot set this; `compare` does."""
+    """Seconds before the scenario's time starts and its traffic is measured; 0 disables both."""
     skip_idle: bool = False
     """Whether the simulator skips the time in which nothing can change."""
     exact_timing: bool = False
@@ -347,7 +346,9 @@ class Scenario(Setup, frozen=True):
 
         Otherwise a scenario with no checks, or one that counts flaps, would end too early.
         """
-        counts_flaps = any(one.word in ("flaps", "clients-down") for one in self.expect)
+        counts_flaps = any(
+            one.word in ("flaps", "clients-down", "leader-changes") for one in self.expect
+        )
         return not (self.duration or self.exact_timing) and (counts_flaps or not self.expect)
 
     @property

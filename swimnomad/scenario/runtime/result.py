@@ -96,7 +96,7 @@ class ClientDown(Value, frozen=True):
 
 
 class SkippedTime(Value, frozen=True):
-    """The idle time that a run with `skip-idle` skipped. Traffic in that time is extrapolated.
+    """The idle time that a run with `skip-idle` skipped. Traffic in that time is computed.
 
     `reason` says why nothing was skipped, and is null otherwise.
     """

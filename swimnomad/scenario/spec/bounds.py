@@ -50,6 +50,13 @@ PROBE_ROUNDS = 4
 SPREAD_ROUNDS_EXTRA = 3
 ELECTION_ROUNDS = 4
 PUSH_PULL_SCALE_THRESHOLD = 32
+RECONNECT_ROUNDS = 8
+"""Number of Serf reconnect rounds after which an invariant treats a disagreement as permanent.
+
+The convergence bound allows one round. But Serf picks reconnect targets at random, so a round skips
+a given failed member with probability 1/e, and attempts on dead members are wasted. All 8 rounds
+miss with probability e^-8, in the few runs that need a reconnect.
+"""
 
 
 class ConvergenceBound(Value, frozen=True):
@@ -71,6 +78,11 @@ class ConvergenceBound(Value, frozen=True):
     def total(self) -> float:
         """The sum of all terms."""
         return self.detection + self.push_pull + self.push_pull_delay + self.reconnect
+
+    @property
+    def patience(self) -> float:
+        """The time after which a disagreement is permanent."""
+        return self.total + (RECONNECT_ROUNDS - 1) * self.reconnect
 
 
 def convergence_bound(

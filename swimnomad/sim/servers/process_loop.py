@@ -8,8 +8,9 @@ with a delay.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Hashable
+from collections.abc import Callable, Hashable, Mapping
 from functools import partial
+from typing import Any
 
 from swimnomad.sim.host import Host
 from swimnomad.sim.schedule import Schedule
@@ -38,6 +39,9 @@ class ProcessLoop:
         self._timers: dict[Hashable, _Setting] = {}
         self._clock_changes = 0
         self._shown = 0.0
+        self._skipped = 0.0
+        """Seconds for which the loop's clock has been stopped."""
+        self.is_frozen = False
         self._unread: list[Action] = []
         self._overdue: list[tuple[Hashable, _Setting]] = []
         self.has_ended = False
@@ -47,8 +51,28 @@ class ProcessLoop:
     @property
     def now(self) -> float:
         """The host's local time, never earlier than a previous reading or a fired timer."""
-        self._shown = shown = max(self._host.clock_time, self._shown)
-        return shown
+        if not self.is_frozen:
+            self._shown = max(self._host.clock_time - self._skipped, self._shown)
+        return self._shown
+
+    @property
+    def elapsed(self) -> float:
+        """Like `now`, but including the time in which the loop was frozen."""
+        return self.now + self._skipped
+
+    def freeze(self) -> None:
+        """Stop the clock and the timers; see `idle.py`. Messages in flight are still read."""
+        self._shown, self.is_frozen = self.now, True
+        self._clock_changes += 1
+
+    def thaw(self, periods: Mapping[Any, float]) -> None:
+        """Continue where `freeze` stopped. The timers in `periods` keep their phase instead."""
+        frozen = self._host.clock_time - self.elapsed
+        self._skipped, self.is_frozen = self._skipped + frozen, False
+        for key, period in periods.items():
+            if setting := self._timers.get(key):
+                setting.at = self._shown + (setting.at - self._shown - frozen) % period
+        self.reschedule_timers()
 
     def read(self, action: Action) -> None:
         """Run an input handler as soon as the process is able to."""
@@ -96,8 +120,9 @@ class ProcessLoop:
         self._on_end()
 
     def _arm(self, key: Hashable, setting: _Setting) -> None:
-        at = self._host.world_time(setting.at)
-        self._schedule.at(at, self._due, key, setting, self._clock_changes)
+        if not self.is_frozen:
+            at = self._host.world_time(setting.at + self._skipped)
+            self._schedule.at(at, self._due, key, setting, self._clock_changes)
 
     def _due(self, key: Hashable, setting: _Setting, clock_changes: int) -> None:
         if self._timers.get(key) is not setting or clock_changes != self._clock_changes:

@@ -6,6 +6,7 @@ import random
 from collections.abc import Callable
 from functools import partial
 
+from swimnomad.nomad.gossip.peers import ServerAdded, ServerRemoved
 from swimnomad.protocol.raft.effects import PersistCompaction, PersistEntries, PersistTerm
 from swimnomad.protocol.raft.node import RaftNode
 from swimnomad.protocol.raft.stored import Stored
@@ -49,13 +50,13 @@ class Servers:
         self._world = world
         self._force_leave = force_leave
         self._stop = stop
-        self._running: dict[str, SimServer] = {}
+        self.running: dict[str, SimServer] = {}
         self._disks: dict[str, Disk] = {}
         self._regions: dict[str, RaftInvariants] = {}
 
     def get(self, name: str) -> SimServer | None:
         """Return a node's Raft server, or None if the node is not running."""
-        return self._running.get(name)
+        return self.running.get(name)
 
     def disk(self, name: str) -> Disk:
         """Return a node's disk, creating it on first use."""
@@ -108,18 +109,19 @@ class Servers:
         server = kind(place, nomad_core_of(host.core), stored, expect)
         if watch is not None and disk.number > 1:
             watch.note_emptied(str(server.address))
-        self._running[name] = server
+        self.running[name] = server
         server.start()
 
     def end(self, name: str, *, in_good_order: bool) -> None:
         """Remove the server of an exiting process; on a graceful exit, shut it down first."""
-        server = self._running.pop(name, None)
+        server = self.running.pop(name, None)
         if server is not None and in_good_order:
             server.shut_down()
 
     def on_gossip(self, node: str, event: Event) -> None:
         """Forward a gossip event to the node's server."""
-        if server := self._running.get(node):
+        if server := self.running.get(node):
+            server.changes += isinstance(event, ServerAdded | ServerRemoved)
             server.duties.on_gossip(event)
 
     def _soon(self, host: Host, action: Callable[..., None], *arguments: str) -> None:

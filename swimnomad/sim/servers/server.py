@@ -106,6 +106,7 @@ class SimServer(ConsensusView):
         state: The local copy of the replicated state.
         duties: The server's background tasks.
         loop: The process's clock and timers.
+        changes: Counts its commands, and what it has learnt about servers by gossip.
     """
 
     def __init__(self, place: Place, core: NomadCore, stored: Stored, expect: int) -> None:
@@ -124,6 +125,7 @@ class SimServer(ConsensusView):
         self.name = host.name
         self.settings = place.settings
         self.state = StateStore()
+        self.changes = 0
         self._place = place
         self._core = core
         self._world = world
@@ -231,7 +233,7 @@ class SimServer(ConsensusView):
 
     def wall_time(self) -> float:
         """Return the seconds since the Unix epoch."""
-        return EPOCH + self.loop.now
+        return EPOCH + self.loop.elapsed
 
     def ask(
         self, server: Address, region: str, request: api.Request[Any], seconds: float, then: Then
@@ -265,6 +267,9 @@ class SimServer(ConsensusView):
     # --- the core ---------------------------------------------------------------------------------
 
     def post(self, command: RaftInput) -> None:
+        self.changes += 1
+        if self.loop.is_frozen:
+            self._world.wake()
         if self._watch is not None:
             if isinstance(command, Propose) and command.kind is EntryKind.COMMAND:
                 self._watch.note_proposed((self._process_name, command.operation), command.data)

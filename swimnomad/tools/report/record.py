@@ -205,7 +205,7 @@ class ErrorLine(RecordLine, frozen=True, array_like=True):
     text: str
 
 
-class LogLine(RecordLine, frozen=True, array_like=True):
+class AppLogLine(RecordLine, frozen=True, array_like=True):
     """A line that the application on a node logged."""
 
     kind = "log"

@@ -46,6 +46,7 @@ from swimnomad.scenario.runtime.observer import (
 from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.tools.report.record import (
     VERSION,
+    AppLogLine,
     CheckLine,
     CutLine,
     Ending,
@@ -54,7 +55,6 @@ from swimnomad.tools.report.record import (
     HealthLine,
     LeadsLine,
     LifeLine,
-    LogLine,
     MeetsLine,
     MessageLine,
     NodeLine,
@@ -161,7 +161,9 @@ class LineMaker:
                 self._logged[level] += 1
                 if self._logged[level] > LOG_LINES_MAX:
                     text = f"Later {level} lines are not recorded."
-                self._write(LogLine(_time(now), self._number(now, node), _text(level), _text(text)))
+                self._write(
+                    AppLogLine(_time(now), self._number(now, node), _text(level), _text(text))
+                )
             case ErrorOccurred(now, source, text) if self._errors < ERRORS_MAX:
                 self._errors += 1
                 number = None if source is None else self._number(now, source)

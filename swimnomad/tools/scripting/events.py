@@ -134,7 +134,7 @@ def _events(line: record.RecordLine, names: Mapping[int, str]) -> Iterator[Event
             yield row("operation", server, result, latency, action)
         case record.CheckLine(_, _, passed, _, measured):
             yield row("check", status="passed" if passed else "failed", detail=measured)
-        case record.LogLine(_, node, level, text):
+        case record.AppLogLine(_, node, level, text):
             yield row("log", node, level, detail=text)
         case record.ErrorLine(_, source, text):
             yield row("error", source, detail=text)

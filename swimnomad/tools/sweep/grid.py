@@ -7,7 +7,8 @@ and validation as values in the file.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from functools import partial
 from itertools import pairwise, product
 from math import prod
 from pathlib import Path
@@ -53,6 +54,7 @@ class Grid:
         settings: The settings to vary; at least one.
         on: The simulator to validate combinations for, or None to only parse them.
         skip_idle: Whether to set `skip-idle` in every combination.
+        load: Loads the edited file, if `on` does not describe its backend.
 
     Raises:
         UsageError: If a setting is repeated or there are too many combinations.
@@ -66,9 +68,10 @@ class Grid:
         on: str | None = "sim",
         *,
         skip_idle: bool = False,
+        load: Callable[[yaml.MappingNode], Scenario] | None = None,
     ) -> None:
         self.on = on or "sim"
-        self._checked_for = on
+        self._load = load or partial(load_tree, path=path, on=on)
         self.path = path
         self.settings = tuple(settings)
         keys = [setting.key for setting in settings]
@@ -110,7 +113,7 @@ class Grid:
             root = _replaced(root, parts, _value_node(key, value), "")
         assert isinstance(root, yaml.MappingNode)
         try:
-            return load_tree(root, self.path, self._checked_for)
+            return self._load(root)
         except ConfigError as error:
             own = f"{self.path}:{_MARK.line + 1}: "
             # Errors are sorted by line, and the others usually follow from an invalid value.

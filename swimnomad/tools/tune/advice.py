@@ -2,16 +2,20 @@
 
 from __future__ import annotations
 
+import json
 import math
+import shlex
 from collections import Counter
 from collections.abc import Iterator, Sequence
 
 import msgspec
 
 from swimnomad.base.names import Value
+from swimnomad.scenario.files.writing import written_value
 from swimnomad.scenario.products.product import Profile
 from swimnomad.scenario.spec.prose import listed, plural
-from swimnomad.scenario.spec.units import show_seconds
+from swimnomad.scenario.spec.settings import SETTING_KINDS
+from swimnomad.scenario.spec.units import show_seconds, write_duration
 from swimnomad.tools.tune.conclusion import conclusion
 from swimnomad.tools.tune.limits import rounded
 from swimnomad.tools.tune.scorecard import Figures, Scorecard
@@ -60,6 +64,7 @@ class Advice(Value, frozen=True):
         configuration: The changes in the product's syntax; empty if there are none.
         conclusion: The answer, its price and its margin, in sentences.
         candidates: All simulated settings. Most have only a few runs.
+        commands: The commands that repeat the cited runs of a scenario, by what each shows.
     """
 
     profile: Profile
@@ -74,6 +79,7 @@ class Advice(Value, frozen=True):
     configuration: str
     conclusion: tuple[str, ...] = ()
     candidates: tuple[Option, ...] = ()
+    commands: dict[str, str] = msgspec.field(default_factory=dict)
 
     @property
     def recommended(self) -> Option:
@@ -118,12 +124,54 @@ def advice_of(search: SettingsSearch) -> Advice:
         changes=changes,
         configuration="" if keep else targets.definition.render(changes, best.profile),
         conclusion=answer,
+        commands={
+            f"{row_name(option, targets)}, {what}": _command(search, one, number)
+            for one, option in zip(shown, options, strict=True)
+            for what, number in _cited_runs(one).items()
+            if targets.scenario_file
+        },
         candidates=tuple(
             _option(one, search, names.get(one, "candidate"))
             for one in search.tried.values()
             if one.is_usable
         ),
     )
+
+
+def _cited_runs(scorecard: Scorecard) -> dict[str, int]:
+    """Return the first run that shows each kind of failure or, if none has any, the first run."""
+    cited: dict[str, int] = {}
+    for number, run in enumerate(scorecard.runs):
+        effects = {
+            "a flap": run.flaps,
+            "an election": run.elections,
+            "a client down": run.clients_down,
+        }
+        shown = [what for what, found in effects.items() if found and run.is_unstable]
+        for what in (*shown, *(f"`{check}` fails" for check in run.failed_checks)):
+            cited.setdefault(what, number)
+    return cited or ({"the first run": 0} if scorecard.runs else {})
+
+
+def _command(search: SettingsSearch, scorecard: Scorecard, number: int) -> str:
+    """Return the command that repeats one of the runs of the user's scenario."""
+    given, ran = search.targets.scenario, search.trials_of(scorecard).given()
+    assert given is not None
+    changes = {
+        f"cluster.overrides.{name}": written_value(value, SETTING_KINDS[name])
+        for name, value in ran.cluster.overrides.items()
+        if value != given.cluster.overrides.get(name)
+    }
+    if ran.cluster.profile != given.cluster.profile:
+        changes["cluster.profile"] = ran.cluster.profile
+    for key in ("settle", "duration"):
+        if getattr(ran, key) != getattr(given, key):
+            changes[key] = write_duration(getattr(ran, key))
+    words = ["swimnomad", "run", search.targets.scenario_file]
+    words += ["--skip-idle"] if search.backend == "sim" else ["--on", search.backend]
+    for key, value in changes.items():
+        words += ["--set", f"{key}={value if isinstance(value, str) else json.dumps(value)}"]
+    return shlex.join([*words, "--seed", str(search.run_seed(number))])
 
 
 def _option(scorecard: Scorecard, search: SettingsSearch, name: str) -> Option:

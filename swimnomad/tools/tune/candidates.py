@@ -167,6 +167,8 @@ class Candidates:
         }
         names = [name for name in others if name in targets.tunable]
         options = [dict.fromkeys((*others[name], getattr(current, name))) for name in names]
+        # The first candidate to pass gets all its runs, so start with the likeliest answer.
+        yield next(self._timing_ladders())
         for ladder in self._timing_ladders():
             for values in itertools.product(*options):
                 changes: dict[str, Any] = dict(zip(names, values, strict=True))

@@ -5,12 +5,15 @@ from __future__ import annotations
 import math
 from collections import Counter
 from collections.abc import Iterator
+from operator import attrgetter
 
+from swimnomad.base.durations import duration_text
 from swimnomad.scenario.spec.prose import abbreviated, listed, plural
 from swimnomad.tools.tune.limits import rounded
 from swimnomad.tools.tune.scorecard import CLIENTS_DOWN, FLAPS, LEADER_CHANGES, STEPS, Scorecard
 from swimnomad.tools.tune.search import OUTAGE_MIN, SettingsSearch
-from swimnomad.tools.tune.targets import MONTH
+from swimnomad.tools.tune.targets import MONTH, Targets
+from swimnomad.tools.tune.timings import Timings
 from swimnomad.tools.tune.trials import longest_outage
 
 MISSES = {
@@ -23,6 +26,9 @@ MISSES = {
     STEPS: "a step of the scenario fails",
 }
 CAUSES = {"burst": "the loss bursts", "suspicion": "the packet loss or delay"}
+_SERVER_SETTINGS = {"raft_multiplier", "heartbeat_grace"}
+NOTICEABLE = 1.05
+"""Factor by which a figure must change to be mentioned. Less than that may be noise."""
 FAULTS_MAX = 3
 """Number of faults that a sentence names."""
 
@@ -39,6 +45,20 @@ def outage_text(seconds: float | None) -> str:
     if seconds is None:
         return "not measured"
     return f"{seconds:g} s" if seconds else f"under {OUTAGE_MIN:g} s"
+
+
+def changes_text(targets: Targets, timings: Timings) -> str:
+    """Describe how timings differ from the current ones, such as `probe_interval 500ms`."""
+    if timings.profile != targets.profile:
+        return f"profile {timings.profile}"
+    own = targets.definition.own_names(timings.changes_from(targets.current))
+    return (
+        ", ".join(f"{name} {value_text(value)}" for name, value in own.items()) or targets.baseline
+    )
+
+
+def value_text(value: object) -> str:
+    return duration_text(value) if isinstance(value, float) else str(value)
 
 
 def conclusion(search: SettingsSearch, *, is_confirmed: bool) -> Iterator[str]:
@@ -64,7 +84,9 @@ def conclusion(search: SettingsSearch, *, is_confirmed: bool) -> Iterator[str]:
         met += f", with {effects} in {plural(len(best.runs), 'run')} of the scenario"
     if best is not current:
         yield f"The recommended settings meet {met}."
-        yield from _price(current, best)
+        yield from (text for _, text in sorted(_prices(current, best), reverse=True))
+        if not search.is_exhaustive:
+            yield "A smaller change may also meet them."
     elif best.is_complete:
         yield f"The {name} meet {met}: keep them."
     yield from _margin(best)
@@ -77,7 +99,13 @@ def conclusion(search: SettingsSearch, *, is_confirmed: bool) -> Iterator[str]:
 def _no_solution(search: SettingsSearch, name: str) -> Iterator[str]:
     targets, current = search.targets, search.current
     count = f" among the {len(search.tried)} tried" if len(search.tried) > 1 else ""
-    yield f"No settings{count} meet all targets, so there is nothing to deploy."
+    if held := search.unconfirmed:
+        changes = changes_text(targets, held.timings)
+        yield f"No settings are confirmed yet, but one candidate has passed so far: {changes}."
+    elif search.is_exhaustive:
+        yield f"No settings{count} meet all targets, so there is nothing to deploy."
+    else:
+        yield f"No settings{count} have met all targets yet."
     yield f"With the {name}, {listed([MISSES[one] for one in current.unmet])}."
     if "false-verdicts" in current.unmet and not current.figures().failed_trials:
         yield "The false positive target may be met, but the trials cannot confirm it."
@@ -109,33 +137,40 @@ def _faults(tried: list[Scorecard], target: str) -> str:
     return abbreviated(ranked, FAULTS_MAX) if ranked else ""
 
 
-def _price(current: Scorecard, best: Scorecard) -> Iterator[str]:
-    """Compare detection and, where they change, failover and false positives."""
-    old, new = current.figures(), best.figures()
-
-    def change(what: str, *times: float | None) -> str:
-        was, typical, slowest_was, slowest = map(time_text, times)
-        return (
-            f"{what} typically takes {typical} instead of {was}, and at the slowest {slowest}"
-            f" instead of {slowest_was}."
+def _prices(current: Scorecard, best: Scorecard) -> Iterator[tuple[float, str]]:
+    """Yield a sentence for each figure that changes, with the factor by which it gets worse."""
+    old, new, targets = current.figures(), best.figures(), best.targets
+    changed = best.timings.changes_from(current.timings).keys()
+    times = {}
+    if best.timings.profile != current.timings.profile or changed - _SERVER_SETTINGS:
+        times["Detecting a crash"] = attrgetter("typical_detection", "detection")
+    if "raft_multiplier" in changed and old.failover and new.failover:
+        times["Replacing a dead leader"] = attrgetter("typical_failover", "failover")
+    for what, read in times.items():
+        (was, slowest_was), (typical, slowest) = read(old), read(new)
+        if not 1 / NOTICEABLE < typical / was < NOTICEABLE:
+            text = f"{what} typically takes {time_text(typical)} instead of {time_text(was)}, and"
+            text += f" at the slowest {time_text(slowest)} instead of {time_text(slowest_was)}."
+            yield typical / was, text
+    for kind, seconds in best.survives.items():
+        before = current.survives.get(kind, 0.0)
+        if (factor := before / (seconds or OUTAGE_MIN)) > NOTICEABLE:
+            least = "at least " if kind == "stall" and before == old.longest_pause else ""
+            text = f"The longest {kind} that the cluster tolerates falls from"
+            yield factor, f"{text} {least}{outage_text(before)} to {outage_text(seconds)}."
+    if new.bandwidth > NOTICEABLE * old.bandwidth > 0:
+        text = (
+            f"Idle traffic rises from {old.bandwidth:,.0f} to {new.bandwidth:,.0f} B/s per member."
         )
-
-    if best.timings.profile != current.timings.profile or set(
-        best.timings.changes_from(current.timings)
-    ) - {"raft_multiplier", "heartbeat_grace"}:
-        typical = old.typical_detection, new.typical_detection
-        yield change("Detecting a crash", *typical, old.detection, new.detection)
-    if best.timings.raft_multiplier != current.timings.raft_multiplier and old.failover:
-        typical_failover = old.typical_failover, new.typical_failover
-        yield change("Replacing a dead leader", *typical_failover, old.failover, new.failover)
+        yield new.bandwidth / old.bandwidth, text
     if later := best.timings.heartbeat_grace - current.timings.heartbeat_grace:
-        yield f"A dead client is marked down {later:g} s later."
-    is_unlimited = best.targets.false_verdicts is None and best.targets.scenario is None
+        factor = best.timings.heartbeat_grace / current.timings.heartbeat_grace
+        yield factor, f"A dead client is marked down {later:g} s later."
+    is_unlimited = targets.false_verdicts is None and targets.scenario is None
     if is_unlimited and new.failed_trials and new.false_positives > old.false_positives:
-        yield (
-            f"False positives rise to about {rounded(new.false_positives * MONTH)} a month;"
-            " limit them with --false-positives."
-        )
+        factor = new.false_positives / old.false_positives if old.false_positives else math.inf
+        text = f"False positives rise to about {rounded(new.false_positives * MONTH)} a month;"
+        yield factor, f"{text} limit them with --false-positives."
 
 
 def _margin(best: Scorecard) -> Iterator[str]:

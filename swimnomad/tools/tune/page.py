@@ -11,9 +11,9 @@ from swimnomad.tools.report.overview import table as html_table
 from swimnomad.tools.sweep.measures import Quantity
 from swimnomad.tools.sweep.tradeoff import Point, scatter_chart, sweep_style
 from swimnomad.tools.tune.advice import Advice, row_name
-from swimnomad.tools.tune.conclusion import time_text
+from swimnomad.tools.tune.conclusion import changes_text, time_text
 from swimnomad.tools.tune.limits import rounded
-from swimnomad.tools.tune.showing import changes_text, table
+from swimnomad.tools.tune.showing import table
 from swimnomad.tools.tune.targets import PERIODS
 
 _STYLE = """

@@ -1,9 +1,10 @@
 """The search: evaluate the current settings, then one candidate at a time.
 
-A candidate is first screened with a few runs, and dropped as soon as it misses a target. Only the
-best one gets all its runs; if it fails them, the search continues with the others. Runs are
-requested in batches whose sizes depend only on earlier results, so the outcome depends on the seed
-and not on the number of workers, unless the time limit is reached.
+A candidate is first screened with a few runs, and dropped as soon as it misses a target. The first
+one that passes gets all its runs at once, so that there is an answer if time runs out. After that
+only the best one does; if it fails them, the search continues with the others. Runs are requested
+in batches whose sizes depend only on earlier results, so the outcome depends on the seed and not on
+the number of workers, unless the time limit is reached.
 """
 
 from __future__ import annotations
@@ -137,6 +138,8 @@ class SettingsSearch:
         self.targets = targets
         self.backend = choose_simulator(targets, on)
         self.state: SearchState = "complete"
+        self.is_exhaustive = False
+        """Whether the search for candidates has finished, even if some figures are missing."""
         self.runs = 0
         self._engine = engine
         self._store = store
@@ -153,12 +156,15 @@ class SettingsSearch:
         self.alternatives: list[Scorecard] = []
         """The product's other profiles, or the best settings that meet all targets but one."""
         self._favourite: Scorecard | None = None
+        self._first: Scorecard | None = None
+        """The first settings that met all targets in all their runs."""
 
     def run(self) -> None:
         """Run the search. Its results stay consistent if it is interrupted."""
         try:
             with suppress(_OutOfTime):
                 self._search()
+                self.is_exhaustive = True
             self._deadline = FIGURES_FRACTION
             with suppress(_OutOfTime):
                 for scorecard in filter(None, (self._favourite, *self.alternatives)):
@@ -178,7 +184,13 @@ class SettingsSearch:
     def best(self) -> Scorecard:
         """The settings that are confirmed to meet all targets, or else the current ones."""
         one = self._favourite
-        return one if one and one.is_complete and not one.unmet else self.current
+        return one if one and one.is_complete and not one.unmet else self._first or self.current
+
+    @property
+    def unconfirmed(self) -> Scorecard | None:
+        """Settings that had missed no target, but lacked some runs, when the search stopped."""
+        one = self._favourite
+        return one if one and not one.is_complete and not one.missed else None
 
     @property
     def shown(self) -> list[Scorecard]:
@@ -198,6 +210,10 @@ class SettingsSearch:
         """Return the factory for the trials of these settings."""
         return Trials(self.targets, scorecard.timings, self._on)
 
+    def run_seed(self, number: int) -> int:
+        """Return the seed of one of a scorecard's `runs`."""
+        return self._seed(4, number)
+
     def _scorecard(self, timings: Timings) -> Scorecard:
         if timings not in self.tried:
             missed = self._estimates.missed_refutation(timings)
@@ -213,12 +229,13 @@ class SettingsSearch:
             for profile in targets.definition.profiles:
                 self.alternatives.append(self._scorecard(targets.timings_of(profile)))
                 self._evaluate(self.alternatives[-1])
-        self._favourite = self._solve()
+        self._first = self._solve(is_greedy=True)
+        self._favourite = self._first and (self._solve() or self._first)
         if self._favourite is None and targets.tunable:
             self._find_alternatives()
 
-    def _solve(self, *ignored: str) -> Scorecard | None:
-        """Return the cheapest settings that meet all targets except the ignored ones."""
+    def _solve(self, *ignored: str, is_greedy: bool = False) -> Scorecard | None:
+        """Return the cheapest or, if greedy, any settings that meet all but the ignored targets."""
         found: Scorecard | None = self.current
         layers = [one - {*ignored} for one in (GOSSIP_TARGETS, RAFT_TARGETS, CLIENT_TARGETS)]
         # Each layer has its own timings, but the runs for one can show a miss of another.
@@ -229,11 +246,13 @@ class SettingsSearch:
             if found.missed <= {*ignored}:
                 return found
             wanted = next(one for one in layers if found.missed & one)
-            found = self._bisect(Candidates(found, wanted), wanted, is_final=not ignored)
+            found = self._bisect(
+                Candidates(found, wanted), wanted, is_final=not ignored, is_greedy=is_greedy
+            )
         return None
 
     def _bisect(
-        self, candidates: Candidates, wanted: Collection[str], *, is_final: bool
+        self, candidates: Candidates, wanted: Collection[str], *, is_final: bool, is_greedy: bool
     ) -> Scorecard | None:
         """Return the cheapest of the candidates that meets these targets in all its runs."""
         limit, is_screening = len(self.tried) + self._effort.candidates, True
@@ -242,7 +261,8 @@ class SettingsSearch:
             best = candidates.best(misses)
             if is_final:
                 self._favourite = None if best is None else self.tried[best]
-            if len(self.tried) < limit and (timings := candidates.propose(misses)):
+            may_look = len(self.tried) < limit and not (is_greedy and best)
+            if may_look and (timings := candidates.propose(misses)):
                 self._evaluate(self._scorecard(timings), wanted, is_screening=is_screening)
                 continue
             if best is None:
@@ -308,7 +328,7 @@ class SettingsSearch:
         trials, runs = self.trials_of(scorecard), scorecard.runs
         while self.targets.scenario and len(runs) < total and scorecard.missed.isdisjoint(wanted):
             end = min(len(runs) + (2 * FEW_RUNS if runs else FEW_RUNS), total)
-            seeds = (self._seed(4, number) for number in range(len(runs), end))
+            seeds = (self.run_seed(number) for number in range(len(runs), end))
             runs += self._run(scorecard, [trials.scenario(seed) for seed in seeds])
 
     def _add_failovers(self, scorecard: Scorecard) -> None:

@@ -6,12 +6,11 @@ import math
 
 from swimnomad.base.durations import duration_text
 from swimnomad.tools.tune.advice import Advice, Option, row_name
-from swimnomad.tools.tune.conclusion import outage_text, time_text
+from swimnomad.tools.tune.conclusion import changes_text, outage_text, time_text, value_text
 from swimnomad.tools.tune.limits import rounded
 from swimnomad.tools.tune.scorecard import Figures
 from swimnomad.tools.tune.search import TuneProgress
 from swimnomad.tools.tune.targets import MONTH, Targets
-from swimnomad.tools.tune.timings import Timings
 from swimnomad.tools.tune.trials import longest_outage
 
 RATE_SHOWN_MIN = 0.01
@@ -36,7 +35,7 @@ def _settings(one: Option, targets: Targets, changed: set[str]) -> dict[str, str
     if not targets.tunable:
         return {"profile": one.timings.profile} if changed else {}
     values = {name: value for name, value in one.timings.settings.items() if name in changed}
-    return {name: _value(value) for name, value in targets.definition.own_names(values).items()}
+    return {name: value_text(value) for name, value in targets.definition.own_names(values).items()}
 
 
 def _wanted(targets: Targets) -> dict[str, str]:
@@ -96,18 +95,6 @@ def false_positives_text(figures: Figures) -> str:
         return f"under {RATE_SHOWN_MIN}"
     unit = 10 ** (math.floor(math.log10(number)) - 1)
     return f"at most {rounded(math.ceil(number / unit - 1e-9) * unit)}"
-
-
-def changes_text(targets: Targets, timings: Timings) -> str:
-    """Describe how timings differ from the current ones, such as `probe_interval 500ms`."""
-    if timings.profile != targets.profile:
-        return f"profile {timings.profile}"
-    own = targets.definition.own_names(timings.changes_from(targets.current))
-    return ", ".join(f"{name} {_value(value)}" for name, value in own.items()) or targets.baseline
-
-
-def _value(value: object) -> str:
-    return duration_text(value) if isinstance(value, float) else str(value)
 
 
 def progress_text(targets: Targets, progress: TuneProgress, left: float) -> str:

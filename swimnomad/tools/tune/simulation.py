@@ -90,6 +90,7 @@ class TrialResult(Value, frozen=True):
         elections: The fault behind each election that a longer timeout might have prevented.
         clients_down: The number of Nomad clients that were marked down while they were running.
         failed_checks: The names of the scenario's failed steps and checks.
+        is_unstable: Whether `run` shows a flap, an election or a client down. It may end too early.
     """
 
     detections: tuple[float | None, ...] = ()
@@ -104,6 +105,7 @@ class TrialResult(Value, frozen=True):
     elections: tuple[str, ...] = ()
     failed_checks: tuple[str, ...] = ()
     clients_down: int = 0
+    is_unstable: bool = False
 
     @property
     def has_failed_step(self) -> bool:
@@ -140,6 +142,7 @@ def _scenario_result(
         ),
         elections=tuple(elections),
         clients_down=result.running_clients_down or 0,
+        is_unstable=bool(result.flaps or result.leader_changes or result.running_clients_down),
         failed_checks=tuple(check.name for check in result.checks if not check.passed),
     )
 
@@ -325,4 +328,5 @@ class _WatchedCluster:
         host, other = self._rng.sample(list(self._world.hosts.values()), 2)
         accuser, suspect = gossip_node(host.core).own, gossip_node(other.core).own
         claim = Suspect(suspect.name, suspect.incarnation, accuser.name)
+        self._world.wake()
         host.receive_datagram(encode(claim), host.address)

@@ -78,6 +78,7 @@ class Targets(Value, frozen=True):
             configuration, otherwise `defaults` or, if no product was named, the profile.
         assumptions: Sentences about what was assumed or ignored in the input.
         scenario: The scenario in which no live node may flap and the leader must stay, if any.
+        scenario_file: Its file, if `run` can simulate that; otherwise empty.
     """
 
     members: int
@@ -91,6 +92,7 @@ class Targets(Value, frozen=True):
     baseline: str = "defaults"
     assumptions: tuple[str, ...] = ()
     scenario: Scenario | None = None
+    scenario_file: str = ""
 
     @property
     def definition(self) -> Product:
@@ -352,7 +354,8 @@ def _for_scenario(path: Path, found: dict[str, Any]) -> Targets:
     """Return the targets for a scenario; `found` has the values of the other options."""
     for key in sorted(found.keys() - {*TARGETS, "current"}):
         raise UsageError(f"--{key} cannot be combined with --scenario; set it in {path}")
-    scenario = _without_keys(_load_scenario(path))
+    scenario, file = _load_scenario(path)
+    scenario = _without_keys(scenario)
     cluster, notes = scenario.cluster, []
     members, profile = sum(cluster.sizes.values()), cluster.profile
     if not MEMBERS_MIN <= members <= MEMBERS_MAX:
@@ -377,6 +380,7 @@ def _for_scenario(path: Path, found: dict[str, Any]) -> Targets:
         settings=settings,
         baseline="current" if settings or "current" in found else "defaults",
         assumptions=tuple(notes),
+        scenario_file=file,
         scenario=msgspec.structs.replace(
             scenario, cluster=msgspec.structs.replace(cluster, scale=1.0)
         ),
@@ -384,17 +388,17 @@ def _for_scenario(path: Path, found: dict[str, Any]) -> Targets:
     return _with_probes(targets, found.get("current", path))
 
 
-def _load_scenario(path: Path) -> Scenario:
-    """Load a scenario for the simulator, with the settings of any real program that it names."""
+def _load_scenario(path: Path) -> tuple[Scenario, str]:
+    """Return a scenario for the simulator, and its file unless that names a real program."""
     tree = read_tree(path)
     given = load_tree(tree, path, None)
     if given.cluster.app:
         raise UsageError(f"{path}: tune does not run cluster.app; remove it, or use sweep")
     on = "model" if sum(given.cluster.sizes.values()) > LARGE else "sim"
     if (scenario := for_simulator(given)) == given:
-        return load_tree(tree, path, on)  # Its errors have line numbers.
+        return load_tree(tree, path, on), str(path)  # Its errors have line numbers.
     check_scenario(scenario, on)
-    return scenario
+    return scenario, ""
 
 
 def _without_keys(scenario: Scenario) -> Scenario:

@@ -130,6 +130,10 @@ class Trials:
 
     def scenario(self, seed: int) -> Trial:
         """Return a run of the user's scenario."""
+        return Trial("scenario", _uncompressed(self.given()), seed, self._on)
+
+    def given(self) -> Scenario:
+        """Return the user's scenario with these timings."""
         targets, given = self._targets, self._targets.scenario
         assert given is not None
         scenario = msgspec.structs.replace(
@@ -140,12 +144,12 @@ class Trials:
         )
         if targets.has_servers:
             # A higher multiplier delays the first election, which must not hide the faults.
-            settle = FIRST_ELECTION * self._timings.raft_multiplier
+            settle = max(given.settle, FIRST_ELECTION * self._timings.raft_multiplier)
             scenario = msgspec.structs.replace(scenario, settle=settle)
         if self._on == "model":  # It cannot continue a run until the suspicions have ended.
             duration = given.duration and given.duration + self._bound.detection
             scenario = msgspec.structs.replace(scenario, duration=duration)
-        return Trial("scenario", scenario, seed, self._on)
+        return scenario
 
     def quiet(self, seed: int, *, is_for_bursts: bool = False) -> Trial:
         """Return a run without disturbances. The model cannot measure the rate of bursts."""
@@ -242,14 +246,16 @@ class Trials:
             cluster = _without_raft(cluster)
         if members < self._targets.members:
             cluster = self._with_full_size_timeouts(cluster, members)
-        links = (network, *network.links)
-        if not counts_bytes and not any(one.bandwidth or one.mtu or one.corrupt for one in links):
-            # Packets are filled before they are compressed, so this saves time and changes nothing.
-            overrides = {**cluster.overrides, "compression": False}
-            cluster = msgspec.structs.replace(cluster, overrides=overrides)
-        return Scenario(
-            name="tune", description="", cluster=cluster, network=network, steps=(), expect=()
+        scenario = Scenario(
+            name="tune",
+            description="",
+            cluster=cluster,
+            network=network,
+            steps=(),
+            expect=(),
+            skip_idle=on == "sim",
         )
+        return scenario if counts_bytes else _uncompressed(scenario)
 
     def _with_full_size_timeouts(self, cluster: ScenarioCluster, members: int) -> ScenarioCluster:
         full, timings = self._targets.members, self._timings
@@ -260,6 +266,18 @@ class Trials:
             "push_pull_interval": period / push_pull_interval(1.0, members),
         }
         return msgspec.structs.replace(cluster, overrides=overrides)
+
+
+def _uncompressed(scenario: Scenario) -> Scenario:
+    """Turn compression off to save time, unless the size or content of packets has an effect."""
+    cluster, links = scenario.cluster, (scenario.network, *scenario.network.links)
+    words = {one.word for one in all_steps(scenario.steps)} | {one.word for one in scenario.expect}
+    if words & {"corrupt", "load"} or any(one.bandwidth or one.mtu or one.corrupt for one in links):
+        return scenario
+    overrides = {**cluster.overrides, "compression": False}  # Packets are filled before that.
+    return msgspec.structs.replace(
+        scenario, cluster=msgspec.structs.replace(cluster, overrides=overrides)
+    )
 
 
 def _without_raft(cluster: ScenarioCluster) -> ScenarioCluster:

@@ -414,6 +414,6 @@ def test_first_ticks_are_staggered() -> None:
 
 def test_sequence_numbers_wrap_at_32_bits() -> None:
     rig = rig_with("b")
-    rig.node._context._sequence = 0xFFFF_FFFF
+    rig.node._context.sequence = 0xFFFF_FFFF
     rig.fire(ProbeTick)
     assert rig.sent_first() == [(PEER, Ping(0, "b", OWN_IP, OWN.port, "a"))]

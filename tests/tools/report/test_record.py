@@ -19,6 +19,7 @@ from swimnomad.scenario.runtime.observer import (
 from swimnomad.tools.report.reader import read_record
 from swimnomad.tools.report.record import (
     KINDS,
+    AppLogLine,
     CheckLine,
     CutLine,
     Ending,
@@ -56,6 +57,7 @@ LINES = (
     CheckLine(9.1, "leader", False, "one leader, within 5 s", "nobody leads"),
     LeadsLine(9.2, None, 3, "global"),
     ErrorLine(9.3, None, "nobody answers"),
+    AppLogLine(9.4, 0, "INFO", "cache: ready"),
     SuspicionLine(9.5, 0, 1, 2, 1.25, "refuted"),
     RefutesLine(9.4, 1, "suspect", 0, 3),
     HealthLine(9.6, 1, 2),

@@ -60,6 +60,7 @@ from swimnomad.sim.converged import converge
 from swimnomad.sim.host import Host
 from swimnomad.sim.idle import IdleSkipper
 from swimnomad.sim.invariants import Invariants
+from swimnomad.sim.servers.idle import IdleServers
 from swimnomad.sim.tcp_packets import TcpPackets, tcp_settings
 from swimnomad.sim.world import World
 
@@ -68,13 +69,6 @@ if TYPE_CHECKING:
     from swimnomad.scenario.backends.sim.node_logs import NodeLogs
     from swimnomad.scenario.backends.sim.watch import SimWatch
 
-RECONNECT_ROUNDS = 8
-"""Number of Serf reconnect rounds after which an invariant treats a disagreement as permanent.
-
-The convergence bound allows one round. But Serf picks reconnect targets at random, so a round skips
-a given failed member with probability 1/e, and attempts on dead members are wasted. All 8 rounds
-miss with probability e^-8, in the few runs that need a reconnect.
-"""
 Observe = Callable[[World], None]
 """Callback that receives the world after every simulation step. It may raise to end the run."""
 
@@ -234,7 +228,9 @@ class SimBackend(Backend):
             await self._run_until(time)
 
     def skip_idle(self) -> IdleSkipper:
-        self._idle = IdleSkipper(self.world, self._tcp_packets)
+        raft = self.cluster.servers
+        servers = IdleServers(self.world, raft, self._nodes.hosts) if raft else None
+        self._idle = IdleSkipper(self.world, self._tcp_packets, servers)
         return self._idle
 
     async def wait_while(self, condition: Callable[[], bool], time: float) -> None:
@@ -287,7 +283,7 @@ class SimBackend(Backend):
         join: Sequence[str],
     ) -> None:
         """Restart a dead node. Its link faults ended with its previous process."""
-        if name in self._nodes.hosts:
+        if self._nodes.woken(name):
             self._nodes.start(name)
             return
         self.world.clear_faults(name)
@@ -339,19 +335,19 @@ class SimBackend(Backend):
         await self._finish([by], lambda number: ForceLeave(number, member, prune), "force-leave")
 
     async def kill(self, name: str) -> None:
-        if client := self._nodes.hosts.get(name):
+        if client := self._nodes.woken(name):
             client.kill()
         else:
             self.cluster.kill(name)
 
     async def pause(self, name: str) -> None:
-        if client := self._nodes.hosts.get(name):
+        if client := self._nodes.woken(name):
             client.pause()
         else:
             self.cluster.pause(name)
 
     async def resume(self, name: str) -> None:
-        if client := self._nodes.hosts.get(name):
+        if client := self._nodes.woken(name):
             client.resume()
         else:
             self.cluster.resume(name)
@@ -424,13 +420,13 @@ class SimBackend(Backend):
         self._sender_outside.flood(self.cluster.host(name).address, rate, size, duration, rng)
 
     async def set_fault(self, name: str, fault_name: str, fault: LinkFault) -> None:
-        if client := self._nodes.hosts.get(name):
+        if client := self._nodes.woken(name):
             client.faults.set_fault(fault_name, fault)
         else:
             self.world.set_fault(name, fault_name, fault)
 
     async def clear_fault(self, name: str, fault_name: str) -> None:
-        if client := self._nodes.hosts.get(name):
+        if client := self._nodes.woken(name):
             client.faults.clear_faults(fault_name)
         else:
             self.world.clear_faults(name, fault_name)
@@ -510,8 +506,7 @@ class SimBackend(Backend):
 
     def patience(self, nodes: int) -> float:
         """Return the seconds after which a disagreement among `nodes` nodes is permanent."""
-        terms = self._spec.bound(nodes)
-        return terms.total + (RECONNECT_ROUNDS - 1) * terms.reconnect
+        return self._spec.bound(nodes).patience
 
     def _make_core(self, spec: NodeSpec, rng: random.Random) -> GossipCore:
         core = self._cores.make(spec, rng)

@@ -124,6 +124,10 @@ class CheckBuilder:
         """
         return CheckSpec("leader", {"seen-by": seen_by, "none": none})
 
+    def leader_changes(self, max: int = 0) -> CheckSpec:
+        """At most `max` elections are won after each region's first, including re-elections."""
+        return CheckSpec("leader-changes", {"max": max})
+
     def peers(self) -> CheckSpec:
         """On every running server, the Raft peers are exactly the running servers of its region.
 

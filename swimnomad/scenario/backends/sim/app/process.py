@@ -19,7 +19,7 @@ from swimnomad.live.embed.options import MemberOptions
 from swimnomad.live.embed.thread import simulated
 from swimnomad.protocol.swim.effects import Event
 from swimnomad.scenario.backends.sim.app.loops import AsyncioLoop, TrioLoop
-from swimnomad.scenario.backends.sim.app.session import SimSession
+from swimnomad.scenario.backends.sim.app.session import SimulatedMember
 from swimnomad.sim.host import Host
 
 ITERATIONS_MAX = 100_000
@@ -83,7 +83,7 @@ class AppProcess:
         """Counts the unnamed members of this node, across restarts."""
         self._turn = Turn(0.0)
         self._iterations = 0
-        self._sessions: list[SimSession] = []
+        self._sessions: list[SimulatedMember] = []
         """The member, followed by any that waits for it to finish leaving."""
         self._handler = _Handler(self)
         self._is_interrupted = False
@@ -142,13 +142,13 @@ class AppProcess:
         number = next(self._numbers)
         return self.name if number == 1 else f"{self.name}.{number}"
 
-    def join(self, options: MemberOptions) -> SimSession:
+    def join(self, options: MemberOptions) -> SimulatedMember:
         """Start the member for a call of `swimnomad.join`."""
         if not all(one.is_leaving for one in self._sessions):
             raise UsageError(
                 "a simulated node has one member at a time; leave before joining again"
             )
-        self._sessions.append(SimSession(options, self.emit))
+        self._sessions.append(SimulatedMember(options, self.emit))
         return self._sessions[-1]
 
     async def main(self) -> None:

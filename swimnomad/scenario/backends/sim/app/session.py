@@ -35,7 +35,7 @@ def _suspend(keep: Callable[[_Running], object]) -> Generator[object, Event, Eve
     return (yield keep)
 
 
-class SimSession(MemberSession):
+class SimulatedMember(MemberSession):
     """A simulated member. It passes `Bind`, its core's commands and `Shutdown` to `emit`."""
 
     def __init__(self, options: MemberOptions, emit: Callable[[Value], None]) -> None:

@@ -1,0 +1,89 @@
+"""Computes what idle nodes send, from their timers and the sizes of their messages."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterator, Mapping
+from functools import cache, partial
+from typing import NamedTuple
+
+from swimnomad.protocol.serf.node import SerfNode
+from swimnomad.protocol.serf.timers import ReconnectTick
+from swimnomad.protocol.swim.codecs import codecs
+from swimnomad.protocol.swim.pushpull import push_pull_interval
+from swimnomad.protocol.swim.timers import ProbeTick, PushPullTick
+from swimnomad.protocol.wire.encryption import NONCE_BYTES
+from swimnomad.protocol.wire.keyring import Keyring
+from swimnomad.sim.host import Host
+
+SEQUENCE_GROWTH = {1 << 7: 1, 1 << 8: 1, 1 << 16: 2}
+"""The sequence numbers at which their MessagePack encoding grows, and by how many bytes."""
+
+
+class Routine(NamedTuple):
+    """Adds `amount` to a counter of a host's `Traffic` at `first`, and after every `interval`."""
+
+    host: Host
+    first: float
+    interval: float
+    counter: str
+    amount: float
+
+    def total(self, now: float) -> int:
+        ticks = (now - self.first) // self.interval + 1 if now >= self.first else 0
+        return round(ticks * self.amount)
+
+
+def routines(nodes: Mapping[Host, SerfNode]) -> Iterator[Routine]:
+    """Yield the traffic of settled nodes. A node is taken to answer as often as it asks."""
+    states: dict[object, int] = {}
+    for host, node in nodes.items():
+        swim, config = node.swim, node.swim.config
+        size, peers = len(swim.table), swim.live_count - 1
+        # The node's own codecs would consume its random numbers, and break its replay.
+        keyring, nonces = node.keyring or Keyring(), partial(bytes, NONCE_BYTES)
+        packets, streams = codecs(config, keyring, nonces, compression=config.compression)
+        if (pool := (config.label, config.compression, size, len(node.members))) not in states:
+            states[pool] = len(streams.pack(swim.exchanger.local_state(False), dialer=True))
+
+        # A reconnect attempt is refused, so it gets no answer.
+        add = partial(Routine, host, host.due(ReconnectTick()), node.config.reconnect_interval)
+        attempts = min(node.table.failed_count / swim.live_count, 1.0)
+        yield add("streams_opened", attempts)
+        yield add("stream_bytes_sent", attempts * states[pool])
+        if not peers:
+            continue
+
+        wait = push_pull_interval(config.push_pull_interval, size)
+        first = host.due(PushPullTick()) + (0.0 if swim.exchanger.has_waited else wait)
+        found = 1 - (1 - peers / size) ** (
+            3 * size
+        )  # A peer is picked in a limited number of tries.
+        yield Routine(host, first, wait, "streams_opened", found)
+        yield Routine(host, first, wait, "stream_bytes_sent", 2 * found * states[pool])
+
+        first, (sequence, messages) = host.due(ProbeTick()), swim.sample_probe()
+        rate = _probes_per_tick(size, peers) if config.round_robin else found
+        sent = sum(len(packets.pack(one, False, None)) for one in messages)
+        yield Routine(host, first, config.probe_interval, "datagrams_sent", 2 * rate)
+        # The node does not count skipped probes, so its age tells which number it would have.
+        growth = {at: 2 * more for at, more in SEQUENCE_GROWTH.items() if at > sequence}
+        for probes, added in {0: sent, **growth}.items():
+            start = max(first, host.booted_at + probes * config.probe_interval / rate)
+            yield Routine(host, start, config.probe_interval, "datagram_bytes_sent", rate * added)
+
+
+@cache
+def _probes_per_tick(size: int, peers: int) -> float:
+    """Return the fraction of ticks that find one of `peers` live members in a shuffled table.
+
+    A tick gives up after `size` steps, of which starting a new pass is one. So a pool of two probes
+    in only 4 of 7 ticks.
+    """
+    # The probability that a pass starts, or ends, with this many entries that are not probed.
+    runs = [
+        math.comb(size - 1 - length, peers - 1) / math.comb(size, peers)
+        for length in range(size - peers + 1)
+    ]
+    missed = sum(one * sum(runs[size - 1 - length :]) for length, one in enumerate(runs))
+    return peers / (peers + missed)

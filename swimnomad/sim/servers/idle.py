@@ -1,0 +1,88 @@
+"""Skips the heartbeats of Raft servers and Nomad clients, by stopping their monotonic clocks.
+
+In a stable region, the heartbeat and election timers are renewed with random delays, so their state
+at one time has the same distribution as at any later time. It can therefore be kept until the next
+fault, once the timers have forgotten the last change. Timers with a fixed period keep their phase.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Mapping
+
+from swimnomad.nomad.duties.garbage import NODE_THRESHOLD
+from swimnomad.nomad.duties.node import AUTOPILOT_INTERVAL, LEADERS_TIMERS, SWEEP_INTERVAL
+from swimnomad.nomad.state.records import DOWN
+from swimnomad.protocol.raft.leadership import HEARTBEATS_PER_TIMEOUT
+from swimnomad.sim.host import Host
+from swimnomad.sim.servers.process_loop import ProcessLoop
+from swimnomad.sim.servers.region import Servers
+from swimnomad.sim.servers.server import EPOCH, SimServer
+from swimnomad.sim.world import World
+
+RENEWALS = 10
+"""Multiple of a random timer's shortest delay after which its phase is independent of its start."""
+
+
+class IdleServers:
+    """Decides when the servers and `clients` of a world can be frozen, and freezes them."""
+
+    def __init__(self, world: World, servers: Servers, clients: Mapping[str, Host]) -> None:
+        self._world, self._servers, self._clients = world, servers.running, clients
+        self._state: object = None
+        self._changed_at = 0.0
+        self.frozen: list[ProcessLoop] = []
+
+    @property
+    def _hosts(self) -> list[Host]:
+        return [*(self._world.hosts[name] for name in self._servers), *self._clients.values()]
+
+    def observe(self) -> None:
+        """Note any change since the last call."""
+        hosts = self._hosts
+        state = (
+            [(host.boots, host.is_running) for host in hosts],
+            [
+                (one.term, one.leader, one.applied_index, one.changes)
+                for one in self._servers.values()
+            ],
+        )
+        if state != self._state or any(host.has_fault for host in hosts if host.is_running):
+            self._state, self._changed_at = state, self._world.now
+
+    def idle_until(self, delay: float) -> float:
+        """Return the time until which nothing changes, if no packet takes longer than `delay`."""
+        leaders = {one.address: one for one in self._servers.values() if one.is_ready}
+        for server in self._servers.values():
+            leader, config = server.leader and leaders.get(server.leader), server.node.config
+            silence = 2 * (delay + config.heartbeat_timeout / HEARTBEATS_PER_TIMEOUT)
+            if (
+                not leader
+                or server.applied_index != leader.node.log.last_index
+                or silence >= config.leader_lease
+                or self._world.now < self._changed_at + self._settling_time(server)
+            ):
+                return 0.0
+        running = {name for name, host in self._clients.items() if host.is_running}
+        nodes = [node for leader in leaders.values() for node in leader.state.nodes()]
+        if running != {node.name for node in nodes if node.status != DOWN}:
+            return 0.0
+        down = (node.status_updated_at for node in nodes if node.status == DOWN)
+        return min(down, default=math.inf) + NODE_THRESHOLD - EPOCH
+
+    def _settling_time(self, server: SimServer) -> float:
+        beats, clients = server.settings.heartbeats, len(self._clients)
+        ttl = clients and max(beats.ttl_min, clients / beats.per_second_max)
+        timers = RENEWALS * max(server.node.config.heartbeat_timeout, ttl)
+        return max(timers, SWEEP_INTERVAL + AUTOPILOT_INTERVAL)  # Each duty has had its turn.
+
+    def freeze(self) -> None:
+        companions = (one for host in self._hosts for one in host.companions)
+        self.frozen = [one for one in companions if isinstance(one, ProcessLoop)]
+        for loop in self.frozen:
+            loop.freeze()
+
+    def thaw(self) -> None:
+        loops, self.frozen = self.frozen, []
+        for loop in loops:
+            loop.thaw(LEADERS_TIMERS)

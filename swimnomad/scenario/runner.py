@@ -134,6 +134,8 @@ class Runner:
             except StepFailed:  # Already recorded as a failure. The checks are still decided.
                 with suppress(StepFailed):
                     await self._wait_for_checks()
+            if self._app_checks() == [APP_PASSED]:
+                self._observer(CheckDecided(backend.now, APP_PASSED))
             if self._is_endless or not self._facts.app_errors:
                 await self._checker.finish(self._calm_since)
             return await self._with_summary(await self._result(), is_over=True)

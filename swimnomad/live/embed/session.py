@@ -207,7 +207,7 @@ class MemberSession(ABC):
                 self._set_ready()  # The remaining seeds follow, in case the pool is split.
         self._problems = problems
         if problems:
-            _log.info("%s could not join %s", self.node.name, "; ".join(problems))
+            _log.info("%s could not join: %s", self.node.name, "; ".join(problems))
         if is_own_seed:  # With one list for all members, the first to start has only itself.
             self._set_ready()
 

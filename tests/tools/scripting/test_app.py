@@ -95,6 +95,13 @@ def test_unnamed_member_has_no_name_conflict_after_a_restart(simulate):
     assert sim.result().flaps == 0
 
 
+def test_lone_member_joins_its_seed_again(simulate):
+    sim = simulate(2, app=Ticker())
+    sim.leave("node-1", at="1m")
+    sim.restart("node-1", after="1m", address="new")
+    assert sim.run(until=checks.converged()) <= 10.1
+
+
 def test_guide_example_runs():
     page = (Path(__file__).parents[3] / "docs/how-to/app.md").read_text(encoding="utf-8")
     names = {}
@@ -270,7 +277,7 @@ async def spin():
         ("trio", lambda: trio.to_thread.run_sync(int), "threads.* are not simulated"),
         ("trio", partial(trio.run_process, ["true"]), "subprocesses.* are not simulated"),
         ("trio", lambda: swimnomad.join().start(), "blocking code is not simulated"),
-        ("trio", lambda: swimnomad.join("db").__aenter__(), "no simulated node has this name"),
+        ("trio", lambda: swimnomad.join("db").__aenter__(), "no simulated node with this name"),
         ("trio", spin, "busy loop"),
         ("asyncio", spin, "busy loop"),
         ("asyncio", lambda: sys.exit(3), "SystemExit: 3"),

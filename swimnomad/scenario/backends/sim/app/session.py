@@ -68,6 +68,8 @@ class SimulatedMember(MemberSession):
             self._is_bound = True
             self._emit(Bind(self))
             self._sleeping = {self._stay_joined(): now, self._enforce_timeout(): now}
+        elif self.ready.done() and self._has_peers():
+            return math.inf  # Both jobs act only on a lone member, and losing a peer is an event.
         return min(self._sleeping.values(), default=math.inf)
 
     def check_process(self) -> None:
@@ -108,7 +110,7 @@ class SimulatedMember(MemberSession):
     async def _find_seeds(self) -> list[JoinTarget | str]:
         async def resolve(name: str, _: int) -> list[str]:
             if name not in self._hosts:
-                raise OSError("no simulated node has this name")
+                raise OSError("no simulated node with this name has started")
             return [self._hosts[name].address.host]
 
         # A host has one member, so any port means that member.

@@ -10,6 +10,7 @@ check_compiled_core() {
   folder=$(mktemp -d)
   SWIMNOMAD_COMPILE=all .venv/bin/python -m pip install --quiet --disable-pip-version-check --no-deps --target "$folder" .
   PYTHONPATH=$folder .venv/bin/python -P -c 'import swimnomad.protocol.swim.probe as probe; assert probe.__file__.endswith(".so")'
+  PYTHONPATH=$folder .venv/bin/python -P -c 'import swimnomad.live.agent.program'
   journal_hashes "$folder" >"$folder/compiled"
   journal_hashes "$PWD" >"$folder/plain"
   diff "$folder/plain" "$folder/compiled"

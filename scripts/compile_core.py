@@ -19,7 +19,7 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parent.parent
 COMPILED = {
-    "protocol/wire": "cache codec compound compression crc dialect keyring packets",
+    "protocol/wire": "cache codec compound compression crc keyring packets",
     "protocol/swim": "addresses awareness broadcasts context datagrams gossip members membership "
     "node probe pushpull relays selection shuffle suspicion ticker",
     "protocol/serf": "context delegate filter intent_traffic intents lamport members membership "
@@ -27,7 +27,7 @@ COMPILED = {
     "sim": "host network traffic",
     "journal": "rendering writer",
 }
-"""Modules for mypyc, by package."""
+"""Modules for mypyc, by package. Other modules cannot subclass their classes."""
 
 
 class CompileError(Exception):

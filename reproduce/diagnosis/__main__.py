@@ -13,12 +13,17 @@ from reproduce.diagnosis.consul import CONSUL_FAULTS, record, symptom_lines
 from reproduce.diagnosis.fresh import TRIALS, grade
 from reproduce.diagnosis.incidents import FAULTS, simulate
 from reproduce.diagnosis.recorded import MIXED, recorded_incidents, single_logs
-from reproduce.diagnosis.scoring import Diagnosed, Incident, diagnose, summary
+from reproduce.diagnosis.scoring import Diagnosed, Incident, calibration, diagnose, summary
+from reproduce.diagnosis.varied import varied
 from reproduce.effort import Effort, jobs_default
 
 
 def _diagnose_seed(seed: int) -> Diagnosed:
     return diagnose(simulate(seed))
+
+
+def _diagnose_varied(seed: int) -> Diagnosed:
+    return diagnose(varied(seed))
 
 
 def _stored() -> list[Incident]:
@@ -51,6 +56,10 @@ def main() -> None:
     simulated.add_argument("--incidents", type=int, default=500, help="number with a fault")
     simulated.add_argument("--seed", type=int, default=300_000, help="first seed")
     simulated.add_argument("--jobs", type=int, default=jobs_default(), help="number of processes")
+    levels = commands.add_parser("calibration", help="how often each confidence is right")
+    levels.add_argument("--incidents", type=int, default=3000, help="number of incidents")
+    levels.add_argument("--seed", type=int, default=500_000, help="first seed")
+    levels.add_argument("--jobs", type=int, default=jobs_default(), help="number of processes")
     commands.add_parser("recorded", help="the real incidents stored with the tests")
     commands.add_parser("single-logs", help="each log of those incidents on its own")
     consul = commands.add_parser("consul", help="fresh incidents; needs Consul and `--on hosts`")
@@ -67,6 +76,11 @@ def main() -> None:
         count = round(given.incidents * len(FAULTS) / (len(FAULTS) - 1))
         seeds = range(given.seed, given.seed + count)
         _print(Effort(jobs=given.jobs).spread(_diagnose_seed, seeds))
+    elif given.command == "calibration":
+        seeds = range(given.seed, given.seed + given.incidents)
+        table, is_met = calibration(Effort(jobs=given.jobs).spread(_diagnose_varied, seeds))
+        print(table)
+        parser.exit(0 if is_met else 1, "" if is_met else "a confidence level misses its target\n")
     elif given.command == "consul":
         with tempfile.TemporaryDirectory() as scratch:
             _on_consul(given.fault or list(CONSUL_FAULTS), given.keep or Path(scratch), given.jobs)

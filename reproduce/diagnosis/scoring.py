@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import re
-from collections import Counter
+from collections import Counter, defaultdict
+from statistics import fmean
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
@@ -14,6 +15,10 @@ from swimnomad.tools.diagnose.reading.reader import read_texts
 
 HEALTHY = "none"
 """The cause of an incident without a fault."""
+UNDESCRIBED = "other"
+"""The cause of a fault that no rule describes, for which every finding is wrong."""
+TARGETS = {"high": 0.98, "medium": 0.85, "low": 0.0}
+"""The fraction of the findings with each confidence that must be right."""
 _WARNING = re.compile(
     r"(?i)(?:WARN|ERR).*(?:memberlist|serf):|has failed, no acks|EventMemberFailed|as failed"
 )
@@ -92,6 +97,22 @@ def summary(results: Sequence[Diagnosed]) -> str:
         *_matrix([one for one in results if one.has_warning or one.cause == HEALTHY]),
     ]
     return "\n".join(lines)
+
+
+def calibration(results: Sequence[Diagnosed]) -> tuple[str, bool]:
+    """Return how often findings are right as Markdown, and whether that meets the targets."""
+    marks: dict[str, dict[str, list[bool]]] = defaultdict(lambda: defaultdict(list))
+    for result in results:
+        for finding in result.findings:
+            for row in (f"`{finding.cause}`", "all"):
+                marks[row][finding.confidence].append(result.is_right(finding))
+    lines = [f"| Right findings | {' | '.join(TARGETS)} |", "|---|--:|--:|--:|"]
+    for row in sorted(marks):
+        own = (marks[row][level] for level in TARGETS)
+        cells = (f"{sum(one)} of {len(one)} ({fmean(one):.1%})" if one else "" for one in own)
+        lines.append(f"| {row} | {' | '.join(cells)} |")
+    is_met = all(sum(one) >= TARGETS[level] * len(one) for level, one in marks["all"].items())
+    return "\n".join(lines), is_met
 
 
 def _matrix(results: Sequence[Diagnosed]) -> list[str]:

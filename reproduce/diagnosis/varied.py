@@ -1,0 +1,71 @@
+"""Incidents that vary in product, size, onset, severity and duration, to calibrate confidence."""
+
+from __future__ import annotations
+
+import random
+from collections import defaultdict
+from typing import cast
+
+from reproduce.diagnosis.incidents import simulate
+from reproduce.diagnosis.scoring import UNDESCRIBED, Incident
+from swimnomad.scenario.backends.sim.node_logs import NodeLogs
+from swimnomad.scenario.files.loader import load_text
+from swimnomad.scenario.products.catalog import product_named
+from swimnomad.scenario.run import run_scenario
+
+PRODUCTS = ("consul", "consul", "nomad", "serf", "alertmanager", "loki", "mimir")
+SIZES = (3, 3, 4, 5, 5, 6, 7, 9, 12, 16)
+STEPS = (
+    ("crash", "kill", "target: node-2"),
+    ("pause", "pause", "target: node-2"),
+    ("inbound-blocked", "block", "target: node-2, direction: in"),
+    ("partition", "partition", "side: node-2"),
+    ("partition", "partition", "side: [node-2, node-3]"),
+    ("packet-loss", "loss", "target: node-2, rate: {rate}%"),
+    ("packet-loss", "latency", "target: node-2, delay: {delay}ms"),
+    ("cluster-wide", "loss", "rate: {rate}%"),
+    ("cluster-wide", "latency", "delay: {delay}ms"),
+    (UNDESCRIBED, "block", "target: node-2, peers: node-3"),
+    (UNDESCRIBED, "duplicate", "target: node-2, rate: {rate}%"),
+    (UNDESCRIBED, "reorder", "target: node-2, rate: {rate}%"),
+    # A damaged packet is discarded, so the link does lose it.
+    ("packet-loss", "corrupt", "target: node-2, rate: {rate}%"),
+    ("udp-blocked", "block", "target: node-2, transport: udp"),
+)
+"""The right cause, and the step with its arguments. The last four affect only UDP."""
+
+
+def logs_of(scenario: str, seed: int) -> dict[str, str]:
+    """Run a scenario, and return each node's log by file name."""
+    lines = defaultdict(list)
+    logs = NodeLogs(lambda node, line: lines[f"{node}.log"].append(line))
+    run_scenario(load_text(scenario, source="incident"), seed, has_journal=False, logs=logs)
+    return {path: "\n".join(own) for path, own in lines.items()}
+
+
+def varied(seed: int) -> Incident:
+    """Return the incident with this seed. Every third has clock skew or a misconfigured node."""
+    if seed % 3 == 0:
+        return simulate(seed, max(SIZES))
+    rng = random.Random(f"{seed}/varied")
+    product, size = product_named(rng.choice(PRODUCTS)), rng.choice(SIZES)
+    interval = cast(float, product.values()["probe_interval"])
+    cause, step, arguments = rng.choice(STEPS if product.packets == "udp" else STEPS[:-4])
+    delay = round(rng.uniform(200, 2500) * interval)
+    arguments = arguments.format(rate=rng.randint(10, 70), delay=delay)
+    size = max(size, 5) if "[" in arguments else size
+    onset, length, rest = (round(rng.uniform(3, most) * interval) for most in (25, 60, 25))
+    texts = logs_of(
+        f"cluster: {{nodes: {size}, product: {product.name}, start: converged}}\n"
+        f"duration: {onset + length + rest}s\n"
+        f"steps: [{{at: {onset}s, {step}: {{{arguments}, for: {length}s}}}}]",
+        seed,
+    )
+    has_debug = rng.random() < 0.3
+    kept = {
+        path: "\n".join(one for one in texts[path].split("\n") if has_debug or "[DEBUG]" not in one)
+        for path in sorted(rng.sample(sorted(texts), rng.choice((size, rng.randint(1, size)))))
+    }
+    nodes = tuple(f"{name}.global" for name in ("node-2", "node-3") if name in arguments)
+    title = f"seed {seed}, {len(kept)} of {size} logs, {product.name}, {step} {arguments}"
+    return Incident(f"{title} for {length} s", cause, nodes, kept)

@@ -87,8 +87,11 @@ def command(
     and `nomad operator debug`, or - for standard input. An archive or compressed file may hold up
     to 4 GiB. With --attach, the logs are those of a running cluster.
 
+    Configuration files, Compose files, Helm values and the output of `members` and `list-peers` are
+    checked for consistency, with or without logs.
+
     Exit status: 0 if the logs were analysed, with or without findings, 1 if an output file could
-    not be written, 2 for invalid usage or if no line is a known message or a warning.
+    not be written, 2 for invalid usage or if there is no known message, warning or setting.
     """
     from swimnomad.base.inputs import check_outputs, files_read
     from swimnomad.cli.simulate.diagnose_output import echo_diagnosis, echo_reproduction
@@ -154,8 +157,10 @@ def check_targets(json_path: Path | None, scenario: Path | None, report: Path | 
 
 
 def _protected(inputs: set[Path], paths: tuple[Path, ...], diagnosis: Diagnosis) -> list[Path]:
-    """Return the inputs that are logs. A directory may also hold the output of an earlier run."""
+    """Return the inputs that were used. A directory may also hold the output of an earlier run."""
     logs = [file for each in diagnosis.clusters for log in each.logs.logs for file in log.files]
+    nodes = (node for each in diagnosis.clusters for node in each.logs.nodes)
+    logs += [fact.file for node in nodes for own in node.facts.values() for fact in own]
     used = {path for file in logs for path in (Path(file), *Path(file).parents)}
     return [path for path in inputs if path in paths or path in used]
 

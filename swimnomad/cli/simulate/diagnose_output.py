@@ -96,7 +96,7 @@ def echo_findings(findings: Sequence[Finding]) -> None:
 
 
 def _echo_finding(finding: Finding, number: str) -> None:
-    echo_wrapped(number + finding.summary)
+    echo_wrapped(number + descriptions.headline(finding))
     click.echo()
     cause = descriptions.blame(finding.cause, finding.nodes)
     echo_wrapped(f"Cause: {', '.join([cause, *descriptions.facts(finding)])}", indent="  ")

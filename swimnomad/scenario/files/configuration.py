@@ -99,7 +99,7 @@ def configuration_in(
 ) -> ProductConfig:
     """Return the settings in documents that `path` stands for; see `read_configuration`."""
     notes: list[str] = []
-    product = product or _detect(path, documents, notes)
+    product = product or detect_product(path, documents, notes)
     layout = product.layout
     if layout is None:
         raise ConfigError(f"{path}: the configuration of {product.title} cannot be read")
@@ -205,7 +205,7 @@ def _files(path: Path) -> list[Path]:
     return files
 
 
-def _detect(path: Path, documents: Sequence[ConfigDocument], notes: list[str]) -> Product:
+def detect_product(path: Path, documents: Sequence[ConfigDocument], notes: list[str]) -> Product:
     """Return the product with the most evidence; the catalog's order breaks ties."""
     in_name = set(re.findall("[a-z]+", path.name.lower()))
     in_text = {word for one in documents for word in re.findall("[a-z]+", one.text.lower())}

@@ -57,6 +57,8 @@ _WITH_ERROR: Final = frozenset(
     }
 )
 """Kinds whose `detail` is an error, which may name the peer and imply a more specific kind."""
+_DIRECT: Final = (_K.SEND_FAILED, _K.RAFT_FAILED)
+"""Kinds whose error is about the writer's own connection to `address`."""
 
 
 @lru_cache(maxsize=4096)  # A troubled cluster repeats the same few messages.
@@ -123,6 +125,12 @@ def _message(text: str, entry: CatalogEntry | None, parts: dict[str, str]) -> Lo
         if not parts.get("address") and (peer := _PEER.search(detail) or _PEER.search(text)):
             parts["address"] = peer[1]
         errors = catalog().find_errors(detail)
+        if errors and (via := errors[0][1].get("other_address")):
+            meant = host_of(parts.get("address", ""))
+            if kind in _DIRECT and re.fullmatch(r"[\d.]+|.*:.*", meant) and meant != host_of(via):
+                parts["other_address"] = via
+            else:  # The peer itself reset the connection.
+                del errors[0]
         error = errors[0][0] if errors else None
         if implying := next((each for each in errors if each[0].kind is not _K.OTHER), None):
             kind, parts = implying[0].kind, parts | implying[1]

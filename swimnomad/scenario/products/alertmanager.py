@@ -100,6 +100,7 @@ ALERTMANAGER = Product(
         other_ports_at={9093: ("-web.listen-address",)},
         bind_at=("-cluster.listen-address",),
         label_at=("-cluster.label", "clusterlabel"),
+        facts_at={"name": ("-cluster.peer-name",), "advertise": ("-cluster.advertise-address",)},
     ),
     syntax=_syntax,
     launcher=_LAUNCHER,

@@ -140,15 +140,34 @@ _JOINING = Joining(
     datacenter_at=("datacenter", "-datacenter"),
     keyring_at=("data_dir", "-data-dir"),
     keyring_file="serf/local.keyring",
+    facts_at={
+        "name": ("node_name", "-node"),
+        "id": ("node_id", "-node-id"),
+        "role": ("server", "-server"),
+        "bootstrap": ("bootstrap", "-bootstrap"),
+        "expect": ("bootstrap_expect", "-bootstrap-expect", "server.bootstrapexpect"),
+        "advertise": ("advertise_addr", "-advertise"),
+    },
 )
 
 _LOGS = LogFormat(
     marks=r"agent\.(?:server|client)|Consul agent|[ /]consul(?:\[\d+\]:|\])"
-    r"|\] consul(?:\.\w+)?: |:830[01]\b|agent: \([LW]AN\) ",
+    r"|\] consul(?:\.\w+)?: |^[^{]*:830[01]\b|agent: \([LW]AN\) ",
     starting="Starting Consul agent",
     started="started state syncer",
     stopping=f"{SIGNALLED}|Graceful shutdown disabled",
     name="Node name: '(?P<name>.+)'",
+    facts=(
+        *(
+            "Node name: '(?P<name>.+)'",
+            "Node ID: '(?P<id>.+)'",
+            r"Version: '?v?(?P<version>[\d.]+)",
+        ),
+        *("Datacenter: '(?P<datacenter>[^']+)'", r"Cluster Addr: (?P<advertise>\S+)"),
+        r"Server: (?P<role>\w+) \([Bb]ootstrap: (?P<bootstrap>\w+)",
+        r"bootstrap_expect > 0: expecting (?P<expect>\d+)",
+        r"\(LAN\) joining: [^\[]*\[(?P<join>.+)\]",
+    ),
 )
 
 CONSUL = Product(

@@ -56,11 +56,16 @@ _LAYOUT = ConfigLayout(
 )
 
 _LOGS = LogFormat(
-    marks=r"memberlist_(?:logger|client)\.go|memberlist TCPTransport|caller=log\.go:\d+ level="
+    marks=r"memberlist_(?:logger|client)\.go|TCPTransport|caller=log\.go:\d+ level="
     r"|Starting (?:Loki|Tempo)|caller=(?:basic_)?lifecycler(?:_delegates)?\.go"
-    r"|instances in the ring|caller=(?:loki|mimir)\.go",
+    r"|instances in the ring|empty ring|caller=(?:loki|mimir)\.go",
     stopping="received SIGINT/SIGTERM|leaving memberlist cluster",
     name=r"Using memberlist cluster (?:label and )?node name n(?:am|od)e=(?P<name>\S+)",
+    facts=(
+        r"cluster_label=(?P<label>\S*) node=(?P<name>\S+)-[0-9a-f]{8}\b",
+        r"FinalAdvertiseAddr advertiseAddr=(?P<advertise>\S+)",
+        r"join_members=(?P<join>\S+)",
+    ),
     random_names=True,
 )
 
@@ -106,6 +111,17 @@ DSKIT = Product(
         bind_at=("memberlist.bind_addr", "-memberlist.bind-addr"),
         config_at=("-config.file",),
         label_at=("cluster_label", "-memberlist.cluster-label"),
+        facts_at={
+            "name": ("memberlist.node_name", "-memberlist.nodename"),
+            "advertise": ("memberlist.advertise_addr", "-memberlist.advertise-addr"),
+            "factor": ("commonconfig.replication_factor", "ring.replication_factor"),
+            "replicas": (
+                "write.replicas",
+                "backend.replicas",
+                "ingester.replicas",
+                "singlebinary.replicas",
+            ),
+        },
     ),
     hints=ProductHints(
         port="port 7946",

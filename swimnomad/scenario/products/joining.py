@@ -13,7 +13,7 @@ Places = tuple[str, ...]
 
 
 class Joining(Value, frozen=True, kw_only=True):
-    """The facts about a product that `probe` and `--attach` use."""
+    """The facts about a product that `diagnose`, `probe` and `--attach` use."""
 
     port: int = 7946
     """The default gossip port."""
@@ -38,3 +38,14 @@ class Joining(Value, frozen=True, kw_only=True):
     """The path of the keyring file, which takes precedence over the key, or of its directory."""
     keyring_file: str = ""
     """The path of the keyring file within that directory."""
+    facts_at: Mapping[str, Places] = msgspec.field(default_factory=dict)
+    """The places of `name`, `id`, `region`, `role` (whether it is a server), `bootstrap`, `expect`,
+    `advertise`, `replicas` and `factor`. Output also gives `version`, a member's `status`, and a
+    peer's `raft` address and `state`; a container has `ports` and a `network`."""
+    rejoins_since: tuple[int, ...] = ()
+    """The first version in which members look for a lost peer again, if not all do."""
+
+    def places(self) -> dict[str, Places]:
+        """Return the places of all that a node's configuration says about it."""
+        own = {"join": self.addresses_at, "port": self.port_at, "bind": self.bind_at}
+        return {**own, "label": self.label_at, "datacenter": self.datacenter_at, **self.facts_at}

@@ -26,6 +26,8 @@ class LogFormat(Value, frozen=True, kw_only=True):
     """A message at the start whose group `name` is the writer's member name."""
     writer: str = ""
     """Like `name`, but logged at any time."""
+    facts: tuple[str, ...] = ()
+    """Complete start-up lines, with groups that are named like the keys of `Joining.places`."""
     random_names: bool = False
     """Whether a member gets a new name at each start."""
     hint: str = ""

@@ -116,6 +116,14 @@ _JOINING = Joining(
     other_ports_at={4646: ("ports.http", "-http-port"), 4647: ("ports.rpc", "-rpc-port")},
     bind_at=("bind_addr", "-bind"),
     config_at=("-config",),
+    facts_at={
+        "name": ("name", "-node"),
+        "region": ("region", "-region"),
+        "role": ("server.enabled", "-server"),
+        "expect": ("server.bootstrap_expect", "-bootstrap-expect"),
+        "advertise": ("advertise.serf",),
+        "bind": ("bind_addr", "addresses.serf", "-bind"),
+    },
     token=("NOMAD_TOKEN", "X-Nomad-Token"),
     key_at=("server.encrypt", "-encrypt"),
     keyring_at=("data_dir", "-data-dir"),
@@ -127,6 +135,10 @@ _LOGS = LogFormat(
     r"|[ /]nomad(?:\[\d+\]:|\])|\] +client(?:\.rpc)?: ",
     starting="Starting Nomad agent",
     stopping=SIGNALLED,
+    facts=(
+        *(r"Advertise Addrs: .*Serf: (?P<advertise>\S+)", r"Bind Addrs: .*Serf: (?P<bind>\S+)"),
+        *(r"Region: (?P<region>\S+) \(DC: (?P<datacenter>\S+)\)", "Server: (?P<role>true|false)"),
+    ),
 )
 
 NOMAD = Product(

@@ -111,6 +111,7 @@ SERF_AGENT = Product(
         config_at=("-config-file", "-config-dir"),
         key_at=("encrypt_key", "-encrypt"),
         keyring_at=("keyring_file", "-keyring-file"),
+        facts_at={"name": ("node_name", "-node"), "advertise": ("advertise", "-advertise")},
     ),
     serf=True,
     syntax=_syntax,

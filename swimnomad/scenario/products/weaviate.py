@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from swimnomad.scenario.products.hints import ProductHints
+from swimnomad.scenario.products.joining import Joining
 from swimnomad.scenario.products.log_format import LogFormat
 from swimnomad.scenario.products.product import Product, Profile
 
@@ -18,7 +19,8 @@ def _syntax(_product: Product, _changed: Mapping[str, object], profile: Profile)
 
 
 _LOGS = LogFormat(
-    marks=r'msg"?[:=] ?" memberlist: |Serving weaviate|"build_wv_version"',
+    marks=r'msg"?[:=] ?" memberlist: |Serving weaviate|build_wv_version'
+    r'|"action": ?"(?:raft|bootstrap)',
     started="Serving weaviate at",
     stopping="Stopped serving weaviate",
 )
@@ -40,6 +42,12 @@ WEAVIATE = Product(
     "a node that sees that many members does not rejoin.",
     syntax=_syntax,
     logs=_LOGS,
+    joining=Joining(
+        addresses_at=("cluster_join",),
+        port_at=("cluster_gossip_bind_port",),
+        facts_at={"expect": ("raft_bootstrap_expect",), "advertise": ("cluster_advertise_addr",)},
+        rejoins_since=(1, 34, 20),
+    ),
     hints=ProductHints(
         port="the port in `CLUSTER_GOSSIP_BIND_PORT`",
         members="`/v1/nodes`",

@@ -2,19 +2,20 @@
 
 from __future__ import annotations
 
-from bisect import bisect_left, bisect_right
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from itertools import chain, islice, zip_longest
-from operator import attrgetter
+
+from msgspec.structs import replace
 
 from swimnomad.scenario.logs.messages import MessageKind
-from swimnomad.tools.diagnose.findings import Confidence, Finding, Impact, Unexplained
+from swimnomad.tools.diagnose.facts.checks import check_nodes
+from swimnomad.tools.diagnose.findings import Alternative, Confidence, Finding, Impact, Unexplained
 from swimnomad.tools.diagnose.model import LogEvent, Logs
 from swimnomad.tools.diagnose.reasoning.attribution import explain_faint, explain_nodes
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
 from swimnomad.tools.diagnose.reasoning.consequences import take_consequences
-from swimnomad.tools.diagnose.reasoning.events import last_time
+from swimnomad.tools.diagnose.reasoning.events import between, last_time
 from swimnomad.tools.diagnose.reasoning.explanation import Explanation, Fit
 from swimnomad.tools.diagnose.reasoning.impact import Costs
 from swimnomad.tools.diagnose.reasoning.leadership import leaderless_periods
@@ -27,7 +28,6 @@ from swimnomad.tools.diagnose.rules import RULES
 
 EVIDENCE_MAX = 8
 _CONFIDENCE: dict[Fit, Confidence] = {Fit.CERTAIN: "high", Fit.LIKELY: "medium"}
-_TIME = attrgetter("time")
 _ROUTINE = (MessageKind.PING_TIMEOUT, MessageKind.RECONNECT, MessageKind.JOIN_FAILED)
 """Lines that say little, and that may continue long after an incident."""
 
@@ -47,7 +47,39 @@ def examine(logs: Logs) -> tuple[list[Finding], list[Unexplained]]:
             finding = _finding(case, explanation, costs.impact_of(explanation))
             ranked.append((finding, len(explanation.events)))
     ranked.sort(key=lambda entry: (importance(entry[0]), -entry[1]))
-    return [finding for finding, _ in ranked], unexplained_in(cases)
+    findings = _with_checks([finding for finding, _ in ranked], logs)
+    return sorted(findings, key=importance), unexplained_in(cases)
+
+
+def _with_checks(findings: list[Finding], logs: Logs) -> list[Finding]:
+    """Add what the nodes' own statements show, and let that decide between causes."""
+    stated, doubts = check_nodes(logs.nodes)
+    for doubt in doubts:
+        for at, one in enumerate(findings):
+            if (
+                one.cause == "inbound-blocked"
+                and Alternative(doubt.cause, doubt.nodes) in one.alternatives
+            ):
+                findings[at] = replace(
+                    one,
+                    cause=doubt.cause,
+                    summary=f"{doubt.summary} Its peers have not reached it there since it joined.",
+                    evidence=(*doubt.evidence, *one.evidence)[:EVIDENCE_MAX],
+                    alternatives=(Alternative(one.cause, one.nodes),),
+                    advice=doubt.advice,
+                )
+    # Nodes with two labels that join each other are one cluster.
+    labels = {node["label"] for node in logs.nodes for one in stated if node.name in one.nodes}
+    if len(labels) > 1:
+        findings = [
+            one
+            for one in findings
+            if not any(
+                e.kind is MessageKind.WRONG_LABEL and e.detail in labels for e in one.evidence
+            )
+        ]
+    known = {one.cause for one in findings if one.confidence != "low"}
+    return findings + [one for one in stated if one.cause not in known]
 
 
 def importance(finding: Finding) -> tuple[bool, ...]:
@@ -99,8 +131,7 @@ def _take_repeats(wan: PoolCase, lan: PoolCase) -> None:
     for incident in lan.found:
         if not RULES[incident.cause].is_harmless:
             (start, end), nodes = incident.span, set(incident.nodes)
-            first = bisect_left(wan.events, start - lan.gap, key=_TIME)
-            for event in wan.events[first : bisect_right(wan.events, end + wan.reach, key=_TIME)]:
+            for event in between(wan.events, start - lan.gap, end + wan.reach):
                 ends = {event.writer, event.other, wan.peer_of(event)}
                 is_shared = (not nodes or bool(incident.fault.sides)) and ends <= local
                 wan.take([event] if is_shared or ends & nodes else [])

@@ -9,8 +9,11 @@ from swimnomad.scenario.logs.timestamps import rfc3339
 from swimnomad.scenario.products.catalog import product_named
 from swimnomad.scenario.spec.prose import abbreviated, listed, plural
 from swimnomad.tools.diagnose.diagnosis import Diagnosis
+from swimnomad.tools.diagnose.facts.checks import checked
 from swimnomad.tools.diagnose.findings import Finding, Unexplained
 from swimnomad.tools.diagnose.model import LogEvent
+
+_DOUBTS_MAX = 5
 
 
 def period(start: float, end: float) -> str:
@@ -26,21 +29,26 @@ def coverage(diagnosis: Diagnosis) -> list[str]:
     lines = plural(diagnosis.lines, "line")
     sentences = [f"Read {lines} and understood {diagnosis.gossip_lines:,} as gossip messages."]
     for each in diagnosis.clusters:
-        logs = each.logs
+        logs, title = each.logs, product_named(each.logs.product).title
+        if titles := checked(logs.nodes):
+            sentences.append(f"Checked the stated {listed(titles)} of {title}.")
+        if not logs.logs:
+            continue
         names = sorted({log.name for log in logs.logs if log.named}, key=natural_order)
         writers = [f"{plural(len(names), 'node')} ({abbreviated(names)})"] if names else []
         if unnamed := sum(not log.named and not log.mixed for log in logs.logs):
             writers.append(plural(unnamed, "unidentified node"))
         if any(log.mixed for log in logs.logs):
             writers.append("several unidentified nodes")
-        title = product_named(logs.product).title
         span = min(log.first for log in logs.logs), max(log.last for log in logs.logs)
         when = f", {period(*span)}" if logs.timed else ""
         sentences.append(f"Logs of {title} from {listed(writers)}{when}.")
         missing = sorted(logs.members.keys() - set(names), key=natural_order)
         if missing and all(log.named for log in logs.logs):
             sentences.append(f"No log from {abbreviated(missing)}.")
-    return sentences
+    doubts = diagnosis.doubts
+    sentences += [f"To check: {doubt}" for doubt in doubts[:_DOUBTS_MAX]]
+    return sentences + ["--json lists more to check."] * (len(doubts) > _DOUBTS_MAX)
 
 
 def natural_order(name: str) -> tuple[int, str]:
@@ -53,6 +61,10 @@ def without_findings(diagnosis: Diagnosis) -> str:
     if count := sum(group.count for group in diagnosis.unexplained if not group.is_harmless):
         lines = plural(count, "warning or error", "warnings or errors")
         return f"No cause was identified, but the logs have {lines}."
+    if not all(each.logs.logs for each in diagnosis.clusters):
+        return "No mistake was found, which does not show that the cluster works. Add its logs."
+    if diagnosis.doubts:
+        return "No cause was identified, but the logs do not rule out what is listed to check."
     if diagnosis.unexplained:
         return "No evidence of a fault. The only warnings in the logs are harmless."
     return (
@@ -66,10 +78,17 @@ def outages(findings: Sequence[Finding]) -> list[str]:
     causes: dict[str, list[str]] = {}
     for finding in findings:
         if finding.impact is not None and finding.impact.outage:
-            causes.setdefault(finding.impact.summary, []).append(
-                blame(finding.cause, finding.nodes)
-            )
-    return [f"Outage: {text}. Cause: {abbreviated(own)}." for text, own in causes.items()]
+            own = causes.setdefault(finding.impact.summary, [])
+            own += [blame(finding.cause, finding.nodes)] * (finding.confidence != "low")
+    return [
+        f"Outage: {text}. Cause: {abbreviated(own or ['not established'])}."
+        for text, own in causes.items()
+    ]
+
+
+def headline(finding: Finding) -> str:
+    """Return the summary of a finding, marked as a guess if its confidence is low."""
+    return f"{'Unconfirmed: ' * (finding.confidence == 'low')}{finding.summary}"
 
 
 def meaning_of(finding: Finding) -> str:
@@ -102,6 +121,6 @@ def blame(cause: str, nodes: Sequence[str]) -> str:
 
 def message_of(event: LogEvent) -> str:
     """Return the message of a log line, without its prefixes, level and logger."""
-    text = parse_line(event.text).text
+    text = parse_line(event.text).text if event.time or event.topic else event.text
     starts = [at for prefix in ("memberlist: ", "serf: ") if (at := text.rfind(prefix)) >= 0]
     return text[min(starts, default=0) :]

@@ -13,6 +13,7 @@ from swimnomad.errors import UsageError
 from swimnomad.scenario.logs.timestamps import parse_moment, rfc3339
 from swimnomad.scenario.products.catalog import product_named
 from swimnomad.tools.diagnose.analysis import examine, importance
+from swimnomad.tools.diagnose.facts.checks import check_nodes, checked
 from swimnomad.tools.diagnose.findings import Finding, Observation, Unexplained
 from swimnomad.tools.diagnose.model import LogEvent, Logs, NodeLog
 from swimnomad.tools.diagnose.reading.reader import Progress, read_logs, read_texts
@@ -55,6 +56,16 @@ class Diagnosis(Value, frozen=True):
         """Assumptions made and files skipped."""
         return tuple(dict.fromkeys(note for each in self.clusters for note in each.logs.notes))
 
+    @property
+    def doubts(self) -> tuple[str, ...]:
+        """What the nodes state that may or may not be a fault, each with its file and line."""
+        return tuple(
+            f"{one.evidence[0].file}:{one.evidence[0].line}: {one.summary} {one.advice[0]}"
+            for each in self.clusters
+            for one in check_nodes(each.logs.nodes)[1]
+            if all(one.nodes != finding.nodes for finding in each.findings)
+        )
+
     def logs_of(self, finding: Finding) -> Logs:
         """Return the logs in which a finding was made."""
         return next(each.logs for each in self.clusters if finding in each.findings)
@@ -72,6 +83,8 @@ class Diagnosis(Value, frozen=True):
             "gossip_lines": self.gossip_lines,
             "logs": [_log_json(log, each.logs) for each in self.clusters for log in each.logs.logs],
             "notes": self.notes,
+            "checked": checked([node for each in self.clusters for node in each.logs.nodes]),
+            "doubts": self.doubts,
         }
         return msgspec.json.encode(document)
 
@@ -87,7 +100,8 @@ def diagnose(
     """Find the causes of gossip, Raft and ring trouble in logs.
 
     Args:
-        paths: Log files, directories, compressed files or archives; `-` is standard input.
+        paths: Logs, configuration and the output of `members` or `list-peers`, as files,
+            directories or archives; `-` is standard input.
             A mapping gives the text of each log by name, as `Simulation.logs` returns it.
         product: The product that wrote the logs. By default it is recognised from the lines.
         progress: Called with the bytes read so far and the total, which is 0 if unknown.
@@ -95,8 +109,8 @@ def diagnose(
         until: Ignore lines after this time. Both apply only to files.
 
     Raises:
-        UsageError: If the product or a time is invalid, a path does not exist, or no line is a
-            known message or a warning.
+        UsageError: If the product or a time is invalid, a path does not exist, or the input
+            has no known message, warning or setting.
     """
     listed = [Path(paths)] if isinstance(paths, str | os.PathLike) else list(map(Path, paths))
     if not listed:
@@ -130,7 +144,7 @@ def _time(seconds: float | None, timed: bool) -> str | None:
 
 def _evidence_json(one: LogEvent | Observation, timed: bool) -> dict[str, object]:
     file, line = (one.file, one.line) if isinstance(one, LogEvent) else (None, None)
-    time = _time(one.time, timed)
+    time = _time(one.time or None, timed)
     return {"file": file, "line": line, "time": time, "writer": one.writer, "text": one.text}
 
 

@@ -92,6 +92,8 @@ class Finding(Value, frozen=True):
     """None if the logs show no cost."""
     is_harmless: bool = False
     """Whether the cause only fills the logs."""
+    is_stated: bool = False
+    """Whether it follows from the nodes' settings alone, without any symptom."""
 
 
 class Unexplained(Value, frozen=True):

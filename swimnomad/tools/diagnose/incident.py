@@ -118,7 +118,7 @@ def is_reproducible(finding: Finding) -> bool:
     """Return whether scenario steps can inject the cause of a finding."""
     names = {node: node for side in (finding.nodes, *finding.fault.sides) for node in side}
     try:
-        return bool(_fault(finding, names, None, _LEAD))
+        return not finding.is_stated and bool(_fault(finding, names, None, _LEAD))
     except UsageError:
         return False
 

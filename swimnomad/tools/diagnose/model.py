@@ -14,6 +14,7 @@ import msgspec
 
 from swimnomad.scenario.logs.catalog import CatalogEntry
 from swimnomad.scenario.logs.messages import MessageKind, host_of
+from swimnomad.tools.diagnose.facts.record import NodeFacts
 
 Pool = Literal["lan", "wan"]
 """Consul's gossip pools. The only pool of any other product is `lan`, whatever its profile."""
@@ -53,21 +54,28 @@ class LogEvent(msgspec.Struct, kw_only=True, gc=False):
     duration: float = 0.0
     """Seconds from `time` to the last of those lines."""
 
+    is_fatal: bool = False
+    """Whether the process failed right after the line."""
+
     @property
     def _known(self) -> list[CatalogEntry]:
-        return [each for each in (self.entry, self.error) if each is not None]
+        """The entries, with a specific error first: it says more than the message around it."""
+        known = [each for each in (self.entry, self.error) if each is not None]
+        return known[::-1] if self.error and not self.error.generic else known
 
     @property
     def cause(self) -> str:
-        """The cause that the line suggests, or "". An error in an unknown message suggests none."""
-        if self.entry is None and self.kind is MessageKind.OTHER:
-            return ""
-        return next((each.cause for each in reversed(self._known) if each.cause), "")
+        """The cause that the line suggests, or ""."""
+        cause = next((each.cause for each in self._known if each.cause), "")
+        if cause in ("resource-exhausted", "stalled-leader"):
+            return "" if "rpc error" in self.text else cause  # That is another node's error.
+        # Other errors in an unknown message may concern anything that the process connects to.
+        return "" if self.entry is None and self.kind is MessageKind.OTHER else cause
 
     @property
     def harmless(self) -> bool:
         """Whether the catalog says that the line needs no action."""
-        if self.entry is None:
+        if self.entry is None or self.is_fatal:
             return False
         if self.error is not None and (self.error.harmless or self.error.cause):
             return self.error.harmless
@@ -76,15 +84,14 @@ class LogEvent(msgspec.Struct, kw_only=True, gc=False):
     @property
     def meaning(self) -> str:
         """What the message and its error mean, as far as the catalog knows."""
+        if self.error and self.other_address:
+            return f"The connection went to {self.other_address}. {self.error.meaning}"
         return " ".join(each.meaning for each in self._known)
 
     @property
     def check(self) -> str:
-        """What to check. A specific error says that better than the message that quotes it."""
-        known = self._known
-        if self.error is not None and not self.error.generic:
-            known.reverse()
-        return next((each.check for each in known if each.check), "")
+        """What to check."""
+        return next((each.check for each in self._known if each.check), "")
 
 
 class Gap(msgspec.Struct, frozen=True, gc=False):
@@ -145,6 +152,8 @@ class Logs(msgspec.Struct, kw_only=True):
     logs: Sequence[NodeLog]
     members: Mapping[str, Sequence[str]] = {}
     """Every member name that appears, with its IP addresses in order of appearance."""
+    nodes: Sequence[NodeFacts] = ()
+    """What the nodes say about themselves. With these, `logs` may be empty."""
     lines: int = 0
     """Number of lines read, gossip or not."""
     timed: bool = True

@@ -65,7 +65,7 @@ def _finding(finding: Finding) -> Element:
     others = [descriptions.blame(other.cause, other.nodes) for other in finding.alternatives]
     return tag(
         "section",
-        tag("h3", finding.summary),
+        tag("h3", descriptions.headline(finding)),
         tag("p", " · ".join([*facts, *descriptions.facts(finding)]), class_="quiet"),
         tag("p", tag("b", "Impact: "), f"{finding.impact.summary}.") if finding.impact else None,
         tag("p", tag("b", "Also possible: "), ", ".join(others)) if others else None,
@@ -86,7 +86,7 @@ def _evidence(finding: Finding) -> Iterator[Element]:
         yield tag("h4", "Logged evidence")
         lines = [
             (
-                "" if finding.start is None else rfc3339(event.time)[11:23],
+                "" if finding.start is None or not event.time else rfc3339(event.time)[11:23],
                 event.writer,
                 tag("span", f"{Path(event.file).name}:{event.line}", title=event.file),
                 tag("code", descriptions.message_of(event), title=event.text),
@@ -127,8 +127,14 @@ def _key(heading: str, *entries: tuple[str, str]) -> Element:
 
 def _charts(cluster: DiagnosedLogs, clusters: int) -> Iterator[Element]:
     logs = cluster.logs
-    for pool in sorted({"lan", *(finding.pool for finding in cluster.findings)}):
-        findings = [finding for finding in cluster.findings if finding.pool == pool]
+    for pool in sorted(
+        {"lan", *(finding.pool for finding in cluster.findings)} if logs.logs else ()
+    ):
+        findings = [
+            finding
+            for finding in cluster.findings
+            if finding.pool == pool and not finding.is_stated
+        ]
         product = product_named("consul-wan" if pool == "wan" else logs.product)
         of = f": {product.title}" if clusters > 1 or pool == "wan" else ""
         yield tag("h2", f"Timeline{of}")

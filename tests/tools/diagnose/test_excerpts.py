@@ -27,7 +27,7 @@ FINDINGS = {
     "scraper-read-as-wrong-key.log": ("stray-client", ["10.0.0.50"], "harmless"),
     "server-advertises-pod-ip.log": ("bad-advertise-address", ["server-0"], "through 192.0.2.5"),
     "alertmanager-peer-name": ("name-conflict", ["am"], "--cluster.peer-name"),
-    "disk-full": ("disk-full", ["node-3"], "Free space"),
+    "disk-full": ("resource-exhausted", ["node-3"], "Free space"),
     "dskit-dns": ("join-failed", [], "loki-memberlist could not be resolved"),
     "dskit-overload": ("overload", ["ingester-0"], "faster than"),
     "dskit-tls": ("tls-mismatch", ["10.0.0.3"], "One side uses TLS"),

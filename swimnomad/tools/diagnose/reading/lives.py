@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+import math
 import re
 from collections import Counter
 from collections.abc import Sequence
-from itertools import pairwise
+from itertools import pairwise, takewhile
 from operator import attrgetter
 from typing import Final
 
@@ -165,7 +166,11 @@ def split_lives(stream: LogStream) -> list[Life]:
     if _is_mixed(stream):
         events = [record.event for record in records if record.event and not record.marker]
         return [Life(stream, records, events, mixed=True)]
-    cuts = [0, *_starts(records), len(records)]
+    starts = _starts(records)
+    if starts and not any(record.event for record in records[: starts[0]]):
+        is_same = records[starts[0]].time - records[0].time <= _START_SECONDS
+        starts = starts[is_same:]  # A process logs other lines before its name.
+    cuts = [0, *starts, len(records)]
     return [_life(stream, records[start:end]) for start, end in pairwise(cuts) if start < end]
 
 
@@ -236,6 +241,12 @@ def _life(stream: LogStream, records: list[KeptLine]) -> Life:
             life.events.append(event)
     if life.start is not None:
         _read_start(life, life.start.time)
+    failed = math.inf
+    for event in reversed(life.events):
+        if event.entry and event.entry.id == "process-failed":
+            failed = event.time
+        elif event.is_warning and failed - event.time <= _START_SECONDS:
+            event.is_fatal, event.startup = True, False
     return life
 
 
@@ -248,7 +259,11 @@ def _read_start(life: Life, start: float) -> None:
     own = None if own is None or own.subject in life.peers() else own
     if own is not None and life.name in ("", own.subject, own.subject.rpartition(".")[0]):
         life.name, life.address = own.subject, host_of(own.address)
-    joined = next((event.time for event in joins if event.subject != life.name), None)
+    # A join after a failed probe is a peer's return.
+    first = takewhile(lambda event: event.kind not in _ABOUT_PEERS, life.events)
+    joined = next(
+        (e.time for e in first if e.kind is MessageKind.JOINED and e.subject != life.name), None
+    )
     settled = (start if joined is None else min(joined, start + _JOIN_SECONDS)) + _SETTLE_SECONDS
     noise = (MessageKind.JOINED, MessageKind.JOIN_FAILED, MessageKind.REFUTED, MessageKind.REJOIN)
     for event in life.events:

@@ -6,14 +6,18 @@ import os
 import re
 import time  # noqa: TID251 - timestamps without a year are dated by the wall clock
 from collections import Counter, defaultdict
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 
+from msgspec.structs import replace
+
 from swimnomad.errors import UsageError
 from swimnomad.scenario.logs.timestamps import rfc3339
-from swimnomad.scenario.products.catalog import LOG_FORMATS
+from swimnomad.scenario.products.catalog import BY_NAME, LOG_FORMATS
 from swimnomad.scenario.spec.prose import abbreviated, plural
+from swimnomad.tools.diagnose.facts.configs import configured_nodes
+from swimnomad.tools.diagnose.facts.record import NodeFacts, merged
 from swimnomad.tools.diagnose.model import Logs
 from swimnomad.tools.diagnose.reading.assembly import assemble, files_text
 from swimnomad.tools.diagnose.reading.records import LogStream
@@ -62,7 +66,7 @@ def read_logs(
         if progress is not None:
             progress(done, total if done <= total else 0)
 
-    problems = []
+    problems = collector.problems
     for file, (_, collector.modified) in zip(files, statuses, strict=True):
         streams, lines = len(collector.streams), collector.lines
         try:
@@ -72,9 +76,11 @@ def read_logs(
             del collector.streams[streams:]
             collector.lines = lines
             problems.append(f"{'stdin' if file == STDIN else file}: {error}")
-    if len(problems) == len(files):
+    for stream in collector.streams if until is not None else ():
+        stream.said.starts.clear()  # Banners have no timestamp, and may be from a later start.
+    if len(problems) >= len(files) and not collector.streams:
         raise UsageError(_listed(problems))
-    return _clusters(collector, product, ", ".join(map(str, paths[:_LISTED_MAX])), problems)
+    return _clusters(collector, product, ", ".join(map(str, paths[:_LISTED_MAX])))
 
 
 def read_texts(texts: Mapping[str, str], *, product: str | None = None) -> Logs:
@@ -87,7 +93,7 @@ def read_texts(texts: Mapping[str, str], *, product: str | None = None) -> Logs:
     collector.modified = time.time()
     for name, text in texts.items():
         collector.read(name, iter([text.removesuffix("\n").encode() + b"\n"]))
-    return _clusters(collector, product, ", ".join(list(texts)[:_LISTED_MAX]), [])[0]
+    return _clusters(collector, product, ", ".join(list(texts)[:_LISTED_MAX]))[0]
 
 
 def _status(path: Path) -> tuple[int, float]:
@@ -105,18 +111,21 @@ def _listed(problems: Sequence[str]) -> str:
     return "; ".join(problems[:_LISTED_MAX]) + (f"; and {more} more" if more > 0 else "")
 
 
-def _clusters(
-    collector: Collector, product: str | None, inputs: str, problems: Sequence[str]
-) -> list[Logs]:
+def _clusters(collector: Collector, product: str | None, inputs: str) -> list[Logs]:
+    nodes = configured_nodes(collector.documents, product)
+    configs = {fact.file for node in nodes for own in node.facts.values() for fact in own}
+    collector.streams = [stream for stream in collector.streams if stream.file not in configs]
+    nodes += [row for stream in collector.streams for row in stream.said.rows]
     collector.window.trim(collector.streams)
     gossip, foreign = _relevant(collector.streams)
-    if not gossip:
-        raise UsageError(_listed([_no_gossip(collector, inputs), *problems]))
+    if not gossip and (not nodes or collector.window.outside):
+        raise UsageError(_listed([_no_gossip(collector, inputs), *collector.problems]))
     votes = sum((stream.votes for stream in gossip), Counter[str]())
     has_serf = any(
         record.event and "serf: " in record.event.text for s in gossip for record in s.records
     )
-    default = product or _winner(votes) or ("serf" if has_serf else "memberlist")
+    default = product or _winner(votes) or (nodes[0].product if nodes else "")
+    default = default or ("serf" if has_serf else "memberlist")
     found = {_winner(stream.votes) for stream in gossip}
     by_product: dict[str, list[LogStream]] = defaultdict(list)
     for stream in gossip:
@@ -134,8 +143,32 @@ def _clusters(
         if product in (None, name)
     ]
     clusters.sort(key=lambda logs: -sum(log.gossip_lines for log in logs.logs))
-    clusters[0].notes = [*_notes(collector, problems, foreign), *clusters[0].notes]
+    for name in dict.fromkeys(node.product for node in nodes if product in (None, node.product)):
+        if not any(_is_alike(logs.product, name) for logs in clusters):
+            clusters.append(Logs(product=name, events=(), logs=(), lines=collector.lines))
+    if not clusters:
+        raise UsageError(f"{inputs}: found nothing about {product}")
+    for logs in clusters:
+        own_streams = (
+            s for n, own in by_product.items() if _is_alike(n, logs.product) for s in own
+        )
+        records = [*_starts(own_streams), *(n for n in nodes if _is_alike(n.product, logs.product))]
+        logs.nodes = merged(replace(one, product=logs.product) for one in records)
+    clusters[0].notes = [*_notes(collector, foreign), *clusters[0].notes]
     return clusters
+
+
+def _is_alike(product: str, other: str) -> bool:
+    return BY_NAME[product].logs is BY_NAME[other].logs
+
+
+def _starts(streams: Iterable[LogStream]) -> Iterator[NodeFacts]:
+    """Yield what nodes said as they started, older files first."""
+    for stream in sorted(streams, key=lambda one: one.records[-1].time if one.records else 0):
+        name = stream.source or stream.file
+        for start in stream.said.starts:
+            name = start["name"] or start.name or name
+            yield replace(start, name=name)
 
 
 def _relevant(streams: Sequence[LogStream]) -> tuple[list[LogStream], list[LogStream]]:
@@ -159,11 +192,9 @@ def _is_document(stream: LogStream) -> bool:
     return all(r.precision is None and not (r.event and r.event.entry) for r in stream.records)
 
 
-def _notes(
-    collector: Collector, problems: Sequence[str], foreign: Sequence[LogStream]
-) -> list[str]:
+def _notes(collector: Collector, foreign: Sequence[LogStream]) -> list[str]:
     """Return what was skipped or changed while the files were read."""
-    notes = [f"Skipped {_listed(problems)}."] if problems else []
+    notes = [f"Skipped {_listed(collector.problems)}."] if collector.problems else []
     notes += collector.window.notes()
     if collector.cut:
         notes.append(f"Symptoms may be missing: {_cut(collector)}.")

@@ -8,6 +8,7 @@ from typing import Literal
 import msgspec
 
 from swimnomad.scenario.logs.timestamps import Precision
+from swimnomad.tools.diagnose.facts.outputs import OutputFacts
 from swimnomad.tools.diagnose.model import LogEvent
 from swimnomad.tools.diagnose.reading.floods import Floods
 
@@ -51,6 +52,7 @@ class LogStream(msgspec.Struct):
     unknown_lines: int = 0
     """Number of warnings that are not in the catalog."""
     floods: Floods = msgspec.field(default_factory=Floods)
+    said: OutputFacts = msgspec.field(default_factory=OutputFacts)
     first_joins: int | None = 0
     """Joins since the process started; None once a member has failed or left."""
     earlier_writer: str = ""

@@ -35,7 +35,7 @@ Visitor = Callable[[str, int, int], None]
 def _keywords() -> Callable[[bytes], Iterator[re.Match[bytes]]]:
     patterns = [keyword_pattern(), WARNING_PATTERN, " <=="]
     for each in LOG_FORMATS.values():
-        patterns += [each.starting, each.started, each.stopping, each.writer]
+        patterns += [each.starting, each.started, each.stopping, each.writer, *each.facts]
         patterns.append(without_fields(each.name))
     pattern = re.sub(r"\(\?P<\w+>", "(?:", "|".join(filter(None, patterns)))
     options = re2.Options()

@@ -5,12 +5,15 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 from itertools import chain, islice
+from pathlib import Path
 from typing import Final
 
 import msgspec
 
 from swimnomad.base.redaction import redact
 from swimnomad.errors import UsageError
+from swimnomad.scenario.files.config_entries import ConfigDocument, parse_document
+from swimnomad.scenario.files.configuration import BLOCKS
 from swimnomad.scenario.logs.kinds import GOSSIP_KINDS
 from swimnomad.scenario.logs.lines import ParsedLine, parse_line, without_colours
 from swimnomad.scenario.logs.messages import LogMessage, MessageKind, unknown_message
@@ -19,7 +22,7 @@ from swimnomad.tools.diagnose.model import LogEvent
 from swimnomad.tools.diagnose.reading.exports import as_log_lines
 from swimnomad.tools.diagnose.reading.floods import Topics
 from swimnomad.tools.diagnose.reading.records import KeptLine, LogStream, Marker
-from swimnomad.tools.diagnose.reading.scanning import Scanner
+from swimnomad.tools.diagnose.reading.scanning import Scanner, decoded
 from swimnomad.tools.diagnose.reading.sources import CHUNK_BYTES, DOCUMENT_BYTES_MAX
 from swimnomad.tools.diagnose.reading.window import Window
 from swimnomad.tools.diagnose.reading.wrapping import unwrapped, wrap_of
@@ -98,6 +101,10 @@ class Collector:
         """The agent whose logs are below a directory."""
         self.members: dict[str, dict[str, str]] = {}
         """The members and addresses of the cluster whose logs are below a directory."""
+        self.documents: list[ConfigDocument] = []
+        """The files that may be a configuration."""
+        self.problems: list[str] = []
+        """The files that could not be read, each with the cause."""
         self.lines = 0
         self.modified = 0.0
         """The modification time of the file being read."""
@@ -113,7 +120,7 @@ class Collector:
         """Read one text file."""
         directory, _, base = name.replace("\\", "/").rpartition("/")
         is_metadata = base in _METADATA_FILES
-        start = list(islice(chunks, 1))
+        start = list(islice(chunks, 2))
         start += islice(chunks, DOCUMENT_BYTES_MAX // CHUNK_BYTES if is_metadata else 0)
         if is_metadata and self._read_metadata(directory, b"".join(start)):
             return
@@ -131,6 +138,20 @@ class Collector:
         gossip = [stream for stream in self._open.values() if stream.gossip_lines]
         if len(gossip) == 1:
             gossip[0].is_whole_file = True
+        is_config = name.lower().endswith((".yaml", ".yml", ".hcl"))
+        if is_config or not any(s.records or s.said.rows for s in self._open.values()):
+            self._read_config(name, b"".join(start), is_config=is_config)
+
+    def _read_config(self, name: str, data: bytes, *, is_config: bool) -> None:
+        if len(data) > CHUNK_BYTES:
+            self.problems += [f"{name}: larger than {CHUNK_BYTES >> 10} KiB"] * is_config
+            return
+        text = decoded(data).removeprefix("\ufeff").replace("\r\n", "\n")
+        try:
+            self.documents.append(parse_document(text, Path(name), BLOCKS))
+        except UsageError as error:
+            if is_config or name.lower().endswith(".json"):
+                self.problems.append(redact(str(error)))
 
     def _read_metadata(self, directory: str, data: bytes) -> bool:
         try:
@@ -162,7 +183,12 @@ class Collector:
             stream.utc_offset = line.utc_offset
         time, precision = (line.time.seconds, line.time.precision) if line.time else (0.0, None)
         record = KeptLine(time, precision, number, run, hash((line.module, line.text)))
-        if message := line.message():
+        message = line.message()
+        if message is None or message.kind not in GOSSIP_KINDS:
+            stream.said.read(raw[:_TEXT_MAX], self._file, number)
+        elif message.kind is MessageKind.JOINED:
+            stream.said.note_join(message.subject)
+        if message:
             stream.gossip_lines += 1
             if stream.simulated:
                 stream.votes[stream.simulated] += 100

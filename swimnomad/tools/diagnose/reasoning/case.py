@@ -161,7 +161,9 @@ class PoolCase:
         """Return the targets whose logs end before peers confirm their failure, for good."""
         first = {one.target: one.time for one in reversed(failures)}
         found = set()
-        for node in first.keys() & self.writers.keys():
+        # Without Serf, the log of a node that was cut off ends with its last failed probe.
+        accusing = () if self.product.serf else [one.accuser for one in failures]
+        for node in (first.keys() & self.writers.keys()).difference(accusing):
             marks = (
                 one.time for one in self.about(node, MessageKind.MARKED_FAILED) if one.confirmations
             )
@@ -216,6 +218,7 @@ class PoolCase:
 
     def mark_transient(self, events: Collection[LogEvent]) -> None:
         """Record that lines are normal for a start or a planned stop."""
+        events = [event for event in events if not event.is_fatal]
         self.take(events)
         self._transient.update(map(id, events))
 
@@ -247,8 +250,10 @@ class PoolCase:
         """Every node that has a symptom, as accuser or as target."""
         return sorted(self._touching)
 
-    def of_kind(self, *kinds: MessageKind) -> list[LogEvent]:
+    def of_kind(self, *kinds: MessageKind) -> Sequence[LogEvent]:
         """Return the events of these kinds, sorted by time."""
+        if len(kinds) == 1:
+            return self._by_kind[kinds[0]]
         return sorted((event for kind in kinds for event in self._by_kind[kind]), key=_TIME)
 
     def about(self, node: str, kind: MessageKind) -> Sequence[LogEvent]:
@@ -280,8 +285,7 @@ class PoolCase:
         for index in range(bisect_left(joins, after, key=_TIME), len(joins)):
             join = joins[index]
             # A starting node logs a join for every member in the list that it receives.
-            is_new = any(0 <= join.time - start <= self.slack for start in self.log_of(join).starts)
-            if join.writer != node and not is_new:
+            if join.writer != node and self.uptime(join) > self.slack:
                 yield join
 
     def joins_in(self, log: int) -> Sequence[LogEvent]:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from bisect import bisect_right
 from collections import defaultdict
 from collections.abc import Sequence
+from ipaddress import ip_address, ip_network
 
 from swimnomad.scenario.logs.messages import MessageKind, host_of
 from swimnomad.tools.diagnose.model import LogEvent, NodeLog
@@ -25,6 +26,23 @@ _NAMING = frozenset(
 """The messages in which `address` belongs to `subject`."""
 SHARED_HOST_NAMES = 3
 """With this many names, an IP address runs several agents, and only the port identifies one."""
+_UNROUTED = {
+    "unspecified": ("0.0.0.0/32", "::/128"),
+    "loopback": ("127.0.0.0/8", "::1/128"),
+    "link-local": ("169.254.0.0/16", "fe80::/10"),
+    "container bridge": ("172.17.0.0/16", "10.88.0.0/16"),
+    "VirtualBox NAT": ("10.0.2.15/32",),
+}
+
+
+def address_kind(host: str) -> str:
+    """Return why other hosts cannot reach an IP address, or `routed`; "" if it is no address."""
+    try:
+        address = ip_address(host)
+    except ValueError:
+        return ""
+    kinds = (kind for kind, own in _UNROUTED.items() for one in own if address in ip_network(one))
+    return next(kinds, "routed")
 
 
 def network_of(host: str) -> tuple[str, ...]:

@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+from bisect import bisect_left, bisect_right
 from collections import defaultdict
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
+from operator import attrgetter
 from typing import TypeVar
 
 from swimnomad.tools.diagnose.model import LogEvent
 
+_TIME = attrgetter("time")
 _T = TypeVar("_T")
 _Key = TypeVar("_Key")
 
@@ -23,6 +26,11 @@ def grouped(items: Iterable[_T], key: Callable[[_T], _Key]) -> dict[_Key, list[_
 def by_writer(events: Iterable[LogEvent]) -> dict[str, list[LogEvent]]:
     """Return the events of each writer."""
     return grouped(events, lambda event: event.writer)
+
+
+def between(events: Sequence[LogEvent], start: float, end: float) -> Sequence[LogEvent]:
+    """Return the part of sorted events that lies in a period."""
+    return events[bisect_left(events, start, key=_TIME) : bisect_right(events, end, key=_TIME)]
 
 
 def last_time(events: Iterable[LogEvent]) -> float:

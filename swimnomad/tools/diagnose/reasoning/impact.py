@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from bisect import bisect_right
 from collections import defaultdict
 from collections.abc import Sequence
 
@@ -132,5 +133,9 @@ def _start(case: PoolCase, period: Leaderless) -> float:
     if period.having(MessageKind.STEPPED_DOWN):
         return period.start
     faults = (one.fault for one in case.found if period.former in one.nodes)
-    starts = (start for fault in faults for start, _ in fault.intervals)
+    starts = (
+        fault.intervals[at - 1][0]
+        for fault in faults
+        if (at := bisect_right(fault.intervals, period.start, key=lambda one: one[0]))
+    )
     return max((t for t in starts if 0 <= period.start - t <= NOTICED_WITHIN), default=period.start)

@@ -63,7 +63,13 @@ def leaderless_periods(case: PoolCase) -> list[Leaderless]:
         if event.kind not in ELECTED:
             if event.time - since <= IN_FLIGHT and event.writer != leader and latest is not None:
                 latest.append(event)
-            elif _is_in_office(case, leader, since, resignations[leader], event):
+            elif _is_in_office(case, leader, since, resignations[leader], event) or (
+                # A node that was already alone in lacking a leader says nothing new about it.
+                not pending
+                and any(
+                    since < one.time > event.time - RETRY_WITHIN for one in local[event.writer][-1:]
+                )
+            ):
                 local[event.writer].append(event)
             else:
                 pending.append(event)

@@ -38,7 +38,12 @@ def mark_starts_and_stops(case: PoolCase) -> None:
         own = case.explain_node(node, start - case.slack, end + case.slack)
         case.mark_transient([one.event for one in (*own, *nearby) if one.is_explained])
         stops.append(stop if end < math.inf else stop._replace(end=start))
-    case.mark_transient(list(consequences(case, stops)))
+    # A member that fails after it has come back has a new problem.
+    failed = {round(one.time) for one in case.open(_K.FAILED)}
+    errors = consequences(case, stops)
+    case.mark_transient(
+        [e for e in errors if failed.isdisjoint((round(e.time), round(e.time) - 1))]
+    )
     for period in case.leaderless:
         if _is_first_election(case, period) or _is_handover(case, period, stops):
             case.mark_transient(period.events)

@@ -153,7 +153,7 @@ def _symptom(event: LogEvent, writer: str, directory: AddressDirectory) -> Sympt
         # A suspicion learnt in a push/pull is logged as coming from the node itself.
         accuser = "" if event.other == writer else event.other
         return Symptom(event.time, Sign.REFUTED, accuser, writer, event)
-    if kind in _CONNECTION_ERRORS and (event.subject or event.address):
+    if kind in _CONNECTION_ERRORS and (event.subject or event.address) and not event.other_address:
         target = event.subject or directory.name_at(event.address, event.time)
         if target != writer:
             return Symptom(event.time, _connection_sign(event), writer, target, event)

@@ -14,6 +14,7 @@ from swimnomad.scenario.logs.messages import MessageKind
 from swimnomad.tools.diagnose.model import NodeLog
 from swimnomad.tools.diagnose.reasoning.cadence import failure_rate_from_gaps, is_regular
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
+from swimnomad.tools.diagnose.reasoning.events import between
 from swimnomad.tools.diagnose.reasoning.symptoms import (
     HEARSAY,
     MOST,
@@ -177,6 +178,12 @@ class Trouble:
         return bool(self.outages) and self.outages[-1].end is None
 
     @cached_property
+    def has_accused(self) -> bool:
+        """Whether the node's own probes failed too, even if another finding explains that."""
+        own = self.case.symptoms_between(self.start - self.case.gap, self.end, self.node)
+        return any(one.accuser == self.node for one in having(own, *PROBE_FAILURES))
+
+    @cached_property
     def unanswered_rate(self) -> float:
         """The fraction of peers' failed probes in which TCP connected but got no answer."""
         unanswered = len(self.inbound(Sign.UNANSWERED))
@@ -191,10 +198,8 @@ class Trouble:
     def is_refused(self) -> bool:
         """Whether the node's host refused a connection, for gossip, Raft or RPC."""
         case = self.case
-        return bool(self.inbound(Sign.REFUSED)) or any(
-            self.start - case.slack <= one.time <= self.end + case.gap
-            for one in case.refusals[self.node]
-        )
+        others = between(case.refusals[self.node], self.start - case.slack, self.end + case.gap)
+        return bool(self.inbound(Sign.REFUSED) or others)
 
     @cached_property
     def is_reached_at_times(self) -> bool:
@@ -264,14 +269,8 @@ class Trouble:
     def was_fetched(self) -> bool:
         """Whether it took a peer's reconnect to bring the node back. A restart joins by itself."""
         attempts = self.case.about(self.node, MessageKind.RECONNECT)
-        if not self._returns:
-            return False
-        first = bisect_left(attempts, self._returns[0] - RECONNECT_WITHIN, key=lambda one: one.time)
-        last = bisect_right(
-            attempts, self._returns[-1] + RECONNECT_WITHIN, key=lambda one: one.time
-        )
         return any(
-            _is_near(self._returns, one.time, RECONNECT_WITHIN) for one in attempts[first:last]
+            between(attempts, t - RECONNECT_WITHIN, t + RECONNECT_WITHIN) for t in self._returns
         )
 
     @cached_property

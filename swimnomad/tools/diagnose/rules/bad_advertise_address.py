@@ -7,30 +7,25 @@ kind that is not routed, or in another network than all others.
 from __future__ import annotations
 
 from collections.abc import Iterator
-from ipaddress import ip_address, ip_network
+from itertools import islice
 
 from swimnomad.scenario.logs.messages import MessageKind, host_of
 from swimnomad.tools.diagnose.findings import InferredFault
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
-from swimnomad.tools.diagnose.reasoning.directory import network_of
-from swimnomad.tools.diagnose.reasoning.events import grouped
+from swimnomad.tools.diagnose.reasoning.directory import address_kind, network_of
+from swimnomad.tools.diagnose.reasoning.events import between, grouped
 from swimnomad.tools.diagnose.reasoning.explanation import Assessment, Explanation, Fit
 from swimnomad.tools.diagnose.reasoning.rule import Rule, SearchStage
+from swimnomad.tools.diagnose.reasoning.stated import stated
 from swimnomad.tools.diagnose.reasoning.symptoms import MOST, SAME_PROBE, Sign
 from swimnomad.tools.diagnose.reasoning.trouble import Trouble
 
-_UNROUTED = {
-    "unspecified": ("0.0.0.0/32", "::/128"),
-    "loopback": ("127.0.0.0/8", "::1/128"),
-    "link-local": ("169.254.0.0/16", "fe80::/10"),
-    "container bridge": ("172.17.0.0/16", "10.88.0.0/16"),
-    "VirtualBox NAT": ("10.0.2.15/32",),
-}
 _OWN_HOST = ("unspecified", "loopback")
 
 
 def search(case: PoolCase) -> Iterator[Explanation]:
-    """Yield each node whose pings come back to their senders, because it advertises their host."""
+    """Yield each node that says so, or whose pings come back to their senders."""
+    yield from stated(case, "bad-advertise-address", "There is no usable address on {node}")
     pings = case.open(MessageKind.UNEXPECTED_PING)
     echoes = grouped(
         (e for e in pings if _kind(host_of(e.address)) == "loopback"), lambda e: e.subject
@@ -64,7 +59,8 @@ def judge(trouble: Trouble) -> Assessment | None:
         return None
     host, others = hosts[-1], _hosts_of_others(case, node)
     kind = _kind(host)
-    joins = [one for one in case.about(node, MessageKind.JOINED) if host_of(one.address) == host]
+    at_host = (one for one in case.about(node, MessageKind.JOINED) if host_of(one.address) == host)
+    joins = list(islice(at_host, 1))
     # With a working address, the node would have passed some probes first.
     if joins and joins[0].time < trouble.start - trouble.first_probe_wait and kind != "unspecified":
         return None
@@ -78,16 +74,16 @@ def judge(trouble: Trouble) -> Assessment | None:
             f"{trouble.name} advertises {host}, {article} {kind} address that peers cannot reach"
         )
         fit = Fit.CERTAIN if is_immediate or kind == "unspecified" else Fit.LIKELY
-        return Assessment(fit, summary, fault, joins[:1])
+        return Assessment(fit, summary, fault, joins)
     if not is_immediate or not trouble.inbound(Sign.SUSPECT, Sign.FAILED, Sign.REFUTED):
         return None
     summary = f"{trouble.name} advertises {host}, and has failed its probes since it joined"
     networks = set(map(network_of, others))
     is_odd = (kind and not others) or (len(networks) == 1 and network_of(host) not in networks)
     if is_odd:
-        return Assessment(Fit.LIKELY, summary, fault, joins[:1])
+        return Assessment(Fit.LIKELY, summary, fault, joins)
     may_run = trouble.log is None or trouble.outbound(Sign.TCP_ONLY)
-    return Assessment(Fit.POSSIBLE, summary, fault, joins[:1]) if may_run else None
+    return Assessment(Fit.POSSIBLE, summary, fault, joins) if may_run else None
 
 
 def _hears_only_by_asking(trouble: Trouble) -> bool:
@@ -96,8 +92,8 @@ def _hears_only_by_asking(trouble: Trouble) -> bool:
     if not refutations or not trouble.outbound(Sign.SUSPECT):
         return False
     syncs = trouble.case.of_kind(MessageKind.PUSH_PULL)
-    times = [one.time for one in syncs if one.writer == trouble.node]
-    return all(any(0 <= one.time - time <= SAME_PROBE for time in times) for one in refutations)
+    before = (between(syncs, one.time - SAME_PROBE, one.time) for one in refutations)
+    return all(any(one.writer == trouble.node for one in own) for own in before)
 
 
 def _hosts_of_others(case: PoolCase, node: str) -> list[str]:
@@ -105,14 +101,7 @@ def _hosts_of_others(case: PoolCase, node: str) -> list[str]:
 
 
 def _kind(host: str) -> str:
-    try:
-        address = ip_address(host)
-    except ValueError:
-        return ""
-    for kind, networks in _UNROUTED.items():
-        if any(address in ip_network(network) for network in networks):
-            return kind
-    return ""
+    return address_kind(host).removeprefix("routed")
 
 
 RULE = Rule(

@@ -63,9 +63,9 @@ def judge(trouble: Trouble) -> Assessment | None:
     if trouble.inbound(Sign.REFUTED) and not trouble.is_gone:
         return None
     # Another incident may have taken the refutation that shows that the node is running.
-    last = case.symptoms_between(trouble.end - case.interval, math.inf, trouble.node)
     if trouble.is_gone and any(
-        one.sign is Sign.REFUTED and one.target == trouble.node for one in last
+        one.sign is Sign.REFUTED and one.target == trouble.node
+        for one in case.symptoms_between(trouble.end - case.interval, math.inf, trouble.node)
     ):
         return None
     if not trouble.outages:
@@ -88,10 +88,13 @@ def judge(trouble: Trouble) -> Assessment | None:
     if kills := [one for one in kills if abs(one.time - trouble.start) <= case.gap]:
         return Assessment(Fit.CERTAIN, f"{happened}; its host ran out of memory", fault, kills)
     if log and log.last <= trouble.outages[-1].start + case.slack and trouble.is_gone:
+        is_shown = case.product.serf or trouble.is_refused or not trouble.has_accused
         # A healthy node's log may be quiet too, so one peer's word is not enough.
         witnesses = {one.event.log for one in trouble.inbound(Sign.SUSPECT, Sign.FAILED)}
         fit = Fit.CERTAIN if len(witnesses) > 1 or trouble.is_refused else Fit.LIKELY
-        return Assessment(fit, f"{happened}; its own log ends then, so it crashed", fault)
+        return Assessment(
+            fit, f"{happened}; its own log ends then, so it crashed", fault, is_shown=is_shown
+        )
     if trouble.is_refused and not trouble.outbound(Sign.REFUTED):
         summary = f"{happened}; its host refused connections, so the process was stopped or crashed"
         # If it never passed a probe, the refusals may come from a wrongly advertised address.

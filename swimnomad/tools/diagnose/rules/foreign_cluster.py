@@ -12,11 +12,12 @@ from swimnomad.scenario.logs.messages import MessageKind, host_of
 from swimnomad.tools.diagnose.findings import Alternative, InferredFault
 from swimnomad.tools.diagnose.model import LogEvent
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
-from swimnomad.tools.diagnose.reasoning.events import has_id
+from swimnomad.tools.diagnose.reasoning.events import grouped, has_id
 from swimnomad.tools.diagnose.reasoning.explanation import Explanation, Fit
 from swimnomad.tools.diagnose.reasoning.rejections import outsiders
 from swimnomad.tools.diagnose.reasoning.rule import Rule, SearchStage
 from swimnomad.tools.diagnose.reasoning.stated import from_catalog
+from swimnomad.tools.diagnose.reasoning.symptoms import MOST
 from swimnomad.tools.diagnose.reasoning.wording import node_text, nodes_text
 
 SUFFIX_LENGTH = 8
@@ -31,12 +32,17 @@ def search(case: PoolCase) -> Iterator[Explanation]:
     # The first line decides for its repeats, which continue after two clusters have merged.
     decided: dict[tuple[object, ...], bool] = {}
     events = []
-    for event in case.open(*kinds):
+    for event in _without_probes(case, case.open(*kinds)):
         key = event.kind, event.log, event.subject, host_of(event.address)
         if key not in decided:
             decided[key] = _is_foreign(case, event)
         if decided[key]:
             events.append(event)
+    # A damaged packet may hold any name, but another cluster keeps asking for the same few.
+    pings = [one for one in events if one.kind is MessageKind.UNEXPECTED_PING]
+    is_varied = len({one.subject for one in pings}) > max(MOST * len(pings), 1)
+    if is_varied or any(has_id(one, "undecodable-packet") for one in case.events):
+        events = [one for one in events if one.kind is not MessageKind.UNEXPECTED_PING]
     for node, peers, lines, is_corroborated in outsiders(case, events):
         first = {event.kind: event for event in reversed(lines)}
         alternatives = []
@@ -53,6 +59,7 @@ def search(case: PoolCase) -> Iterator[Explanation]:
             f" {reason}"
         )
         fit = Fit.CERTAIN if is_corroborated else Fit.LIKELY
+        fit = Fit.PLAUSIBLE if lines == pings[:1] else fit
         fault = InferredFault(((lines[0].time, lines[-1].time),))
         yield Explanation("foreign-cluster", (node,), fit, summary, lines, fault, alternatives)
     rejections = case.stating("foreign-cluster")
@@ -62,6 +69,14 @@ def search(case: PoolCase) -> Iterator[Explanation]:
             "foreign-cluster", [node], f"{node} is not accepted as a member", own
         )
         yield replace(explanation, fit=Fit.LIKELY)
+
+
+def _without_probes(case: PoolCase, events: list[LogEvent]) -> Iterator[LogEvent]:
+    """Omit a stranger's one attempt without a label, as `probe` makes. A cluster keeps trying."""
+    for host, own in grouped(events, lambda event: host_of(event.address)).items():
+        is_bare = any(one.kind is MessageKind.WRONG_LABEL and not one.detail for one in own)
+        if not is_bare or case.logs.names_at(host) or own[-1].time - own[0].time > case.gap:
+            yield from own
 
 
 def _is_foreign(case: PoolCase, event: LogEvent) -> bool:
@@ -81,6 +96,8 @@ def _is_foreign(case: PoolCase, event: LogEvent) -> bool:
     ):
         return False
     sender = case.directory.name_at(event.address, event.time)
+    if any(one.time < event.time for one in case.about(event.subject, MessageKind.JOINED)[:1]):
+        return False
     starts = [start for start in case.log_of(event).starts if start <= event.time]
     if not starts:
         return event.subject not in case.members and sender not in case.members
@@ -93,7 +110,7 @@ def _is_foreign(case: PoolCase, event: LogEvent) -> bool:
     ):
         return False
     # Without Serf, most products do not log joins.
-    return bool(own) or not {event.subject, sender} & case.members
+    return len(own) > 1 or not {event.subject, sender} & case.members
 
 
 RULE = Rule(

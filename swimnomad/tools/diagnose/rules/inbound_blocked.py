@@ -48,7 +48,12 @@ def judge(trouble: Trouble) -> Assessment | None:
         is_clear &= not trouble.is_newcomer  # It may advertise a wrong address instead.
         # Without its log, only being marked failed shows that it refuted nothing.
         is_clear &= trouble.log is not None or bool(trouble.inbound(Sign.FAILED))
-        return Assessment(Fit.CERTAIN if is_clear else Fit.LIKELY, summary, fault)
+        return Assessment(
+            Fit.CERTAIN if is_clear else Fit.LIKELY,
+            summary,
+            fault,
+            is_shown=is_early and len(targets(heard)) > 1,
+        )
     if len(accused) > 1:
         # A connection that was accepted shows that the node receives.
         receives = len(trouble.outbound(Sign.UNANSWERED)) >= MOST * len(accused)

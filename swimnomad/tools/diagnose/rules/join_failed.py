@@ -49,6 +49,10 @@ _REASONS = {
         "The log of that node says why. Compare gossip keys, labels and TLS settings, and check"
         " that no proxy is in between.",
     ),
+    "weaviate-raft-join": (
+        "no Raft peer accepted it, which is normal only until the voters have elected a leader",
+        "Check that the nodes in `RAFT_JOIN` run, and reach each other on {rpc}.",
+    ),
     "": ("these lines do not say why", "Check {join}, and read the lines around these."),
 }
 """The summary and advice for each error of the catalog, the most specific first."""
@@ -56,12 +60,14 @@ _REASONS = {
 
 def search(case: PoolCase) -> Iterator[Explanation]:
     """Yield the nodes that failed to join, grouped by the reason."""
-    attempts = {id(one): one for one in (*case.open(_K.JOIN_FAILED), *case.stating("join-failed"))}
+    fast = by_writer(one for one in case.open(_K.OTHER) if has_id(one, "dskit-fast-join-failed"))
+    fatal = (one for own in fast.values() if own[-1].is_fatal for one in own)
+    attempts = sorted([*case.open(_K.JOIN_FAILED), *fatal], key=lambda one: one.time)
     blamed = {node for one in case.found if one.breaks_connections for node in one.nodes}
     times = contacts(case)
     gossiping = by_writer(case.of_kind(*_OF_MEMBERS))
     groups: dict[tuple[str, bool], list[LogEvent]] = defaultdict(list)
-    for writer, own in by_writer(attempts.values()).items():
+    for writer, own in by_writer(attempts).items():
         start = own[0].time - case.uptime(own[0])
         contact = next((one.time for one in times[writer] if one.time >= start), None)
         failures = [one for one in own if contact is None or one.time < contact]

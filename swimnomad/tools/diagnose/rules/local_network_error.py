@@ -22,8 +22,9 @@ def search(case: PoolCase) -> Iterator[Explanation]:
         # Sending fails for one address only if that address is wrong, or a rule singles it out.
         peers = {case.peer_of(event) for event in explanation.events}
         if len(peers) == 1 and all(peers):
-            summary = f"{explanation.summary}. It concerns only {peers.pop()}"
-            yield replace(explanation, fit=Fit.PLAUSIBLE, summary=summary)
+            if not case.open_periods():  # One unreachable voter does not prevent an election.
+                summary = f"{explanation.summary}. It concerns only {peers.pop()}"
+                yield replace(explanation, fit=Fit.PLAUSIBLE, summary=summary)
             continue
         symptoms = [
             one.event

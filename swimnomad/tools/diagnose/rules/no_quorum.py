@@ -89,6 +89,12 @@ def search(case: PoolCase) -> Iterator[Explanation]:
         ]
     elif any(period.having(_K.ELECTION_FAILED) for period in periods):
         summary = "Elections fail again and again, so too few voters are running or reachable"
+        if len(lost := set(map(case.peer_of, case.of_kind(_K.RAFT_FAILED)))) == 1:
+            fit, advice = Fit.PLAUSIBLE, [filled(case, _COMPARE)]
+            summary = (
+                f"Elections fail again and again. Only {lost.pop()} is unreachable, which does not"
+                " explain that if there are three voters or more"
+            )
     else:
         summary = "Requests fail because no leader is known; these lines do not show why"
         advice = [filled(case, _COMPARE)]

@@ -148,7 +148,7 @@ def judge(trouble: Trouble) -> Assessment | None:
         fit = Fit.LIKELY
     elif tcp_only and 1 < failures < SEVERAL:
         fit = Fit.PLAUSIBLE
-    return Assessment(fit, summary, fault)
+    return Assessment(fit, summary, fault, is_shown=failures >= SOME and trouble.stands_out)
 
 
 def _loss_for(failure_rate: float) -> float:

@@ -11,11 +11,13 @@ from __future__ import annotations
 
 import math
 from collections.abc import Iterator, Sequence
+from statistics import median
 
 from swimnomad.scenario.logs.messages import MessageKind
-from swimnomad.scenario.spec.prose import plural
+from swimnomad.scenario.spec.prose import plural, times
 from swimnomad.tools.diagnose.findings import Alternative, InferredFault
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
+from swimnomad.tools.diagnose.reasoning.events import between
 from swimnomad.tools.diagnose.reasoning.explanation import Assessment, Explanation, Fit
 from swimnomad.tools.diagnose.reasoning.rule import Rule, SearchStage
 from swimnomad.tools.diagnose.reasoning.sides import Split, split_of
@@ -161,15 +163,19 @@ def _crosses(symptom: Symptom, side: set[str]) -> bool:
 
 def _healed(case: PoolCase, window: Sequence[Symptom], suspected: set[str]) -> float | None:
     """Return when the suspected nodes first refuted or rejoined."""
-    joins = [case.next_join(node, window[0].time + case.slack) for node in suspected]
-    refutations = [one.time for one in having(window, Sign.REFUTED) if one.target in suspected]
+    # A refutation within one side does not end a split in which probes still fail.
+    first = {(one.accuser, one.target): one.time for one in reversed(having(window, Sign.SUSPECT))}
+    since = median(first.values())
+    joins = [case.next_join(node, max(since, window[0].time + case.slack)) for node in suspected]
+    refuted = having(window, Sign.REFUTED)
+    refutations = [one.time for one in refuted if one.target in suspected and one.time >= since]
     return min([*(join.time for join in joins if join), *refutations], default=None)
 
 
 def _has_confirmations(case: PoolCase, start: float, end: float) -> bool:
     """Return whether peers confirmed a suspicion, which a total outage would prevent."""
     marks = case.of_kind(MessageKind.MARKED_FAILED)
-    return any(one.confirmations and start <= one.time < end - case.slack for one in marks)
+    return any(one.confirmations for one in between(marks, start, end - case.slack))
 
 
 def _is_hung(window: Sequence[Symptom], probes: Sequence[Symptom]) -> bool:
@@ -193,6 +199,18 @@ def _failed_together(case: PoolCase, probes: Sequence[Symptom], window: Sequence
     return first[1] - first[0] <= case.slack + PASSES_MAX * wait
 
 
+def _spells(trouble: Trouble) -> Iterator[float]:
+    """Yield the length of each outage. Any refutation ends one, long before the node rejoins."""
+    start = None
+    for one in trouble.both(Sign.SUSPECT, Sign.REFUTED):
+        if one.sign is Sign.SUSPECT:
+            start = start or one.time
+        elif start:
+            if one.time - start > trouble.case.slack:  # Otherwise it was a probe in flight.
+                yield one.time - start + trouble.case.interval
+            start = None
+
+
 def judge(trouble: Trouble) -> Assessment | None:
     """Rate whether the node alone was cut off."""
     case, name = trouble.case, trouble.name
@@ -204,20 +222,25 @@ def judge(trouble: Trouble) -> Assessment | None:
     sides = (trouble.node,), tuple(sorted(case.members - {trouble.node}))
     fault = InferredFault(tuple(trouble.outages) or trouble.periods, sides=sides)
     duration = lasting(case, trouble.end - trouble.start)
+    if len(lengths := list(_spells(trouble))) > 1:
+        duration = f" about {times(len(lengths))}{lasting(case, median(lengths))} each"
     summary = f"{name} was cut off from the network{duration}"
     if trouble.heard_accusations and not trouble.cannot_send:
         is_few = len(trouble.heard_accusations) == 1
         return Assessment(Fit.PLAUSIBLE, summary, fault) if is_few else None
     if accused and suspicions:
         is_clear = len(suspicions) > 1 and len(trouble.unheard_accusations) > 1
+        is_clear &= bool(trouble.inbound(Sign.FAILED))
         summary += "; it and its peers suspected each other, and neither heard the other"
-        return Assessment(Fit.CERTAIN if is_clear else Fit.LIKELY, summary, fault)
+        return Assessment(
+            Fit.CERTAIN if is_clear else Fit.LIKELY, summary, fault, is_shown=is_clear
+        )
     # Peers that accept its connections can be reached.
     if len(accused) > 1 and len(trouble.outbound(Sign.UNANSWERED)) < MOST * len(accused):
         return Assessment(Fit.PLAUSIBLE, summary, fault)
     if trouble.log is None and trouble.backlash:
         summary += "; when it came back, it had suspected its peers too"
-        return Assessment(Fit.LIKELY, summary, fault)
+        return Assessment(Fit.LIKELY, summary, fault, is_shown=False)
     if trouble.log is None and trouble.was_fetched:
         return Assessment(Fit.LIKELY, f"{summary}; it was back once a peer reconnected", fault)
     if trouble.log is None and trouble.inbound(Sign.SUSPECT, Sign.FAILED, Sign.UNREACHABLE):

@@ -97,7 +97,7 @@ def judge(trouble: Trouble) -> Assessment | None:
     if trouble.restarts or is_lossy or len(tcp_only) > DOMINANT * count:
         return None
     is_unaware = bool(refutations) and not trouble.is_gone
-    is_unaware &= not trouble.outbound(*PROBE_FAILURES)
+    is_unaware &= not trouble.has_accused
     if is_unaware and len(accusers(trouble.inbound(Sign.SUSPECT))) > 1 and _is_silent(trouble):
         # If a whole VM is paused, its kernel accepts no connections either. A running node would
         # have logged failed probes of its own in the time that it takes to be marked failed.

@@ -28,15 +28,15 @@ def search(case: PoolCase) -> Iterator[Explanation]:
     ]
     named = (found[1] or found[2] for one in events for found in _INSTANCES.finditer(one.text))
     nodes = sorted({node for names in named for node in names.split(",") if node})
-    # Too few replicas, with none of them unhealthy, means that instances are missing.
-    if not nodes and not any("unhealthy" in event.text for event in events):
+    # Unless an instance is named, there may just be fewer than the replication factor needs.
+    if not nodes:
         return
-    summary = f"{abbreviated(nodes or ['Some instances'])} stopped sending heartbeats, and the ring"
+    summary = f"{abbreviated(nodes)} stopped sending heartbeats, and the ring"
     summary += " still lists " + ("it" if len(nodes) == 1 else "them")
     # A writer that was paused finds every entry expired for a moment.
     is_lasting = last_time(events) - events[0].time > case.slack
     is_stated = any(event.kind is _K.RING_STALE for event in events)
-    fit = Fit.LIKELY if nodes and (is_stated or is_lasting) else Fit.PLAUSIBLE
+    fit = Fit.LIKELY if is_stated or is_lasting else Fit.PLAUSIBLE
     yield Explanation("stale-ring-entry", nodes, fit, summary, events)
 
 

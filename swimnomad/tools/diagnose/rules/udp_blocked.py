@@ -102,11 +102,21 @@ def judge(trouble: Trouble) -> Assessment | None:
     if len(trouble.both(Sign.PING_TIMEOUT)) > TIMEOUTS_PER_FAILURE * len(in_debug) + COINCIDENCES:
         return None
     if rate is None:
-        return Assessment(Fit.LIKELY if len(tcp_only) > 1 else Fit.POSSIBLE, summary, fault)
+        return Assessment(
+            Fit.LIKELY if len(tcp_only) > 1 else Fit.POSSIBLE,
+            summary,
+            fault,
+            is_shown=len(tcp_only) >= PLENTY,
+        )
     if rate < BLOCKED_RATE:
         return Assessment(Fit.POSSIBLE, summary, fault) if len(tcp_only) < LOSS_PROVEN else None
     is_clear = len(tcp_only) >= PLENTY and rate >= CLEAR_RATE and trouble.inbound(Sign.TCP_ONLY)
-    return Assessment(Fit.CERTAIN if is_clear else Fit.LIKELY, summary, fault)
+    return Assessment(
+        Fit.CERTAIN if is_clear else Fit.LIKELY,
+        summary,
+        fault,
+        is_shown=len(tcp_only) >= PLENTY and rate >= CLEAR_RATE,
+    )
 
 
 RULE = Rule(

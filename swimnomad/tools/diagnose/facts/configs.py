@@ -1,0 +1,127 @@
+"""Reads facts from configuration files, command lines, Compose files and Helm values.
+
+Only the given files are read, and variables are not expanded: their values here are not the node's.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import suppress
+from itertools import pairwise
+from pathlib import Path
+
+from swimnomad.base.redaction import redact
+from swimnomad.errors import UsageError
+from swimnomad.scenario.files.config_entries import ConfigDocument, ConfigEntry, parse_document
+from swimnomad.scenario.files.configuration import BLOCKS, detect_product
+from swimnomad.scenario.products.catalog import BY_NAME
+from swimnomad.scenario.products.product import Product
+from swimnomad.tools.diagnose.facts.record import Fact, NodeFacts
+
+_Setting = tuple[str, Fact]
+"""A dotted key, a flag with one dash or an environment variable, in lower case, with its value."""
+_COMMANDS = ("command", "entrypoint", "args", "extraargs")
+_NAMES = ("hostname", "container_name", "aliases", "ipv4_address")
+_HIDDEN = ("env_file", "extends", "configs", "build", "entrypoint")
+"""Keys of a service that may bring settings from elsewhere."""
+_CONTAINER = {"ports": ("ports", "-p"), "network": ("network_mode", "-net", "-network")}
+
+
+def configured_nodes(documents: Sequence[ConfigDocument], product: str | None) -> list[NodeFacts]:
+    """Return the nodes that the documents describe. Without `product`, it is detected."""
+    nodes: list[NodeFacts] = []
+    used: set[Path] = set()
+    for document in documents:
+        if any(one.path[::2] == ("services", "image") for one in document.entries):
+            used.add(document.path)
+            nodes += _services(document, documents, used)
+    for document in (one for one in documents if one.path not in used):
+        path = document.path
+        with suppress(UsageError):
+            known = BY_NAME[product] if product else detect_product(path, [document], [])
+            if any(entry.path for entry in document.entries):
+                nodes.append(_node(str(path), known, _settings(document.entries, path)))
+                continue
+            line = 1
+            for command in re.split(r"(?<!\\)\n(?![ \t]*-)", document.text):
+                flags = _settings([ConfigEntry(line, ("command",), command)], path)
+                nodes.append(_node(path.stem if line == 1 else f"{path}:{line}", known, flags))
+                line += command.count("\n") + 1
+    return [node for node in nodes if node.facts.keys() - {"name", "network"}]
+
+
+def _node(name: str, product: Product, settings: Iterable[_Setting]) -> NodeFacts:
+    node, all_places = NodeFacts(name, product.name, is_running=False), product.joining.places()
+    for key, fact in settings:
+        for field, places in (all_places | _CONTAINER).items():
+            # A plain word such as `name` has other meanings below the top level.
+            if any(key == one or (key.endswith(f".{one}") and not one.isalpha()) for one in places):
+                node.facts.setdefault(field, []).append(fact)
+    node.name = node["name"] or name
+    return node
+
+
+def _settings(entries: Iterable[ConfigEntry], path: Path) -> Iterator[_Setting]:
+    """Yield the keys and variables, and then the flags, which take precedence."""
+
+    def setting(key: str, value: str, line: int) -> _Setting:
+        value = redact(value)[:500]
+        return key.lower(), Fact(value, f"{key} = {value}", str(path), line)
+
+    words: list[tuple[str, int]] = []
+    for entry in entries:
+        key, value = ".".join(entry.path), entry.value
+        if key.rpartition(".")[2] in _COMMANDS:
+            for line, text in enumerate(value.split("\n"), entry.line):
+                words += [(word, line) for word in re.sub(r"""["'\\]""", "", text).split()]
+            continue
+        if key == "environment":
+            key, _, value = value.partition("=")
+        yield setting(key.removeprefix("environment."), value, entry.line)
+        if key.lower().endswith("_local_config"):  # The images of Consul and Nomad read it.
+            with suppress(UsageError):
+                inner = parse_document(value, Path("variable.hcl"), BLOCKS).entries
+                yield from (setting(".".join(one.path), one.value, entry.line) for one in inner)
+    for (word, line), (following, _) in pairwise([*words, ("-", 0)]):
+        if word.startswith("-"):
+            flag, equals, value = word.lstrip("-").partition("=")
+            value = value if equals else "true" if following.startswith("-") else following
+            yield setting(f"-{flag}", value, line)
+
+
+def _services(
+    compose: ConfigDocument, documents: Sequence[ConfigDocument], used: set[Path]
+) -> Iterator[NodeFacts]:
+    """Yield the services that run a known product, and add the files they mount to `used`."""
+    services: dict[str, list[ConfigEntry]] = defaultdict(list)
+    for one in compose.entries:
+        if one.path[:1] == ("services",) and one.path[2:]:
+            services[one.path[1]].append(ConfigEntry(one.line, one.path[2:], one.value))
+    aliases = (one.value for own in services.values() for one in own if one.path[-1] in _NAMES)
+    neighbours = frozenset({*services, *aliases})
+    for name, entries in services.items():
+        own = list(_settings(entries, compose.path))
+        image = dict(own).get("image", Fact("", ""))
+        program, _, tag = image.value.rpartition("/")[2].partition(":")
+        if program not in BY_NAME:
+            continue
+        product = BY_NAME[program]
+        volumes = [fact.value for key, fact in own if key.startswith("volumes")]
+        sources = {Path(os.path.abspath(compose.path.parent / v.split(":")[0])) for v in volumes}
+        mounted: list[_Setting] = []
+        for document in documents:
+            path = Path(os.path.abspath(document.path))
+            if document is not compose and sources & {path, path.parent}:
+                used.add(document.path)
+                mounted += _settings(document.entries, document.path)
+        node = _node(name, product, [*mounted, *own])
+        node.facts["version"] = [image._replace(value=tag)]
+        node.name, node.project, node.neighbours = name, str(compose.path), neighbours
+        has_files = any("data" not in volume for volume in volumes) and product.joining.config_at
+        node.is_complete = not has_files and not any(
+            key.partition(".")[0] in _HIDDEN or key in product.joining.config_at for key, _ in own
+        )
+        yield node

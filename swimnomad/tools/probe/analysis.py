@@ -12,7 +12,9 @@ from swimnomad.base.names import Address
 from swimnomad.protocol.wire.messages import NodeState
 from swimnomad.scenario.spec.prose import abbreviated, plural, times
 from swimnomad.tools.diagnose.descriptions import period
-from swimnomad.tools.diagnose.findings import Finding, InferredFault
+from swimnomad.tools.diagnose.facts.checks import check_nodes
+from swimnomad.tools.diagnose.facts.record import NodeFacts, tag_facts
+from swimnomad.tools.diagnose.findings import Finding, InferredFault, Observation
 from swimnomad.tools.probe import losses
 from swimnomad.tools.probe.cases import CASES, EVIDENCE_MAX, Seen, make_finding, ordered, reply_text
 from swimnomad.tools.probe.request import ProbeRequest
@@ -27,10 +29,12 @@ from swimnomad.tools.probe.survey import (
     count,
     link_of,
     live_members,
+    rtts,
 )
 
 _US: Final = "this machine"
 _UNASKED: Final = "No peer could say whether it reaches it"
+_BLOCKED: Final = ("refused", "timeout", "unreachable")
 _TCP_LOSS: Final = 0.1
 """The rate of failed round trips above which two failed connections may be chance."""
 
@@ -55,6 +59,9 @@ class Analysis:
             self.notes.append(f"Assumed port {port}; for another, give it or the product.")
         self._request = request
         self.stalls, self._own_stalls = losses.find_stalls(survey)
+        # One late ack may be a hiccup, which only excuses the nacks around it.
+        self._late = {name: own for name, own in losses.late_acks(survey).items() if own[1:]}
+        self._absent = losses.absences(survey).keys() - self.stalls.keys() - self._late.keys()
         links = losses.relevant_links(survey, self.stalls)
         self.survey = replace(survey, links=links)
         self.states = self.survey.link_states()
@@ -74,6 +81,8 @@ class Analysis:
             if node.is_replaced or not survey.answers(node) or self._is_lone_loopback(node):
                 self._check_node(node)
         self._check_gone()
+        self._check_forgotten()
+        self._check_tags()
         self._check_replies()
         self._check_links()
         self._check_mtu()
@@ -203,6 +212,33 @@ class Analysis:
             names, problem = [node.name for node, _ in self._gone], self._gone[0][1]
             self._add("several-gone" if names[1:] else "gone", names, seen, problem=problem)
 
+    def _check_forgotten(self) -> None:
+        """Report the failed members that only Serf still knows, such as an old partition's."""
+        nodes = [one for one in self.survey.nodes if not one.is_replaced]
+        known = {entry.wire_name for node in nodes for entry in node.view.values()} | self._blamed
+        lists = {one.label: set(one.reply.forgotten) - known for one in nodes if one.reply}
+        seen = [
+            (by, f"lists as failed: {abbreviated(ordered(own))}")
+            for by, own in lists.items()
+            if own
+        ]
+        if seen:
+            self._add("forgotten", set().union(*lists.values()), seen)
+
+    def _check_tags(self) -> None:
+        """Run the consistency checks of `diagnose` on the live members' tags."""
+        survey = self.survey
+        records = [
+            NodeFacts(name, survey.product.name, tag_facts(node.entry.tags))
+            for name, node in survey.members.items()
+            if node.entry and node.entry.is_live and survey.product.joining.roles
+        ]
+        for one in check_nodes(records)[0]:
+            seen = tuple(Observation(survey.end, e.writer, f"tag {e.text}") for e in one.evidence)
+            self.findings.append(
+                replace(one, start=survey.start, end=survey.end, evidence=(), observations=seen)
+            )
+
     def _check_replies(self) -> None:
         """Report that no ping at all was answered, which leaves the links untested."""
         survey = self.survey
@@ -230,7 +266,11 @@ class Analysis:
         for pair in sorted(broken):
             relayed = ". Other members relay their probes, so the logs may not show it"
             seen = self._seen_on([pair, pair[::-1]])
-            self._add("broken-link", pair, seen, relayed=relayed * (set(pair) <= self._reached))
+            if seen[1:]:
+                self._add("broken-link", pair, seen, relayed=relayed * (set(pair) <= self._reached))
+            else:
+                source, target = pair if seen[0][0] == pair[0] else pair[::-1]
+                self._add("one-way", pair, seen, source=source, target=target)
 
     def _report_split(self, sides: list[list[str]], across: list[Pair]) -> None:
         # Probes fall back to TCP, so members stay alive in all lists if only UDP is blocked.
@@ -251,7 +291,7 @@ class Analysis:
         tested = [node for node in self.survey.nodes if node.largest and not node.is_alias]
         limited = defaultdict(list)
         for node in tested:
-            if node.mtu:
+            if node.mtu and node.name not in {*self._late, *self._absent}:
                 limited[node.largest].append(node)
         for size, nodes in limited.items():
             names = [node.label for node in nodes]
@@ -267,7 +307,12 @@ class Analysis:
         """Report nodes that answer pings but no request over TCP."""
         nodes = [node for node in self.survey.nodes if self.survey.answers(node)]
         # Loss, stalls and a low MTU break TCP too.
-        explained = {*self.stalls, *(name for loss in self.losses for name in loss.nodes)}
+        explained = {
+            *self.stalls,
+            *self._late,
+            *self._absent,
+            *(name for loss in self.losses for name in loss.nodes),
+        }
         if self.losses[-1].nacks > _TCP_LOSS * self.losses[-1].answered > 1:
             explained |= {node.name for node in nodes if node.tcp in ("timeout", "silent")}
         failed = {
@@ -276,14 +321,19 @@ class Analysis:
             if node.reply and node.reply.kind != "ok" and node.name not in explained
             if not (node.reply.kind == "silent" and node.mtu)
         }
-        if len(failed) > 1 and list(failed) == [node for node in nodes if not node.given]:
+        blocked = [node for node in failed if node.tcp in _BLOCKED]
+        if len(blocked) > 1 and blocked == [node for node in nodes if not node.given]:
             self.notes.append(
                 "Over TCP, this machine reaches only the given addresses, which suggests its own "
                 "firewall. The other members' lists were not read."
             )
             return
         for node, reply in failed.items():
-            self._add("no-tcp", [node.label], self._seen_of(node), problem=reply_text(reply))
+            if reply.kind == "unsupported":
+                self.notes.append(f"{node.title} {reply_text(reply)}.")
+                continue
+            case = "no-tcp" if reply.kind in _BLOCKED else "no-reply"
+            self._add(case, [node.label], self._seen_of(node), problem=reply_text(reply))
 
     def _check_views(self) -> None:
         """Report lists that differ in both of two readings, unless a node's fault explains it."""
@@ -328,6 +378,10 @@ class Analysis:
             ]
             longest = max(end - start for start, end in spans)
             self._add("stalls", [name], seen, times=times(len(spans)), longest=longest)
+        for name in ordered(self._late.keys() - self.stalls.keys()):
+            late, pings = rtts(self._late[name]), self.survey.members[name].pings
+            seen = [(_US, f"ping {name}: answered after {rtt:.2f} s") for rtt in late]
+            self._add("late", [name], seen, late=len(late), pings=len(pings), longest=max(late))
         for nodes, nacks, answered in filter(losses.is_significant, self.losses):
             ends = " and ".join([*nodes, "its peers"][:2]) if nodes else "members"
             pairs = [pair for pair in self._working if set(nodes) <= set(pair)]
@@ -342,6 +396,10 @@ class Analysis:
         for (problem, peers), titles in self._noted.items():
             subject = f"each of {abbreviated(titles, 4)}" if titles[1:] else titles[0]
             self.notes.append(f"From this machine, {subject} {problem}. {peers}.")
+        if self.survey.is_interrupted:
+            self.notes.append(f"Interrupted after {self.survey.end - self.survey.start:.0f} s.")
+        if absent := ordered(self._absent - self._blamed):
+            self.notes.append(f"{abbreviated(absent)} briefly answered no ping, as in a restart.")
         if self._own_stalls:
             self.notes.append(
                 f"Pings to {abbreviated(ordered(self._own_stalls))} went unanswered for a while, "

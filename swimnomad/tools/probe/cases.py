@@ -54,6 +54,9 @@ def make_finding(
     case, names = CASES[key], ordered(nodes)
     hints = survey.product.hints._asdict()
     hints["protocols"] = "TCP" if survey.product.packets == "tcp" else "TCP and UDP"
+    ports = {node.address.port for node in survey.members.values() if node.name in names}
+    if len(ports) == 1 and case.cause != "join-failed":
+        hints["port"] = f"port {ports.pop()}"
     texts = [_TEXTS["advice"][one] for one in case.advice.split()]
     usable = [text for text in texts if all(map(hints.get, re.findall(r"\{(\w+)", text)))]
     return Finding(

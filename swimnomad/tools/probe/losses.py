@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from bisect import bisect
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import chain, groupby, pairwise
@@ -50,6 +51,43 @@ def find_stalls(survey: ClusterSurvey) -> tuple[dict[str, list[Span]], set[str]]
     return dict(stalls), ours
 
 
+def late_acks(survey: ClusterSurvey) -> dict[str, list[Attempt]]:
+    """Return the pings that each member answered late, while another answered promptly."""
+    late, prompt = defaultdict(list), []
+    for name, node in survey.members.items():
+        limit = _LATE + min([*rtts(node.pings), _LATE])
+        for one in (one for one in node.pings if one.outcome == "ack"):
+            if one.rtt > limit:
+                late[name].append(one)
+            else:
+                prompt.append(one.time + one.rtt)
+    prompt.sort()
+    return {
+        name: [
+            one
+            for one in own
+            if bisect(prompt, one.time) < bisect(prompt, one.time + one.rtt - _LATE / 2)
+        ]
+        for name, own in late.items()
+    }
+
+
+def absences(survey: ClusterSurvey) -> dict[str, list[Span]]:
+    """Return the periods in which a member answered neither us nor its peers, as in a restart."""
+    pings = {
+        name: list(node.pings) for name, node in survey.members.items() if survey.answers(node)
+    }
+    for (_, target), attempts in survey.links.items():
+        pings.get(target, []).extend(one for one in attempts if one.outcome != "silent")
+    found = defaultdict(list)
+    for name, own in pings.items():
+        own.sort(key=lambda one: one.time)
+        for _, group in groupby(own, lambda one: one.outcome == "ack"):
+            if count(run := list(group), "nack") >= _NACKS_MIN and count(run, "silent") > 1:
+                found[name].append((run[0].time, run[-1].time))
+    return found
+
+
 def _acked(attempts: Iterable[Attempt], start: float, end: float) -> list[float]:
     """Return the times of the attempts that were sent and acknowledged within a period."""
     acks = (one for one in attempts if one.outcome == "ack")
@@ -80,10 +118,12 @@ def relevant_links(
     A stall is one fault, and must not also count as loss. Nor does it matter that a link worked
     before one of its members stopped answering.
     """
-    ignored = {}
+    ignored, excused, absent, late = {}, {}, absences(survey), late_acks(survey)
     for name, node in survey.members.items():
         # A stall starts before it is noticed.
         ignored[name] = [(start - STALL_MIN, end) for start, end in stalls.get(name, ())]
+        excused[name] = [(one.time - STALL_MIN, one.time + one.rtt) for one in late.get(name, ())]
+        excused[name] += absent[name]
         acks = [one.time for one in node.pings if one.outcome == "ack"]
         if acks and not survey.answers(node):
             ignored[name].append((0.0, acks[-1] + STALL_MIN * survey.is_watched))
@@ -92,6 +132,8 @@ def relevant_links(
             attempt
             for attempt in attempts
             if not any(start <= attempt.time <= end for start, end in ignored[one] + ignored[other])
+            if attempt.outcome == "ack"
+            or not any(start <= attempt.time <= end for start, end in excused[one] + excused[other])
         ]
         for (one, other), attempts in survey.links.items()
         if one in ignored and other in ignored

@@ -17,6 +17,7 @@ from swimnomad.base.names import Address, ip_of_host
 from swimnomad.errors import MalformedMessage, UsageError
 from swimnomad.protocol.wire.codec import decode_untrusted, encode
 from swimnomad.protocol.wire.keyring import Keyring
+from swimnomad.protocol.wire.labels import strip_label_untrusted
 from swimnomad.protocol.wire.messages import Ack, IndirectPing, MessageType, Nack, Ping
 from swimnomad.protocol.wire.packets import PacketCodec, PacketSettings
 from swimnomad.tools.probe.streams import TIMEOUT, connect, new_nonce
@@ -57,13 +58,14 @@ class Pinger:
     """
 
     def __init__(self, survey: ClusterSurvey, keyring: Keyring, label: str) -> None:
-        self._survey = survey
+        self._survey, self._label = survey, label
         settings = PacketSettings(
             False, label, verify_incoming=False, decompressed_bytes_max=_PACKET_BYTES_MAX
         )
         self._codec = PacketCodec(settings, keyring, new_nonce)
         self._epoch = time.time() - trio.current_time()
         self._pending: dict[int, tuple[Attempt, trio.Event]] = {}
+        """The unanswered pings. They never expire, because a late ack tells slow from broken."""
         self._sockets: dict[bool, trio.socket.SocketType] = {}
         """The bound socket for IPv4 (False) and IPv6 (True)."""
         self._next: dict[Address | None, float] = defaultdict(float)
@@ -152,28 +154,30 @@ class Pinger:
             except (OSError, trio.BrokenResourceError):
                 wait = 0
             if is_tcp:
-                await self._expire(sequence, answered, wait)
+                await self._wait(answered, wait)
             else:
-                waiting.start_soon(self._expire, sequence, answered, wait)
+                waiting.start_soon(self._wait, answered, wait)
         return attempt, answered
 
     def _packet(self, sequence: int, path: Path) -> bytes:
         node = path.target or path.node
         name = node.entry.wire_name if node.entry else ""
+        # Behind mesh gateways, Consul replies directly only to `NAME.DC` of its own datacenter.
+        asked = path.node.entry.wire_name if path.node.entry else next(iter(path.node.view), "")
+        suffix = asked[asked.rfind(".") :] if "." in asked else ""
         if path.target:
             ip, port = ip_of_host(node.address.host), node.address.port
-            ping = IndirectPing(sequence, name, ip, port, True, source_node=_SOURCE)
+            ping = IndirectPing(sequence, name, ip, port, True, source_node=_SOURCE + suffix)
             return self._codec.pack(encode(ping))
         source, packet = _SOURCE, b""
         for _ in range(3 if path.size else 1):  # A longer string may need a longer header.
-            packet = self._codec.pack(encode(Ping(sequence, name, source_node=source)))
+            packet = self._codec.pack(encode(Ping(sequence, name, source_node=source + suffix)))
             source = _SOURCE.ljust(len(source) + path.size - len(packet), "-")
         return packet
 
-    async def _expire(self, sequence: int, answered: trio.Event, wait: float) -> None:
+    async def _wait(self, answered: trio.Event, wait: float) -> None:
         with trio.move_on_after(wait):
             await answered.wait()
-        self._pending.pop(sequence, None)
 
     async def _send_udp(self, packet: bytes, address: Address) -> None:
         if sock := self._sockets.get(":" in address.host):
@@ -214,6 +218,8 @@ class Pinger:
     def _deliver(self, packet: bytes) -> None:
         """Record the acks and nacks in a packet. The gossip that comes with them is ignored."""
         with suppress(MalformedMessage):
+            if not self._label:  # A member that does not check labels still sends its own.
+                _, packet = strip_label_untrusted(packet)
             for data in self._codec.unpack_untrusted(packet).messages:
                 if data[0] in (MessageType.ACK, MessageType.NACK):
                     reply = decode_untrusted(data)

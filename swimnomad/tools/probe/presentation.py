@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from typing import Final
 from xml.etree.ElementTree import Element
 
+from swimnomad.scenario.products.catalog import product_named
 from swimnomad.scenario.spec.prose import abbreviated, plural
 from swimnomad.tools.diagnose.page import findings_page
 from swimnomad.tools.probe.planning import ALL_PAIRS_MAX
@@ -47,6 +48,8 @@ def all_clear(result: ProbeResult) -> str:
     """Say what the absence of findings means."""
     if not result.links:
         return "No findings, but no link between members was tested."
+    if product_named(result.product).serf:
+        return "No findings."
     return (
         "No findings. Members that failed more than about 30 s ago are no longer listed, so check "
         "that none is missing."

@@ -11,7 +11,9 @@ import trio
 from msgspec.structs import replace
 
 from swimnomad.base.names import Address, address_at, ip_of_host
+from swimnomad.errors import UsageError
 from swimnomad.live.runtime.nurseries import plain_nursery
+from swimnomad.protocol.swim.pushpull import push_pull_interval
 from swimnomad.protocol.wire.keyring import Keyring
 from swimnomad.protocol.wire.messages import Ping, PushPull
 from swimnomad.scenario.products.catalog import PRODUCTS, product_named
@@ -95,6 +97,7 @@ class _Prober:
         self._pinger = Pinger(self._survey, self._keyring, request.label)
         self._connections = trio.CapacityLimiter(_CONNECTIONS)
         self._rng = random.Random()
+        self._listed_at = 0.0
 
     async def run(self) -> ClusterSurvey:
         survey, request, pinger = self._survey, self._request, self._pinger
@@ -104,15 +107,21 @@ class _Prober:
         seeds = [seed for seed in survey.seeds if not seed.excluded]
         await _each(self._greet, seeds)
         seeds.sort(key=lambda seed: not seed.view)
+        for seed in seeds:
+            if seed.reply and seed.tcp == "unsupported" and not seeds[0].view:
+                raise UsageError(f"cannot read the list of {seed.address}: {seed.reply.detail}")
         if seeds:
             if request.product is None and seeds[0].reply and survey.product.packets == "udp":
                 survey.product = guess_product(seeds[0].address.port, seeds[0].reply.role)
             values = survey.product.values(request.settings, request.profile)
             pinger.nack_wait = max(float(str(values["probe_timeout"])), _NACK_WAIT_MIN) + 1
-            async with pinger.listening(seeds[0].address, request.reply_port):
-                await self._round()
-                if request.duration and any(map(survey.answers, survey.nodes)):
-                    await self._repeat(survey.start + request.duration)
+            try:
+                async with pinger.listening(seeds[0].address, request.reply_port):
+                    await self._rounds()
+            except* KeyboardInterrupt:
+                if not survey.is_watched:
+                    raise
+                survey.is_interrupted = True
         survey.end = pinger.now()
         return survey
 
@@ -179,7 +188,7 @@ class _Prober:
             await self._read(seed)
         if seed.tcp == "closed" and self._request.product is None:
             reply = await self._ask(seed.address, streams.EMPTY_STATE, tries_dskit=True)
-            if reply.view:
+            if reply.view or reply.kind in ("slow", "unsupported"):
                 self._survey.product, seed.reply = product_named("dskit"), reply
         if seed.tcp in ("closed", "silent", "unknown"):
             if kind := await streams.identify(seed.address, self._survey.product.joining.rpc_byte):
@@ -210,14 +219,21 @@ class _Prober:
 
     async def _round(self) -> None:
         survey = self._survey
-        if survey.rounds:
+        # To send its list, a member encodes its whole state. If large, ask as rarely as peers do.
+        size = len(survey.members)
+        interval = push_pull_interval(_ROUND_MAX, size) * (size > planning.ALL_PAIRS_MAX)
+        if is_due := self._pinger.now() >= self._listed_at + interval:
+            self._listed_at = self._pinger.now()
+        if survey.rounds and is_due:
             await _each(self._read, [node for node in self._contacted() if node.given])
         survey.rounds += 1
         planning.update_members(survey, self._request)
         self._progress("reading member lists")
         peers = [node for node in self._contacted() if not node.given]
         listing = set(self._rng.sample(peers, min(len(peers), _ENTRIES_MAX // (len(peers) + 1))))
-        await _each(lambda node: self._read(node, wants_list=node in listing), peers)
+        await _each(
+            lambda node: self._read(node, wants_list=node in listing), peers if is_due else ()
+        )
         self._progress("pinging members")
         # If no reply can get back, each ping blocks a dskit writer. So try a few members first.
         nodes = sorted(self._contacted(), key=lambda node: node.tcp != "ok")
@@ -231,7 +247,7 @@ class _Prober:
             if survey.rounds == 1 and survey.product.packets == "udp":
                 await _each(self._find_largest, filter(survey.answers, self._contacted()))
         self._progress("confirming")
-        await self._look_again(listing)
+        await self._look_again(listing, is_due=is_due)
         if survey.rounds == 1:
             await self._find_misplaced()
 
@@ -289,7 +305,7 @@ class _Prober:
 
         await _each(test, pairs)
 
-    async def _look_again(self, listing: set[SurveyedNode]) -> None:
+    async def _look_again(self, listing: set[SurveyedNode], *, is_due: bool) -> None:
         """Repeat what failed, and read lists that differ again, to rule out passing effects."""
         survey, nodes = self._survey, self._contacted()
         cut = {name for pair, works in survey.link_states().items() if not works for name in pair}
@@ -308,7 +324,7 @@ class _Prober:
                     node.earlier, node.reply = {}, before  # One lost connection proves nothing.
 
         async with trio.open_nursery() as nursery:
-            nursery.start_soon(_each, read, nodes)
+            nursery.start_soon(_each, read, [one for one in nodes if is_due or one.name in cut])
             if survey.links:
                 doubted = (one for one in nodes if one.name in cut or not survey.answers(one))
                 await _each(self._ping, [one for one in doubted if one.name])
@@ -332,10 +348,10 @@ class _Prober:
                     node.found_at = seed.address
                     break
 
-    async def _repeat(self, end: float) -> None:
-        """Repeat the round until `end`, and meanwhile watch every member for stalls."""
+    async def _rounds(self) -> None:
+        """Run rounds for the requested time, and meanwhile watch the members for stalls."""
         survey, pinger = self._survey, self._pinger
-        survey.is_watched = True
+        end = survey.start + self._request.duration
         interval = min(max(self._request.duration / 10, _ROUND_MIN), _ROUND_MAX)
 
         async def watch(nursery: trio.Nursery) -> None:
@@ -348,18 +364,23 @@ class _Prober:
 
             while is_testing:
                 nodes = [one for one in self._contacted() if one.pings and not one.is_replaced]
+                if not survey.is_watched and (is_tcp or len(nodes) > planning.ALL_PAIRS_MAX):
+                    missed = {pair[1] for pair, its in survey.links.items() if count(its, "nack")}
+                    nodes = [one for one in nodes if one.name in missed]
                 for node in nodes:
                     was_up = count(node.pings, "ack")
                     if was_up and not (is_tcp and node in busy):
                         nursery.start_soon(beat, node)
-                self._progress(f"round {survey.rounds}, watching for stalls")
                 # Leave half of the rate to the rounds.
                 await trio.sleep(max(_BEAT * (1 + is_tcp), 2 * len(nodes) / RATE))
 
         is_testing = True
         async with trio.open_nursery() as nursery:
             nursery.start_soon(watch, nursery)
-            while (left := end - pinger.now()) > 0:
+            await self._round()
+            survey.is_watched = end > survey.start and any(map(survey.answers, survey.nodes))
+            while survey.is_watched and (left := end - pinger.now()) > 0:
+                self._progress(f"round {survey.rounds}, watching for stalls")
                 await trio.sleep(min(interval, left))
                 await self._round()
             is_testing = False

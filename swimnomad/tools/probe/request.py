@@ -107,7 +107,8 @@ def read_request(
     if not 0 <= duration <= DURATION_MAX:
         raise UsageError(f"the duration must be at most 1h, got {duration:g}s")
     guessed = [_address(text, port, []) for text in given if known is None and ":" not in text]
-    label = last_value(documents, joining.label_at) if label is None else label
+    if label is None and "{{" in (label := last_value(documents, joining.label_at)):
+        raise UsageError(f"{config}: the label is a template; pass its rendered value with --label")
     label_bytes(label)
     return ProbeRequest(
         tuple(dict.fromkeys(_address(text, port, notes) for text in given)),

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 import os
+import re
 import ssl
 from contextlib import suppress
 from typing import Final
@@ -18,7 +19,8 @@ from swimnomad.protocol.wire.encryption import NONCE_BYTES
 from swimnomad.protocol.wire.frames import StreamCodec, StreamSettings, UnwrapFailed
 from swimnomad.protocol.wire.keyring import Keyring
 from swimnomad.protocol.wire.messages import ErrorReply, MessageType, Ping, PushPull, StreamMessage
-from swimnomad.protocol.wire.tags import decode_tags
+from swimnomad.protocol.wire.serf_bodies import MemberState
+from swimnomad.protocol.wire.serf_messages import decode_serf_untrusted
 from swimnomad.scenario.products.dskit import DSKIT_STREAM
 from swimnomad.tools.probe.survey import ListEntry, Reply, ReplyKind
 
@@ -31,6 +33,13 @@ REPLY_TIME: Final = 20.0
 MEMBERS_MAX: Final = 10_000
 TEXT_MAX: Final = 200
 """Characters kept of a name or error message."""
+_STATE_BYTES_MAX: Final = 40 << 20
+_META_BYTES_MAX: Final = 512
+_UNSUPPORTED: Final = {
+    "unknown algorithm": "only LZW compression is supported, not Snappy",
+    "larger than|more than|over the limit": "the state is too large (40 MiB, 10,000 members)",
+}
+"""The errors that valid gossip can cause, as regular expressions, with their explanations."""
 _HTTP2_PREFACE: Final = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 _RPC_PING: Final = pack({"ServiceMethod": "Status.Ping", "Seq": 0}) + pack({})
 
@@ -62,7 +71,14 @@ async def ask(
 ) -> Reply:
     """Send a request to a gossip port, and classify the reply."""
     # Without `verify_incoming`, the error message of an unencrypted cluster can be read.
-    settings = StreamSettings(False, label, verify_incoming=False, nodes_max=MEMBERS_MAX)
+    settings = StreamSettings(
+        False,
+        label,
+        verify_incoming=False,
+        nodes_max=MEMBERS_MAX,
+        user_state_bytes_max=_STATE_BYTES_MAX,
+        encrypted_bytes_max=_STATE_BYTES_MAX,
+    )
     codec = StreamCodec(settings, keyring, new_nonce)
     try:
         stream = await connect(address)
@@ -90,10 +106,13 @@ async def ask(
                 if found is not None:
                     return reply_of(found)
     except trio.TooSlowError:
-        return Reply("silent")
+        return Reply("slow" if limit.cancelled_caught else "silent")
     except trio.BrokenResourceError:
         pass
     except MalformedMessage as error:
+        for pattern, reason in _UNSUPPORTED.items():
+            if re.search(pattern, str(error)):
+                return Reply("unsupported", reason)
         if isinstance(error, UnwrapFailed) and first[0] == MessageType.ENCRYPT:
             return Reply("wrong-key" if keyring.enabled else "needs-key")
         return Reply("unknown", _text(str(error)))
@@ -101,7 +120,7 @@ async def ask(
 
 
 def reply_of(message: StreamMessage) -> Reply:
-    """Return the member list or the error in a message. User state is discarded."""
+    """Return the member list or the error in a message. Of user state, only names are kept."""
     if isinstance(message, ErrorReply):
         if "encryption is not configured" in message.text:
             return Reply("unencrypted")
@@ -118,12 +137,16 @@ def reply_of(message: StreamMessage) -> Reply:
             else Address("", node.port),
             node.state,
             node.incarnation,
+            (node.meta or b"")[:_META_BYTES_MAX],
         )
         for node in message.nodes
     }
-    meta = message.nodes[0].meta or b""
-    tags = decode_tags(meta) if meta.startswith(b"\xff") else {}
-    return Reply("ok", "", view, _text(tags.get("role", "")), _text(tags.get("dc", "")))
+    tags, failed = next(iter(view.values())).tags, set[str]()
+    with suppress(MalformedMessage):
+        if isinstance(state := decode_serf_untrusted(message.user_state), MemberState):
+            failed = set(map(_text, state.status_ltimes.keys() - state.left_members)) - view.keys()
+    forgotten = tuple(sorted(failed)[:MEMBERS_MAX])
+    return Reply("ok", "", view, tags.get("role", ""), tags.get("dc", ""), forgotten)
 
 
 def _text(untrusted: str) -> str:

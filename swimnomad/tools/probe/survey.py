@@ -8,13 +8,16 @@ from typing import Final, Literal
 import msgspec
 
 from swimnomad.base.names import Address, Value
+from swimnomad.base.texts import printable
 from swimnomad.protocol.wire.messages import NodeState
+from swimnomad.protocol.wire.tags import decode_tags
 from swimnomad.scenario.products.product import Product
 
 Outcome = Literal["ack", "nack", "silent"]
 ReplyKind = Literal[
     "ok", "unresolved", "forbidden", "refused", "timeout", "unreachable", "silent", "closed",
     "wrong-key", "needs-key", "unencrypted", "unlabelled", "HTTP", "gRPC", "TLS", "RPC", "unknown",
+    "slow", "unsupported",
 ]  # fmt: skip
 NO_ANSWER: Final = ("refused", "timeout", "unreachable", "silent")
 KEY_ERRORS: Final = ("wrong-key", "needs-key", "unencrypted")
@@ -81,6 +84,13 @@ class ListEntry(Value, frozen=True, gc=False):
     """The host is empty if the entry has no valid IP address."""
     state: int
     incarnation: int
+    meta: bytes = b""
+
+    @property
+    def tags(self) -> dict[str, str]:
+        """The member's Serf tags, as printable text."""
+        tags = decode_tags(self.meta) if self.meta.startswith(b"\xff") else {}
+        return {key: printable(value) for key, value in tags.items()}
 
     @property
     def is_live(self) -> bool:
@@ -105,6 +115,8 @@ class Reply(Value, frozen=True):
     role: str = ""
     datacenter: str = ""
     """The Serf tags `role` and `dc` of the first member in the list."""
+    forgotten: tuple[str, ...] = ()
+    """The members that Serf lists as failed, and that memberlist has already dropped."""
 
 
 class SurveyedNode(msgspec.Struct, eq=False):
@@ -189,6 +201,7 @@ class ClusterSurvey(msgspec.Struct):
     rounds: int = 0
     is_watched: bool = False
     """Whether members were pinged continuously, so that stalls would have been seen."""
+    is_interrupted: bool = False
     requests: int = 0
     seeds: list[SurveyedNode] = []
     members: dict[str, SurveyedNode] = {}

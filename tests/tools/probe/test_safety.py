@@ -135,8 +135,8 @@ def state(nodes):
         ([b"HTTP/1.1 400"], "unknown"),
         ([b"\x0a\xff\xff\xff\xff"], "needs-key"),
         ([state((NodeRecord("a", 1, b"x", 1, None, None, 9),))], "ok"),
-        ([state((NodeRecord("a", 1, b"abcd", 1, None, None, 0),) * 10_001)[:100]], "unknown"),
-        ([bytes([one]) for one in state((NodeRecord("a", 1, b"", 1, None, None, 0),))], "silent"),
+        ([state((NodeRecord("a", 1, b"abcd", 1, None, None, 0),) * 10_001)[:100]], "unsupported"),
+        ([bytes([one]) for one in state((NodeRecord("a", 1, b"", 1, None, None, 0),))], "slow"),
     ],
     ids=["empty", "http", "huge", "bad-address", "too-many-members", "one-byte-per-second"],
 )

@@ -57,6 +57,20 @@ def period_of(node: str) -> Iterator[tuple[float, str, str]]:
     yield PAUSE + 0.2, SERF, f"serf: EventMemberJoin: {PAUSED} 10.0.0.4"
 
 
+def week_of_pauses(pauses: int = 2016) -> dict[str, str]:
+    """Return the gossip lines of each node, for a VM that is paused every five minutes."""
+    texts = {}
+    for node in NODES:
+        lines = sorted(one for one in period_of(node) if one[1] in (MEMBERLIST, SERF))
+        texts[f"{node}.log"] = "\n".join(
+            f"{rfc3339(START + 300 * pause + second)} [INFO]  {logger}: {message}"
+            for pause in range(pauses)
+            for second, logger, message in lines
+            if "fallback" not in message
+        )
+    return texts
+
+
 def template_of(node: str, form: str) -> str:
     """Return one period's lines, with the placeholders `<0>` and `<1>` for its two minutes."""
     lines = []

@@ -114,6 +114,7 @@ DSKIT = Product(
         facts_at={
             "name": ("memberlist.node_name", "-memberlist.nodename"),
             "advertise": ("memberlist.advertise_addr", "-memberlist.advertise-addr"),
+            "ring": ("instance_addr",),
             "factor": ("commonconfig.replication_factor", "ring.replication_factor"),
             "replicas": (
                 "write.replicas",

@@ -43,6 +43,9 @@ class FakeCluster:
         """Per-member overrides of the TCP reply; the default reply is the member list."""
         self.loss = lambda source, target: 0.0
         self.delay = lambda source, target: 0.001
+        self.lag = lambda name: 0.0
+        """Seconds until a member's process next runs."""
+        self.user_state = b"secret user state"
         self.mtu = {}
         self.requests = []
         """Time, address and message for each packet the prober sent."""
@@ -120,18 +123,23 @@ class FakeCluster:
             )
             for one in self.lists.get(name, self.hosts)
         )
-        return streams.reply_of(PushPull(False, tuple(records), b"secret user state"))
+        return streams.reply_of(PushPull(False, tuple(records), self.user_state))
 
     def _receive(self, pinger, packet, address):
         message, name = decode_untrusted(packet), self._at(address)
         self.requests.append((trio.current_time(), address, message))
         if not self._passes(US, name) or len(packet) + 28 > self.mtu.get(name, 1500):
             return
-        reply, delay, target = Ack(message.sequence), 2 * self.delay(US, name), name
+        reply, delay, target = (
+            Ack(message.sequence),
+            2 * self.delay(US, name) + self.lag(name),
+            name,
+        )
         if isinstance(message, IndirectPing):
             target = self._at(Address(address_at(message.target_ip, PORT).host, PORT))
-            if target == message.node and self._passes(name, target) and self._passes(target, name):
-                delay += 2 * self.delay(name, target)
+            is_prompt = target == message.node and self.lag(target) < 0.5
+            if is_prompt and self._passes(name, target) and self._passes(target, name):
+                delay += 2 * self.delay(name, target) + self.lag(target)
             else:
                 reply, delay = Nack(message.sequence), delay + 0.5
         elif message.node not in ("", name):

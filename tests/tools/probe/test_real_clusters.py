@@ -13,6 +13,7 @@ import pytest
 
 import swimnomad
 from reproduce.testbed import PROGRAMS, Testbed, run_isolated
+from swimnomad.errors import UsageError
 from swimnomad.live.hosts.network import ROUTER
 from tests.tools.probe.fake_cluster import causes
 
@@ -160,3 +161,37 @@ def test_probes_a_cluster_with_both_a_key_and_a_label():
         ["wrong-key 127.0.0.3:7946"],
         ["broken-link a b"],
     ]
+
+
+def two_bootstrap_servers_then_an_old_failure():
+    bed = Testbed("consul", 3)
+    bed.form(2)
+    bed.start(2, "-server", "-bootstrap")
+    bed.wait(lambda: all(len(bed.view(host)) == 3 for host in range(3)))
+    found = [causes(probe(bed))]
+    bed.processes[2].kill()
+    bed.wait(lambda: all(len(bed.view(host)) == 2 for host in range(2)))
+    return [*found, causes(probe(bed))]
+
+
+@pytest.mark.needs("consul")
+def test_reads_consul_tags_and_failed_members():
+    found = run_isolated(two_bootstrap_servers_then_an_old_failure)
+    assert found == [["misconfiguration n1 n3"], ["unresponsive n3"]]
+
+
+def unusual_dskit(flag):
+    bed = Testbed("dskit", 2, label="blue")
+    for host in range(2):
+        bed.start(host, f"-memberlist.{flag}")
+    bed.wait(lambda: all("cluster succeeded" in bed.log(host).read_text() for host in range(2)))
+    try:
+        return causes(probe(bed, label="" if "label" in flag else "blue"))
+    except UsageError as error:
+        return str(error)
+
+
+@pytest.mark.needs("dskit-node")
+def test_dskit_without_label_checks_is_healthy_and_snappy_is_unsupported():
+    assert run_isolated(unusual_dskit, "cluster-label-verification-disabled") == []
+    assert "not Snappy" in run_isolated(unusual_dskit, "compression-algorithm=snappy")

@@ -97,13 +97,20 @@ def _unusable_address(nodes: Nodes) -> Problems:
     for node in _live(nodes):
         kind = address_kind(host := host_of(node["advertise"]))
         remote = [one for one in _seeds(node) if address_kind(one) == "routed"]
+        # Real networks use Docker's range too, but then the ring has the same address.
+        is_bridged = kind == "container bridge" or (
+            _DOCKER.match(host) and node["ring"] not in ("", host)
+        )
         if kind in ("link-local", "unspecified") or (kind == "loopback" and remote):
             yield (
                 [node],
                 f"advertises the {kind} address {host}, which is not routed to other hosts",
             )
-        elif _DOCKER.match(host) and remote and not any(map(_DOCKER.match, remote)):
-            yield [node], f"advertises {host}, in Docker's range, to {remote[0]} outside of it"
+        elif is_bridged and remote and not any(map(_DOCKER.match, remote)):
+            yield (
+                [node],
+                f"advertises {host}, a container address, to {remote[0]} on another network",
+            )
 
 
 def _published(node: NodeFacts) -> set[str]:
@@ -180,7 +187,7 @@ CHECKS = (
     Check("node IDs", _same_id, "id", "Give each node its own ID.", cause="name-conflict"),
     Check("labels", _labels, "label",
           "If they are one cluster, finish the rollout of its label. If not, correct {join}."),
-    Check("advertised addresses", _unusable_address, "advertise join", _ADVERTISE, cause=_BAD),
+    Check("advertised addresses", _unusable_address, "advertise ring join", _ADVERTISE, cause=_BAD),
     Check("published ports", _tcp_only, "ports", "Publish the port a second time, with `/udp`."),
     Check("published ports", _container_address, "ports join", _ADVERTISE, cause=_BAD),
     Check("join addresses", _no_join, "join expect version", "List its peers in {join}.", "low"),

@@ -111,10 +111,13 @@ def _services(
         product = BY_NAME[program]
         volumes = [fact.value for key, fact in own if key.startswith("volumes")]
         sources = {Path(os.path.abspath(compose.path.parent / v.split(":")[0])) for v in volumes}
+        given = (Path(fact.value) for key, fact in own if key in product.joining.config_at)
+        named = {path.name for path in given if path.suffix not in ("", ".d")}
         mounted: list[_Setting] = []
         for document in documents:
             path = Path(os.path.abspath(document.path))
-            if document is not compose and sources & {path, path.parent}:
+            is_read = path.parent in sources and (path.name in named or not named)
+            if document is not compose and (path in sources or is_read):
                 used.add(document.path)
                 mounted += _settings(document.entries, document.path)
         node = _node(name, product, [*mounted, *own])

@@ -242,4 +242,6 @@ def _no_gossip(collector: Collector, inputs: str) -> str:
     if product:
         quiet = "either no node was suspected in this period, or the log level is above info"
         hint = LOG_FORMATS[product].hint or quiet
+    if any(entry.path for one in collector.documents for entry in one.entries):
+        hint += "; nor is there a setting that can be checked"
     return f"{inputs}: no gossip messages in {plural(collector.lines, 'line')}; {hint}"

@@ -1,0 +1,117 @@
+"""Consistency checks on configuration and status output, without logs."""
+
+from __future__ import annotations
+
+import json
+
+import pytest
+
+from swimnomad.errors import UsageError
+from swimnomad.tools.diagnose.descriptions import coverage, without_findings
+from swimnomad.tools.diagnose.diagnosis import diagnose
+
+SERVER = "agent -server -bootstrap-expect 3"
+REMOTE = "agent -join 10.0.0.1 -advertise 10.0.0.2"
+
+
+def compose(*commands, **keys):
+    services = {
+        f"s{number}": {"image": "hashicorp/consul:1.20", "command": command, **keys}
+        for number, command in enumerate(commands, 1)
+    }
+    return {"compose.yaml": json.dumps({"services": services}, indent=1)}
+
+
+def files(*texts):
+    return {f"consul{number}.hcl": f"server = true\n{text}" for number, text in enumerate(texts)}
+
+
+def values(replicas):
+    return {
+        "values.yaml": f"loki:\n  commonConfig: {{replication_factor: 3}}\nwrite: {{replicas: {replicas}}}"
+    }
+
+
+@pytest.mark.parametrize(
+    ("texts", "phrase"),
+    [
+        (compose("agent -bootstrap", "agent -bootstrap-expect=1 -join s1"), "set to bootstrap"),
+        (
+            compose(
+                "agent", "agent -join s1", environment=['CONSUL_LOCAL_CONFIG={"bootstrap": true}']
+            ),
+            "set to bootstrap",
+        ),
+        (
+            compose("agent", "agent", volumes=["./consul0.hcl:/c.hcl"]) | files('node_id = "a"'),
+            "s1 and s2 have the same",
+        ),
+        (files("bootstrap_expect = 3", "bootstrap_expect = 5"), "expect 3 and 5"),
+        (files('advertise_addr = "127.0.0.1"\nretry_join = ["10.0.0.1"]'), "loopback"),
+        (files('retry_join = ["a:8500"]'), "is for HTTP"),
+        (compose(REMOTE, ports=["8300-8302:8300-8302"]), "not for UDP"),
+        ({"run.sh": f"docker run -p 8301:8301 \\\n consul {REMOTE}"}, "not for UDP"),
+        (compose(SERVER, f"{SERVER} -join s1", SERVER), "s3 has no join address"),
+        (values(1), "too few"),
+    ],
+)
+def test_mistake_is_found_with_file_and_line(texts, phrase):
+    (finding,) = diagnose(texts).findings
+    assert phrase in finding.summary
+    first = finding.evidence[0]
+    key = first.text.split()[0].rpartition(".")[2]
+    assert any(one in texts[first.file].splitlines()[first.line - 1] for one in (key, "8302"))
+
+
+@pytest.mark.parametrize(
+    "texts",
+    [
+        compose("agent -bootstrap -join s1", "agent -bootstrap -datacenter dc2"),
+        compose(SERVER, f"{SERVER} -join s1", ports=["8301:8301"]),
+        compose(SERVER, SERVER, volumes=["./config:/consul/config"]),
+        compose(*(f"agent -config-file /c/consul{n}.hcl" for n in "01"), volumes=[".:/c"])
+        | files('node_id = "a"', 'node_id = "b"'),
+        compose(REMOTE, ports=["8301:8301", "8301:8301/udp"]),
+        compose(REMOTE, ports=["8301:8301"], network_mode="host"),
+        files(*['node_id = "${ID}"\nbootstrap_expect = 3'] * 2),
+        files('advertise_addr = "172.31.0.5"\nretry_join = ["10.0.0.1"]'),
+        values(2),
+    ],
+)
+def test_working_configuration_gives_neither_a_finding_nor_an_all_clear(texts):
+    diagnosis = diagnose(texts)
+    assert not diagnosis.findings
+    assert "does not show that the cluster works" in without_findings(diagnosis)
+    assert coverage(diagnosis)[1].startswith("Checked the stated")
+
+
+def test_failed_member_in_a_table_is_a_doubt():
+    table = "Node  Address  Status  Type\nweb  10.0.0.1:8301  failed  client"
+    assert diagnose({"members": table}).doubts == (
+        "members:2: web is listed as failed. Add its log.",
+    )
+
+
+def test_secrets_in_cited_settings_are_masked():
+    text = 'advertise_addr = "0.0.0.0"\nretry_join = ["provider=aws secret_access_key=hunter2"]'
+    document = diagnose(files(text)).to_json().decode()
+    assert "provider=aws" in document
+    assert "hunter2" not in document
+
+
+@pytest.mark.parametrize("newline", ["\r\n", "\r"])
+@pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16", "cp1252"])
+def test_encoding_and_line_endings_do_not_change_the_result(tmp_path, encoding, newline):
+    path = tmp_path / "VALUES.YAML"
+    path.write_text("# é\n" + values(1)["values.yaml"], encoding=encoding, newline=newline)
+    assert [one.line for one in diagnose(path).findings[0].evidence] == [4, 3]
+
+
+@pytest.mark.parametrize(
+    ("text", "problem"),
+    [("a: [", r"a\.yaml:\d"), ("#" * 300_000, "256 KiB")],
+    ids=["syntax", "size"],
+)
+def test_unreadable_configuration_is_rejected_with_the_cause(text, problem):
+    with pytest.raises(UsageError, match=problem):
+        diagnose({"a.yaml": text})

@@ -1,0 +1,113 @@
+"""Slow, restarting or unusual members must not look like a broken network."""
+
+import pytest
+import trio
+
+from swimnomad.errors import UsageError
+from swimnomad.protocol.wire.labels import label_header
+from swimnomad.protocol.wire.messages import PushPull
+from swimnomad.protocol.wire.serf_bodies import MemberState
+from swimnomad.protocol.wire.serf_messages import encode_serf
+from swimnomad.tools.probe.pinger import Pinger
+from swimnomad.tools.probe.request import read_request
+from swimnomad.tools.probe.result import ProbeResult
+from tests.tools.probe.fake_cluster import US, causes
+
+
+@pytest.mark.parametrize("phase", [0.0, 0.4, 0.8])
+@pytest.mark.parametrize("period", [1.05, 2.05])
+def test_starved_member_is_unresponsive(cluster, period, phase):
+    cluster.grow(4).lag = lambda name: (name == "n3") * ((phase - trio.current_time()) % period)
+    result = cluster.probe()
+    assert causes(result) == ["unresponsive n3"]
+    assert "late" in result.findings[0].summary
+
+
+@pytest.mark.parametrize("start", [0.2, 0.4])
+def test_restart_is_not_packet_loss(cluster, start):
+    cluster.loss = lambda *pair: "n3" in pair and start < trio.current_time() < start + 1.2
+    assert causes(cluster.probe()) == []
+
+
+@pytest.mark.parametrize("reply", ["silent", "closed", "unknown", "slow"])
+def test_accepted_connection_is_not_blocked(cluster, reply):
+    cluster.grow(3).tcp["n3"] = reply
+    assert causes(cluster.probe()) == ["unresponsive n3"]
+
+
+def test_advice_names_the_port_that_the_member_advertises(cluster):
+    cluster.grow(3).tcp["n3"] = "timeout"
+    assert "port 7946" in cluster.probe(product="consul").findings[0].advice[0]
+
+
+def test_members_that_only_serf_remembers_are_reported_unless_they_left(cluster):
+    state = MemberState(1, dict.fromkeys(["n1", "n2", "failed", "left"], 1), ("left",))
+    cluster.grow(2).user_state = encode_serf(state)
+    assert causes(cluster.probe()) == ["unresponsive failed"]
+
+
+def test_link_tested_in_one_direction_says_so(cluster):
+    cluster.cut(["n3"], [US, "n2"])
+    (finding,) = cluster.probe().findings
+    assert finding.confidence == "medium"
+    assert "Pings from n3 could not be tested" in finding.summary
+
+
+def test_interrupt_keeps_the_measurements(cluster):
+    def progress(_):
+        if trio.current_time() > 30:
+            raise KeyboardInterrupt
+
+    cluster.grow(3).cut(["n2"], ["n3"])
+    request = read_request([cluster.hosts["n1"]], product="serf", duration=600)
+    result = ProbeResult(cluster.survey(request, progress), request)
+    assert causes(result) == ["broken-link n2 n3"]
+    assert result.notes[0].startswith("Interrupted after")
+
+
+def lists_read(cluster):
+    return sum(isinstance(one, PushPull) for *_, one in cluster.requests)
+
+
+def test_slow_list_is_requested_once(cluster):
+    cluster.tcp["n1"] = "slow"
+    cluster.probe()
+    assert lists_read(cluster) == 1
+
+
+def test_unsupported_list_is_an_error_without_further_requests(cluster):
+    cluster.tcp["n1"] = "unsupported"
+    with pytest.raises(UsageError, match="cannot read the list"):
+        cluster.probe()
+    assert len(cluster.requests) == 1
+
+
+@pytest.mark.needs("time")
+def test_large_cluster_is_asked_for_lists_at_its_own_interval(cluster):
+    cluster.grow(33).probe(product="dskit", duration=75)  # 33 members exchange lists every 60 s.
+    assert cluster.observed.rounds > 3
+    assert lists_read(cluster) == 2 * 33
+
+
+def test_labelled_acks_are_accepted_if_no_label_was_given(cluster, monkeypatch):
+    deliver = Pinger._deliver
+    monkeypatch.setattr(
+        Pinger, "_deliver", lambda self, data: deliver(self, label_header(b"a") + data)
+    )
+    assert causes(cluster.probe(product="dskit")) == []
+
+
+def test_pings_name_the_datacenter_of_the_member_that_replies(cluster):
+    cluster.hosts = {"a.east": "198.18.0.1", "b.west": "198.18.0.2"}
+    assert causes(cluster.probe("a.east")) == []
+    pings = [(to.host, one) for _, to, one in cluster.requests if not isinstance(one, PushPull)]
+    sent = {(host, one.source_node.partition(".")[2]) for host, one in pings}
+    assert sent == {("198.18.0.1", "east"), ("198.18.0.2", "west")}
+
+
+def test_label_template_is_rejected(tmp_path):
+    path = tmp_path / "loki.yaml"
+    path.write_text('memberlist: {cluster_label: "{{ .Release.Name }}"}')
+    with pytest.raises(UsageError, match="rendered value"):
+        read_request(["a"], config=path)
+    assert read_request(["a"], config=path, label="blue").label == "blue"

@@ -178,11 +178,11 @@ def _reproduce(diagnosis: Diagnosis, members: int | None, path: Path) -> Reprodu
     from swimnomad.tools.diagnose.reproduction import reproduce
 
     cluster, problem = diagnosis.clusters[0], "there is no finding to reproduce"
-    if cluster.findings:
+    if findings := [one for one in cluster.findings if not one.is_stated]:
         try:
             with run_progress(1) as progress:
                 progress.set_status("simulating the incident")
-                return reproduce(cluster.logs, cluster.findings, members, path)
+                return reproduce(cluster.logs, findings, members, path)
         except UsageError as error:
             problem = str(error)
     echo_line(f"swimnomad: no scenario was written: {problem}", err=True)

@@ -56,10 +56,8 @@ def _with_checks(findings: list[Finding], logs: Logs) -> list[Finding]:
     stated, doubts = check_nodes(logs.nodes)
     for doubt in doubts:
         for at, one in enumerate(findings):
-            if (
-                one.cause == "inbound-blocked"
-                and Alternative(doubt.cause, doubt.nodes) in one.alternatives
-            ):
+            is_possible = Alternative(doubt.cause, doubt.nodes) in one.alternatives
+            if one.cause == "inbound-blocked" and is_possible:
                 findings[at] = replace(
                     one,
                     cause=doubt.cause,
@@ -69,15 +67,8 @@ def _with_checks(findings: list[Finding], logs: Logs) -> list[Finding]:
                     advice=doubt.advice,
                 )
     # Nodes with two labels that join each other are one cluster.
-    labels = {node["label"] for node in logs.nodes for one in stated if node.name in one.nodes}
-    if len(labels) > 1:
-        findings = [
-            one
-            for one in findings
-            if not any(
-                e.kind is MessageKind.WRONG_LABEL and e.detail in labels for e in one.evidence
-            )
-        ]
+    if len({node["label"] for node in logs.nodes for one in stated if node.name in one.nodes}) > 1:
+        findings = [one for one in findings if one.cause != "foreign-cluster"]
     known = {one.cause for one in findings if one.confidence != "low"}
     return findings + [one for one in stated if one.cause not in known]
 

@@ -94,15 +94,6 @@ class LogEvent(msgspec.Struct, kw_only=True, gc=False):
         return next((each.check for each in self._known if each.check), "")
 
 
-class Gap(msgspec.Struct, frozen=True, gc=False):
-    """The time between two consecutive lines of one log; `file` and `line` locate the second."""
-
-    start: float
-    end: float
-    file: str = ""
-    line: int = 0
-
-
 class NodeLog(msgspec.Struct, kw_only=True):
     """All lines that one node wrote at one address, from any number of files."""
 
@@ -119,11 +110,7 @@ class NodeLog(msgspec.Struct, kw_only=True):
     last: float
     """Times of the first and last line, gossip or not."""
     times: Sequence[float] = ()
-    """Sorted times of the lines, gossip or not."""
-    gaps: Sequence[Gap] = ()
-    """Silences of at least 2 s. If `sampled`, mainly those just before a refutation."""
-    sampled: bool = False
-    """Whether other lines than gossip were only sampled, because the logs are very large."""
+    """Sorted times of the lines. Of very large logs, those that are not gossip are sampled."""
     starts: Sequence[float] = ()
     stops: Sequence[float] = ()
     """Times of process starts and of graceful stops."""

@@ -66,7 +66,10 @@ class Analysis:
         self.survey = replace(survey, links=links)
         self.states = self.survey.link_states()
         self._working = {pair: links[pair] for pair in links if self.states.get(link_of(pair))}
-        self.losses = losses.find_losses(self._working)
+        slow = self._late.keys() - self.stalls.keys()  # Their late acks count as lost.
+        self.losses = losses.find_losses(
+            {pair: one for pair, one in self._working.items() if slow.isdisjoint(pair)}
+        )
         self._reached = {name for pair in self._working for name in pair}
         self.cut = {name for pair in self.states for name in pair} - self._reached
         self._blamed: set[str] = set()

@@ -62,14 +62,10 @@ def late_acks(survey: ClusterSurvey) -> dict[str, list[Attempt]]:
             else:
                 prompt.append(one.time + one.rtt)
     prompt.sort()
-    return {
-        name: [
-            one
-            for one in own
-            if bisect(prompt, one.time) < bisect(prompt, one.time + one.rtt - _LATE / 2)
-        ]
-        for name, own in late.items()
-    }
+    for own in late.values():
+        ends = ((one, one.time + one.rtt - _LATE / 2) for one in own)
+        own[:] = [one for one, end in ends if bisect(prompt, one.time) < bisect(prompt, end)]
+    return late
 
 
 def absences(survey: ClusterSurvey) -> dict[str, list[Span]]:

@@ -5,7 +5,9 @@ from __future__ import annotations
 import json
 
 import pytest
+from click.testing import CliRunner
 
+from swimnomad.cli.simulate.diagnose import command
 from swimnomad.errors import UsageError
 from swimnomad.tools.diagnose.descriptions import coverage, without_findings
 from swimnomad.tools.diagnose.diagnosis import diagnose
@@ -27,9 +29,8 @@ def files(*texts):
 
 
 def values(replicas):
-    return {
-        "values.yaml": f"loki:\n  commonConfig: {{replication_factor: 3}}\nwrite: {{replicas: {replicas}}}"
-    }
+    common = "loki:\n  commonConfig: {replication_factor: 3}\n"
+    return {"values.yaml": f"{common}write: {{replicas: {replicas}}}"}
 
 
 @pytest.mark.parametrize(
@@ -76,6 +77,8 @@ def test_mistake_is_found_with_file_and_line(texts, phrase):
         files(*['node_id = "${ID}"\nbootstrap_expect = 3'] * 2),
         files('advertise_addr = "172.31.0.5"\nretry_join = ["10.0.0.1"]'),
         values(2),
+        files("bootstrap = true")
+        | {"members": "Node Address Status Tags\na ::1 alive bootstrap=1\nb ::2 alive dc=dc1"},
     ],
 )
 def test_working_configuration_gives_neither_a_finding_nor_an_all_clear(texts):
@@ -115,3 +118,11 @@ def test_encoding_and_line_endings_do_not_change_the_result(tmp_path, encoding, 
 def test_unreadable_configuration_is_rejected_with_the_cause(text, problem):
     with pytest.raises(UsageError, match=problem):
         diagnose({"a.yaml": text})
+
+
+def test_finding_without_symptoms_gives_a_report_but_no_scenario(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "consul.hcl").write_text('node_name = "a&b"\nadvertise_addr = "0.0.0.0"')
+    result = CliRunner().invoke(command, ["consul.hcl", "--scenario", "s.yaml", "--report", "."])
+    assert (result.exit_code, (tmp_path / "s.yaml").exists()) == (0, False)
+    assert "a&amp;b advertises" in (tmp_path / "report.html").read_text()

@@ -204,7 +204,7 @@ def test_unrelated_program_output_does_not_hide_a_log_gap():
         "                              * Failed to join 10.0.0.2: connection refused",
     ]
     [log] = read_texts({"syslog": "\n".join(lines)}).logs
-    assert [(gap.end - gap.start, gap.line) for gap in log.gaps] == [(10, 3)]
+    assert [time - log.first for time in log.times] == [0, 10]
 
 
 def test_lines_without_timestamps_are_read_in_order():
@@ -243,8 +243,8 @@ def test_large_log_sampling_keeps_all_gossip_lines_and_adds_no_gaps(name, monkey
     assert (lines(sampled), sampled.lines) == (lines(complete), complete.lines)
     assert causes(sampled) == causes(complete)
     for part, whole in zip(sampled.logs, complete.logs, strict=True):
-        assert part.sampled
-        assert set(part.gaps) <= set(whole.gaps)
+        assert set(part.times) <= set(whole.times)
+        assert len(part.times) < len(whole.times)
 
 
 def test_clock_skew_is_estimated_from_startup_joins():

@@ -1,13 +1,20 @@
 """Slow, restarting or unusual members must not look like a broken network."""
 
+from contextlib import suppress
+from functools import partial
+
 import pytest
 import trio
 
+from swimnomad.base.names import Address
 from swimnomad.errors import UsageError
+from swimnomad.protocol.wire.frames import StreamCodec, StreamSettings
+from swimnomad.protocol.wire.keyring import Keyring
 from swimnomad.protocol.wire.labels import label_header
-from swimnomad.protocol.wire.messages import PushPull
+from swimnomad.protocol.wire.messages import NodeRecord, PushPull
 from swimnomad.protocol.wire.serf_bodies import MemberState
 from swimnomad.protocol.wire.serf_messages import encode_serf
+from swimnomad.tools.probe import streams
 from swimnomad.tools.probe.pinger import Pinger
 from swimnomad.tools.probe.request import read_request
 from swimnomad.tools.probe.result import ProbeResult
@@ -111,3 +118,24 @@ def test_label_template_is_rejected(tmp_path):
     with pytest.raises(UsageError, match="rendered value"):
         read_request(["a"], config=path)
     assert read_request(["a"], config=path, label="blue").label == "blue"
+
+
+@pytest.mark.needs("time")
+@pytest.mark.parametrize(("megabytes", "kind"), [(25, "ok"), (45, "unsupported")])
+async def test_large_state_is_read_up_to_the_documented_limit(nursery, megabytes, kind):
+    state = PushPull(
+        False, (NodeRecord("a", 1, b"abcd", 1, None, None, 0),), bytes(megabytes << 20)
+    )
+    data = StreamCodec(StreamSettings(False), Keyring(), streams.new_nonce).pack(
+        state, dialer=False
+    )
+
+    async def reply(stream):
+        with suppress(trio.BrokenResourceError):
+            await stream.receive_some()
+            await stream.send_all(data)
+
+    (listener,) = await nursery.start(partial(trio.serve_tcp, reply, 0, host="127.0.0.1"))
+    address = Address(*listener.socket.getsockname())
+    found = await streams.ask(address, streams.EMPTY_STATE, Keyring(), "", is_dskit=False)
+    assert found.kind == kind

@@ -47,7 +47,9 @@ def _port(node: NodeFacts) -> int:
 
 
 def _live(nodes: Nodes) -> Nodes:
-    return [node for node in nodes if node["status"] in ("", "alive")]
+    """Return the live nodes. A configuration without a name may be that of one of the others."""
+    named = [node for node in nodes if node.is_running or node.project or node["name"]]
+    return [node for node in named or nodes if node["status"] in ("", "alive")]
 
 
 def _rafts(nodes: Nodes) -> list[list[NodeFacts]]:
@@ -94,7 +96,7 @@ def _labels(nodes: Nodes) -> Problems:
 
 
 def _unusable_address(nodes: Nodes) -> Problems:
-    for node in _live(nodes):
+    for node in (one for one in nodes if one["status"] != "left"):
         kind = address_kind(host := host_of(node["advertise"]))
         remote = [one for one in _seeds(node) if address_kind(one) == "routed"]
         # Real networks use Docker's range too, but then the ring has the same address.
@@ -102,10 +104,7 @@ def _unusable_address(nodes: Nodes) -> Problems:
             _DOCKER.match(host) and node["ring"] not in ("", host)
         )
         if kind in ("link-local", "unspecified") or (kind == "loopback" and remote):
-            yield (
-                [node],
-                f"advertises the {kind} address {host}, which is not routed to other hosts",
-            )
+            yield [node], f"advertises the {kind} address {host}, which is not routed"
         elif is_bridged and remote and not any(map(_DOCKER.match, remote)):
             yield (
                 [node],

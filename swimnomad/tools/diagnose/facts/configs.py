@@ -68,7 +68,7 @@ def _settings(entries: Iterable[ConfigEntry], path: Path) -> Iterator[_Setting]:
     """Yield the keys and variables, and then the flags, which take precedence."""
 
     def setting(key: str, value: str, line: int) -> _Setting:
-        value = redact(value)[:500]
+        value = value.lower() if value.lower() in ("true", "false") else redact(value)[:500]
         return key.lower(), Fact(value, f"{key} = {value}", str(path), line)
 
     words: list[tuple[str, int]] = []

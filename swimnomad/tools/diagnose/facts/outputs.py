@@ -55,7 +55,6 @@ class OutputFacts:
         facts["raft" if "state" in row else "advertise"] = [Fact(address, text, file, line)]
         product = "nomad" if "name" in row or address.endswith(":4647") else "consul"
         if len(self.rows) < _RECORDS_MAX:
-            self.rows.append(
-                NodeFacts(text.split()[0].replace("(unknown)", address), product, facts)
-            )
+            name = text.split()[0].replace("(unknown)", address)
+            self.rows.append(NodeFacts(name, product, facts))
         return True

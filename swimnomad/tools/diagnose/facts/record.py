@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import os
 import re
+from collections import Counter
 from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 
@@ -71,6 +73,9 @@ def merged(records: Iterable[NodeFacts]) -> list[NodeFacts]:
         if node["state"] == "leader":  # Another server's list must not hide a second leader.
             one.facts["state"] = node.facts["state"]
         node.name, node.is_running, node.facts = one.name, one.is_running, node.facts | one.facts
+    short = Counter(os.path.basename(node.name) for node in nodes.values())
+    for node in nodes.values():  # A node without a name is known by its file.
+        node.name = base if short[base := os.path.basename(node.name)] == 1 else node.name
     match list(nodes.values()):
         # One log and one configuration without a node name are taken to belong together.
         case [config, log] if log.is_running > config.is_running and not config["name"]:

@@ -13,7 +13,7 @@ from swimnomad.scenario.logs.kinds import GOSSIP_KINDS
 from swimnomad.scenario.logs.messages import MessageKind, host_of
 from swimnomad.scenario.products.catalog import BY_NAME
 from swimnomad.scenario.spec.prose import abbreviated
-from swimnomad.tools.diagnose.model import Gap, LogEvent, Logs, NodeLog
+from swimnomad.tools.diagnose.model import LogEvent, Logs, NodeLog
 from swimnomad.tools.diagnose.reading import writers
 from swimnomad.tools.diagnose.reading.clocks import clocks_disagree, complete_times, remove_skew
 from swimnomad.tools.diagnose.reading.lives import (
@@ -27,7 +27,6 @@ from swimnomad.tools.diagnose.reading.pools import separate_pools
 from swimnomad.tools.diagnose.reading.records import LogStream
 from swimnomad.tools.diagnose.reading.streams import Collector
 
-GAP_SECONDS: Final = 2.0
 _HOSTS_MAX: Final = 10
 _CUT: Final = re.compile(r"(?<!<nil)>$|…|\w\.\.\.\w")
 _WITH_OWN_ADDRESS: Final = frozenset(
@@ -193,15 +192,9 @@ def _events(group: Sequence[Life], name: str, index: int) -> list[LogEvent]:
 def _node_log(
     group: Sequence[Life], name: str, events: Sequence[LogEvent], members: writers.Members
 ) -> NodeLog:
-    records = [(record, life.stream.file) for life in group for record in life.records]
-    records.sort(key=lambda pair: pair[0].time)
-    timed = [pair for pair in records if pair[0].precision is not None] or records
-    times = [record.time for record, _ in timed]
-    gaps = [
-        Gap(earlier.time, later.time, file, later.line)
-        for (earlier, _), (later, file) in pairwise(timed)
-        if later.time - earlier.time >= GAP_SECONDS and earlier.run == later.run
-    ]
+    records = [record for life in group for record in life.records]
+    timed = [record for record in records if record.precision is not None] or records
+    times = sorted(record.time for record in timed)
     streams = {id(life.stream): life.stream for life in group}.values()
     named = bool(group[0].name)
     known = members.get(name, ()) if named else ()
@@ -223,8 +216,6 @@ def _node_log(
         first=times[0],
         last=times[-1],
         times=times,
-        gaps=gaps,
-        sampled=any(record.run for record, _ in records),
         starts=sorted(event.time for event in events if event.kind is MessageKind.STARTED),
         stops=stops[:1] + [later for earlier, later in pairwise(stops) if later - earlier > 5],
         debug=any(stream.debug for stream in streams),

@@ -22,7 +22,6 @@ class KeptLine(msgspec.Struct, gc=False):
     precision: Precision | None
     """None if the line has no timestamp."""
     line: int
-    run: int
     digest: int
     """A hash of the message, to recognise copies."""
     event: LogEvent | None = None

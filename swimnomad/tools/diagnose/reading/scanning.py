@@ -27,8 +27,8 @@ _HEAD_BYTES: Final = 8 << 10
 _CONTEXT_BYTES: Final = 2 << 10
 _CONTEXT_BUDGET: Final = 1 << 20
 
-Visitor = Callable[[str, int, int], None]
-"""Receives a line, its number and its run. No line was skipped within a run."""
+Visitor = Callable[[str, int], None]
+"""Receives a line and its number."""
 
 
 @cache
@@ -54,26 +54,23 @@ class Scanner:
         """Create a scanner for inputs of this size on disk, or 0 if it is unknown."""
         self._complete = COMPLETE_BYTES if total_bytes <= COMPLETE_BYTES else 0
         self._context = _CONTEXT_BUDGET
-        self._runs = 0
         self.cut = 0
         """The last line of the last file whose truncated part had gossip messages, or 0."""
 
     def scan(self, chunks: Iterator[bytes], visit: Visitor) -> int:
-        """Visit the lines of one file, and return how many it has. Run 0 is a complete read."""
-        number = run = self.cut = 0
+        """Visit the lines of one file, and return how many it has."""
+        number = self.cut = 0
         for chunk in chunks:
-            is_complete = len(chunk) <= self._complete and run == 0
+            is_complete = len(chunk) <= self._complete
             self._complete = self._complete - len(chunk) if is_complete else 0
             position = 0
             for start, end in [(0, len(chunk))] if is_complete else self._select(chunk, number):
-                if start > position:
-                    number += chunk.count(b"\n", position, start)
-                    run = self._runs = self._runs + 1
+                number += chunk.count(b"\n", position, start)
                 for line in chunk[start : end - 1].split(b"\n"):
                     number += 1
                     if len(line) > LINE_BYTES_MAX and GOSSIP.search(line, LINE_BYTES_MAX):
                         self.cut = number
-                    visit(decoded(line[:LINE_BYTES_MAX]), number, run)
+                    visit(decoded(line[:LINE_BYTES_MAX]), number)
                 position = end
         return number
 

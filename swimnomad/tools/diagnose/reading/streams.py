@@ -13,7 +13,7 @@ import msgspec
 from swimnomad.base.redaction import redact
 from swimnomad.errors import UsageError
 from swimnomad.scenario.files.config_entries import ConfigDocument, parse_document
-from swimnomad.scenario.files.configuration import BLOCKS
+from swimnomad.scenario.files.configuration import BLOCKS, FILES_MAX
 from swimnomad.scenario.logs.kinds import GOSSIP_KINDS
 from swimnomad.scenario.logs.lines import ParsedLine, parse_line, without_colours
 from swimnomad.scenario.logs.messages import LogMessage, MessageKind, unknown_message
@@ -43,6 +43,7 @@ _STREAMS_MAX: Final = 20_000
 _VOTES_MAX: Final = 50
 _TEXT_MAX: Final = 600
 _METADATA_FILES: Final = ("agent.json", "members.json", "cluster.json")
+_SETTING: Final = re.compile(rb"join|bootstrap|advertise|bind|node.id|cluster\.|replica|image:")
 _OWN_OUTPUT: Final = re.compile(rb'<!doctype html>|\{"findings":|Read [\d,]+ lines? and understood')
 """The start of an earlier diagnosis, which quotes log lines and may lie next to the logs."""
 
@@ -139,12 +140,14 @@ class Collector:
         if len(gossip) == 1:
             gossip[0].is_whole_file = True
         is_config = name.lower().endswith((".yaml", ".yml", ".hcl"))
-        if is_config or not any(s.records or s.said.rows for s in self._open.values()):
+        is_output = any(one.records or one.said.rows for one in self._open.values())
+        if is_config or (not is_output and _SETTING.search(start[0])):
             self._read_config(name, b"".join(start), is_config=is_config)
 
     def _read_config(self, name: str, data: bytes, *, is_config: bool) -> None:
-        if len(data) > CHUNK_BYTES:
-            self.problems += [f"{name}: larger than {CHUNK_BYTES >> 10} KiB"] * is_config
+        if len(data) > CHUNK_BYTES or len(self.documents) >= FILES_MAX:
+            limit = f"{FILES_MAX:,} files of {CHUNK_BYTES >> 10} KiB"
+            self.problems += [f"{name}: configuration is limited to {limit}"] * is_config
             return
         text = decoded(data).removeprefix("\ufeff").replace("\r\n", "\n")
         try:
@@ -167,7 +170,7 @@ class Collector:
             listed[name or member.name] = member.addr
         return True
 
-    def _visit(self, raw: str, number: int, run: int) -> None:
+    def _visit(self, raw: str, number: int) -> None:
         # Text copied from a web page may have no-break spaces.
         raw = redact(without_colours(raw).replace("\xa0", " ").strip())
         if not raw:
@@ -182,7 +185,7 @@ class Collector:
         if line.utc_offset is not None:
             stream.utc_offset = line.utc_offset
         time, precision = (line.time.seconds, line.time.precision) if line.time else (0.0, None)
-        record = KeptLine(time, precision, number, run, hash((line.module, line.text)))
+        record = KeptLine(time, precision, number, hash((line.module, line.text)))
         message = line.message()
         if message is None or message.kind not in GOSSIP_KINDS:
             stream.said.read(raw[:_TEXT_MAX], self._file, number)
@@ -214,7 +217,6 @@ class Collector:
                 return
             self._plain += 1
             if self._plain > _PLAIN_MAX and stream.records and not stream.records[-1].event:
-                record.run = -number  # It replaces its predecessor, so it starts no gap.
                 stream.records.pop()
         stream.records.append(record)
         if self._events > EVENTS_MAX:

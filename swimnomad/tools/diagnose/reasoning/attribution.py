@@ -6,7 +6,6 @@ node that accuses five healthy peers is blamed instead of them.
 
 from __future__ import annotations
 
-import heapq
 import math
 from bisect import bisect_left
 from collections import Counter, defaultdict
@@ -45,19 +44,13 @@ ALTERNATIVE_LEVELS = 2
 """Levels of fit by which an alternative may trail an uncertain cause and still be worth a check."""
 FULL_FAILURE = 2
 """Weight of a probe that failed altogether; light loss often fails only the UDP part."""
-CONFIRMATIONS = 2
-"""The peers that a confirmed failure stands for: memberlist waits for two by default."""
-TIMEOUT_WEIGHT, TIMEOUT_SCORE_MAX = 0.001, 0.099
-"""The score per peer, and in all, of a burst without warnings. Any warning outweighs it."""
 TARGET_BONUS, REBUTTAL_BONUS = 0.5, 0.4
 """Tie-breakers below one peer: between two nodes, the accused is at fault more often."""
-TIMEOUTS_MIN, TIMEOUTS_FRACTION = 5, 0.8
-"""The lost direct pings that one node must account for; a healthy cluster loses a few."""
 
 
 def explain_nodes(case: PoolCase, rules: Sequence[Rule]) -> Iterator[Explanation]:
     """Yield an explanation for each node and cause, leaving only scattered symptoms unexplained."""
-    congested = _set_congestion_aside(case)
+    _set_congestion_aside(case)
     for node, found in _attribute(case).items():
         parts = [part for burst in found for part in _split_off_end(Trouble(case, node, burst))]
         for trouble in _merged(case, node, sorted(parts, key=lambda one: one[0].time), rules):
@@ -66,27 +59,22 @@ def explain_nodes(case: PoolCase, rules: Sequence[Rule]) -> Iterator[Explanation
             else:
                 for symptom in trouble.symptoms:
                     symptom.is_explained = False
-    for symptom in congested if not case.found else ():
-        symptom.is_explained = False
 
 
-def _set_congestion_aside(case: PoolCase) -> list[Symptom]:
-    """Explain and return the false suspicions that an unreachable node causes in dskit.
+def _set_congestion_aside(case: PoolCase) -> None:
+    """Explain the false suspicions that an unreachable node causes in dskit.
 
     Packets for it occupy the few writers until they time out, which delays all other probes.
     """
     if case.product.packets != "tcp":
-        return []
+        return
     failures = having(case.unexplained(), Sign.FAILED)
     failed = set(targets(failures))
-    found = []
     for burst in bursts(failures, case.gap):
         nearby = case.unexplained(burst[0].time - case.gap, burst[-1].time + case.gap)
         if len(having(nearby, Sign.UNREACHABLE)) >= PLENTY:
             claims = having(nearby, Sign.SUSPECT, Sign.REFUTED)
-            found += [one for one in claims if failed.isdisjoint((one.accuser, one.target))]
-    case.explain(found)
-    return found
+            case.explain([one for one in claims if failed.isdisjoint((one.accuser, one.target))])
 
 
 def explain_trouble(trouble: Trouble, rules: Sequence[Rule]) -> Explanation | None:
@@ -99,7 +87,7 @@ def explain_trouble(trouble: Trouble, rules: Sequence[Rule]) -> Explanation | No
     if fit is Fit.POSSIBLE:  # Nothing speaks for any cause, so the lines are only listed.
         return None
     rival = _rival(trouble)
-    if len({one.event.log for one in trouble.symptoms}) == 1 and not _has_witnesses(trouble):
+    if len({one.event.log for one in trouble.symptoms}) == 1 and len(trouble.case.writers) <= 1:
         fit = min(fit, Fit.LIKELY)
     if rival:
         fit = min(fit, Fit.PLAUSIBLE)
@@ -116,11 +104,6 @@ def explain_trouble(trouble: Trouble, rules: Sequence[Rule]) -> Explanation | No
         fit = min(fit, Fit.PLAUSIBLE)
     events = [*(one.event for one in trouble.symptoms), *best.events]
     return Explanation(rule.cause, (node,), fit, best.summary, events, best.fault, alternatives)
-
-
-def _has_witnesses(trouble: Trouble) -> bool:
-    """Return whether the logs of other nodes rule out that the only writer is at fault."""
-    return len(trouble.case.writers) > 1 and any(one.is_confirmed for one in trouble.symptoms)
 
 
 def _rival(trouble: Trouble) -> str:
@@ -140,21 +123,15 @@ def _opinions(trouble: Trouble, rules: Sequence[Rule]) -> _Opinions:
 
 def _attribute(case: PoolCase) -> dict[str, list[list[Symptom]]]:
     """Return each node's bursts of symptoms, taking the most convincing burst first."""
-    heap: list[tuple[float, str, float, float]] = []
-
-    def offer(node: str, symptoms: list[Symptom]) -> None:
-        for burst in _node_bursts(case, node, symptoms):
-            heapq.heappush(heap, (-_score(case, node, burst), node, burst[0].time, burst[-1].time))
-
-    for node in case.nodes:
-        offer(node, case.own_symptoms(node))
+    ranked = sorted(
+        (-_score(node, burst), node, burst[0].time, burst[-1].time)
+        for node in case.nodes
+        for burst in _node_bursts(case, node, case.own_symptoms(node))
+    )
     found: dict[str, list[list[Symptom]]] = defaultdict(list)
-    while heap:
-        score, node, start, end = heapq.heappop(heap)
+    for _, node, start, end in ranked:
         burst = case.own_symptoms(node, start, end)
-        if burst and _score(case, node, burst) < -score:  # Another node took some in the meantime.
-            offer(node, burst)
-        elif burst and _stands_out(case, node, burst):
+        if burst and _stands_out(case, node, burst):
             case.explain_with_aftermath(burst, node)
             _explain_side_effects(case, burst)
             found[node].append(burst)
@@ -179,11 +156,9 @@ def _node_bursts(case: PoolCase, node: str, symptoms: list[Symptom]) -> list[lis
     return found
 
 
-def _score(case: PoolCase, node: str, burst: Sequence[Symptom]) -> float:
+def _score(node: str, burst: Sequence[Symptom]) -> float:
     """Return how strongly a burst points at `node`: roughly the number of peers involved."""
     warnings = having(burst, *WARNINGS)
-    if not warnings:
-        return min(TIMEOUT_WEIGHT * (len(accusers(burst)) + len(targets(burst))), TIMEOUT_SCORE_MAX)
     inbound = [one for one in warnings if one.target == node]
     outbound = [one for one in warnings if one.target != node]
     weights: Counter[tuple[str, str]] = Counter()
@@ -196,11 +171,6 @@ def _score(case: PoolCase, node: str, burst: Sequence[Symptom]) -> float:
     score += TARGET_BONUS if inbound else 0.0
     # Merged logs do not say who wrote a line, but each line has a writer.
     score += sum(not one.accuser for one in having(inbound, *PROBE_FAILURES)) / FULL_FAILURE
-    if failures := having(inbound, Sign.FAILED):
-        score += CONFIRMATIONS * any(one.is_confirmed for one in failures)
-        # A healthy node would have refuted, or at least not refused connections.
-        is_mute = node in case.writers and not outbound and not having(inbound, Sign.REFUTED)
-        score += is_mute or any(one.target == node for one in having(burst, Sign.REFUSED))
     # A peer that refutes can receive, and only a lasting fault renews a suspicion so often.
     if rebuttals := having(outbound, Sign.REFUTED):
         score += 1.0 if len(rebuttals) >= SEVERAL else REBUTTAL_BONUS
@@ -217,11 +187,9 @@ def _stands_out(case: PoolCase, node: str, burst: Sequence[Symptom]) -> bool:
         one for one in having(nearby, *PROBE_FAILURES) if node not in (one.accuser, one.target)
     ]
     # Counting nodes instead of lines keeps a second faulty node from hiding this one.
-    pairs = {(one.accuser, one.target) for one in others}
-    spread = min(len(accusers(others)) or len(pairs), len(targets(others)))
+    spread = len(targets(others))
     background = 2 * spread / max(len(case.members), 2)  # A failure has two ends.
-    is_confirmed = any(one.is_confirmed for one in having(burst, Sign.SUSPECT))
-    return is_confirmed or count >= SEVERAL * (1 + background)
+    return count >= SEVERAL * (1 + background)
 
 
 def _explain_side_effects(case: PoolCase, burst: Sequence[Symptom]) -> None:
@@ -229,12 +197,7 @@ def _explain_side_effects(case: PoolCase, burst: Sequence[Symptom]) -> None:
     nearby = case.unexplained(burst[0].time - case.gap, burst[-1].time + case.gap)
     failures = len(having(burst, *PROBE_FAILURES))
     # In merged logs, the blamed node probably wrote the accusations that no peer confirms.
-    is_anonymous = len(case.logs.logs) == 1 and not case.logs.logs[0].named
-    unknown = [
-        one
-        for one in nearby
-        if case.log_of(one.event).mixed or (is_anonymous and one.sign is Sign.TCP_ONLY)
-    ]
+    unknown = [one for one in nearby if case.log_of(one.event).mixed]
     counts = Counter(one.target for one in having(unknown, *PROBE_FAILURES))
     rare = [one for one in unknown if counts[one.target] <= max(MOST * failures, 1)]
     case.explain([one for one in rare if not (one.sign is Sign.FAILED and one.is_confirmed)])
@@ -280,7 +243,7 @@ def _merged(
         if index == len(clear) or clear[index][2][0].time > burst[-1].time + reach:
             by_cause[best(burst)[0]] += burst
         # A stray warning must not weaken a clear finding next to it.
-        elif len(burst) > STRAY_MAX or clear[index][1] is not Fit.CERTAIN:
+        elif len(burst) > STRAY_MAX:
             by_cause[clear[index][0]] += burst
     for symptoms in by_cause.values():
         yield Trouble(case, node, sorted(symptoms, key=lambda one: one.time))
@@ -292,15 +255,12 @@ def explain_faint(case: PoolCase, rules: Sequence[Rule]) -> Iterator[Explanation
         return
     candidates = [(node, own) for node in case.nodes if (own := case.own_symptoms(node))]
     # A healthy cluster loses a ping or a connection now and then.
-    timeouts = len(having(case.unexplained(), Sign.PING_TIMEOUT))
     candidates = [
         (node, own)
         for node, own in candidates
-        if having(own, *WARNINGS)
-        or len(having(own, Sign.REFUSED, Sign.UNREACHABLE)) >= SEVERAL
-        or len(having(own, Sign.PING_TIMEOUT)) >= max(TIMEOUTS_MIN, TIMEOUTS_FRACTION * timeouts)
+        if having(own, *WARNINGS) or len(having(own, Sign.REFUSED, Sign.UNREACHABLE)) >= SEVERAL
     ]
-    candidates.sort(key=lambda pair: (-_score(case, *pair), pair[0] in case.writers))
+    candidates.sort(key=lambda pair: (-_score(*pair), pair[0] in case.writers))
     for node, own in candidates:
         if explanation := explain_trouble(Trouble(case, node, own), rules):
             yield replace(explanation, fit=min(explanation.fit, Fit.PLAUSIBLE))

@@ -69,14 +69,13 @@ def probe_interval(events: Sequence[LogEvent], logs: Sequence[NodeLog], default:
     return min(default, INTERVALS[-1]) if is_refuted else default
 
 
-def is_regular(times: Sequence[float], resolution: float) -> bool:
+def is_regular(times: Sequence[float]) -> bool:
     """Return whether times follow a fixed beat, as failures do if every probe fails."""
     gaps = [later - earlier for earlier, later in pairwise(times)]
     if len(gaps) < REGULAR_GAPS_MIN:
         return False
     beat = median(gaps)
-    tolerance = BEAT_TOLERANCE * beat + (resolution if beat > 2 * resolution else 0.0)
-    return sum(abs(gap - beat) <= tolerance for gap in gaps) >= ON_BEAT_MIN * len(gaps)
+    return sum(abs(gap - beat) <= BEAT_TOLERANCE * beat for gap in gaps) >= ON_BEAT_MIN * len(gaps)
 
 
 def failure_rate_from_gaps(failures: Sequence[tuple[str, float]]) -> float | None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 import re
 from bisect import bisect_left, bisect_right
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from functools import cached_property
 from itertools import pairwise
@@ -26,6 +26,7 @@ from swimnomad.tools.diagnose.reasoning.symptoms import (
     WARNINGS,
     Sign,
     Symptom,
+    having,
     symptoms_of,
 )
 
@@ -90,7 +91,6 @@ class PoolCase:
         self.symptoms = symptoms_of(self.events, logs.logs, self.directory, self.gap)
         self._by_kind = grouped(self.events, attrgetter("kind"))
         self._about = grouped(self.events, attrgetter("kind", "subject"))
-        self._joins_by_log = grouped(self._by_kind[MessageKind.JOINED], attrgetter("log"))
         stating = (one for one in self.events if one.error or (one.entry and one.entry.cause))
         self._by_cause = grouped(stating, attrgetter("cause"))
         self._touching: dict[str, list[Symptom]] = defaultdict(list)
@@ -115,7 +115,8 @@ class PoolCase:
     @cached_property
     def knows_members(self) -> bool:
         """Whether some log includes a start, after which it lists every member."""
-        return any(log.starts and len(self.joins_in(n)) > 1 for n, log in enumerate(self.logs.logs))
+        joins = Counter(event.log for event in self.of_kind(MessageKind.JOINED))
+        return any(log.starts and joins[n] > 1 for n, log in enumerate(self.logs.logs))
 
     @cached_property
     def servers(self) -> set[str]:
@@ -288,10 +289,6 @@ class PoolCase:
             if join.writer != node and self.uptime(join) > self.slack:
                 yield join
 
-    def joins_in(self, log: int) -> Sequence[LogEvent]:
-        """Return the joins in one log."""
-        return self._joins_by_log.get(log, ())
-
     def observers(self, time: float) -> list[str]:
         """Return the nodes whose logs could show a symptom at this time.
 
@@ -326,8 +323,8 @@ class PoolCase:
         own = self.explain_node(node, start, end)
         declared = [
             one
-            for one in self.unexplained(start, end)
-            if one.sign is Sign.FAILED and one.event.writer == node and not one.is_confirmed
+            for one in having(self.unexplained(start, end), Sign.FAILED)
+            if one.event.writer == node
         ]
         self.explain(declared)
         return own + declared
@@ -353,9 +350,8 @@ class PoolCase:
                 end = max(end, join.time)
         for one in self.unexplained(start, end + self.linger):
             is_own_view = one.target in accused and (not node or one.event.writer == node)
-            is_recent = one.time <= symptoms[-1].time + self.gap or one.time >= end - self.gap
-            is_stale = is_own_view and not one.is_confirmed and one.sign not in PROBE_FAILURES
-            if is_stale or (is_recent and one.sign in HEARSAY and self._is_rumour(one)):
+            is_stale = is_own_view and one.sign not in PROBE_FAILURES
+            if is_stale or (one.sign in HEARSAY and self._is_rumour(one)):
                 one.is_explained = True
 
     def _is_rumour(self, claim: Symptom) -> bool:

@@ -9,7 +9,7 @@ from operator import attrgetter
 from swimnomad.scenario.logs.messages import MessageKind, host_of
 from swimnomad.tools.diagnose.model import LogEvent
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
-from swimnomad.tools.diagnose.reasoning.symptoms import Sign
+from swimnomad.tools.diagnose.reasoning.symptoms import Sign, having
 
 _CONFLICTS = (MessageKind.ADDRESS_CONFLICT, MessageKind.NAME_CONFLICT)
 
@@ -27,11 +27,8 @@ def conflicts_by_name(case: PoolCase) -> dict[str, list[LogEvent]]:
     return found
 
 
-def claimed_addresses(case: PoolCase, node: str, events: Sequence[LogEvent]) -> tuple[str, str]:
+def claimed_addresses(case: PoolCase, events: Sequence[LogEvent]) -> tuple[str, str]:
     """Return the address that the cluster knew, and the one that it rejected."""
-    for event in events:
-        if event.writer != node and event.address:
-            return event.address, event.other_address
     event = events[0]
     is_newcomer = any(abs(event.time - start) <= case.gap for start in case.log_of(event).starts)
     if is_newcomer and event.address:
@@ -45,7 +42,7 @@ def vacated_host(case: PoolCase, node: str, events: Sequence[LogEvent]) -> str:
     history = sorted(
         (one for kind in changes for one in case.about(node, kind)), key=attrgetter("time")
     )
-    claimed = {host_of(address) for address in claimed_addresses(case, node, events)}
+    claimed = {host_of(address) for address in claimed_addresses(case, events)}
     latest: dict[int, MessageKind] = {}
     vacated = ""
     for event in history:
@@ -66,12 +63,7 @@ def is_old_address_dead(case: PoolCase, node: str, events: Sequence[LogEvent]) -
         return True
     nearby = case.symptoms_between(first.time - case.reach, first.time + case.linger, node)
     # A peer may learn the second address first, and suspect it once it has lost the vote.
-    known, _ = claimed_addresses(case, node, events)
-    failures = [one for one in nearby if one.target == node and one.sign is Sign.FAILED]
-    if any(one.event.address and one.event.address in known for one in failures):
-        return True
-    is_suspected = any(one.target == node and one.sign is Sign.SUSPECT for one in nearby)
-    is_refuted = any(one.target == node and one.sign is Sign.REFUTED for one in nearby)
-    return any(event.detail in ("suspect", "dead") for event in events) or (
-        is_suspected and not is_refuted
+    known, _ = claimed_addresses(case, events)
+    return any(
+        one.event.address and one.event.address in known for one in having(nearby, Sign.FAILED)
     )

@@ -70,18 +70,15 @@ def _in_working_pool(case: PoolCase) -> set[str]:
 
 def _oddness(
     case: PoolCase, node: str, peers: dict[str, list[LogEvent]], in_pool: set[str]
-) -> tuple[int, bool, bool, bool, int]:
+) -> tuple[int, bool, bool, int]:
     """Return a sort key that is highest for the node most likely to be misconfigured."""
     if not peers:
-        return -1, False, False, False, 0
+        return -1, False, False, 0
     # A seed node rejects every misconfigured newcomer, and is not at fault for that.
     members = [peer for peer in peers if peer in case.members]
     is_seed = node in in_pool and all(one in case.writers and one not in in_pool for one in members)
     first = min(events[0].time for events in peers.values())
     starts = [start for log in case.writers.get(node, ()) for start in log.starts]
     is_new = any(abs(first - start) <= case.gap for start in starts)
-    is_joining = any(
-        one.writer == node and "join" in one.text.lower() for some in peers.values() for one in some
-    )
     lines = sum(map(len, peers.values()))
-    return (0 if is_seed else len(peers)), is_joining, is_new, node not in case.writers, lines
+    return (0 if is_seed else len(peers)), is_new, node not in case.writers, lines

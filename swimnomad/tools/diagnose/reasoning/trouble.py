@@ -239,7 +239,7 @@ class Trouble:
         if ends and not self.is_gone:
             rebuttals = [one for one in rebuttals if one.time < ends[-1]]
         rebuttals = [one for one in rebuttals if not _is_near(ends, one.time, slack)]
-        first = self._first_accusations
+        first = {one.target: one.time for one in reversed(self.outbound(Sign.SUSPECT))}
         if not first:
             return rebuttals
         # The node's clock may be off, so the start of the outage is a second reference.
@@ -249,21 +249,6 @@ class Trouble:
             for one in rebuttals
             if one.time <= early or abs(one.time - first.get(one.target, -math.inf)) <= slack
         ]
-
-    @cached_property
-    def unheard_accusations(self) -> list[str]:
-        """The peers that would have logged a refutation, had the node's suspicion reached them."""
-        heard = {one.target for one in self.heard_accusations}
-        end = (self.outages[-1].end if self.outages else None) or math.inf
-        return [
-            peer
-            for peer, time in self._first_accusations.items()
-            if peer in self.case.writers and peer not in heard and time < end - self.case.slack
-        ]
-
-    @cached_property
-    def _first_accusations(self) -> dict[str, float]:
-        return {one.target: one.time for one in reversed(self.outbound(Sign.SUSPECT))}
 
     @cached_property
     def was_fetched(self) -> bool:
@@ -295,27 +280,22 @@ class Trouble:
         Successful probes are not logged, so their number is estimated. None if it cannot be.
         """
         case = self.case
-        own = self.outbound(*PROBE_FAILURES)
-        if self.log is not None and is_regular([one.time for one in own], self.log.resolution):
+        own, inbound = self.outbound(*PROBE_FAILURES), self.inbound(*PROBE_FAILURES)
+        if self.log is not None and is_regular([one.time for one in own]):
             return 1.0
         # Each node sends one probe per interval, and is the target of one on average.
         peers = len(case.observers(self.start)) - (self.log is not None)
         share = min(peers / max(len(case.members) - 1, 1), 1.0)
         if case.knows_members and case.writers:
-            rate = self._rate(self.both(*PROBE_FAILURES), share + (self.log is not None))
             # A node whose own probes fail for another reason slows down, but its peers do not.
-            inbound = self.inbound(*PROBE_FAILURES)
-            is_slowed = self.log is not None and len(inbound) >= max(PLENTY, (1 + MOST) * len(own))
-            return self._rate(inbound, share) if is_slowed else rate
+            if len(inbound) >= max(PLENTY, (1 + MOST) * len(own)):
+                return self._rate(inbound, share)
+            return self._rate(self.both(*PROBE_FAILURES), share + (self.log is not None))
         if self.log is not None and len(own) >= SEVERAL:
             return self._rate(own, 1.0)
         # There may be more members than the logs name, so counting gives only a lower bound.
-        inbound = self.inbound(*PROBE_FAILURES)
         known = [(one.accuser, one.time) for one in inbound if one.accuser]
-        counted = self._rate(inbound, share if peers >= SEVERAL else 1.0)
-        # With one or two logs, or merged ones, only a high count means something.
-        if peers < SEVERAL and counted is not None and counted < BLOCKED_RATE:
-            counted = None
+        counted = self._rate(inbound, share) if peers >= SEVERAL else None
         rates = (failure_rate_from_gaps(known), counted)
         return max((rate for rate in rates if rate is not None), default=None)
 

@@ -14,14 +14,10 @@ from swimnomad.tools.diagnose.reasoning.case import PoolCase
 from swimnomad.tools.diagnose.reasoning.conflicts import (
     claimed_addresses,
     conflicts_by_name,
-    is_old_address_dead,
     vacated_host,
 )
 from swimnomad.tools.diagnose.reasoning.explanation import Explanation, Fit
 from swimnomad.tools.diagnose.reasoning.rule import Rule, SearchStage
-
-RETURN_GAPS = 40
-"""A node that returns later than this many gaps after its failure was down for another reason."""
 
 
 def search(case: PoolCase) -> Iterator[Explanation]:
@@ -29,14 +25,12 @@ def search(case: PoolCase) -> Iterator[Explanation]:
     conflicts = conflicts_by_name(case)
     for node in sorted({*conflicts, *case.members}):
         rejections = conflicts.get(node, [])
-        if rejections and not is_old_address_dead(case, node, rejections):
-            continue
         moves = _moves(case, node)
         if not rejections and not moves:
             continue
         events = sorted([*rejections, *(join for _, join in moves)], key=lambda one: one.time)
         if rejections:
-            old, new = claimed_addresses(case, node, rejections)
+            old, new = claimed_addresses(case, rejections)
         else:
             old, new = moves[0][0].address, moves[0][1].address
         start = min([events[0].time, *(failure.time for failure, _ in moves)])
@@ -68,10 +62,9 @@ def _moves(case: PoolCase, node: str) -> list[tuple[LogEvent, LogEvent]]:
     found = []
     for symptom in case.unexplained(node=node):
         failure = symptom.event
-        if failure.kind is MessageKind.FAILED and (join := case.next_join(node, failure.time)):
-            has_moved = join.address and failure.address not in ("", join.address)
-            if has_moved and join.time - failure.time <= RETURN_GAPS * case.gap:
-                found.append((failure, join))
+        join = case.next_join(node, failure.time) if failure.kind is MessageKind.FAILED else None
+        if join and join.address and failure.address not in ("", join.address):
+            found.append((failure, join))
     return found
 
 

@@ -75,7 +75,7 @@ def judge(trouble: Trouble) -> Assessment | None:
         )
         fit = Fit.CERTAIN if is_immediate or kind == "unspecified" else Fit.LIKELY
         return Assessment(fit, summary, fault, joins)
-    if not is_immediate or not trouble.inbound(Sign.SUSPECT, Sign.FAILED, Sign.REFUTED):
+    if not is_immediate:
         return None
     summary = f"{trouble.name} advertises {host}, and has failed its probes since it joined"
     networks = set(map(network_of, others))

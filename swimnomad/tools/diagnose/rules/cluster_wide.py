@@ -21,10 +21,8 @@ from swimnomad.tools.diagnose.reasoning.symptoms import (
     COINCIDENCES,
     DOMINANT,
     MOST,
-    PLENTY,
     PROBE_FAILURES,
     SEVERAL,
-    SOME,
     STRAY,
     Sign,
     Symptom,
@@ -40,12 +38,8 @@ SCATTERED_GAPS = 8
 """Occasional failures within this many gaps of each other count as one period of loss."""
 NODES_PER_HUB, HUBS_MAX = 6, 4
 """How many nodes with faults of their own are allowed for; more are unlikely at one time."""
-BACKGROUND_MAX = 0.3
-"""Failures elsewhere, as a fraction of the worst node's, that are only background loss."""
-BLOCKED_RATE, SUSPICIONS_MAX = 0.85, 0.1
-"""With UDP blocked everywhere, nearly every probe fails, and nearly every TCP ping succeeds."""
-OUTAGE_RATE = 0.1
-"""A node whose probes all fail slows down to one in eight intervals."""
+BLOCKED_RATE = 0.85
+"""With UDP blocked everywhere, nearly every probe fails."""
 INDIRECT_PINGS, INDIRECT_PACKETS = 3, 4
 """memberlist's `IndirectChecks`, and the packets that each takes. The direct ping takes two."""
 
@@ -73,16 +67,11 @@ def search(case: PoolCase) -> Iterator[Explanation]:
 def search_leftovers(case: PoolCase) -> Iterator[Explanation]:
     """Yield one explanation for occasional failures between unrelated nodes."""
     leftovers = having(_of_live_nodes(case), *PROBE_FAILURES, Sign.REFUTED)
-    if case.product.packets == "tcp":
-        lost = having(_of_live_nodes(case), Sign.UNREACHABLE)
-        is_spread = min(len(accusers(lost)), len(targets(lost))) >= SEVERAL and not case.found
-        leftovers = sorted([*leftovers, *(lost if is_spread else ())], key=lambda one: one.time)
     pairs = {(one.accuser, one.target) for one in leftovers}
     has_hub = any(all(node in pair for pair in pairs) for node in _involvement(leftovers))
     if len(targets(leftovers)) >= SEVERAL and len(accusers(leftovers)) != 1 and not has_hub:
         explanation = _explanation(case, bursts(leftovers, SCATTERED_GAPS * case.gap))
-        is_many = len(leftovers) >= max(PLENTY, MOST * len(case.members))
-        yield replace(explanation, fit=Fit.LIKELY if is_many else Fit.PLAUSIBLE)
+        yield replace(explanation, fit=Fit.PLAUSIBLE)
 
 
 def _of_live_nodes(case: PoolCase) -> list[Symptom]:
@@ -116,15 +105,8 @@ def _is_widespread(case: PoolCase, part: list[Symptom], nearby: list[Symptom]) -
         return is_even and len(counts) >= SEVERAL and len(nearby) >= DOMINANT * len(counts)
     if len(having(nearby, Sign.SUSPECT)) > MOST * len(nearby):
         part, nearby = having(part, Sign.SUSPECT), having(nearby, Sign.SUSPECT)
-    # Next to a faulty node, occasional failures elsewhere are background loss.
-    if len(part) < BACKGROUND_MAX * max(_involvement(nearby).values()):
-        return False
     refutations = having(case.unexplained(start, end + case.gap), Sign.REFUTED)
     running = {*accusers(nearby), *accusers(refutations), *targets(refutations)}
-    if (
-        sum(not log.named for log in case.logs.logs) >= SEVERAL
-    ):  # Any target may be one of the writers.
-        running.update(targets(nearby))
     # Nodes that only others accuse may simply be down, also if they went down one after another.
     running -= case.stopped(nearby)
     mutual = [one for one in part if one.target in running or one.sign is Sign.TCP_ONLY]
@@ -135,8 +117,6 @@ def _is_widespread(case: PoolCase, part: list[Symptom], nearby: list[Symptom]) -
     if observers == 2:
         is_mutual = set(accused) <= set(targets(nearby))
         return len(accused) == 2 and min(accused.values()) > (1 if is_mutual else COINCIDENCES)
-    if mutual and len(accused) == observers >= SEVERAL and min(accused.values()) > 1:
-        return True
     return len(accusers(mutual)) >= needed and len(targets(mutual)) >= max(2, MOST * needed)
 
 
@@ -154,13 +134,13 @@ def _explanation(case: PoolCase, windows: Sequence[list[Symptom]]) -> Explanatio
     happened = f"{plural(len(failures), what)} among {nodes} failed"
     happened += lasting(case, failures[-1].time - failures[0].time + case.interval)
     events = [one.event for one in symptoms]
-    fit = Fit.CERTAIN if len(accusers(failures)) >= SEVERAL and len(failures) > SOME else Fit.LIKELY
+    fit = Fit.CERTAIN if len(accusers(failures)) >= SEVERAL else Fit.LIKELY
     beat = [one.time for one in failures if one.accuser == failures[0].accuser]
-    is_total = rate > BLOCKED_RATE and is_regular(beat, case.log_of(failures[0].event).resolution)
-    if is_total and len(suspicions) < SUSPICIONS_MAX * len(failures):
+    is_total = rate > BLOCKED_RATE and is_regular(beat)
+    if is_total and len(suspicions) < STRAY * len(failures):
         summary = f"{happened} over UDP but succeeded over TCP, so UDP is blocked everywhere"
         return Explanation("udp-blocked", (), fit, summary, events, InferredFault(intervals))
-    is_outage = len(suspicions) >= MOST * len(failures) and rate > OUTAGE_RATE
+    is_outage = len(suspicions) >= MOST * len(failures)
     # Nothing is refuted while the network is down.
     during = [
         one for one in having(symptoms, Sign.REFUTED) if one.time < failures[-1].time - case.gap

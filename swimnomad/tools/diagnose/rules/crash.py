@@ -7,7 +7,6 @@ start without a shutdown, a log that ends, or a host that refuses connections.
 
 from __future__ import annotations
 
-import math
 from collections.abc import Iterator
 
 from swimnomad.scenario.logs.messages import MessageKind
@@ -16,7 +15,7 @@ from swimnomad.tools.diagnose.findings import InferredFault
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
 from swimnomad.tools.diagnose.reasoning.explanation import Assessment, Explanation, Fit
 from swimnomad.tools.diagnose.reasoning.rule import Rule, SearchStage
-from swimnomad.tools.diagnose.reasoning.symptoms import SEVERAL, Sign
+from swimnomad.tools.diagnose.reasoning.symptoms import SEVERAL, Sign, having
 from swimnomad.tools.diagnose.reasoning.trouble import Trouble
 from swimnomad.tools.diagnose.reasoning.wording import lasting
 
@@ -57,24 +56,19 @@ def judge(trouble: Trouble) -> Assessment | None:
         # A node that hung or was cut off may have been restarted to fix that.
         fit = Fit.PLAUSIBLE if trouble.is_hung or len(accusations) > 1 else Fit.CERTAIN
         return Assessment(fit, _restarted(name, len(trouble.restarts)), fault)
-    is_reached = len(trouble.both(Sign.TCP_ONLY)) > SEVERAL
-    if len(accusations) > 1 or trouble.heard_accusations or is_reached:
-        return None
-    if trouble.inbound(Sign.REFUTED) and not trouble.is_gone:
+    if len(trouble.both(Sign.TCP_ONLY)) > SEVERAL or len(accusations) > 1:
         return None
     # Another incident may have taken the refutation that shows that the node is running.
-    if trouble.is_gone and any(
-        one.sign is Sign.REFUTED and one.target == trouble.node
-        for one in case.symptoms_between(trouble.end - case.interval, math.inf, trouble.node)
-    ):
+    later = case.symptoms_between(
+        trouble.end - case.interval, trouble.end + case.reach, trouble.node
+    )
+    if trouble.inbound(Sign.REFUTED) or having(later, Sign.REFUTED):
         return None
     if not trouble.outages:
         if not trouble.inbound(Sign.REFUSED):
             return None
         fault = InferredFault(intervals=((trouble.start, None),))
         return Assessment(Fit.PLAUSIBLE, f"{name} refuses connections, so it may be down", fault)
-    if trouble.is_hung:
-        return Assessment(Fit.POSSIBLE, f"{name} stopped responding", fault)
     start, end = trouble.outages[0]
     happened = f"{name} stopped responding" + (
         " and was not back when the logs end"
@@ -88,13 +82,11 @@ def judge(trouble: Trouble) -> Assessment | None:
     if kills := [one for one in kills if abs(one.time - trouble.start) <= case.gap]:
         return Assessment(Fit.CERTAIN, f"{happened}; its host ran out of memory", fault, kills)
     if log and log.last <= trouble.outages[-1].start + case.slack and trouble.is_gone:
-        is_shown = case.product.serf or trouble.is_refused or not trouble.has_accused
         # A healthy node's log may be quiet too, so one peer's word is not enough.
         witnesses = {one.event.log for one in trouble.inbound(Sign.SUSPECT, Sign.FAILED)}
-        fit = Fit.CERTAIN if len(witnesses) > 1 or trouble.is_refused else Fit.LIKELY
-        return Assessment(
-            fit, f"{happened}; its own log ends then, so it crashed", fault, is_shown=is_shown
-        )
+        is_shown = len(witnesses) > 1 and (case.product.serf or not trouble.has_accused)
+        fit = Fit.CERTAIN if is_shown or trouble.is_refused else Fit.PLAUSIBLE
+        return Assessment(fit, f"{happened}; its own log ends then, so it crashed", fault)
     if trouble.is_refused and not trouble.outbound(Sign.REFUTED):
         summary = f"{happened}; its host refused connections, so the process was stopped or crashed"
         # If it never passed a probe, the refusals may come from a wrongly advertised address.
@@ -107,9 +99,7 @@ def judge(trouble: Trouble) -> Assessment | None:
     is_confirmed = any(one.is_confirmed for one in trouble.inbound(Sign.FAILED))
     if has_run or (log and not trouble.is_gone) or not is_confirmed:
         return Assessment(Fit.POSSIBLE, summary, fault)
-    # A paused process would have left TCP pings unanswered.
-    is_closed = case.has_tcp_pings and trouble.inbound(Sign.SUSPECT)
-    fit = Fit.LIKELY if trouble.is_gone or is_closed else Fit.PLAUSIBLE
+    fit = Fit.LIKELY if trouble.is_gone else Fit.PLAUSIBLE
     return Assessment(fit, summary, fault, is_shown=False)
 
 

@@ -22,8 +22,6 @@ from swimnomad.tools.diagnose.reasoning.wording import node_text, nodes_text
 
 SUFFIX_LENGTH = 8
 """Number of random hex digits that dskit appends to a node name."""
-JOIN_SECONDS = 2.0
-"""Seconds in which a joining node logs all the members in the list that it receives."""
 
 
 def search(case: PoolCase) -> Iterator[Explanation]:
@@ -40,8 +38,7 @@ def search(case: PoolCase) -> Iterator[Explanation]:
             events.append(event)
     # A damaged packet may hold any name, but another cluster keeps asking for the same few.
     pings = [one for one in events if one.kind is MessageKind.UNEXPECTED_PING]
-    is_varied = len({one.subject for one in pings}) > max(MOST * len(pings), 1)
-    if is_varied or any(has_id(one, "undecodable-packet") for one in case.events):
+    if len({one.subject for one in pings}) > max(MOST * len(pings), 1):
         events = [one for one in events if one.kind is not MessageKind.UNEXPECTED_PING]
     for node, peers, lines, is_corroborated in outsiders(case, events):
         first = {event.kind: event for event in reversed(lines)}
@@ -96,21 +93,12 @@ def _is_foreign(case: PoolCase, event: LogEvent) -> bool:
     ):
         return False
     sender = case.directory.name_at(event.address, event.time)
-    if any(one.time < event.time for one in case.about(event.subject, MessageKind.JOINED)[:1]):
-        return False
-    starts = [start for start in case.log_of(event).starts if start <= event.time]
-    if not starts:
-        return event.subject not in case.members and sender not in case.members
-    # The log lists every member since its start. A sender that joins later came with a merge.
-    own = [join for join in case.joins_in(event.log) if join.time >= starts[-1]]
-    joined = next((join.time for join in own if join.subject != event.writer), starts[-1])
-    if any(
-        join.subject == sender and join.time <= max(event.time, joined + JOIN_SECONDS)
-        for join in own
-    ):
+    # A member that joins later came with a merge.
+    joins = (case.about(name, MessageKind.JOINED) for name in (event.subject, sender))
+    if any(own and own[0].time < event.time for own in joins):
         return False
     # Without Serf, most products do not log joins.
-    return len(own) > 1 or not {event.subject, sender} & case.members
+    return case.knows_members or not {event.subject, sender} & case.members
 
 
 RULE = Rule(

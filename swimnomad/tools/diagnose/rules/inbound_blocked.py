@@ -10,7 +10,7 @@ from swimnomad.scenario.logs.messages import MessageKind
 from swimnomad.tools.diagnose.findings import InferredFault
 from swimnomad.tools.diagnose.reasoning.explanation import Assessment, Fit
 from swimnomad.tools.diagnose.reasoning.rule import Rule
-from swimnomad.tools.diagnose.reasoning.symptoms import MOST, SEVERAL, STRAY, Sign, targets
+from swimnomad.tools.diagnose.reasoning.symptoms import MOST, SEVERAL, Sign, targets
 from swimnomad.tools.diagnose.reasoning.trouble import Trouble
 from swimnomad.tools.diagnose.reasoning.wording import nodes_text
 
@@ -20,9 +20,7 @@ def judge(trouble: Trouble) -> Assessment | None:
     case, name = trouble.case, trouble.name
     accused = targets(trouble.outbound(Sign.SUSPECT))
     suspicions, heard = trouble.inbound(Sign.SUSPECT), trouble.heard_accusations
-    if trouble.is_hung or len(trouble.inbound(Sign.TCP_ONLY)) > 1 + STRAY * len(suspicions):
-        return None
-    if trouble.cannot_send:
+    if trouble.is_hung or trouble.cannot_send:
         return None
     fault = InferredFault(intervals=trouble.periods)
     reached = trouble.outbound(Sign.TCP_ONLY)
@@ -42,22 +40,15 @@ def judge(trouble: Trouble) -> Assessment | None:
         is_refuting = len(trouble.inbound(Sign.REFUTED)) > max(MOST * len(heard), 1)
         if is_refuting or trouble.is_reached_at_times:
             return Assessment(Fit.PLAUSIBLE, summary, fault)
-        # The suspicions of a node that was cut off are refuted too, but only once it is back.
-        is_early = heard[0].time - trouble.start <= case.gap / 2
-        is_clear = is_early and len(targets(heard)) > 1 and len(suspicions) > 1
-        is_clear &= not trouble.is_newcomer  # It may advertise a wrong address instead.
+        is_clear = len(suspicions) > 1 and not trouble.is_newcomer  # Its address may be wrong.
         # Without its log, only being marked failed shows that it refuted nothing.
         is_clear &= trouble.log is not None or bool(trouble.inbound(Sign.FAILED))
-        return Assessment(
-            Fit.CERTAIN if is_clear else Fit.LIKELY,
-            summary,
-            fault,
-            is_shown=is_early and len(targets(heard)) > 1,
-        )
+        fit = Fit.CERTAIN if is_clear else Fit.LIKELY
+        return Assessment(fit, summary, fault, is_shown=len(targets(heard)) > 1)
     if len(accused) > 1:
         # A connection that was accepted shows that the node receives.
         receives = len(trouble.outbound(Sign.UNANSWERED)) >= MOST * len(accused)
-        if receives or (trouble.unheard_accusations and suspicions):
+        if receives or suspicions:
             return None
         summary = f"{name} got no acks from {nodes_text(case, accused)}, and no peer confirmed that"
         return Assessment(Fit.LIKELY, f"{summary}, so it probably receives nothing", fault)

@@ -21,7 +21,6 @@ from swimnomad.tools.diagnose.reasoning.conflicts import (
 from swimnomad.tools.diagnose.reasoning.events import has_id
 from swimnomad.tools.diagnose.reasoning.explanation import Explanation, Fit
 from swimnomad.tools.diagnose.reasoning.rule import Rule, SearchStage
-from swimnomad.tools.diagnose.reasoning.symptoms import SEVERAL
 from swimnomad.tools.diagnose.reasoning.wording import filled, node_text
 
 _NODE_ID = re.compile(r"conflicting node ID '([^']*)'")
@@ -33,17 +32,15 @@ def search(case: PoolCase) -> Iterator[Explanation]:
     for node, events in conflicts_by_name(case).items():
         if is_old_address_dead(case, node, events):
             continue
-        first, second = claimed_addresses(case, node, events)
+        first, second = claimed_addresses(case, events)
         start, end = events[0].time, events[-1].time
         symptoms = case.explain_node(node, start - case.slack, end + case.linger)
         summary = f"Two nodes claim the name {node}"
         summary += f", at {first or 'this address'} and {second}" if second else ""
-        # After a restart at a new address, it takes a few probes until the old one is suspected.
-        watchers = case.writers.keys() - {node}
-        is_watched = any(log.last > start + case.gap for log in case.logs.logs)
-        is_clear = (len(watchers) > 1 and is_watched) or len(watchers) >= SEVERAL
+        # After a restart at a new address, some peer would mark the old one failed.
+        is_clear = len(case.writers.keys() - {node}) > 1
         if is_clear:
-            summary += "; the first still answers probes, so both are running"
+            summary += "; no peer marked the first failed, so both are running"
         yield Explanation(
             "name-conflict",
             (node,),

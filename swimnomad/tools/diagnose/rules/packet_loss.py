@@ -36,8 +36,8 @@ from swimnomad.tools.diagnose.reasoning.wording import lasting, node_text, nodes
 
 TIMEOUTS_PER_FAILURE = 1.5
 """Lost direct pings per failed probe above which indirect pings clearly get through."""
-TCP_ONLY_MIN, SUSPICIONS_MIN = 0.25, 0.1
-"""Each kind of failed probe as a fraction of the other, from which both kinds count as present."""
+TCP_ONLY_MIN = 0.25
+"""Probes that succeed only over TCP, per suspicion, from which UDP loss shows."""
 RATE_ASSUMED, RATE_MAX = 0.1, 0.9
 """The rate of failed probes if it cannot be estimated, and the highest that is still loss."""
 PATHS = 4
@@ -59,11 +59,7 @@ def search_groups(case: PoolCase) -> Iterator[Explanation]:
         if not is_two_way or len(heard) < MOST * len(having(burst, Sign.SUSPECT)):
             continue
         window = case.unexplained(start - case.slack, end + case.gap)
-        own = [
-            one
-            for one in window
-            if one.sign is not Sign.FAILED or case.next_join(one.target, one.time)
-        ]
+        own = [one for one in window if one.sign is not Sign.FAILED]
         case.explain_with_aftermath(own)
         summary = (
             f"{plural(len(burst), 'probe')} between {nodes_text(case, split.small)} and the other"
@@ -120,34 +116,20 @@ def judge(trouble: Trouble) -> Assessment | None:
         f"{count} to or from {trouble.name} failed{lasting(case, trouble.end - trouble.start)}"
         " while other messages got through, so its link loses or delays packets"
     )
-    is_partial = rate is not None and rate < BLOCKED_RATE
     # At debug level, the direct pings that indirect ones made up for are logged too.
     is_recovered = len(timeouts) > TIMEOUTS_PER_FAILURE * failures + COINCIDENCES
     is_two_way = trouble.inbound(Sign.TCP_ONLY) or not trouble.inbound(Sign.SUSPECT)
-    is_mixed = len(suspicions) > 1 and len(suspicions) >= SUSPICIONS_MIN * len(tcp_only)
-    # Without TCP pings, loss shows as suspicions in both directions that are refuted at once.
-    is_refuted = len(trouble.inbound(Sign.REFUTED)) > 1 and len(trouble.outbound(Sign.REFUTED)) > 1
-    # If TCP is lossy too, only some TCP pings connect. A starved node's kernel accepts them all.
-    is_patchy = trouble.is_reached_at_times and not trouble.is_hung
+    is_mixed = len(suspicions) > 1
     fit = Fit.POSSIBLE
     if len(tcp_only) > 1 and len(tcp_only) >= TCP_ONLY_MIN * len(suspicions) and is_two_way:
-        is_clear = is_recovered or (
-            rate is not None and rate < (BLOCKED_RATE if is_mixed else MOST)
-        )
-        if is_clear and failures >= PLENTY and trouble.stands_out:
-            fit = Fit.CERTAIN
-        elif is_recovered or ((is_partial or is_mixed) and failures >= SOME):
-            fit = Fit.LIKELY
-        elif is_partial or rate is None:
-            fit = Fit.PLAUSIBLE
+        is_partial = rate is not None and rate < (BLOCKED_RATE if is_mixed else MOST)
+        fit = Fit.CERTAIN if (is_recovered or is_partial) and failures >= PLENTY else Fit.LIKELY
     elif (
         (is_recovered and not trouble.inbound(Sign.FAILED))
-        or (is_refuted and (is_partial or trouble.refutes_throughout))
-        or (is_patchy and trouble.heard_accusations)
+        or len(trouble.inbound(Sign.REFUTED)) > 1
+        or trouble.is_reached_at_times
     ):
         fit = Fit.LIKELY
-    elif tcp_only and 1 < failures < SEVERAL:
-        fit = Fit.PLAUSIBLE
     return Assessment(fit, summary, fault, is_shown=failures >= SOME and trouble.stands_out)
 
 

@@ -22,9 +22,7 @@ from swimnomad.tools.diagnose.reasoning.explanation import Assessment, Explanati
 from swimnomad.tools.diagnose.reasoning.rule import Rule, SearchStage
 from swimnomad.tools.diagnose.reasoning.sides import Split, split_of
 from swimnomad.tools.diagnose.reasoning.symptoms import (
-    COINCIDENCES,
     MOST,
-    STRAY,
     Sign,
     Symptom,
     accusers,
@@ -65,13 +63,9 @@ def _explain(case: PoolCase, probes: list[Symptom], down: set[str]) -> Explanati
     split = _split_by_connections(case, window, probes)
     is_congested = split is not None
     split = split or split_of([(one.accuser, one.target) for one in probes], failures)
-    if split is None or _is_hung(window, probes):
+    if split is None:
         return None
     complaining = set(accusers(probes))
-    # A node that is cut off accuses the other side. One that is silent has a fault of its own.
-    silent = (set(split.small) & case.writers.keys() & suspected) - complaining
-    if silent and complaining & set(split.small):
-        return _explain(case, [one for one in probes if one.target not in silent], down | silent)
     if complaining & set(split.small) and complaining & set(split.large):
         if not split.is_proven:
             return None
@@ -93,7 +87,9 @@ def _explain(case: PoolCase, probes: list[Symptom], down: set[str]) -> Explanati
     large = sorted({*large, *case.members} - set(small))
     side = set(small)
     window = [one for one in window if one.target not in down]
-    own = [one for one in window if is_congested or _crosses(one, side)]
+    own = [
+        one for one in window if is_congested or (one.event.writer in side) != (one.target in side)
+    ]
     if is_congested:
         healed = _last_failed_connection(case, own)
     # Each side continues to mark the other's nodes failed, one by one.
@@ -155,12 +151,6 @@ def _has_merged(case: PoolCase, side: set[str], healed: float) -> bool:
     return len(set(refuting) - side) > MOST * len(case.members - side)
 
 
-def _crosses(symptom: Symptom, side: set[str]) -> bool:
-    if symptom.sign is Sign.REFUTED or (symptom.sign is Sign.FAILED and not symptom.is_confirmed):
-        return True
-    return (symptom.event.writer in side) != (symptom.target in side)
-
-
 def _healed(case: PoolCase, window: Sequence[Symptom], suspected: set[str]) -> float | None:
     """Return when the suspected nodes first refuted or rejoined."""
     # A refutation within one side does not end a split in which probes still fail.
@@ -176,11 +166,6 @@ def _has_confirmations(case: PoolCase, start: float, end: float) -> bool:
     """Return whether peers confirmed a suspicion, which a total outage would prevent."""
     marks = case.of_kind(MessageKind.MARKED_FAILED)
     return any(one.confirmations for one in between(marks, start, end - case.slack))
-
-
-def _is_hung(window: Sequence[Symptom], probes: Sequence[Symptom]) -> bool:
-    """Return whether the targets' hosts were reachable, which rules out a partition."""
-    return len(having(window, Sign.UNANSWERED, Sign.REFUSED)) >= MOST * len(probes)
 
 
 def _failed_together(case: PoolCase, probes: Sequence[Symptom], window: Sequence[Symptom]) -> bool:
@@ -217,8 +202,6 @@ def judge(trouble: Trouble) -> Assessment | None:
     accused, suspicions = targets(trouble.outbound(Sign.SUSPECT)), trouble.inbound(Sign.SUSPECT)
     if trouble.is_hung or trouble.is_refused or trouble.refutes_throughout:
         return None
-    if len(trouble.both(Sign.TCP_ONLY)) > COINCIDENCES + STRAY * len(trouble.both(Sign.SUSPECT)):
-        return None
     sides = (trouble.node,), tuple(sorted(case.members - {trouble.node}))
     fault = InferredFault(tuple(trouble.outages) or trouble.periods, sides=sides)
     duration = lasting(case, trouble.end - trouble.start)
@@ -226,10 +209,9 @@ def judge(trouble: Trouble) -> Assessment | None:
         duration = f" about {times(len(lengths))}{lasting(case, median(lengths))} each"
     summary = f"{name} was cut off from the network{duration}"
     if trouble.heard_accusations and not trouble.cannot_send:
-        is_few = len(trouble.heard_accusations) == 1
-        return Assessment(Fit.PLAUSIBLE, summary, fault) if is_few else None
+        return None
     if accused and suspicions:
-        is_clear = len(suspicions) > 1 and len(trouble.unheard_accusations) > 1
+        is_clear = len(suspicions) > 1 and len(accused) > 1
         is_clear &= bool(trouble.inbound(Sign.FAILED))
         summary += "; it and its peers suspected each other, and neither heard the other"
         return Assessment(

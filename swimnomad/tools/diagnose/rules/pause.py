@@ -20,7 +20,6 @@ from swimnomad.tools.diagnose.reasoning.events import by_writer
 from swimnomad.tools.diagnose.reasoning.explanation import Assessment, Explanation, Fit
 from swimnomad.tools.diagnose.reasoning.rule import Rule, SearchStage
 from swimnomad.tools.diagnose.reasoning.symptoms import (
-    DOMINANT,
     PROBE_FAILURES,
     SEVERAL,
     Sign,
@@ -30,8 +29,8 @@ from swimnomad.tools.diagnose.reasoning.symptoms import (
 from swimnomad.tools.diagnose.reasoning.trouble import Trouble
 from swimnomad.tools.diagnose.reasoning.wording import lasting, node_text
 
-UNANSWERED_LIKELY, UNANSWERED_CLEAR = 0.6, 0.8
-"""Fractions of failed probes whose TCP ping connected. Under packet loss, about half do."""
+UNANSWERED_LIKELY = 0.6
+"""Fraction of failed probes whose TCP ping connected. Under packet loss, about half do."""
 _UNDECIDED = "these lines do not show whether it stalled or packets were lost"
 
 
@@ -69,13 +68,10 @@ def judge(trouble: Trouble) -> Assessment | None:
     # A probe that was under way when the pause began fails when it ends.
     is_quiet = len(trouble.outbound(*PROBE_FAILURES)) <= count
     tcp_only = trouble.both(Sign.TCP_ONLY)
-    if trouble.unanswered_rate >= UNANSWERED_LIKELY and len(tcp_only) <= len(unanswered):
+    if trouble.unanswered_rate >= UNANSWERED_LIKELY:
         is_clear = len(unanswered) > 1 + SEVERAL * len(tcp_only)
-        is_clear &= trouble.unanswered_rate >= UNANSWERED_CLEAR
         is_clear &= len(unanswered) >= SEVERAL or bool(trouble.inbound(Sign.FAILED))
-        fit = (
-            Fit.CERTAIN if is_clear and (is_quiet or len(unanswered) > SEVERAL + 1) else Fit.LIKELY
-        )
+        fit = Fit.CERTAIN if is_clear else Fit.LIKELY
         # One peer's timeouts may be lost packets, and a node that accuses it was running.
         is_mutual = trouble.outbound(Sign.REFUTED) and len(accusers(unanswered)) == 1
         is_witnessed = any(one.is_confirmed for one in trouble.symptoms) or trouble.log is not None
@@ -94,7 +90,7 @@ def judge(trouble: Trouble) -> Assessment | None:
         return Assessment(fit, f"{happened}; {reason}", fault)
     # Where packets travel over TCP, those to a paused process are accepted, and none fails.
     is_lossy = case.product.packets == "tcp" and len(trouble.both(Sign.UNREACHABLE)) > count
-    if trouble.restarts or is_lossy or len(tcp_only) > DOMINANT * count:
+    if trouble.restarts or is_lossy:
         return None
     is_unaware = bool(refutations) and not trouble.is_gone
     is_unaware &= not trouble.has_accused
@@ -105,8 +101,7 @@ def judge(trouble: Trouble) -> Assessment | None:
         summary = f"{happened}, but neither restarted nor noticed it, so it was paused"
         return Assessment(Fit.CERTAIN if is_long else Fit.LIKELY, summary, fault, is_shown=is_long)
     if case.has_tcp_pings and len(trouble.inbound(Sign.SUSPECT)) > 1 and not unanswered:
-        may_be_vm = is_quiet and not trouble.is_gone and (refutations or trouble.log is None)
-        return Assessment(Fit.POSSIBLE, f"{happened}, as if paused", fault) if may_be_vm else None
+        return None
     if not refutations:
         is_flapping = count > 1 and is_quiet and not trouble.is_gone
         fit = Fit.LIKELY if is_flapping and trouble.inbound(Sign.FAILED) else Fit.POSSIBLE

@@ -29,8 +29,6 @@ from swimnomad.tools.diagnose.reasoning.symptoms import (
 from swimnomad.tools.diagnose.reasoning.trouble import BLOCKED_RATE, Trouble
 from swimnomad.tools.diagnose.reasoning.wording import lasting, nodes_text
 
-LOSS_PROVEN = 20
-"""Number of failed probes from which a low rate rules a block out."""
 CLEAR_RATE = 0.85
 """The estimated rate of failed probes that leaves no doubt; the estimate is rarely exactly 1."""
 TIMEOUTS_PER_FAILURE = 1.3
@@ -101,22 +99,10 @@ def judge(trouble: Trouble) -> Assessment | None:
     in_debug = [one for one in tcp_only if trouble.case.log_of(one.event).debug]
     if len(trouble.both(Sign.PING_TIMEOUT)) > TIMEOUTS_PER_FAILURE * len(in_debug) + COINCIDENCES:
         return None
-    if rate is None:
-        return Assessment(
-            Fit.LIKELY if len(tcp_only) > 1 else Fit.POSSIBLE,
-            summary,
-            fault,
-            is_shown=len(tcp_only) >= PLENTY,
-        )
-    if rate < BLOCKED_RATE:
-        return Assessment(Fit.POSSIBLE, summary, fault) if len(tcp_only) < LOSS_PROVEN else None
-    is_clear = len(tcp_only) >= PLENTY and rate >= CLEAR_RATE and trouble.inbound(Sign.TCP_ONLY)
-    return Assessment(
-        Fit.CERTAIN if is_clear else Fit.LIKELY,
-        summary,
-        fault,
-        is_shown=len(tcp_only) >= PLENTY and rate >= CLEAR_RATE,
-    )
+    if len(tcp_only) == 1 or (rate is not None and rate < BLOCKED_RATE):
+        return None
+    is_shown = len(tcp_only) >= PLENTY and (rate is None or rate >= CLEAR_RATE)
+    return Assessment(Fit.CERTAIN if rate else Fit.LIKELY, summary, fault, is_shown=is_shown)
 
 
 RULE = Rule(

@@ -58,7 +58,7 @@ def main() -> None:
     simulated.add_argument("--jobs", type=int, default=jobs_default(), help="number of processes")
     levels = commands.add_parser("calibration", help="how often each confidence is right")
     levels.add_argument("--incidents", type=int, default=3000, help="number of incidents")
-    levels.add_argument("--seed", type=int, default=500_000, help="first seed")
+    levels.add_argument("--seed", type=int, default=700_000, help="first seed")
     levels.add_argument("--jobs", type=int, default=jobs_default(), help="number of processes")
     commands.add_parser("recorded", help="the real incidents stored with the tests")
     commands.add_parser("single-logs", help="each log of those incidents on its own")

@@ -35,6 +35,7 @@ EXPECTED = {
     "mimir-fast-join": (["join-failed"], "10.0.0.2:7946 did not answer"),
     "weaviate-raft-join": (["join-failed"], "Logs of Weaviate"),
     "partition-duration": (["partition", "crash"], "split for about 34 s"),
+    "two-servers-killed": (["crash", "crash"], "crash (node-3.global)"),
     "consul-cpu-starved": (["pause"], "pause (server-2)"),
     "consul-disk-full": (["resource-exhausted"], "resource-exhausted (server-2)"),
     "consul-flapping-link": (["partition"], "15 times for about 7 s each"),

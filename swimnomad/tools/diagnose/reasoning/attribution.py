@@ -124,7 +124,7 @@ def _opinions(trouble: Trouble, rules: Sequence[Rule]) -> _Opinions:
 def _attribute(case: PoolCase) -> dict[str, list[list[Symptom]]]:
     """Return each node's bursts of symptoms, taking the most convincing burst first."""
     ranked = sorted(
-        (-_score(node, burst), node, burst[0].time, burst[-1].time)
+        (-_score(case, node, burst), node, burst[0].time, burst[-1].time)
         for node in case.nodes
         for burst in _node_bursts(case, node, case.own_symptoms(node))
     )
@@ -156,7 +156,7 @@ def _node_bursts(case: PoolCase, node: str, symptoms: list[Symptom]) -> list[lis
     return found
 
 
-def _score(node: str, burst: Sequence[Symptom]) -> float:
+def _score(case: PoolCase, node: str, burst: Sequence[Symptom]) -> float:
     """Return how strongly a burst points at `node`: roughly the number of peers involved."""
     warnings = having(burst, *WARNINGS)
     inbound = [one for one in warnings if one.target == node]
@@ -171,6 +171,10 @@ def _score(node: str, burst: Sequence[Symptom]) -> float:
     score += TARGET_BONUS if inbound else 0.0
     # Merged logs do not say who wrote a line, but each line has a writer.
     score += sum(not one.accuser for one in having(inbound, *PROBE_FAILURES)) / FULL_FAILURE
+    if having(inbound, Sign.FAILED):
+        # A healthy node would have refuted, or at least not refused connections.
+        is_mute = node in case.writers and not outbound and not having(inbound, Sign.REFUTED)
+        score += is_mute or any(one.target == node for one in having(burst, Sign.REFUSED))
     # A peer that refutes can receive, and only a lasting fault renews a suspicion so often.
     if rebuttals := having(outbound, Sign.REFUTED):
         score += 1.0 if len(rebuttals) >= SEVERAL else REBUTTAL_BONUS
@@ -260,7 +264,7 @@ def explain_faint(case: PoolCase, rules: Sequence[Rule]) -> Iterator[Explanation
         for node, own in candidates
         if having(own, *WARNINGS) or len(having(own, Sign.REFUSED, Sign.UNREACHABLE)) >= SEVERAL
     ]
-    candidates.sort(key=lambda pair: (-_score(*pair), pair[0] in case.writers))
+    candidates.sort(key=lambda pair: (-_score(case, *pair), pair[0] in case.writers))
     for node, own in candidates:
         if explanation := explain_trouble(Trouble(case, node, own), rules):
             yield replace(explanation, fit=min(explanation.fit, Fit.PLAUSIBLE))

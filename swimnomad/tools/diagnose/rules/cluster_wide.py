@@ -23,6 +23,7 @@ from swimnomad.tools.diagnose.reasoning.symptoms import (
     MOST,
     PROBE_FAILURES,
     SEVERAL,
+    SOME,
     STRAY,
     Sign,
     Symptom,
@@ -134,7 +135,8 @@ def _explanation(case: PoolCase, windows: Sequence[list[Symptom]]) -> Explanatio
     happened = f"{plural(len(failures), what)} among {nodes} failed"
     happened += lasting(case, failures[-1].time - failures[0].time + case.interval)
     events = [one.event for one in symptoms]
-    fit = Fit.CERTAIN if len(accusers(failures)) >= SEVERAL else Fit.LIKELY
+    is_clear = len(accusers(failures)) >= SEVERAL and len(failures) > SOME
+    fit = Fit.CERTAIN if is_clear else Fit.PLAUSIBLE
     beat = [one.time for one in failures if one.accuser == failures[0].accuser]
     is_total = rate > BLOCKED_RATE and is_regular(beat)
     if is_total and len(suspicions) < STRAY * len(failures):

@@ -84,7 +84,8 @@ def judge(trouble: Trouble) -> Assessment | None:
     if log and log.last <= trouble.outages[-1].start + case.slack and trouble.is_gone:
         # A healthy node's log may be quiet too, so one peer's word is not enough.
         witnesses = {one.event.log for one in trouble.inbound(Sign.SUSPECT, Sign.FAILED)}
-        is_shown = len(witnesses) > 1 and (case.product.serf or not trouble.has_accused)
+        # Without Serf, a node that is cut off may log nothing after its last failed probe.
+        is_shown = len(witnesses) > 1 and not trouble.has_accused
         fit = Fit.CERTAIN if is_shown or trouble.is_refused else Fit.PLAUSIBLE
         return Assessment(fit, f"{happened}; its own log ends then, so it crashed", fault)
     if trouble.is_refused and not trouble.outbound(Sign.REFUTED):

@@ -141,3 +141,25 @@ def test_work_grows_linearly_with_the_number_of_pauses():
 def test_confidence_levels_meet_their_targets():
     table, is_met = scoring.calibration([scoring.diagnose(varied(seed)) for seed in range(400)])
     assert is_met, table
+
+
+ELECTION = "[WARN] raft: Election timeout reached, restarting election"
+VOTE = "[ERR] raft: Failed to make RequestVote RPC to 10.0.0.9:8300: i/o timeout"
+HAS_LEADER = "[WARN] raft: rejecting vote request since we have a leader"
+
+
+@pytest.mark.parametrize(
+    ("logs", "causes"),
+    [
+        ({"a": [ELECTION], "b": [ELECTION], "c": [HAS_LEADER]}, []),
+        ({"a": [VOTE, ELECTION] * 3}, ["no-quorum"]),
+        ({"a": ["[WARN] memberlist: Refuting a suspect message (from: b)"]}, []),
+    ],
+    ids=["a leader exists", "an old voter", "one refutation"],
+)
+def test_short_excerpt_gives_no_false_outage_or_firewall_advice(logs, causes):
+    texts = {
+        name: "\n".join(f"2024-03-01T10:00:0{at}Z {line}" for at, line in enumerate(lines))
+        for name, lines in logs.items()
+    }
+    assert [one.cause for one in diagnose(texts).findings] == causes

@@ -53,6 +53,7 @@ def values(replicas):
         (compose(REMOTE, ports=["8300-8302:8300-8302"]), "not for UDP"),
         ({"run.sh": f"docker run -p 8301:8301 \\\n consul {REMOTE}"}, "not for UDP"),
         (compose(SERVER, f"{SERVER} -join s1", SERVER), "s3 has no join address"),
+        ({"a.yml": "a: {image: consul, ports: [8301], command: -join b -advertise $IP}"}, "UDP"),
         (values(1), "too few"),
     ],
 )

@@ -114,8 +114,11 @@ def _unusable_address(nodes: Nodes) -> Problems:
 
 def _published(node: NodeFacts) -> set[str]:
     """Return the protocols for which a container with peers elsewhere publishes its gossip port."""
-    hosts = {*_seeds(node), host_of(node["advertise"])} - node.neighbours
-    is_remote = any(address_kind(one) == "routed" and not _DOCKER.match(one) for one in hosts)
+    hosts = {*_seeds(node), *map(host_of, node.every("advertise"))}
+    is_local = any(one in node.neighbours or _DOCKER.match(one) or "{{" in one for one in hosts)
+    is_remote = not is_local and (
+        "routed" in map(address_kind, hosts) or bool(_seeds(node) and node.every("advertise"))
+    )
     ports = (re.search(r"(\d+)(?:-(\d+))?(?:/(\w+))?$", one) for one in node.every("ports"))
     own = (one for one in ports if one and int(one[1]) <= _port(node) <= int(one[2] or one[1]))
     return {(one[3] or "tcp").lower() for one in own if is_remote and not node["network"]}

@@ -35,7 +35,9 @@ def configured_nodes(documents: Sequence[ConfigDocument], product: str | None) -
     nodes: list[NodeFacts] = []
     used: set[Path] = set()
     for document in documents:
-        if any(one.path[::2] == ("services", "image") for one in document.entries):
+        keys = set(map(_in_service, document.entries))
+        is_chart = any(key[1:] == ("replicas",) or key[:1] == ("global",) for key in keys)
+        if any(key[1:] == ("image",) for key in keys) and not is_chart:
             used.add(document.path)
             nodes += _services(document, documents, used)
     for document in (one for one in documents if one.path not in used):
@@ -51,6 +53,11 @@ def configured_nodes(documents: Sequence[ConfigDocument], product: str | None) -
                 nodes.append(_node(path.stem if line == 1 else f"{path}:{line}", known, flags))
                 line += command.count("\n") + 1
     return [node for node in nodes if node.facts.keys() - {"name", "network"}]
+
+
+def _in_service(entry: ConfigEntry) -> tuple[str, ...]:
+    """Return the keys below `services`, which an excerpt or an old Compose file omits."""
+    return entry.path[entry.path[:1] == ("services",) :]
 
 
 def _node(name: str, product: Product, settings: Iterable[_Setting]) -> NodeFacts:
@@ -98,15 +105,15 @@ def _services(
     """Yield the services that run a known product, and add the files they mount to `used`."""
     services: dict[str, list[ConfigEntry]] = defaultdict(list)
     for one in compose.entries:
-        if one.path[:1] == ("services",) and one.path[2:]:
-            services[one.path[1]].append(ConfigEntry(one.line, one.path[2:], one.value))
+        if (keys := _in_service(one))[1:]:
+            services[keys[0]].append(ConfigEntry(one.line, keys[1:], one.value))
     aliases = (one.value for own in services.values() for one in own if one.path[-1] in _NAMES)
     neighbours = frozenset({*services, *aliases})
     for name, entries in services.items():
         own = list(_settings(entries, compose.path))
         image = dict(own).get("image", Fact("", ""))
         program, _, tag = image.value.rpartition("/")[2].partition(":")
-        if program not in BY_NAME:
+        if program not in BY_NAME or name.startswith("x-"):
             continue
         product = BY_NAME[program]
         volumes = [fact.value for key, fact in own if key.startswith("volumes")]

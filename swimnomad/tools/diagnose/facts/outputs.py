@@ -10,7 +10,7 @@ from swimnomad.tools.diagnose.facts.record import Fact, NodeFacts, tag_facts
 
 _PATTERNS: Final = [re.compile(one) for each in LOG_FORMATS.values() for one in each.facts]
 _ANY: Final = re.compile(re.sub(r"\?P<\w+>", "?:", "|".join(one.pattern for one in _PATTERNS)))
-_HEADER: Final = re.compile(r"(?:Node|Name) +(?:ID +)?Address +(?:Port +)?Stat(?:us|e)\b")
+_HEADER: Final = re.compile(r"(?:Node|Name) +(?:ID +)?Addr(?:ess)? +(?:Port +)?Stat(?:us|e)\b")
 _RECORDS_MAX: Final = 20_000
 
 
@@ -25,7 +25,9 @@ class OutputFacts:
     def read(self, text: str, file: str, line: int) -> None:
         """Read the next line, whose secrets are masked."""
         if _HEADER.match(text):
-            self._columns = text.lower().replace("raft version", "raft").split()
+            self._columns = (
+                text.lower().replace("raft version", "raft").replace("address", "addr").split()
+            )
         elif self._columns and self._read_row(text, file, line):
             return
         elif _ANY.search(text):
@@ -47,7 +49,7 @@ class OutputFacts:
 
     def _read_row(self, text: str, file: str, line: int) -> bool:
         row = dict(zip(self._columns, text.split(), strict=False))
-        if not re.fullmatch(r"\[?[\da-f]*[.:][\da-f.:\]]+", address := row.get("address", "")):
+        if not re.fullmatch(r"\[?[\da-f]*[.:][\da-f.:\]]+", address := row.get("addr", "")):
             self._columns = []
             return False
         row |= re.findall(r"(\w+)=([^,]*)", row.get("tags", ""))

@@ -104,7 +104,7 @@ def _impact(
         text += lasting(case, seconds)
         text += f" ({plural(elections, 'election')})" if elections else ""
         sentences.append(text + (", and still has none when the logs end" if is_ongoing else ""))
-    if cut_off := [one.writers[0] for one in periods if one.is_local]:
+    if cut_off := [writer for one in periods if one.is_local for writer in one.writers]:
         names = nodes_text(case, list(dict.fromkeys(cut_off)))
         sentences.append(f"{names} had no contact with the leader")
     count = sum(event.count for event in ring_errors)

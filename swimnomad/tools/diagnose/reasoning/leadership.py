@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from swimnomad.scenario.logs.messages import MessageKind
 from swimnomad.tools.diagnose.model import LogEvent
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
-from swimnomad.tools.diagnose.reasoning.events import has_id
+from swimnomad.tools.diagnose.reasoning.events import between, has_id
 from swimnomad.tools.diagnose.reasoning.leaderless import Leaderless
 from swimnomad.tools.diagnose.reasoning.symptoms import bursts
 
@@ -80,7 +80,10 @@ def leaderless_periods(case: PoolCase) -> list[Leaderless]:
             name = event.writer if event.kind is _K.LEADER_WON else event.subject
             if name != leader or event.kind is _K.LEADER_WON:
                 leader, since = name, event.time
-    close(pending, None, is_local=False)
+    # A server that rejects the last candidates because it has a leader shows that there is one.
+    later = between(case.of_kind(_K.OTHER), pending[-1].time - IN_FLIGHT, last) if pending else ()
+    led = {one.writer for one in later if has_id(one, "raft-vote-has-leader")}
+    close(pending, None, is_local=bool(led - {one.writer for one in pending}))
     for events in local.values():
         close(events, None, is_local=True)
     return sorted(found, key=lambda period: period.start)

@@ -30,7 +30,7 @@ def judge(trouble: Trouble) -> Assessment | None:
         summary = f"{name} reaches its peers over TCP, but they cannot reach it at all"
         fit = Fit.LIKELY if suspicions else Fit.PLAUSIBLE
         return Assessment(fit, f"{summary}, so inbound traffic is blocked", fault)
-    if heard:
+    if heard and trouble.symptoms[1:]:
         victims = nodes_text(case, accused or targets(heard))
         summary = (
             f"{name} accused {victims}, which refuted the suspicion; it can send but receives"

@@ -77,7 +77,7 @@ def search(case: PoolCase) -> Iterator[Explanation]:
     count = len({event.subject for event in case.of_kind(_K.SERVER_ADDED)})
     advice: list[str] = []
     if any(period.having(_K.NO_PEERS) for period in periods):
-        summary = "Raft has no peers, so the cluster was not bootstrapped"
+        summary = "Raft was not bootstrapped, or its peers have left"
         if len(expected) > 1:
             summary += f": the servers wait for different numbers, {listed(sorted(expected))}"
         elif expected and 0 < count < int(wanted := expected.pop()):
@@ -93,7 +93,7 @@ def search(case: PoolCase) -> Iterator[Explanation]:
             fit, advice = Fit.PLAUSIBLE, [filled(case, _COMPARE)]
             summary = (
                 f"Elections fail again and again. Only {lost.pop()} is unreachable, which does not"
-                " explain that if there are three voters or more"
+                " explain that if there are three voters or more. It may also be an old address"
             )
     else:
         summary = "Requests fail because no leader is known; these lines do not show why"

@@ -68,7 +68,10 @@ def _explain(
     count = sum(event.count for event in events)
     is_lasting = any(_is_lasting(case, burst) for burst in bursts(events, RETRY_WITHIN))
     # A long log has the odd broken connection. It is listed with the other warnings.
-    if not is_lasting and (case.found or case.logs.lines > EXCERPT_LINES or count < SEVERAL):
+    is_candidate = all(has_id(event, "raft-vote-failed") for event in events)
+    if not is_lasting and (
+        is_candidate or case.found or case.logs.lines > EXCERPT_LINES or count < SEVERAL
+    ):
         return None
     refusals = sum(has_id(event, "refused") for event in events)
     is_refused = refusals >= MOST * len(events)

@@ -8,8 +8,8 @@ from swimnomad.scenario.logs.lines import parse_line
 from swimnomad.scenario.logs.timestamps import rfc3339
 from swimnomad.scenario.products.catalog import product_named
 from swimnomad.scenario.spec.prose import abbreviated, listed, plural
+from swimnomad.tools.diagnose.checks import checked
 from swimnomad.tools.diagnose.diagnosis import Diagnosis
-from swimnomad.tools.diagnose.facts.checks import checked
 from swimnomad.tools.diagnose.findings import Finding, Unexplained
 from swimnomad.tools.diagnose.model import LogEvent
 

@@ -13,7 +13,7 @@ from swimnomad.errors import UsageError
 from swimnomad.scenario.logs.timestamps import parse_moment, rfc3339
 from swimnomad.scenario.products.catalog import product_named
 from swimnomad.tools.diagnose.analysis import examine, importance
-from swimnomad.tools.diagnose.facts.checks import check_nodes, checked
+from swimnomad.tools.diagnose.checks import check_nodes, checked
 from swimnomad.tools.diagnose.findings import Finding, Observation, Unexplained
 from swimnomad.tools.diagnose.model import LogEvent, Logs, NodeLog
 from swimnomad.tools.diagnose.reading.reader import Progress, read_logs, read_texts

@@ -11,8 +11,8 @@ from msgspec.structs import replace
 from swimnomad.base.names import Address
 from swimnomad.protocol.wire.messages import NodeState
 from swimnomad.scenario.spec.prose import abbreviated, plural, times
+from swimnomad.tools.diagnose.checks import check_nodes
 from swimnomad.tools.diagnose.descriptions import period
-from swimnomad.tools.diagnose.facts.checks import check_nodes
 from swimnomad.tools.diagnose.facts.record import NodeFacts, tag_facts
 from swimnomad.tools.diagnose.findings import Finding, InferredFault, Observation
 from swimnomad.tools.probe import losses

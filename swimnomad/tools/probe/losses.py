@@ -114,12 +114,13 @@ def relevant_links(
     A stall is one fault, and must not also count as loss. Nor does it matter that a link worked
     before one of its members stopped answering.
     """
-    ignored, excused, absent, late = {}, {}, absences(survey), late_acks(survey)
+    ignored, away, absent, late = {}, {}, absences(survey), late_acks(survey)
     for name, node in survey.members.items():
         # A stall starts before it is noticed.
         ignored[name] = [(start - STALL_MIN, end) for start, end in stalls.get(name, ())]
-        excused[name] = [(one.time - STALL_MIN, one.time + one.rtt) for one in late.get(name, ())]
-        excused[name] += absent[name]
+        # A nack while a member was slow or restarting is no loss.
+        away[name] = [(one.time - STALL_MIN, one.time + one.rtt) for one in late.get(name, ())]
+        away[name] += absent[name]
         acks = [one.time for one in node.pings if one.outcome == "ack"]
         if acks and not survey.answers(node):
             ignored[name].append((0.0, acks[-1] + STALL_MIN * survey.is_watched))
@@ -129,7 +130,7 @@ def relevant_links(
             for attempt in attempts
             if not any(start <= attempt.time <= end for start, end in ignored[one] + ignored[other])
             if attempt.outcome == "ack"
-            or not any(start <= attempt.time <= end for start, end in excused[one] + excused[other])
+            or not any(start <= attempt.time <= end for start, end in away[one] + away[other])
         ]
         for (one, other), attempts in survey.links.items()
         if one in ignored and other in ignored

@@ -219,7 +219,7 @@ class _Prober:
 
     async def _round(self) -> None:
         survey = self._survey
-        # To send its list, a member encodes its whole state. If large, ask as rarely as peers do.
+        # To send its list, a member encodes its state, so spare those of a large cluster.
         size = len(survey.members)
         interval = push_pull_interval(_ROUND_MAX, size) * (size > planning.ALL_PAIRS_MAX)
         if is_due := self._pinger.now() >= self._listed_at + interval:
@@ -231,9 +231,8 @@ class _Prober:
         self._progress("reading member lists")
         peers = [node for node in self._contacted() if not node.given]
         listing = set(self._rng.sample(peers, min(len(peers), _ENTRIES_MAX // (len(peers) + 1))))
-        await _each(
-            lambda node: self._read(node, wants_list=node in listing), peers if is_due else ()
-        )
+        if is_due:
+            await _each(lambda node: self._read(node, wants_list=node in listing), peers)
         self._progress("pinging members")
         # If no reply can get back, each ping blocks a dskit writer. So try a few members first.
         nodes = sorted(self._contacted(), key=lambda node: node.tcp != "ok")

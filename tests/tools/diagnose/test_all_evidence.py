@@ -163,3 +163,8 @@ def test_short_excerpt_gives_no_false_outage_or_firewall_advice(logs, causes):
         for name, lines in logs.items()
     }
     assert [one.cause for one in diagnose(texts).findings] == causes
+
+
+def test_lost_follower_at_debug_level_prevents_an_all_clear():
+    text = "[DEBUG] raft: Failed to contact 10.0.0.9:4647 in 2h\n" * 2
+    assert [one.is_harmless for one in diagnose({"a.log": text}).unexplained] == [False]

@@ -1,1 +1,1 @@
-"""What each node says about itself, and the checks on that. `diagnose` and `probe` share both."""
+"""What each node says about itself, from its configuration, its output or its gossip tags."""

@@ -53,6 +53,8 @@ _MEMBERSHIP = frozenset(
         MessageKind.RECONNECT,
     }
 )
+_NOTABLE = (MessageKind.OTHER, MessageKind.RAFT_SLOW, MessageKind.RAFT_FAILED)
+"""Kinds that prevent an all-clear at any log level, unless they are harmless."""
 _OF_SERVERS = (
     *(MessageKind.ELECTION, MessageKind.NO_PEERS, MessageKind.RAFT_FAILED),
     *(MessageKind.LEADER_WON, MessageKind.STEPPED_DOWN),
@@ -233,7 +235,7 @@ class PoolCase:
             symptom = self._symptom_of.get(id(event))
             # memberlist logs failed probes at level INFO. A line on its own is always explained.
             is_pasted = self.logs.lines == 1
-            is_notable = event.kind is MessageKind.OTHER and event.entry and not event.harmless
+            is_notable = event.kind in _NOTABLE and event.entry and not event.harmless
             if (
                 event.is_warning
                 or is_pasted

@@ -61,15 +61,12 @@ def leaderless_periods(case: PoolCase) -> list[Leaderless]:
         if event.kind is _K.OTHER:
             continue
         if event.kind not in ELECTED:
+            # A node that was already alone in lacking a leader says nothing new about it.
+            own, recent = local[event.writer], max(since, event.time - RETRY_WITHIN)
+            is_alone = not pending and bool(own) and own[-1].time > recent
             if event.time - since <= IN_FLIGHT and event.writer != leader and latest is not None:
                 latest.append(event)
-            elif _is_in_office(case, leader, since, resignations[leader], event) or (
-                # A node that was already alone in lacking a leader says nothing new about it.
-                not pending
-                and any(
-                    since < one.time > event.time - RETRY_WITHIN for one in local[event.writer][-1:]
-                )
-            ):
+            elif is_alone or _is_in_office(case, leader, since, resignations[leader], event):
                 local[event.writer].append(event)
             else:
                 pending.append(event)

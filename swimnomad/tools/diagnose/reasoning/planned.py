@@ -10,7 +10,7 @@ from swimnomad.scenario.logs.messages import MessageKind
 from swimnomad.tools.diagnose.model import LogEvent
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
 from swimnomad.tools.diagnose.reasoning.consequences import Disruption, consequences
-from swimnomad.tools.diagnose.reasoning.events import by_writer, has_id
+from swimnomad.tools.diagnose.reasoning.events import between, by_writer, has_id
 from swimnomad.tools.diagnose.reasoning.leaderless import Leaderless
 from swimnomad.tools.diagnose.reasoning.symptoms import Sign, having
 
@@ -39,11 +39,8 @@ def mark_starts_and_stops(case: PoolCase) -> None:
         case.mark_transient([one.event for one in (*own, *nearby) if one.is_explained])
         stops.append(stop if end < math.inf else stop._replace(end=start))
     # A member that fails after it has come back has a new problem.
-    failed = {round(one.time) for one in case.open(_K.FAILED)}
-    errors = consequences(case, stops)
-    case.mark_transient(
-        [e for e in errors if failed.isdisjoint((round(e.time), round(e.time) - 1))]
-    )
+    failed, errors = case.open(_K.FAILED), consequences(case, stops)
+    case.mark_transient([one for one in errors if not between(failed, one.time - 1, one.time)])
     for period in case.leaderless:
         if _is_first_election(case, period) or _is_handover(case, period, stops):
             case.mark_transient(period.events)

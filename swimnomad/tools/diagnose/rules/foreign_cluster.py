@@ -56,7 +56,7 @@ def search(case: PoolCase) -> Iterator[Explanation]:
             f" {reason}"
         )
         fit = Fit.CERTAIN if is_corroborated else Fit.LIKELY
-        fit = Fit.PLAUSIBLE if lines == pings[:1] else fit
+        fit = Fit.PLAUSIBLE if lines == pings[:1] else fit  # One ping may be damaged.
         fault = InferredFault(((lines[0].time, lines[-1].time),))
         yield Explanation("foreign-cluster", (node,), fit, summary, lines, fault, alternatives)
     rejections = case.stating("foreign-cluster")

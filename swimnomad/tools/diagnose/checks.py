@@ -10,13 +10,13 @@ from swimnomad.scenario.files.config_values import port_in
 from swimnomad.scenario.logs.messages import MessageKind, host_of
 from swimnomad.scenario.products.catalog import BY_NAME
 from swimnomad.scenario.spec.prose import abbreviated
-from swimnomad.tools.diagnose.facts.record import NodeFacts
+from swimnomad.tools.diagnose.facts.record import FactSheet
 from swimnomad.tools.diagnose.findings import Confidence, Finding
 from swimnomad.tools.diagnose.model import LogEvent
 from swimnomad.tools.diagnose.reasoning.directory import address_kind
 from swimnomad.tools.diagnose.reasoning.events import grouped
 
-Nodes = Sequence[NodeFacts]
+Nodes = Sequence[FactSheet]
 Problems = Iterator[tuple[Nodes, str]]
 """The nodes concerned, and the rest of a sentence that starts with their names."""
 _DOCKER = re.compile(r"172\.(?:1[6-9]|2\d|3[01])\.")
@@ -38,11 +38,11 @@ class Check(NamedTuple):
     cause: str = "misconfiguration"
 
 
-def _seeds(node: NodeFacts) -> list[str]:
+def _seeds(node: FactSheet) -> list[str]:
     return [host_of(one) for one in node.every("join")]
 
 
-def _port(node: NodeFacts) -> int:
+def _port(node: FactSheet) -> int:
     return port_in(node["port"]) or BY_NAME[node.product].joining.port
 
 
@@ -52,7 +52,7 @@ def _live(nodes: Nodes) -> Nodes:
     return [node for node in named or nodes if node["status"] in ("", "alive")]
 
 
-def _rafts(nodes: Nodes) -> list[list[NodeFacts]]:
+def _rafts(nodes: Nodes) -> list[list[FactSheet]]:
     """Return the servers of each Nomad region or Consul datacenter."""
     key, default = ("region", "global") if nodes[0].product == "nomad" else ("datacenter", "dc1")
     servers = (one for one in _live(nodes) if one["role"] not in ("false", "client", "node"))
@@ -87,7 +87,7 @@ def _same_id(nodes: Nodes) -> Problems:
 
 def _labels(nodes: Nodes) -> Problems:
     joins = ((seed, one) for one in nodes if one["label"] for seed in one.every("join"))
-    own: dict[NodeFacts, str] = {}
+    own: dict[FactSheet, str] = {}
     for seed, pairs in grouped(joins, lambda pair: pair[0]).items():
         if len({one["label"] for _, one in pairs}) > 1 and not re.search("[=${}]", seed):
             own |= {one: one["label"] for _, one in pairs}
@@ -112,7 +112,7 @@ def _unusable_address(nodes: Nodes) -> Problems:
             )
 
 
-def _published(node: NodeFacts) -> set[str]:
+def _published(node: FactSheet) -> set[str]:
     """Return the protocols for which a container with peers elsewhere publishes its gossip port."""
     hosts = {*_seeds(node), *map(host_of, node.every("advertise"))}
     is_local = any(one in node.neighbours or _DOCKER.match(one) or "{{" in one for one in hosts)

@@ -13,7 +13,7 @@ from swimnomad.protocol.wire.messages import NodeState
 from swimnomad.scenario.spec.prose import abbreviated, plural, times
 from swimnomad.tools.diagnose.checks import check_nodes
 from swimnomad.tools.diagnose.descriptions import period
-from swimnomad.tools.diagnose.facts.record import NodeFacts, tag_facts
+from swimnomad.tools.diagnose.facts.record import FactSheet, tag_facts
 from swimnomad.tools.diagnose.findings import Finding, InferredFault, Observation
 from swimnomad.tools.probe import losses
 from swimnomad.tools.probe.cases import CASES, EVIDENCE_MAX, Seen, make_finding, ordered, reply_text
@@ -232,7 +232,7 @@ class Analysis:
         """Run the consistency checks of `diagnose` on the live members' tags."""
         survey = self.survey
         records = [
-            NodeFacts(name, survey.product.name, tag_facts(node.entry.tags))
+            FactSheet(name, survey.product.name, tag_facts(node.entry.tags))
             for name, node in survey.members.items()
             if node.entry and node.entry.is_live and survey.product.joining.roles
         ]

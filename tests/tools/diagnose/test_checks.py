@@ -7,7 +7,7 @@ import json
 import pytest
 from click.testing import CliRunner
 
-from swimnomad.cli.simulate.diagnose import command
+from swimnomad.cli.root import root
 from swimnomad.errors import UsageError
 from swimnomad.tools.diagnose.descriptions import coverage, without_findings
 from swimnomad.tools.diagnose.diagnosis import diagnose
@@ -124,6 +124,8 @@ def test_unreadable_configuration_is_rejected_with_the_cause(text, problem):
 def test_finding_without_symptoms_gives_a_report_but_no_scenario(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     (tmp_path / "consul.hcl").write_text('node_name = "a&b"\nadvertise_addr = "0.0.0.0"')
-    result = CliRunner().invoke(command, ["consul.hcl", "--scenario", "s.yaml", "--report", "."])
+    result = CliRunner().invoke(
+        root, ["diagnose", "consul.hcl", "--scenario", "s.yaml", "--report", "."]
+    )
     assert (result.exit_code, (tmp_path / "s.yaml").exists()) == (0, False)
     assert "a&amp;b advertises" in (tmp_path / "report.html").read_text()

@@ -19,7 +19,7 @@ from swimnomad.scenario.files.config_entries import ConfigDocument, ConfigEntry,
 from swimnomad.scenario.files.configuration import BLOCKS, detect_product
 from swimnomad.scenario.products.catalog import BY_NAME
 from swimnomad.scenario.products.product import Product
-from swimnomad.tools.diagnose.facts.record import Fact, NodeFacts
+from swimnomad.tools.diagnose.facts.record import Fact, FactSheet
 
 _Setting = tuple[str, Fact]
 """A dotted key, a flag with one dash or an environment variable, in lower case, with its value."""
@@ -30,9 +30,9 @@ _HIDDEN = ("env_file", "extends", "configs", "build", "entrypoint")
 _CONTAINER = {"ports": ("ports", "-p"), "network": ("network_mode", "-net", "-network")}
 
 
-def configured_nodes(documents: Sequence[ConfigDocument], product: str | None) -> list[NodeFacts]:
+def configured_nodes(documents: Sequence[ConfigDocument], product: str | None) -> list[FactSheet]:
     """Return the nodes that the documents describe. Without `product`, it is detected."""
-    nodes: list[NodeFacts] = []
+    nodes: list[FactSheet] = []
     used: set[Path] = set()
     for document in documents:
         keys = set(map(_in_service, document.entries))
@@ -60,8 +60,8 @@ def _in_service(entry: ConfigEntry) -> tuple[str, ...]:
     return entry.path[entry.path[:1] == ("services",) :]
 
 
-def _node(name: str, product: Product, settings: Iterable[_Setting]) -> NodeFacts:
-    node, all_places = NodeFacts(name, product.name, is_running=False), product.joining.places()
+def _node(name: str, product: Product, settings: Iterable[_Setting]) -> FactSheet:
+    node, all_places = FactSheet(name, product.name, is_running=False), product.joining.places()
     for key, fact in settings:
         for field, places in (all_places | _CONTAINER).items():
             # A plain word such as `name` has other meanings below the top level.
@@ -101,7 +101,7 @@ def _settings(entries: Iterable[ConfigEntry], path: Path) -> Iterator[_Setting]:
 
 def _services(
     compose: ConfigDocument, documents: Sequence[ConfigDocument], used: set[Path]
-) -> Iterator[NodeFacts]:
+) -> Iterator[FactSheet]:
     """Yield the services that run a known product, and add the files they mount to `used`."""
     services: dict[str, list[ConfigEntry]] = defaultdict(list)
     for one in compose.entries:

@@ -6,7 +6,7 @@ import re
 from typing import Final
 
 from swimnomad.scenario.products.catalog import LOG_FORMATS
-from swimnomad.tools.diagnose.facts.record import Fact, NodeFacts, tag_facts
+from swimnomad.tools.diagnose.facts.record import Fact, FactSheet, tag_facts
 
 _PATTERNS: Final = [re.compile(one) for each in LOG_FORMATS.values() for one in each.facts]
 _ANY: Final = re.compile(re.sub(r"\?P<\w+>", "?:", "|".join(one.pattern for one in _PATTERNS)))
@@ -18,8 +18,8 @@ class OutputFacts:
     """The records in one stream of lines: one for each start, and one for each row of a table."""
 
     def __init__(self) -> None:
-        self.starts: list[NodeFacts] = []
-        self.rows: list[NodeFacts] = []
+        self.starts: list[FactSheet] = []
+        self.rows: list[FactSheet] = []
         self._columns: list[str] = []
 
     def read(self, text: str, file: str, line: int) -> None:
@@ -38,7 +38,7 @@ class OutputFacts:
                 for key, value in match.groupdict().items()
             }
             if not self.starts or (found.keys() - {"join"}) & self.starts[-1].facts.keys():
-                self.starts.append(NodeFacts(""))
+                self.starts.append(FactSheet(""))
                 del self.starts[:-_RECORDS_MAX]
             self.starts[-1].facts |= found
 
@@ -58,5 +58,5 @@ class OutputFacts:
         product = "nomad" if "name" in row or address.endswith(":4647") else "consul"
         if len(self.rows) < _RECORDS_MAX:
             name = text.split()[0].replace("(unknown)", address)
-            self.rows.append(NodeFacts(name, product, facts))
+            self.rows.append(FactSheet(name, product, facts))
         return True

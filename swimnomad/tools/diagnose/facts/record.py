@@ -23,7 +23,7 @@ class Fact(NamedTuple):
     line: int = 0
 
 
-class NodeFacts(msgspec.Struct, eq=False):
+class FactSheet(msgspec.Struct, eq=False):
     """A node's statements, by the keys that `Joining.facts_at` lists."""
 
     name: str
@@ -63,9 +63,9 @@ def tag_facts(tags: Mapping[str, str], file: str = "", line: int = 0) -> dict[st
     }
 
 
-def merged(records: Iterable[NodeFacts]) -> list[NodeFacts]:
+def merged(records: Iterable[FactSheet]) -> list[FactSheet]:
     """Return one record for each node. What a running node says outranks its configuration."""
-    nodes: dict[tuple[str, ...], NodeFacts] = {}
+    nodes: dict[tuple[str, ...], FactSheet] = {}
     for one in sorted(records, key=lambda one: one.is_running):
         pool = one["region"] or one["datacenter"]
         name = one.name.removesuffix(f".{pool}").removesuffix(".global")

@@ -17,7 +17,7 @@ from swimnomad.scenario.logs.timestamps import rfc3339
 from swimnomad.scenario.products.catalog import BY_NAME, LOG_FORMATS
 from swimnomad.scenario.spec.prose import abbreviated, plural
 from swimnomad.tools.diagnose.facts.configs import configured_nodes
-from swimnomad.tools.diagnose.facts.record import NodeFacts, merged
+from swimnomad.tools.diagnose.facts.record import FactSheet, merged
 from swimnomad.tools.diagnose.model import Logs
 from swimnomad.tools.diagnose.reading.assembly import assemble, files_text
 from swimnomad.tools.diagnose.reading.records import LogStream
@@ -162,7 +162,7 @@ def _is_alike(product: str, other: str) -> bool:
     return BY_NAME[product].logs is BY_NAME[other].logs
 
 
-def _starts(streams: Iterable[LogStream]) -> Iterator[NodeFacts]:
+def _starts(streams: Iterable[LogStream]) -> Iterator[FactSheet]:
     """Yield what nodes said as they started, older files first."""
     for stream in sorted(streams, key=lambda one: one.records[-1].time if one.records else 0):
         name = stream.source or stream.file

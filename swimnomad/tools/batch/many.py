@@ -24,7 +24,7 @@ from swimnomad.tools.engines.engine import Engine
 class Job(Value, frozen=True):
     """One run on `sim` or `model`: the scenario, the seed and the files to write.
 
-    Whoever loads the scenario must have checked that its `app` may run.
+    The caller must check that the scenario's `app` is allowed to run.
 
     Attributes:
         has_journal: Whether to keep a journal. Hashing it takes a quarter of the run time.

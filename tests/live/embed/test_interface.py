@@ -20,7 +20,7 @@ KEY, NEW_KEY = "A" * 22 + "==", "B" * 21 + "A=="
 
 class Pool:
     def __init__(self, backend, library):
-        self.backend, self.library = backend, library
+        self.backend, self.loop = backend, library
 
     def run(self, *scripts):
         seeds, finished = [], []
@@ -49,9 +49,9 @@ class Pool:
                     await main("b")
 
         if self.backend == "sockets":
-            anyio.run(on_sockets, backend=self.library)
+            anyio.run(on_sockets, backend=self.loop)
         else:
-            with swimnomad.Simulation(list(by_name), app=main, app_loop=self.library) as sim:
+            with swimnomad.Simulation(list(by_name), app=main, app_loop=self.loop) as sim:
                 sim.run(until=lambda: "running" not in sim.nodes.values())
         assert sorted(finished) == list(by_name)
 

@@ -45,5 +45,7 @@ expect:
   - linearizable:
   - no-lost-writes:
   - peers:
+    within: bound
+    of: back
   - false-positives: 0
     always: true

@@ -34,6 +34,7 @@ expect:
 JOIN = """
 description: Many servers join the first one.
 cluster: {nodes: %d, profile: lan}
+duration: 60s
 expect:
   - {status: {of: "*", seen-by: node-1, as: alive}, at: 60s}
   - {false-positives: 0, always: true}

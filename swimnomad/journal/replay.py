@@ -24,9 +24,17 @@ from swimnomad.errors import UsageError
 from swimnomad.journal.ending import JournalEnding
 from swimnomad.journal.recipe import RaftRecipe, Recipe, make_core, make_raft_node
 from swimnomad.journal.types import INPUTS, RAFT_INPUTS, read, read_struct
-from swimnomad.journal.versions import BEFORE_MARKS, is_before_marks, line_before_marks, writer_of
-from swimnomad.journal.writer import line_of_effect, line_of_raft_effect
+from swimnomad.journal.versions import (
+    BEFORE_MARKS,
+    LAST_WITH_FIXED_RECONNECTS,
+    is_before_marks,
+    line_before_marks,
+    writer_of,
+)
+from swimnomad.journal.writer import FORMAT, line_of_effect, line_of_raft_effect
+from swimnomad.nomad.gossip.core import NomadCore
 from swimnomad.protocol.raft.node import RaftNode
+from swimnomad.protocol.serf.node import SerfNode
 from swimnomad.protocol.swim.core import Core
 from swimnomad.protocol.swim.inputs import Converge, KnownNode, Roster
 
@@ -116,6 +124,7 @@ class _Node:
         self.name = name
         self.boots = 0
         self.written_by = ""
+        self.format = FORMAT
         self.gossip = _Player(name, line_of_effect)
         self.raft = _Player(name, line_of_raft_effect)
         self.rosters: dict[int, Roster] = {}
@@ -150,7 +159,9 @@ class _Node:
         if line.get("recipe") is None:
             raise UsageError(f"{where}: cannot replay this node: its settings were not recorded")
         with _errors_at(where):
-            self.gossip.core = make_core(read_struct(Recipe, line["recipe"]))
+            self.gossip.core = core = make_core(read_struct(Recipe, line["recipe"]))
+        if self.format <= LAST_WITH_FIXED_RECONNECTS and isinstance(core, SerfNode | NomadCore):
+            core.serf.joins.waits_for_reconnect = False
         self.boots += 1
 
     def _boot_raft(self, fields: Mapping[str, Any]) -> None:
@@ -226,7 +237,8 @@ def _differences(
     for number, text in enumerate(ending.watch(lines), 1):
         where = f"line {number}"
         if number == 1:
-            one.written_by = writer_of(_parse(text, where))
+            header = _parse(text, where)
+            one.written_by, one.format = writer_of(header), header["journal"]
         elif text.startswith('{"roster"'):
             line = _parse(text, where)
             with _errors_at(where):

@@ -459,7 +459,7 @@ def _limits_of(serf: SerfNode) -> Iterator[tuple[str, Callable[[], int], int]]:
     yield "Serf members", context.table.__len__, swim_config.nodes_max
     yield "buffered intents", context.membership.intents.__len__, config.intents_max
     # One more for the join in progress.
-    yield "joins", serf._joins._joins.__len__, config.waits_max + 1
+    yield "joins", serf.joins._joins.__len__, config.waits_max + 1
     # One more for the node's own leave.
     yield "awaited broadcasts", serf._departures._waits.__len__, config.waits_max + 1
     events = serf._events.buffer

@@ -58,6 +58,14 @@ def test_released_journal_with_product_and_raft_replays(swimnomad: CommandLine, 
     assert lost_fields(FOURTH / "consul-result.json", today) == set()
 
 
+def test_released_journal_with_reconnects_and_skipped_time_replays() -> None:
+    text = gzip.decompress((FOURTH / "reconnect-journal.jsonl.gz").read_bytes()).decode()
+    assert "TimerSkipped" in text
+    assert replay(text.splitlines(keepends=True), "node-1").difference is None
+    as_current = text.replace('"journal":3', '"journal":4', 1)
+    assert replay(as_current.splitlines(keepends=True), "node-1").difference is not None
+
+
 def test_first_release_raft_scenarios_replay() -> None:
     with tarfile.open(FIRST / "raft-scenarios.tar.xz") as archive:
         for member in archive:

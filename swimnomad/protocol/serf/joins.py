@@ -20,6 +20,7 @@ from swimnomad.protocol.serf.context import SerfContext
 from swimnomad.protocol.serf.events import Member, RejoinFinished
 from swimnomad.protocol.serf.intent_traffic import IntentTraffic
 from swimnomad.protocol.serf.members import SerfMemberTable
+from swimnomad.protocol.serf.timers import ReconnectTick
 from swimnomad.protocol.swim.events import JoinFinished
 from swimnomad.protocol.swim.inputs import Join, JoinTarget
 
@@ -51,6 +52,12 @@ class SerfJoins:
         self._known: deque[JoinTarget] = deque()  # Likewise, for a rejoin.
         self._known_tried = 0
         self._way_back: Operation | None = None
+        self._reconnect: Operation | None = None
+        config = context.config
+        self.waits_for_reconnect = config.swim.compat == "upstream" and config.intents_max > 0
+        """Whether the reconnect interval starts when an attempt ends, as in Serf's handleReconnect.
+        In a partition, each round then takes a TCP timeout longer. Products without Serf, which
+        have no intents, and the safe rules keep a fixed interval."""
 
     @property
     def ignores_old_events(self) -> bool:
@@ -77,6 +84,8 @@ class SerfJoins:
         """Handle the result of a join from the gossip layer."""
         if event.operation == self._way_back:
             self._on_tried(has_answered=event.joined > 0)
+        if event.operation == self._reconnect and self._context.is_alive:
+            self._context.set_tick(ReconnectTick(), self._context.config.reconnect_interval, now)
         if event.operation < 0:  # A reconnect attempt, which no caller is waiting for.
             return
         self._joins.popleft()
@@ -112,10 +121,15 @@ class SerfJoins:
             self._known.clear()
         self._try_known()
 
-    def reconnect(self) -> None:
+    def reconnect(self, now: float) -> None:
         """Randomly attempt to reconnect to a failed member, unless the local node is leaving."""
         context = self._context
         member = pick_reconnect(context.table, self._rng) if context.is_alive else None
         if member is not None:
             target = JoinTarget(address_at(member.ip, member.port), member.name)
-            context.orders.append(Join(context.own_operation(), (target,)))
+            operation = context.own_operation()
+            context.orders.append(Join(operation, (target,)))
+            if self.waits_for_reconnect:
+                self._reconnect = operation
+                return
+        context.set_tick(ReconnectTick(), context.config.reconnect_interval, now)

@@ -147,7 +147,6 @@ class SerfNode:
         "_departures",
         "_events",
         "_intents",
-        "_joins",
         "_keyring",
         "_keys",
         "_name_vote",
@@ -158,6 +157,7 @@ class SerfNode:
         "_replier",
         "_sent_queries",
         "_unborn",
+        "joins",
         "swim",
     )
 
@@ -178,7 +178,7 @@ class SerfNode:
         self._context = context = SerfContext(config, rng)
         self._intents = IntentTraffic(context)
         self._departures = Departures(context, self._intents)
-        self._joins = SerfJoins(context, self._intents, rng)
+        self.joins = SerfJoins(context, self._intents, rng)
         self._events = UserEvents(context)
         writer = StateWriter(
             context.clocks, context.table, context.membership.ghosts, self._events.buffer
@@ -207,7 +207,7 @@ class SerfNode:
             UserMessageReceived: self._on_user_message,
             UserStateReceived: self._on_user_state,
             NameConflictSeen: self._on_name_conflict,
-            JoinFinished: self._joins.on_finished,
+            JoinFinished: self.joins.on_finished,
             LeaveFinished: self._departures.on_gossip_leave_finished,
             UpdateFinished: self._on_update_finished,
             PingCompleted: Positioning(context).on_ping_completed,
@@ -349,7 +349,7 @@ class SerfNode:
                 self._feed(incoming, now)
                 self._context.membership.converge(roster)
             case Join():
-                self._joins.join(incoming)
+                self.joins.join(incoming)
             case Leave(operation):
                 self._departures.leave(operation, now)
             case Rejoin():
@@ -419,7 +419,7 @@ class SerfNode:
         # The list may contain this node itself, under an earlier name.
         own = self.swim.address
         others = [one for one in known.targets if one.name != self.name and one.address != own]
-        self._joins.rejoin(others)
+        self.joins.rejoin(others)
 
     def _on_shutdown(self, shutdown: Shutdown, now: float) -> None:
         context = self._context
@@ -436,7 +436,7 @@ class SerfNode:
         error = "this node is shut down"
         match incoming:
             case Join():
-                self._joins.refuse(incoming, error)
+                self.joins.refuse(incoming, error)
             case Leave(operation):
                 emit(LeaveFinished(operation, heard=False))
             case ForceLeave(operation):
@@ -473,8 +473,7 @@ class SerfNode:
                     context.emit(reaped)
                 context.set_tick(timer, config.reap_interval, now)
             case ReconnectTick():
-                self._joins.reconnect()
-                context.set_tick(timer, config.reconnect_interval, now)
+                self.joins.reconnect(now)
             case QueueCheckTick():
                 for warning in context.queues.check(len(context.table)):
                     context.emit(warning)
@@ -563,7 +562,7 @@ class SerfNode:
         for intent in implied_intents(state, self._context.table):
             self._intents.on_implied(intent, now)
         buffer = self._events.buffer
-        if event.is_join and self._joins.ignores_old_events:
+        if event.is_join and self.joins.ignores_old_events:
             buffer.ltime_min = max(buffer.ltime_min, state.event_ltime)
         for user_event in buffered_events(state):
             self._events.receive(user_event)

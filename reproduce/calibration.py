@@ -11,11 +11,10 @@ from __future__ import annotations
 import argparse
 import math
 import random
-import re
 import sys
 from collections.abc import Iterator, Sequence
-from pathlib import Path
 
+from reproduce.measurements import write_section
 from reproduce.tuned import FRESH_SEEDS
 from swimnomad.base.names import Value
 from swimnomad.scenario.runtime.flaps import Flap
@@ -27,7 +26,6 @@ from swimnomad.tools.tune.advice import Option, advice_of
 from swimnomad.tools.tune.search import Effort, SettingsSearch
 from swimnomad.tools.tune.targets import HOUR, Targets, read_targets
 
-PAGE = Path(__file__).resolve().parent.parent / "docs" / "explanation" / "tuning.md"
 NETWORKS = 20
 PROBES = 30_000
 """Probes in the brute-force runs of one set of settings: 1.7 hours for five members at 1 s."""
@@ -123,7 +121,7 @@ def main(arguments: Sequence[str]) -> int:
     parser.add_argument("--networks", type=int, default=NETWORKS, help="number of networks")
     parser.add_argument("--seed", type=int, default=1, help="random seed of the networks")
     parser.add_argument("--jobs", type=int, help="number of processes")
-    parser.add_argument("--write", action="store_true", help="update the table in the docs")
+    parser.add_argument("--write", action="store_true", help="update the table in measurements.md")
     given = parser.parse_args(arguments)
     lines = [
         "| Product | Members | Defaults: bound | counted | Recommended: bound | counted | Result |",
@@ -143,15 +141,8 @@ def main(arguments: Sequence[str]) -> int:
     lines += ["", f"The bounds were not exceeded on {passed} of {given.networks} networks."]
     print(*lines[-2:], sep="\n")
     if given.write:
-        write_table(lines)
+        write_section("calibration", lines)
     return int(passed < PASSING_FRACTION * given.networks)
-
-
-def write_table(lines: Sequence[str]) -> None:
-    """Replace the text between the comments `calibration` and `end` in the page."""
-    pattern = re.compile("(?<=<!-- calibration -->\n).*?(?=<!-- end -->)", re.DOTALL)
-    text = "\n".join(("", *lines, "", ""))
-    PAGE.write_text(pattern.sub(lambda _: text, PAGE.read_text(encoding="utf-8")), encoding="utf-8")
 
 
 if __name__ == "__main__":

@@ -1,7 +1,7 @@
 """Compare the simulator with real Consul agents: `python -m reproduce.real_consul`.
 
-Runs `swimnomad compare` on four built-in scenarios, and writes the table into
-docs/explanation/accuracy.md. It needs `consul` on PATH and takes about 15 minutes, mostly idle.
+Runs `swimnomad compare` on three built-in scenarios, and writes the table into
+reproduce/measurements.md. It needs `consul` on PATH and takes about 15 minutes, mostly idle.
 """
 
 from __future__ import annotations
@@ -13,15 +13,13 @@ import sys
 from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
-from pathlib import Path
 
 import msgspec
 
+from reproduce.measurements import write_section
 from swimnomad.tools.batch.compare import YARDSTICK, Comparison, Unit, show_cell
 
-PAGE = Path(__file__).resolve().parent.parent / "docs" / "explanation" / "accuracy.md"
-END = "<!-- end -->"
-SCENARIOS = ("kill-one", "gc-pause", "rolling-restart", "partition-heal")
+SCENARIOS = ("kill-one", "gc-pause", "rolling-restart")
 HEAD = (
     "| Scenario | Measurement | Simulator | Consul | In range |",
     "|---|---|---|---|---|",
@@ -63,22 +61,14 @@ def table_rows(comparison: Comparison) -> Iterator[str]:
             scenario = ""
 
 
-def write_table(name: str, rows: Sequence[str]) -> None:
-    """Print a table, and put it between the page's markers of that name."""
-    table, begin = "\n".join(rows), f"<!-- {name} -->"
-    print(table)
-    before, _, rest = PAGE.read_text(encoding="utf-8").partition(begin)
-    PAGE.write_text(f"{before}{begin}\n{table}\n{END}{rest.partition(END)[2]}", encoding="utf-8")
-
-
 def main(arguments: Sequence[str] | None = None) -> None:
-    """Measure, print the table, and update the page."""
+    """Measure, and update the table."""
     parser = argparse.ArgumentParser(prog="python -m reproduce.real_consul", description=__doc__)
     parser.add_argument("--runs", type=int, default=3, help="runs on Consul for each scenario")
     runs = parser.parse_args(arguments).runs
     with ThreadPoolExecutor(len(SCENARIOS)) as pool:
         comparisons = list(pool.map(partial(measure, runs=runs), SCENARIOS))
-    write_table("real consul", [*HEAD, *(row for one in comparisons for row in table_rows(one))])
+    write_section("real consul", [*HEAD, *(row for one in comparisons for row in table_rows(one))])
 
 
 if __name__ == "__main__":

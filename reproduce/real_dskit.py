@@ -154,6 +154,7 @@ def table_rows(experiment: Experiment, real: Sequence[Figures], seeds: int) -> l
         theirs, ours = ([run[name] for run in runs] for runs in (real, simulated))
         expected = statistics.median(theirs)
         agrees = "yes" if abs(statistics.median(ours) - expected) <= 0.25 * expected else "**no**"
+        agrees = "both zero" if expected == statistics.median(ours) == 0 else agrees
         rows.append(f"| {title} | {name} | {_cell(theirs)} | {_cell(ours)} | {agrees} |")
         title = ""
     return rows

@@ -1,6 +1,6 @@
 """Compare faults on real Consul and Nomad with the simulator: `python -m reproduce.real_faults`.
 
-It writes the table in docs/explanation/accuracy.md. The real runs need `consul`, `nomad` and
+It writes the table in reproduce/measurements.md. The real runs need `consul`, `nomad` and
 `strace` on PATH, take about 25 minutes on an otherwise idle machine, and are stored in
 `real_faults.json`. `--only TEXT` repeats only the rows whose key there contains the text.
 """
@@ -15,7 +15,7 @@ from concurrent.futures import ProcessPoolExecutor
 from pathlib import Path
 from typing import NamedTuple
 
-from reproduce.real_consul import write_table
+from reproduce.measurements import write_section
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.programs import with_real_version
 from swimnomad.scenario.run import run_scenario
@@ -172,7 +172,7 @@ def main(arguments: Sequence[str] | None = None) -> None:
     lines = [f" {json.dumps(case.key)}: {json.dumps(its)}" for case, its in real.items()]
     STORED.write_text("{\n" + ",\n".join(lines) + "\n}\n", encoding="utf-8")
     with ProcessPoolExecutor() as pool:
-        write_table("real faults", [*HEAD, *pool.map(row, real, real.values())])
+        write_section("real faults", [*HEAD, *pool.map(row, real, real.values())])
 
 
 if __name__ == "__main__":

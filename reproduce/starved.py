@@ -1,7 +1,7 @@
 """Members with little processor time, real and simulated: `python -m reproduce.starved`.
 
 Simulates every case that real Serf agents went through, and writes both into
-docs/explanation/starved-members.md. `--real NAME` reruns them on real agents: Linux, as root, with
+reproduce/measurements.md. `--real NAME` reruns them on real agents: Linux, as root, with
 the program serf, on a machine that has little else to do.
 """
 
@@ -19,6 +19,7 @@ from pathlib import Path
 import msgspec
 
 from reproduce.effort import Effort, jobs_default
+from reproduce.measurements import write_section
 from reproduce.numbers import mean
 from reproduce.pool import Pool, settings_of
 from reproduce.starved_agents import Task
@@ -33,8 +34,6 @@ from swimnomad.sim.world import World
 
 RESULTS = Path(__file__).resolve().parent / "starved.json"
 """What real agents did; kept, since it takes a machine for itself."""
-PAGE = Path(__file__).resolve().parent.parent / "docs" / "explanation" / "starved-members.md"
-BEGIN, END = "<!-- table -->\n", "<!-- end -->\n"
 CASES = (
     *(Case(count, 0.001) for count in (32, 8, 16, 4, 1)),
     *(Case(count, 0.002) for count in (32, 8)),
@@ -173,8 +172,7 @@ def write_page(results: Results, simulated: Mapping[Case, Sequence[Outcome]]) ->
     lines = []
     for name, outcomes in results.items():
         lines += [f"{name}:", "", *table(outcomes, [simulated[one.case] for one in outcomes]), ""]
-    before, _, rest = PAGE.read_text().partition(BEGIN)
-    PAGE.write_text(before + BEGIN + "\n".join(lines) + END + rest.partition(END)[2])
+    write_section("starved", lines[:-1])
 
 
 def _seconds(value: float | None) -> str:

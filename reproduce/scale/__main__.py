@@ -1,4 +1,4 @@
-"""Compares the model with the exact simulator and writes the tables of docs/explanation/scale.md.
+"""Compares the model with the exact simulator and updates measurements.md and scale.md.
 
 Exact runs that are stored are not repeated, so the command can be interrupted and started again.
 """
@@ -8,9 +8,10 @@ from __future__ import annotations
 import argparse
 import gc
 import sys
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from pathlib import Path
 
+from reproduce.measurements import write_section
 from reproduce.scale.comparison import comparison_lines
 from reproduce.scale.exact import run_exact
 from reproduce.scale.growth import growth_lines
@@ -34,14 +35,6 @@ def complete(cases: Sequence[Case], path: Path = FILE) -> None:
                 gc.collect()  # A world of 10,000 members should be gone before the next is built.
 
 
-def write_section(page: Path, name: str, lines: Iterable[str]) -> None:
-    """Print lines, and put them between `<!-- name -->` and the next `<!-- end -->`."""
-    text, begin, end = "\n".join(lines), f"<!-- {name} -->", "<!-- end -->"
-    print(text, end="\n\n")
-    before, rest = page.read_text(encoding="utf-8").split(begin)
-    page.write_text(f"{before}{begin}\n\n{text}\n\n{rest[rest.index(end) :]}", encoding="utf-8")
-
-
 def main() -> None:
     """Run the command."""
     parser = argparse.ArgumentParser(prog="python -m reproduce.scale", description=__doc__)
@@ -56,8 +49,8 @@ def main() -> None:
         print(f"model: {case.key}", file=sys.stderr)
         known = enumerate(stored.get(case.key, ()))
         runs[case] = [(its, run_modelled(trial_of(case, seed), seed)) for seed, its in known]
-    write_section(PAGE, "comparison", comparison_lines(runs))
-    write_section(PAGE, "growth", growth_lines())
+    write_section("comparison", comparison_lines(runs))
+    write_section("growth", growth_lines(), PAGE)
 
 
 if __name__ == "__main__":

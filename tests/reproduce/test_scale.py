@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from reproduce.scale.__main__ import complete, write_section
+from reproduce.measurements import write_section
+from reproduce.scale.__main__ import complete
 from reproduce.scale.comparison import agreements, comparison_lines
 from reproduce.scale.growth import growth_lines
 from reproduce.scale.modelled import run_modelled
@@ -37,7 +38,7 @@ def test_miss_is_printed() -> None:
 def test_generated_table_replaces_page_section(tmp_path) -> None:
     page = tmp_path / "page.md"
     page.write_text("head\n<!-- growth -->\nold\n<!-- end -->\nfoot\n")
-    write_section(page, "growth", growth_lines([(10, 3)]))
+    write_section("growth", growth_lines([(10, 3)]), page)
     head, table, foot = page.read_text().split("\n\n")
     assert (head, foot) == ("head\n<!-- growth -->", "<!-- end -->\nfoot\n")
     first_verdict = table.splitlines()[2].split(" | ")[2]

@@ -1,4 +1,4 @@
-"""Print the table of docs/explanation/accuracy.md: `python -m tests.interop.oracle`."""
+"""Print the first table of reproduce/measurements.md: `python -m tests.interop.oracle`."""
 
 from tempfile import TemporaryDirectory
 

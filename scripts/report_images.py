@@ -1,4 +1,4 @@
-"""Write the images of the tutorial, docs/reference/reports.md and docs/how-to/sweeps.md.
+"""Write the images of reports in the README and the manual.
 
 They are parts of real reports, drawn by Chromium without a window.
 
@@ -64,13 +64,16 @@ REPORTS: Mapping[str, Report] = {
         {"timeline": "#timeline", "faults": "#faults", "sees": "#sees .frame"}, moment=60.0
     ),
     "gc-pause": Report({"timeline": "#timeline"}),
+    "slow-leader-disk": Report({"report": "header, #timeline"}),
     "kill-one": Report({"overview": "main"}, "index.html", ("--seeds", "1..100")),
     "crash-during-loss": Report(MEASURES, "index.html", SWEEP, command="sweep"),
 }
 """By the name of the scenario."""
 
 PLACE = """(() => {
-  const { x, y, width, height } = document.querySelector("%s").getBoundingClientRect();
+  const parts = [...document.querySelectorAll("%s")];
+  const { x, y, width } = parts[0].getBoundingClientRect();
+  const height = parts.at(-1).getBoundingClientRect().bottom - y;
   return { x: x + scrollX, y: y + scrollY, width, height };
 })()"""
 MOVE = """(() => {

@@ -59,12 +59,15 @@ SECTIONS: Mapping[str, Mapping[str, str]] = {
 }
 """The commands of each subpackage, each with its summary. `force-leave` is the click command
 `command` in `operate/force_leave.py`. Summaries are kept here so that `--help` imports nothing."""
+FIRST_COMMANDS = ("demo", "lab", "scenarios", "run", "diagnose")
+"""The commands for a newcomer, which `--help` lists first."""
 HEADINGS = {
     "simulate": "Simulate and analyze",
     "agents": "Run agents",
     "operate": "Operate a cluster",
 }
 
+EXIT_STATUS = "Exit status: 0 on success, 1 on failure or an unknown outcome, 2 for invalid usage."
 CONTEXT = {"help_option_names": ["-h", "--help"], "max_content_width": 100}
 
 LINES = {name: line for section in SECTIONS.values() for name, line in section.items()}
@@ -100,15 +103,20 @@ class LazyGroup(click.Group):
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
         """Write the command summaries, grouped by section."""
         width = max(map(len, LINES))
+        sections = {"Start here": list(FIRST_COMMANDS)}
         for package, commands in SECTIONS.items():
-            with formatter.section(HEADINGS[package]):
-                formatter.write_dl([(name.ljust(width), line) for name, line in commands.items()])
+            sections[HEADINGS[package]] = [one for one in commands if one not in FIRST_COMMANDS]
+        for heading, names in sections.items():
+            with formatter.section(heading):
+                formatter.write_dl([(name.ljust(width), LINES[name]) for name in names])
+
+    def format_options(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
+        """Write the commands before the options."""
+        self.format_commands(ctx, formatter)
+        click.Command.format_options(self, ctx, formatter)
 
 
-@click.group(cls=LazyGroup, context_settings=CONTEXT)
+@click.group(cls=LazyGroup, context_settings=CONTEXT, epilog=EXIT_STATUS)
 @click.version_option(__version__, "--version", "-version", message="swimnomad %(version)s")
 def root() -> None:
-    """A gossip-cluster simulator with the real SWIM protocol.
-
-    Exit status: 0 on success, 1 on failure or an unknown outcome, 2 for invalid usage.
-    """
+    """A gossip-cluster simulator with the real SWIM protocol."""

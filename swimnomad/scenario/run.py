@@ -22,6 +22,7 @@ from swimnomad.scenario.programs import (
     program_notes,
     with_real_version,
 )
+from swimnomad.scenario.results.summary import with_notes
 from swimnomad.scenario.runner import Runner
 from swimnomad.scenario.runtime.backend import run_to_end
 from swimnomad.scenario.runtime.facts import Facts
@@ -157,9 +158,8 @@ def run_scenario(
         else:
             result = _runner_on(on, base, fleet)(scenario, facts, seed, keep_in)
         result = msgspec.structs.replace(
-            result,
+            with_notes(result, *notes),
             wall_seconds=round(perf_counter() - start, 3),
-            summary=(*result.summary, *notes),
             settings=_with_launch_changes(result.settings, scenario),
         )
         watched_by(RunEnded(scenario.settle + result.cluster_seconds, result))

@@ -17,8 +17,8 @@ import msgspec
 
 from swimnomad.errors import OperationError, UsageError
 from swimnomad.scenario.checker import COSTLY_POLL, EPSILON, Checker
-from swimnomad.scenario.results.executed import ExecutedStep
-from swimnomad.scenario.results.summary import Summary
+from swimnomad.scenario.results.executed import ExecutedStep, ObservedRun
+from swimnomad.scenario.results.summary import summarize, with_notes
 from swimnomad.scenario.runtime.agenda import Agenda
 from swimnomad.scenario.runtime.app_failures import APP_PASSED, app_check
 from swimnomad.scenario.runtime.availability import with_availability
@@ -235,8 +235,8 @@ class Runner:
         self._report_step(step, place, start, hit)
         return hit
 
-    def summary(self) -> tuple[str, ...]:
-        """Return the sentences that summarize the run so far."""
+    def summary(self) -> Result:
+        """Return the summarized result so far, without waiting for the backend."""
         return self._summarize(self._figures(), {}, is_over=False)
 
     async def preview(self) -> Result:
@@ -573,13 +573,10 @@ class Runner:
 
     async def _with_summary(self, result: Result, *, is_over: bool) -> Result:
         causes = await leaderless_causes(self._backend, self._facts)
-        summary = self._summarize(result, causes, is_over=is_over)
-        return msgspec.structs.replace(result, summary=summary)
+        return self._summarize(result, causes, is_over=is_over)
 
-    def _summarize(
-        self, result: Result, causes: dict[str, str], *, is_over: bool
-    ) -> tuple[str, ...]:
-        summary = Summary(
+    def _summarize(self, result: Result, causes: dict[str, str], *, is_over: bool) -> Result:
+        run = ObservedRun(
             scenario=self._scenario,
             result=result,
             facts=self._facts,
@@ -588,6 +585,6 @@ class Runner:
             converged_since=self._converged_since(),
             is_over=is_over,
             has_failed_step=bool(self._failures),
-            causes=causes,
+            leaderless_causes=causes,
         )
-        return (*summary.sentences(), *skipped_sentences(result))
+        return with_notes(summarize(run), *skipped_sentences(result))

@@ -55,6 +55,9 @@ FIELDS = [
     "running_clients_down",
     "client_down_periods",
     "app_errors",
+    "headline",
+    "facts",
+    "notes",
 ]
 HOLDS = """\
 cluster: {nodes: 3, profile: lan}

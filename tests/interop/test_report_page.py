@@ -58,7 +58,7 @@ CLOSE_CALLS = """document.querySelector("#calls .wide > button")?.click();
 [...document.querySelectorAll("#calls td:nth-child(4)")]
   .reduce((sum, cell) => sum + Number(cell.textContent), 0)"""
 """The total of the close calls table."""
-FIGURES = "Flaps {flaps} False positives {false_positives} Close calls {close_calls}"
+
 LEADERLESS = "[...document.querySelectorAll('.leaderless + text')].map((one) => one.textContent)"
 LANES = """Object.fromEntries([...document.querySelectorAll("#timeline .lane")].map((lane) => [
   lane.querySelector(".name").textContent,
@@ -170,12 +170,10 @@ async def test_reports_match_scenario_descriptions(tmp_path: Path) -> None:
                 await open_page_of(tab, record)
                 result = read_record(record).ending.result
                 assert await tab.evaluate(CLOSE_CALLS) == result["close_calls"], name
-                assert await text_of(tab, "#summary") == " ".join(result["summary"])
-                figures = await text_of(tab, "#figures")
-                assert figures.startswith(FIGURES.format(**result))
-                assert figures.endswith(f"Failed members at the end {result['failed_members']}")
-                changes = result["leader_changes"]
-                assert (f"Leader changes {changes} Longest" in figures) == (changes is not None)
+                assert await text_of(tab, "#summary .headline") == result["headline"]
+                facts = " ".join(f"{label} {text}" for label, text in result["facts"].items())
+                assert await text_of(tab, "#summary dl") == facts
+                assert await text_of(tab, "#summary .faint") == " ".join(result["notes"])
                 dots = await tab.evaluate("document.querySelectorAll('#timeline .flap').length")
                 assert dots == result["flaps"], name
                 for part, phrases in story.items():

@@ -67,13 +67,15 @@ def check_summary(result):
         return re.search(pattern, text) is not None
 
     assert says("did not converge|had not converged") == (result.convergence_s is None), text
-    assert says(r"no (live )?node was marked failed") == (result.flaps == 0), text
+    assert says(r"no (live )?node was marked failed|only across the partition") == (
+        result.flaps == 0
+    ), text
     assert not (says(r"no node was marked failed[.;]") and result.detection.count), text
     assert not (says("no peer detected") and result.detection.count), text
     assert not (says("no leader was elected") and result.leader_changes), text
     assert not (says("took over from") and not result.leader_changes), text
     assert not (says("still listed as failed|as dead") and not result.failed_members), text
-    assert not (says("refuted (in time|the suspicion)") and not result.close_calls), text
+    assert not (says("were refuted|refuted the suspicion") and not result.close_calls), text
 
 
 def check_replay(swimnomad):

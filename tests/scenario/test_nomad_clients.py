@@ -56,7 +56,7 @@ steps: [{after: leader, kill: random 30% of clients}]
     assert (result.clients_down, result.running_clients_down) == (18, 0)
     assert result.summary[0].startswith("18 of 60 clients were marked down")
     assert 10 <= delays(result)[0] < delays(result)[1] <= 31
-    assert "no peer detected" not in " ".join(result.summary)
+    assert "no peer detected" not in " ".join(result.summary).lower()
 
 
 @pytest.mark.needs("time")

@@ -57,7 +57,7 @@ def test_result_lists_changed_settings_but_omits_the_key():
     overrides = f"{{suspicion_mult: 4, encrypt_verify_incoming: false, encrypt: {OTHER_KEY}}}"
     result = run(f"cluster: {{product: consul, overrides: {overrides}}}\nduration: 1s")
     assert result.settings == {"encrypt_verify_incoming": "false", "encrypt": "true"}
-    assert "default settings" not in result.summary[0]
+    assert "default settings" not in result.notes[0]
 
 
 @pytest.mark.parametrize("program", ["consul", "nomad", "serf", "alertmanager"])

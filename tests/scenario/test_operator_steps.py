@@ -109,7 +109,7 @@ expect: [{status: {of: c, as: failed, seen-by: a}, within: 30s}]
 """
     result = run(ZONES.replace("zones", kind) + text, on).result
     assert result.passed
-    assert "killed " + ("zone c" if kind == "zones" else "region c") in result.summary[0]
+    assert "killed " + ("zone c" if kind == "zones" else "region c") in result.notes[0]
 
 
 def test_zones_share_one_leader_and_can_have_links():

@@ -71,15 +71,14 @@ expect: [linearizable, no-lost-writes, peers, invariants, {status: {of: "*", as:
 def test_disk_fault_recurs():
     step = "{after: 2s, disk: {target: leader, frozen: true, for: 3s, every: 10s, times: 3}}"
     result = during_writes("product: nomad", step, rate=5)
-    assert "froze the disk of node-1 for 3 s (3 times)" in result.summary[1]
+    assert "froze the disk of node-1 for 3 s (3 times)" in result.notes[0]
     assert 3 <= result.write_outage_s < 4
 
 
 def test_built_in_scenario_says_first_that_consul_does_not_fail_over():
     result = run_scenario(load_scenario(find_scenario("slow-leader-disk")), 1, has_journal=False)
-    assert result.summary[0].startswith(
-        "node-1 remained the leader; the longest write outage was 6"
-    )
+    assert result.headline.startswith("No write succeeded for 6")
+    assert result.headline.endswith("node-1 remained the leader while its disk hung.")
 
 
 @pytest.mark.needs("time")
@@ -91,7 +90,7 @@ def test_paused_nomad_leader_stops_writes_for_3_to_5_seconds():
 
 def test_requests_keep_their_rate_while_they_hang():
     step = "{after: 1s, disk: {target: leader, frozen: true}}"
-    counts = during_writes("product: nomad", step).summary[0].partition("client requests:")[2]
+    counts = during_writes("product: nomad", step).facts["Client requests"]
     assert sum(int(word) for word in counts.split() if word.isdecimal()) == 2 * 35
 
 
@@ -131,7 +130,7 @@ def test_version_selects_defaults(product, version, has_pre_vote, protocol):
 @pytest.mark.parametrize(("version", "is_instant"), [("1.7.3", False), ("1.21", True)])
 def test_only_a_recent_consul_leader_hands_over_when_it_leaves(version, is_instant):
     result = during_writes(f"product: consul, version: {version}", "{leave: leader}", seconds=25)
-    assert f"running Consul {version} (default settings)" in result.summary[0]
+    assert f"Ran Consul {version} (default settings)" in result.notes[0]
     assert (result.leaderless_s < 1) == is_instant
 
 
@@ -174,9 +173,9 @@ def test_summary_says_why_a_lost_quorum_stays_lost():
         "{after: 10s, start: [new-1, new-2]}",
         "{after: 10s, heal: }",
     )
-    assert result.summary[0].startswith("In a cluster of 3 nodes")
+    assert result.headline.startswith("No write succeeded for at least")
     why = "only 1 of 3 voters is running, and new-1 and new-2 cannot be added without a leader"
-    assert f"because {why}" in result.summary[1]
+    assert f"because {why}" in result.headline
 
 
 @pytest.mark.parametrize(

@@ -78,15 +78,15 @@ def test_probes_answered_only_over_tcp_are_counted():
     count = result.warnings["tcp-only-probe"]
     # Every second, node-1 sends one probe and receives one on average.
     assert count == pytest.approx(2 * 100, rel=0.1)
-    assert f"{count} probes to or from node-1 that succeeded only over TCP" in result.summary[2]
-    assert any("Was able to connect to" in line for line in report_lines(result))
+    assert "probes to or from node-1 that succeeded only over TCP" in result.headline
+    assert any(f"{count}  Was able to connect to" in line for line in report_lines(result))
 
 
 def test_loss_step_reports_that_tcp_is_unaffected():
     result = run(text_of("as-step").replace("for: 5m", "for: 10s"))
-    assert "30% of UDP packets (not TCP) to and from region az-c" in result.summary[0]
+    assert "30% of UDP packets (not TCP) to and from region az-c" in result.notes[0]
     assert result.close_calls == 0
-    assert f"{result.warnings['tcp-only-probe']} probes" in result.summary[2]
+    assert "probes that succeeded only over TCP" in result.headline
 
 
 @pytest.mark.needs("time")

@@ -105,7 +105,7 @@ steps:
 duration: 60s
 """)
     assert result.convergence_s is None
-    assert "Membership did not converge" in result.summary[-1]
+    assert "membership did not converge" in result.headline
 
 
 def test_failed_check_fails_the_run_and_reports_the_measurement(lab: Lab) -> None:

@@ -7,8 +7,9 @@ import re
 import pytest
 
 from swimnomad.scenario.files.loader import load_text
+from swimnomad.scenario.files.shipped import library_folder
 from swimnomad.scenario.results.terminal import report_lines
-from swimnomad.scenario.run import run_scenario
+from swimnomad.scenario.run import run_file, run_scenario
 from swimnomad.scenario.runtime.leadership import Leadership
 from swimnomad.scenario.spec.units import show_seconds
 
@@ -20,13 +21,52 @@ def run(text):
 def test_summary_without_checks_describes_detection_and_recovery():
     result = run("steps: [{after: converged, kill: {target: node-2, for: 20s}}]")
     longest = show_seconds(result.detection.max_s)
-    done, detected, flaps, recovered = result.summary
-    assert done == "In a cluster of 5 nodes, the scenario killed node-2 for 20 s."
-    assert re.fullmatch(rf"All 4 peers marked node-2 failed after .*{longest}\.", detected)
-    assert flaps == "No live node was marked failed."
-    assert (
-        recovered == f"Membership converged {show_seconds(result.convergence_s)} after the restart."
+    recovery = show_seconds(result.convergence_s)
+    assert re.fullmatch(
+        rf"All 4 peers marked node-2 failed \w+ {longest}.*; "
+        rf"membership converged {recovery} after the restart\.",
+        result.headline,
     )
+    assert result.facts == {"Flaps": "no live node was marked failed"}
+    assert result.notes == ("Ran 5 nodes; killed node-2 for 20 s.",)
+    assert result.summary == (result.headline, "No live node was marked failed.", *result.notes)
+
+
+@pytest.mark.parametrize(
+    ("name", "answer"),
+    [
+        ("slow-leader-disk", r"^No write succeeded for 60.* the leader while its disk hung\.$"),
+        ("leader-frozen", "no acknowledged write was lost; there was no leader for"),
+        ("gc-pause", "^node-3 was marked failed 4 times while paused"),
+        ("partition-heal", "membership converged .* after the partition ended"),
+        ("force-leave", "have removed node-4 and now list node-5 as left"),
+        ("prune-the-living", "now list node-4 as alive"),
+        ("short-freeze", "^No node was marked failed; .* to spare"),
+        ("udp-blocked-inbound", "probes to or from node-3 that succeeded only over TCP"),
+    ],
+)
+def test_headline_answers_the_question_of_a_built_in_scenario(name, answer):
+    assert re.search(answer, run_file(library_folder() / f"{name}.yaml").headline)
+
+
+def test_terminal_starts_with_the_headline_and_states_the_detection_time_once():
+    result = run_file(library_folder() / "kill-one.yaml")
+    lines = report_lines(result)
+    assert lines[:2] == [result.headline, ""]
+    assert " ".join(lines).count(show_seconds(result.detection.max_s)) == 1
+
+
+def test_narrated_result_repeats_only_the_failed_checks():
+    result = run("duration: 5s\nexpect: [converged, {status: {of: node-1, as: left}}]")
+    starts = [line[:5] for line in report_lines(result, narrated=True)]
+    assert (starts.count("PASS "), starts.count("FAIL ")) == (0, 1)
+
+
+def test_failed_step_leads_the_headline():
+    result = run(
+        "steps: [{after: converged, kill: node-2}, {after: converged, timeout: 1s, kill: node-3}]"
+    )
+    assert result.headline.startswith("A step failed, so the run ended early; ")
 
 
 def test_leaderless_time_matches_the_leader_check():
@@ -54,10 +94,10 @@ def test_paused_leader_resuming_too_late_does_not_end_the_leaderless_period():
 
 def test_summary_reports_a_run_that_ends_too_soon():
     result = run("steps: [{after: converged, partition: node-5}]\nexpect: converged")
-    assert "ended before the last fault could take effect" in result.summary[-1]
+    assert "ended before peers could react to the last fault" in result.headline
 
 
-def test_busy_run_summary_fits_five_sentences_and_80_columns():
+def test_busy_run_summary_has_a_short_headline_and_fits_80_columns():
     result = run("""
 cluster: {nodes: [a-rather-long-name-1, a-rather-long-name-2, x, y, z], raft: true}
 steps:
@@ -69,8 +109,8 @@ steps:
   - duplicate: 5%
 expect: [{flaps: 0}, no-lost-writes, {converged: , within: 1s}]
 """)
-    assert len(result.summary) == 5
-    assert result.summary[0].startswith("x was marked failed")
+    assert result.headline.count(";") == 1
+    assert "x was marked failed" in " ".join(result.summary)
     for verbose in (False, True):
         assert max(map(len, report_lines(result, verbose=verbose))) <= 80
 
@@ -105,10 +145,9 @@ steps:
   - {after: 5s, pause: node-3}
 duration: 30s
 """)
-    assert re.search(r"paused node-3 for up to 2\d", result.summary[1])
-    assert result.summary[-1] == (
-        "Apart from node-3 (still paused), membership is converged; "
-        "node-3 is still listed as failed."
+    assert re.search(r"paused node-3 for up to 2\d", result.notes[0])
+    assert result.facts["Membership"] == (
+        "converged, apart from node-3 (still paused); node-3 is still listed as failed"
     )
 
 
@@ -125,4 +164,4 @@ duration: 30s
 def test_faults_from_separate_steps_are_not_described_as_simultaneous(targets, text):
     steps = ", ".join(f"{{after: 2s, pause: {{target: {one}, for: 1s}}}}" for one in targets)
     result = run(f"cluster: {{nodes: [a, b, c]}}\nsteps: [{steps}]\nduration: 10s")
-    assert result.summary[0].endswith(f"the scenario paused {text}.")
+    assert result.notes == (f"Ran 3 nodes; paused {text}.",)

@@ -130,7 +130,7 @@ LARGE_JOURNAL_BYTES = 1_000_000
     "--verbose",
     "-v",
     is_flag=True,
-    help="Also print percentiles, traffic and the journal hash (single run only).",
+    help="Also print counts, percentiles, traffic and the journal hash (single run only).",
 )
 def command(
     *,
@@ -311,7 +311,9 @@ class Runs:
             with run_progress(1) as progress:
                 result = self._run(file, scenario, seed, directory, progress.set_status)
         if not self.is_quiet:
-            print_report(result, console(), verbose=self.verbose)
+            if self.narrate:
+                click.echo()
+            print_report(result, console(), verbose=self.verbose, narrated=self.narrate)
         if directory is not None:
             self._save(directory, result)
             if (directory / PAGE_NAME).exists():

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Iterator, Mapping, Sequence
-from typing import Any
+from collections.abc import Sequence
 
 from swimnomad.nomad.duties.heartbeats import TICK_INTERVAL
+from swimnomad.scenario.results.executed import Clauses, ObservedRun
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.fault_log import Fault
 from swimnomad.scenario.runtime.nomad_clients import clients_in
@@ -18,18 +18,25 @@ FAILOVER_SLACK = 5.0
 """Seconds by which a new leader's first expiry may follow `failover_heartbeat_ttl`."""
 
 
-def describe_clients(facts: Facts, settings: Mapping[str, Any]) -> Iterator[str]:
+def heartbeats(run: ObservedRun) -> Clauses:
     """Yield how many clients were marked down, when, and which setting decided that."""
+    facts, settings = run.facts, run.scenario.cluster.agent_values
+    if not facts.clients.lives:
+        return
     clients, failover = facts.clients, settings["failover_heartbeat_ttl"]
     names, total = clients_in(clients.downs), len(clients.lives)
     if names:
         who = f"{names[0]} was" if len(names) == 1 else f"{len(names):,} of {total:,} clients were"
         count = len(clients_in(clients.running_downs))
-        which = "" if len(names) == 1 else f" {count or 'none'} of them"
+        which = (
+            ""
+            if len(names) == 1
+            else f" {'all' if count == len(names) else count or 'none'} of them"
+        )
         state = f",{which} while running" if count or which else ""
-        yield f"{who} marked down{_when(clients.downs, facts)}{state}"
+        yield "clients down", f"{who} marked down{_when(clients.downs, facts)}{state}"
     else:
-        yield "no client was marked down"
+        yield "clients", "no client was marked down"
     elections = [time for its in facts.leadership.regions.values() for time in its.elected_at[1:]]
     after_failover = [
         one
@@ -41,17 +48,18 @@ def describe_clients(facts: Facts, settings: Mapping[str, Any]) -> Iterator[str]
     ]
     if missed:
         verb = "was" if len(missed) == 1 else "were"
-        yield f"{some_names(missed)} had died, but {verb} still listed as ready at the end"
+        dead = f"{some_names(missed)} had died"
+        yield "clients down", f"{dead}, but {verb} still listed as ready at the end"
     if after_failover or (elections and (missed or not names)):
         wait = f"failover_heartbeat_ttl ({show_seconds(failover)})"
-        yield f"a new leader waits {wait} for each client's first heartbeat"
+        yield "clients", f"a new leader waits {wait} for each client's first heartbeat"
     running = clients.running_downs
     returns = [one.end_s - one.start_s for one in running if one.end_s is not None]
     if running and len(returns) == len(running) and not after_failover:
         # The leader notices an expiry only at its next tick.
         grace = math.ceil(settings["heartbeat_grace"] + max(returns) + TICK_INTERVAL)
         kept = "it" if len(clients_in(running)) == 1 else "the running clients"
-        yield f"in this run, heartbeat_grace = {grace}s would have kept {kept} ready"
+        yield "clients", f"in this run, heartbeat_grace = {grace}s would have kept {kept} ready"
 
 
 def _when(downs: Sequence[ClientDown], facts: Facts) -> str:

@@ -1,4 +1,4 @@
-"""Records the executed steps of a run, and summarizes them in one sentence."""
+"""The inputs of a summary, and its sentence on what was run."""
 
 from __future__ import annotations
 
@@ -6,13 +6,17 @@ from collections import Counter
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
+from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.fault_log import Fault
 from swimnomad.scenario.runtime.kinds import Scenario, StepKind, word_of
-from swimnomad.scenario.runtime.result import Result
+from swimnomad.scenario.runtime.result import CheckResult, Result
 from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster, size_of
 from swimnomad.scenario.spec.prose import all_of, listed, plural, times
 from swimnomad.scenario.spec.targets import NAMES_SHOWN_MAX, natural_order, some_names
 from swimnomad.scenario.spec.units import show_seconds, write_share
+
+Clauses = Iterator[tuple[str, str]]
+"""Clauses of a summary: each one's key in `summary.CLAUSES`, and its text."""
 
 PHRASES_MAX = 5
 ENDINGS = ("heal", "resume")
@@ -44,21 +48,54 @@ class ExecutedStep(NamedTuple):
         return word_of(type(self.args))
 
 
-def describe_steps(
-    scenario: Scenario, steps: Sequence[ExecutedStep], result: Result, now: float
-) -> str:
-    """Summarize the cluster, and the steps executed up to `now`."""
-    nodes = result.nodes
-    cluster = f"cluster of {_size(scenario.cluster)}{_product(scenario.cluster, result)}"
-    cluster += _network(scenario.network)
-    phrases = list(_phrases(scenario, steps, nodes, now))
+class ObservedRun(NamedTuple):
+    """Everything that a summary is written from.
+
+    On the model, `facts` holds no member lists, and the clauses that need them are left out.
+    """
+
+    scenario: Scenario
+    result: Result
+    facts: Facts
+    steps: Sequence[ExecutedStep]
+    now: float
+    converged_since: float | None
+    is_over: bool
+    """False while the run continues, as in the lab."""
+    has_failed_step: bool
+    leaderless_causes: Mapping[str, str]
+    """Why a region has no leader, for those where that is known."""
+
+    def checks(self, name: str) -> list[CheckResult]:
+        """Return the results of the checks with this name."""
+        return [check for check in self.result.checks if check.name == name]
+
+    def has_passed(self, name: str) -> bool:
+        """Return whether there are checks with this name, and all of them passed."""
+        return {check.passed for check in self.checks(name)} == {True}
+
+    def describe(self, nodes: Collection[str]) -> str:
+        """Describe some of the run's nodes."""
+        return describe_nodes(nodes, self.scenario, self.result.nodes)
+
+    def shown_steps(self) -> list[ExecutedStep]:
+        """Return the steps, excluding user events that only serve as markers for checks."""
+        checks = [expectation.word for expectation in self.scenario.expect]
+        has_events = not checks or "event-delivered" in checks
+        return [step for step in self.steps if has_events or step.word != "event"]
+
+
+def describe_steps(run: ObservedRun) -> str:
+    """Return a sentence on the cluster, and the steps executed so far."""
+    cluster, network = run.scenario.cluster, _network(run.scenario.network)
+    ran = f"Ran {_product(cluster, run.result)}{_size(cluster)}{network}"
+    phrases = list(_phrases(run))
     if not phrases:
-        is_clean = not _network(scenario.network)
-        return f"A {cluster} ran for {show_seconds(now)}{' without faults' if is_clean else ''}"
+        return f"{ran} for {show_seconds(run.now)}{'' if network else ' without faults'}."
     if len(phrases) > PHRASES_MAX:
         more = plural(len(phrases) - PHRASES_MAX + 1, "more kind")
         phrases[PHRASES_MAX - 1 :] = [f"ran {more} of step"]
-    return f"In a {cluster}, the scenario {listed(phrases)}"
+    return f"{ran}; {listed(phrases)}."
 
 
 def describe_nodes(nodes: Collection[str], scenario: Scenario, total: int) -> str:
@@ -76,12 +113,10 @@ def describe_nodes(nodes: Collection[str], scenario: Scenario, total: int) -> st
     return plural(len(nodes), "client") if are_clients and len(nodes) > NAMES_SHOWN_MAX else text
 
 
-def _phrases(
-    scenario: Scenario, steps: Sequence[ExecutedStep], total: int, now: float
-) -> Iterator[str]:
+def _phrases(run: ObservedRun) -> Iterator[str]:
     """Yield one phrase for each group of steps that differ only in their nodes."""
     groups: dict[str, list[ExecutedStep]] = {}
-    for step in steps:
+    for step in run.shown_steps():
         if step.word not in ENDINGS:
             groups.setdefault(step.args.text(_WHO), []).append(step)
     previous: Collection[str] = ()
@@ -92,10 +127,10 @@ def _phrases(
         if nodes == previous and group[0].word in ("restart", "force-leave"):
             yield phrase.replace(_WHO, "it" if len(nodes) == 1 else "them")
         else:
-            who, count = _targets(group, describe_nodes(nodes, scenario, total))
+            who, count = _targets(group, run.describe(nodes))
             if f"{_WHO} with " in phrase:  # Keep "in turn" next to the nodes.
                 who, count = who + count, ""
-            yield phrase.replace(_WHO, who) + _duration(group, now) + count
+            yield phrase.replace(_WHO, who) + _duration(group, run.now) + count
         previous = nodes
 
 
@@ -145,7 +180,7 @@ def _product(cluster: ScenarioCluster, result: Result) -> str:
     changed = (f"{name} = {value}" for name, value in result.settings.items())
     settings = ", ".join(changed) or "default settings"
     title = f"{cluster.definition.title} {cluster.version}".strip()
-    return f" running {title} ({settings})"
+    return f"{title} ({settings}) on "
 
 
 def _network(network: NetworkSpec) -> str:

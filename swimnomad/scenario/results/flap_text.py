@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 
 from swimnomad.scenario.runtime.fault_log import NETWORK_LOSS, NETWORK_STALL
 from swimnomad.scenario.runtime.flaps import Flap
@@ -22,18 +22,23 @@ FAULT_NOUNS: Mapping[str, str] = {
 NameNodes = Callable[[Sequence[str]], str]
 
 
-def describe_flaps(flaps: Sequence[Flap], name_nodes: NameNodes = some_names) -> str:
+def describe_flaps(flaps: Sequence[Flap]) -> str:
     """Return a sentence that says who was marked failed, how often, why, and for how long."""
+    return "; ".join(text for _, text in flap_clauses(flaps, some_names))
+
+
+def flap_clauses(flaps: Sequence[Flap], name_nodes: NameNodes) -> Iterator[tuple[str, str]]:
+    """Yield the summary's clauses on flaps, starting with the most common cause."""
     groups: dict[str, list[Flap]] = {}
     for flap in flaps:
         groups.setdefault(_cause(flap, has_ended=False), []).append(flap)
     ranked = sorted(groups.values(), key=len, reverse=True)
-    clauses = [_clause(group, name_nodes) for group in ranked[:CAUSES_MAX]]
+    for rank, group in enumerate(ranked[:CAUSES_MAX]):
+        yield "more flaps" if rank else "flaps", _clause(group, name_nodes)
     if rest := sum(map(len, ranked[CAUSES_MAX:])):
-        clauses.append(f"{plural(rest, 'more flap')} had other causes")
+        yield "more flaps", f"{plural(rest, 'more flap')} had other causes"
     elif all(flap.fault_node == flap.node for flap in flaps):
-        clauses.append("no other node flapped")
-    return "; ".join(clauses)
+        yield "no other flaps", "no other node flapped"
 
 
 def flap_rows(flaps: Sequence[Flap]) -> list[tuple[str, int, str, str]]:

@@ -7,6 +7,8 @@ import textwrap
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
+from msgspec.structs import replace
+
 from swimnomad.base.texts import printable
 from swimnomad.scenario.results.flap_text import flap_rows
 from swimnomad.scenario.runtime.agent_warnings import WARNING_TEXTS
@@ -22,27 +24,36 @@ WIDTH = 80
 FLAP_ROWS_MAX = 10
 INDENT = " " * len("PASS  ")
 _BEFORE_UNIT = re.compile(r"(?<=\d) (?=(?:ms|s|min|h)\b)")
+_DURATION = re.compile(r"[\d.]+ (?:ms|s|min|h)\b")
 _NO_BREAK = "\N{NO-BREAK SPACE}"
 
 
-def print_report(result: Result, console: Console | None = None, *, verbose: bool = False) -> None:
+def print_report(
+    result: Result, console: Console | None = None, *, verbose: bool = False, narrated: bool = False
+) -> None:
     """Print the summary, the checks and the figures of a run.
 
-    `verbose` adds detection percentiles, traffic totals and the journal's hash.
+    `verbose` adds the main counts, detection percentiles, traffic totals and the journal's hash.
+    `narrated` omits the checks that passed, which the narration has shown.
     """
     # Importing rich takes longer than everything else that a small command does.
     from rich.console import Console
     from rich.text import Text
 
     console = console or Console()
-    for line in report_lines(result, min(console.width, WIDTH), verbose=verbose):
-        text = Text(line)  # Names may contain what rich would read as markup.
+    lines = report_lines(result, min(console.width, WIDTH), verbose=verbose, narrated=narrated)
+    headline_end = lines.index("") if result.headline else 0
+    for number, line in enumerate(lines):
+        # Names may contain what rich would read as markup.
+        text = Text(line, "bold" if number < headline_end else "")
         text.highlight_regex("^PASS(?=  )", "green")
         text.highlight_regex("^FAIL(?=  )|^FAILED(?=:)", "bold red")
         console.print(text, soft_wrap=True)
 
 
-def report_lines(result: Result, width: int = WIDTH, *, verbose: bool = False) -> list[str]:
+def report_lines(
+    result: Result, width: int = WIDTH, *, verbose: bool = False, narrated: bool = False
+) -> list[str]:
     """Return the lines that `print_report` prints, wrapped at `width` columns."""
 
     def wrap(text: str, indent: str = "") -> list[str]:
@@ -53,14 +64,15 @@ def report_lines(result: Result, width: int = WIDTH, *, verbose: bool = False) -
         )
         return [line.replace(_NO_BREAK, " ") for line in lines]
 
+    facts = result.facts or {}
+    column = max(map(len, facts), default=0) + len("  ") * 2
+    rows = [f"  {label}".ljust(column) + text for label, text in facts.items()]
     blocks = [
-        [line for sentence in result.summary for line in wrap(sentence)],
-        [
-            line
-            for check in result.checks
-            for text in check_lines(check)
-            for line in wrap(text, INDENT)
-        ],
+        wrap(result.headline),
+        [line for text in rows for line in wrap(text, " " * column)],
+        # A result that was stored before version 0.4.0 has only `summary`.
+        [line for text in result.notes or result.summary for line in wrap(text)],
+        [line for text in _check_list(result, narrated) for line in wrap(text, INDENT)],
         [line for error in result.app_errors[:1] for line in error.traceback.splitlines()],
         [line for text in _flap_table(result) for line in wrap(text, INDENT)],
         [line for text in _warning_list(result) for line in wrap(text, INDENT + "  ")],
@@ -75,6 +87,17 @@ def check_lines(check: CheckResult) -> list[str]:
         return [f"FAIL  {check.name}: {check.measured}", f"{INDENT}expected: {check.expected}"]
     limit = "" if check.limit_s is None else f" (limit {show_seconds(check.limit_s)})"
     return [f"PASS  {check.measured}{limit}"]
+
+
+def _check_list(result: Result, narrated: bool) -> Iterator[str]:
+    """Yield the lines of the checks, without the times that the summary has stated."""
+    stated = set(_DURATION.findall(" ".join([result.headline, *(result.facts or {}).values()])))
+    for check in result.checks:
+        time = show_seconds(check.after_s or 0.0)
+        if check.passed and time in stated:
+            check = replace(check, measured=check.measured.replace(f" after {time}", " in time"))
+        if not (check.passed and narrated):
+            yield from check_lines(check)
 
 
 def _flap_table(result: Result) -> Iterator[str]:
@@ -98,17 +121,6 @@ def _warning_list(result: Result) -> Iterator[str]:
 
 
 def _figures(result: Result, verbose: bool) -> Iterator[str]:
-    counts = f"flaps: {result.flaps:,}, false positives: {result.false_positives:,}"
-    yield counts if result.close_calls is None else f"{counts}, close calls: {result.close_calls:,}"
-    if result.leaderless_s is not None:
-        text = f"leader changes: {result.leader_changes:,}, "
-        text += f"longest leaderless: {show_seconds(result.leaderless_s)}"
-        if result.write_outage_s is not None:
-            text += f", longest write outage: {show_seconds(result.write_outage_s)}"
-        yield text
-    if result.clients_down is not None:
-        running = result.running_clients_down
-        yield f"clients marked down: {result.clients_down:,}, while running: {running:,}"
     if verbose:
         yield from _details(result)
     if result.busy_seconds:
@@ -123,6 +135,17 @@ def _figures(result: Result, verbose: bool) -> Iterator[str]:
 
 
 def _details(result: Result) -> Iterator[str]:
+    counts = f"flaps: {result.flaps:,}, false positives: {result.false_positives:,}"
+    yield counts if result.close_calls is None else f"{counts}, close calls: {result.close_calls:,}"
+    if result.leaderless_s is not None:
+        text = f"leader changes: {result.leader_changes:,}, "
+        text += f"longest leaderless: {show_seconds(result.leaderless_s)}"
+        if result.write_outage_s is not None:
+            text += f", longest write outage: {show_seconds(result.write_outage_s)}"
+        yield text
+    if result.clients_down is not None:
+        running = result.running_clients_down
+        yield f"clients marked down: {result.clients_down:,}, while running: {running:,}"
     detection = result.detection
     if detection.p50_s is not None and detection.p99_s is not None and detection.max_s is not None:
         yield (

@@ -141,7 +141,7 @@ class Result(Value, frozen=True):
             confirmations instead of n. Negative if a member would then have been marked failed.
         flaps: The number of `flap_episodes` that are not across a partition.
         warnings: The number of agent warnings by kind; null on the model.
-        summary: The summary sentences shown at the top of the result.
+        summary: The `headline`, the `facts` and the `notes`, as sentences.
         leader_changes: Elections after each region's first; null without Raft.
         leaderless_s: The longest time that a region had no leader after its first election, or the
             length of the run if none was elected; null without Raft.
@@ -155,6 +155,9 @@ class Result(Value, frozen=True):
         running_clients_down: Those among them that were running or paused at that time.
         client_down_periods: Every such period, in order of its start.
         app_errors: The exceptions in the cluster's `app`, in order.
+        headline: One sentence with the worst thing that happened.
+        facts: Further findings, by label.
+        notes: Sentences on what was run and assumed.
     """
 
     scenario: str
@@ -193,6 +196,9 @@ class Result(Value, frozen=True):
     running_clients_down: int | None = None
     client_down_periods: tuple[ClientDown, ...] = ()
     app_errors: tuple[AppError, ...] = ()
+    headline: str = ""
+    facts: dict[str, str] | None = None
+    notes: tuple[str, ...] = ()
 
     def to_json(self) -> builtins.bytes:
         """Encode the result as JSON, with the fields in declaration order."""

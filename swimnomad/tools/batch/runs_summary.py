@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING
 
+from swimnomad.scenario.results.availability import was_unavailable
 from swimnomad.scenario.results.flap_text import describe_flaps
 from swimnomad.scenario.spec.prose import plural
 from swimnomad.scenario.spec.units import show_seconds
@@ -17,9 +18,9 @@ if TYPE_CHECKING:
 def summarize_runs(results: Sequence[Result]) -> Iterator[str]:
     """Yield sentences on the flaps, availability, detection and convergence of one or more runs."""
     yield from _clients(results)
-    yield from _flaps(results)
-    yield from _leaders(results)
-    yield from _writes(results)
+    topics = (_flaps, _leaders, _writes)
+    for topic in reversed(topics) if any(map(was_unavailable, results)) else topics:
+        yield from topic(results)
     lasts = [run.detection.max_s for run in results if run.detection.max_s is not None]
     if lasts:
         yield (
@@ -38,7 +39,7 @@ def summarize_runs(results: Sequence[Result]) -> Iterator[str]:
 def describe_skipping(skipped: Collection[SkippedTime]) -> str | None:
     """Return a sentence on the effect of `skip-idle` on some runs; None if no run used it."""
     if any(one.jumps for one in skipped):
-        return "Idle time was skipped, and the traffic in it is extrapolated."
+        return "Idle time was skipped, and the traffic in it is computed."
     reasons = sorted({one.reason for one in skipped if one.reason})
     return f"No idle time was skipped, because {reasons[0]}." if reasons else None
 

@@ -120,9 +120,13 @@ class LabSession(ABC):
         start, version = trio.current_time(), (self.world, stage.changes)
         is_due = stage.now != self._summary_time and (self.is_paused or start >= self._summary_due)
         if is_due or version != self._summary_version:
+            result = stage.runner.summary() if stage.is_open else None
             self._summary = {
                 "type": "summary",
-                "sentences": stage.runner.summary() if stage.is_open else (STARTING,),
+                "sentences": result.summary if result else (STARTING,),
+                "headline": result.headline if result else STARTING,
+                "facts": result and result.facts,
+                "notes": result and result.notes,
                 "flaps": stage.facts.flaps.count,
                 "close_calls": calls.count if calls.is_followed else None,
             }

@@ -31,6 +31,7 @@ from swimnomad.scenario.backends.sim.node_logs import NodeLogs
 from swimnomad.scenario.checker import EPSILON
 from swimnomad.scenario.files.writing import to_yaml
 from swimnomad.scenario.programs import program_notes
+from swimnomad.scenario.results.summary import with_notes
 from swimnomad.scenario.results.terminal import check_lines
 from swimnomad.scenario.runner import POLL
 from swimnomad.scenario.runtime.app_failures import app_check
@@ -372,9 +373,8 @@ class Simulation(StepMethods[StepResult]):
 
     def result(self) -> Result:
         """Return the result so far, with the fields that `swimnomad run --json` writes."""
-        result = self._current().result()
-        summary = (*result.summary, *program_notes(self._script.setup, "sim"))
-        return replace(result, wall_seconds=round(self._wall_seconds, 3), summary=summary)
+        result = with_notes(self._current().result(), *program_notes(self._script.setup, "sim"))
+        return replace(result, wall_seconds=round(self._wall_seconds, 3))
 
     def report(self, path: str | os.PathLike[str]) -> None:
         """Write the report, a single HTML file that works offline. A notebook shows it inline."""

@@ -105,7 +105,7 @@ def test_exposed_agent_logs_a_warning() -> None:
 
 
 def test_warnings_page_matches_logged_warnings() -> None:
-    page = Path(__file__).resolve().parents[3] / "docs" / "reference" / "warnings.md"
+    page = Path(__file__).resolve().parents[3] / "docs" / "reference" / "metrics.md"
     rows = re.findall(r"^\| `((?:memberlist|serf): [^`]+)`", page.read_text(), re.MULTILINE)
     patterns = [re.sub(r"\b(?:N|[A-Z]{4,})\b", ".+", re.escape(row)) for row in rows]
     lines = [line.partition("nomad: ")[2] for _, line in (*TROUBLE, EXPOSED)]

@@ -295,7 +295,7 @@ def test_real_nomad_keeps_a_leader_whose_disk_is_frozen():
           - {after: 3s, disk: {target: leader, frozen: true, for: 20s}}
         expect: [no-lost-writes]
     """)
-    assert "running Nomad 1.11.3 (" in result.summary[1]
+    assert "Ran Nomad 1.11.3 (" in result.notes[0]
     assert result.leader_changes == 0
     assert result.write_outage_s >= 19
 

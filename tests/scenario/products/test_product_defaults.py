@@ -49,10 +49,10 @@ def test_mimir_has_close_calls_under_10_percent_loss():
 def test_mimir_rollout_summary_starts_with_the_outcome():
     text = find_scenario("mimir-rollout").read_text()
     smaller = load_text(text.replace("nodes: 60", "nodes: 12").replace("batch: 15", "batch: 3"))
-    first, second, third = run_scenario(smaller, has_journal=False).summary[:3]
-    assert "12 nodes running Mimir (default settings)" in first
-    assert second == "No node was marked failed."
-    assert "all peers have removed all 12 replaced members" in third
+    result = run_scenario(smaller, has_journal=False)
+    assert result.headline.startswith("No node was marked failed; membership converged")
+    assert result.facts == {"Membership": "all peers have removed all 12 replaced members"}
+    assert "Mimir (default settings) on 12 nodes" in result.notes[0]
 
 
 def test_weaviate_rejoins_after_a_long_partition():

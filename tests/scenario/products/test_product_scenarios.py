@@ -147,11 +147,11 @@ def test_config_file_error_includes_both_file_names(tmp_path):
 
 def test_summary_reports_product_and_use_of_its_defaults(tmp_path):
     (tmp_path / "a.hcl").write_text('datacenter = "dc1"')
-    summary = run_scenario(load_file(tmp_path, "config: a.hcl")).summary[0]
-    assert summary.startswith("In a cluster of 10 nodes running Consul (default settings), ")
-    summary = run_scenario(load_file(tmp_path, f"config: {INPUTS / 'consul.hcl'}")).summary[0]
+    summary = run_scenario(load_file(tmp_path, "config: a.hcl")).notes[0]
+    assert summary.startswith("Ran Consul (default settings) on 10 nodes; ")
+    summary = run_scenario(load_file(tmp_path, f"config: {INPUTS / 'consul.hcl'}")).notes[0]
     changed = "gossip_interval = 400ms, probe_interval = 2s, probe_timeout = 1s, suspicion_mult = 6"
-    assert summary.startswith(f"In a cluster of 10 nodes running Consul ({changed}), ")
+    assert summary.startswith(f"Ran Consul ({changed}) on 10 nodes; ")
 
 
 def test_product_sweep_overrides_the_scenario_profile(tmp_path):

@@ -7,7 +7,6 @@ import msgspec
 import pytest
 
 from swimnomad.scenario.files.loader import load_text
-from swimnomad.scenario.results.availability import describe_writes
 from swimnomad.scenario.run import run_scenario
 from swimnomad.scenario.runtime.availability import write_outage
 from swimnomad.scenario.runtime.leadership import Leadership
@@ -35,9 +34,9 @@ def test_leader_crash_interrupts_writes():
     result = run(RAFT + "steps: [{after: peers, write: {for: 10s}}, {after: 2s, kill: leader}]")
     assert (result.leader_changes, result.failed_members) == (1, 1)
     assert 1 < result.leaderless_s <= result.write_outage_s < result.leaderless_s + 2
-    assert result.summary[1].startswith("There was no leader for")
-    assert "the longest write outage was" in result.summary[1]
-    assert "is still listed as failed" in result.summary[-1]
+    assert result.headline.startswith("No write succeeded for")
+    assert "; there was no leader for" in result.headline
+    assert "is still listed as failed" in result.facts["Membership"]
 
 
 def test_leaderless_period_starts_when_leader_is_partitioned():
@@ -62,7 +61,7 @@ def test_ongoing_outage_is_counted_at_end_of_run():
     assert outage.is_lower_bound
     assert outage.outage_s == pytest.approx(8.5, abs=0.5)
     assert result.leaderless_s > 8
-    assert "write outage was at least 8" in result.summary[1]
+    assert "No write succeeded for at least 8" in result.headline
 
 
 def test_cluster_that_never_elects_a_leader_is_leaderless_for_the_whole_run():
@@ -82,7 +81,7 @@ steps:
 """)
     assert (result.leader_changes, result.flaps) == (3, 0)
     assert result.leaderless_s <= 1 < result.write_outage_s < 4
-    assert "slowed the disk of the leader by 2 s per write for 2 s (3 times)" in result.summary[1]
+    assert "slowed the disk of the leader by 2 s per write for 2 s (3 times)" in result.notes[0]
 
 
 def test_stale_leadership_claim_is_not_counted_as_an_election():
@@ -114,19 +113,12 @@ def test_write_outage(writes, expected):
     assert found == WriteOutage("1", "east", *expected)
 
 
-def test_summary_reports_write_outage_per_side():
-    outages = [WriteOutage("1", "a", 92.0, 5, False), WriteOutage("2", "b", 11.0, 5, False)]
-    assert list(describe_writes(outages)) == [
-        "the longest write outage was 92 s from a and 11 s from b"
-    ]
-
-
 @pytest.mark.parametrize("on", ["sim", "model"])
 def test_gossip_cluster_reports_failed_members_but_no_leader_metrics(on):
     result = run("cluster: {nodes: 8, start: converged}\nsteps: [{kill: [node-1, node-2]}]", on)
     assert (result.leader_changes, result.leaderless_s, result.write_outage_s) == (None,) * 3
     assert result.failed_members == 2
-    assert "are still listed as failed" in result.summary[-1]
+    assert "are still listed as failed" in result.facts["Membership"]
 
 
 def test_left_or_recovered_members_are_not_counted_as_failed():
@@ -174,8 +166,8 @@ expect: [linearizable, no-lost-writes]
     assert majority.outage_s < 5
     assert minority.outage_s >= 12
     assert result.settings == {"raft_multiplier": "1"}
-    assert "3 servers and 3 clients running Consul (raft_multiplier = 1)" in result.summary[0]
-    assert re.search(r"write outage was .* from a and .* from b", result.summary[1])
+    assert "Consul (raft_multiplier = 1) on 3 servers and 3 clients" in result.notes[0]
+    assert re.search(r"No write succeeded for .* from a and .* from b", result.headline)
 
 
 def test_summary_counts_replaced_members_still_listed():
@@ -183,7 +175,7 @@ def test_summary_counts_replaced_members_still_listed():
 cluster: {nodes: 3, product: consul, start: converged}
 steps: [{rolling: {steps: [{replace: {target: each, how: kill}}, {after: 10s, event: x}]}}]
 """)
-    assert "replaced members are still listed as failed" in result.summary[-1]
+    assert "replaced members are still listed as failed" in result.headline
     assert result.failed_members == 3
 
 
@@ -199,4 +191,4 @@ def test_products_without_serf_list_no_stopped_members(how, text):
 cluster: {{nodes: 4, product: mimir, start: converged}}
 steps: [{{replace: {{target: [node-1, node-2], how: {how}}}}}]
 """)
-    assert result.summary[-1].endswith(f"{text}.")
+    assert text.lower() in " ".join(result.summary).lower()

@@ -73,10 +73,10 @@ def outcome(**fields: object) -> Result:
 
 def test_result_reports_the_number_of_close_calls() -> None:
     closest = CloseCall(14.0, "node-3", "node-1", 1.2, 2)
-    lines = report_lines(outcome(close_calls=4, closest_call=closest))
+    lines = report_lines(outcome(close_calls=4, closest_call=closest), verbose=True)
     assert lines[0].endswith("close calls: 4")
-    assert report_lines(outcome(close_calls=0))[0].endswith("close calls: 0")
-    assert "close calls" not in "\n".join(report_lines(outcome()))
+    assert report_lines(outcome(close_calls=0), verbose=True)[0].endswith("close calls: 0")
+    assert "close calls" not in "\n".join(report_lines(outcome(), verbose=True))
 
 
 def test_summary_reports_failure_events_during_a_fault() -> None:

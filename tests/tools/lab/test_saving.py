@@ -37,7 +37,7 @@ async def assert_run_agrees(stage: SimStage, *, is_converged: bool = True) -> No
     assert result.cluster_seconds == pytest.approx(stage.now, abs=0.002)
     assert result.flap_episodes == stage.facts.flaps.episodes
     assert result.close_calls == stage.facts.close_calls.count
-    shown = stage.runner.summary()
+    shown = stage.runner.summary().summary
     if is_converged:
         assert result.summary == shown
     else:  # compare numbers only

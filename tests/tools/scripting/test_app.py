@@ -337,7 +337,7 @@ def test_overrides_replace_the_settings_of_join():
 
     own, replaced = result(), result(overrides={"suspicion_mult": 2})
     assert own.detection.p50_s > 20 > replaced.detection.p50_s
-    assert ["given to join()" in one.summary[0] for one in (own, replaced)] == [True, False]
+    assert ["given to join()" in one.notes[-1] for one in (own, replaced)] == [True, False]
 
 
 @pytest.mark.parametrize(

@@ -95,7 +95,7 @@ def test_sweep_with_skip_idle_reports_the_skipped_time(swimnomad):
     words = f"sweep idle.yaml --set {KEY}=4 --seeds 1..1 --jobs 1 --keep cache --skip-idle --json -"
     table = swimnomad(*words.split()).json()
     assert table["combinations"][0]["measures"]["skipped_s"]["value"] > 500
-    assert "extrapolated" in table["skipping"]
+    assert "computed" in table["skipping"]
 
 
 def test_old_cached_results_are_not_read_as_zero_flaps(swimnomad, monkeypatch):

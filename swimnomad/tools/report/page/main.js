@@ -13,6 +13,7 @@ import { drawOperations } from "./operations.js";
 import { readRecord, visible } from "./record.js";
 import { Sees } from "./sees.js";
 import { closeCalls, findEpisodes, worstMoment } from "./story.js";
+import { showResultSummary } from "./result_summary.js";
 import { figures, outcome, summary } from "./summary.js";
 import { makeTable } from "./table.js";
 import { Timeline } from "./timeline.js";
@@ -58,6 +59,10 @@ function showHead(run, episodes, incidents, flaps) {
   if (checked) {
     const look = checked.status === "PASS" ? "good" : "bad";
     $("outcome").append(html("b", { class: look }, checked.status), ` ${checked.text}`);
+  }
+  if (run.result?.headline) {
+    showResultSummary($("summary"), run.result);
+    return;
   }
   const sentences = summary(run, incidents, flaps).join(" ");
   $("summary").textContent = sentences.replace(/(\d) (ms|s|min|h)\b/g, "$1\u00a0$2");

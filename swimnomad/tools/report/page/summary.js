@@ -36,8 +36,8 @@ export function figures(run, flaps, episodes) {
 }
 
 /**
- * Return the summary that the terminal printed. If the record has none (`swimnomad record`, an
- * interrupted run or an earlier version), build a short one from its events.
+ * Return the sentences for a record without a headline. If it has no summary either (`swimnomad
+ * record`, or an interrupted run), build a short one from its events.
  */
 export function summary(run, incidents, flaps) {
   if (run.result?.summary?.length) return run.result.summary.map(visible);

@@ -15,15 +15,14 @@ from swimnomad.tools.diagnose.model import LogEvent, Logs
 from swimnomad.tools.diagnose.reasoning.attribution import explain_faint, explain_nodes
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
 from swimnomad.tools.diagnose.reasoning.consequences import take_consequences
-from swimnomad.tools.diagnose.reasoning.events import between, last_time
+from swimnomad.tools.diagnose.reasoning.events import between, by_writer, last_time
 from swimnomad.tools.diagnose.reasoning.explanation import Explanation, Fit
 from swimnomad.tools.diagnose.reasoning.impact import Costs
 from swimnomad.tools.diagnose.reasoning.leadership import leaderless_periods
 from swimnomad.tools.diagnose.reasoning.planned import mark_starts_and_stops
 from swimnomad.tools.diagnose.reasoning.rule import SearchStage
 from swimnomad.tools.diagnose.reasoning.symptoms import SEVERAL
-from swimnomad.tools.diagnose.reasoning.wording import filled, sentence
-from swimnomad.tools.diagnose.remainder import unexplained_in
+from swimnomad.tools.diagnose.reasoning.wording import fill_template, sentence
 from swimnomad.tools.diagnose.rules import RULES
 
 EVIDENCE_MAX = 8
@@ -48,7 +47,7 @@ def examine(logs: Logs) -> tuple[list[Finding], list[Unexplained]]:
             ranked.append((finding, len(explanation.events)))
     ranked.sort(key=lambda entry: (importance(entry[0]), -entry[1]))
     findings = _with_checks([finding for finding, _ in ranked], logs)
-    return sorted(findings, key=importance), unexplained_in(cases)
+    return sorted(findings, key=importance), _unexplained(cases)
 
 
 def _with_checks(findings: list[Finding], logs: Logs) -> list[Finding]:
@@ -90,7 +89,7 @@ def _search(case: PoolCase, lan: PoolCase) -> Costs:
     case.leaderless = leaderless_periods(case)
     mark_starts_and_stops(case)
     if case is not lan:
-        _take_repeats(case, lan)
+        _set_aside_wan_duplicates(case, lan)
     rules, costs, settled = list(RULES.values()), Costs(case), 0
     for stage in SearchStage:
         searches = [search for rule in rules for when, search in rule.searches if when is stage]
@@ -112,7 +111,7 @@ def _search(case: PoolCase, lan: PoolCase) -> Costs:
     return costs
 
 
-def _take_repeats(wan: PoolCase, lan: PoolCase) -> None:
+def _set_aside_wan_duplicates(wan: PoolCase, lan: PoolCase) -> None:
     """Set aside the lines of Consul's WAN pool that belong to an incident of the LAN pool.
 
     The WAN pool has slower timers, so it notices later. Trouble with a server of another
@@ -131,7 +130,7 @@ def _take_repeats(wan: PoolCase, lan: PoolCase) -> None:
 def _finding(case: PoolCase, explanation: Explanation, impact: Impact | None) -> Finding:
     rule = RULES[explanation.cause]
     events = sorted(explanation.events, key=lambda event: event.time)
-    telling = [event for event in events if event.kind not in _ROUTINE] or events
+    significant = [event for event in events if event.kind not in _ROUTINE] or events
     fit = explanation.fit
     if explanation.alternatives or case.logs.clocks_disagree:
         fit = min(fit, Fit.LIKELY)
@@ -142,18 +141,20 @@ def _finding(case: PoolCase, explanation: Explanation, impact: Impact | None) ->
     checks = [
         f"For {cause}, {check}."
         for cause, nodes in candidates
-        if (check := filled(case, RULES[cause].check, nodes))
+        if (check := fill_template(case, RULES[cause].check, nodes))
     ]
     if any(RULES[cause].is_probed for cause, _ in candidates):
         command = f"swimnomad probe ADDRESS --product {case.product.name}"
         checks.append(f"While the fault lasts, `{command}` tests every link.")
-    advice = explanation.advice or [filled(case, text, explanation.nodes) for text in rule.advice]
+    advice = explanation.advice or [
+        fill_template(case, text, explanation.nodes) for text in rule.advice
+    ]
     return Finding(
         cause=rule.cause,
         nodes=tuple(explanation.nodes),
         confidence=_CONFIDENCE.get(fit, "low"),
-        start=telling[0].time if case.logs.timed else None,
-        end=last_time(telling) if case.logs.timed else None,
+        start=significant[0].time if case.logs.timed else None,
+        end=last_time(significant) if case.logs.timed else None,
         summary=sentence(explanation.summary),
         evidence=tuple(sorted(_representative(events), key=lambda event: event.time)),
         alternatives=tuple(explanation.alternatives),
@@ -178,3 +179,29 @@ def _representative(events: Sequence[LogEvent]) -> Iterator[LogEvent]:
     if len(chosen) < EVIDENCE_MAX // 2:
         chosen.update((id(event), event) for event in events[: EVIDENCE_MAX // 2])
     return islice(chosen.values(), EVIDENCE_MAX)
+
+
+def _unexplained(cases: Sequence[PoolCase]) -> list[Unexplained]:
+    """Return the groups of remaining lines: harmless ones last, otherwise the largest first."""
+    groups: dict[tuple[str, str, bool], list[LogEvent]] = defaultdict(list)
+    is_timed = True
+    for case in cases:
+        is_timed = case.logs.timed
+        for event, is_transient in case.remaining():
+            groups[event.topic, event.meaning, is_transient and not event.harmless].append(event)
+    found = [
+        Unexplained(
+            message=topic,
+            count=sum(event.count for event in events),
+            writers=tuple(by_writer(events)),
+            start=min(event.time for event in events) if is_timed else None,
+            end=last_time(events) if is_timed else None,
+            example=events[0],
+            meaning=meaning,
+            check=events[0].check,
+            is_harmless=is_transient or all(event.harmless for event in events),
+            is_transient=is_transient,
+        )
+        for (topic, meaning, is_transient), events in groups.items()
+    ]
+    return sorted(found, key=lambda group: (group.is_harmless, -group.count))

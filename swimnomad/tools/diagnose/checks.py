@@ -52,7 +52,7 @@ def _live(nodes: Nodes) -> Nodes:
     return [node for node in named or nodes if node["status"] in ("", "alive")]
 
 
-def _rafts(nodes: Nodes) -> list[list[FactSheet]]:
+def _raft_clusters(nodes: Nodes) -> list[list[FactSheet]]:
     """Return the servers of each Nomad region or Consul datacenter."""
     key, default = ("region", "global") if nodes[0].product == "nomad" else ("datacenter", "dc1")
     servers = (one for one in _live(nodes) if one["role"] not in ("false", "client", "node"))
@@ -61,7 +61,7 @@ def _rafts(nodes: Nodes) -> list[list[FactSheet]]:
 
 
 def _bootstrap(nodes: Nodes) -> Problems:
-    for servers in _rafts(nodes):
+    for servers in _raft_clusters(nodes):
         own = [one for one in servers if one["bootstrap"] in ("true", "1") or one["expect"] == "1"]
         if own[1:] and any(one.is_running or _seeds(one) for one in own):
             leaders = sum(one["state"] == "leader" for one in own)
@@ -70,7 +70,7 @@ def _bootstrap(nodes: Nodes) -> Problems:
 
 
 def _expect(nodes: Nodes) -> Problems:
-    for servers in _rafts(nodes):
+    for servers in _raft_clusters(nodes):
         own = [one for one in servers if one.number("expect")]
         # The setting has no effect once there is a leader.
         has_leader = any(one["state"] == "leader" for one in servers)
@@ -165,7 +165,7 @@ def _replicas(nodes: Nodes) -> Problems:
                 yield [node], f"has {fact.text}, too few for a replication factor of {factor}"
 
 
-def _translated(nodes: Nodes) -> Problems:
+def _bind_differs(nodes: Nodes) -> Problems:
     for node in nodes:
         bind, host = host_of(node["bind"]), host_of(node["advertise"])
         if bind != host and not {address_kind(bind), address_kind(host)} & {"", "unspecified"}:
@@ -195,7 +195,7 @@ CHECKS = (
     Check("join addresses", _no_join, "join expect version", "List its peers in {join}.", "low"),
     Check("join addresses", _join_port, "join", "In {join}, use {port}.", cause="join-failed"),
     Check("replicas", _replicas, "replicas factor", "Add replicas, or lower the factor."),
-    Check("bind addresses", _translated, "bind advertise",
+    Check("bind addresses", _bind_differs, "bind advertise",
           "Unless NAT forwards all gossip, correct {advertise}. `swimnomad probe` tests that.",
           None, _BAD),
     Check("member states", _absent, "status raft", "Add its log.", None),
@@ -213,7 +213,7 @@ def check_nodes(nodes: Nodes) -> tuple[list[Finding], list[Finding]]:
     return findings, doubts
 
 
-def checked(nodes: Nodes) -> list[str]:
+def checked_titles(nodes: Nodes) -> list[str]:
     """Return the titles of the checks for which the nodes state something."""
     stated = {key for node in nodes for key in node.facts if node[key]}
     return list(dict.fromkeys(one.title for one in CHECKS if one.keys.split()[0] in stated))

@@ -8,7 +8,7 @@ from swimnomad.scenario.logs.lines import parse_line
 from swimnomad.scenario.logs.timestamps import rfc3339
 from swimnomad.scenario.products.catalog import product_named
 from swimnomad.scenario.spec.prose import abbreviated, listed, plural
-from swimnomad.tools.diagnose.checks import checked
+from swimnomad.tools.diagnose.checks import checked_titles
 from swimnomad.tools.diagnose.diagnosis import Diagnosis
 from swimnomad.tools.diagnose.findings import Finding, Unexplained
 from swimnomad.tools.diagnose.model import LogEvent
@@ -30,7 +30,7 @@ def coverage(diagnosis: Diagnosis) -> list[str]:
     sentences = [f"Read {lines} and understood {diagnosis.gossip_lines:,} as gossip messages."]
     for each in diagnosis.clusters:
         logs, title = each.logs, product_named(each.logs.product).title
-        if titles := checked(logs.nodes):
+        if titles := checked_titles(logs.nodes):
             sentences.append(f"Checked the stated {listed(titles)} of {title}.")
         if not logs.logs:
             continue

@@ -13,7 +13,7 @@ from swimnomad.errors import UsageError
 from swimnomad.scenario.logs.timestamps import parse_moment, rfc3339
 from swimnomad.scenario.products.catalog import product_named
 from swimnomad.tools.diagnose.analysis import examine, importance
-from swimnomad.tools.diagnose.checks import check_nodes, checked
+from swimnomad.tools.diagnose.checks import check_nodes, checked_titles
 from swimnomad.tools.diagnose.findings import Finding, Observation, Unexplained
 from swimnomad.tools.diagnose.model import LogEvent, Logs, NodeLog
 from swimnomad.tools.diagnose.reading.reader import Progress, read_logs, read_texts
@@ -83,7 +83,7 @@ class Diagnosis(Value, frozen=True):
             "gossip_lines": self.gossip_lines,
             "logs": [_log_json(log, each.logs) for each in self.clusters for log in each.logs.logs],
             "notes": self.notes,
-            "checked": checked([node for each in self.clusters for node in each.logs.nodes]),
+            "checked": checked_titles([node for each in self.clusters for node in each.logs.nodes]),
             "doubts": self.doubts,
         }
         return msgspec.json.encode(document)

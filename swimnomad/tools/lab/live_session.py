@@ -79,7 +79,7 @@ class LiveSession(LabSession):
         return await ask_agent(self.agents, name, stage.facts.lives[name], record)
 
     @asynccontextmanager
-    async def _at_a_moment(self) -> AsyncIterator[None]:
+    async def _ready_for_action(self) -> AsyncIterator[None]:
         """Hold the lock that serializes the start of actions."""
         self._check_open()
         async with self._turn:

@@ -74,7 +74,7 @@ class LabSession(ABC):
     async def run(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
         """Run the cluster until cancelled, signalling task startup once it is created."""
 
-    async def wait_for_news(self) -> None:
+    async def wait_for_update(self) -> None:
         """Wait until there may be updates to send."""
         await self._ticked.wait()
 
@@ -165,7 +165,7 @@ class LabSession(ABC):
             ConfigError: If the step is invalid or this cluster does not support it.
             UsageError: If the step is not possible in the current state.
         """
-        async with self._at_a_moment():
+        async with self._ready_for_action():
             stage = self.stage
             self._number += 1
             read = stage.read(msgspec.json.encode(step).decode(), self._number)
@@ -186,7 +186,7 @@ class LabSession(ABC):
         self.stage.changes += 1
 
     @abstractmethod
-    def _at_a_moment(self) -> AbstractAsyncContextManager[None]:
+    def _ready_for_action(self) -> AbstractAsyncContextManager[None]:
         """Return a context in which it is safe to start an action."""
 
     @abstractmethod

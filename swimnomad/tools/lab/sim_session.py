@@ -169,7 +169,7 @@ class SimSession(LabSession):
         self.stage.do(action)
 
     @asynccontextmanager
-    async def _at_a_moment(self) -> AsyncIterator[None]:
+    async def _ready_for_action(self) -> AsyncIterator[None]:
         """Hold the simulation at a time that is exactly representable in a scenario file."""
         async with self._turn:
             while not self.stage.is_open:

@@ -29,9 +29,9 @@ class TabEvents:
 
     async def __anext__(self) -> bytes:
         """Wait for updates and return them as server-sent events."""
-        await self._session.wait_for_news()
+        await self._session.wait_for_update()
         while trio.current_time() < self._next:
-            await self._session.wait_for_news()
+            await self._session.wait_for_update()
         self._next = trio.current_time() + SEND_INTERVAL
         return b"".join(b"data: %b\n\n" % event for event in self._tab.news())
 

@@ -223,7 +223,7 @@ async def test_partitions_are_reported_as_groups(lab: Lab, autojump_clock: MockC
 async def test_node_details_list_suspicions(lab: Lab, autojump_clock: MockClock) -> None:
     await lab.post("do", step={"kill": "node-3"})
     while not (found := await lab.get("node/node-1"))["suspicions"]:
-        await lab.session.wait_for_news()
+        await lab.session.wait_for_update()
     (suspicion,) = found["suspicions"]
     assert suspicion["name"] == "node-3"
     assert suspicion["accuser"].startswith("node-")

@@ -63,7 +63,7 @@ def tag_facts(tags: Mapping[str, str], file: str = "", line: int = 0) -> dict[st
     }
 
 
-def merged(records: Iterable[FactSheet]) -> list[FactSheet]:
+def merge_by_node(records: Iterable[FactSheet]) -> list[FactSheet]:
     """Return one record for each node. What a running node says outranks its configuration."""
     nodes: dict[tuple[str, ...], FactSheet] = {}
     for one in sorted(records, key=lambda one: one.is_running):

@@ -17,7 +17,7 @@ from swimnomad.scenario.logs.timestamps import rfc3339
 from swimnomad.scenario.products.catalog import BY_NAME, LOG_FORMATS
 from swimnomad.scenario.spec.prose import abbreviated, plural
 from swimnomad.tools.diagnose.facts.configs import configured_nodes
-from swimnomad.tools.diagnose.facts.record import FactSheet, merged
+from swimnomad.tools.diagnose.facts.record import FactSheet, merge_by_node
 from swimnomad.tools.diagnose.model import Logs
 from swimnomad.tools.diagnose.reading.assembly import assemble, files_text
 from swimnomad.tools.diagnose.reading.records import LogStream
@@ -77,7 +77,7 @@ def read_logs(
             collector.lines = lines
             problems.append(f"{'stdin' if file == STDIN else file}: {error}")
     for stream in collector.streams if until is not None else ():
-        stream.said.starts.clear()  # Banners have no timestamp, and may be from a later start.
+        stream.output_facts.starts.clear()  # Banners are undated, and may be from a later start.
     if len(problems) >= len(files) and not collector.streams:
         raise UsageError(_listed(problems))
     return _clusters(collector, product, ", ".join(map(str, paths[:_LISTED_MAX])))
@@ -115,7 +115,7 @@ def _clusters(collector: Collector, product: str | None, inputs: str) -> list[Lo
     nodes = configured_nodes(collector.documents, product)
     configs = {fact.file for node in nodes for own in node.facts.values() for fact in own}
     collector.streams = [stream for stream in collector.streams if stream.file not in configs]
-    nodes += [row for stream in collector.streams for row in stream.said.rows]
+    nodes += [row for stream in collector.streams for row in stream.output_facts.rows]
     collector.window.trim(collector.streams)
     gossip, foreign = _relevant(collector.streams)
     if not gossip and (not nodes or collector.window.outside):
@@ -153,7 +153,7 @@ def _clusters(collector: Collector, product: str | None, inputs: str) -> list[Lo
             s for n, own in by_product.items() if _is_alike(n, logs.product) for s in own
         )
         records = [*_starts(own_streams), *(n for n in nodes if _is_alike(n.product, logs.product))]
-        logs.nodes = merged(replace(one, product=logs.product) for one in records)
+        logs.nodes = merge_by_node(replace(one, product=logs.product) for one in records)
     clusters[0].notes = [*_notes(collector, foreign), *clusters[0].notes]
     return clusters
 
@@ -166,7 +166,7 @@ def _starts(streams: Iterable[LogStream]) -> Iterator[FactSheet]:
     """Yield what nodes said as they started, older files first."""
     for stream in sorted(streams, key=lambda one: one.records[-1].time if one.records else 0):
         name = stream.source or stream.file
-        for start in stream.said.starts:
+        for start in stream.output_facts.starts:
             name = start["name"] or start.name or name
             yield replace(start, name=name)
 

@@ -51,7 +51,7 @@ class LogStream(msgspec.Struct):
     unknown_lines: int = 0
     """Number of warnings that are not in the catalog."""
     floods: Floods = msgspec.field(default_factory=Floods)
-    said: OutputFacts = msgspec.field(default_factory=OutputFacts)
+    output_facts: OutputFacts = msgspec.field(default_factory=OutputFacts)
     first_joins: int | None = 0
     """Joins since the process started; None once a member has failed or left."""
     earlier_writer: str = ""

@@ -140,7 +140,7 @@ class Collector:
         if len(gossip) == 1:
             gossip[0].is_whole_file = True
         is_config = name.lower().endswith((".yaml", ".yml", ".hcl"))
-        is_output = any(one.records or one.said.rows for one in self._open.values())
+        is_output = any(one.records or one.output_facts.rows for one in self._open.values())
         if is_config or (not is_output and _SETTING.search(start[0])):
             self._read_config(name, b"".join(start), is_config=is_config)
 
@@ -188,9 +188,9 @@ class Collector:
         record = KeptLine(time, precision, number, hash((line.module, line.text)))
         message = line.message()
         if message is None or message.kind not in GOSSIP_KINDS:
-            stream.said.read(raw[:_TEXT_MAX], self._file, number)
+            stream.output_facts.read(raw[:_TEXT_MAX], self._file, number)
         elif message.kind is MessageKind.JOINED:
-            stream.said.note_join(message.subject)
+            stream.output_facts.note_join(message.subject)
         if message:
             stream.gossip_lines += 1
             if stream.simulated:

@@ -17,9 +17,8 @@ from swimnomad.scenario.products.catalog import BY_NAME
 from swimnomad.tools.diagnose.model import LogEvent, Logs, NodeLog, Pool
 from swimnomad.tools.diagnose.reasoning.cadence import probe_interval
 from swimnomad.tools.diagnose.reasoning.directory import AddressDirectory
-from swimnomad.tools.diagnose.reasoning.events import grouped, has_id
+from swimnomad.tools.diagnose.reasoning.events import Leaderless, grouped, has_id
 from swimnomad.tools.diagnose.reasoning.explanation import Explanation
-from swimnomad.tools.diagnose.reasoning.leaderless import Leaderless
 from swimnomad.tools.diagnose.reasoning.symptoms import (
     HEARSAY,
     PROBE_FAILURES,

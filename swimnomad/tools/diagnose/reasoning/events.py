@@ -1,4 +1,4 @@
-"""Summaries of log events."""
+"""Groups of log events: by writer, by time, and by period without a leader."""
 
 from __future__ import annotations
 
@@ -6,8 +6,9 @@ from bisect import bisect_left, bisect_right
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Sequence
 from operator import attrgetter
-from typing import TypeVar
+from typing import NamedTuple, TypeVar
 
+from swimnomad.scenario.logs.messages import MessageKind
 from swimnomad.tools.diagnose.model import LogEvent
 
 _TIME = attrgetter("time")
@@ -41,3 +42,36 @@ def last_time(events: Iterable[LogEvent]) -> float:
 def has_id(event: LogEvent, *ids: str) -> bool:
     """Return whether the message, or the error that it quotes, is one of these catalog entries."""
     return any(entry is not None and entry.id in ids for entry in (event.entry, event.error))
+
+
+class Leaderless(NamedTuple):
+    """A period in which the writers of `events` had no leader."""
+
+    events: Sequence[LogEvent]
+    elected: LogEvent | None
+    """The line that ends it. Nomad's followers log none."""
+    former: str
+    """The leader before it, if known."""
+    is_local: bool
+    """Whether the rest of the cluster had a leader."""
+    is_ongoing: bool
+    """Whether it lasts until the logs end."""
+
+    @property
+    def start(self) -> float:
+        """The time of its first line."""
+        return self.events[0].time
+
+    @property
+    def end(self) -> float:
+        """The time of the election, or else of its last line."""
+        return (self.elected or self.events[-1]).time
+
+    @property
+    def writers(self) -> list[str]:
+        """The nodes that logged it."""
+        return list(by_writer(self.events))
+
+    def having(self, *kinds: MessageKind) -> list[LogEvent]:
+        """Return its lines of these kinds."""
+        return [event for event in self.events if event.kind in kinds]

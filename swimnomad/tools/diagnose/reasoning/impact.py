@@ -12,9 +12,8 @@ from swimnomad.tools.diagnose.findings import Impact
 from swimnomad.tools.diagnose.model import LogEvent
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
 from swimnomad.tools.diagnose.reasoning.consequences import TIMEOUT_MAX
-from swimnomad.tools.diagnose.reasoning.events import last_time
+from swimnomad.tools.diagnose.reasoning.events import Leaderless, last_time
 from swimnomad.tools.diagnose.reasoning.explanation import Explanation, Fit
-from swimnomad.tools.diagnose.reasoning.leaderless import Leaderless
 from swimnomad.tools.diagnose.reasoning.symptoms import bursts
 from swimnomad.tools.diagnose.reasoning.wording import lasting, nodes_text, sentence
 

@@ -10,8 +10,7 @@ from collections.abc import Sequence
 from swimnomad.scenario.logs.messages import MessageKind
 from swimnomad.tools.diagnose.model import LogEvent
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
-from swimnomad.tools.diagnose.reasoning.events import between, has_id
-from swimnomad.tools.diagnose.reasoning.leaderless import Leaderless
+from swimnomad.tools.diagnose.reasoning.events import Leaderless, between, has_id
 from swimnomad.tools.diagnose.reasoning.symptoms import bursts
 
 RETRY_WITHIN = 60.0

@@ -10,8 +10,7 @@ from swimnomad.scenario.logs.messages import MessageKind
 from swimnomad.tools.diagnose.model import LogEvent
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
 from swimnomad.tools.diagnose.reasoning.consequences import Disruption, consequences
-from swimnomad.tools.diagnose.reasoning.events import between, by_writer, has_id
-from swimnomad.tools.diagnose.reasoning.leaderless import Leaderless
+from swimnomad.tools.diagnose.reasoning.events import Leaderless, between, by_writer, has_id
 from swimnomad.tools.diagnose.reasoning.symptoms import Sign, having
 
 REORDERED_WITHIN = 0.5

@@ -33,7 +33,7 @@ class Rule(NamedTuple):
     """How to recognise one cause, and what to do about it.
 
     In `advice` and `check`, `{node}` stands for the nodes at fault, and the other placeholders
-    are the fields of `ProductHints`, and those that `wording.filled` adds. A text is omitted
+    are the fields of `ProductHints`, and those that `wording.fill_template` adds. A text is omitted
     if one of its placeholders is empty for the product.
     """
 

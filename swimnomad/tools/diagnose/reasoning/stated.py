@@ -12,17 +12,17 @@ from swimnomad.tools.diagnose.reasoning.case import PoolCase
 from swimnomad.tools.diagnose.reasoning.events import by_writer, last_time
 from swimnomad.tools.diagnose.reasoning.explanation import Explanation, Fit
 from swimnomad.tools.diagnose.reasoning.symptoms import SEVERAL
-from swimnomad.tools.diagnose.reasoning.wording import filled
+from swimnomad.tools.diagnose.reasoning.wording import fill_template
 
 
-def stated(case: PoolCase, cause: Cause, headline: str) -> Iterator[Explanation]:
+def explain_stated(case: PoolCase, cause: Cause, headline: str) -> Iterator[Explanation]:
     """Yield one explanation for the open lines that state `cause`, about their writers.
 
     In `headline`, `{node}` stands for those.
     """
     if events := case.stating(cause):
         nodes = list(by_writer(events))
-        yield from_catalog(cause, nodes, filled(case, headline, nodes), events)
+        yield from_catalog(cause, nodes, fill_template(case, headline, nodes), events)
 
 
 def from_catalog(

@@ -8,7 +8,7 @@ from __future__ import annotations
 import enum
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Sequence
-from typing import Protocol, TypeVar
+from typing import TypeVar
 
 import msgspec
 
@@ -58,12 +58,7 @@ class Symptom(msgspec.Struct, eq=False, gc=False):
     is_explained: bool = False
 
 
-class _Timed(Protocol):
-    @property
-    def time(self) -> float: ...
-
-
-_T = TypeVar("_T", bound=_Timed)
+_T = TypeVar("_T", bound=Symptom | LogEvent)
 _DIRECT = {
     MessageKind.SUSPECT: Sign.SUSPECT,
     MessageKind.TCP_ONLY: Sign.TCP_ONLY,

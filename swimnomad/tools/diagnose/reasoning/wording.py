@@ -25,7 +25,7 @@ def nodes_text(case: PoolCase, nodes: Sequence[str]) -> str:
     return listed(names) if names else "its peers"
 
 
-def filled(case: PoolCase, template: str, nodes: Sequence[str] = ()) -> str:
+def fill_template(case: PoolCase, template: str, nodes: Sequence[str] = ()) -> str:
     """Fill in the placeholders of a rule's text. Return "" if the product lacks one of them."""
     product = case.product
     multiplier = product.settings.get("suspicion_mult")

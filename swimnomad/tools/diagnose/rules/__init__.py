@@ -1,4 +1,4 @@
-"""One module per cause, each with a `RULE`. A new module here needs no registration."""
+"""One `Rule` per cause. Those that a module here defines need no registration."""
 
 from __future__ import annotations
 
@@ -9,8 +9,7 @@ from pkgutil import iter_modules
 from swimnomad.tools.diagnose.findings import Cause
 from swimnomad.tools.diagnose.reasoning.rule import Rule
 
-_FOUND: list[Rule] = [
-    import_module(f"{__name__}.{module.name}").RULE for module in iter_modules(__path__)
-]
+_MODULES = [import_module(f"{__name__}.{module.name}") for module in iter_modules(__path__)]
+_FOUND = [one for module in _MODULES for one in vars(module).values() if isinstance(one, Rule)]
 RULES: Mapping[Cause, Rule] = {rule.cause: rule for rule in sorted(_FOUND, key=lambda r: r.order)}
 """The rules by cause, in their order."""

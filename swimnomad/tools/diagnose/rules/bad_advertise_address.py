@@ -16,7 +16,7 @@ from swimnomad.tools.diagnose.reasoning.directory import address_kind, network_o
 from swimnomad.tools.diagnose.reasoning.events import between, grouped
 from swimnomad.tools.diagnose.reasoning.explanation import Assessment, Explanation, Fit
 from swimnomad.tools.diagnose.reasoning.rule import Rule, SearchStage
-from swimnomad.tools.diagnose.reasoning.stated import stated
+from swimnomad.tools.diagnose.reasoning.stated import explain_stated
 from swimnomad.tools.diagnose.reasoning.symptoms import MOST, SAME_PROBE, Sign
 from swimnomad.tools.diagnose.reasoning.trouble import Trouble
 
@@ -25,7 +25,7 @@ _OWN_HOST = ("unspecified", "loopback")
 
 def search(case: PoolCase) -> Iterator[Explanation]:
     """Yield each node that says so, or whose pings come back to their senders."""
-    yield from stated(case, "bad-advertise-address", "There is no usable address on {node}")
+    yield from explain_stated(case, "bad-advertise-address", "There is no usable address on {node}")
     pings = case.open(MessageKind.UNEXPECTED_PING)
     echoes = grouped(
         (e for e in pings if _kind(host_of(e.address)) == "loopback"), lambda e: e.subject

@@ -19,7 +19,7 @@ from swimnomad.tools.diagnose.reasoning.explanation import Explanation, Fit
 from swimnomad.tools.diagnose.reasoning.planned import QUIET_ENOUGH, contacts
 from swimnomad.tools.diagnose.reasoning.rule import Rule, SearchStage
 from swimnomad.tools.diagnose.reasoning.symptoms import SEVERAL
-from swimnomad.tools.diagnose.reasoning.wording import filled, lasting, nodes_text
+from swimnomad.tools.diagnose.reasoning.wording import fill_template, lasting, nodes_text
 
 _K = MessageKind
 _OF_MEMBERS = (_K.SUSPECT, _K.TCP_ONLY, _K.REFUTED, _K.FAILED, _K.LEFT, _K.GONE, _K.RECONNECT)
@@ -118,7 +118,7 @@ def _explanation(
     fit = Fit.PLAUSIBLE if not reason else Fit.CERTAIN if is_repeated and is_lasting else Fit.LIKELY
     fault = InferredFault(((events[0].time, None if is_lasting else events[-1].time),))
     nodes = [] if len(writers) >= len(case.writers) else writers
-    steps = [filled(case, advice), _PROBE]
+    steps = [fill_template(case, advice), _PROBE]
     return Explanation("join-failed", nodes, fit, summary, events, fault, advice=steps)
 
 

@@ -12,13 +12,15 @@ from swimnomad.tools.diagnose.reasoning.case import PoolCase
 from swimnomad.tools.diagnose.reasoning.events import by_writer, last_time
 from swimnomad.tools.diagnose.reasoning.explanation import Explanation, Fit
 from swimnomad.tools.diagnose.reasoning.rule import Rule, SearchStage
-from swimnomad.tools.diagnose.reasoning.stated import stated
+from swimnomad.tools.diagnose.reasoning.stated import explain_stated
 from swimnomad.tools.diagnose.reasoning.symptoms import bursts
 
 
 def search(case: PoolCase) -> Iterator[Explanation]:
     """Yield the nodes whose hosts report an error, with the symptoms that this led to."""
-    for explanation in stated(case, "local-network-error", "There is a network error on {node}"):
+    for explanation in explain_stated(
+        case, "local-network-error", "There is a network error on {node}"
+    ):
         # Sending fails for one address only if that address is wrong, or a rule singles it out.
         peers = {case.peer_of(event) for event in explanation.events}
         if len(peers) == 1 and all(peers):

@@ -21,7 +21,7 @@ from swimnomad.tools.diagnose.reasoning.conflicts import (
 from swimnomad.tools.diagnose.reasoning.events import has_id
 from swimnomad.tools.diagnose.reasoning.explanation import Explanation, Fit
 from swimnomad.tools.diagnose.reasoning.rule import Rule, SearchStage
-from swimnomad.tools.diagnose.reasoning.wording import filled, node_text
+from swimnomad.tools.diagnose.reasoning.wording import fill_template, node_text
 
 _NODE_ID = re.compile(r"conflicting node ID '([^']*)'")
 _OWNER = re.compile(r"with member '([^']*)'")
@@ -68,7 +68,7 @@ def _duplicate_ids(case: PoolCase) -> Iterator[Explanation]:
         other = owner[1] if owner else "another member" if refusals else events[0].subject
         summary = f"{node_text(case, node)} has the same node ID as {other}, so it is refused"
         fault = InferredFault(((events[0].time, events[-1].time),))
-        advice = [filled(case, "{new_id}.") or events[0].check]
+        advice = [fill_template(case, "{new_id}.") or events[0].check]
         yield Explanation("name-conflict", (node,), Fit.LIKELY, summary, events, fault, (), advice)
 
 

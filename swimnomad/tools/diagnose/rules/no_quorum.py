@@ -11,14 +11,13 @@ from swimnomad.scenario.spec.prose import abbreviated, listed, plural
 from swimnomad.tools.diagnose.findings import InferredFault
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
 from swimnomad.tools.diagnose.reasoning.consequences import NETWORK_ERRORS
-from swimnomad.tools.diagnose.reasoning.events import has_id
+from swimnomad.tools.diagnose.reasoning.events import Leaderless, has_id
 from swimnomad.tools.diagnose.reasoning.explanation import Explanation, Fit
-from swimnomad.tools.diagnose.reasoning.leaderless import Leaderless
 from swimnomad.tools.diagnose.reasoning.leadership import ELECTED, RETRY_WITHIN
 from swimnomad.tools.diagnose.reasoning.planned import QUIET_ENOUGH
 from swimnomad.tools.diagnose.reasoning.rule import Rule, SearchStage
-from swimnomad.tools.diagnose.reasoning.stated import stated
-from swimnomad.tools.diagnose.reasoning.wording import filled
+from swimnomad.tools.diagnose.reasoning.stated import explain_stated
+from swimnomad.tools.diagnose.reasoning.wording import fill_template
 
 _K = MessageKind
 _COMPARE = (
@@ -54,7 +53,10 @@ def search_old_addresses(case: PoolCase) -> Iterator[Explanation]:
         summary += " that the servers have moved"
     else:
         summary = f"No leader is elected: the voters that Raft has stored at {where} do not answer"
-    advice = [filled(case, "Compare the addresses in {peers} with those of the servers."), _RECOVER]
+    advice = [
+        fill_template(case, "Compare the addresses in {peers} with those of the servers."),
+        _RECOVER,
+    ]
     fault = InferredFault(((votes[0].time, None),), addresses=tuple(hosts))
     fit = Fit.CERTAIN if moved else Fit.LIKELY
     yield Explanation("no-quorum", (), fit, summary, votes, fault, advice=advice)
@@ -62,7 +64,7 @@ def search_old_addresses(case: PoolCase) -> Iterator[Explanation]:
 
 def search(case: PoolCase) -> Iterator[Explanation]:
     """Yield an explanation for the periods in which no election could succeed."""
-    for explanation in stated(case, "no-quorum", "{node} cannot bootstrap Raft"):
+    for explanation in explain_stated(case, "no-quorum", "{node} cannot bootstrap Raft"):
         yield replace(explanation, nodes=(), fault=InferredFault(((explanation.span[0], None),)))
         return
     periods = [one for one in case.open_periods() if not one.is_local and _is_stuck(one)]
@@ -85,19 +87,19 @@ def search(case: PoolCase) -> Iterator[Explanation]:
             fit = Fit.CERTAIN if is_lasting else fit
         advice = [
             "Give every server the same `bootstrap_expect`, and start that many.",
-            filled(case, "Check that {members} lists all servers. If not, correct {join}."),
+            fill_template(case, "Check that {members} lists all servers. If not, correct {join}."),
         ]
     elif any(period.having(_K.ELECTION_FAILED) for period in periods):
         summary = "Elections fail again and again, so too few voters are running or reachable"
         if len(lost := set(map(case.peer_of, case.of_kind(_K.RAFT_FAILED)))) == 1:
-            fit, advice = Fit.PLAUSIBLE, [filled(case, _COMPARE)]
+            fit, advice = Fit.PLAUSIBLE, [fill_template(case, _COMPARE)]
             summary = (
                 f"Elections fail again and again. Only {lost.pop()} is unreachable, which does not"
                 " explain that if there are three voters or more. It may also be an old address"
             )
     else:
         summary = "Requests fail because no leader is known; these lines do not show why"
-        advice = [filled(case, _COMPARE)]
+        advice = [fill_template(case, _COMPARE)]
     yield Explanation("no-quorum", (), fit, summary, events, fault, advice=advice)
 
 

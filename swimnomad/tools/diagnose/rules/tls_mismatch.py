@@ -15,7 +15,7 @@ from swimnomad.tools.diagnose.reasoning.explanation import Explanation, Fit
 from swimnomad.tools.diagnose.reasoning.rejections import outsiders
 from swimnomad.tools.diagnose.reasoning.rule import Rule, SearchStage
 from swimnomad.tools.diagnose.reasoning.stated import stating_entries
-from swimnomad.tools.diagnose.reasoning.wording import filled, node_text, nodes_text
+from swimnomad.tools.diagnose.reasoning.wording import fill_template, node_text, nodes_text
 
 
 def search(case: PoolCase) -> Iterator[Explanation]:
@@ -31,7 +31,7 @@ def search(case: PoolCase) -> Iterator[Explanation]:
         # With one pair, either end may have the wrong settings.
         fit = Fit.CERTAIN if is_corroborated else Fit.LIKELY if len(peers) > 1 else Fit.PLAUSIBLE
         alternatives = [Alternative("tls-mismatch", (peer,)) for peer in peers if len(peers) == 1]
-        advice = [filled(case, _COMPARE, [node]), known.check]
+        advice = [fill_template(case, _COMPARE, [node]), known.check]
         fault = InferredFault(((events[0].time, last_time(events)),))
         yield Explanation("tls-mismatch", [node], fit, summary, events, fault, alternatives, advice)
 

@@ -8,7 +8,7 @@ from swimnomad.base.names import Value
 from swimnomad.tools.diagnose.model import LogEvent, Pool
 
 Cause = str
-"""The identifier of a cause, such as `crash`. Each module in `rules` defines one."""
+"""The identifier of a cause, such as `crash`. Each has a rule in `rules`."""
 Confidence = Literal["high", "medium", "low"]
 
 

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import json
+from functools import partial
 
 import pytest
+import yaml
 from click.testing import CliRunner
 
 from swimnomad.cli.root import root
@@ -129,3 +131,37 @@ def test_finding_without_symptoms_gives_a_report_but_no_scenario(tmp_path, monke
     )
     assert (result.exit_code, (tmp_path / "s.yaml").exists()) == (0, False)
     assert "a&amp;b advertises" in (tmp_path / "report.html").read_text()
+
+
+@pytest.mark.parametrize("dump", [yaml.safe_dump, partial(json.dumps, indent=1)])
+@pytest.mark.parametrize(
+    ("ports", "is_tcp_only"),
+    [
+        ([{"target": 8301, "published": 9301}], True),
+        ([{"target": 8301}, {"protocol": "udp", "target": 8600}], True),
+        ([{"target": 8600}, {"protocol": "udp", "target": 8301}, {"target": 8301}], False),
+        (["8301:8301", {"target": 8301, "protocol": "udp"}], False),
+        ([{"published": 8301}], False),
+    ],
+)
+def test_long_port_syntax_is_read(dump, ports, is_tcp_only):
+    text = dump(json.loads(compose(REMOTE, ports=ports)["compose.yaml"]))
+    findings = diagnose({"compose.yaml": text}).findings
+    assert ["not for UDP" in one.summary for one in findings] == [True] * is_tcp_only
+
+
+@pytest.mark.parametrize(
+    ("line", "is_setting"),
+    [
+        ('retry_join = ["a:8500"]', True),
+        ('{"bootstrap_expect": 3}', True),
+        ("  join_members:", True),
+        ("$ consul agent -server", True),
+        ("bootstrap = true: do not enable unless necessary", False),
+        ("bootstrap_expect > 0: expecting 3 servers", False),
+    ],
+)
+def test_configuration_inside_a_log_is_reported_as_skipped(line, is_setting):
+    log = "2024/03/01 10:00:00 [INFO] serf: EventMemberJoin: a 10.0.0.1"
+    notes = diagnose({"ticket.txt": f"{log}\n{line}"}).notes
+    assert any("ticket.txt:2: configuration inside a log" in one for one in notes) == is_setting

@@ -99,6 +99,21 @@ def _settings(entries: Iterable[ConfigEntry], path: Path) -> Iterator[_Setting]:
             yield setting(f"-{flag}", value, line)
 
 
+def _long_ports(entries: Iterable[ConfigEntry], lines: Sequence[str]) -> Iterator[ConfigEntry]:
+    """Yield a service's ports that use Compose's long syntax, as `TARGET/PROTOCOL`."""
+    ports: list[dict[str, ConfigEntry]] = []
+    previous = 0
+    for entry in (one for one in entries if one.path[:-1] == ("ports",)):
+        # Entries have no list positions, so a dash, a brace or a repeated key starts an item.
+        has_marker = any(re.match(r"\s*[-{]", line) for line in lines[previous : entry.line])
+        if not ports or has_marker or entry.path[-1] in ports[-1]:
+            ports.append({})
+        ports[-1][entry.path[-1]], previous = entry, entry.line
+    for port in (one for one in ports if "target" in one):
+        value = "/".join(port[key].value for key in ("target", "protocol") if key in port)
+        yield ConfigEntry(port["target"].line, ("ports",), value)
+
+
 def _services(
     compose: ConfigDocument, documents: Sequence[ConfigDocument], used: set[Path]
 ) -> Iterator[FactSheet]:
@@ -109,8 +124,9 @@ def _services(
             services[keys[0]].append(ConfigEntry(one.line, keys[1:], one.value))
     aliases = (one.value for own in services.values() for one in own if one.path[-1] in _NAMES)
     neighbours = frozenset({*services, *aliases})
+    lines = compose.text.split("\n")
     for name, entries in services.items():
-        own = list(_settings(entries, compose.path))
+        own = list(_settings([*entries, *_long_ports(entries, lines)], compose.path))
         image = dict(own).get("image", Fact("", ""))
         program, _, tag = image.value.rpartition("/")[2].partition(":")
         if program not in BY_NAME or name.startswith("x-"):

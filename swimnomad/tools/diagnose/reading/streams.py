@@ -44,6 +44,11 @@ _VOTES_MAX: Final = 50
 _TEXT_MAX: Final = 600
 _METADATA_FILES: Final = ("agent.json", "members.json", "cluster.json")
 _SETTING: Final = re.compile(rb"join|bootstrap|advertise|bind|node.id|cluster\.|replica|image:")
+_PASTED_SETTING: Final = re.compile(
+    r'[{" ]*(?:\w*_join|join_members|bootstrap\w*|advertise\w*|bind_addr|replica\w+|image)"? *[:={]'
+    r"(?! \w+: )|.{0,80}\b(?:consul|nomad|serf) agent -"
+)
+"""A line of configuration or a command line, but not Consul's warning `bootstrap = true: …`."""
 _OWN_OUTPUT: Final = re.compile(rb'<!doctype html>|\{"findings":|Read [\d,]+ lines? and understood')
 """The start of an earlier diagnosis, which quotes log lines and may lie next to the logs."""
 
@@ -114,6 +119,8 @@ class Collector:
         self._joined: set[tuple[str, str]] = set()
         self._events = self._plain = 0
         self._file = self._section = ""
+        self._setting_line = 0
+        """The first line of the current file that looks like configuration, or 0."""
         self._latest: LogStream | None = None
         self._open: dict[tuple[str, str], LogStream] = {}
 
@@ -134,6 +141,7 @@ class Collector:
             chunks = unwrapped(chunks, wrap)
             self.wrapped.append(name)
         self._file, self._section, self._open, self._latest = name, "", {}, None
+        self._setting_line = 0
         self.lines += self._scanner.scan(chunks, self._visit)
         self.cut += [f"{name}:{self._scanner.cut}"] if self._scanner.cut else []
         gossip = [stream for stream in self._open.values() if stream.gossip_lines]
@@ -143,6 +151,9 @@ class Collector:
         is_output = any(one.records or one.output_facts.rows for one in self._open.values())
         if is_config or (not is_output and _SETTING.search(start[0])):
             self._read_config(name, b"".join(start), is_config=is_config)
+        elif is_output and self._setting_line:
+            problem = "configuration inside a log is not checked; pass it as a separate file"
+            self.problems.append(f"{name}:{self._setting_line}: {problem}")
 
     def _read_config(self, name: str, data: bytes, *, is_config: bool) -> None:
         if len(data) > CHUNK_BYTES or len(self.documents) >= FILES_MAX:
@@ -179,6 +190,8 @@ class Collector:
             self._section, self._latest = section[1], None
             return
         line = parse_line(raw)
+        if line.time is None and not self._setting_line and _PASTED_SETTING.match(raw):
+            self._setting_line = number
         stream = self._stream(line)
         if stream is None:
             return

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
-from functools import cache
+from functools import cache, partial
 from pathlib import Path
 from typing import Any, Final, TypeVar
 
 import msgspec
 from starlette.applications import Starlette
+from starlette.datastructures import Headers
 from starlette.requests import Request
 from starlette.responses import Response, StreamingResponse
 from starlette.routing import Route
@@ -98,15 +99,15 @@ def create_lab(session: LabSession, guard: Guard) -> Starlette:
     api = _Api(session)
 
     def get(path: str, handler: Handler) -> Route:
-        return Route(path, _guarded(handler, guard, writes=False))
+        return Route(path, _guarded(handler, partial(guard.check, writes=False)))
 
     def post(path: str, handler: Handler) -> Route:
-        return Route(path, _guarded(handler, guard, writes=True), methods=["POST"])
+        return Route(path, _guarded(handler, partial(guard.check, writes=True)), methods=["POST"])
 
     return Starlette(
         routes=[
-            Route("/", _public(_page, guard)),
-            Route("/page/{name}", _public(_page, guard)),
+            Route("/", _guarded(_page, guard.check_host)),
+            Route("/page/{name}", _guarded(_page, guard.check_host)),
             get("/api/events", api.events),
             get("/api/steps", api.steps),
             get("/api/lessons", api.lessons),
@@ -118,7 +119,7 @@ def create_lab(session: LabSession, guard: Guard) -> Starlette:
             post("/api/pause", api.pause),
             post("/api/step", api.step),
             post("/api/back", api.back),
-            post("/api/again", api.again),
+            post("/api/again", api.compare),
             post("/api/settings", api.settings),
             post("/api/reset", api.reset),
             post("/api/lesson", api.lesson),
@@ -128,25 +129,12 @@ def create_lab(session: LabSession, guard: Guard) -> Starlette:
     )
 
 
-def _public(handler: Handler, guard: Guard) -> Handler:
-    """Wrap a handler so that it checks the `Host` header but needs no token."""
+def _guarded(handler: Handler, check: Callable[[Headers], None]) -> Handler:
+    """Wrap a handler so that it checks the headers first, and turns errors into plain messages."""
 
     async def answer(request: Request) -> Response:
         try:
-            guard.check_host(request.headers)
-        except Forbidden as error:
-            return _json({"error": str(error)}, 403)
-        return await handler(request)
-
-    return answer
-
-
-def _guarded(handler: Handler, guard: Guard, *, writes: bool) -> Handler:
-    """Wrap a handler so that it requires the token and turns errors into plain messages."""
-
-    async def answer(request: Request) -> Response:
-        try:
-            guard.check(request.headers, writes=writes)
+            check(request.headers)
             return await handler(request)
         except Forbidden as error:
             return _json({"error": str(error)}, 403)
@@ -241,7 +229,7 @@ class _Api:
         await self._sim.go_to(wanted.to, redo=wanted.redo)
         return _json({})
 
-    async def again(self, request: Request) -> Response:
+    async def compare(self, request: Request) -> Response:
         """Replay the session with other settings, for a side-by-side comparison."""
         stage, summary = await self._sim.compare(await _read(request, ChangedSettings))
         end = encode_line(Ending(round(stage.now, 3)))

@@ -18,7 +18,7 @@ SLICE = 0.025
 PLACES = 3
 MOMENT = 0.001
 """Time resolution of actions in seconds, so that a scenario file can state their times exactly."""
-EVENTS_BETWEEN_LOOKS = 16
+EVENTS_PER_CLOCK_READ = 16
 """Number of events between clock reads, to amortize the cost of reading the clock."""
 
 
@@ -46,19 +46,19 @@ class SimStage(Stage):
         """Shut down the cluster."""
         run_to_end(self.sim.close())
 
-    def advance(self, until: float, computing: float = math.inf) -> bool:
+    def advance(self, until: float, cpu_budget: float = math.inf) -> bool:
         """Advance to `until` within a CPU budget; return whether it was reached."""
-        stop = trio.current_time() + computing if computing < math.inf else math.inf
+        stop = trio.current_time() + cpu_budget if cpu_budget < math.inf else math.inf
         events = 0
 
-        def is_enough() -> bool:
+        def is_spent() -> bool:
             nonlocal events
             events += 1
-            return events % EVENTS_BETWEEN_LOOKS == 0 and trio.current_time() >= stop
+            return events % EVENTS_PER_CLOCK_READ == 0 and trio.current_time() >= stop
 
         while True:
             due = self.coming[0].at if self.coming else math.inf
-            if not self._tasks.advance(min(until, due), is_enough if stop < math.inf else _never):
+            if not self._tasks.advance(min(until, due), is_spent if stop < math.inf else _never):
                 return False
             if due > until:
                 self.record.finish_line()

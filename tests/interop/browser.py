@@ -29,6 +29,13 @@ new Promise((done) => {
   look();
 })
 """
+OVERLAPS = """((ones, others) => ones.filter((one) => others.some((other) => {
+  const [a, b] = [one.getBoundingClientRect(), other.getBoundingClientRect()];
+  const across = Math.min(a.right, b.right) - Math.max(a.left, b.left);
+  const down = Math.min(a.bottom, b.bottom) - Math.max(a.top, b.top);
+  return one !== other && across > 0.5 && down > 0.5;
+})).map((one) => one.textContent))(...%s.map((one) => [...document.querySelectorAll(one)]))"""
+LAPTOP = {"width": 1280, "height": 800, "deviceScaleFactor": 1, "mobile": False}
 
 
 class Tab:
@@ -89,6 +96,15 @@ class Tab:
     async def until(self, condition: str) -> None:
         """Wait until a JavaScript expression is true. The caller sets the deadline."""
         await self.evaluate(WAIT % f"return {condition}")
+
+    async def box(self, selector: str) -> dict[str, float]:
+        """Return the bounding box of the first element that matches."""
+        element = f"document.querySelector({json.dumps(selector)})"
+        return dict(await self.evaluate(f"{element}.getBoundingClientRect().toJSON()"))
+
+    async def overlapping(self, selector: str, others: str) -> list[str]:
+        """Return the text of each element whose bounding box overlaps that of one of `others`."""
+        return list(await self.evaluate(OVERLAPS % json.dumps([selector, others])))
 
     async def until_shown(self, text: str) -> None:
         """Wait until the page shows the given text."""

@@ -24,11 +24,7 @@ def diagnosis_page(diagnosis: Diagnosis, reproduction: Reproduction | None = Non
     """Return the report. All text from the logs is escaped."""
     return findings_page(
         "Diagnosis",
-        [
-            *descriptions.outages(diagnosis.findings),
-            " ".join(descriptions.coverage(diagnosis)),
-            *diagnosis.notes,
-        ],
+        [" ".join(descriptions.coverage(diagnosis)), *diagnosis.notes],
         diagnosis.findings,
         descriptions.without_findings(diagnosis),
         *_unexplained(diagnosis.unexplained),
@@ -45,19 +41,23 @@ def findings_page(
     findings: Sequence[Finding],
     all_clear: str,
     *sections: Element,
+    aside: Sequence[Element] = (),
 ) -> str:
-    """Return a page with the paragraphs `about`, the findings or `all_clear`, and `sections`."""
+    """Return a page with the outages or `all_clear`, the notes `about`, findings and `sections`.
+
+    `aside` appears next to the findings, so that they cannot push it off the first screen.
+    """
     title += f": {plural(len(findings), 'finding') if findings else 'no findings'}"
     css = overview_style() + Path(__file__).with_name("page.css").read_text(encoding="utf-8")
-    return document(
-        title,
-        css,
-        tag("h1", title),
-        *(tag("p", text, class_="about") for text in about),
+    answer = tag(
+        "div",
+        *(tag("p", text, class_="outage") for text in descriptions.outages(findings)),
         None if findings else tag("p", all_clear, id="summary"),
+        *(tag("p", text, class_="about") for text in about),
         *map(_finding, findings[:_FINDINGS_MAX]),
-        *sections,
     )
+    columns = tag("div", answer, tag("aside", *aside) if aside else None, class_="columns")
+    return document(title, css, tag("h1", title), columns, *sections)
 
 
 def _finding(finding: Finding) -> Element:

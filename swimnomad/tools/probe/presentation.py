@@ -88,9 +88,9 @@ def matrix(result: ProbeResult) -> dict[str, list[ProbedLink | None]]:
 def probe_page(result: ProbeResult, survey: ClusterSurvey) -> str:
     """Return the report. All text from members is escaped."""
     members = table(HEADINGS, [member_row(one) for one in result.members])
-    sections = [*_matrix(result), tag("h2", "Members, from this machine"), members]
-    about = coverage(result, survey)
-    return findings_page("Probe", about, result.findings, all_clear(result), *sections)
+    sections = [tag("h2", "Members, from this machine"), members]
+    about, links = coverage(result, survey), list(_matrix(result))
+    return findings_page("Probe", about, result.findings, all_clear(result), *sections, aside=links)
 
 
 def _matrix(result: ProbeResult) -> Iterator[Element]:

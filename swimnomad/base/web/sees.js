@@ -11,7 +11,20 @@ const WORST = ["failed", "suspect", "left", "none", "self"]; // priority within 
 const FEW = 12; // maximum number of nodes with large cells
 const NAMED = 40; // maximum number of nodes with name labels
 const CELLS = 400_000; // maximum number of cells examined per redraw
+const LABEL = { small: 13, tiny: 10.5 }; // px; height of a label, by its class
 const TOLD = 12; // maximum number of members in the text summary
+
+/** Return the `[position, node]` pairs whose labels fit, preferring nodes that had a fault. */
+function labelled(nodes, cellSize) {
+  const ranked = [...nodes.entries()].sort(([, a], [, b]) => isTargeted(b) - isTargeted(a));
+  const kept = [];
+  for (const [at, node] of ranked) {
+    if (kept.every(([other]) => Math.abs(at - other) * cellSize >= LABEL.tiny)) {
+      kept.push([at, node]);
+    }
+  }
+  return kept.sort(([a], [b]) => a - b);
+}
 
 export class Sees {
   constructor(run, cursor) {
@@ -75,7 +88,7 @@ export class Sees {
       110,
     );
     const left = isNamed ? labels + 10 : 4;
-    const top = this.members.length <= NAMED ? labels * 0.72 + 14 : 4;
+    const top = this.members.length <= NAMED ? Math.max(labels * 0.72 + 14, labels + 6) : 4;
     const widest = nodes.length <= FEW ? 40 : 26;
     const tallest = (max.height - top - 3) / nodes.length;
     const fitting = (max.width - left - top * 0.7) / this.members.length;
@@ -83,6 +96,8 @@ export class Sees {
     const down = isNamed ? across : Math.min(HIGHEST / nodes.length, 12, tallest);
     const [width, height] = [across * this.members.length, down * nodes.length];
     const place = (this.cells = { left, top, across, down });
+    const font = across >= LABEL.small ? "small" : "tiny";
+    const angle = across >= LABEL.small * Math.SQRT2 ? -45 : -90; // A slant needs wider columns.
     const cells = new Rects();
     this.members.forEach((member, column) => this.addColumn(cells, views, member, column));
     return picture(
@@ -94,15 +109,14 @@ export class Sees {
       this.drawGone(views, place, width),
       isNamed && this.drawGrid(place, width, height),
       isNamed &&
-        nodes.map(({ short }, row) =>
-          text(left - 6, top + (row + 0.5) * down + 4, "name small", fit(short, labels, 11)),
+        labelled(nodes, down).map(([row, { short }]) =>
+          text(left - 6, top + (row + 0.5) * down + 4, `name ${font}`, fit(short, labels, 11)),
         ),
       this.members.length <= NAMED &&
-        across > 7 &&
-        this.members.map(({ short }, column) => {
+        labelled(this.members, across).map(([column, { short }]) => {
           const x = left + (column + 0.5) * across + 3;
-          return text(x, top - 6, "small", fit(short, labels, 11), {
-            transform: `rotate(-45 ${x} ${top - 6})`,
+          return text(x, top - 6, font, fit(short, labels, 11), {
+            transform: `rotate(${angle} ${x} ${top - 6})`,
           });
         }),
     );

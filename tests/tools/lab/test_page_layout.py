@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 import trio
 
-from tests.tools.lab.page_support import SCREEN, open_lab
+from tests.tools.lab.page_support import SCREEN, open_lab, select
 
 pytestmark = [pytest.mark.live, pytest.mark.needs("chromium")]
 
@@ -27,6 +27,10 @@ FRAME_RATE_MIN = 10
 """Minimum frame rate while other tests load both cores; 60 fps on an idle machine."""
 WINDOW_CONTENT = (1400, 760)
 """Viewport size of a 1400x900 browser window."""
+LAPTOP = (1280, 800)
+LEGEND = """[...document.querySelectorAll("#legend span")]
+  .filter((one) => one.checkVisibility()).map((one) => one.textContent).join(" ")"""
+TEN_LINES = """document.getElementById("sentences").innerText = "A fact.\\n".repeat(10)"""
 PANELS = (
     *("#summary", "#actions", "#details", "#history", "#log"),
     *("#stage svg", "#matrix .frame svg", "#timeline .frame svg"),
@@ -42,7 +46,7 @@ async def test_the_lab_fits_one_screen(tmp_path: Path, nodes: int) -> None:
             await lab.advance(20)
             await lab.click_node("node-1")
             await lab.reads("#details", "node-5")
-            for size in (SCREEN, WINDOW_CONTENT):
+            for size in (SCREEN, WINDOW_CONTENT, LAPTOP):
                 await lab.resize(*size)
                 assert await lab.overflowing() == []
                 assert [panel for panel in PANELS if not await lab.is_visible(panel)] == []
@@ -64,3 +68,48 @@ async def test_no_horizontal_scrolling_on_mobile(tmp_path: Path) -> None:
             await lab.reads("#details", "node-20")
             await lab.click_button("Settings")
             assert await lab.tab.evaluate("document.documentElement.scrollWidth") <= 390
+
+
+async def test_lessons_are_offered_until_one_starts(tmp_path: Path) -> None:
+    with trio.fail_after(LIMIT):
+        async with open_lab(20, tmp_path) as lab:
+            await lab.resize(*LAPTOP)
+            await lab.reads("#lessons", "5. ")
+            assert await lab.is_visible("#lessons button:last-child")
+            assert await lab.overflowing() == []
+            await lab.click(select("#lessons button"))
+            await lab.reads("#lesson", "A crash")
+            assert not await lab.is_visible("#lessons")
+
+
+async def test_long_summary_is_not_clipped(tmp_path: Path) -> None:
+    with trio.fail_after(LIMIT):
+        async with open_lab(20, tmp_path) as lab:
+            await lab.advance(5)
+            await lab.click_node("node-1")
+            await lab.reads("#details", "node-5")
+            await lab.tab.evaluate(TEN_LINES)
+            await lab.resize(*LAPTOP)
+            assert (await lab.tab.box("#sentences"))["height"] > 160
+            assert await lab.overflowing() == []
+            assert [one for one in ("#sentences", *PANELS) if not await lab.is_visible(one)] == []
+
+
+@pytest.mark.parametrize("nodes", [20, 40])
+async def test_matrix_labels_do_not_collide(tmp_path: Path, nodes: int) -> None:
+    with trio.fail_after(LIMIT):
+        async with open_lab(nodes, tmp_path) as lab:
+            await lab.post("/api/do", {"step": {"kill": "node-8"}})
+            await lab.advance(10)
+            await lab.resize(*LAPTOP)
+            await lab.reads("#matrix svg", "node-8")
+            assert await lab.tab.overlapping("#matrix text", "#matrix text") == []
+
+
+async def test_legend_lists_only_what_is_drawn(tmp_path: Path) -> None:
+    with trio.fail_after(LIMIT):
+        async with open_lab(5, tmp_path) as lab:
+            await lab.tab.until(f"{LEGEND}.startsWith('running alive ping ack')")
+            await lab.post("/api/do", {"step": {"kill": "node-2"}})
+            await lab.set_pace(10)  # Packets are hidden at this speed.
+            await lab.tab.until(f"{LEGEND} === 'running killed alive failed'")

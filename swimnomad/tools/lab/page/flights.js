@@ -9,6 +9,7 @@ const MOST = 1000; // maximum number of packets in flight
 const SIZE = 3.2; // px
 const SLOW = 0.05; // maximum speed at which packets are labelled
 const READABLE = 12; // maximum number of labelled packets
+const LINGERS = 2000; // ms that a kind of packet stays in the legend, which would flicker otherwise
 
 export class Flights {
   /** `ring` provides the position and size of the nodes. */
@@ -20,11 +21,12 @@ export class Flights {
     this.brush = this.canvas.getContext("2d");
     this.isClear = true;
     this.flying = [];
-    this.colours = new Map();
+    this.styles = new Map();
+    this.lastDrawn = new Map(); // ms, by the key in the legend
     this.usual = 0.001; // s; latency of the last packet
     this.still = matchMedia("(prefers-reduced-motion: reduce)");
     matchMedia("(prefers-color-scheme: dark)").addEventListener("change", () =>
-      this.colours.clear(),
+      this.styles.clear(),
     );
     world.on("begin", () => this.clear());
     world.on("packets", ({ packets }) => this.add(packets));
@@ -67,8 +69,14 @@ export class Flights {
     this.isClear = !this.flying.length;
     this.flying = this.flying.filter((one) => this.move(one, seconds, at));
     const kinds = Map.groupBy(this.flying, ({ kind }) => kind);
-    for (const [kind, flights] of kinds) this.drawKind(this.colourOf(kind), flights);
+    for (const [kind, flights] of kinds) this.drawKind(this.styleOf(kind), flights);
     if (this.isSlow()) this.drawTexts();
+  }
+
+  /** Return the legend's keys for the packets that were drawn recently. */
+  marks() {
+    const since = performance.now() - LINGERS;
+    return [...this.lastDrawn].filter(([, time]) => time > since).map(([mark]) => mark);
   }
 
   isSlow() {
@@ -122,17 +130,19 @@ export class Flights {
     return flight.age < FADES;
   }
 
-  drawKind(colour, flights) {
+  drawKind({ mark, colour }, flights) {
     const { brush } = this;
     const { places } = this.ring;
     brush.fillStyle = brush.strokeStyle = colour;
     const lost = [];
+    const now = performance.now();
     brush.beginPath();
     for (const flight of flights) {
       if (!flight.done) continue;
       const place = this.placeOf(flight);
       if (!place) continue;
       const { x, y } = place;
+      this.lastDrawn.set(mark, now);
       if (flight.age && flight.arrived === null) lost.push([x, y, flight.age]);
       else if (this.still.matches) drawPath(brush, places[flight.from], places[flight.to]);
       else {
@@ -143,16 +153,18 @@ export class Flights {
     if (this.still.matches) brush.stroke();
     else brush.fill();
     for (const place of lost) drawCross(brush, place);
+    if (lost.length) this.lastDrawn.set("lost", now);
   }
 
-  /** Return the legend's colour for the current light or dark theme. */
-  colourOf(kind) {
-    if (!this.colours.has(kind)) {
+  /** Return the legend's key, and its colour for the current light or dark theme. */
+  styleOf(kind) {
+    if (!this.styles.has(kind)) {
       const known = document.querySelector(`#kinds .kind-${CSS.escape(kind)}`);
       const mark = known ?? document.querySelector("#kinds .kind-other");
-      this.colours.set(kind, getComputedStyle(mark).backgroundColor);
+      const colour = getComputedStyle(mark).backgroundColor;
+      this.styles.set(kind, { mark: mark.className, colour });
     }
-    return this.colours.get(kind);
+    return this.styles.get(kind);
   }
 }
 

@@ -61,7 +61,8 @@ const timeline = new LiveTimeline(world, (to) => {
 const matrix = new LiveMatrix(world);
 const settings = new Settings(world, $("settings"), act, warn);
 const save = new Save(world);
-const lessons = new Lessons(world, $("lesson"), act, (what) => save.confirmDiscard(what), point);
+const confirmDiscard = (what) => save.confirmDiscard(what);
+const lessons = new Lessons(world, $("lesson"), $("lessons"), act, confirmDiscard, point);
 new NodeDetails(world, selection, $("details"));
 new EventLog(world, $("log").querySelector("ol"));
 new ActionHistory(world, $("history").querySelector("ol"), act);
@@ -147,6 +148,14 @@ function drawChartsIfDue(hasNews) {
   );
 }
 
+/** Hide the legend's entries for marks that are not on screen. */
+function showLegend() {
+  const marks = new Set([...ring.marks(), ...flights.marks()]);
+  for (const entry of $("legend").querySelectorAll("span")) {
+    entry.toggleAttribute("hidden", !marks.has(entry.dataset.mark ?? entry.firstChild.className));
+  }
+}
+
 let lastFrame = performance.now();
 function frame(now) {
   const seconds = Math.min((now - lastFrame) / 1000, 0.2);
@@ -154,6 +163,7 @@ function frame(now) {
   const at = world.tick(seconds);
   time.showClock(at);
   flights.draw(seconds, at);
+  showLegend();
   requestAnimationFrame(frame);
 }
 

@@ -5,11 +5,12 @@ import { ask } from "./server.js";
 
 export class Lessons {
   /**
+   * `panel` shows the current lesson, and `offer` lists all lessons during free play.
    * `confirmDiscard(what)` resolves to whether the current session may be replaced.
    * `point(parts, nodes)` highlights parts of the page and selects nodes.
    */
-  constructor(world, panel, act, confirmDiscard, point) {
-    Object.assign(this, { world, panel, act, confirmDiscard, point });
+  constructor(world, panel, offer, act, confirmDiscard, point) {
+    Object.assign(this, { world, panel, offer, act, confirmDiscard, point });
     this.lessons = [];
     this.position = null; // as the server reports it; null in free play
     this.menu = html("select", {
@@ -24,6 +25,7 @@ export class Lessons {
     this.text = html("p", { id: "lesson-text", "aria-live": "polite" });
     this.back = button("Back", () => act("/api/lesson/previous"));
     this.next = button("", () => this.proceed(), { id: "lesson-next", class: "primary" });
+    this.list = offer.appendChild(html("div", {}));
     panel.append(
       html("div", { class: "title" }, this.title, this.counter),
       this.text,
@@ -42,7 +44,12 @@ export class Lessons {
   async load() {
     const { lessons } = await ask("/api/lessons");
     this.lessons = lessons;
-    this.menu.hidden = !lessons.length;
+    this.menu.hidden = this.offer.hidden = !lessons.length;
+    this.list.replaceChildren(
+      ...lessons.map(({ name, number, title }) =>
+        html("button", { type: "button", onclick: () => this.start(name) }, `${number}. ${title}`),
+      ),
+    );
     this.menu.replaceChildren(
       html("option", { value: "" }, "Free play"),
       ...lessons.map(({ name, number, title }) =>

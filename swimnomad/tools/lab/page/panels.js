@@ -9,7 +9,6 @@ const LANE_MIN = 12; // px
 const LANE_USUAL = 16; // nodes are collapsed to keep this height
 const LANE_MAX = 32;
 const COMPACT_LANES = 10;
-const LABELLED_CELL_MIN = 11; // px; with smaller cells, every other label is hidden
 const AXIS = 26; // px below the lanes
 const STEP_LABELS = 38; // px for two rows of step labels above the lanes
 
@@ -100,7 +99,6 @@ export class LiveMatrix extends Sees {
     this.frame.replaceChildren();
     super.draw();
     if (!this.members.length) return;
-    this.frame.firstChild.classList.toggle("dense", this.cells.across < LABELLED_CELL_MIN);
     this.frame.firstChild.append(...this.drawHighlights());
   }
 

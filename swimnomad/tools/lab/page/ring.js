@@ -155,7 +155,7 @@ export class Ring {
       core,
       label,
     );
-    return { group, arcs, core, label, name: label.textContent, key: "" };
+    return { group, arcs, core, label, name: label.textContent, key: "", marks: [] };
   }
 
   makeLabel({ short }, angle) {
@@ -197,6 +197,11 @@ export class Ring {
     });
   }
 
+  /** Return the legend's keys for the states and views that are drawn. */
+  marks() {
+    return this.members.flatMap(({ marks }) => marks);
+  }
+
   /** Update the DOM only if something changed. */
   show(member, { node, shares, leads }) {
     const { now } = this.world;
@@ -210,6 +215,8 @@ export class Ring {
     member.key = key;
     const { group, arcs, core, label, name } = member;
     core.setAttribute("class", mark === "none" ? "seen-none" : `is-${mark}`);
+    const seen = VIEWS.filter((view) => shares[view]).map((view) => `seen-${view}`);
+    member.marks = [core.getAttribute("class"), ...seen, ...(leads ? ["leads"] : [])];
     label.classList.toggle("leads", leads);
     label.textContent = leads ? `${name} ★` : name;
     group.classList.toggle("is-selected", isSelected);

@@ -31,13 +31,13 @@ BOOTSTRAP = """(async () => {
 # True once the page is receiving events. Earlier events may have been missed.
 HEARS_EVENTS = """!document.getElementById("events").innerText.includes("No events yet")"""
 LANE_OF_S3 = """[...document.querySelectorAll("#timeline .lane")].some((lane) =>
-  lane.querySelector(".name").textContent === "s3" && lane.querySelector(".%s"))"""
+  lane.querySelector(".name").textContent === "s3.global" && lane.querySelector(".%s"))"""
 # Timeline lane data for a member that is suspected, refutes, fails and rejoins.
 LANE = """(async () => {
   const { History } = await import("/ui/history.js");
   const history = new History();
   const begin = history.now();
-  history.takeMembers([{ name: "a.x", region: "x", status: "alive" }], begin);
+  history.takeMembers([{ name: "a.x", status: "alive" }], begin);
   const kinds = ["node-suspected", "node-recovered", "member-failed", "member-joined"];
   kinds.forEach((event, number) => {
     history.takeEvent({ event, node: "a.x", time: history.zero + begin + number + 1 });
@@ -73,7 +73,7 @@ async def test_ui_shows_cluster_changes_live(tmp_path: Path) -> None:
             assert await tab.evaluate("location.pathname") == "/ui/"
 
             assert await tab.evaluate(LANE) == [
-                "a",
+                "a.x",
                 [[0, 3, "running"], [4, None, "running"]],
                 [[1, 1, 0], [2, 0, 0], [3, 0, 1], [4, 0, 0]],
                 [2],

@@ -11,7 +11,7 @@ import trio
 from swimnomad.live.agent.agent import open_agent
 from swimnomad.nomad.config.blocks import AclConfig, GossipConfig, ServerConfig
 from swimnomad.testing import local_cluster
-from tests.interop.browser import Tab, open_tab
+from tests.interop.browser import LAPTOP, Tab, open_tab
 from tests.interop.test_page import BOOTSTRAP
 from tests.live.rpc_clusters import server_config
 
@@ -51,6 +51,17 @@ window.fetch = async (path, options) => {
   }
   return new Response(JSON.stringify(found));
 }; }"""
+OTHER_RING = """import("/ui/members.js").then(({ ring }) => {
+  const member = (_, number) =>
+    ({ name: `<b>server-${number}.global`, status: "failed", accusers: [], leads: !number });
+  document.getElementById("ring").replaceChildren(ring(Array.from({ length: %d }, member)));
+  const frame = document.querySelector("#ring svg").getBoundingClientRect();
+  return [...document.querySelectorAll("#ring text")].every((label) => {
+    const { left, right, top, bottom } = label.getBoundingClientRect();
+    return label.textContent.startsWith("<b>") &&
+      left >= frame.left && right <= frame.right && top >= frame.top && bottom <= frame.bottom;
+  });
+})"""
 
 
 async def press(tab: Tab, place: str, label: str) -> None:
@@ -198,3 +209,18 @@ async def test_history_includes_events_before_page_load(tmp_path: Path) -> None:
                 await tab.until_shown(f"{after}.global is the leader, term")
                 await tab.until(LEADERS % (before, after))
                 assert not tab.complaints
+
+
+async def test_ring_labels_are_full_names_outside_the_ring(tmp_path: Path) -> None:
+    with trio.fail_after(LIMIT):
+        async with open_tab("about:blank", tmp_path) as tab:
+            await tab.call("Emulation.setDeviceMetricsOverride", **LAPTOP)
+            async with open_agent(server_config("s1")) as agent:
+                await tab.open(f"{agent.http_url}/ui/")
+                await tab.until("document.querySelector('#ring text')?.textContent === 's1.global'")
+            await tab.until_shown("The agent is unreachable")  # No poll redraws the ring now.
+            for members in (3, 5, 7, 8, 12, 100):
+                assert await tab.evaluate(OTHER_RING % members), members
+                # The boxes of rotated labels overlap even if the labels do not.
+                others = "#ring :is(circle, path, text)" if members <= 8 else "#ring circle"
+                assert await tab.overlapping("#ring text", others) == [], members

@@ -234,7 +234,8 @@ function drawTerm(run, interval, scale, y, look) {
   const name = nameOf(run, state);
   const pause = pausesIn(run, interval).find((one) => isInside(scale, one.from, one.to));
   const room = (pause ? extent(scale, from, pause.from)[1] : width) - 7;
-  const labels = term ? [`${name}, term ${term}`, `${name} (${term})`, name, String(term)] : [name];
+  const names = [name, name.replace(/\.[^.]*$/, "")]; // A short term has no room for the region.
+  const labels = term ? [`${name}, term ${term}`, `${name} (${term})`, ...names, `${term}`] : names;
   const label = labels.find((one) => textWidth(one, 10.5) <= room);
   return [
     rect(x, y, Math.max(width - 1, 1), 17, look),

@@ -303,7 +303,7 @@ function finish(run) {
 }
 
 /** Strip the region suffix from the names if all nodes share it. */
-export function shorten(nodes) {
+function shorten(nodes) {
   const short = nodes.map((node) => node.name.replace(`.${node.region}`, ""));
   const isUnique = new Set(short).size === nodes.length;
   nodes.forEach((node, number) => {

@@ -82,7 +82,6 @@ function makeMember({ Name, Status, Addr, Port, Tags }, node) {
     host: Addr,
     port: Port,
     tags: Tags ?? {},
-    region: Tags?.region ?? "",
     incarnation: node?.Incarnation,
     rtt: node?.RttMs,
     accusers: suspicion?.Accusers ?? [],

@@ -3,7 +3,7 @@
 // without events.
 
 import { Cursor } from "./cursor.js";
-import { newNode, open, shorten, visible } from "./record.js";
+import { newNode, open, visible } from "./record.js";
 import { midnight } from "./times.js";
 
 const KEPT = 3600; // s
@@ -56,14 +56,11 @@ export class History {
 
   // --- events ------------------------------------------------------------------------------------
 
-  /** Apply the full member list: [{ name, region, status }]. */
+  /** Apply the full member list: [{ name, status }]. */
   takeMembers(members, at = this.now()) {
-    for (const { name, region, status } of members) {
+    for (const { name, status } of members) {
       // A member without earlier events has had this status all along.
       const since = this.hasMembers || this.known.has(name) ? at : this.opened;
-      const node = this.node(name, since);
-      if (node.region !== region) this.isSorted = false; // Its short name may change.
-      node.region = region;
       this.see(name, status === "leaving" ? "alive" : status, since);
     }
     this.hasMembers = true;
@@ -75,7 +72,7 @@ export class History {
   takeLeader(name, term, at = this.now()) {
     const { leaders } = this.run;
     if (!leaders.has("")) leaders.set("", []);
-    open(leaders.get(""), at, this.shortOf(name) || null, term ? { term, name } : { name });
+    open(leaders.get(""), at, visible(name) || null, term ? { term } : {});
   }
 
   takeEvent(event) {
@@ -116,7 +113,7 @@ export class History {
 
   node(name, at) {
     if (!this.known.has(name)) {
-      this.known.set(name, newNode(0, visible(name), "", at));
+      this.known.set(name, { ...newNode(0, visible(name), "", at), short: visible(name) });
       this.isSorted = false;
     }
     return this.known.get(name);
@@ -129,15 +126,6 @@ export class History {
     this.run.nodes.forEach((node, number) => {
       node.number = number;
     });
-    shorten(this.run.nodes);
-    // Leader events may arrive before the member list.
-    for (const term of [...this.run.leaders.values()].flat()) {
-      term.state &&= this.shortOf(term.name);
-    }
-  }
-
-  shortOf(name) {
-    return this.known.get(name)?.short ?? name;
   }
 
   /** Record a member's new status: alive, suspect, failed, left or none. */

@@ -1,11 +1,15 @@
 // The member list as a ring with a line from each accuser, and as a table or, if long, as tiles.
 
-import { html, line, svg, text } from "./draw.js";
+import { fit, html, line, svg, text, textWidth } from "./draw.js";
 import { visible } from "./record.js";
 import { makeTable } from "./table.js";
 import { span } from "./words.js";
 
 const LABELLED = 40; // names that fit around the ring; above this, only unhealthy members get one
+const UPRIGHT = 8; // maximum number of members with horizontal labels
+const RADIUS = 95; // px
+const LABEL_WIDTH = 130; // px; longer names are truncated
+const LABEL_HEIGHT = 14; // px
 const DRAWN = 250; // maximum number of members drawn on the ring
 const ROWS = 24; // maximum number of rows shown by default
 const TILES = 500;
@@ -75,12 +79,12 @@ function tiles(items) {
     ? [...items.filter((one) => !isCalm(one)), ...items.filter(isCalm)].slice(0, TILES)
     : items;
   const drawn = shown.map((item) => {
-    const { name, short, status, leads, tags } = item;
+    const { name, status, leads, tags } = item;
     const word = leads ? "leader" : isCalm(item) ? null : status;
-    const label = visible(short ?? name);
+    const label = visible(name);
     return html(
       "li",
-      { title: visible(name) },
+      { title: label },
       mark(status),
       tags ? html("a", { href: pathOf(name) }, label) : label, // Clients have no member page.
       word && html("small", {}, ` ${word}`),
@@ -122,7 +126,7 @@ export function ring(members) {
   const places = new Map(
     members.map(({ name }, number) => {
       const angle = (2 * Math.PI * number) / members.length - Math.PI / 2;
-      return [name, [95 * Math.cos(angle), 95 * Math.sin(angle)]];
+      return [name, [RADIUS * Math.cos(angle), RADIUS * Math.sin(angle)]];
     }),
   );
   const r = Math.max(1.5, Math.min(9, 260 / members.length));
@@ -132,17 +136,44 @@ export function ring(members) {
       .map((accuser) => line(...places.get(accuser), ...places.get(name), "accuses")));
   const drawn = members.map((member) => {
     const [cx, cy] = places.get(member.name);
-    const isOutside = members.length <= LABELLED; // Otherwise names would be clipped or overlap.
     return svg("g", {}, [
       svg("circle", { cx, cy, r, class: MARKS[member.status] ?? "seen-none" }),
       member.leads && svg("path", { d: crown(cx, cy, r + 2.5), class: "leads" }),
-      isOutside && text(cx * 1.22, cy * 1.22 + 3, "", member.short),
-      !isOutside && !isCalm(member) &&
-        text(cx * 0.93, cy * 0.93 + 3, cx > 0 ? "to-left" : "to-right", member.short),
     ]);
   });
-  const attributes = { viewBox: "-130 -130 260 260", "aria-hidden": "true" };
-  return svg("svg", attributes, accusations, drawn);
+  const isUpright = members.length <= UPRIGHT;
+  const away = RADIUS + r + 9;
+  const labels = labelled(members, away).map(({ name }) =>
+    ringLabel(name, places.get(name), away, isUpright));
+  const x = away + 4 + Math.max(0, ...labels.map((one) => textWidth(one.textContent)));
+  const y = isUpright ? away + 2 * LABEL_HEIGHT : x;
+  const size = { viewBox: `${-x} ${-y} ${2 * x} ${2 * y}`, width: 2 * x };
+  return svg("svg", { ...size, "aria-hidden": "true" }, accusations, drawn, labels);
+}
+
+/** Return the members whose labels fit side by side, `away` px from the centre. */
+function labelled(members, away) {
+  const { length } = members;
+  if (length <= LABELLED) return members;
+  const gap = (LABEL_HEIGHT * length) / (2 * Math.PI * away); // in members
+  const kept = [];
+  members.forEach((member, at) => {
+    const fits = kept.every((other) => Math.min(at - other, other + length - at) >= gap);
+    if (fits && !isCalm(member)) kept.push(at);
+  });
+  return kept.map((at) => members[at]);
+}
+
+/** Return a label that starts `away` px from the centre and extends outward. */
+function ringLabel(name, [cx, cy], away, isUpright) {
+  const words = fit(visible(name), LABEL_WIDTH);
+  const [cos, sin] = [cx / RADIUS, cy / RADIUS];
+  const side = cos < 0 ? "to-left" : "";
+  if (isUpright) {
+    return text(away * cos, (away + 6) * sin + 4, Math.abs(cos) < 0.01 ? "middle" : side, words);
+  }
+  const transform = `rotate(${(Math.atan(sin / cos) * 180) / Math.PI})`;
+  return text(cos < 0 ? -away : away, 4, side, words, { transform });
 }
 
 /** Draw a circle around the leader. */

@@ -60,7 +60,6 @@ function show() {
   const own = gossip?.Name ?? self.config.NodeName;
   const name = chosen();
   const member = members.find((one) => one.name === name) ?? null;
-  for (const one of members) one.short = history.known.get(one.name)?.short ?? one.name;
   document.title = `${visible(name || own)} · swimnomad`;
   $("agent").textContent = visible(own);
   notice(`Region ${self.config.Region}, datacenter ${self.config.Datacenter}`);

@@ -13,19 +13,18 @@ from collections.abc import Callable, Iterator
 from typing import Any, TypeVar
 
 from swimnomad.base.names import Address, Stream
+from swimnomad.base.timers import CancelTimer, SetTimer, TimerFired
 from swimnomad.nomad.config.agent import AgentConfig
 from swimnomad.nomad.config.load import load_config
 from swimnomad.protocol.swim.config import SwimConfig
 from swimnomad.protocol.swim.delegate import Delegate
 from swimnomad.protocol.swim.effects import (
-    CancelTimer,
     CloseStream,
     Effect,
     Emit,
     Event,
     OpenStream,
     SendDatagram,
-    SetTimer,
     WriteStream,
 )
 from swimnomad.protocol.swim.inputs import (
@@ -39,7 +38,6 @@ from swimnomad.protocol.swim.inputs import (
     StreamReceived,
     SwimInput,
     Timer,
-    TimerFired,
 )
 from swimnomad.protocol.swim.members import NodeEntry
 from swimnomad.protocol.swim.node import SwimNode

@@ -36,8 +36,8 @@ def test_documented_import_paths_are_aliases_of_the_moved_modules() -> None:
 
 
 WORDS_OF_CORES = (
-    "Answer CancelTimer Emit Event ForceLeave Log OperationDeadline Propose RequestFailed"
-    " Server SetTimer Shutdown Start Started Timer TimerFired"
+    "Answer Emit Event ForceLeave Log OperationDeadline Propose RequestFailed"
+    " Server Shutdown Start Started"
 )
 """Class names shared by the cores. Most are stored in journals and cannot be renamed."""
 

@@ -15,9 +15,10 @@ import msgspec
 
 from swimnomad.base.faults import Latency, LinkFault
 from swimnomad.base.names import MEMBERS_CACHED, Address, Stream
+from swimnomad.base.timers import CancelTimer, SetTimer, TimerFired
 from swimnomad.protocol.raft.config import RaftConfig
-from swimnomad.protocol.swim.effects import CancelTimer, SendDatagram, SetTimer
-from swimnomad.protocol.swim.inputs import DatagramReceived, TimerFired
+from swimnomad.protocol.swim.effects import SendDatagram
+from swimnomad.protocol.swim.inputs import DatagramReceived
 
 LINE_KEYS: Final = ("time", "node", "clock")
 """Reserved keys of a line; a field with the same name gets a trailing underscore."""

@@ -20,6 +20,7 @@ from swimnomad.journal.types import (
     Json,
     definitions,
     fields_schema,
+    summary_of,
 )
 from swimnomad.journal.writer import FORMAT
 
@@ -78,7 +79,7 @@ def _line(what: str, kind: type[msgspec.Struct]) -> Json:
     clock = {"clock": _CLOCK} if what.endswith("input") else {}
     line = _object({**_START, **clock, what: {"const": kind.__name__}, **fields})
     line["required"] = [key for key in line["required"] if key != "clock"]
-    return {"description": (kind.__doc__ or "").split("\n")[0], **line}
+    return {"description": summary_of(kind), **line}
 
 
 def _object(properties: Mapping[str, Any]) -> Json:

@@ -47,7 +47,7 @@ RAFT_INPUTS: Mapping[str, type[msgspec.Struct]] = {
 RAFT_EFFECTS: Mapping[str, type[msgspec.Struct]] = {
     kind.__name__: kind for kind in typing.get_args(RaftEffect)
 }
-_BASES = (Event, Timer, DeferrableTimer, SerfTimer, MemberEvent, RaftEvent, _raft_timers.Timer)
+_BASES = (Event, Timer, DeferrableTimer, SerfTimer, MemberEvent, RaftEvent, _raft_timers.RaftTimer)
 _ABSENT = (type(None), msgspec.UnsetType)
 _RAFT = "swimnomad.protocol.raft."
 _CORE = (
@@ -62,9 +62,8 @@ _CORE = (
 
 @cache
 def hints(kind: type) -> Mapping[str, Any]:
-    """Return the annotations of a struct's fields, in field order."""
-    known = typing.get_type_hints(kind)
-    return {field: known[field] for field in kind.__struct_fields__}  # type: ignore[attr-defined]
+    """Return the annotations of a struct's fields in order, with type arguments filled in."""
+    return {field.name: field.type for field in msgspec.structs.fields(kind)}
 
 
 def subclasses(kind: type) -> Iterator[type]:
@@ -193,6 +192,11 @@ def fields_schema(kind: type) -> Json:
     return {field: schema_of(hint) for field, hint in hints(kind).items()}
 
 
+def summary_of(kind: type) -> str:
+    """Return the first line of the docstring of a class, which may have type arguments."""
+    return ((typing.get_origin(kind) or kind).__doc__ or "").split("\n")[0]
+
+
 def definition_name(kind: type) -> str:
     """Return a class's name in `$defs`, with a prefix for Raft classes to avoid clashes."""
     return f"raft.{kind.__name__}" if kind.__module__.startswith(_RAFT) else kind.__name__
@@ -216,7 +220,7 @@ def definitions() -> Json:
     return {
         name: {
             "type": "object",
-            "description": (kind.__doc__ or "").split("\n")[0],
+            "description": summary_of(kind),
             "properties": {"type": {"const": kind.__name__}, **fields_schema(kind)},
             "required": ["type", *fields_schema(kind)],
         }

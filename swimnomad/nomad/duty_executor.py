@@ -11,6 +11,7 @@ from functools import partial
 from typing import Any, Protocol
 
 from swimnomad.base.names import Address
+from swimnomad.base.timers import CancelTimer, SetTimer, TimerFired
 from swimnomad.errors import OperationError
 from swimnomad.nomad.api.operations import Request
 from swimnomad.nomad.api.status import StatusPeers, StatusRaftStats, SwimnomadIdentity
@@ -84,10 +85,10 @@ class ServerDuties:
         self._inputs: deque[duty.DutyInput] = deque()
         self._asking: dict[int, Callable[[], None]] = {}
         self._carry_out: dict[type[Any], Callable[[Any], None]] = {
-            duty.SetTimer: lambda effect: raft.clock.set_timer(
-                effect.timer, effect.at, partial(self.feed, duty.TimerFired(effect.timer))
+            SetTimer: lambda effect: raft.clock.set_timer(
+                effect.timer, effect.at, partial(self.feed, TimerFired(effect.timer))
             ),
-            duty.CancelTimer: lambda effect: raft.clock.cancel_timer(effect.timer),
+            CancelTimer: lambda effect: raft.clock.cancel_timer(effect.timer),
             duty.Log: lambda effect: surroundings.write_log(effect.level, effect.message),
             duty.IntroduceServers: lambda effect: self.introduce(),
             duty.GossipAs: lambda effect: surroundings.gossip_as(effect.region),

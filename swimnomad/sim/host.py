@@ -16,20 +16,19 @@ from typing import Any, ClassVar, Protocol
 
 from swimnomad.base.faults import FaultTable, Latency
 from swimnomad.base.names import Address, Stream, Value
+from swimnomad.base.timers import CancelTimer, SetTimer, TimerFired
 from swimnomad.errors import UsageError
 from swimnomad.journal.recipe import recipe_of
 from swimnomad.journal.writer import Journal
 from swimnomad.protocol.serf.idle import ROUTINE_TIMERS
 from swimnomad.protocol.swim.core import Core
 from swimnomad.protocol.swim.effects import (
-    CancelTimer,
     CloseStream,
     Effect,
     Emit,
     Event,
     OpenStream,
     SendDatagram,
-    SetTimer,
     WriteStream,
 )
 from swimnomad.protocol.swim.inputs import (
@@ -38,7 +37,7 @@ from swimnomad.protocol.swim.inputs import (
     Shutdown,
     Start,
     StreamOpened,
-    TimerFired,
+    Timer,
     TimerSkipped,
 )
 from swimnomad.sim.clock import Clock
@@ -170,7 +169,7 @@ class Host:
         self._own_now = 0.0
         self._late: LateReader | LimitedProcess | None = None
         self._timers = schedule.timers(self._fire)
-        self._overdue: list[tuple[SetTimer, int]] = []
+        self._overdue: list[tuple[SetTimer[Timer], int]] = []
         self._left_over: list[Action] = []
         self._inbox: list[DatagramReceived | StreamInput] = []
         self._inbox_bytes = 0
@@ -548,7 +547,7 @@ class Host:
             case _:
                 raise AssertionError(f"unknown effect {effect!r}")
 
-    def _fire(self, setting: SetTimer) -> None:
+    def _fire(self, setting: SetTimer[Timer]) -> None:
         if self.is_paused or (self.jump is not None and isinstance(setting.timer, ROUTINE_TIMERS)):
             self._overdue.append((setting, self._timers.changes))
         elif self._late is not None:
@@ -557,12 +556,12 @@ class Host:
             del self._timers.settings[setting.timer]
             self.give(TimerFired(setting.timer), setting.at)
 
-    def _fire_late(self, setting: SetTimer) -> None:
+    def _fire_late(self, setting: SetTimer[Timer]) -> None:
         if self._is_set(setting):
             del self._timers.settings[setting.timer]
             self.give(TimerFired(setting.timer), setting.at)
 
-    def _is_set(self, setting: SetTimer) -> bool:
+    def _is_set(self, setting: SetTimer[Timer]) -> bool:
         """Return whether a timer is still pending: not replaced, cancelled or killed."""
         return self._timers.settings.get(setting.timer) is setting
 

@@ -51,6 +51,7 @@ from collections.abc import Callable, Iterable, Iterator
 from typing import NamedTuple
 
 from swimnomad.base.names import Address, Value, host_of_ip
+from swimnomad.base.timers import TimerFired
 from swimnomad.errors import UsageError
 from swimnomad.protocol.serf.events import Status
 from swimnomad.protocol.serf.inputs import SerfInput
@@ -63,7 +64,6 @@ from swimnomad.protocol.swim.inputs import (
     StreamFailed,
     StreamOpened,
     StreamReceived,
-    TimerFired,
 )
 from swimnomad.protocol.swim.members import NodeEntry
 from swimnomad.protocol.wire.messages import NodeState

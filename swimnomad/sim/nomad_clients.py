@@ -13,6 +13,7 @@ from dataclasses import dataclass, field
 from functools import partial
 
 from swimnomad.base.names import Address
+from swimnomad.base.timers import CancelTimer, SetTimer, TimerFired
 from swimnomad.nomad.api.nodes import NodeUpdate
 from swimnomad.nomad.client import node as client
 from swimnomad.nomad.client.node import ANSWER_TIMES, CallServers, NodeCall
@@ -87,9 +88,9 @@ class _Process:
                     call = _Call(effect, loop.now + HOLD_TIME)
                     loop.set_timer(call, loop.now + ANSWER_TIMES[kind], partial(self._expire, call))
                     self._send(call)
-                case client.SetTimer(kind, at):
-                    loop.set_timer(kind, at, partial(self.feed, client.TimerFired(kind)))
-                case client.CancelTimer(kind):
+                case SetTimer(kind, at):
+                    loop.set_timer(kind, at, partial(self.feed, TimerFired(kind)))
+                case CancelTimer(kind):
                     loop.cancel_timer(kind)
                 case client.UseServers(servers):
                     self._servers.replace(servers)

@@ -10,7 +10,8 @@ from heapq import heappop, heappush
 from typing import Any, Final, NamedTuple
 
 from swimnomad.base.native import find_native
-from swimnomad.protocol.swim.effects import SetTimer
+from swimnomad.base.timers import SetTimer
+from swimnomad.protocol.swim.inputs import Timer
 
 
 class Jump(NamedTuple):
@@ -34,13 +35,13 @@ class Timers:
 
     __slots__ = ("_schedule", "changes", "fire", "settings")
 
-    def __init__(self, schedule: Schedule, fire: Callable[[SetTimer], None]) -> None:
+    def __init__(self, schedule: Schedule, fire: Callable[[SetTimer[Timer]], None]) -> None:
         self._schedule = schedule
         self.fire = fire
-        self.settings: dict[Hashable, SetTimer] = {}
+        self.settings: dict[Hashable, SetTimer[Timer]] = {}
         self.changes = 0
 
-    def set(self, setting: SetTimer, time: float) -> None:
+    def set(self, setting: SetTimer[Timer], time: float) -> None:
         """Schedule a timer at simulated `time`, which may differ from its local time."""
         self.settings[setting.timer] = setting
         self._schedule.at(time, _TIMER, self, setting, self.changes)
@@ -75,7 +76,7 @@ class Schedule:
             time = self.now
         heappush(self._heap, (time, sequence, action, arguments))
 
-    def timers(self, fire: Callable[[SetTimer], None]) -> Timers:
+    def timers(self, fire: Callable[[SetTimer[Timer]], None]) -> Timers:
         """Create a set of timers that call `fire` when they expire."""
         return Timers(self, fire)
 

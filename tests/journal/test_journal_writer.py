@@ -14,10 +14,11 @@ from hypothesis import strategies as st
 from swimnomad import __version__
 from swimnomad.base.faults import Latency, LinkFault
 from swimnomad.base.names import Address, Stream, Value
+from swimnomad.base.timers import SetTimer, TimerFired
 from swimnomad.journal.rendering import render
 from swimnomad.journal.writer import Journal
-from swimnomad.protocol.swim.effects import Emit, SetTimer
-from swimnomad.protocol.swim.inputs import Start, TimerFired
+from swimnomad.protocol.swim.effects import Emit
+from swimnomad.protocol.swim.inputs import Start
 from swimnomad.sim.world import World
 from tests.sim.sim_toys import Alarm, Gossiper, Noted
 

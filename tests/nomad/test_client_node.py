@@ -11,6 +11,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from swimnomad.base.names import Address
+from swimnomad.base.timers import CancelTimer, SetTimer, TimerFired
 from swimnomad.nomad.api.nodes import (
     ClientAllocs,
     NodeGetClientAllocs,
@@ -25,7 +26,6 @@ from swimnomad.nomad.client.node import (
     Beaten,
     CallFailed,
     CallServers,
-    CancelTimer,
     ClientNode,
     Log,
     NodeCall,
@@ -35,9 +35,7 @@ from swimnomad.nomad.client.node import (
     OtherCallSucceeded,
     Polled,
     Registered,
-    SetTimer,
     Started,
-    TimerFired,
     UseServers,
     addresses_of,
 )

@@ -7,6 +7,7 @@ from typing import Any
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from swimnomad.base.timers import TimerFired
 from swimnomad.protocol.raft.effects import Answer, Persist
 from swimnomad.protocol.raft.events import RequestRefused
 from swimnomad.protocol.raft.inputs import (
@@ -22,7 +23,6 @@ from swimnomad.protocol.raft.inputs import (
     SnapshotNotReceived,
     SnapshotReceived,
     Ticket,
-    TimerFired,
     TransferLeadership,
 )
 from swimnomad.protocol.raft.log import EntryKind, LogEntry

@@ -6,7 +6,7 @@ from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, rule
 
-from swimnomad.protocol.swim.inputs import TimerFired
+from swimnomad.base.timers import TimerFired
 from swimnomad.protocol.swim.timers import SuspicionTimeout
 from swimnomad.protocol.wire.messages import Alive, Dead, NodeState, Suspect
 from tests.protocol.swim.swim_support import OWN, PEER, Rig, alive, record

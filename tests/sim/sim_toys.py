@@ -7,8 +7,9 @@ from collections.abc import Callable
 from typing import Any
 
 from swimnomad.base.names import Address, Stream, Value
-from swimnomad.protocol.swim.effects import Effect, Emit, Event, SendDatagram, SetTimer
-from swimnomad.protocol.swim.inputs import DatagramReceived, Start, Timer, TimerFired
+from swimnomad.base.timers import SetTimer, TimerFired
+from swimnomad.protocol.swim.effects import Effect, Emit, Event, SendDatagram
+from swimnomad.protocol.swim.inputs import DatagramReceived, Start, Timer
 from swimnomad.sim.host import Host
 from swimnomad.sim.world import World
 

@@ -5,9 +5,10 @@ from __future__ import annotations
 import pytest
 
 from swimnomad.base.faults import Latency
+from swimnomad.base.timers import SetTimer, TimerFired
 from swimnomad.errors import UsageError
-from swimnomad.protocol.swim.effects import OpenStream, SendDatagram, SetTimer
-from swimnomad.protocol.swim.inputs import DatagramReceived, StreamReceived, TimerFired
+from swimnomad.protocol.swim.effects import OpenStream, SendDatagram
+from swimnomad.protocol.swim.inputs import DatagramReceived, StreamReceived
 from swimnomad.sim.cpu_limit import COLLECTION, READ, SEND, WAKE
 from swimnomad.sim.network import Link
 from swimnomad.sim.world import World

@@ -8,7 +8,7 @@ import weakref
 
 import pytest
 
-from swimnomad.protocol.swim.effects import SetTimer
+from swimnomad.base.timers import SetTimer
 from swimnomad.sim.schedule import NativeSchedule, Schedule
 from tests.sim.sim_toys import Alarm, Toy
 

@@ -7,9 +7,8 @@ import random
 
 import pytest
 
+from swimnomad.base.timers import SetTimer, TimerFired
 from swimnomad.errors import UsageError
-from swimnomad.protocol.swim.effects import SetTimer
-from swimnomad.protocol.swim.inputs import TimerFired
 from swimnomad.sim.clock import Clock
 from swimnomad.sim.world import World
 from tests.sim.sim_toys import Alarm, Command, Tick, Toy, two_hosts

@@ -4,8 +4,9 @@ from collections.abc import Callable
 
 import pytest
 
-from swimnomad.protocol.swim.effects import CancelTimer, Emit, Event, SendDatagram, SetTimer
-from swimnomad.protocol.swim.inputs import DatagramReceived, Shutdown, Start, TimerFired
+from swimnomad.base.timers import CancelTimer, SetTimer, TimerFired
+from swimnomad.protocol.swim.effects import Emit, Event, SendDatagram
+from swimnomad.protocol.swim.inputs import DatagramReceived, Shutdown, Start
 from swimnomad.sim.world import World
 from tests.sim.sim_toys import Alarm, Command, Noted, Toy, two_hosts
 

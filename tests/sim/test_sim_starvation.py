@@ -5,14 +5,10 @@ from __future__ import annotations
 import pytest
 
 from swimnomad.base.faults import Latency
+from swimnomad.base.timers import CancelTimer, SetTimer, TimerFired
 from swimnomad.errors import UsageError
-from swimnomad.protocol.swim.effects import CancelTimer, OpenStream, SendDatagram, SetTimer
-from swimnomad.protocol.swim.inputs import (
-    DatagramReceived,
-    StreamOpened,
-    StreamReceived,
-    TimerFired,
-)
+from swimnomad.protocol.swim.effects import OpenStream, SendDatagram
+from swimnomad.protocol.swim.inputs import DatagramReceived, StreamOpened, StreamReceived
 from swimnomad.sim.host import DATAGRAM_OVERHEAD_BYTES, RECEIVE_BUFFER_BYTES
 from swimnomad.sim.network import Link
 from swimnomad.sim.world import World

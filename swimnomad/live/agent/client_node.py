@@ -16,6 +16,7 @@ from typing import Any, Final, Protocol, TypeVar
 import trio
 
 from swimnomad.base.names import Address
+from swimnomad.base.timers import CancelTimer, SetTimer, TimerFired
 from swimnomad.errors import OperationError
 from swimnomad.live.agent.node_facts import read_node_facts
 from swimnomad.live.logs.log import LogWriter, level_of
@@ -28,7 +29,6 @@ from swimnomad.nomad.client.node import (
     Beaten,
     CallFailed,
     CallServers,
-    CancelTimer,
     ClientNode,
     Log,
     NodeCall,
@@ -37,9 +37,7 @@ from swimnomad.nomad.client.node import (
     OtherCallSucceeded,
     Polled,
     Registered,
-    SetTimer,
     Started,
-    TimerFired,
     UseServers,
 )
 from swimnomad.nomad.client.node_map import NodeFacts, NodeIdentity, make_node

@@ -18,6 +18,7 @@ from typing import Any
 import trio
 
 from swimnomad.base.names import Address, Operation, Value
+from swimnomad.base.timers import CancelTimer, SetTimer, TimerFired
 from swimnomad.errors import OperationError, UsageError
 from swimnomad.live.gossip.bind import BoundSockets
 from swimnomad.live.gossip.connection import StreamLimits
@@ -34,14 +35,12 @@ from swimnomad.live.runtime.timers import TimerHeap
 from swimnomad.protocol.serf.idle import ROUTINE_TIMERS
 from swimnomad.protocol.swim.core import Core
 from swimnomad.protocol.swim.effects import (
-    CancelTimer,
     CloseStream,
     Effect,
     Emit,
     Event,
     OpenStream,
     SendDatagram,
-    SetTimer,
     WriteStream,
 )
 from swimnomad.protocol.swim.events import InputDropped
@@ -55,7 +54,6 @@ from swimnomad.protocol.swim.inputs import (
     StreamOpened,
     StreamReceived,
     Timer,
-    TimerFired,
 )
 from swimnomad.protocol.swim.remarks import NoteRemark, Remark
 
@@ -315,7 +313,7 @@ class GossipEndpoint:
 
     # Effects.
 
-    def _set_timer(self, effect: SetTimer) -> None:
+    def _set_timer(self, effect: SetTimer[Timer]) -> None:
         if isinstance(effect.timer, DeferrableTimer):
             self._cancel_timer(effect)
             ring = partial(self._try, self._fire_deferred, effect)
@@ -326,12 +324,12 @@ class GossipEndpoint:
         else:
             self._timers.set(effect.timer, effect.at)
 
-    def _fire_deferred(self, effect: SetTimer) -> None:
+    def _fire_deferred(self, effect: SetTimer[Timer]) -> None:
         del self._deferred[effect.timer]
         self._timers.set(effect.timer, effect.at)
         self._take_turn()
 
-    def _cancel_timer(self, effect: CancelTimer | SetTimer) -> None:
+    def _cancel_timer(self, effect: CancelTimer[Timer] | SetTimer[Timer]) -> None:
         self._timers.cancel(effect.timer)
         if self._deferred and (alarm := self._deferred.pop(effect.timer, None)):
             alarm.set(math.inf)

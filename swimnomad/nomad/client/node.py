@@ -26,6 +26,7 @@ from typing import Final, Literal, assert_never
 import msgspec
 
 from swimnomad.base.names import Address, Value
+from swimnomad.base.timers import CancelTimer, SetTimer, TimerFired
 from swimnomad.errors import UsageError
 from swimnomad.nomad.api.nodes import (
     ClientAllocs,
@@ -121,12 +122,6 @@ class OtherCallSucceeded(Value, frozen=True):
     """An unrelated RPC from this agent to a server succeeded."""
 
 
-class TimerFired(Value, frozen=True):
-    """The timer for an RPC expired."""
-
-    call: NodeCall
-
-
 NodeInput = (
     Started
     | NodeChanged
@@ -135,7 +130,7 @@ NodeInput = (
     | Polled
     | CallFailed
     | OtherCallSucceeded
-    | TimerFired
+    | TimerFired[NodeCall]
 )
 
 # --- effects --------------------------------------------------------------------------------------
@@ -146,19 +141,6 @@ class CallServers(Value, frozen=True):
 
     call: NodeCall
     request: NodeRegister | NodeUpdateStatus | NodeGetClientAllocs
-
-
-class SetTimer(Value, frozen=True):
-    """Deliver `TimerFired(call)` at time `at` (seconds), replacing any timer for that call."""
-
-    call: NodeCall
-    at: float
-
-
-class CancelTimer(Value, frozen=True):
-    """Cancel the timer for a call."""
-
-    call: NodeCall
 
 
 class UseServers(Value, frozen=True):
@@ -174,7 +156,7 @@ class Log(Value, frozen=True):
     message: str
 
 
-NodeEffect = CallServers | SetTimer | CancelTimer | UseServers | Log
+NodeEffect = CallServers | SetTimer[NodeCall] | CancelTimer[NodeCall] | UseServers | Log
 
 
 class ClientNode:

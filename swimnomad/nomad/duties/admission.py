@@ -19,6 +19,7 @@ from collections.abc import Callable
 from typing import Any, Final, NamedTuple
 
 from swimnomad.base.names import Address
+from swimnomad.base.timers import SetTimer
 from swimnomad.nomad.api.status import NOMAD, PROGRAM, RAFT_FORMAT, ServerIdentity
 from swimnomad.nomad.config.tags import NO_ID, Server
 from swimnomad.nomad.duties.messages import (
@@ -28,7 +29,6 @@ from swimnomad.nomad.duties.messages import (
     IdentityReported,
     IntroduceServers,
     Log,
-    SetTimer,
 )
 from swimnomad.nomad.duties.view import Moment
 from swimnomad.nomad.interfaces.raft_api import RaftPeer

@@ -16,6 +16,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 
+from swimnomad.base.timers import SetTimer
 from swimnomad.nomad.config.tags import NO_ID, Server
 from swimnomad.nomad.duties.admission import Admission
 from swimnomad.nomad.duties.messages import (
@@ -26,7 +27,6 @@ from swimnomad.nomad.duties.messages import (
     DutyTimer,
     Log,
     PeersReported,
-    SetTimer,
 )
 from swimnomad.nomad.duties.view import Moment, peer_of, uses_uuids
 from swimnomad.nomad.interfaces.raft_api import RaftPeer

@@ -12,6 +12,7 @@ from collections.abc import Mapping
 from typing import Any, Final, Literal
 
 from swimnomad.base.names import Address, Value
+from swimnomad.base.timers import CancelTimer, SetTimer, TimerFired
 from swimnomad.errors import OperationError
 from swimnomad.nomad.api.operations import Answered, Read
 from swimnomad.nomad.api.status import RaftStats, ServerIdentity
@@ -32,6 +33,22 @@ BOOTSTRAP_TIME: Final = 10.0
 """Timeout in seconds for writing the first log entry to disk."""
 REGION_TIME: Final = 330.0
 """Timeout in seconds for a cross-region request. A blocking query can take up to 319 s."""
+
+
+class DutyTimer(enum.Enum):
+    """The periodic and one-shot timers of the server duties."""
+
+    ADMISSION = "retry identity checks"
+    ORIGINAL = "check for a duplicate node ID"
+    ASK_AGAIN = "retry bootstrapping"
+    SWEEP = "compare gossip with Raft's peers"
+    AUTOPILOT = "clean up, promote"
+    HEALTH = "poll server health"
+    HEARTBEATS = "check heartbeat deadlines"
+    GARBAGE = "collect garbage"
+    COPY_POLICIES = "copy policies from the authoritative region"
+    COPY_TOKENS = "copy global tokens from the authoritative region"
+
 
 # --- inputs ---------------------------------------------------------------------------------------
 
@@ -55,12 +72,6 @@ class LeadBegan(Value, frozen=True):
 
 class LeadEnded(Value, frozen=True):
     """This server lost leadership."""
-
-
-class TimerFired(Value, frozen=True):
-    """A timer expired."""
-
-    timer: DutyTimer
 
 
 class IdentityReported(Value, frozen=True):
@@ -133,7 +144,7 @@ DutyInput = (
     | MemberChanged
     | LeadBegan
     | LeadEnded
-    | TimerFired
+    | TimerFired[DutyTimer]
     | IdentityReported
     | RegionIsForeign
     | SenderRefused
@@ -144,34 +155,6 @@ DutyInput = (
 )
 
 # --- effects --------------------------------------------------------------------------------------
-
-
-class DutyTimer(enum.Enum):
-    """The periodic and one-shot timers of the server duties."""
-
-    ADMISSION = "retry identity checks"
-    ORIGINAL = "check for a duplicate node ID"
-    ASK_AGAIN = "retry bootstrapping"
-    SWEEP = "compare gossip with Raft's peers"
-    AUTOPILOT = "clean up, promote"
-    HEALTH = "poll server health"
-    HEARTBEATS = "check heartbeat deadlines"
-    GARBAGE = "collect garbage"
-    COPY_POLICIES = "copy policies from the authoritative region"
-    COPY_TOKENS = "copy global tokens from the authoritative region"
-
-
-class SetTimer(Value, frozen=True):
-    """Deliver `TimerFired(timer)` at time `at`, replacing any earlier deadline for it."""
-
-    timer: DutyTimer
-    at: float
-
-
-class CancelTimer(Value, frozen=True):
-    """Cancel a timer."""
-
-    timer: DutyTimer
 
 
 class AskIdentity(Value, frozen=True):
@@ -263,8 +246,8 @@ class Log(Value, frozen=True):
 
 
 DutyEffect = (
-    SetTimer
-    | CancelTimer
+    SetTimer[DutyTimer]
+    | CancelTimer[DutyTimer]
     | AskIdentity
     | IntroduceServers
     | GossipAs

@@ -22,6 +22,7 @@ import random
 from collections.abc import Callable
 from typing import assert_never
 
+from swimnomad.base.timers import CancelTimer, SetTimer, TimerFired
 from swimnomad.nomad.api.nodes import NodeEvent
 from swimnomad.nomad.api.operators import AutopilotConfig, RegionHealth
 from swimnomad.nomad.config.gossip_keys import fingerprint
@@ -37,7 +38,6 @@ from swimnomad.nomad.duties.garbage import (
 from swimnomad.nomad.duties.heartbeats import TICK_INTERVAL, HeartbeatDeadlines
 from swimnomad.nomad.duties.messages import (
     AskStats,
-    CancelTimer,
     ConfirmLead,
     DutyEffect,
     DutyInput,
@@ -54,10 +54,8 @@ from swimnomad.nomad.duties.messages import (
     RegionAnswered,
     RegionIsForeign,
     SenderRefused,
-    SetTimer,
     Started,
     StatsReported,
-    TimerFired,
 )
 from swimnomad.nomad.duties.region_servers import RegionServers
 from swimnomad.nomad.duties.replication import Replication

@@ -22,6 +22,7 @@ from collections.abc import Callable
 from typing import Final
 
 from swimnomad.base.names import Address
+from swimnomad.base.timers import SetTimer
 from swimnomad.nomad.api.status import ServerIdentity
 from swimnomad.nomad.config.tags import NO_ID, Server
 from swimnomad.nomad.duties.admission import CLAIMANTS_MAX
@@ -31,7 +32,6 @@ from swimnomad.nomad.duties.messages import (
     DutyTimer,
     IdentityReported,
     Log,
-    SetTimer,
 )
 from swimnomad.nomad.duties.view import Moment, own_former_address
 from swimnomad.protocol.raft.inputs import StandAside, TakePart

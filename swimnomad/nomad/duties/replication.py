@@ -22,19 +22,18 @@ import random
 from collections import deque
 from collections.abc import Callable, Iterable, Mapping
 
+from swimnomad.base.timers import CancelTimer, SetTimer
 from swimnomad.errors import UsageError
 from swimnomad.nomad.api.operations import Read
 from swimnomad.nomad.duties.copied import GLOBAL_TOKENS, POLICIES, Copied, CopySource, Record
 from swimnomad.nomad.duties.messages import (
     AskRegion,
-    CancelTimer,
     DutyEffect,
     DutyTimer,
     Finished,
     Log,
     Propose,
     RegionAnswered,
-    SetTimer,
     StopAsking,
 )
 from swimnomad.nomad.duties.view import ServerView

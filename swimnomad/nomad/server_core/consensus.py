@@ -15,6 +15,7 @@ from functools import partial
 from typing import Protocol
 
 from swimnomad.base.names import Operation, Value
+from swimnomad.base.timers import CancelTimer, SetTimer, TimerFired
 from swimnomad.errors import OperationError, SwimnomadError, UsageError
 from swimnomad.nomad.interfaces.failures import no_leader
 from swimnomad.nomad.interfaces.raft_api import (
@@ -31,15 +32,7 @@ from swimnomad.nomad.server_core.leader_barrier import BARRIER_PAUSE, LeaderBarr
 from swimnomad.nomad.server_core.operations import PendingOperations, ProcessTime, Restores, Then
 from swimnomad.nomad.server_core.view import ConsensusView
 from swimnomad.nomad.state.machine import Applier
-from swimnomad.protocol.raft.effects import (
-    Answer,
-    CancelTimer,
-    Effect,
-    Event,
-    ReceiveSnapshot,
-    Send,
-    SetTimer,
-)
+from swimnomad.protocol.raft.effects import Answer, Effect, Event, ReceiveSnapshot, Send
 from swimnomad.protocol.raft.events import (
     BecameLeader,
     LostLeadership,
@@ -59,7 +52,6 @@ from swimnomad.protocol.raft.inputs import (
     Shutdown,
     Start,
     StorageFailed,
-    TimerFired,
     TransferLeadership,
 )
 from swimnomad.protocol.raft.log import EntryKind

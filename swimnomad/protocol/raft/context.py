@@ -14,11 +14,11 @@ from __future__ import annotations
 import random
 
 from swimnomad.base.names import Operation
+from swimnomad.base.timers import CancelTimer, SetTimer
 from swimnomad.protocol.raft.config import RaftConfig
 from swimnomad.protocol.raft.configurations import Configurations
 from swimnomad.protocol.raft.effects import (
     Answer,
-    CancelTimer,
     Effect,
     Emit,
     Event,
@@ -27,7 +27,6 @@ from swimnomad.protocol.raft.effects import (
     PersistTerm,
     PersistTruncation,
     Send,
-    SetTimer,
 )
 from swimnomad.protocol.raft.events import (
     ConfigurationChanged,
@@ -41,7 +40,7 @@ from swimnomad.protocol.raft.messages import Refusal, Reply, Request
 from swimnomad.protocol.raft.servers import Configuration, ServerAddress
 from swimnomad.protocol.raft.stats import State
 from swimnomad.protocol.raft.stored import Stored
-from swimnomad.protocol.raft.timers import Timer
+from swimnomad.protocol.raft.timers import RaftTimer
 
 REASON_CHARS_MAX = 400
 """Maximum length of a rejection reason, which may quote peer input and ends up in logs."""
@@ -113,7 +112,7 @@ class RaftContext:
         self.counters: dict[str, int] = {}
         self.effects: list[Effect] = []
         self.now = 0.0
-        self._timers: dict[Timer, None] = {}
+        self._timers: dict[RaftTimer, None] = {}
         self._number = 0
         self._is_term_unwritten = False
         self._unwritten: list[LogEntry] = []
@@ -127,11 +126,11 @@ class RaftContext:
         """Emit `OperationFailed` for a command."""
         self.emit(OperationFailed(operation, text, may_have_happened))
 
-    def set_timer(self, timer: Timer, at: float) -> None:
+    def set_timer(self, timer: RaftTimer, at: float) -> None:
         self._timers[timer] = None
         self.effects.append(SetTimer(timer, at))
 
-    def cancel_timer(self, timer: Timer) -> None:
+    def cancel_timer(self, timer: RaftTimer) -> None:
         if timer in self._timers:
             del self._timers[timer]
             self.effects.append(CancelTimer(timer))
@@ -140,10 +139,10 @@ class RaftContext:
         for timer in list(self._timers):
             self.cancel_timer(timer)
 
-    def is_armed(self, timer: Timer) -> bool:
+    def is_armed(self, timer: RaftTimer) -> bool:
         return timer in self._timers
 
-    def note_fired(self, timer: Timer) -> None:
+    def note_fired(self, timer: RaftTimer) -> None:
         """Record that a timer has fired and is no longer set."""
         self._timers.pop(timer, None)
 

@@ -13,12 +13,13 @@ write (Ongaro 2014, §10.2.1).
 from __future__ import annotations
 
 from swimnomad.base.names import Value
+from swimnomad.base.timers import CancelTimer, SetTimer
 from swimnomad.protocol.raft.inputs import Ticket
 from swimnomad.protocol.raft.log import LogEntry
 from swimnomad.protocol.raft.messages import Mark, Reply, Request
 from swimnomad.protocol.raft.servers import ServerAddress
 from swimnomad.protocol.raft.snapshot import Snapshot
-from swimnomad.protocol.raft.timers import Timer
+from swimnomad.protocol.raft.timers import RaftTimer
 
 
 class Event(Value, frozen=True):
@@ -42,19 +43,6 @@ class Answer(Value, frozen=True):
 
     ticket: Ticket
     reply: Reply
-
-
-class SetTimer(Value, frozen=True):
-    """Deliver `TimerFired(timer)` at time `at` on the node's clock. Resets it if already set."""
-
-    timer: Timer
-    at: float
-
-
-class CancelTimer(Value, frozen=True):
-    """Cancel the timer. Cancelling an unknown timer has no effect."""
-
-    timer: Timer
 
 
 class PersistTerm(Value, frozen=True):
@@ -159,8 +147,8 @@ Persist = Change | PersistSnapshot
 Effect = (
     Send
     | Answer
-    | SetTimer
-    | CancelTimer
+    | SetTimer[RaftTimer]
+    | CancelTimer[RaftTimer]
     | Persist
     | ReceiveSnapshot
     | DiscardSnapshot

@@ -10,11 +10,12 @@ from __future__ import annotations
 import enum
 
 from swimnomad.base.names import Operation, Value
+from swimnomad.base.timers import TimerFired
 from swimnomad.protocol.raft.log import EntryKind
 from swimnomad.protocol.raft.messages import Reply, Request
 from swimnomad.protocol.raft.servers import Configuration, Server, ServerAddress, ServerId
 from swimnomad.protocol.raft.snapshot import Snapshot
-from swimnomad.protocol.raft.timers import Timer
+from swimnomad.protocol.raft.timers import RaftTimer
 
 
 class Start(Value, frozen=True):
@@ -67,12 +68,6 @@ class RequestFailed(Value, frozen=True):
     number: int
     failure: Failure
     reason: str = ""
-
-
-class TimerFired(Value, frozen=True):
-    """A timer set by `SetTimer` expired. Delivered exactly once, possibly late but never early."""
-
-    timer: Timer
 
 
 class Propose(Value, frozen=True):
@@ -213,7 +208,7 @@ RaftInput = (
     | RequestReceived
     | ReplyReceived
     | RequestFailed
-    | TimerFired
+    | TimerFired[RaftTimer]
     | Propose
     | ReadIndex
     | AddServer

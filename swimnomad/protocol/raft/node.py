@@ -66,6 +66,7 @@ from collections.abc import Mapping, Sequence
 from types import MappingProxyType
 from typing import assert_never
 
+from swimnomad.base.timers import TimerFired
 from swimnomad.errors import UsageError
 from swimnomad.protocol.raft.changes import Changes
 from swimnomad.protocol.raft.commits import Commits
@@ -97,7 +98,6 @@ from swimnomad.protocol.raft.inputs import (
     Start,
     StorageFailed,
     TakePart,
-    TimerFired,
     TransferLeadership,
 )
 from swimnomad.protocol.raft.leadership import LeaderRole
@@ -132,9 +132,9 @@ from swimnomad.protocol.raft.timers import (
     HeartbeatTick,
     LeaseCheck,
     OperationDeadline,
+    RaftTimer,
     RetryReplication,
     SnapshotTick,
-    Timer,
     TransferDeadline,
 )
 from swimnomad.protocol.raft.transfer import LeadershipTransfer
@@ -446,7 +446,7 @@ class RaftNode:
 
     # --- timers -----------------------------------------------------------------------------------
 
-    def _on_timer(self, timer: Timer) -> None:
+    def _on_timer(self, timer: RaftTimer) -> None:
         self._context.note_fired(timer)
         match timer:
             case ElectionTimeout():

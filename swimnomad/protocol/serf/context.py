@@ -9,6 +9,7 @@ import random
 from collections import deque
 
 from swimnomad.base.names import Operation
+from swimnomad.base.timers import CancelTimer, SetTimer
 from swimnomad.protocol.serf.config import SerfConfig
 from swimnomad.protocol.serf.coordinates import Coordinates
 from swimnomad.protocol.serf.events import MemberReaped
@@ -18,7 +19,7 @@ from swimnomad.protocol.serf.membership import SerfMembership
 from swimnomad.protocol.serf.queues import BroadcastQueues
 from swimnomad.protocol.serf.timers import SerfTimer
 from swimnomad.protocol.swim.context import NoteSample
-from swimnomad.protocol.swim.effects import CancelTimer, Effect, Emit, Event, SetTimer
+from swimnomad.protocol.swim.effects import Effect, Emit, Event
 from swimnomad.protocol.swim.inputs import SwimInput
 
 COUNTERS_MAX = 512

@@ -5,6 +5,7 @@ from __future__ import annotations
 import enum
 
 from swimnomad.base.names import Operation, Value
+from swimnomad.base.timers import TimerFired
 from swimnomad.protocol.swim.inputs import (
     Converge,
     DatagramReceived,
@@ -18,7 +19,7 @@ from swimnomad.protocol.swim.inputs import (
     StreamFailed,
     StreamOpened,
     StreamReceived,
-    TimerFired,
+    Timer,
     TimerSkipped,
 )
 
@@ -118,7 +119,7 @@ SerfInput = (
     | StreamReceived
     | StreamEnded
     | StreamFailed
-    | TimerFired
+    | TimerFired[Timer]
     | TimerSkipped
     | Join
     | Leave

@@ -20,6 +20,7 @@ from typing import Any, Final
 import msgspec
 
 from swimnomad.base.names import address_at
+from swimnomad.base.timers import TimerFired
 from swimnomad.errors import MalformedMessage, UsageError
 from swimnomad.protocol.serf.config import SerfConfig
 from swimnomad.protocol.serf.context import SerfContext
@@ -107,7 +108,6 @@ from swimnomad.protocol.swim.inputs import (
     Shutdown,
     Start,
     SwimInput,
-    TimerFired,
     TimerSkipped,
     UpdateMeta,
 )

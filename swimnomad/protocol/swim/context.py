@@ -12,12 +12,13 @@ from collections.abc import Callable
 from typing import Final
 
 from swimnomad.base.names import Address
+from swimnomad.base.timers import CancelTimer, SetTimer
 from swimnomad.protocol.swim.addresses import AllowedNetworks
 from swimnomad.protocol.swim.awareness import Awareness
 from swimnomad.protocol.swim.broadcasts import TransmitLimitedQueue
 from swimnomad.protocol.swim.config import SwimConfig
 from swimnomad.protocol.swim.delegate import Delegate, NoDelegate
-from swimnomad.protocol.swim.effects import CancelTimer, Effect, Emit, Event, SetTimer
+from swimnomad.protocol.swim.effects import Effect, Emit, Event
 from swimnomad.protocol.swim.events import HealthChanged, InputDropped
 from swimnomad.protocol.swim.inputs import Timer
 from swimnomad.protocol.swim.members import MemberTable, NodeEntry, Rules

@@ -7,6 +7,7 @@ knowledge of the protocol to execute them.
 from __future__ import annotations
 
 from swimnomad.base.names import Address, Stream, Value
+from swimnomad.base.timers import CancelTimer, SetTimer
 from swimnomad.protocol.swim.inputs import Timer
 
 
@@ -46,24 +47,19 @@ class CloseStream(Value, frozen=True):
     stream: Stream
 
 
-class SetTimer(Value, frozen=True, gc=False):
-    """Deliver `TimerFired(timer)` at time `at` on the node's clock. Resets it if already set."""
-
-    timer: Timer
-    at: float
-
-
-class CancelTimer(Value, frozen=True, gc=False):
-    """Cancel the timer. Cancelling an unknown timer has no effect."""
-
-    timer: Timer
-
-
 class Emit(Value, frozen=True, gc=False):
     """Publish an event."""
 
     event: Event
 
 
-Effect = SendDatagram | OpenStream | WriteStream | CloseStream | SetTimer | CancelTimer | Emit
+Effect = (
+    SendDatagram
+    | OpenStream
+    | WriteStream
+    | CloseStream
+    | SetTimer[Timer]
+    | CancelTimer[Timer]
+    | Emit
+)
 """Union of all effects that a core can request."""

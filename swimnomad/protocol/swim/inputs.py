@@ -8,6 +8,7 @@ from __future__ import annotations
 from typing import final
 
 from swimnomad.base.names import Address, Operation, Stream, Value
+from swimnomad.base.timers import TimerFired
 
 
 class Timer(Value, frozen=True, gc=False):
@@ -109,13 +110,6 @@ class DeferrableTimer(Timer, frozen=True):
     """A timer for low-priority work, which a busy driver may run after everything else."""
 
 
-@final
-class TimerFired(Value, frozen=True, gc=False):
-    """A timer set by `SetTimer` expired. Delivered exactly once, possibly late but never early."""
-
-    timer: Timer
-
-
 class TimerSkipped(Value, frozen=True):
     """A periodic timer was withheld from `due` until now, because the pool was idle.
 
@@ -182,7 +176,7 @@ SwimInput = (
     | StreamReceived
     | StreamEnded
     | StreamFailed
-    | TimerFired
+    | TimerFired[Timer]
     | TimerSkipped
     | Join
     | Leave

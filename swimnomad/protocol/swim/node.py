@@ -23,6 +23,7 @@ from types import MappingProxyType
 from typing import Any, Final, assert_never
 
 from swimnomad.base.names import Address, Stream, ip_of_host
+from swimnomad.base.timers import TimerFired
 from swimnomad.errors import MalformedMessage, UsageError
 from swimnomad.protocol.swim.addresses import is_public
 from swimnomad.protocol.swim.announcements import Announcements
@@ -50,7 +51,6 @@ from swimnomad.protocol.swim.inputs import (
     StreamReceived,
     SwimInput,
     Timer,
-    TimerFired,
     TimerSkipped,
     UpdateMeta,
 )

@@ -8,18 +8,13 @@ import pytest
 import trio
 
 from swimnomad.base.names import Address
+from swimnomad.base.timers import CancelTimer, SetTimer, TimerFired
 from swimnomad.errors import OperationError, UsageError
 from swimnomad.live.gossip.bind import bind_pair
 from swimnomad.live.gossip.endpoint import EndpointLimits, GossipEndpoint
 from swimnomad.live.gossip.trouble import DatagramDropped, SendFailed
-from swimnomad.protocol.swim.effects import CancelTimer, Emit, SendDatagram, SetTimer
-from swimnomad.protocol.swim.inputs import (
-    DatagramReceived,
-    DeferrableTimer,
-    Shutdown,
-    Start,
-    TimerFired,
-)
+from swimnomad.protocol.swim.effects import Emit, SendDatagram
+from swimnomad.protocol.swim.inputs import DatagramReceived, DeferrableTimer, Shutdown, Start
 from swimnomad.protocol.swim.remarks import Remark
 from swimnomad.protocol.swim.timers import ProbeTick
 from tests.live.live_support import Alarm, Answered, Ask, Noted, Toy, fresh_address, open_endpoint

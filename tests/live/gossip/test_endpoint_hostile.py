@@ -13,15 +13,10 @@ import psutil
 import pytest
 import trio
 
+from swimnomad.base.timers import CancelTimer, SetTimer, TimerFired
 from swimnomad.live.gossip.connection import StreamLimits
 from swimnomad.live.gossip.endpoint import EndpointLimits, GossipEndpoint
-from swimnomad.protocol.swim.effects import (
-    CancelTimer,
-    CloseStream,
-    SendDatagram,
-    SetTimer,
-    WriteStream,
-)
+from swimnomad.protocol.swim.effects import CloseStream, SendDatagram, WriteStream
 from swimnomad.protocol.swim.inputs import (
     DatagramReceived,
     StreamEnded,
@@ -29,7 +24,6 @@ from swimnomad.protocol.swim.inputs import (
     StreamOpened,
     StreamReceived,
     Timer,
-    TimerFired,
 )
 from tests.live.live_support import Toy, fresh_address, open_endpoint, until
 

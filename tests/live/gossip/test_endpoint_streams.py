@@ -6,16 +6,16 @@ import pytest
 import trio
 
 from swimnomad.base.names import Address, Stream
+from swimnomad.base.timers import SetTimer, TimerFired
 from swimnomad.live.gossip.connection import StreamLimits
 from swimnomad.live.gossip.endpoint import EndpointLimits
-from swimnomad.protocol.swim.effects import CloseStream, OpenStream, SetTimer, WriteStream
+from swimnomad.protocol.swim.effects import CloseStream, OpenStream, WriteStream
 from swimnomad.protocol.swim.inputs import (
     Start,
     StreamEnded,
     StreamFailed,
     StreamOpened,
     StreamReceived,
-    TimerFired,
 )
 from tests.live.live_support import Alarm, Ask, Toy, fresh_address, open_endpoint, outbound, until
 

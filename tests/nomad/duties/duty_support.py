@@ -9,6 +9,7 @@ from typing import Any, TypeVar
 import msgspec
 
 from swimnomad.base.names import Address
+from swimnomad.base.timers import SetTimer, TimerFired
 from swimnomad.nomad.api.status import PROGRAM, RAFT_FORMAT, ServerIdentity
 from swimnomad.nomad.config.tags import Server, parse_server
 from swimnomad.nomad.duties.copied import NOWHERE, CopySource
@@ -24,8 +25,6 @@ from swimnomad.nomad.duties.messages import (
     LeadBegan,
     MemberChanged,
     Propose,
-    SetTimer,
-    TimerFired,
 )
 from swimnomad.nomad.duties.node import DutyNode
 from swimnomad.nomad.interfaces.raft_api import RaftPeer, RaftStatus

@@ -7,6 +7,7 @@ from typing import Any
 import msgspec
 import pytest
 
+from swimnomad.base.timers import TimerFired
 from swimnomad.nomad.api.operators import AutopilotConfig
 from swimnomad.nomad.api.status import FIRST_RELEASE, NOMAD, ServerIdentity
 from swimnomad.nomad.duties.admission import PAUSE_MAX
@@ -22,7 +23,6 @@ from swimnomad.nomad.duties.messages import (
     Log,
     SenderRefused,
     Started,
-    TimerFired,
 )
 from swimnomad.nomad.duties.node import AUTOPILOT_INTERVAL, SWEEP_INTERVAL
 from swimnomad.nomad.duties.region_servers import Introduced

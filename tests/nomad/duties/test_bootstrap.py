@@ -5,6 +5,7 @@ from __future__ import annotations
 import msgspec
 import pytest
 
+from swimnomad.base.timers import TimerFired
 from swimnomad.nomad.duties.bootstrap import PATIENCE
 from swimnomad.nomad.duties.messages import (
     AskPeers,
@@ -15,7 +16,6 @@ from swimnomad.nomad.duties.messages import (
     Log,
     PeersReported,
     Started,
-    TimerFired,
 )
 from swimnomad.nomad.interfaces.raft_api import RaftStatus
 from swimnomad.protocol.serf.events import Member, MemberJoined

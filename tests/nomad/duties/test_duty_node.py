@@ -7,6 +7,7 @@ import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
+from swimnomad.base.timers import CancelTimer, TimerFired
 from swimnomad.nomad.api.operators import AutopilotConfig
 from swimnomad.nomad.api.status import RaftStats
 from swimnomad.nomad.config.agent import AgentConfig
@@ -16,7 +17,6 @@ from swimnomad.nomad.duties.heartbeats import TICK_INTERVAL
 from swimnomad.nomad.duties.messages import (
     AskIdentity,
     AskStats,
-    CancelTimer,
     ChangePeer,
     ConfirmLead,
     DutyEffect,
@@ -30,7 +30,6 @@ from swimnomad.nomad.duties.messages import (
     MemberChanged,
     Propose,
     StatsReported,
-    TimerFired,
 )
 from swimnomad.nomad.duties.node import (
     AUTOPILOT_INTERVAL,

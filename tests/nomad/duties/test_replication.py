@@ -6,6 +6,7 @@ from dataclasses import dataclass, field
 
 import pytest
 
+from swimnomad.base.timers import CancelTimer, SetTimer
 from swimnomad.errors import OperationError
 from swimnomad.nomad.api.acl import (
     ACLGetPolicies,
@@ -22,7 +23,6 @@ from swimnomad.nomad.api.operations import Answered
 from swimnomad.nomad.duties.copied import CopySource
 from swimnomad.nomad.duties.messages import (
     AskRegion,
-    CancelTimer,
     DutyEffect,
     DutyTimer,
     Finished,
@@ -31,7 +31,6 @@ from swimnomad.nomad.duties.messages import (
     Log,
     Propose,
     RegionAnswered,
-    SetTimer,
     StopAsking,
 )
 from swimnomad.nomad.duties.replication import BATCH_MAX, CYCLE_MIN, PAUSE_MAX

@@ -5,17 +5,9 @@ from __future__ import annotations
 import random
 from typing import Any, TypeVar
 
+from swimnomad.base.timers import CancelTimer, SetTimer, TimerFired
 from swimnomad.protocol.raft.config import RaftConfig
-from swimnomad.protocol.raft.effects import (
-    Answer,
-    Apply,
-    CancelTimer,
-    Effect,
-    Emit,
-    Event,
-    Send,
-    SetTimer,
-)
+from swimnomad.protocol.raft.effects import Answer, Apply, Effect, Emit, Event, Send
 from swimnomad.protocol.raft.inputs import (
     Failure,
     RaftInput,
@@ -24,7 +16,6 @@ from swimnomad.protocol.raft.inputs import (
     RequestReceived,
     Start,
     Ticket,
-    TimerFired,
 )
 from swimnomad.protocol.raft.log import EntryKind, LogEntry, MemoryLog
 from swimnomad.protocol.raft.messages import (
@@ -44,7 +35,7 @@ from swimnomad.protocol.raft.servers import Configuration, Server, Suffrage
 from swimnomad.protocol.raft.snapshot import Snapshot
 from swimnomad.protocol.raft.stats import State
 from swimnomad.protocol.raft.stored import Stored
-from swimnomad.protocol.raft.timers import ElectionTimeout, Timer
+from swimnomad.protocol.raft.timers import ElectionTimeout, RaftTimer
 
 E = TypeVar("E", bound=Event)
 F = TypeVar("F")
@@ -99,7 +90,7 @@ class Rig:
         self.node = RaftNode(config, random.Random("rig"), stored)
         self.now = 100.0
         self.effects: list[Effect] = []
-        self.timers: dict[Timer, float] = {}
+        self.timers: dict[RaftTimer, float] = {}
         self._tickets = 0
         begun = self.feed(Start())
         if forgets:  # peers have no record of its progress
@@ -118,7 +109,7 @@ class Rig:
                 self.timers.pop(effect.timer, None)
         return self.effects
 
-    def fire(self, kind: type[Timer]) -> list[Effect]:
+    def fire(self, kind: type[RaftTimer]) -> list[Effect]:
         """Wait for the next timer of a kind and fire it."""
         timer = min((t for t in self.timers if isinstance(t, kind)), key=self.timers.__getitem__)
         self.now = max(self.now, self.timers.pop(timer))

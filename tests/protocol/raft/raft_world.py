@@ -16,11 +16,11 @@ from collections.abc import Callable, Iterable
 from typing import Any
 
 from swimnomad.base.names import Operation
+from swimnomad.base.timers import CancelTimer, SetTimer, TimerFired
 from swimnomad.protocol.raft.config import RaftConfig
 from swimnomad.protocol.raft.effects import (
     Answer,
     Apply,
-    CancelTimer,
     DiscardSnapshot,
     Effect,
     Emit,
@@ -30,7 +30,6 @@ from swimnomad.protocol.raft.effects import (
     Remember,
     Restore,
     Send,
-    SetTimer,
     TakeSnapshot,
 )
 from swimnomad.protocol.raft.events import OperationFailed, ProposalDone, ReadReady, TransferDone
@@ -53,7 +52,6 @@ from swimnomad.protocol.raft.inputs import (
     Start,
     StorageFailed,
     Ticket,
-    TimerFired,
     TransferLeadership,
 )
 from swimnomad.protocol.raft.log import LogEntry
@@ -62,7 +60,7 @@ from swimnomad.protocol.raft.node import RaftNode
 from swimnomad.protocol.raft.servers import Configuration, Server, Suffrage
 from swimnomad.protocol.raft.snapshot import Snapshot
 from swimnomad.protocol.raft.stats import State
-from swimnomad.protocol.raft.timers import Timer
+from swimnomad.protocol.raft.timers import RaftTimer
 from swimnomad.sim.servers.invariants import RaftInvariants
 from tests.protocol.raft.raft_disk import GENESIS, Disk
 
@@ -105,7 +103,7 @@ class Host:
         self.staged: dict[Ticket, int] = {}
         self.queue: deque[tuple[Effect, int]] = deque()
         self.writing: list[Persist] = []
-        self.timers: dict[Timer, int] = {}
+        self.timers: dict[RaftTimer, int] = {}
         self.unanswered: set[int] = set()
         self.tickets: dict[Ticket, tuple[Host, int, int, int]] = {}
         self.disk_delay = 0.0
@@ -354,7 +352,7 @@ class RaftWorld:
     def after(self, delay: float, action: Callable[[], None]) -> None:
         heapq.heappush(self._heap, (self.now + delay, next(self._sequence), action, None, 0, 0))
 
-    def at(self, at: float, host: Host, timer: Timer) -> None:
+    def at(self, at: float, host: Host, timer: RaftTimer) -> None:
         """Set a timer that is discarded if the host restarts."""
         item = (max(at, self.now), next(self._sequence), host, timer, self.token, host.life)
         heapq.heappush(self._heap, item)

@@ -6,7 +6,7 @@ from collections.abc import Callable
 
 import pytest
 
-from swimnomad.protocol.raft.inputs import TimerFired
+from swimnomad.base.timers import TimerFired
 from swimnomad.protocol.raft.node import RaftNode
 from swimnomad.protocol.raft.stats import State
 from swimnomad.protocol.raft.timers import ElectionTimeout

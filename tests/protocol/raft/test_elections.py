@@ -2,14 +2,8 @@ from __future__ import annotations
 
 import pytest
 
-from swimnomad.protocol.raft.effects import (
-    Answer,
-    Emit,
-    PersistEntries,
-    PersistTerm,
-    Send,
-    SetTimer,
-)
+from swimnomad.base.timers import SetTimer
+from swimnomad.protocol.raft.effects import Answer, Emit, PersistEntries, PersistTerm, Send
 from swimnomad.protocol.raft.events import (
     BecameLeader,
     ElectionStarted,

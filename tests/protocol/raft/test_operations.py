@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from swimnomad.base.timers import TimerFired
 from swimnomad.protocol.raft.effects import Emit, Event, Send
 from swimnomad.protocol.raft.events import (
     BecameLeader,
@@ -29,7 +30,6 @@ from swimnomad.protocol.raft.inputs import (
     Start,
     StorageFailed,
     Ticket,
-    TimerFired,
     TransferLeadership,
 )
 from swimnomad.protocol.raft.log import EntryKind

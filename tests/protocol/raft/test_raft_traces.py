@@ -12,17 +12,9 @@ from pathlib import Path
 import pytest
 
 from swimnomad.base.names import Value
+from swimnomad.base.timers import CancelTimer, SetTimer
 from swimnomad.protocol.raft import timers
-from swimnomad.protocol.raft.effects import (
-    Answer,
-    Apply,
-    CancelTimer,
-    Effect,
-    Emit,
-    PersistEntries,
-    Send,
-    SetTimer,
-)
+from swimnomad.protocol.raft.effects import Answer, Apply, Effect, Emit, PersistEntries, Send
 from swimnomad.protocol.raft.inputs import (
     AddServer,
     Failure,

@@ -7,14 +7,15 @@ from typing import Any
 
 import pytest
 
+from swimnomad.base.timers import TimerFired
 from swimnomad.errors import UsageError
 from swimnomad.protocol.raft.config import RaftConfig, timings
-from swimnomad.protocol.raft.inputs import Shutdown, Start, TimerFired
+from swimnomad.protocol.raft.inputs import Shutdown, Start
 from swimnomad.protocol.raft.log import MemoryLog
 from swimnomad.protocol.raft.node import RaftNode
 from swimnomad.protocol.raft.servers import Configuration, Server, Suffrage, problem_of
 from swimnomad.protocol.raft.stats import State
-from swimnomad.protocol.raft.timers import Timer
+from swimnomad.protocol.raft.timers import RaftTimer
 from tests.protocol.raft.raft_support import Rig, entry, leading, servers
 
 
@@ -108,7 +109,7 @@ def test_driver_misuse_raises_usage_error() -> None:
     with pytest.raises(UsageError, match="already started"):
         node.handle(Start(), 0.0)
     with pytest.raises(UsageError, match=r"unknown .* timer"):
-        node.handle(TimerFired(Timer()), 0.0)
+        node.handle(TimerFired(RaftTimer()), 0.0)
 
 
 def test_node_exposes_its_state_and_stats() -> None:

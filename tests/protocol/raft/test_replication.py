@@ -4,7 +4,8 @@ from typing import Any
 
 import pytest
 
-from swimnomad.protocol.raft.effects import Apply, PersistEntries, Send, SetTimer
+from swimnomad.base.timers import SetTimer
+from swimnomad.protocol.raft.effects import Apply, PersistEntries, Send
 from swimnomad.protocol.raft.events import PeerFailed, PeerForgot, PeerRecovered, ReplyRefused
 from swimnomad.protocol.raft.inputs import Failure, Propose
 from swimnomad.protocol.raft.log import MemoryLog

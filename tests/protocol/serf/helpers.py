@@ -15,6 +15,7 @@ from typing import TypeVar
 import msgspec
 
 from swimnomad.base.names import Address, Stream
+from swimnomad.base.timers import CancelTimer, SetTimer, TimerFired
 from swimnomad.protocol.serf.config import SerfConfig
 from swimnomad.protocol.serf.events import (
     AnswerFinished,
@@ -40,14 +41,12 @@ from swimnomad.protocol.serf.membership import ReapTimeout
 from swimnomad.protocol.serf.node import SerfNode
 from swimnomad.protocol.swim.config import SwimConfig, profile_settings
 from swimnomad.protocol.swim.effects import (
-    CancelTimer,
     CloseStream,
     Effect,
     Emit,
     Event,
     OpenStream,
     SendDatagram,
-    SetTimer,
     WriteStream,
 )
 from swimnomad.protocol.swim.inputs import (
@@ -62,7 +61,6 @@ from swimnomad.protocol.swim.inputs import (
     StreamOpened,
     StreamReceived,
     Timer,
-    TimerFired,
 )
 from swimnomad.protocol.wire.keyring import Keyring
 

@@ -7,19 +7,13 @@ import random
 import pytest
 
 from swimnomad.base.names import Address
+from swimnomad.base.timers import SetTimer, TimerFired
 from swimnomad.errors import UsageError
 from swimnomad.protocol.serf.events import Status
 from swimnomad.protocol.serf.inputs import SendUserEvent
 from swimnomad.protocol.serf.node import SerfNode
-from swimnomad.protocol.swim.effects import Effect, SetTimer
-from swimnomad.protocol.swim.inputs import (
-    Converge,
-    KnownNode,
-    LetTicksRest,
-    Roster,
-    Start,
-    TimerFired,
-)
+from swimnomad.protocol.swim.effects import Effect
+from swimnomad.protocol.swim.inputs import Converge, KnownNode, LetTicksRest, Roster, Start
 from swimnomad.protocol.swim.timers import GossipTick
 from tests.protocol.serf.helpers import serf_config
 

@@ -10,6 +10,7 @@ import msgspec
 import pytest
 
 from swimnomad.base.names import Address
+from swimnomad.base.timers import CancelTimer, TimerFired
 from swimnomad.errors import UsageError
 from swimnomad.protocol.serf.events import (
     ForceLeaveFinished,
@@ -23,9 +24,9 @@ from swimnomad.protocol.serf.events import (
 from swimnomad.protocol.serf.inputs import ForceLeave, SendUserEvent, SetTags
 from swimnomad.protocol.serf.node import SerfNode
 from swimnomad.protocol.serf.timers import PruneDue, SerfTimer
-from swimnomad.protocol.swim.effects import CancelTimer, Emit
+from swimnomad.protocol.swim.effects import Emit
 from swimnomad.protocol.swim.events import JoinFinished, LeaveFinished
-from swimnomad.protocol.swim.inputs import Join, JoinTarget, Leave, Shutdown, Start, TimerFired
+from swimnomad.protocol.swim.inputs import Join, JoinTarget, Leave, Shutdown, Start
 from swimnomad.protocol.wire.keyring import Keyring
 from tests.protocol.serf.helpers import Host, Net, serf_config
 

@@ -7,6 +7,7 @@ import random
 import pytest
 
 from swimnomad.base.names import Address, Stream
+from swimnomad.base.timers import TimerFired
 from swimnomad.protocol.serf.events import (
     MemberJoined,
     MemberLeft,
@@ -17,12 +18,7 @@ from swimnomad.protocol.serf.events import (
 )
 from swimnomad.protocol.serf.pushpull import read_state_untrusted
 from swimnomad.protocol.swim.effects import SendDatagram, WriteStream
-from swimnomad.protocol.swim.inputs import (
-    DatagramReceived,
-    StreamOpened,
-    StreamReceived,
-    TimerFired,
-)
+from swimnomad.protocol.swim.inputs import DatagramReceived, StreamOpened, StreamReceived
 from swimnomad.protocol.wire.codec import encode
 from swimnomad.protocol.wire.frames import StreamCodec, StreamSettings
 from swimnomad.protocol.wire.keyring import Keyring

@@ -7,17 +7,16 @@ from collections.abc import Callable, Sequence
 from typing import Any, TypeVar
 
 from swimnomad.base.names import Address, Stream, ip_of_host
+from swimnomad.base.timers import CancelTimer, SetTimer, TimerFired
 from swimnomad.protocol.swim.config import VERSIONS_PLAIN, SwimConfig
 from swimnomad.protocol.swim.delegate import Delegate, NoDelegate
 from swimnomad.protocol.swim.effects import (
-    CancelTimer,
     CloseStream,
     Effect,
     Emit,
     Event,
     OpenStream,
     SendDatagram,
-    SetTimer,
     WriteStream,
 )
 from swimnomad.protocol.swim.events import NodeView
@@ -28,7 +27,6 @@ from swimnomad.protocol.swim.inputs import (
     StreamReceived,
     SwimInput,
     Timer,
-    TimerFired,
 )
 from swimnomad.protocol.swim.members import NodeEntry
 from swimnomad.protocol.swim.node import SwimNode

@@ -7,9 +7,10 @@ import random
 import pytest
 
 from swimnomad.base.names import Address, Stream, ip_of_host
+from swimnomad.base.timers import CancelTimer, SetTimer, TimerFired
 from swimnomad.errors import UsageError
 from swimnomad.protocol.swim.config import SwimConfig
-from swimnomad.protocol.swim.effects import CancelTimer, OpenStream, SetTimer
+from swimnomad.protocol.swim.effects import OpenStream
 from swimnomad.protocol.swim.events import (
     JoinFinished,
     LeaveFinished,
@@ -33,7 +34,6 @@ from swimnomad.protocol.swim.inputs import (
     StreamReceived,
     SwimInput,
     Timer,
-    TimerFired,
     UpdateMeta,
 )
 from swimnomad.protocol.swim.node import SwimNode

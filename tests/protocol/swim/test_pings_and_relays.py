@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 
 from swimnomad.base.names import Address, ip_of_host
+from swimnomad.base.timers import TimerFired
 from swimnomad.protocol.swim.effects import SendDatagram
 from swimnomad.protocol.swim.events import InputDropped
-from swimnomad.protocol.swim.inputs import TimerFired
 from swimnomad.protocol.swim.timers import RelayTimeout
 from swimnomad.protocol.wire.messages import Ack, IndirectPing, Nack, Ping
 from tests.protocol.swim.swim_support import OTHER, OWN, PEER, Hooks, Rig, alive, rig_with

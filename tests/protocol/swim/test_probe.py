@@ -5,14 +5,10 @@ from __future__ import annotations
 import pytest
 
 from swimnomad.base.names import ip_of_host
+from swimnomad.base.timers import TimerFired
 from swimnomad.protocol.swim.effects import OpenStream
-from swimnomad.protocol.swim.events import (
-    HealthChanged,
-    InputDropped,
-    NodeSuspected,
-    PingCompleted,
-)
-from swimnomad.protocol.swim.inputs import StreamEnded, StreamFailed, TimerFired
+from swimnomad.protocol.swim.events import HealthChanged, InputDropped, NodeSuspected, PingCompleted
+from swimnomad.protocol.swim.inputs import StreamEnded, StreamFailed
 from swimnomad.protocol.swim.timers import (
     ProbeDeadline,
     ProbeTick,

@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from swimnomad.base.names import Address, Stream
+from swimnomad.base.timers import TimerFired
 from swimnomad.protocol.swim.effects import CloseStream, WriteStream
 from swimnomad.protocol.swim.events import (
     InputDropped,
@@ -19,7 +20,6 @@ from swimnomad.protocol.swim.inputs import (
     StreamFailed,
     StreamOpened,
     StreamReceived,
-    TimerFired,
 )
 from swimnomad.protocol.swim.timers import StreamDeadline
 from swimnomad.protocol.wire.frames import StreamCodec, StreamSettings

@@ -4,9 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from swimnomad.protocol.swim.effects import CancelTimer
+from swimnomad.base.timers import CancelTimer, TimerFired
 from swimnomad.protocol.swim.events import NodeJoined, NodeLeft, NodeSuspected
-from swimnomad.protocol.swim.inputs import TimerFired
 from swimnomad.protocol.swim.timers import SuspicionTimeout
 from swimnomad.protocol.wire.messages import Alive, Dead, NodeState, Suspect
 from tests.protocol.swim.swim_support import Rig, alive, rig_with

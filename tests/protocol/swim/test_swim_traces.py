@@ -11,15 +11,14 @@ from pathlib import Path
 
 import pytest
 
+from swimnomad.base.timers import CancelTimer, SetTimer
 from swimnomad.protocol.swim import timers
 from swimnomad.protocol.swim.effects import (
-    CancelTimer,
     CloseStream,
     Effect,
     Emit,
     OpenStream,
     SendDatagram,
-    SetTimer,
     WriteStream,
 )
 from swimnomad.protocol.swim.inputs import Join, JoinTarget, Leave, Shutdown, Timer, UpdateMeta

@@ -31,9 +31,8 @@ from swimnomad.base.names import Address
 from swimnomad.live.agent.client_node import NodeDriver, open_node, read_node
 from swimnomad.live.agent.program import lift_file_limit
 from swimnomad.live.agent.rpc_ends import RpcEnds
-from swimnomad.live.agent.services import LiveServices
+from swimnomad.live.agent.services import LiveServices, StopSwitch
 from swimnomad.live.logs.log import AgentLog, Level, LogLine
-from swimnomad.live.runtime.stopping import StopSwitch
 from swimnomad.live.tls.contexts import AgentTls
 from swimnomad.nomad.agent import Agent
 from swimnomad.nomad.api.nodes import NodeUpdate, NodeUpdateStatus

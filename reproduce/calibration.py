@@ -21,7 +21,7 @@ from swimnomad.scenario.runtime.flaps import Flap
 from swimnomad.scenario.runtime.kinds import Scenario
 from swimnomad.tools.batch.many import Job
 from swimnomad.tools.engines import Engine, open_engine
-from swimnomad.tools.sweep.runs import run_all
+from swimnomad.tools.sweep.sweep import run_all
 from swimnomad.tools.tune.advice import Option, advice_of
 from swimnomad.tools.tune.search import Effort, SettingsSearch
 from swimnomad.tools.tune.targets import HOUR, Targets, read_targets

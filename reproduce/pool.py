@@ -12,8 +12,7 @@ from swimnomad.protocol.serf.config import SerfConfig
 from swimnomad.protocol.serf.events import MemberFailed
 from swimnomad.protocol.serf.node import SerfNode
 from swimnomad.protocol.swim.config import SwimConfig, profile_settings
-from swimnomad.protocol.swim.core import Core
-from swimnomad.protocol.swim.effects import Effect, Event
+from swimnomad.protocol.swim.effects import Core, Effect, Event
 from swimnomad.protocol.swim.events import NodeLeft
 from swimnomad.protocol.swim.inputs import Timer
 from swimnomad.protocol.swim.node import SwimNode

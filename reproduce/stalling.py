@@ -16,8 +16,7 @@ from typing import Any
 
 from swimnomad.base.names import Value
 from swimnomad.base.timers import CancelTimer, SetTimer, TimerFired
-from swimnomad.protocol.swim.core import Core
-from swimnomad.protocol.swim.effects import Effect, Emit
+from swimnomad.protocol.swim.effects import Core, Effect, Emit
 from swimnomad.protocol.swim.inputs import Timer
 from swimnomad.protocol.swim.node import SwimNode
 from swimnomad.protocol.swim.timers import GossipTick, ProbeDeadline, ProbeTick, ProbeTimeout

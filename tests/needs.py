@@ -19,7 +19,7 @@ from swimnomad.errors import SwimnomadError
 from swimnomad.live.hosts.cpu_groups import group_folder
 from swimnomad.live.hosts.isolation import check_possible
 from swimnomad.live.hosts.packet_forwarder import why_no_device
-from swimnomad.scenario.backends.compose.engine import ContainerEngine
+from swimnomad.scenario.backends.compose.backend import ContainerEngine
 
 PROGRAMS = {
     "chromium": "the Debian package chromium",

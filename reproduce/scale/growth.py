@@ -10,7 +10,7 @@ from time import process_time  # noqa: TID251 - how long the model takes on this
 from swimnomad.protocol.swim.broadcasts import retransmit_limit
 from swimnomad.protocol.swim.config import SwimConfig
 from swimnomad.protocol.swim.pushpull import push_pull_interval
-from swimnomad.scenario.backends.model.sizes import message_sizes
+from swimnomad.scenario.backends.model.backend import message_sizes
 from swimnomad.sim.model.cluster import ModelCluster
 from swimnomad.sim.model.crash import crash_one
 

@@ -8,15 +8,14 @@ from typing import Any, Literal
 from swimnomad.base.names import Value
 from swimnomad.nomad.gossip.core import NomadCore, ServersOnly
 from swimnomad.protocol.raft.config import RaftConfig
-from swimnomad.protocol.raft.log import LogEntry, MemoryLog
+from swimnomad.protocol.raft.log import LogEntry, MemoryLog, Snapshot
 from swimnomad.protocol.raft.messages import Mark
 from swimnomad.protocol.raft.node import RaftNode
-from swimnomad.protocol.raft.snapshot import Snapshot
 from swimnomad.protocol.raft.stored import Stored
 from swimnomad.protocol.serf.config import SerfConfig
 from swimnomad.protocol.serf.node import SerfNode
 from swimnomad.protocol.swim.config import SwimConfig
-from swimnomad.protocol.swim.core import Core
+from swimnomad.protocol.swim.effects import Core
 from swimnomad.protocol.swim.node import SwimNode
 from swimnomad.protocol.wire.keyring import Keyring
 

@@ -35,7 +35,7 @@ from swimnomad.journal.writer import FORMAT, line_of_effect, line_of_raft_effect
 from swimnomad.nomad.gossip.core import NomadCore
 from swimnomad.protocol.raft.node import RaftNode
 from swimnomad.protocol.serf.node import SerfNode
-from swimnomad.protocol.swim.core import Core
+from swimnomad.protocol.swim.effects import Core
 from swimnomad.protocol.swim.inputs import Converge, KnownNode, Roster
 
 LATEST = 1e10

@@ -37,15 +37,15 @@ from swimnomad.nomad.process.services import FaultPort, Services, open_events
 from swimnomad.nomad.requests.client import ClientRequests, OwnLink
 from swimnomad.nomad.requests.monitor import OpenMonitors
 from swimnomad.nomad.requests.profiles import take_profile
-from swimnomad.nomad.requests.readiness import voter_problem
 from swimnomad.nomad.requests.server import ServerRequests
 from swimnomad.nomad.routing.access import Access, ClientTokens, ServerTokens, Tokens
 from swimnomad.nomad.routing.catch_up import CatchUp
 from swimnomad.nomad.routing.region_leader import RegionLeader
 from swimnomad.nomad.routing.replicated import Replicated
+from swimnomad.nomad.server_core.view import voter_problem
 from swimnomad.nomad.stats import describe_client, describe_stats
 from swimnomad.protocol.serf.coordinates import estimates
-from swimnomad.protocol.serf.events import KeysFinished, Outcome, QueryFinished
+from swimnomad.protocol.serf.events import KeysFinished, Lifecycle, Outcome, QueryFinished
 from swimnomad.protocol.serf.inputs import (
     AnswerQuery,
     ChangeKeys,
@@ -55,7 +55,6 @@ from swimnomad.protocol.serf.inputs import (
     SendUserEvent,
     SerfInput,
 )
-from swimnomad.protocol.serf.lifecycle import Lifecycle
 from swimnomad.protocol.swim.events import JoinFinished
 from swimnomad.protocol.swim.inputs import Join, JoinTarget
 

@@ -15,8 +15,7 @@ from msgspec.structs import replace
 from swimnomad.base.texts import printable
 from swimnomad.errors import UsageError
 from swimnomad.protocol.swim.config import PROFILES, profile_settings
-from swimnomad.scenario.products.product import Product
-from swimnomad.scenario.products.versions import is_before, version_in
+from swimnomad.scenario.products.product import Product, is_before, version_in
 from swimnomad.scenario.runtime.kinds import Scenario, StepKind
 from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.scenario.spec.cluster import ScenarioCluster

@@ -257,13 +257,13 @@ def check_machine(on: str, scenario: Scenario | None = None) -> None:
     if on == "hosts":
         from swimnomad.live.hosts import isolation
         from swimnomad.live.hosts.network import TOOLS
-        from swimnomad.scenario.backends.hosts.requirements import check_requirements
+        from swimnomad.scenario.backends.hosts.backend import check_requirements
 
         isolation.check_possible(TOOLS)
         if scenario is not None:
             check_requirements(scenario)
     elif on == "compose":
-        from swimnomad.scenario.backends.compose.engine import ContainerEngine
+        from swimnomad.scenario.backends.compose.backend import ContainerEngine
 
         ContainerEngine.find()
 

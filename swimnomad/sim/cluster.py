@@ -21,8 +21,7 @@ from swimnomad.protocol.serf.inputs import ForceLeave
 from swimnomad.protocol.serf.node import SerfNode
 from swimnomad.protocol.serf.snapshot import PoolSnapshot
 from swimnomad.protocol.swim.codecs import codecs
-from swimnomad.protocol.swim.core import Core
-from swimnomad.protocol.swim.effects import Event
+from swimnomad.protocol.swim.effects import Core, Event
 from swimnomad.protocol.swim.events import JoinFinished
 from swimnomad.protocol.swim.inputs import Join, JoinTarget, Leave
 from swimnomad.protocol.wire.encryption import NONCE_BYTES

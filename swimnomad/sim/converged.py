@@ -13,7 +13,7 @@ from contextlib import contextmanager
 from typing import Any
 
 from swimnomad.protocol.swim.config import SwimConfig, profile_settings
-from swimnomad.protocol.swim.core import Core
+from swimnomad.protocol.swim.effects import Core
 from swimnomad.protocol.swim.inputs import Converge, KnownNode, Roster
 from swimnomad.protocol.swim.node import SwimNode
 from swimnomad.sim.cores import gossip_node

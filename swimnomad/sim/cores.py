@@ -7,7 +7,7 @@ from typing import Any
 from swimnomad.errors import UsageError
 from swimnomad.nomad.gossip.core import NomadCore
 from swimnomad.protocol.serf.node import SerfNode
-from swimnomad.protocol.swim.core import Core
+from swimnomad.protocol.swim.effects import Core
 from swimnomad.protocol.swim.node import SwimNode
 
 

@@ -21,9 +21,9 @@ from swimnomad.errors import UsageError
 from swimnomad.journal.recipe import recipe_of
 from swimnomad.journal.writer import Journal
 from swimnomad.protocol.serf.idle import ROUTINE_TIMERS
-from swimnomad.protocol.swim.core import Core
 from swimnomad.protocol.swim.effects import (
     CloseStream,
+    Core,
     Effect,
     Emit,
     Event,

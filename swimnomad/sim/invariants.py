@@ -53,9 +53,8 @@ from typing import NamedTuple
 from swimnomad.base.names import Address, Value, host_of_ip
 from swimnomad.base.timers import TimerFired
 from swimnomad.errors import UsageError
-from swimnomad.protocol.serf.events import Status
+from swimnomad.protocol.serf.events import Lifecycle, Status
 from swimnomad.protocol.serf.inputs import SerfInput
-from swimnomad.protocol.serf.lifecycle import Lifecycle
 from swimnomad.protocol.serf.node import SerfNode
 from swimnomad.protocol.swim.effects import Effect
 from swimnomad.protocol.swim.inputs import (

@@ -17,12 +17,15 @@ from swimnomad.live.agent.agent import LiveAgent, open_agent
 from swimnomad.live.cluster.agent_addresses import SHARED_ADDRESS, loopback_base, plan_places
 from swimnomad.live.logs.log import AgentLog, Level
 from swimnomad.live.runtime.nurseries import plain_nursery
+from swimnomad.nomad.acl.policies import rules_problem
+from swimnomad.nomad.agent import Agent
+from swimnomad.nomad.api.acl import ACLBootstrap, ACLUpsertPolicies, ACLUpsertTokens, Policy, Token
 from swimnomad.nomad.config.agent import AgentConfig
 from swimnomad.nomad.config.blocks import AclConfig, ClientConfig, GossipConfig, Ports, ServerConfig
-from swimnomad.nomad.state.records import READY
+from swimnomad.nomad.state.limits import policy_problem
+from swimnomad.nomad.state.records import CLIENT, READY
 from swimnomad.nomad.state.store import StateStore
 from swimnomad.protocol.serf.events import Status
-from swimnomad.testing.tokens import check_policies, load_policies
 
 NODES_MAX = 250
 _PARTITION = "partition"
@@ -388,3 +391,32 @@ def _free_base() -> str:
     """
     rng = random.Random()
     return loopback_base(f"127.{rng.randrange(64, 100)}.{rng.randrange(256)}.1")
+
+
+def check_policies(policies: Mapping[str, str]) -> None:
+    """Validate a mapping of policy names to rules before any agent starts.
+
+    Raises:
+        UsageError: If a policy is invalid.
+    """
+    for name, rules in policies.items():
+        if problem := policy_problem(Policy(name=name, rules=rules)) or rules_problem(rules):
+            raise UsageError(f"policy {name!r}: {problem}")
+
+
+async def load_policies(agent: Agent, policies: Mapping[str, str]) -> dict[str | None, str]:
+    """Bootstrap ACLs, then create each policy and a token for it.
+
+    Returns:
+        Token secrets by policy name, with the management token under None.
+    """
+    region = agent.config.region
+    (first,) = (await agent.ask(ACLBootstrap(region=region))).tokens or ()
+    secret = first.secret_id
+    if not policies:
+        return {None: secret}
+    written = tuple(Policy(name=name, rules=rules) for name, rules in policies.items())
+    await agent.ask(ACLUpsertPolicies(region=region, token=secret, policies=written))
+    tokens = tuple(Token(name=name, type=CLIENT, policies=(name,)) for name in policies)
+    made = await agent.ask(ACLUpsertTokens(region=region, token=secret, tokens=tokens))
+    return {None: secret, **{token.name: token.secret_id for token in made.tokens or ()}}

@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 import trio
 
-from swimnomad.protocol.serf.lifecycle import Lifecycle
+from swimnomad.protocol.serf.events import Lifecycle
 from swimnomad.protocol.serf.snapshot import PoolSnapshot
 from tests.interop.pools import (
     PATIENCE,

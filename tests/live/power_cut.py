@@ -31,9 +31,8 @@ from swimnomad.protocol.raft.effects import (
     PersistTerm,
     PersistTruncation,
 )
-from swimnomad.protocol.raft.log import LogEntry
+from swimnomad.protocol.raft.log import LogEntry, Snapshot
 from swimnomad.protocol.raft.servers import Configuration, Server
-from swimnomad.protocol.raft.snapshot import Snapshot
 
 SERVERS = Configuration((Server("127.0.0.1:4647", "127.0.0.1:4647"),))
 WRITES_MAX = 60

@@ -12,8 +12,7 @@ from swimnomad.live.storage.raft_directory import Draft, MemoryStore
 from swimnomad.protocol.raft.effects import Change
 from swimnomad.protocol.raft.events import StateReplaced
 from swimnomad.protocol.raft.inputs import Ticket
-from swimnomad.protocol.raft.log import EntryKind, LogEntry
-from swimnomad.protocol.raft.snapshot import Snapshot
+from swimnomad.protocol.raft.log import EntryKind, LogEntry, Snapshot
 from tests.live.raft_clusters import PATIENCE
 
 

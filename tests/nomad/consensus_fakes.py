@@ -16,8 +16,7 @@ from swimnomad.nomad.interfaces.failures import no_leader
 from swimnomad.nomad.interfaces.identifiers import uuid_of
 from swimnomad.nomad.interfaces.raft_api import NotWritten, RaftPeer, RaftStatus, SavedSnapshot
 from swimnomad.nomad.routing.replicated import Replicated
-from swimnomad.nomad.state.commands import Command, encode_command
-from swimnomad.nomad.state.outcomes import Outcome
+from swimnomad.nomad.state.commands import Command, Outcome, encode_command
 from swimnomad.nomad.state.snapshot import DamagedSnapshot, replacement
 from swimnomad.nomad.state.store import StateStore
 from swimnomad.nomad.state.tables import Table

@@ -8,7 +8,7 @@ import pytest
 
 from swimnomad.errors import OperationError
 from swimnomad.nomad.api.nodes import NodeRegister
-from swimnomad.nomad.requests.copied_nodes import PAIRS_MAX, REPEAT_INTERVAL, CopiedNodes
+from swimnomad.nomad.requests.nodes import PAIRS_MAX, REPEAT_INTERVAL, CopiedNodes
 from tests.nomad.request_support import region
 from tests.nomad.state.state_support import node, uuid
 

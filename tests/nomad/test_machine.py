@@ -6,14 +6,12 @@ import pytest
 
 from swimnomad.errors import OperationError
 from swimnomad.nomad.state import machine
-from swimnomad.nomad.state.commands import UpsertPolicies, encode_command
+from swimnomad.nomad.state.commands import UpsertPolicies, Written, encode_command
 from swimnomad.nomad.state.machine import ABANDONED, Applier, Replacement, RestoreEnded, pieces_of
-from swimnomad.nomad.state.outcomes import Written
 from swimnomad.nomad.state.snapshot import DamagedSnapshot
 from swimnomad.nomad.state.store import StateStore
-from swimnomad.protocol.raft.log import EntryKind, LogEntry
+from swimnomad.protocol.raft.log import EntryKind, LogEntry, Snapshot
 from swimnomad.protocol.raft.servers import Configuration
-from swimnomad.protocol.raft.snapshot import Snapshot
 from tests.nomad.state.state_support import policy
 
 

@@ -9,7 +9,7 @@ import pytest
 from swimnomad.base.names import Address
 from swimnomad.nomad.config.agent import AgentConfig
 from swimnomad.nomad.interfaces.raft_api import RaftPeer, RaftStatus
-from swimnomad.nomad.requests.readiness import voter_problem
+from swimnomad.nomad.server_core.view import voter_problem
 from swimnomad.nomad.state.store import StateStore
 from swimnomad.testing import running_cluster
 from tests.nomad.consensus_fakes import LoneRaft

@@ -4,15 +4,9 @@ from __future__ import annotations
 
 from hypothesis import settings
 from hypothesis import strategies as st
-from hypothesis.stateful import (
-    RuleBasedStateMachine,
-    initialize,
-    invariant,
-    rule,
-)
+from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, rule
 
-from swimnomad.protocol.serf.events import Status
-from swimnomad.protocol.serf.lifecycle import Lifecycle
+from swimnomad.protocol.serf.events import Lifecycle, Status
 from tests.protocol.serf.helpers import Host, Net, serf_config
 
 NAMES = ("a", "b", "c", "d")

@@ -8,8 +8,7 @@ from typing import Any
 from swimnomad.errors import OperationError
 from swimnomad.journal.writer import Journal
 from swimnomad.nomad.api.acl import Policy
-from swimnomad.nomad.state.commands import Command, UpsertPolicies
-from swimnomad.nomad.state.outcomes import Written
+from swimnomad.nomad.state.commands import Command, UpsertPolicies, Written
 from swimnomad.protocol.raft.effects import Event
 from swimnomad.protocol.raft.node import RaftNode
 from swimnomad.sim.cluster import SimCluster

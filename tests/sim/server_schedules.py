@@ -21,7 +21,7 @@ import msgspec
 from swimnomad.base.faults import Latency
 from swimnomad.errors import OperationError, UsageError
 from swimnomad.nomad.interfaces.raft_api import DEADLINE_GRACE, RaftPeer
-from swimnomad.nomad.state.outcomes import Written
+from swimnomad.nomad.state.commands import Written
 from swimnomad.protocol.raft.node import RaftNode
 from swimnomad.protocol.serf.inputs import ForceLeave
 from swimnomad.scenario.backends.sim.junk_sender import JunkSender

@@ -14,9 +14,8 @@ from swimnomad.protocol.raft.effects import (
     PersistTerm,
     PersistTruncation,
 )
-from swimnomad.protocol.raft.log import LogEntry
+from swimnomad.protocol.raft.log import LogEntry, Snapshot
 from swimnomad.protocol.raft.servers import Configuration
-from swimnomad.protocol.raft.snapshot import Snapshot
 from swimnomad.sim.servers.disk import SYNC_TIME, Disk
 from swimnomad.sim.servers.invariants import RaftInvariants
 from tests.sim.server_regions import Region, refusal

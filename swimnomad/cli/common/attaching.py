@@ -15,7 +15,7 @@ from swimnomad.cli.common.options import option
 if TYPE_CHECKING:
     from swimnomad.scenario.backends.attach.fleet import AttachedFleet
     from swimnomad.scenario.backends.attach.target import AttachOptions
-    from swimnomad.scenario.spec.attached import AttachedCluster
+    from swimnomad.scenario.spec.cluster import AttachedCluster
 
 Command = Callable[..., Any]
 _OPTIONS = {

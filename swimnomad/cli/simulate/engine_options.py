@@ -1,9 +1,10 @@
-"""The shared options `--jobs` and `--cluster`, which select where runs execute."""
+"""The shared options that select where runs execute and where their results are cached."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 import click
@@ -12,6 +13,7 @@ from swimnomad.cli.common.options import option, option_reader
 
 if TYPE_CHECKING:
     from swimnomad.tools.engines import Engine
+    from swimnomad.tools.sweep.store import RunStore
 
 JOBS_MAX = 1024
 
@@ -58,3 +60,45 @@ def opened_engine(jobs: int | None, cluster: str | None) -> Iterator[Engine]:
 
 def _notify(text: str) -> None:
     click.echo(f"swimnomad: {text}", err=True)
+
+
+def cache_option(command: Callable[..., object]) -> Callable[..., object]:
+    """Add `--cache-dir` and its alias `--keep` to a command, passed to it as `cache_dir`."""
+    add = option(
+        "--cache-dir",
+        "--keep",
+        "cache_dir",
+        type=click.Path(path_type=Path, file_okay=False),
+        metavar="DIR",
+        help="Directory for caching results, so that runs are not repeated."
+        " [default: ~/.cache/swimnomad/runs]",
+    )
+    return add(command)
+
+
+def open_store(directory: Path | None, command: str) -> RunStore | None:
+    """Open the result cache, or warn and return None if the command has to run without it.
+
+    The cache is closed when the command ends.
+
+    Args:
+        directory: The value of `--cache-dir`; None for the default directory.
+        command: The command's name, for warnings.
+
+    Raises:
+        UsageError: If the directory named by `--cache-dir` is unusable, except for a full disk.
+    """
+    from swimnomad.errors import UsageError
+    from swimnomad.tools.sweep.store import CacheUnavailable, RunStore, default_folder
+
+    def warn(text: str) -> None:
+        click.echo(f"swimnomad {command}: warning: {text}", err=True)
+
+    try:
+        store = RunStore(directory or default_folder(), warn)
+        return click.get_current_context().with_resource(store)
+    except UsageError as error:
+        if directory is not None and not isinstance(error, CacheUnavailable):
+            raise
+        warn(f"{error}; continuing without a cache (use --cache-dir to choose another directory)")
+        return None

@@ -22,7 +22,7 @@ from swimnomad.cli.simulate.scenario_file import ScenarioFile, ScenarioType
 if TYPE_CHECKING:
     from swimnomad.scenario.backends.attach.target import AttachOptions
     from swimnomad.scenario.runtime.kinds import Scenario
-    from swimnomad.scenario.spec.attached import AttachedCluster
+    from swimnomad.scenario.spec.cluster import AttachedCluster
 
 PORT = 4700
 PORT_MAX = 65_535

@@ -14,7 +14,7 @@ from swimnomad.cli.common.options import option
 
 if TYPE_CHECKING:
     from swimnomad.scenario.runtime.kinds import Scenario
-    from swimnomad.scenario.spec.attached import AttachedCluster
+    from swimnomad.scenario.spec.cluster import AttachedCluster
     from swimnomad.tools.sweep.grid import Setting
 
 Command = TypeVar("Command", bound=Callable[..., object])

@@ -13,8 +13,12 @@ import click
 from swimnomad.base.inputs import check_outputs, files_read
 from swimnomad.cli.common.failures import OPERATION_FAILED, make_directory
 from swimnomad.cli.common.options import option
-from swimnomad.cli.simulate.engine_options import engine_options, opened_engine
-from swimnomad.cli.simulate.kept_runs import cache_option, open_store
+from swimnomad.cli.simulate.engine_options import (
+    cache_option,
+    engine_options,
+    open_store,
+    opened_engine,
+)
 from swimnomad.cli.simulate.program_options import allow_commands_option
 from swimnomad.cli.simulate.report_directory import INDEX, clear_report
 from swimnomad.cli.simulate.run_options import (
@@ -104,7 +108,7 @@ def command(
     """
     from swimnomad.cli.simulate.sweep_output import SweepFiles
     from swimnomad.scenario.skipping import skipping_hint
-    from swimnomad.tools.sweep.simulator import choose_grid
+    from swimnomad.tools.sweep.grid import choose_grid
     from swimnomad.tools.sweep.sweep import Sweep
 
     files = SweepFiles(json_path, csv_path, parquet_path, each_run=each_run)
@@ -147,7 +151,7 @@ def _report(
     open_browser: bool,
 ) -> None:
     from swimnomad.cli.simulate.report import open_page
-    from swimnomad.cli.simulate.sweep_report import write_report
+    from swimnomad.cli.simulate.sweep_output import write_report
     from swimnomad.scenario.spec.capabilities import capabilities
 
     for setting in sweep.grid.settings:

@@ -21,8 +21,12 @@ from swimnomad.cli.common.failures import (
     writing,
 )
 from swimnomad.cli.common.options import option, positive_seconds
-from swimnomad.cli.simulate.engine_options import engine_options, opened_engine
-from swimnomad.cli.simulate.kept_runs import cache_option, open_store
+from swimnomad.cli.simulate.engine_options import (
+    cache_option,
+    engine_options,
+    open_store,
+    opened_engine,
+)
 from swimnomad.cli.simulate.program_options import binary_option
 from swimnomad.cli.simulate.run_options import output_option, simulator_option
 from swimnomad.cli.simulate.scenario_file import ScenarioFile, ScenarioType

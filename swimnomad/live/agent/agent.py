@@ -6,14 +6,14 @@ A client-only agent has no gossip core and does not listen for RPC.
 from __future__ import annotations
 
 import random
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import ExitStack, asynccontextmanager
 from functools import partial
 
 import msgspec
 import trio
 
-from swimnomad.base.names import Address
+from swimnomad.base.names import Address, Value
 from swimnomad.errors import OperationError, UsageError
 from swimnomad.journal.recipe import generator
 from swimnomad.live.agent.certificate_watch import CertificateWatch
@@ -24,8 +24,7 @@ from swimnomad.live.agent.previous_process import previous_process_ended
 from swimnomad.live.agent.raft_server import RaftServer
 from swimnomad.live.agent.retry_join import Join, retry_join
 from swimnomad.live.agent.rpc_ends import RpcEnds
-from swimnomad.live.agent.services import LiveServices
-from swimnomad.live.agent.side_events import publish_leaders, publish_suspicions
+from swimnomad.live.agent.services import LiveServices, StopSwitch
 from swimnomad.live.gossip.bind import BoundSockets, bind_pair
 from swimnomad.live.gossip.endpoint import GossipEndpoint
 from swimnomad.live.gossip.shim import FaultShim
@@ -35,8 +34,8 @@ from swimnomad.live.ipc.commands import IpcContext
 from swimnomad.live.ipc.listener import serve_ipc
 from swimnomad.live.logs.event_log import EventLog
 from swimnomad.live.logs.log import AgentLog, Level, level_of
+from swimnomad.live.runtime.hub import EventHub
 from swimnomad.live.runtime.nurseries import plain_nursery
-from swimnomad.live.runtime.stopping import StopSwitch
 from swimnomad.live.storage.identity import (
     hold_client_dir,
     keep_keys,
@@ -51,14 +50,17 @@ from swimnomad.nomad.agent import Agent
 from swimnomad.nomad.config.agent import AgentConfig
 from swimnomad.nomad.config.blocks import ServerJoin, TlsConfig
 from swimnomad.nomad.gossip.core import NomadCore
-from swimnomad.nomad.gossip.gossip_view import CHANGES
+from swimnomad.nomad.gossip.gossip_view import CHANGES, LeaderHeard, SuspicionOver
 from swimnomad.nomad.gossip.joining import JoinReport
 from swimnomad.nomad.jobs.scheduler import JobScheduler
 from swimnomad.nomad.process.leaving import LeaveStep
+from swimnomad.protocol.raft.events import LeaderChanged
 from swimnomad.protocol.serf.events import NameVoteFinished
 from swimnomad.protocol.serf.inputs import SerfInput
 from swimnomad.protocol.swim.effects import Event
 from swimnomad.protocol.swim.inputs import Start
+from swimnomad.protocol.swim.node import SwimNode
+from swimnomad.protocol.swim.remarks import Remark, SuspicionEnded
 
 HTTP_END_MAX = 5.0
 """Seconds to wait for the HTTP listener to stop; it closes its connections sooner."""
@@ -402,3 +404,30 @@ async def open_agent(config: AgentConfig, log: AgentLog | None = None) -> AsyncI
 def _with_port(config: AgentConfig, **ports: int) -> AgentConfig:
     changed = msgspec.structs.replace(config.ports, **ports)
     return msgspec.structs.replace(config, ports=changed)
+
+
+def publish_suspicions(swim: SwimNode, gossip: EventHub, note: Callable[[Value], None]) -> None:
+    """Publish the outcome of each suspicion as a gossip event.
+
+    Args:
+        swim: The node that reports diagnostics.
+        gossip: The hub to publish to.
+        note: Still receives every diagnostic.
+    """
+
+    def listen(remark: Remark) -> None:
+        note(remark)
+        if isinstance(remark, SuspicionEnded):
+            gossip.publish(SuspicionOver(remark))
+
+    swim.set_remark_listener(listen)
+
+
+def publish_leaders(raft: EventHub, gossip: EventHub) -> None:
+    """Publish a gossip event whenever this server's Raft leader changes or is lost."""
+
+    def note(event: object) -> None:
+        if isinstance(event, LeaderChanged):
+            gossip.publish(LeaderHeard(event.leader, event.term))
+
+    raft.listen(note)

@@ -20,8 +20,7 @@ from swimnomad.journal.recipe import recipe_of
 from swimnomad.journal.writer import Journal
 from swimnomad.live.logs.log import AgentLog, Level
 from swimnomad.nomad.config.agent import AgentConfig
-from swimnomad.protocol.swim.core import Core
-from swimnomad.protocol.swim.effects import Effect
+from swimnomad.protocol.swim.effects import Core, Effect
 
 SEED_BYTES = 16
 ENCRYPTED_JOURNAL = (

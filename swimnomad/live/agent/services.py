@@ -21,7 +21,6 @@ from swimnomad.live.gossip.shim import FaultShim
 from swimnomad.live.logs.log import AgentLog, LogSubscription, level_of
 from swimnomad.live.profiling.profiler import ProcessProfiler
 from swimnomad.live.runtime.nurseries import plain_nursery
-from swimnomad.live.runtime.stopping import StopSwitch
 from swimnomad.live.runtime.timeslices import offload, run_sliced
 from swimnomad.nomad.interfaces.host import HostFacts
 from swimnomad.nomad.interfaces.remote import Remote
@@ -35,6 +34,35 @@ T = TypeVar("T")
 
 CALLS_AT_ONCE = 64
 """Maximum number of concurrent calls in `all_of`."""
+
+
+class StopSwitch:
+    """A one-shot shutdown request.
+
+    Attributes:
+        leave: Whether to leave the pool first.
+        status: The process's exit status if the shutdown succeeds.
+    """
+
+    def __init__(self) -> None:
+        self.leave = False
+        self.status = 0
+        self._requested = trio.Event()
+
+    @property
+    def is_requested(self) -> bool:
+        """Whether a shutdown has been requested."""
+        return self._requested.is_set()
+
+    def request(self, *, leave: bool, status: int) -> None:
+        """Ask the agent to stop; only the first request has an effect."""
+        if not self._requested.is_set():
+            self.leave, self.status = leave, status
+            self._requested.set()
+
+    async def wait(self) -> None:
+        """Wait until a shutdown is requested."""
+        await self._requested.wait()
 
 
 class LiveServices:

@@ -13,7 +13,6 @@ from msgspec.structs import replace
 from swimnomad.base.names import address_at
 from swimnomad.errors import UsageError
 from swimnomad.live.embed import commands
-from swimnomad.live.embed.addresses import is_wildcard
 from swimnomad.live.embed.options import (
     SERF_PORT,
     MemberOptions,
@@ -34,7 +33,7 @@ from swimnomad.live.embed.records import (
     pool_member,
 )
 from swimnomad.live.embed.session import MemberSession
-from swimnomad.live.embed.socket_session import SocketSession
+from swimnomad.live.embed.socket_session import SocketSession, is_wildcard
 from swimnomad.live.embed.thread import result_of, simulated
 from swimnomad.nomad.config.gossip_keys import encode_key
 from swimnomad.protocol.serf.inputs import KeyAction

@@ -3,23 +3,25 @@
 from __future__ import annotations
 
 import atexit
+import ipaddress
 import logging
 import math
 import os
 import random
-from collections.abc import Callable
+import socket
+from collections.abc import Callable, Sequence
 from concurrent.futures import Future
+from contextlib import suppress
 from functools import partial
 
 import trio
 
 from swimnomad.base.names import Address, Operation, Value
 from swimnomad.errors import SwimnomadError, UsageError
-from swimnomad.live.embed.addresses import bind_default_port, is_wildcard, local_host, resolve_host
 from swimnomad.live.embed.options import SERF_PORT, MemberOptions
 from swimnomad.live.embed.session import Job, MemberSession, retry_delays
 from swimnomad.live.embed.thread import GossipThread
-from swimnomad.live.gossip.bind import bind_pair
+from swimnomad.live.gossip.bind import BoundSockets, bind_pair, family_of
 from swimnomad.live.gossip.endpoint import GossipEndpoint
 from swimnomad.live.runtime.alarm import round_up
 from swimnomad.live.runtime.nurseries import plain_nursery
@@ -157,3 +159,34 @@ _RUNNING: set[MemberSession] = set()
 def _leave_all() -> None:
     for ended in [session.leave() for session in list(_RUNNING)]:
         ended.result()
+
+
+async def resolve_host(host: str, port: int) -> list[str]:
+    """Return the IP addresses of a host name, IPv4 first as in Go."""
+    found = await trio.socket.getaddrinfo(host, port, type=socket.SOCK_STREAM)
+    return sorted(dict.fromkeys(str(entry[4][0]) for entry in found), key=lambda host: ":" in host)
+
+
+def local_host(targets: Sequence[JoinTarget]) -> str | None:
+    """Return the local IP address that has a route to a target, preferably not loopback."""
+    hosts: list[str] = []
+    for target in targets:
+        family = family_of(target.address.host)
+        # Connecting a UDP socket looks up the route, and sends nothing.
+        with suppress(OSError), socket.socket(family, socket.SOCK_DGRAM) as probe:
+            probe.connect(target.address)
+            hosts.append(probe.getsockname()[0])
+    return min(hosts, key=lambda host: ipaddress.ip_address(host).is_loopback, default=None)
+
+
+def is_wildcard(address: Address) -> bool:
+    """Return whether an address stands for all interfaces."""
+    return ipaddress.ip_address(address.host).is_unspecified
+
+
+def bind_default_port(host: str) -> BoundSockets:
+    """Bind Serf's port or, if it is taken, any free port."""
+    try:
+        return bind_pair(Address(host, SERF_PORT))
+    except UsageError:
+        return bind_pair(Address(host, 0))

@@ -1,8 +1,11 @@
-"""Traffic and error counters of a gossip endpoint."""
+"""What a gossip endpoint reports to operators: counters, and socket problems that it tolerates."""
 
 from __future__ import annotations
 
 from dataclasses import dataclass, fields
+
+from swimnomad.base.names import Address
+from swimnomad.protocol.swim.remarks import Remark
 
 
 @dataclass(slots=True)
@@ -37,3 +40,34 @@ class EndpointCounters:
     def as_dict(self) -> dict[str, int]:
         """Return the counters by name."""
         return {field.name: getattr(self, field.name) for field in fields(self)}
+
+
+class SendFailed(Remark, frozen=True):
+    """A datagram could not be sent; `reason` is the system's error message."""
+
+    to: Address
+    reason: str
+
+
+class ReceiveFailed(Remark, frozen=True):
+    """Receiving a datagram failed."""
+
+    reason: str
+
+
+class AcceptFailed(Remark, frozen=True):
+    """Accepting a connection failed, usually for lack of file descriptors."""
+
+    reason: str
+
+
+class DatagramDropped(Remark, frozen=True):
+    """A datagram was dropped because the core's inbox was full."""
+
+    source: Address
+
+
+class StreamRefused(Remark, frozen=True):
+    """A connection was closed immediately because too many were open."""
+
+    source: Address

@@ -22,10 +22,9 @@ from swimnomad.base.timers import CancelTimer, SetTimer, TimerFired
 from swimnomad.errors import OperationError, UsageError
 from swimnomad.live.gossip.bind import BoundSockets
 from swimnomad.live.gossip.connection import StreamLimits
-from swimnomad.live.gossip.counters import EndpointCounters
+from swimnomad.live.gossip.counters import DatagramDropped, EndpointCounters
 from swimnomad.live.gossip.shim import FaultShim, Handover
 from swimnomad.live.gossip.tcp import StreamTable
-from swimnomad.live.gossip.trouble import DatagramDropped
 from swimnomad.live.gossip.udp import DatagramPort
 from swimnomad.live.runtime.alarm import TICK, Alarm, AlarmClock, round_up
 from swimnomad.live.runtime.hub import EventHub
@@ -33,9 +32,9 @@ from swimnomad.live.runtime.inbox import Inbox
 from swimnomad.live.runtime.operations import Operations
 from swimnomad.live.runtime.timers import TimerHeap
 from swimnomad.protocol.serf.idle import ROUTINE_TIMERS
-from swimnomad.protocol.swim.core import Core
 from swimnomad.protocol.swim.effects import (
     CloseStream,
+    Core,
     Effect,
     Emit,
     Event,
@@ -108,7 +107,7 @@ class GossipEndpoint:
         self.note_timer: Callable[[Timer, float], None] | None = None
         """Called with each fired timer and the seconds taken by the core and its effects."""
         self.note_remark: NoteRemark | None = None
-        """Called with each socket-level problem; see `trouble.py`."""
+        """Called with each socket-level problem; see `counters.py`."""
         self._limits = limits or EndpointLimits()
         self._sockets = sockets
         self._first = first or (Start(sockets.address),)

@@ -11,9 +11,8 @@ import trio
 from swimnomad.base.names import Address, Stream, address_of
 from swimnomad.errors import error_text
 from swimnomad.live.gossip.connection import Connection, StreamLimits
-from swimnomad.live.gossip.counters import EndpointCounters
+from swimnomad.live.gossip.counters import AcceptFailed, EndpointCounters, StreamRefused
 from swimnomad.live.gossip.forking import close_on_fork
-from swimnomad.live.gossip.trouble import AcceptFailed, StreamRefused
 from swimnomad.live.runtime.inbox import Inbox
 from swimnomad.protocol.swim.remarks import NoteRemark
 

@@ -7,8 +7,7 @@ from collections.abc import Callable
 
 from swimnomad.base.names import Address, address_of
 from swimnomad.errors import error_text
-from swimnomad.live.gossip.counters import EndpointCounters
-from swimnomad.live.gossip.trouble import ReceiveFailed, SendFailed
+from swimnomad.live.gossip.counters import EndpointCounters, ReceiveFailed, SendFailed
 from swimnomad.protocol.swim.remarks import NoteRemark
 
 DATAGRAM_BYTES_MAX = 65_536

@@ -7,9 +7,11 @@ with the common headers.
 
 from __future__ import annotations
 
+import html
 import logging
 from functools import lru_cache, partial
 from typing import TYPE_CHECKING
+from urllib.parse import quote
 
 import msgspec
 import trio
@@ -30,15 +32,13 @@ from swimnomad.live.http.calls import (
     failure_answer,
     token_of,
 )
-from swimnomad.live.http.chunks import CHUNK_BYTES
-from swimnomad.live.http.cors import cors_headers, preflight
 from swimnomad.live.http.dialect import encode_json
 from swimnomad.live.http.endpoint import GET, HttpEndpoint
-from swimnomad.live.http.foreign_pages import check_origin_of
+from swimnomad.live.http.foreign_pages import check_origin_of, cors_headers, preflight
 from swimnomad.live.http.page import page_answer
-from swimnomad.live.http.paths import clean_path, quoted, redirect
 from swimnomad.live.http.routes import ENDPOINTS, FOR_DEBUGGING, REFUSED, SUBTREES
 from swimnomad.live.http.sending import (
+    CHUNK_BYTES,
     GONE,
     UPGRADE,
     close_websocket,
@@ -57,6 +57,8 @@ if TYPE_CHECKING:
 
 logger = logging.getLogger("swimnomad.http")
 _JOB = "/v1/job/{name}"
+
+_PHRASES = {301: "Moved Permanently", 307: "Temporary Redirect"}
 
 
 class _JobId(PathConvertor):
@@ -125,7 +127,7 @@ async def _elsewhere(scope: Scope, receive: Receive, send: Send) -> None:
     path += "/" * (path in SUBTREES)
     answer = HttpAnswer(404)
     if path != scope["path"]:
-        answer = redirect(301, quoted(path, scope["query_string"]), scope["method"])
+        answer = redirect(301, location_of(path, scope["query_string"]), scope["method"])
     await send_answer(scope, send, answer, {})
 
 
@@ -237,7 +239,43 @@ def _log(level: int, message: str, scope: Scope, **pairs: object) -> None:
     """Log a message about a request, with `pairs` as additional key-value fields."""
     about = {
         "method": scope["method"],
-        "path": quoted(scope["path"], scope["query_string"]),
+        "path": location_of(scope["path"], scope["query_string"]),
         **pairs,
     }
     logger.log(level, message, extra={"pairs": about})
+
+
+def clean_path(path: str) -> str:
+    """Remove repeated slashes and dot segments from a path, keeping a trailing slash.
+
+    Source: Go, net/http/server.go, cleanPath, Redirect.
+    """
+    kept: list[str] = []
+    for segment in path.split("/"):
+        if segment == "..":
+            del kept[-1:]
+        elif segment not in ("", "."):
+            kept.append(segment)
+    cleaned = "/" + "/".join(kept)
+    return f"{cleaned}/" if path.endswith("/") and kept else cleaned
+
+
+def redirect(status: int, location: str, method: str) -> HttpAnswer:
+    """Return a redirect response, with an HTML link for GET and HEAD requests.
+
+    Args:
+        status: 301 or 307.
+        location: The target URL, already quoted.
+        method: The request method.
+    """
+    headers = {"location": location}
+    if method not in ("GET", "HEAD"):
+        return HttpAnswer(status, headers=headers)
+    link = f'<a href="{html.escape(location)}">{_PHRASES[status]}</a>.\n\n'
+    return HttpAnswer(status, link.encode(), "text/html; charset=utf-8", headers)
+
+
+def location_of(path: str, query_string: bytes) -> str:
+    """Format a path and query string for the `Location` header."""
+    text = quote(path, safe="/:@!$&'()*+,;=~")
+    return f"{text}?{query_string.decode('latin-1')}" if query_string else text

@@ -19,10 +19,10 @@ from swimnomad.base.durations import parse_duration
 from swimnomad.base.incremental import Incremental
 from swimnomad.errors import MalformedMessage, UsageError
 from swimnomad.live.http.calls import JSON, TEXT, Call, HttpAnswer, parse_bool, read_index
-from swimnomad.live.http.chunks import CHUNK_BYTES, next_chunk
 from swimnomad.live.http.dialect import encode_json, encode_json_list
 from swimnomad.live.http.endpoint import WRITE
 from swimnomad.live.http.paging import select_page
+from swimnomad.live.http.sending import CHUNK_BYTES, next_chunk
 from swimnomad.live.runtime.timeslices import offload, run_sliced
 from swimnomad.nomad.api.acl import ListedToken
 from swimnomad.nomad.api.fields import (

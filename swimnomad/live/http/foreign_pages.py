@@ -1,4 +1,4 @@
-"""CSRF protection: rejects state-changing requests from other sites' web pages.
+"""Requests from other sites' web pages: CSRF protection and CORS.
 
 An operator's browser can reach agents that outsiders cannot, and any page can make it send a
 request. Browsers identify where a request comes from. Other programs do not, so a request without
@@ -15,15 +15,20 @@ Source: Go 1.26, net/http/csrf.go, CrossOriginProtection, which does not handle 
 from __future__ import annotations
 
 import ipaddress
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterable, Mapping
 
 from swimnomad.base.texts import printable
+from swimnomad.live.http.calls import HttpAnswer
 from swimnomad.nomad.config.origins import ANY_ORIGIN
 from swimnomad.nomad.interfaces.failures import RequestFailed
 
 SAFE_METHODS = ("GET", "HEAD", "OPTIONS")
 """HTTP methods that do not change state."""
 _SHOWN_MAX = 200
+
+_METHODS = ("GET", "HEAD", "OPTIONS")
+_ALLOWED = {"access-control-allow-origin": "*", "access-control-allow-credentials": "true"}
+_VARY = "Accept-Encoding, Origin"
 
 
 def check_origin_of(
@@ -81,3 +86,25 @@ def _is_rebinding_safe(place: str) -> bool:
     except ValueError:
         return "." not in host
     return True
+
+
+def preflight(method: str, headers: Mapping[str, str]) -> HttpAnswer | None:
+    """Return the response to a preflight request, or None for any other request.
+
+    Starlette's middleware is not used because its preflight responses differ: they have a body,
+    other headers and status 400 for a refusal.
+    """
+    wanted = headers.get("access-control-request-method", "").upper()
+    if method != "OPTIONS" or not wanted:
+        return None
+    answer = {"vary": f"{_VARY}, Access-Control-Request-Method, Access-Control-Request-Headers"}
+    if headers.get("origin") and wanted in _METHODS:
+        answer |= _ALLOWED | {"access-control-allow-methods": wanted}
+        if names := headers.get("access-control-request-headers"):
+            answer["access-control-allow-headers"] = names
+    return HttpAnswer(headers=answer)
+
+
+def cors_headers(method: str, headers: Mapping[str, str]) -> dict[str, str]:
+    """Return the CORS headers for a non-preflight response."""
+    return {"vary": _VARY, **(_ALLOWED if headers.get("origin") and method in _METHODS else {})}

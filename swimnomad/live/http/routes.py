@@ -7,16 +7,14 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from swimnomad.live.http import (
-    event_endpoint,
     extensions,
     job_endpoints,
     keyring_endpoint,
     metrics_endpoint,
-    monitor_endpoint,
     nomad_endpoints,
     pprof_endpoints,
-    snapshot_endpoint,
     state_endpoints,
+    streams,
 )
 from swimnomad.live.http.bodies import Upload
 from swimnomad.live.http.declared import answer_declared
@@ -61,14 +59,14 @@ ENDPOINTS = (
     HttpEndpoint("/v1/agent/servers", (*GET, *WRITE), nomad_endpoints.servers),
     HttpEndpoint("/v1/agent/health", GET, nomad_endpoints.health, True),
     HttpEndpoint("/v1/agent/host", GET, nomad_endpoints.host),
-    HttpEndpoint("/v1/agent/monitor", ANY, monitor_endpoint.monitor),
+    HttpEndpoint("/v1/agent/monitor", ANY, streams.monitor),
     _for_servers("/v1/agent/keyring/{name:path}", ANY, keyring_endpoint.keyring, right=AGENT_WRITE),
     HttpEndpoint("/v1/agent/pprof/{name:path}", ANY, pprof_endpoints.profile, takes_time=True),
     HttpEndpoint("/v1/agent/profile", ANY, pprof_endpoints.cpu_profile, takes_time=True),
     HttpEndpoint("/v1/agent/trace", ANY, pprof_endpoints.trace, takes_time=True),
     HttpEndpoint("/v1/client/stats", ANY, nomad_endpoints.client_stats, True, is_for_pages=True),
     HttpEndpoint("/v1/metrics", GET, metrics_endpoint.metrics),
-    HttpEndpoint("/v1/event/stream", GET, event_endpoint.events),
+    HttpEndpoint("/v1/event/stream", GET, streams.events),
     HttpEndpoint("/v1/node/{name}/drain", WRITE, state_endpoints.drain),
     HttpEndpoint("/v1/node/{name:path}", ANY, state_endpoints.node, True),
     HttpEndpoint("/v1/operator/raft/{name:path}", ANY, state_endpoints.raft, True),
@@ -77,9 +75,9 @@ ENDPOINTS = (
     HttpEndpoint(
         "/v1/operator/snapshot",
         (*GET, *WRITE),
-        snapshot_endpoint.snapshot,
+        state_endpoints.snapshot,
         takes_time=True,
-        upload=Upload(ARCHIVE_BYTES_MAX, snapshot_endpoint.admit),
+        upload=Upload(ARCHIVE_BYTES_MAX, state_endpoints.admit_snapshot),
     ),
     HttpEndpoint("/v1/acl/bootstrap", WRITE, state_endpoints.acl_bootstrap),
     HttpEndpoint(

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from functools import partial
 from itertools import chain
@@ -10,9 +11,8 @@ from typing import TYPE_CHECKING, Final
 import trio
 from starlette.datastructures import Headers
 
-from swimnomad.base.incremental import collect
+from swimnomad.base.incremental import Incremental, collect
 from swimnomad.live.http.calls import GZIP, HttpAnswer, text_answer
-from swimnomad.live.http.chunks import CHUNK_BYTES, next_chunk, small_parts
 from swimnomad.live.http.dialect import Gzip, accepts_gzip, gzip, gzip_parts
 from swimnomad.live.runtime.timeslices import run_sliced
 from swimnomad.nomad.interfaces.remote import RemoteStreamFailed
@@ -31,6 +31,11 @@ UPGRADE: Final = "swimnomad.upgrade"
 """The ASGI scope key that marks a WebSocket upgrade request."""
 _REASON_BYTES_MAX: Final = 123
 _FIRST_FRAME_SECONDS: Final = 1.0
+
+CHUNK_BYTES: Final = 256 * 1024
+"""Size threshold for sending a body in chunks, and the approximate chunk size."""
+PART_BYTES: Final = 32 * 1024
+"""Maximum number of bytes compressed in one step, which takes about a millisecond."""
 
 
 async def send_answer(
@@ -196,3 +201,21 @@ def _headers(answer: HttpAnswer, extra: Mapping[str, str]) -> list[tuple[bytes, 
     if answer.content_type:
         headers["content-type"] = answer.content_type
     return [(name.encode("latin-1"), value.encode("latin-1")) for name, value in headers.items()]
+
+
+def small_parts(parts: Iterable[bytes]) -> Iterator[bytes]:
+    """Yield the same bytes in parts of at most `PART_BYTES`."""
+    for part in parts:
+        for start in range(0, len(part), PART_BYTES):
+            yield part[start : start + PART_BYTES]
+
+
+def next_chunk(parts: Iterator[bytes]) -> Incremental[bytes]:
+    """Consume parts until they fill a chunk; the result is shorter only at the end of the body."""
+    chunk = bytearray()
+    for part in parts:
+        chunk += part
+        if len(chunk) >= CHUNK_BYTES:
+            break
+        yield
+    return bytes(chunk)

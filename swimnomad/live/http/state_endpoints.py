@@ -1,4 +1,4 @@
-"""Endpoints for the replicated state: nodes, Raft and autopilot, ACL policies and tokens.
+"""Endpoints for the replicated state: nodes, Raft, autopilot, snapshots, ACL policies and tokens.
 
 Source: nomad v1.0.4, command/agent/node_endpoint.go, operator_endpoint.go, acl_endpoint.go.
 """
@@ -11,21 +11,21 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 import msgspec
 
-from swimnomad.live.http.calls import JSON, Call, HttpAnswer, parse_bool, read_index
+from swimnomad.live.http.calls import GZIP, JSON, Call, HttpAnswer, parse_bool, read_index
 from swimnomad.live.http.declared import (
     Asked,
     fields_in,
     found_answer,
     json_object,
     make_request,
+    meta_headers,
     missing_answer,
     whole_answer,
     written_answer,
 )
 from swimnomad.live.http.dialect import encode_json
 from swimnomad.live.http.endpoint import WRITE
-from swimnomad.live.http.rules_json import rules_json
-from swimnomad.live.http.state_json import read_autopilot, read_policy, read_token
+from swimnomad.live.http.state_json import read_autopilot, read_policy, read_token, rules_json
 from swimnomad.live.http.unsupported import reject_fields
 from swimnomad.live.runtime.timeslices import offload
 from swimnomad.nomad.acl.policies import PARSE_COST
@@ -58,6 +58,8 @@ from swimnomad.nomad.api.operators import (
     OperatorRaftRemovePeerByID,
     OperatorSchedulerSetConfiguration,
     OperatorServerHealth,
+    OperatorSnapshotRestore,
+    OperatorSnapshotSave,
     OperatorTransferLeadershipToPeer,
     SchedulerConfig,
 )
@@ -321,3 +323,21 @@ async def _put_token(agent: Agent, call: Call, accessor_id: str) -> HttpAnswer:
         text = "the leader does not support token expiry: upgrade all servers first"
         raise RequestFailed(text, status=501)
     return written_answer(reply.index, call, to_json(written))
+
+
+async def snapshot(agent: Agent, call: Call) -> object:
+    """Save a snapshot (GET, with its checksum in the `Digest` header) or restore one (PUT)."""
+    if call.method == "GET":
+        saved = await agent.ask(make_request(OperatorSnapshotSave, agent, call))
+        headers = {**meta_headers(saved), "digest": saved.digest}
+        return HttpAnswer(200, saved.archive, GZIP, headers)
+    request = make_request(OperatorSnapshotRestore, agent, call, archive=call.body)
+    restored = await agent.ask(request)
+    return HttpAnswer(headers=meta_headers(restored))
+
+
+async def admit_snapshot(agent: Agent, call: Call) -> None:
+    """Reject an unauthorised upload early, unless another region has to check the token."""
+    request = make_request(OperatorSnapshotRestore, agent, call)
+    if request.region == agent.config.region:
+        await agent.access.check(request)

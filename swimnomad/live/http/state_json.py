@@ -1,7 +1,8 @@
-"""Parses request bodies for ACL policies, ACL tokens and the autopilot configuration."""
+"""The JSON forms of ACL policies, ACL tokens and the autopilot configuration."""
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import Any
 
 import msgspec
@@ -9,6 +10,8 @@ import msgspec
 from swimnomad.base.durations import parse_duration
 from swimnomad.errors import UsageError
 from swimnomad.live.http.dialect import decode_json
+from swimnomad.nomad.acl.capabilities import blocks_of, named_rules
+from swimnomad.nomad.acl.policies import sections_of
 from swimnomad.nomad.api.acl import Policy, Token
 from swimnomad.nomad.api.fields import parse_time
 from swimnomad.nomad.api.operators import AutopilotConfig
@@ -25,6 +28,8 @@ _TokenBody = msgspec.defstruct(
     bases=(body_type(Token),),
 )
 """The body of a token request. Go clients send the TTL in nanoseconds, others as text."""
+
+Json = dict[str, object]
 
 
 def read_policy(body: bytes) -> Policy:
@@ -94,3 +99,31 @@ def _given(body: bytes, kind: type[msgspec.Struct], status: int) -> dict[str, An
         raise RequestFailed("unexpected EOF" if is_cut else text, status=status) from None
     said = msgspec.structs.asdict(found).items()
     return {name: value for name, value in said if value is not msgspec.UNSET}
+
+
+def rules_json(rules: str) -> Json:
+    """Return a policy's rules by section, with null for missing sections.
+
+    Shorthand policy levels for namespaces and volumes are shown with the capabilities they expand
+    to.
+
+    Source: nomad v1.0.4, acl/policy.go.
+    """
+    sections = sections_of(rules)
+    shown: Json = {"Raw": rules}
+    for key in ("agent", "node", "operator", "plugin", "quota"):
+        levels = list(blocks_of(sections.get(key)))
+        level = levels[-1].get("policy", "") if levels else None
+        shown[key.capitalize()] = None if level is None else {"Policy": level}
+    for key, name in (("namespace", "Namespaces"), ("host_volume", "HostVolumes")):
+        shown[name] = _blocks(sections, key) or None
+    if pools := _blocks(sections, "node_pool"):  # Nomad 1.0.4 has no such field.
+        shown["NodePools"] = pools
+    return shown
+
+
+def _blocks(sections: Mapping[str, object], section: str) -> list[Json]:
+    return [
+        {"Name": rule.name, "Policy": rule.level, "Capabilities": [*rule.capabilities] or None}
+        for rule in named_rules(sections, section)
+    ]

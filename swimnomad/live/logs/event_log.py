@@ -10,17 +10,16 @@ from collections.abc import Callable, Mapping
 from typing import Any
 
 from swimnomad.base.names import Address, Value, host_of_ip
-from swimnomad.live.gossip.endpoint import GossipEndpoint
-from swimnomad.live.gossip.trouble import (
+from swimnomad.live.gossip.counters import (
     AcceptFailed,
     DatagramDropped,
     ReceiveFailed,
     SendFailed,
     StreamRefused,
 )
+from swimnomad.live.gossip.endpoint import GossipEndpoint
 from swimnomad.live.logs.log import Level, LogWriter
-from swimnomad.live.runtime.hostile import HostileLog
-from swimnomad.live.runtime.throttle import Throttle, suppressed
+from swimnomad.live.runtime.throttle import HostileLog, Throttle, suppressed
 from swimnomad.nomad.config.tags import Server
 from swimnomad.nomad.gossip.peers import NonServerSeen, ServerAdded, ServerRemoved
 from swimnomad.protocol.serf.events import (

@@ -9,7 +9,7 @@ from collections.abc import Callable
 from typing import Any, Final
 
 from swimnomad.live.logs.log import Level, LogWriter
-from swimnomad.live.runtime.hostile import HostileLog
+from swimnomad.live.runtime.throttle import HostileLog
 from swimnomad.protocol.raft.effects import Event
 from swimnomad.protocol.raft.events import (
     BecameLeader,

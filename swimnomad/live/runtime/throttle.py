@@ -9,6 +9,10 @@ from typing import Final
 _OTHERS: Final = object()
 
 
+SOURCES_MAX = 1024
+INTERVAL_DEFAULT = 10.0
+
+
 @dataclass(slots=True)
 class _Silence:
     """A cause that is suppressed until `until`, and its occurrences since it was logged."""
@@ -57,3 +61,24 @@ class Throttle:
 def suppressed(count: int) -> str:
     """Return the log line suffix that reports `count` suppressed occurrences, if any."""
     return f" ({count} more since the last such line)" if count else ""
+
+
+class HostileLog:
+    """Allows one log line per source and interval, and counts the rest.
+
+    A source is a host, since an attacker can change ports freely. Hosts can be spoofed too, so
+    those that do not fit in the table share one entry.
+    """
+
+    def __init__(self, interval: float = INTERVAL_DEFAULT, sources_max: int = SOURCES_MAX) -> None:
+        self._throttle = Throttle(interval, sources_max)
+
+    def __len__(self) -> int:
+        return len(self._throttle)
+
+    def note(self, host: str, reason: str, now: float) -> str | None:
+        """Record dropped input; return the line to log, or None if `host` is rate-limited."""
+        count = self._throttle.admit(host, now)
+        if count is None:
+            return None
+        return f"dropped input from {host}: {reason}{suppressed(count)}"

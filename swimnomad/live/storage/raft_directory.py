@@ -20,8 +20,8 @@ from swimnomad.live.storage.marks import read_marks, write_marks
 from swimnomad.live.storage.snapshots import SnapshotFiles
 from swimnomad.live.storage.sqlite_log import RaftDatabase, recovery
 from swimnomad.protocol.raft.effects import Change
+from swimnomad.protocol.raft.log import Snapshot
 from swimnomad.protocol.raft.messages import Mark
-from swimnomad.protocol.raft.snapshot import Snapshot
 from swimnomad.protocol.raft.stored import Stored
 
 

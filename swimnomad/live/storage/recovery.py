@@ -34,9 +34,8 @@ from swimnomad.live.storage.sqlite_log import sync_directory
 from swimnomad.nomad.duties.view import UUID_PROTOCOL
 from swimnomad.protocol.raft.config import RaftConfig
 from swimnomad.protocol.raft.effects import PersistEntries, PersistTruncation
-from swimnomad.protocol.raft.log import EntryKind, LogEntry, RaftLog
+from swimnomad.protocol.raft.log import EntryKind, LogEntry, RaftLog, Snapshot
 from swimnomad.protocol.raft.servers import Configuration, Server, Suffrage, problem_of
-from swimnomad.protocol.raft.snapshot import Snapshot
 
 PEERS: Final = "peers.json"
 INFO: Final = "peers.info"

@@ -22,7 +22,7 @@ from swimnomad.base.names import Value
 from swimnomad.errors import MalformedMessage, UsageError
 from swimnomad.live.rpc.raft.entries import decode_configuration_untrusted, encode_configuration
 from swimnomad.live.storage.sqlite_log import recovery, sync_directory
-from swimnomad.protocol.raft.snapshot import Snapshot
+from swimnomad.protocol.raft.log import Snapshot
 
 DIRECTORY: Final = "snapshots"
 KEPT: Final = 2

@@ -13,8 +13,8 @@ from swimnomad.live.storage.raft_directory import Draft, RaftStore
 from swimnomad.nomad.server_core.effect_stream import OnWritten
 from swimnomad.protocol.raft.effects import Change
 from swimnomad.protocol.raft.inputs import Ticket
+from swimnomad.protocol.raft.log import Snapshot
 from swimnomad.protocol.raft.messages import Mark
-from swimnomad.protocol.raft.snapshot import Snapshot
 
 T = TypeVar("T")
 

@@ -130,8 +130,8 @@ def settle_address(text: str, key: str, read_interfaces: ReadInterfaces) -> str:
 
 def _evaluated(text: str, key: str, host: HostAddresses) -> str:
     """Evaluate a template to at most one address, bracketing IPv6 if a port follows."""
-    from swimnomad.nomad.config.sockaddr.errors import TemplateError
     from swimnomad.nomad.config.sockaddr.evaluate import evaluate
+    from swimnomad.nomad.config.sockaddr.syntax import TemplateError
 
     after = _PORT_AFTER.fullmatch(text)
     template, port = (after["template"], after["port"]) if after else (text, "")

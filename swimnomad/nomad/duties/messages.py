@@ -18,8 +18,7 @@ from swimnomad.nomad.api.operations import Answered, Read
 from swimnomad.nomad.api.status import RaftStats, ServerIdentity
 from swimnomad.nomad.config.tags import Server
 from swimnomad.nomad.interfaces.raft_api import RaftPeer
-from swimnomad.nomad.state.commands import Command
-from swimnomad.nomad.state.outcomes import Refused
+from swimnomad.nomad.state.commands import Command, Refused
 from swimnomad.protocol.raft.inputs import StandAside, TakePart
 from swimnomad.protocol.serf.events import MemberEvent
 

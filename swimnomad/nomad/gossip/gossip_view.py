@@ -1,6 +1,9 @@
 """JSON views of the gossip layer's node table and events.
 
 These are served under /v1/swimnomad/ because Nomad has no equivalent endpoints.
+
+The core emits no events for diagnostics or for Raft. The driver inserts `SuspicionOver` and
+`LeaderHeard` into the stream, so they do not appear in journals.
 """
 
 from __future__ import annotations
@@ -10,7 +13,6 @@ import hashlib
 from collections.abc import Hashable, Iterable
 
 from swimnomad.base.names import host_of_ip
-from swimnomad.nomad.gossip.side_events import LeaderHeard, SuspicionOver
 from swimnomad.nomad.process.events_lost import EventsLost
 from swimnomad.protocol.serf.coordinates import estimates
 from swimnomad.protocol.serf.events import (
@@ -32,6 +34,21 @@ from swimnomad.protocol.serf.node import SerfNode
 from swimnomad.protocol.swim.effects import Event
 from swimnomad.protocol.swim.events import HealthChanged, NodeRecovered, NodeSuspected, SelfRefuted
 from swimnomad.protocol.swim.members import MemberTable, NodeEntry
+from swimnomad.protocol.swim.remarks import SuspicionEnded
+
+
+class SuspicionOver(Event, frozen=True):
+    """A suspicion ended, as reported by a gossip core diagnostic."""
+
+    remark: SuspicionEnded
+
+
+class LeaderHeard(Event, frozen=True):
+    """This server's leader changed in `term`. `leader` is its RPC address, or None."""
+
+    leader: str | None
+    term: int
+
 
 Json = dict[str, object]
 

@@ -22,8 +22,7 @@ from swimnomad.nomad.api.job_records import (
 from swimnomad.nomad.interfaces.failures import coded
 from swimnomad.nomad.process.services import Services
 from swimnomad.nomad.routing.replicated import Replicated
-from swimnomad.nomad.state.commands import ChangeWork
-from swimnomad.nomad.state.outcomes import Written
+from swimnomad.nomad.state.commands import ChangeWork, Written
 from swimnomad.nomad.state.work import THIS_ENTRY, W, Work, WorkRecords, key_of_work
 
 T = TypeVar("T")

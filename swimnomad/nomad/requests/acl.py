@@ -4,7 +4,8 @@ A management token can read and write everything. Any other token can read only 
 policies. Writes to policies and global tokens are forwarded to the authoritative region, and the
 other regions replicate them (`duties.replication`). Error messages match Nomad's.
 
-Source: nomad v1.0.4, nomad/acl_endpoint.go.
+Source: nomad v1.0.4, nomad/acl_endpoint.go; for token lifetimes, v1.11.3, nomad/structs/acl.go,
+ACLToken.Canonicalize and ACLToken.Validate.
 """
 
 from __future__ import annotations
@@ -15,9 +16,9 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 import msgspec
 
+from swimnomad.base.durations import duration_text
 from swimnomad.base.incremental import Incremental, collect
 from swimnomad.nomad.acl.policies import PARSE_COST, rules_problem
-from swimnomad.nomad.acl.token_expiry import expiry_update_problems, lifetime_problems, with_expiry
 from swimnomad.nomad.api.acl import (
     ACLBootstrap,
     ACLDeletePolicies,
@@ -44,6 +45,7 @@ from swimnomad.nomad.api.acl import (
     TokensWritten,
     WrittenAt,
 )
+from swimnomad.nomad.api.fields import NANOSECONDS
 from swimnomad.nomad.api.operations import Answered, Read, Write
 from swimnomad.nomad.interfaces.failures import RequestFailed, coded, permission_denied
 from swimnomad.nomad.interfaces.handlers import Handlers
@@ -56,16 +58,16 @@ from swimnomad.nomad.state.commands import (
     DeleteTokens,
     UpsertPolicies,
     UpsertTokens,
+    Written,
     upsert_tokens,
 )
 from swimnomad.nomad.state.limits import policy_problems, token_problems
-from swimnomad.nomad.state.outcomes import Written
 from swimnomad.nomad.state.records import MANAGEMENT, RULES_BYTES_MAX
-from swimnomad.nomad.state.store import NANOSECONDS
 from swimnomad.nomad.state.tables import Table
 
 if TYPE_CHECKING:
     from swimnomad.nomad.config.agent import AgentConfig
+    from swimnomad.nomad.config.blocks import AclConfig
     from swimnomad.nomad.process.services import Services
     from swimnomad.nomad.routing.access import Access
     from swimnomad.nomad.routing.forwarding import Forwarding
@@ -429,3 +431,38 @@ def _check_policies(policies: Sequence[Policy]) -> None:
             problems.append(f"failed to parse rules: {problem}")
         if problems:
             raise coded(404, f"policy {number} invalid: {errors_text(problems)}")
+
+
+def with_expiry(token: Token) -> Token:
+    """Derive a new token's expiration time from its TTL, unless it is already set."""
+    if token.expiration_time_ns or not token.expiration_ttl:
+        return token
+    time_ns = token.create_time_ns + round(token.expiration_ttl * NANOSECONDS)
+    return msgspec.structs.replace(token, expiration_time_ns=time_ns)
+
+
+def lifetime_problems(token: Token, config: AclConfig) -> list[str]:
+    """Validate a new token's lifetime and return any errors."""
+    if (ttl := token.expiration_ttl or 0) < 0:
+        return [f"token expiration TTL '{duration_text(ttl)}' should not be negative"]
+    if not token.expiration_time_ns:
+        return []
+    lifetime = (token.expiration_time_ns - token.create_time_ns) / NANOSECONDS
+    if lifetime < 0:
+        return ["expiration time cannot be before create time"]
+    if lifetime < config.token_min_expiration_ttl:
+        limit = f"less than {duration_text(config.token_min_expiration_ttl)}"
+    elif lifetime > config.token_max_expiration_ttl:
+        limit = f"more than {duration_text(config.token_max_expiration_ttl)}"
+    else:
+        return []
+    return [f"expiration time cannot be {limit} in the future (was {duration_text(lifetime)})"]
+
+
+def expiry_update_problems(update: Token, known: Token) -> list[str]:
+    """Validate an update and return any errors. The expiry may be omitted but not changed."""
+    fields = (
+        ("TTL", update.expiration_ttl, known.expiration_ttl),
+        ("time", update.expiration_time_ns, known.expiration_time_ns),
+    )
+    return [f"cannot update expiration {name}" for name, new, old in fields if new and new != old]

@@ -7,12 +7,13 @@ Source: nomad v1.0.4, nomad/node_endpoint.go.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING
 
 import msgspec
 
 from swimnomad.base.incremental import Incremental, collect
+from swimnomad.base.texts import printable
 from swimnomad.nomad.api.nodes import (
     ClientAllocs,
     DrainStrategy,
@@ -39,9 +40,8 @@ from swimnomad.nomad.api.operators import SystemGarbageCollect
 from swimnomad.nomad.duties.garbage import expired_nodes, expired_tokens
 from swimnomad.nomad.interfaces.failures import RequestFailed, coded
 from swimnomad.nomad.interfaces.handlers import Handlers, LinkHandlers
-from swimnomad.nomad.interfaces.identifiers import prefix_problem, uuid_problem
+from swimnomad.nomad.interfaces.identifiers import key_of, prefix_problem, uuid_problem
 from swimnomad.nomad.jobs.writes import JobWrites
-from swimnomad.nomad.requests.copied_nodes import CopiedNodes
 from swimnomad.nomad.state.commands import (
     Command,
     DeregisterNodes,
@@ -49,8 +49,9 @@ from swimnomad.nomad.state.commands import (
     SetNodeDrain,
     SetNodeEligibility,
     SetNodeStatus,
+    Unchanged,
+    Written,
 )
-from swimnomad.nomad.state.outcomes import Unchanged, Written
 from swimnomad.nomad.state.records import (
     DOWN,
     ELIGIBLE,
@@ -75,6 +76,11 @@ ALLOCS_INDEX = 1
 
 DRAIN_META_BYTES_MAX = 2_048
 """Maximum size of a drain's metadata, which is stored in a node event."""
+
+COPY_WARNING_INTERVAL = 600.0
+"""Minimum seconds between warnings about the same pair of nodes."""
+COPY_WARNINGS_MAX = 1_000
+"""Maximum number of reported pairs to track. The table is cleared when it is full."""
 
 
 class NodeRequests:
@@ -405,3 +411,40 @@ def stub_of(node: Node, *, resources: bool = False, os: bool = False) -> NodeStu
         create_index=node.create_index,
         modify_index=node.modify_index,
     )
+
+
+class CopiedNodes:
+    """A detector that warns about client nodes with the same ID.
+
+    A node's ID is stored in its data directory, so a copied disk duplicates it, and the two nodes
+    then overwrite each other's registrations. The leader notices when the ID of a live node is
+    registered with a different name, address or secret. The same happens once if a node restarts
+    with a new name before it is marked down.
+    """
+
+    def __init__(self, warn: Callable[[str], None]) -> None:
+        self._warn = warn
+        self._named_at: dict[tuple[str, str, str], float] = {}
+
+    def check(self, known: Node | None, newcomer: Node, now: float) -> None:
+        """Warn if a registering node conflicts with `known`, the stored node with its ID."""
+        if known is None or known.status == DOWN:
+            return
+        is_same_place = (known.name, known.http_addr) == (newcomer.name, newcomer.http_addr)
+        if is_same_place and known.secret_id == newcomer.secret_id:
+            return
+        pair = (key_of(known.id), newcomer.name, newcomer.http_addr)
+        if now < self._named_at.get(pair, float("-inf")) + COPY_WARNING_INTERVAL:
+            return
+        if len(self._named_at) >= COPY_WARNINGS_MAX:
+            self._named_at.clear()
+        self._named_at[pair] = now
+        self._warn(
+            f"two client nodes have the same ID: node_id={known.id} first={_place(known)} "
+            f"second={_place(newcomer)}; if both are running, delete `client` from the copy's "
+            "data directory and restart it"
+        )
+
+
+def _place(node: Node) -> str:
+    return printable(f"{node.name}@{node.http_addr or 'unknown'}")

@@ -1,4 +1,4 @@
-"""Handlers for the operator endpoints: Raft, autopilot and scheduler configuration.
+"""Handlers for the operator endpoints: Raft, autopilot, snapshots and the scheduler.
 
 Source: nomad v1.0.4, nomad/operator_endpoint.go.
 """
@@ -21,18 +21,22 @@ from swimnomad.nomad.api.operators import (
     OperatorSchedulerGetConfiguration,
     OperatorSchedulerSetConfiguration,
     OperatorServerHealth,
+    OperatorSnapshotRestore,
+    OperatorSnapshotSave,
     OperatorTransferLeadershipToPeer,
     RaftConfiguration,
     RegionHealth,
     SchedulerConfigFound,
     SchedulerConfigWritten,
+    SnapshotRestored,
+    SnapshotSaved,
 )
 from swimnomad.nomad.config.tags import Server, parse_server
 from swimnomad.nomad.interfaces.failures import RequestFailed
 from swimnomad.nomad.interfaces.handlers import Handlers
 from swimnomad.nomad.routing.replicated import READ_TIME, WRITE_TIME
-from swimnomad.nomad.state.commands import SetAutopilot, SetSchedulerConfig
-from swimnomad.nomad.state.outcomes import Written
+from swimnomad.nomad.state.archive import BadArchive, digest_of, pack, unpack
+from swimnomad.nomad.state.commands import SetAutopilot, SetSchedulerConfig, Written
 from swimnomad.nomad.state.tables import Table
 
 if TYPE_CHECKING:
@@ -42,6 +46,10 @@ if TYPE_CHECKING:
     from swimnomad.nomad.routing.replicated import Replicated
 
 OLD_RAFT = "all servers must have raft_protocol set to 3 or higher to use this endpoint"
+
+
+RESTORE_TIME = 300.0
+"""Timeout in seconds for committing a restore."""
 
 
 class OperatorRequests:
@@ -198,3 +206,51 @@ class OperatorRequests:
         if any(server.raft_version < 3 for server in servers):
             raise RequestFailed(OLD_RAFT)
         return self._replicated.health()
+
+
+class SnapshotRequests:
+    """A server's handlers for snapshot save and restore.
+
+    Any server can save a stale snapshot.
+    """
+
+    def __init__(self, services: Services, forwarding: Forwarding, replicated: Replicated) -> None:
+        self._services = services
+        self._forwarding = forwarding
+        self._replicated = replicated
+
+    def handlers(self) -> Handlers:
+        """Return the handler for each request class."""
+        return {
+            OperatorSnapshotSave: self.save,
+            OperatorSnapshotRestore: self.restore,
+        }
+
+    async def save(self, request: OperatorSnapshotSave) -> SnapshotSaved:
+        """Save the replicated state as a snapshot archive."""
+        return await self._forwarding.at_leader(request, lambda: self._save(request))
+
+    async def _save(self, request: OperatorSnapshotSave) -> SnapshotSaved:
+        deadline = self._services.now() + READ_TIME
+        saved = await self._replicated.consensus.save_snapshot(deadline, stale=request.stale)
+        try:
+            archive = await self._services.compute(partial(pack, saved, self._services.wall_time()))
+        except BadArchive as error:
+            raise RequestFailed(str(error)) from None
+        digest = await self._services.compute(partial(digest_of, archive))
+        about = self._replicated.about(saved.index)
+        return SnapshotSaved(archive=archive, digest=digest, **about)
+
+    async def restore(self, request: OperatorSnapshotRestore) -> SnapshotRestored:
+        """Replace the replicated state with the contents of a snapshot archive."""
+        return await self._forwarding.at_leader(request, lambda: self._restore(request))
+
+    async def _restore(self, request: OperatorSnapshotRestore) -> SnapshotRestored:
+        try:
+            backup = await self._services.compute(partial(unpack, request.archive))
+        except BadArchive as error:
+            text = f"failed to restore from snapshot: {error}"
+            raise RequestFailed(text, status=400) from None
+        deadline = self._services.now() + RESTORE_TIME
+        await self._replicated.consensus.restore_snapshot(backup.state, deadline)
+        return SnapshotRestored(**self._replicated.about(self._replicated.state.last_index))

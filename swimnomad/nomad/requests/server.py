@@ -42,9 +42,8 @@ from swimnomad.nomad.requests.event_stream import state_events
 from swimnomad.nomad.requests.monitor import OpenMonitors, known_level, own_log
 from swimnomad.nomad.requests.node_pools import NodePoolRequests
 from swimnomad.nomad.requests.nodes import NodeRequests
-from swimnomad.nomad.requests.operator import OperatorRequests
+from swimnomad.nomad.requests.operator import OperatorRequests, SnapshotRequests
 from swimnomad.nomad.requests.profiles import take_profile
-from swimnomad.nomad.requests.snapshot import SnapshotRequests
 from swimnomad.nomad.requests.status import StatusRequests
 from swimnomad.nomad.routing.forwarding import Forwarding
 from swimnomad.nomad.routing.node_reach import NodeReach

@@ -18,8 +18,7 @@ from swimnomad.nomad.interfaces.failures import RequestFailed, coded
 from swimnomad.nomad.interfaces.node_links import NodeLinks
 from swimnomad.nomad.process.services import Services
 from swimnomad.nomad.server_core.calls import Consensus
-from swimnomad.nomad.state.commands import Command, encode_command
-from swimnomad.nomad.state.outcomes import Refused, Unchanged, Written
+from swimnomad.nomad.state.commands import Command, Refused, Unchanged, Written, encode_command
 from swimnomad.nomad.state.store import StateStore
 from swimnomad.nomad.state.tables import Table
 

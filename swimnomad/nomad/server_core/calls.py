@@ -13,7 +13,7 @@ from swimnomad.nomad.interfaces.raft_api import RaftPeer, SavedSnapshot
 from swimnomad.nomad.server_core.consensus import ConsensusCore
 from swimnomad.nomad.server_core.operations import Then
 from swimnomad.nomad.server_core.view import ConsensusView
-from swimnomad.nomad.state.outcomes import Outcome
+from swimnomad.nomad.state.commands import Outcome
 
 
 class Consensus(ConsensusView):

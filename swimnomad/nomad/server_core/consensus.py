@@ -54,10 +54,9 @@ from swimnomad.protocol.raft.inputs import (
     StorageFailed,
     TransferLeadership,
 )
-from swimnomad.protocol.raft.log import EntryKind
+from swimnomad.protocol.raft.log import EntryKind, Snapshot
 from swimnomad.protocol.raft.node import RaftNode
 from swimnomad.protocol.raft.servers import Configuration, ServerAddress
-from swimnomad.protocol.raft.snapshot import Snapshot
 
 Handle = Callable[[Sequence[RaftInput], float], list[Effect]]
 

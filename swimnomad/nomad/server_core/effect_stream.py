@@ -43,9 +43,8 @@ from swimnomad.protocol.raft.effects import (
 )
 from swimnomad.protocol.raft.events import StateReplaced
 from swimnomad.protocol.raft.inputs import RaftInput, SnapshotFailed, SnapshotTaken, Ticket
-from swimnomad.protocol.raft.log import LogEntry
+from swimnomad.protocol.raft.log import LogEntry, Snapshot
 from swimnomad.protocol.raft.messages import Mark
-from swimnomad.protocol.raft.snapshot import Snapshot
 from swimnomad.protocol.raft.writing import CHANGES, take_changes
 
 T = TypeVar("T")

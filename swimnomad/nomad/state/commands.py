@@ -1,4 +1,4 @@
-"""The commands in the Raft log, and their encoding.
+"""The commands in the Raft log, their encoding, and their results.
 
 A command contains everything that its effect depends on. IDs, secrets and timestamps are chosen by
 the proposing server, never while the command is applied. The encoding is:
@@ -247,3 +247,27 @@ def decode_command(data: bytes) -> Command | None:
     if isinstance(command, RegisterNode) and not is_plain(command.node.details):
         raise BadCommand(f"corrupt command of kind {number}: unsupported type in node details")
     return command
+
+
+class Written(Value, frozen=True):
+    """The command changed the state at `index`. `tokens` are the tokens that it stored."""
+
+    index: int
+    tokens: tuple[Token, ...] = ()
+
+
+class Unchanged(Value, frozen=True):
+    """The command's condition was not met, so nothing changed."""
+
+
+class Refused(Value, frozen=True):
+    """The command was rejected, so nothing changed.
+
+    `text` is Nomad's error message, and `code` is its HTTP status, if any.
+    """
+
+    text: str
+    code: int | None = None
+
+
+Outcome = Written | Unchanged | Refused

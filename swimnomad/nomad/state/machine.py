@@ -24,8 +24,7 @@ from swimnomad.errors import OperationError, SwimnomadError
 from swimnomad.nomad.interfaces.raft_api import RaftPeer, SavedSnapshot
 from swimnomad.nomad.state.snapshot import DamagedSnapshot, replacement
 from swimnomad.nomad.state.store import StateStore
-from swimnomad.protocol.raft.log import EntryKind, LogEntry
-from swimnomad.protocol.raft.snapshot import Snapshot
+from swimnomad.protocol.raft.log import EntryKind, LogEntry, Snapshot
 
 PIECE_BYTES: Final = 512 * 1024
 """Snapshot bytes per log entry, kept small so that heartbeats are not delayed."""

@@ -25,6 +25,8 @@ from swimnomad.nomad.state.commands import (
     DeletePolicies,
     DeleteTokens,
     DeregisterNodes,
+    Outcome,
+    Refused,
     RegisterNode,
     SetAutopilot,
     SetClusterId,
@@ -33,13 +35,14 @@ from swimnomad.nomad.state.commands import (
     SetNodeEligibility,
     SetNodeStatus,
     SetSchedulerConfig,
+    Unchanged,
     UpsertExpiringTokens,
     UpsertPolicies,
     UpsertTokens,
+    Written,
     decode_command,
 )
 from swimnomad.nomad.state.limits import node_problem, policy_problem, token_problem
-from swimnomad.nomad.state.outcomes import Outcome, Refused, Unchanged, Written
 from swimnomad.nomad.state.records import (
     DOWN,
     ELIGIBLE,

@@ -9,9 +9,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from swimnomad.protocol.raft.log import EntryKind, LogEntry, RaftLog
+from swimnomad.protocol.raft.log import EntryKind, LogEntry, RaftLog, Snapshot
 from swimnomad.protocol.raft.servers import Configuration, Server, ServerAddress, ServerId
-from swimnomad.protocol.raft.snapshot import Snapshot
 
 _SCAN_ENTRIES = 512
 """Batch size for scanning the log at startup."""

@@ -15,10 +15,9 @@ from __future__ import annotations
 from swimnomad.base.names import Value
 from swimnomad.base.timers import CancelTimer, SetTimer
 from swimnomad.protocol.raft.inputs import Ticket
-from swimnomad.protocol.raft.log import LogEntry
+from swimnomad.protocol.raft.log import LogEntry, Snapshot
 from swimnomad.protocol.raft.messages import Mark, Reply, Request
 from swimnomad.protocol.raft.servers import ServerAddress
-from swimnomad.protocol.raft.snapshot import Snapshot
 from swimnomad.protocol.raft.timers import RaftTimer
 
 

@@ -11,10 +11,9 @@ import enum
 
 from swimnomad.base.names import Operation, Value
 from swimnomad.base.timers import TimerFired
-from swimnomad.protocol.raft.log import EntryKind
+from swimnomad.protocol.raft.log import EntryKind, Snapshot
 from swimnomad.protocol.raft.messages import Reply, Request
 from swimnomad.protocol.raft.servers import Configuration, Server, ServerAddress, ServerId
-from swimnomad.protocol.raft.snapshot import Snapshot
 from swimnomad.protocol.raft.timers import RaftTimer
 
 

@@ -1,4 +1,4 @@
-"""The replicated log: its entries, its interface, and an in-memory implementation.
+"""The replicated log, its entries, and the metadata of the snapshots that replace them.
 
 Changes are visible immediately. The core makes them durable by emitting a matching `Persist*`
 effect for each, in the same order.
@@ -128,3 +128,18 @@ class MemoryLog:
         if last > self._base:
             del self._entries[: last - self._base]
             self._base = last
+
+
+class Snapshot(Value, frozen=True):
+    """Metadata of a snapshot, whose data is handled by the state machine and the driver.
+
+    `last_index` and `last_term` identify the last entry included. `configuration` is the one in
+    effect at that entry, and `configuration_index` is its log index. `size` is the length of the
+    data in bytes, or 0 if not yet known.
+    """
+
+    last_index: int
+    last_term: int
+    configuration: Configuration
+    configuration_index: int
+    size: int = 0

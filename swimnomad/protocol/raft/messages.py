@@ -10,9 +10,8 @@ Source: hashicorp/raft v1.1.3, commands.go.
 from __future__ import annotations
 
 from swimnomad.base.names import Value
-from swimnomad.protocol.raft.log import LogEntry
+from swimnomad.protocol.raft.log import LogEntry, Snapshot
 from swimnomad.protocol.raft.servers import ServerAddress, ServerId
-from swimnomad.protocol.raft.snapshot import Snapshot
 
 
 class AppendEntries(Value, frozen=True):

@@ -26,10 +26,9 @@ from swimnomad.protocol.raft.elections import Elections
 from swimnomad.protocol.raft.events import ConfigurationChanged
 from swimnomad.protocol.raft.following import check_leader
 from swimnomad.protocol.raft.inputs import SnapshotTaken, Ticket
-from swimnomad.protocol.raft.log import EntryKind
+from swimnomad.protocol.raft.log import EntryKind, Snapshot
 from swimnomad.protocol.raft.messages import InstallSnapshot, InstallSnapshotReply
 from swimnomad.protocol.raft.proposals import Proposals
-from swimnomad.protocol.raft.snapshot import Snapshot
 from swimnomad.protocol.raft.timers import SnapshotTick
 
 _SCAN_ENTRIES = 512

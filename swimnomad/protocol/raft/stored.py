@@ -4,10 +4,9 @@ from __future__ import annotations
 
 from swimnomad.errors import UsageError
 from swimnomad.protocol.raft.configurations import Configurations
-from swimnomad.protocol.raft.log import INDEX_MAX, MemoryLog, RaftLog
+from swimnomad.protocol.raft.log import INDEX_MAX, MemoryLog, RaftLog, Snapshot
 from swimnomad.protocol.raft.messages import Mark
 from swimnomad.protocol.raft.servers import Configuration, ServerAddress
-from swimnomad.protocol.raft.snapshot import Snapshot
 
 
 def check_sequence(written: int, acknowledged: int) -> None:

@@ -10,8 +10,8 @@ from swimnomad.base.names import Value
 from swimnomad.errors import UsageError
 from swimnomad.protocol.serf.filter import why_name_is_invalid
 from swimnomad.protocol.serf.tags import meta_of_tags
-from swimnomad.protocol.serf.text import is_writable
 from swimnomad.protocol.swim.config import SwimConfig
+from swimnomad.protocol.wire.dialect import is_writable
 
 PROTOCOL_VERSIONS = range(2, 6)
 USER_EVENT_BYTES_CAP = 9216

@@ -12,9 +12,8 @@ from swimnomad.base.names import Operation
 from swimnomad.base.timers import CancelTimer, SetTimer
 from swimnomad.protocol.serf.config import SerfConfig
 from swimnomad.protocol.serf.coordinates import Coordinates
-from swimnomad.protocol.serf.events import MemberReaped
+from swimnomad.protocol.serf.events import Lifecycle, MemberReaped
 from swimnomad.protocol.serf.lamport import Clocks
-from swimnomad.protocol.serf.lifecycle import Lifecycle
 from swimnomad.protocol.serf.membership import SerfMembership
 from swimnomad.protocol.serf.queues import BroadcastQueues
 from swimnomad.protocol.serf.timers import SerfTimer

@@ -12,6 +12,20 @@ from swimnomad.protocol.swim.effects import Event
 from swimnomad.protocol.swim.inputs import JoinTarget
 
 
+class Lifecycle(enum.IntEnum):
+    """Lifecycle state of the local node. It only moves forward, and the values match Serf's."""
+
+    ALIVE = 0
+    LEAVING = 1
+    LEFT = 2
+    SHUTDOWN = 3
+
+    @property
+    def text(self) -> str:
+        """The lowercase name used in the HTTP API, the CLI and journals."""
+        return self.name.lower()
+
+
 class Status(enum.IntEnum):
     """Status of a Serf member. The values match the wire format."""
 

@@ -12,8 +12,7 @@ from collections.abc import Mapping, Sequence
 from typing import Final
 
 from swimnomad.base.names import Address, address_at
-from swimnomad.protocol.serf.events import Status
-from swimnomad.protocol.serf.lifecycle import Lifecycle
+from swimnomad.protocol.serf.events import Lifecycle, Status
 from swimnomad.protocol.serf.node import SerfNode
 from swimnomad.protocol.serf.timers import QueueCheckTick, ReapTick, ReconnectTick
 from swimnomad.protocol.swim.timers import ProbeTick, PushPullTick

@@ -31,6 +31,7 @@ from swimnomad.protocol.serf.events import (
     AnswerFinished,
     ForceLeaveFinished,
     KeysFinished,
+    Lifecycle,
     Member,
     MessageDropped,
     NameConflict,
@@ -54,7 +55,6 @@ from swimnomad.protocol.serf.intent_traffic import IntentTraffic
 from swimnomad.protocol.serf.joins import SerfJoins
 from swimnomad.protocol.serf.keys import KeepKeys, KeyHolder, KeyManager
 from swimnomad.protocol.serf.lamport import Ltimes
-from swimnomad.protocol.serf.lifecycle import Lifecycle
 from swimnomad.protocol.serf.members import SerfMemberTable
 from swimnomad.protocol.serf.membership import ReapTimeout
 from swimnomad.protocol.serf.name_vote import NameVote

@@ -15,9 +15,9 @@ from swimnomad.protocol.serf.context import SerfContext
 from swimnomad.protocol.serf.events import MessageDropped, QueryFinished, QueryReplied, QuerySent
 from swimnomad.protocol.serf.inputs import SendQuery
 from swimnomad.protocol.serf.query_filters import why_invalid
-from swimnomad.protocol.serf.text import is_writable
 from swimnomad.protocol.serf.timers import QueryClosed
 from swimnomad.protocol.swim.node import SwimNode
+from swimnomad.protocol.wire.dialect import is_writable
 from swimnomad.protocol.wire.serf_bodies import (
     Query,
     QueryFilter,

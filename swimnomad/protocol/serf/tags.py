@@ -10,8 +10,8 @@ from functools import lru_cache
 
 from swimnomad.base.names import MEMBERS_CACHED
 from swimnomad.errors import UsageError
-from swimnomad.protocol.serf.text import is_writable
 from swimnomad.protocol.swim.config import META_BYTES_MAX
+from swimnomad.protocol.wire.dialect import is_writable
 from swimnomad.protocol.wire.tags import decode_tags, encode_tags
 
 

@@ -17,7 +17,7 @@ from swimnomad.protocol.serf.context import SerfContext
 from swimnomad.protocol.serf.events import MessageDropped, UserEventFinished, UserEventReceived
 from swimnomad.protocol.serf.inputs import SendUserEvent
 from swimnomad.protocol.serf.lamport import LTIME_MAX
-from swimnomad.protocol.serf.text import is_writable
+from swimnomad.protocol.wire.dialect import is_writable
 from swimnomad.protocol.wire.serf_bodies import UserEvent
 from swimnomad.protocol.wire.serf_messages import encode_serf
 

@@ -6,6 +6,8 @@ knowledge of the protocol to execute them.
 
 from __future__ import annotations
 
+from typing import Any, Protocol
+
 from swimnomad.base.names import Address, Stream, Value
 from swimnomad.base.timers import CancelTimer, SetTimer
 from swimnomad.protocol.swim.inputs import Timer
@@ -63,3 +65,15 @@ Effect = (
     | Emit
 )
 """Union of all effects that a core can request."""
+
+
+class Core(Protocol):
+    """A sans-I/O protocol stack, which takes an input and the current time and returns effects.
+
+    `SwimNode`, `SerfNode` and `NomadCore` implement it, each wrapping the previous one. The
+    drivers (`live` and `sim`) depend only on this interface.
+    """
+
+    def handle(self, incoming: Any, now: float) -> list[Effect]:  # noqa: ANN401 - each core has its own union
+        """Apply one input at `now` (seconds, monotonic); return the effects in order."""
+        ...

@@ -455,3 +455,15 @@ class Schema(Generic[T]):
             return None if value is None else self.to_map(value)
 
         return Kind(read, write)
+
+
+def is_writable(text: str) -> bool:
+    """Return whether the text can be encoded. Lone surrogates, which JSON permits, cannot.
+
+    Surrogate escapes for non-UTF-8 bytes are accepted, because peer names may contain them.
+    """
+    try:
+        text.encode("utf-8", "surrogateescape")
+    except UnicodeEncodeError:
+        return False
+    return True

@@ -10,8 +10,7 @@ from msgspec.structs import replace
 
 from swimnomad.scenario.runtime.kinds import CheckKind, Scenario, StepKind
 from swimnomad.scenario.runtime.links import needs_carrier, standing_rules
-from swimnomad.scenario.spec.attached import AttachedCluster
-from swimnomad.scenario.spec.cluster import ScenarioCluster
+from swimnomad.scenario.spec.cluster import AttachedCluster, ScenarioCluster
 from swimnomad.scenario.spec.problem import Problem, Problems, fields_of
 from swimnomad.scenario.spec.prose import abbreviated, listed
 from swimnomad.scenario.spec.targets import TARGET_FIELDS, is_glob, matching

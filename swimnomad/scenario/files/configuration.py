@@ -16,8 +16,7 @@ from swimnomad.nomad.config.gossip_settings import SHARES, check_for_agents
 from swimnomad.scenario.files.config_entries import ConfigDocument, read_document
 from swimnomad.scenario.products.agent_settings import HEARTBEAT_TYPES, RAFT_TYPES
 from swimnomad.scenario.products.catalog import PRODUCTS
-from swimnomad.scenario.products.layout import ConfigLayout
-from swimnomad.scenario.products.product import Product, Profile
+from swimnomad.scenario.products.product import ConfigLayout, Product, Profile
 from swimnomad.scenario.products.swimnomad_agent import SWIMNOMAD
 from swimnomad.scenario.products.syntax import bare
 from swimnomad.scenario.spec.prose import listed

@@ -49,9 +49,8 @@ from swimnomad.scenario.runtime.kinds import (
     StepKind,
     TimedStep,
 )
-from swimnomad.scenario.spec.attached import AttachedCluster
 from swimnomad.scenario.spec.capabilities import ATTACHED, CAPABILITIES
-from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster
+from swimnomad.scenario.spec.cluster import AttachedCluster, NetworkSpec, ScenarioCluster
 from swimnomad.scenario.spec.problem import Problem, Problems
 from swimnomad.scenario.spec.quantities import Duration, Settings
 from swimnomad.scenario.spec.units import parse_duration

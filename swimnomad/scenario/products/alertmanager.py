@@ -7,12 +7,10 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from swimnomad.scenario.products.hints import ProductHints
 from swimnomad.scenario.products.joining import Joining
 from swimnomad.scenario.products.launch import Launch, Launcher, MemberSource, NodeSetup
-from swimnomad.scenario.products.layout import ConfigLayout
 from swimnomad.scenario.products.log_format import LogFormat
-from swimnomad.scenario.products.product import Product, Profile
+from swimnomad.scenario.products.product import ConfigLayout, Product, ProductHints, Profile
 from swimnomad.scenario.products.syntax import bare
 
 _FLAGS = {

@@ -16,7 +16,6 @@ from swimnomad.scenario.products.agent_settings import (
     HEARTBEAT_TYPES,
     AgentDefaults,
 )
-from swimnomad.scenario.products.hints import ProductHints
 from swimnomad.scenario.products.joining import Joining
 from swimnomad.scenario.products.launch import (
     BOLT_SYNCS,
@@ -27,11 +26,15 @@ from swimnomad.scenario.products.launch import (
     NodeRequest,
     NodeSetup,
 )
-from swimnomad.scenario.products.layout import ConfigLayout
 from swimnomad.scenario.products.log_format import SIGNALLED, LogFormat
-from swimnomad.scenario.products.product import Product, Profile
+from swimnomad.scenario.products.product import (
+    ConfigLayout,
+    Earlier,
+    Product,
+    ProductHints,
+    Profile,
+)
 from swimnomad.scenario.products.syntax import hcl_blocks
-from swimnomad.scenario.products.versions import Earlier
 
 _IN_BLOCK = (
     *("gossip_interval", "gossip_nodes", "probe_interval", "probe_timeout"),

@@ -14,11 +14,16 @@ from collections.abc import Mapping
 import msgspec
 
 from swimnomad.protocol.swim.config import DATAGRAM_BYTES_MAX
-from swimnomad.scenario.products.hints import ProductHints
 from swimnomad.scenario.products.joining import Joining
-from swimnomad.scenario.products.layout import ConfigLayout, HelmChart
 from swimnomad.scenario.products.log_format import LogFormat
-from swimnomad.scenario.products.product import WITHOUT_RECONNECT, Product, Profile
+from swimnomad.scenario.products.product import (
+    WITHOUT_RECONNECT,
+    ConfigLayout,
+    HelmChart,
+    Product,
+    ProductHints,
+    Profile,
+)
 from swimnomad.scenario.products.syntax import bare
 from swimnomad.sim.tcp_packets import TCP_TYPES, TcpSettings
 

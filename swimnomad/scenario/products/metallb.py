@@ -9,10 +9,8 @@ import json
 from collections.abc import Mapping
 
 from swimnomad.scenario.products.go_libraries import MEMBERLIST
-from swimnomad.scenario.products.hints import ProductHints
-from swimnomad.scenario.products.layout import ConfigLayout
 from swimnomad.scenario.products.log_format import LogFormat
-from swimnomad.scenario.products.product import Product, Profile
+from swimnomad.scenario.products.product import ConfigLayout, Product, ProductHints, Profile
 from swimnomad.scenario.products.syntax import plain
 
 _FIELDS = {

@@ -13,7 +13,6 @@ from swimnomad.scenario.products.agent_settings import (
     HEARTBEAT_TYPES,
     AgentDefaults,
 )
-from swimnomad.scenario.products.hints import ProductHints
 from swimnomad.scenario.products.joining import Joining
 from swimnomad.scenario.products.launch import (
     BOLT_SYNCS,
@@ -24,11 +23,15 @@ from swimnomad.scenario.products.launch import (
     NodeRequest,
     NodeSetup,
 )
-from swimnomad.scenario.products.layout import ConfigLayout
 from swimnomad.scenario.products.log_format import SIGNALLED, LogFormat
-from swimnomad.scenario.products.product import Product, Profile
+from swimnomad.scenario.products.product import (
+    ConfigLayout,
+    Earlier,
+    Product,
+    ProductHints,
+    Profile,
+)
 from swimnomad.scenario.products.syntax import hcl_blocks
-from swimnomad.scenario.products.versions import Earlier
 
 NOMAD_BLOCKS = {
     **dict.fromkeys(("raft_multiplier", "raft_protocol", "encrypt", *HEARTBEAT_TYPES), "server"),

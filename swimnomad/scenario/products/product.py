@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Mapping
-from typing import Literal
+from types import MappingProxyType
+from typing import Literal, NamedTuple
 
 import msgspec
 
@@ -19,12 +21,9 @@ from swimnomad.nomad.config.gossip_settings import (
 from swimnomad.protocol.serf.config import SerfConfig
 from swimnomad.protocol.swim.config import PROFILES
 from swimnomad.scenario.products.agent_settings import AgentDefaults
-from swimnomad.scenario.products.hints import ProductHints
 from swimnomad.scenario.products.joining import Joining
 from swimnomad.scenario.products.launch import Launcher
-from swimnomad.scenario.products.layout import ConfigLayout
 from swimnomad.scenario.products.log_format import LogFormat
-from swimnomad.scenario.products.versions import Earlier, is_before
 
 Profile = Literal["lan", "wan", "local", "nomad", "paper"]
 
@@ -32,6 +31,98 @@ WITHOUT_RECONNECT: Mapping[str, object] = {"reconnect_interval": 0.0}
 """The defaults of a product that uses memberlist without Serf's reconnect loop."""
 _WITHOUT_SERF: Mapping[str, object] = {"intents_max": 0}
 """The setting with which a simulated node recognises a graceful leave as memberlist does."""
+
+VERSION = r"v?(\d{1,4}\.\d{1,4}(?:\.\d{1,4})?)"
+"""A version such as `1.20` or `v1.7.3`. The group has it without the prefix."""
+
+
+class Earlier(Value, frozen=True, kw_only=True):
+    """The behaviour of the versions `before` a release."""
+
+    before: str
+    agent_defaults: Mapping[str, object] = msgspec.field(default_factory=dict)
+    transfers_leadership: bool = True
+    """False if these versions never transfer leadership on a graceful leave."""
+
+
+def version_in(text: str) -> str:
+    """Return the first version in a text, or an empty string."""
+    found = re.search(VERSION, text)
+    return found[1] if found else ""
+
+
+def is_before(version: str, release: str) -> bool:
+    """Return whether a version precedes a release. An empty version is the current one."""
+    return bool(version) and _numbers(version) < _numbers(release)
+
+
+def _numbers(version: str) -> list[int]:
+    return [int(part) for part in version_in(version).split(".") if part]
+
+
+class HelmChart(Value, frozen=True, kw_only=True):
+    """The settings that a product's Helm chart adds, which a values file does not show."""
+
+    name: str
+    defaults: Mapping[str, object]
+    unless: str
+    """A regular expression for dotted keys that replace the defaults or are of another chart."""
+
+
+class ConfigLayout(Value, frozen=True, kw_only=True):
+    """The gossip-related parts of a product's files and flags. Keys are in lower case."""
+
+    programs: tuple[str, ...]
+    """Program names that suggest the product in a file's name or text."""
+    markers: str
+    """A regular expression for dotted keys that are typical of the product; each match counts."""
+    blocks: tuple[str, ...] = ()
+    """The blocks, at any depth, that hold settings under the product's own names."""
+    is_closed: bool = False
+    """Whether the blocks can hold nothing but settings."""
+    keys: Mapping[str, str] = msgspec.field(default_factory=dict)
+    """Keys outside the blocks, each with swimnomad's name for its setting. A key is a dotted path
+    from the top level, or `*.NAME` for any depth."""
+    is_complete: bool = False
+    """Whether a file must have all `keys`: a missing duration is an error, anything else is 0."""
+    negated: tuple[str, ...] = ()
+    """The keys that turn their setting off."""
+    flag_prefix: str = ""
+    """The common prefix of the gossip flags, without dashes."""
+    flags: Mapping[str, str] = msgspec.field(default_factory=dict)
+    """The flags without their prefix, each with swimnomad's name for its setting."""
+    profile: str = ""
+    """The default of the `profile` key, if the product has that key."""
+    zero_is_default: tuple[str, ...] = ()
+    """The settings for which 0 selects the default."""
+    chart: HelmChart | None = None
+
+
+class ProductHints(NamedTuple):
+    """Phrases for the placeholders in advice. The defaults suit any product.
+
+    An empty phrase means that the product has no such thing, and advice that needs it is omitted.
+    """
+
+    port: str = "the gossip port (7946 by default)"
+    members: str = "the member list"
+    advertise: str = "the advertise address (`AdvertiseAddr`)"
+    name: str = "the node name"
+    keys: str = "the gossip keys (`SecretKey` or `Keyring`)"
+    join: str = "the join addresses"
+    tls: str = "the TLS settings"
+    rpc: str = "the Raft port"
+    """The port for Raft and RPC."""
+    peers: str = "the Raft configuration"
+    """Where to see the voters and their addresses."""
+    isolate: str = "Give each cluster its own `Label` or gossip key"
+    forget: str = "Set `DeadNodeReclaimTime`, so that a failed member's name can be reused"
+    new_id: str = ""
+    """How to give a cloned node its own node ID."""
+    rejoin: str = ""
+    """How to make the sides of a partition reconnect, if they do not by default."""
+    other_ports: Mapping[int, str] = MappingProxyType({})
+    """Default ports that are mistaken for the gossip port, each with its purpose."""
 
 
 class Product(Value, frozen=True, kw_only=True, eq=False):

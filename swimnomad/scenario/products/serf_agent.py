@@ -9,7 +9,6 @@ import json
 from collections.abc import Mapping
 
 from swimnomad.nomad.config.tags import NOMAD_VERSION
-from swimnomad.scenario.products.hints import ProductHints
 from swimnomad.scenario.products.joining import Joining
 from swimnomad.scenario.products.launch import (
     Launch,
@@ -18,9 +17,8 @@ from swimnomad.scenario.products.launch import (
     NodeRequest,
     NodeSetup,
 )
-from swimnomad.scenario.products.layout import ConfigLayout
 from swimnomad.scenario.products.log_format import SIGNALLED, LogFormat
-from swimnomad.scenario.products.product import Product, Profile
+from swimnomad.scenario.products.product import ConfigLayout, Product, ProductHints, Profile
 from swimnomad.scenario.products.syntax import plain
 
 _PORT = 7946

@@ -5,9 +5,8 @@ Source: moby/moby, libnetwork/networkdb/cluster.go, clusterInit.
 
 from __future__ import annotations
 
-from swimnomad.scenario.products.hints import ProductHints
 from swimnomad.scenario.products.log_format import LogFormat
-from swimnomad.scenario.products.product import Product
+from swimnomad.scenario.products.product import Product, ProductHints
 
 _LOGS = LogFormat(
     marks=r'dockerd|\btime="[^"]+" level=\w+ msg="(?:memberlist: |Node |New memberlist)',

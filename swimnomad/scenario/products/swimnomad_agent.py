@@ -10,7 +10,6 @@ from swimnomad.nomad.config.blocks import GossipConfig
 from swimnomad.nomad.config.gossip_settings import SERF_TYPES, SWIM_TYPES
 from swimnomad.scenario.products.agent_settings import AGENT_TYPES
 from swimnomad.scenario.products.launch import Launch, NodeRequest, NodeSetup
-from swimnomad.scenario.products.layout import ConfigLayout
 from swimnomad.scenario.products.nomad import (
     NOMAD,
     NOMAD_BLOCKS,
@@ -19,7 +18,7 @@ from swimnomad.scenario.products.nomad import (
     ZERO_IS_DEFAULT,
     nomad_syntax,
 )
-from swimnomad.scenario.products.product import Product, Profile
+from swimnomad.scenario.products.product import ConfigLayout, Product, Profile
 from swimnomad.scenario.products.syntax import hcl_block
 
 

@@ -8,10 +8,9 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from swimnomad.scenario.products.hints import ProductHints
 from swimnomad.scenario.products.joining import Joining
 from swimnomad.scenario.products.log_format import LogFormat
-from swimnomad.scenario.products.product import Product, Profile
+from swimnomad.scenario.products.product import Product, ProductHints, Profile
 
 
 def _syntax(_product: Product, _changed: Mapping[str, object], profile: Profile) -> str:

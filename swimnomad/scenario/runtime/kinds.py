@@ -18,8 +18,7 @@ from swimnomad.scenario.runtime.check_context import Judgement, Scene
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.observer import Life
 from swimnomad.scenario.runtime.step_context import StepContext
-from swimnomad.scenario.spec.attached import AttachedCluster
-from swimnomad.scenario.spec.cluster import ScenarioCluster, Setup, Targets
+from swimnomad.scenario.spec.cluster import AttachedCluster, ScenarioCluster, Setup, Targets
 from swimnomad.scenario.spec.problem import Problems
 from swimnomad.scenario.spec.targets import matching, some_names
 from swimnomad.scenario.spec.units import show_seconds, show_short

@@ -17,8 +17,8 @@ from swimnomad.protocol.raft.config import MULTIPLIER_MAX, RaftConfig
 from swimnomad.protocol.serf.config import SerfConfig
 from swimnomad.protocol.wire.labels import LABEL_BYTES_MAX
 from swimnomad.scenario.products.agent_settings import HEARTBEAT_TYPES
+from swimnomad.scenario.products.product import VERSION
 from swimnomad.scenario.products.swimnomad_agent import SWIMNOMAD
-from swimnomad.scenario.products.versions import VERSION
 from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.scenario.spec.cluster import ScenarioCluster, size_of
 from swimnomad.scenario.spec.problem import Problem, Problems

@@ -27,9 +27,8 @@ from swimnomad.protocol.raft.effects import (
     PersistTerm,
     PersistTruncation,
 )
-from swimnomad.protocol.raft.log import LogEntry, MemoryLog
+from swimnomad.protocol.raft.log import LogEntry, MemoryLog, Snapshot
 from swimnomad.protocol.raft.messages import Mark
-from swimnomad.protocol.raft.snapshot import Snapshot
 from swimnomad.protocol.raft.stored import Stored, check_sequence
 
 SYNC_TIME: Final = 0.001

@@ -13,10 +13,9 @@ from swimnomad.nomad.state.machine import Applier
 from swimnomad.nomad.state.store import StateStore
 from swimnomad.protocol.raft.effects import Apply, Change, Effect
 from swimnomad.protocol.raft.inputs import RaftInput, SnapshotNotReceived, SnapshotReceived, Ticket
-from swimnomad.protocol.raft.log import LogEntry
+from swimnomad.protocol.raft.log import LogEntry, Snapshot
 from swimnomad.protocol.raft.messages import Mark
 from swimnomad.protocol.raft.node import RaftNode
-from swimnomad.protocol.raft.snapshot import Snapshot
 from swimnomad.sim.schedule import Schedule
 from swimnomad.sim.servers.disk import NO_SPACE, Disk
 from swimnomad.sim.servers.invariants import RaftInvariants

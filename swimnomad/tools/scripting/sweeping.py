@@ -18,9 +18,8 @@ from swimnomad.tools.engines import Engine, open_engine
 from swimnomad.tools.scripting.arguments import flow_text, yaml_node
 from swimnomad.tools.scripting.simulation import Simulation
 from swimnomad.tools.sweep.conclusion import conclusion
-from swimnomad.tools.sweep.grid import checked_setting
+from swimnomad.tools.sweep.grid import checked_setting, choose_grid
 from swimnomad.tools.sweep.outcomes import CellValue, summary_rows
-from swimnomad.tools.sweep.simulator import choose_grid
 from swimnomad.tools.sweep.store import RunStore
 from swimnomad.tools.sweep.sweep import Sweep
 

@@ -28,10 +28,9 @@ from swimnomad.nomad.interfaces.raft_api import (
 from swimnomad.protocol.raft.config import RaftConfig
 from swimnomad.protocol.raft.effects import PersistEntries, PersistTerm
 from swimnomad.protocol.raft.inputs import Introduce, Ticket
-from swimnomad.protocol.raft.log import EntryKind, LogEntry
+from swimnomad.protocol.raft.log import EntryKind, LogEntry, Snapshot
 from swimnomad.protocol.raft.messages import AppendEntries
 from swimnomad.protocol.raft.servers import Configuration, Server
-from swimnomad.protocol.raft.snapshot import Snapshot
 from tests.live.raft_clusters import PATIENCE, Cluster, Machine, Member, address_of, cluster, peers
 from tests.live.raft_recorder import Recorder, SlowStore, command
 from tests.live.rpc.rpc_support import FakeService

@@ -10,9 +10,8 @@ import trio
 import trio.testing
 
 from swimnomad.errors import UsageError
-from swimnomad.live.agent.services import LiveServices
+from swimnomad.live.agent.services import LiveServices, StopSwitch
 from swimnomad.live.logs.log import AgentLog, Level
-from swimnomad.live.runtime.stopping import StopSwitch
 from swimnomad.nomad.interfaces.host import SKIPPED_FILE_SYSTEMS, describe_host
 from swimnomad.nomad.requests.monitor import LINES_MAX
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import random
 
 from swimnomad.base.names import Address, Value
-from swimnomad.live.agent.side_events import publish_leaders, publish_suspicions
+from swimnomad.live.agent.agent import publish_leaders, publish_suspicions
 from swimnomad.live.runtime.hub import EventHub
 from swimnomad.nomad.gossip.gossip_view import describe_event
 from swimnomad.protocol.raft.events import BecameLeader, LeaderChanged

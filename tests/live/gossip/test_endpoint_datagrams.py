@@ -11,8 +11,8 @@ from swimnomad.base.names import Address
 from swimnomad.base.timers import CancelTimer, SetTimer, TimerFired
 from swimnomad.errors import OperationError, UsageError
 from swimnomad.live.gossip.bind import bind_pair
+from swimnomad.live.gossip.counters import DatagramDropped, SendFailed
 from swimnomad.live.gossip.endpoint import EndpointLimits, GossipEndpoint
-from swimnomad.live.gossip.trouble import DatagramDropped, SendFailed
 from swimnomad.protocol.swim.effects import Emit, SendDatagram
 from swimnomad.protocol.swim.inputs import DatagramReceived, DeferrableTimer, Shutdown, Start
 from swimnomad.protocol.swim.remarks import Remark

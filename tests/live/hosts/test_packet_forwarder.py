@@ -10,8 +10,12 @@ import pytest
 
 from swimnomad.base.faults import Bandwidth, Burst, Latency, LinkFault
 from swimnomad.live.hosts.filter import carriers_part, first_rules, host_rules
-from swimnomad.live.hosts.packet_forwarder import UNDER_WAY_MAX, Change, PacketForwarder
-from swimnomad.live.hosts.packets import parse_packet
+from swimnomad.live.hosts.packet_forwarder import (
+    UNDER_WAY_MAX,
+    Change,
+    PacketForwarder,
+    parse_packet,
+)
 
 ONE, TWO = "10.77.0.1", "10.77.0.2"
 UDP, TCP, ICMP = 17, 6, 1

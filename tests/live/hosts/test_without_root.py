@@ -10,7 +10,7 @@ import pytest
 from swimnomad.errors import UsageError
 from swimnomad.live.hosts import cpu_groups, packet_forwarder
 from swimnomad.live.runtime.processes import mark_of
-from swimnomad.scenario.backends.hosts.requirements import check_requirements
+from swimnomad.scenario.backends.hosts.backend import check_requirements
 from swimnomad.scenario.files.loader import load_text
 from tests.live.hosts.ordinary_user import ordinary_user
 from tests.live.hosts.test_hosts_network import wait_until

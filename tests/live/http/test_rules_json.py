@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from swimnomad.live.http.rules_json import rules_json
+from swimnomad.live.http.state_json import rules_json
 
 NOTHING = dict.fromkeys(
     ("Agent", "HostVolumes", "Namespaces", "Node", "Operator", "Plugin", "Quota")

@@ -12,7 +12,7 @@ from starlette.applications import Starlette
 
 from swimnomad.live.http import bodies
 from swimnomad.live.http.app import create_app
-from swimnomad.live.http.rules_json import rules_json
+from swimnomad.live.http.state_json import rules_json
 from swimnomad.nomad.api.fields import time_text, to_json
 from swimnomad.nomad.api.nodes import NodeEvent, plain_detail
 from swimnomad.nomad.api.operators import AutopilotConfig, RegionHealth, ServerHealth

@@ -5,11 +5,10 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from swimnomad.nomad.acl.token_expiry import lifetime_problems, with_expiry
 from swimnomad.nomad.api.acl import ACLResolveToken, ACLUpsertTokens, Token, TokenFound
 from swimnomad.nomad.api.fields import NANOSECONDS, codec_of, parse_time, time_text
 from swimnomad.nomad.config.load import load_config
-from swimnomad.nomad.requests.acl import ACLRequests
+from swimnomad.nomad.requests.acl import ACLRequests, lifetime_problems, with_expiry
 from swimnomad.nomad.state.commands import IGNORABLE, encode_command, upsert_tokens
 from swimnomad.nomad.state.snapshot import read_image
 from swimnomad.nomad.state.store import StateStore

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from swimnomad.base.names import Address, Value
-from swimnomad.live.gossip.trouble import (
+from swimnomad.live.gossip.counters import (
     AcceptFailed,
     DatagramDropped,
     ReceiveFailed,

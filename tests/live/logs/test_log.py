@@ -13,8 +13,8 @@ from swimnomad.base.names import Address
 from swimnomad.live.agent.console import Console, configuration_block
 from swimnomad.live.logs.event_log import EventLog
 from swimnomad.live.logs.log import AgentLog, Level, LogLine, json_form, text_form
-from swimnomad.live.runtime.hostile import HostileLog
 from swimnomad.live.runtime.stdout_writer import HELD_BYTES_MAX
+from swimnomad.live.runtime.throttle import HostileLog
 from swimnomad.nomad.config.agent import AgentConfig
 from swimnomad.nomad.config.blocks import ServerConfig
 from swimnomad.nomad.config.tags import Server

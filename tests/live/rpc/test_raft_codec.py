@@ -25,7 +25,7 @@ from swimnomad.live.rpc.raft.entries import (
     encode_configuration,
 )
 from swimnomad.live.rpc.raft.reader import ReplyReader, RequestReader, SnapshotPiece
-from swimnomad.protocol.raft.log import EntryKind, LogEntry
+from swimnomad.protocol.raft.log import EntryKind, LogEntry, Snapshot
 from swimnomad.protocol.raft.messages import (
     AppendEntries,
     AppendEntriesReply,
@@ -45,7 +45,6 @@ from swimnomad.protocol.raft.messages import (
     TimeoutNowReply,
 )
 from swimnomad.protocol.raft.servers import Configuration, Server, Suffrage
-from swimnomad.protocol.raft.snapshot import Snapshot
 from swimnomad.protocol.wire.go_dialect import pack_any
 
 A, B = "127.0.0.1:4647", "127.0.0.2:4647"

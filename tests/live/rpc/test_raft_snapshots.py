@@ -14,9 +14,9 @@ from swimnomad.protocol.raft.inputs import (
     SnapshotReceived,
     Ticket,
 )
+from swimnomad.protocol.raft.log import Snapshot
 from swimnomad.protocol.raft.messages import InstallSnapshot, InstallSnapshotReply
 from swimnomad.protocol.raft.servers import Configuration, Server
-from swimnomad.protocol.raft.snapshot import Snapshot
 from tests.live.rpc.raft_pair import VOTE, A, B, world
 
 SIZE = 700_000

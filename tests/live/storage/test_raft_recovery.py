@@ -18,10 +18,9 @@ from swimnomad.live.storage.recovery import ADDRESSES, INFO, PEERS, RECORDS, rec
 from swimnomad.nomad.config.blocks import ServerConfig
 from swimnomad.protocol.raft.config import RaftConfig
 from swimnomad.protocol.raft.effects import PersistEntries, PersistTerm
-from swimnomad.protocol.raft.log import EntryKind, LogEntry
+from swimnomad.protocol.raft.log import EntryKind, LogEntry, Snapshot
 from swimnomad.protocol.raft.messages import Mark
 from swimnomad.protocol.raft.servers import Configuration, Server, Suffrage
-from swimnomad.protocol.raft.snapshot import Snapshot
 from swimnomad.protocol.raft.stored import Stored
 from tests.live.live_support import fresh_host, until
 from tests.live.raft_clusters import Cluster, address_of

@@ -29,10 +29,9 @@ from swimnomad.protocol.raft.effects import (
 )
 from swimnomad.protocol.raft.events import LeaderChanged
 from swimnomad.protocol.raft.inputs import SnapshotFailed, SnapshotTaken, Ticket
-from swimnomad.protocol.raft.log import EntryKind, LogEntry
+from swimnomad.protocol.raft.log import EntryKind, LogEntry, Snapshot
 from swimnomad.protocol.raft.messages import TimeoutNow, TimeoutNowReply
 from swimnomad.protocol.raft.servers import Configuration, Server
-from swimnomad.protocol.raft.snapshot import Snapshot
 from tests.live.raft_clusters import PATIENCE, Machine
 from tests.live.raft_recorder import Recorder, SlowStore, command
 

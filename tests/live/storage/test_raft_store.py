@@ -24,9 +24,8 @@ from swimnomad.protocol.raft.effects import (
     PersistTerm,
     PersistTruncation,
 )
-from swimnomad.protocol.raft.log import EntryKind, LogEntry
+from swimnomad.protocol.raft.log import EntryKind, LogEntry, Snapshot
 from swimnomad.protocol.raft.servers import Configuration, Server, Suffrage
-from swimnomad.protocol.raft.snapshot import Snapshot
 from swimnomad.protocol.raft.stored import Stored
 
 A, B = "127.0.0.1:4647", "127.0.0.2:4647"

@@ -38,11 +38,11 @@ from swimnomad.nomad.state.commands import (
     COMMAND_BYTES_MAX,
     Command,
     DeletePolicies,
+    Refused,
     UpsertPolicies,
     UpsertTokens,
     encode_command,
 )
-from swimnomad.nomad.state.outcomes import Refused
 from swimnomad.nomad.state.records import MANAGEMENT, RULES_BYTES_MAX
 from swimnomad.nomad.state.store import StateStore
 from swimnomad.nomad.state.tables import Table

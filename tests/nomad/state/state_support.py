@@ -16,6 +16,7 @@ from swimnomad.nomad.state.commands import (
     DeletePolicies,
     DeleteTokens,
     DeregisterNodes,
+    Outcome,
     RegisterNode,
     SetAutopilot,
     SetClusterId,
@@ -25,7 +26,6 @@ from swimnomad.nomad.state.commands import (
     UpsertTokens,
     encode_command,
 )
-from swimnomad.nomad.state.outcomes import Outcome
 from swimnomad.nomad.state.records import ClusterId, KeyringRecord
 from swimnomad.nomad.state.store import StateStore
 

@@ -19,11 +19,11 @@ from swimnomad.nomad.state.commands import (
     DeletePolicies,
     RegisterNode,
     SetKeyring,
+    Unchanged,
     UpsertTokens,
     decode_command,
     encode_command,
 )
-from swimnomad.nomad.state.outcomes import Unchanged
 from swimnomad.nomad.state.records import KeyringRecord
 from tests.nomad.state.state_support import COMMANDS, Replica, node, token
 

@@ -15,15 +15,17 @@ from swimnomad.nomad.state.commands import (
     DeletePolicies,
     DeleteTokens,
     DeregisterNodes,
+    Refused,
     RegisterNode,
     SetAutopilot,
     SetClusterId,
     SetKeyring,
     SetNodeStatus,
+    Unchanged,
     UpsertPolicies,
     UpsertTokens,
+    Written,
 )
-from swimnomad.nomad.state.outcomes import Refused, Unchanged, Written
 from swimnomad.nomad.state.records import (
     EVENTS_MAX,
     KEYS_MAX,

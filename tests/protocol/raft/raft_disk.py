@@ -13,8 +13,7 @@ from swimnomad.protocol.raft.effects import (
     PersistTruncation,
 )
 from swimnomad.protocol.raft.inputs import Ticket
-from swimnomad.protocol.raft.log import LogEntry, MemoryLog
-from swimnomad.protocol.raft.snapshot import Snapshot
+from swimnomad.protocol.raft.log import LogEntry, MemoryLog, Snapshot
 from swimnomad.protocol.raft.stored import Stored
 
 GENESIS = 0

@@ -17,7 +17,7 @@ from swimnomad.protocol.raft.inputs import (
     Start,
     Ticket,
 )
-from swimnomad.protocol.raft.log import EntryKind, LogEntry, MemoryLog
+from swimnomad.protocol.raft.log import EntryKind, LogEntry, MemoryLog, Snapshot
 from swimnomad.protocol.raft.messages import (
     AppendEntries,
     AppendEntriesReply,
@@ -32,7 +32,6 @@ from swimnomad.protocol.raft.messages import (
 )
 from swimnomad.protocol.raft.node import RaftNode
 from swimnomad.protocol.raft.servers import Configuration, Server, Suffrage
-from swimnomad.protocol.raft.snapshot import Snapshot
 from swimnomad.protocol.raft.stats import State
 from swimnomad.protocol.raft.stored import Stored
 from swimnomad.protocol.raft.timers import ElectionTimeout, RaftTimer

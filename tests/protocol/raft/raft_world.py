@@ -54,11 +54,10 @@ from swimnomad.protocol.raft.inputs import (
     Ticket,
     TransferLeadership,
 )
-from swimnomad.protocol.raft.log import LogEntry
+from swimnomad.protocol.raft.log import LogEntry, Snapshot
 from swimnomad.protocol.raft.messages import InstallSnapshot, Reply
 from swimnomad.protocol.raft.node import RaftNode
 from swimnomad.protocol.raft.servers import Configuration, Server, Suffrage
-from swimnomad.protocol.raft.snapshot import Snapshot
 from swimnomad.protocol.raft.stats import State
 from swimnomad.protocol.raft.timers import RaftTimer
 from swimnomad.sim.servers.invariants import RaftInvariants

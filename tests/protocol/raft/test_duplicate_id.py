@@ -13,6 +13,7 @@ from swimnomad.protocol.raft.events import (
     RequestRefused,
 )
 from swimnomad.protocol.raft.inputs import Bootstrap, StandAside, TakePart
+from swimnomad.protocol.raft.log import Snapshot
 from swimnomad.protocol.raft.messages import (
     AppendEntries,
     InstallSnapshot,
@@ -24,7 +25,6 @@ from swimnomad.protocol.raft.messages import (
     RequestVoteReply,
     TimeoutNow,
 )
-from swimnomad.protocol.raft.snapshot import Snapshot
 from swimnomad.protocol.raft.stats import State
 from tests.protocol.raft.raft_support import Rig, entry, leading, servers, vote
 

@@ -27,7 +27,7 @@ from swimnomad.protocol.raft.inputs import (
     Ticket,
     TransferLeadership,
 )
-from swimnomad.protocol.raft.log import EntryKind, LogEntry
+from swimnomad.protocol.raft.log import EntryKind, LogEntry, Snapshot
 from swimnomad.protocol.raft.messages import (
     AppendEntries,
     AppendEntriesReply,
@@ -44,7 +44,6 @@ from swimnomad.protocol.raft.messages import (
     TimeoutNowReply,
 )
 from swimnomad.protocol.raft.servers import Configuration, Server, Suffrage
-from swimnomad.protocol.raft.snapshot import Snapshot
 from tests.protocol.raft.raft_support import Rig, servers
 
 TRACES = sorted((Path(__file__).resolve().parents[2] / "traces" / "raft").glob("*.txt"))

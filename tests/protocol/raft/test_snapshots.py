@@ -24,7 +24,7 @@ from swimnomad.protocol.raft.inputs import (
     SnapshotTaken,
     Ticket,
 )
-from swimnomad.protocol.raft.log import EntryKind, LogEntry
+from swimnomad.protocol.raft.log import EntryKind, LogEntry, Snapshot
 from swimnomad.protocol.raft.messages import (
     AppendEntries,
     AppendEntriesReply,
@@ -32,7 +32,6 @@ from swimnomad.protocol.raft.messages import (
     InstallSnapshotReply,
     Refusal,
 )
-from swimnomad.protocol.raft.snapshot import Snapshot
 from swimnomad.protocol.raft.timers import HeartbeatTick, SnapshotTick
 from tests.protocol.raft.raft_support import (
     Rig,

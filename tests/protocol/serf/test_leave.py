@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from swimnomad.protocol.serf.leave import (
+from swimnomad.protocol.serf.departures import (
     BroadcastWaits,
     ForceLeaveOut,
     LeaveIntentOut,

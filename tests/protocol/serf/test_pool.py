@@ -7,12 +7,12 @@ import pytest
 from swimnomad.base.names import Address
 from swimnomad.protocol.serf.events import (
     ForceLeaveFinished,
+    Lifecycle,
     MemberLeft,
     NameConflict,
     NameVoteFinished,
     Status,
 )
-from swimnomad.protocol.serf.lifecycle import Lifecycle
 from swimnomad.protocol.swim.events import JoinFinished, LeaveFinished
 from tests.protocol.serf.helpers import Host, Net, all_see, serf_config
 

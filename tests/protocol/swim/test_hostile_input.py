@@ -8,8 +8,7 @@ import pytest
 
 from swimnomad.protocol.swim.config import SwimConfig
 from swimnomad.protocol.swim.context import REASON_CHARS_MAX
-from swimnomad.protocol.swim.core import Core
-from swimnomad.protocol.swim.effects import SendDatagram
+from swimnomad.protocol.swim.effects import Core, SendDatagram
 from swimnomad.protocol.swim.events import InputDropped
 from swimnomad.protocol.swim.inputs import DatagramReceived, SendUserMessage, Start
 from swimnomad.protocol.swim.node import SwimNode

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from swimnomad.errors import UsageError
-from swimnomad.scenario.backends.compose.engine import ContainerEngine
+from swimnomad.scenario.backends.compose.backend import ContainerEngine
 from tests.cli.cli_support import CommandLine
 
 SCENARIO = Path(__file__).resolve().parents[3] / "scenarios" / "kill-one.yaml"

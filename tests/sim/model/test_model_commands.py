@@ -7,8 +7,7 @@ from pathlib import Path
 import pytest
 
 from swimnomad.errors import UsageError
-from swimnomad.tools.sweep.grid import parse_setting
-from swimnomad.tools.sweep.simulator import choose_grid
+from swimnomad.tools.sweep.grid import choose_grid, parse_setting
 from swimnomad.tools.tune.causes import FalsePositiveCause, stall_causes
 from swimnomad.tools.tune.simulation import run_trial
 from swimnomad.tools.tune.targets import read_targets

@@ -18,8 +18,8 @@ from swimnomad.scenario.runtime.result import Result
 from swimnomad.tools.batch.many import Job
 from swimnomad.tools.engines.simulation_code import SIMULATION_PARTS
 from swimnomad.tools.sweep import store as store_module
-from swimnomad.tools.sweep.runs import run_all
 from swimnomad.tools.sweep.store import FILE_NAME, RunStore, scenario_digest
+from swimnomad.tools.sweep.sweep import run_all
 from tests.tools.sweep.sweep_support import CountingEngine, kill_one
 
 

@@ -37,6 +37,7 @@ from swimnomad.live.rpc.raft.entries import (
     marks_to_wire,
 )
 from swimnomad.nomad.api.fields import ApiRecord, As, Named, codec_of
+from swimnomad.protocol.raft.log import Snapshot
 from swimnomad.protocol.raft.messages import (
     AppendEntries,
     InstallSnapshot,
@@ -47,7 +48,6 @@ from swimnomad.protocol.raft.messages import (
     RequestVote,
     TimeoutNow,
 )
-from swimnomad.protocol.raft.snapshot import Snapshot
 from swimnomad.protocol.wire.dialect import U8
 
 WRONG_PROTOCOL: Final = "operation not supported with current protocol version"

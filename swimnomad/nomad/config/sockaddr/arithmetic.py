@@ -10,9 +10,9 @@ from ipaddress import IPv4Interface, IPv6Interface
 
 import msgspec
 
-from swimnomad.nomad.config.sockaddr.errors import EvaluationError
 from swimnomad.nomad.config.sockaddr.filters import Addresses
 from swimnomad.nomad.config.sockaddr.host import IfAddr, Ip
+from swimnomad.nomad.config.sockaddr.syntax import EvaluationError
 
 OPERATIONS = ("address", "network", "mask")
 

@@ -6,8 +6,8 @@ from collections.abc import Callable
 from ipaddress import IPv4Interface, IPv6Interface
 
 from swimnomad.base.suggestions import did_you_mean
-from swimnomad.nomad.config.sockaddr.errors import EvaluationError
 from swimnomad.nomad.config.sockaddr.host import IfAddr, Ip, text_of
+from swimnomad.nomad.config.sockaddr.syntax import EvaluationError
 
 
 def type_of(ip: Ip) -> str:

@@ -10,7 +10,7 @@ import re
 from collections.abc import Callable
 from typing import Any
 
-from swimnomad.nomad.config.sockaddr.errors import EvaluationError
+from swimnomad.nomad.config.sockaddr.syntax import EvaluationError
 from swimnomad.nomad.config.sockaddr.values import is_true, kind_of, written
 
 _VERB = re.compile(r"%(?P<flags>[-+ 0#]*)(?P<width>[0-9]*)(?P<verb>.?)", re.DOTALL)

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from swimnomad.nomad.config.sockaddr.builtins import BUILTINS
-from swimnomad.nomad.config.sockaddr.errors import EvaluationError, TemplateError
 from swimnomad.nomad.config.sockaddr.functions import checked, functions_of
 from swimnomad.nomad.config.sockaddr.host import HostAddresses
 from swimnomad.nomad.config.sockaddr.lexer import place
@@ -13,6 +12,7 @@ from swimnomad.nomad.config.sockaddr.parser import parse
 from swimnomad.nomad.config.sockaddr.syntax import (
     Constant,
     Dot,
+    EvaluationError,
     Function,
     Node,
     Operand,
@@ -20,6 +20,7 @@ from swimnomad.nomad.config.sockaddr.syntax import (
     TemplateAction,
     TemplateBlock,
     TemplateCommand,
+    TemplateError,
     TemplateField,
     Text,
     Variable,

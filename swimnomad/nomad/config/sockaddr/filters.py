@@ -12,9 +12,9 @@ from collections.abc import Callable, Sequence
 from ipaddress import IPv4Address, ip_interface
 
 from swimnomad.base.suggestions import choices
-from swimnomad.nomad.config.sockaddr.errors import EvaluationError
 from swimnomad.nomad.config.sockaddr.host import IfAddr, Ip, text_of
 from swimnomad.nomad.config.sockaddr.rfcs import NOT_FORWARDED, blocks_of, holds, is_in_rfc
+from swimnomad.nomad.config.sockaddr.syntax import EvaluationError
 from swimnomad.protocol.serf.query_filters import Pattern, compile_expression
 
 Addresses = tuple[IfAddr, ...]

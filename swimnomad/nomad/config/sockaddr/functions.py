@@ -12,11 +12,11 @@ from typing import NamedTuple
 
 from swimnomad.nomad.config.sockaddr.arithmetic import change
 from swimnomad.nomad.config.sockaddr.attributes import attribute
-from swimnomad.nomad.config.sockaddr.errors import EvaluationError
 from swimnomad.nomad.config.sockaddr.filters import Addresses, by_name, exclude, include
 from swimnomad.nomad.config.sockaddr.host import HostAddresses, IfAddr
 from swimnomad.nomad.config.sockaddr.order import sort
 from swimnomad.nomad.config.sockaddr.rfcs import NOT_FORWARDED
+from swimnomad.nomad.config.sockaddr.syntax import EvaluationError
 from swimnomad.nomad.config.sockaddr.values import kind_of
 
 TEXT, NUMBER, ADDRESSES, ONE_OR_MORE = "a string", "a number", "a list of addresses", "an address"

@@ -12,7 +12,7 @@ import re
 from collections.abc import Generator, Iterator
 from typing import NamedTuple
 
-from swimnomad.nomad.config.sockaddr.errors import TemplateError
+from swimnomad.nomad.config.sockaddr.syntax import TemplateError
 
 
 class TemplateToken(NamedTuple):

@@ -11,10 +11,10 @@ from collections.abc import Callable
 from functools import cmp_to_key
 
 from swimnomad.base.suggestions import choices
-from swimnomad.nomad.config.sockaddr.errors import EvaluationError
 from swimnomad.nomad.config.sockaddr.filters import Addresses
 from swimnomad.nomad.config.sockaddr.host import HostAddresses, IfAddr
 from swimnomad.nomad.config.sockaddr.rfcs import is_in_rfc
+from swimnomad.nomad.config.sockaddr.syntax import EvaluationError
 
 Compare = Callable[[IfAddr, IfAddr], int]
 """A comparison function: negative if the first address sorts first, positive if last."""

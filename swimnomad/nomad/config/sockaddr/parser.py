@@ -9,7 +9,6 @@ import re
 from collections.abc import Collection
 
 from swimnomad.base.suggestions import did_you_mean
-from swimnomad.nomad.config.sockaddr.errors import TemplateError
 from swimnomad.nomad.config.sockaddr.lexer import TemplateToken, place, tokens_of
 from swimnomad.nomad.config.sockaddr.syntax import (
     Constant,
@@ -21,6 +20,7 @@ from swimnomad.nomad.config.sockaddr.syntax import (
     TemplateAction,
     TemplateBlock,
     TemplateCommand,
+    TemplateError,
     TemplateField,
     Text,
     Variable,

@@ -9,8 +9,8 @@ from __future__ import annotations
 from functools import cache
 from ipaddress import IPv4Network, IPv6Network, ip_network
 
-from swimnomad.nomad.config.sockaddr.errors import EvaluationError
 from swimnomad.nomad.config.sockaddr.host import Ip
+from swimnomad.nomad.config.sockaddr.syntax import EvaluationError
 
 NOT_FORWARDED = 4_294_967_295
 """The pseudo RFC number that go-sockaddr uses for non-forwardable blocks."""

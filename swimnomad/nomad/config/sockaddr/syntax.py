@@ -1,4 +1,4 @@
-"""The syntax tree of an address template.
+"""The syntax tree of an address template, and the errors that a template can have.
 
 A pipeline is a chain of commands, each passing its result as the last argument of the next. `at` is
 a node's offset in the template, for error messages.
@@ -7,6 +7,7 @@ a node's offset in the template, for error messages.
 from __future__ import annotations
 
 from swimnomad.base.names import Value
+from swimnomad.errors import UsageError
 
 
 class Constant(Value, frozen=True):
@@ -83,3 +84,11 @@ class TemplateBlock(Value, frozen=True):
 
 Operand = Constant | Dot | Variable | Function | TemplateField | Pipeline
 Node = Text | TemplateAction | TemplateBlock
+
+
+class TemplateError(UsageError):
+    """A template failed to parse or evaluate. The message includes the position."""
+
+
+class EvaluationError(UsageError):
+    """A template function received an invalid argument. The caller adds the position."""

@@ -28,7 +28,7 @@ from swimnomad.scenario.logs.lines import parse_line, without_colours
 from swimnomad.scenario.logs.messages import LogMessage
 from swimnomad.scenario.products.dskit import DSKIT_STREAM
 from swimnomad.scenario.products.launch import MemberSource, NodeRequest, Placeholders, expand
-from swimnomad.scenario.products.versions import version_in
+from swimnomad.scenario.products.product import version_in
 from swimnomad.scenario.runtime.backend import OPERATION_TIMEOUT, RaftInfo
 from swimnomad.scenario.spec.programs import OWN_AGENT, Program
 

@@ -44,8 +44,7 @@ from swimnomad.scenario.files.program_file import find_program
 from swimnomad.scenario.products.catalog import BY_NAME
 from swimnomad.scenario.products.dskit import DSKIT
 from swimnomad.scenario.products.nomad import NOMAD
-from swimnomad.scenario.spec.attached import AttachedCluster
-from swimnomad.scenario.spec.cluster import ScenarioCluster
+from swimnomad.scenario.spec.cluster import AttachedCluster, ScenarioCluster
 from swimnomad.scenario.spec.programs import OWN_AGENT, Program
 from swimnomad.scenario.spec.prose import abbreviated, listed
 from swimnomad.scenario.steps import STEPS

@@ -11,16 +11,25 @@ from tempfile import TemporaryDirectory
 import msgspec
 import trio  # noqa: TID251 - real containers live in real time
 
-from swimnomad.errors import OperationError
+from swimnomad.base.names import Value
+from swimnomad.errors import OperationError, UsageError
 from swimnomad.live.cluster.http_probe import NoAnswer
 from swimnomad.live.cluster.starting import wait_until_complete
 from swimnomad.scenario.backends.agents.backend import run_on_fleet
 from swimnomad.scenario.backends.agents.fleet import can_replay
 from swimnomad.scenario.backends.attach.containers import ContainerFleet
-from swimnomad.scenario.backends.attach.docker import docker, reason_in, save_log, undisturbed
+from swimnomad.scenario.backends.attach.docker import (
+    agent_image,
+    check_engine,
+    docker,
+    reason_in,
+    run_command,
+    save_log,
+    undisturbed,
+    works,
+)
 from swimnomad.scenario.backends.attach.node import AttachedNode
 from swimnomad.scenario.backends.attach.project import find_project
-from swimnomad.scenario.backends.compose.engine import ContainerEngine
 from swimnomad.scenario.backends.compose.leftovers import own_mark, remove_leftovers, remove_marked
 from swimnomad.scenario.backends.compose.project import JOURNAL, Project, agent_of, compose_file
 from swimnomad.scenario.runtime.facts import Facts
@@ -31,6 +40,43 @@ from swimnomad.scenario.spec.programs import OWN_AGENT
 
 READY_TIMEOUT = 120.0
 """Seconds to wait for all agents to see each other."""
+
+_COMPOSE = (("docker", "compose"), ("docker-compose",))
+
+
+class ContainerEngine(Value, frozen=True):
+    """A running Docker engine, with the Compose command and agent image to use."""
+
+    compose: tuple[str, ...]
+    image: str
+
+    @classmethod
+    def find(cls) -> ContainerEngine:
+        """Detect Docker, Compose and the agent image without starting or changing anything.
+
+        Raises:
+            UsageError: If one of them is missing. The message explains how to get it.
+        """
+        check_engine()
+        compose = next((words for words in _COMPOSE if works(*words, "version")), None)
+        if compose is None:
+            raise UsageError(
+                "Docker Compose is missing: install Compose v2 (`docker compose`) or "
+                "docker-compose 1.29"
+            )
+        image = agent_image()
+        if not works("docker", "image", "inspect", image):
+            raise UsageError(
+                f"image {image} not found: build it in the swimnomad source directory with "
+                f"`docker build -t {image} .`, or without registry access with "
+                f"`containers/build {image}`"
+            )
+        return cls(compose, image)
+
+    async def run_compose(self, file: str, project: str, *words: str) -> None:
+        """Run Compose on a file; see `run_command`."""
+        command = [*self.compose, "-f", file, "-p", project, *words]
+        await run_command(command)
 
 
 def run_compose(scenario: Scenario, facts: Facts, seed: int, keep_in: Path | None) -> Result:

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import logging
 import pickle
+import shutil
 import subprocess
 import sys
 from collections.abc import Sequence
@@ -17,22 +18,26 @@ from pathlib import Path
 
 import trio  # noqa: TID251 - real agents run in real time
 
-from swimnomad.errors import OperationError, SwimnomadError
+from swimnomad.errors import OperationError, SwimnomadError, UsageError
 from swimnomad.live.hosts import isolation
 from swimnomad.live.hosts.cpu_groups import group_folder
 from swimnomad.live.hosts.network import TOOLS
+from swimnomad.live.hosts.packet_forwarder import why_no_device
 from swimnomad.scenario.backends.agents.api import AgentApi
 from swimnomad.scenario.backends.agents.backend import AgentsBackend, run_on_fleet
 from swimnomad.scenario.backends.agents.fleet import Fleet
 from swimnomad.scenario.backends.agents.interrupts import interrupts_deferred
 from swimnomad.scenario.backends.agents.kept_files import run_folder
 from swimnomad.scenario.backends.hosts.fleet import HostsFleet
-from swimnomad.scenario.backends.hosts.requirements import check_requirements
+from swimnomad.scenario.backends.hosts.node import check_executables
+from swimnomad.scenario.programs import disk_steps, programs_of
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.kinds import Scenario
+from swimnomad.scenario.runtime.links import needs_carrier
 from swimnomad.scenario.runtime.observer import OnProgress, RunEvent, RunObserver, ignore
 from swimnomad.scenario.runtime.result import Result
 from swimnomad.scenario.spec.cluster import DiskCrash, NodeSettings
+from swimnomad.scenario.steps.links import is_carried
 from swimnomad.scenario.steps.loops import all_steps
 from swimnomad.scenario.steps.machines import StarveStep
 
@@ -193,3 +198,27 @@ if __name__ == "__main__":
     from swimnomad.scenario.backends.hosts.backend import main as run_inside
 
     run_inside()
+
+
+def check_requirements(scenario: Scenario) -> None:
+    """Check that the scenario's programs exist, and the tools and devices that its steps need.
+
+    Raises:
+        UsageError: If not, naming the part of the scenario and the remedy.
+    """
+    for program in programs_of(scenario):
+        check_executables(program)
+    steps = list(all_steps(scenario.steps))
+    forwarded = [f'the step "{one.word}"' for one in steps if is_carried(one.args)]
+    if needs_carrier(scenario.network, scenario.cluster.node_places):
+        forwarded.append('the "network" section')
+    if forwarded and (why := why_no_device()):
+        raise UsageError(f"{forwarded[0]} needs a TUN device: {why}")
+    if any(step.delay_per_write for step in disk_steps(scenario)) and not shutil.which("strace"):
+        raise UsageError('the step "disk" needs the program strace; install the package strace')
+    if any(isinstance(one.args, StarveStep) and one.args.cpu for one in steps):
+        try:
+            with group_folder():
+                pass
+        except UsageError as error:
+            raise UsageError(f'the step "starve" needs a cgroup for "cpu": {error}') from None

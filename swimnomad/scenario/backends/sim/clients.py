@@ -21,9 +21,8 @@ import msgspec
 from swimnomad.errors import OperationError
 from swimnomad.nomad.api.acl import Token
 from swimnomad.nomad.interfaces.identifiers import uuid_of
-from swimnomad.nomad.state.commands import UpsertTokens
-from swimnomad.nomad.state.outcomes import Outcome as Applied
-from swimnomad.nomad.state.outcomes import Refused
+from swimnomad.nomad.state.commands import Outcome as Applied
+from swimnomad.nomad.state.commands import Refused, UpsertTokens
 from swimnomad.nomad.state.records import MANAGEMENT
 from swimnomad.protocol.serf.events import Status
 from swimnomad.scenario.runtime.linearizability import AccessOutcome

@@ -9,8 +9,8 @@ import pytest
 import trio
 
 from swimnomad.live.http.app import create_app
-from swimnomad.live.http.chunks import CHUNK_BYTES
 from swimnomad.live.http.dialect import encode_json
+from swimnomad.live.http.sending import CHUNK_BYTES
 from swimnomad.live.rpc import long_replies
 from swimnomad.nomad.api.fields import to_json
 from swimnomad.nomad.api.jobs import AllocList, NodeGetAllocs

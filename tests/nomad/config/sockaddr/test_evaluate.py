@@ -10,10 +10,10 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from swimnomad.nomad.config.sockaddr.builtins import BUILTINS
-from swimnomad.nomad.config.sockaddr.errors import TemplateError
 from swimnomad.nomad.config.sockaddr.evaluate import evaluate
 from swimnomad.nomad.config.sockaddr.functions import functions_of
 from swimnomad.nomad.config.sockaddr.host import HostAddresses, IfAddr, Interface
+from swimnomad.nomad.config.sockaddr.syntax import TemplateError
 from tests.nomad.config.sockaddr.hosts import SERVER
 
 

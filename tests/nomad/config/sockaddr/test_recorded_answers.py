@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from swimnomad.nomad.config.sockaddr.errors import TemplateError
 from swimnomad.nomad.config.sockaddr.evaluate import evaluate
 from swimnomad.nomad.config.sockaddr.rfcs import KNOWN, blocks_of
+from swimnomad.nomad.config.sockaddr.syntax import TemplateError
 from tests.nomad.config.sockaddr.hosts import HOSTS, RECORDED
 
 ONLY_IN_THE_MANUAL = ('offset "-2"', "{{ Attr ", "| reverse}}", "($ip | len) gt 0")

@@ -20,7 +20,8 @@ from swimnomad.errors import MalformedMessage, OperationError
 from swimnomad.nomad.api.status import NOMAD, StatusPeers
 from swimnomad.nomad.config.tags import Server, parse_server
 from swimnomad.nomad.gossip.core import NomadCore
-from swimnomad.nomad.process.introductions import Neighbours, identify
+from swimnomad.nomad.interfaces.remote import Remote
+from swimnomad.nomad.process.introductions import identify
 from swimnomad.protocol.serf.events import Member, Status
 from swimnomad.protocol.swim.codecs import codecs
 from swimnomad.protocol.wire.encryption import NONCE_BYTES
@@ -63,17 +64,15 @@ async def servers_behind(core: NomadCore, targets: Sequence[Address]) -> list[Se
     return found
 
 
-async def is_region_foreign(
-    region: str, neighbours: Neighbours, servers: Sequence[Server]
-) -> bool | None:
+async def is_region_foreign(region: str, remote: Remote, servers: Sequence[Server]) -> bool | None:
     """Return whether bootstrapped real Nomad servers own the region, or None if unknown."""
     with trio.move_on_after(LOOK_TIME):
         for server in servers[:SERVERS_MAX]:
             with suppress(OperationError):
-                if await identify(neighbours, server.address, region) != NOMAD:
+                if await identify(remote, server.address, region) != NOMAD:
                     return False
                 request = StatusPeers(region=region, stale=True)
-                if await neighbours.ask(server.address, region, request):
+                if await remote.ask(server.address, region, request):
                     return True
     return None
 

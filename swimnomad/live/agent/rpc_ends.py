@@ -14,16 +14,18 @@ import msgspec
 import trio
 
 from swimnomad.base.names import Address
+from swimnomad.live.gossip.shim import FaultShim
 from swimnomad.live.logs.log import AgentLog, level_of
-from swimnomad.live.rpc.faulty_stream import StreamFaults, faulty_dial
+from swimnomad.live.rpc.faulty_stream import faulty_dial
 from swimnomad.live.rpc.limits import RpcLimits
 from swimnomad.live.rpc.links import PeerLinks
 from swimnomad.live.rpc.listener import open_listener, serve_rpc
 from swimnomad.live.rpc.methods import OF_CLIENTS, AgentMethods
 from swimnomad.live.rpc.pool import Pool
-from swimnomad.live.rpc.raft.transport import RaftInbox, RaftTransport
+from swimnomad.live.rpc.raft.transport import RaftTransport
 from swimnomad.live.rpc.remote import PoolRemote
 from swimnomad.live.rpc.service import Level
+from swimnomad.live.runtime.inbox import Inbox
 from swimnomad.live.tls.contexts import AgentTls
 from swimnomad.live.tls.names import names_of, role_name
 from swimnomad.nomad.agent import Agent
@@ -50,7 +52,7 @@ class RpcEnds:
         config: AgentConfig,
         tls: AgentTls,
         log: AgentLog,
-        faults: StreamFaults | None = None,
+        faults: FaultShim | None = None,
     ) -> None:
         """Bind the RPC port on a server. If given, `faults` applies to all connections.
 
@@ -85,7 +87,7 @@ class RpcEnds:
         )
         self.remote = PoolRemote(self._pool)
 
-    def raft_transport(self, inbox: RaftInbox, protocol: int) -> RaftTransport:
+    def raft_transport(self, inbox: Inbox, protocol: int) -> RaftTransport:
         """Create the Raft transport on this agent's RPC port.
 
         Args:

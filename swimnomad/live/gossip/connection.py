@@ -27,7 +27,7 @@ from swimnomad.live.runtime.inbox import Inbox
 from swimnomad.protocol.swim.inputs import StreamEnded, StreamFailed, StreamOpened, StreamReceived
 
 if TYPE_CHECKING:  # An embedded member does not need the RPC and TLS modules.
-    from swimnomad.live.rpc.faulty_stream import StreamFaults
+    from swimnomad.live.gossip.shim import FaultShim
 
 _IP_BIND_ADDRESS_NO_PORT = 24  # linux/in.h; the socket module does not name it
 _UNREAD_READS_MAX = 16
@@ -61,7 +61,7 @@ class Connection:
     inbox: Inbox
     counters: EndpointCounters
     limits: StreamLimits
-    faults: StreamFaults | None
+    faults: FaultShim | None
 
     def __post_init__(self) -> None:
         self._local = Address("?", 0)

@@ -17,7 +17,7 @@ from swimnomad.live.runtime.inbox import Inbox
 from swimnomad.protocol.swim.remarks import NoteRemark
 
 if TYPE_CHECKING:  # An embedded member does not need the RPC and TLS modules.
-    from swimnomad.live.rpc.faulty_stream import StreamFaults
+    from swimnomad.live.gossip.shim import FaultShim
 
 ACCEPT_PAUSE_MIN = 0.005
 ACCEPT_PAUSE_MAX = 1.0
@@ -34,7 +34,7 @@ class StreamTable:
         inbox: Inbox,
         counters: EndpointCounters,
         limits: StreamLimits,
-        faults: StreamFaults | None,
+        faults: FaultShim | None,
         remark: NoteRemark,
     ) -> None:
         self._inbox = inbox

@@ -2,19 +2,11 @@
 
 from __future__ import annotations
 
-from typing import Protocol
-
 import trio
 
 from swimnomad.base.names import Address
+from swimnomad.live.gossip.shim import FaultShim
 from swimnomad.live.rpc.dialling import Dial, dial_tcp
-
-
-class StreamFaults(Protocol):
-    """The fault injector's interface for TCP connections."""
-
-    async def hold_stream(self, inbound: bool, remote: str, data: bytes) -> None:
-        """Wait until the fault rules allow `data`; empty data represents a connect or EOF."""
 
 
 class FaultyStream(trio.abc.HalfCloseableStream):
@@ -27,7 +19,7 @@ class FaultyStream(trio.abc.HalfCloseableStream):
     """
 
     def __init__(
-        self, connection: trio.abc.HalfCloseableStream, remote: str, faults: StreamFaults
+        self, connection: trio.abc.HalfCloseableStream, remote: str, faults: FaultShim
     ) -> None:
         self._connection = connection
         self._remote = remote
@@ -58,7 +50,7 @@ class FaultyStream(trio.abc.HalfCloseableStream):
         await self._connection.aclose()
 
 
-def faulty_dial(faults: StreamFaults, source_host: str | None) -> Dial:
+def faulty_dial(faults: FaultShim, source_host: str | None) -> Dial:
     """Return a dial function that applies the fault rules to connects as well as data."""
 
     async def dial(to: Address) -> trio.abc.Stream:

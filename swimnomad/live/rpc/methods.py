@@ -84,7 +84,7 @@ class AgentMethods:
         self._methods = methods
         self._on_call = on_call
         self._services = frozenset(name.partition(".")[0] for name in methods)
-        self._snapshots = SnapshotMethods(agent)
+        self._snapshots = SnapshotMethods(agent.ask)
 
     async def answer(self, method: str, arguments: bytes, peer: Peer) -> bytes:
         """Handle an RPC call.

@@ -8,7 +8,10 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable
 from typing import TYPE_CHECKING, Literal, Protocol
 
+import trio
+
 from swimnomad.base.names import Address, Value
+from swimnomad.live.rpc.streaming import StreamFailure, StreamPayload, encode_wrapper
 
 if TYPE_CHECKING:
     from swimnomad.live.rpc.mux import MuxSession
@@ -46,8 +49,17 @@ class Peer(Value, frozen=True):
         return self.session is not None
 
 
-class StreamWriter(Protocol):
+class PeerStalled(trio.BrokenResourceError):
+    """The peer has stalled."""
+
+
+class StreamWriter:
     """The channel through which a streaming method sends to its caller."""
+
+    def __init__(self, send: Callable[[bytes], Awaitable[None]]) -> None:
+        self._send_bytes = send
+        self._has_failed = False
+        self.has_stalled = False
 
     async def send(self, payload: bytes | None) -> None:
         """Send a payload, or a heartbeat if it is None. Blocks while the caller is slow.
@@ -55,12 +67,25 @@ class StreamWriter(Protocol):
         Raises:
             trio.BrokenResourceError: The caller disconnected or stopped reading.
         """
+        assert not self._has_failed, "cannot send after an error"
+        await self._send(StreamPayload(payload))
 
     async def send_event(self, payload: bytes | None) -> None:
         """Send a payload in the event stream's wrapper; see `send`."""
+        await self._send(StreamPayload(payload, is_event=True))
 
     async def fail(self, code: int | None, message: str) -> None:
         """Send an error, which ends the stream."""
+        assert not self._has_failed, "cannot send after an error"
+        self._has_failed = True
+        await self._send(StreamFailure(code, message))
+
+    async def _send(self, wrapper: StreamPayload | StreamFailure) -> None:
+        try:
+            await self._send_bytes(encode_wrapper(wrapper))
+        except PeerStalled:
+            self.has_stalled = True
+            raise
 
 
 StreamingHandler = Callable[[bytes, StreamWriter, Peer], Awaitable[None]]

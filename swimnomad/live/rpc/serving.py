@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import traceback
 from collections.abc import Awaitable, Callable
+from functools import partial
 from typing import Final
 
 import msgspec
@@ -22,15 +23,16 @@ from swimnomad.live.rpc.failures import RpcFailed, SessionClosed, unknown_stream
 from swimnomad.live.rpc.limits import RpcLimits
 from swimnomad.live.rpc.mux import MuxSession, MuxStream
 from swimnomad.live.rpc.plain import ByteStream
-from swimnomad.live.rpc.service import Peer, RpcLog, RpcService, StreamingHandler, no_log
-from swimnomad.live.rpc.streaming import (
-    MethodAsked,
-    RpcRequestReceived,
-    ServerHandshake,
-    StreamFailure,
-    StreamPayload,
-    encode_wrapper,
+from swimnomad.live.rpc.service import (
+    Peer,
+    PeerStalled,
+    RpcLog,
+    RpcService,
+    StreamingHandler,
+    StreamWriter,
+    no_log,
 )
+from swimnomad.live.rpc.streaming import MethodAsked, RpcRequestReceived, ServerHandshake
 from swimnomad.live.rpc.yamux.session import YamuxRole
 
 CALLS: Final = 0x01
@@ -172,7 +174,7 @@ class RpcServer:
     async def _run(
         self, handler: StreamingHandler, method: str, request: bytes, line: ByteStream, peer: Peer
     ) -> None:
-        writer = _Writer(self, line)
+        writer = StreamWriter(partial(self._send, line))
         with line.until_peer_leaves(0.0):
             try:
                 await handler(request, writer, peer)
@@ -187,7 +189,7 @@ class RpcServer:
                         await writer.fail(500, INTERNAL_ERROR)
         if writer.has_stalled:
             # The method may have swallowed the stall; the caller must not see a clean EOF.
-            raise _Stalled("the peer stopped reading")
+            raise PeerStalled("the peer stopped reading")
 
     async def _run_transfer(
         self, method: str, received: RpcRequestReceived, line: ByteStream, peer: Peer
@@ -267,7 +269,7 @@ class RpcServer:
     ) -> None:
         try:
             await serve(stream, peer)
-        except _Stalled:
+        except PeerStalled:
             stream.reset()
         except _GONE:
             pass
@@ -284,7 +286,7 @@ class RpcServer:
             return await line.receive_some(bytes_max)
         with trio.move_on_after(self.limits.stall_timeout):
             return await line.receive_some(bytes_max)
-        raise _Stalled("the peer stalled mid-request")
+        raise PeerStalled("the peer stalled mid-request")
 
     async def _send(self, line: ByteStream, data: bytes) -> None:
         """Send all data, applying the stall timeout to each chunk."""
@@ -293,11 +295,7 @@ class RpcServer:
             with trio.move_on_after(self.limits.stall_timeout) as sending:
                 await line.send_all(view[begin : begin + _SEND_BYTES])
             if sending.cancelled_caught:
-                raise _Stalled("the peer stopped reading")
-
-
-class _Stalled(trio.BrokenResourceError):
-    """The peer has stalled."""
+                raise PeerStalled("the peer stopped reading")
 
 
 class _Transfer:
@@ -315,40 +313,11 @@ class _Transfer:
         self.held += len(data)
         self._server._unfinished_bytes += len(data)
         if self._server._unfinished_bytes > self._server.limits.unfinished_bytes_max:
-            raise _Stalled("too much data buffered for incomplete requests")
+            raise PeerStalled("too much data buffered for incomplete requests")
         return data
 
     async def send(self, data: bytes) -> None:
         await self._server._send(self._line, data)
-
-
-class _Writer:
-    """The `StreamWriter` for one streaming call."""
-
-    def __init__(self, server: RpcServer, line: ByteStream) -> None:
-        self._server = server
-        self._line = line
-        self._has_failed = False
-        self.has_stalled = False
-
-    async def send(self, payload: bytes | None) -> None:
-        assert not self._has_failed, "cannot send after an error"
-        await self._send(StreamPayload(payload))
-
-    async def send_event(self, payload: bytes | None) -> None:
-        await self._send(StreamPayload(payload, is_event=True))
-
-    async def fail(self, code: int | None, message: str) -> None:
-        assert not self._has_failed, "cannot send after an error"
-        self._has_failed = True
-        await self._send(StreamFailure(code, message))
-
-    async def _send(self, wrapper: StreamPayload | StreamFailure) -> None:
-        try:
-            await self._server._send(self._line, encode_wrapper(wrapper))
-        except _Stalled:
-            self.has_stalled = True
-            raise
 
 
 def _without_groups(error: Exception) -> Exception:

@@ -13,9 +13,9 @@ from __future__ import annotations
 
 import base64
 import hashlib
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from contextlib import AbstractAsyncContextManager
-from typing import Final, Protocol, TypeVar
+from typing import Any, Final, TypeVar
 
 import msgspec
 import trio
@@ -44,16 +44,8 @@ END: Final = "EOF"
 PIECE_BYTES: Final = 65_536
 _GONE: Final = (trio.BrokenResourceError, trio.ClosedResourceError)
 
-Reply = TypeVar("Reply")
 SnapshotReply = TypeVar("SnapshotReply", bound=SnapshotRestored)
 OpenTransfer = Callable[[str, bytes], AbstractAsyncContextManager[FileTransfer]]
-
-
-class SnapshotAnswerer(Protocol):
-    """The agent that handles snapshot requests."""
-
-    async def ask(self, request: Request[Reply]) -> Reply:
-        """Handle or forward a request, raising `OperationError` on failure."""
 
 
 # --- client ---------------------------------------------------------------------------------------
@@ -157,8 +149,8 @@ async def _read_reply(call: FileTransfer, kind: type[SnapshotReply]) -> tuple[Sn
 class SnapshotMethods:
     """An agent's handlers for saving and restoring snapshots."""
 
-    def __init__(self, agent: SnapshotAnswerer) -> None:
-        self._agent = agent
+    def __init__(self, ask: Callable[[Request[Any]], Awaitable[Any]]) -> None:
+        self._ask = ask
 
     def handler(self, method: str) -> TransferHandler | None:
         """Return the handler for a snapshot method, or None for any other method."""
@@ -167,7 +159,7 @@ class SnapshotMethods:
     async def _save(self, request: bytes, call: FileTransfer, peer: Peer) -> None:
         try:
             asked = codec_of(OperatorSnapshotSave).decode_untrusted(request)
-            saved = await self._agent.ask(asked)
+            saved = await self._ask(asked)
         except (MalformedMessage, OperationError) as error:
             saved = _refusal(SnapshotSaved, error)
         await call.send(codec_of(SnapshotSaved).encode(saved))
@@ -178,7 +170,7 @@ class SnapshotMethods:
         try:
             asked = codec_of(OperatorSnapshotRestore).decode_untrusted(request)
             archive = await _receive_archive(call)
-            reply = await self._agent.ask(msgspec.structs.replace(asked, archive=archive))
+            reply = await self._ask(msgspec.structs.replace(asked, archive=archive))
         except (MalformedMessage, OperationError) as error:
             reply = _refusal(SnapshotRestored, error)
         await call.send(codec_of(SnapshotRestored).encode(reply))

@@ -34,7 +34,7 @@ from swimnomad.live.storage.sqlite_log import sync_directory
 from swimnomad.nomad.duties.view import UUID_PROTOCOL
 from swimnomad.protocol.raft.config import RaftConfig
 from swimnomad.protocol.raft.effects import PersistEntries, PersistTruncation
-from swimnomad.protocol.raft.log import EntryKind, LogEntry, RaftLog, Snapshot
+from swimnomad.protocol.raft.log import EntryKind, LogEntry, MemoryLog, Snapshot
 from swimnomad.protocol.raft.servers import Configuration, Server, Suffrage, problem_of
 
 PEERS: Final = "peers.json"
@@ -197,7 +197,7 @@ def _replace_configurations(directory: Path, configuration: Configuration) -> No
         store.close()
 
 
-def _from_first_configuration(log: RaftLog) -> Sequence[LogEntry]:
+def _from_first_configuration(log: MemoryLog) -> Sequence[LogEntry]:
     """Return the log entries from the first configuration onwards, if there is one."""
     held = log.last_index - log.first_index + 1
     entries = log.entries(log.first_index, held) if held else ()

@@ -56,3 +56,7 @@ class Remote(Protocol):
             RemoteStreamFailed: The stream could not be opened, or ended with an error.
         """
         ...
+
+    async def offers(self, server: Address, region: str, service: str) -> bool:
+        """Return whether a server implements an RPC service. May raise `OperationError`."""
+        ...

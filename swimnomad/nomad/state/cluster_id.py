@@ -11,13 +11,13 @@ from typing import Final
 
 from swimnomad.nomad.state.commands import BadCommand, SetClusterId, decode_command
 from swimnomad.nomad.state.store import StateStore
-from swimnomad.protocol.raft.log import RaftLog
+from swimnomad.protocol.raft.log import MemoryLog
 
 _ENTRIES: Final = 512
 """Number of log entries to read at a time. The cluster ID is near the start of the log."""
 
 
-def cluster_id_of(state: StateStore, log: RaftLog | None = None) -> str:
+def cluster_id_of(state: StateStore, log: MemoryLog | None = None) -> str:
     """Return the cluster ID, or an empty string if it is not known yet.
 
     Args:

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from swimnomad.protocol.raft.log import EntryKind, LogEntry, RaftLog, Snapshot
+from swimnomad.protocol.raft.log import EntryKind, LogEntry, MemoryLog, Snapshot
 from swimnomad.protocol.raft.servers import Configuration, Server, ServerAddress, ServerId
 
 _SCAN_ENTRIES = 512
@@ -66,7 +66,7 @@ class Configurations:
         self._history = [(snapshot.configuration_index, snapshot.configuration)]
         self._refresh()
 
-    def scan(self, log: RaftLog, after: int) -> None:
+    def scan(self, log: MemoryLog, after: int) -> None:
         """Load the configurations that appear in the log after index `after`."""
         first = max(log.first_index, after + 1)
         while first <= log.last_index:

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import enum
 from collections.abc import Sequence
-from typing import Protocol
 
 from swimnomad.base.names import Value
 from swimnomad.protocol.raft.servers import Configuration
@@ -44,40 +43,8 @@ class LogEntry(Value, frozen=True, gc=False):
     configuration: Configuration | None = None
 
 
-class RaftLog(Protocol):
-    """The log interface that the core uses. Indexes are consecutive and start at 1."""
-
-    @property
-    def first_index(self) -> int:
-        """Index of the oldest entry, or `last_index` + 1 if the log is empty."""
-
-    @property
-    def last_index(self) -> int:
-        """Index of the newest entry. For an empty log, the last compacted index or 0."""
-
-    def term_at(self, index: int) -> int | None:
-        """Return the term of an entry, or None if it is not in the log."""
-
-    def entries(
-        self, first: int, count_max: int, bytes_max: int | None = None
-    ) -> Sequence[LogEntry]:
-        """Return one or more entries within the limits, starting at the existing index `first`.
-
-        Each entry counts as its data plus `ENTRY_OVERHEAD_BYTES` towards `bytes_max`.
-        """
-
-    def append(self, entries: Sequence[LogEntry]) -> None:
-        """Append entries. The first must have index `last_index` + 1."""
-
-    def truncate(self, first: int) -> None:
-        """Delete the entries from index `first` onwards."""
-
-    def compact(self, last: int) -> None:
-        """Delete the entries up to index `last`. If none remain, the next index is `last` + 1."""
-
-
 class MemoryLog:
-    """An in-memory `RaftLog`.
+    """The log as the core sees it. Indexes are consecutive and start at 1.
 
     Args:
         entries: The initial entries, with consecutive indexes.
@@ -94,19 +61,26 @@ class MemoryLog:
 
     @property
     def first_index(self) -> int:
+        """Index of the oldest entry, or `last_index` + 1 if the log is empty."""
         return self._base + 1
 
     @property
     def last_index(self) -> int:
+        """Index of the newest entry. For an empty log, the last compacted index or 0."""
         return self._base + len(self._entries)
 
     def term_at(self, index: int) -> int | None:
+        """Return the term of an entry, or None if it is not in the log."""
         place = index - self._base - 1
         return self._entries[place].term if 0 <= place < len(self._entries) else None
 
     def entries(
         self, first: int, count_max: int, bytes_max: int | None = None
     ) -> Sequence[LogEntry]:
+        """Return one or more entries within the limits, starting at the existing index `first`.
+
+        Each entry counts as its data plus `ENTRY_OVERHEAD_BYTES` towards `bytes_max`.
+        """
         place = first - self._base - 1
         assert 0 <= place < len(self._entries), f"no entry {first}"
         found = self._entries[place : place + count_max]
@@ -118,13 +92,16 @@ class MemoryLog:
         return found
 
     def append(self, entries: Sequence[LogEntry]) -> None:
+        """Append entries. The first must have index `last_index` + 1."""
         assert not entries or entries[0].index == self.last_index + 1
         self._entries += entries
 
     def truncate(self, first: int) -> None:
+        """Delete the entries from index `first` onwards."""
         del self._entries[max(first - self._base - 1, 0) :]
 
     def compact(self, last: int) -> None:
+        """Delete the entries up to index `last`. If none remain, the next index is `last` + 1."""
         if last > self._base:
             del self._entries[: last - self._base]
             self._base = last

@@ -101,7 +101,7 @@ from swimnomad.protocol.raft.inputs import (
     TransferLeadership,
 )
 from swimnomad.protocol.raft.leadership import LeaderRole
-from swimnomad.protocol.raft.log import INDEX_MAX, EntryKind, RaftLog
+from swimnomad.protocol.raft.log import INDEX_MAX, EntryKind, MemoryLog
 from swimnomad.protocol.raft.memory import Memory
 from swimnomad.protocol.raft.messages import (
     AppendEntries,
@@ -244,7 +244,7 @@ class RaftNode:
         return self._context.leader
 
     @property
-    def log(self) -> RaftLog:
+    def log(self) -> MemoryLog:
         """The replicated log. Read-only."""
         return self._context.log
 

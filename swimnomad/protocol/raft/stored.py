@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from swimnomad.errors import UsageError
 from swimnomad.protocol.raft.configurations import Configurations
-from swimnomad.protocol.raft.log import INDEX_MAX, MemoryLog, RaftLog, Snapshot
+from swimnomad.protocol.raft.log import INDEX_MAX, MemoryLog, Snapshot
 from swimnomad.protocol.raft.messages import Mark
 from swimnomad.protocol.raft.servers import Configuration, ServerAddress
 
@@ -39,13 +39,13 @@ class Stored:
         self,
         term: int = 0,
         voted_for: ServerAddress | None = None,
-        log: RaftLog | None = None,
+        log: MemoryLog | None = None,
         snapshot: Snapshot | None = None,
         marks: tuple[Mark, ...] = (),
     ) -> None:
         self.term = term
         self.voted_for = voted_for
-        self.log: RaftLog = MemoryLog() if log is None else log
+        self.log = MemoryLog() if log is None else log
         self.snapshot = snapshot
         self.marks = marks
 

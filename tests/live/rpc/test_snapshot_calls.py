@@ -44,7 +44,7 @@ class BackupAgent(FakeService):
         self.asked: list[Request[object]] = []
 
     def transfer(self, method: str) -> TransferHandler | None:
-        return SnapshotMethods(self).handler(method)
+        return SnapshotMethods(self.ask).handler(method)
 
     async def ask(self, request: Request[object]) -> object:
         self.asked.append(request)

@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import itertools
 from collections import deque
-from typing import Any, Final, Protocol
+from typing import Final, Protocol
 
 import trio
 
@@ -30,6 +30,7 @@ from swimnomad.live.rpc.raft.connections import (
 )
 from swimnomad.live.rpc.raft.reader import RequestReader, SnapshotPiece
 from swimnomad.live.rpc.service import RpcLog, no_log
+from swimnomad.live.runtime.inbox import Inbox
 from swimnomad.live.tls.contexts import TlsClient
 from swimnomad.protocol.raft.inputs import (
     Failure,
@@ -44,16 +45,6 @@ from swimnomad.protocol.raft.messages import InstallSnapshot, Reply, Request
 from swimnomad.protocol.raft.servers import ServerAddress, split_address
 
 DIAL_TIMEOUT: Final = 10.0
-
-
-class RaftInbox(Protocol):
-    """The input queue of the task that owns the Raft node."""
-
-    async def put(self, incoming: Any, size: int = 0) -> None:  # noqa: ANN401
-        """Add an input of `size` bytes once there is room."""
-
-    def post(self, incoming: Any) -> None:  # noqa: ANN401
-        """Add an input immediately, even if the queue is full."""
 
 
 class SnapshotSink(Protocol):
@@ -83,7 +74,7 @@ class RaftTransport:
 
     def __init__(
         self,
-        inbox: RaftInbox,
+        inbox: Inbox,
         *,
         protocol: int = 2,
         region: str = "global",

@@ -8,7 +8,7 @@ import pytest
 
 from swimnomad.errors import OperationError
 from swimnomad.nomad.api.nodes import NodeRegister
-from swimnomad.nomad.requests.nodes import PAIRS_MAX, REPEAT_INTERVAL, CopiedNodes
+from swimnomad.nomad.requests.nodes import COPY_WARNING_INTERVAL, COPY_WARNINGS_MAX, CopiedNodes
 from tests.nomad.request_support import region
 from tests.nomad.state.state_support import node, uuid
 
@@ -53,9 +53,15 @@ def test_normal_reregistration_is_not_logged_as_duplicate(known: Any, newcomer: 
 def test_duplicate_is_logged_again_after_interval() -> None:
     lines: list[str] = []
     copies = CopiedNodes(lines.append)
-    for now in (0.0, 1.0, REPEAT_INTERVAL - 1, REPEAT_INTERVAL, REPEAT_INTERVAL + 1):
+    for now in (
+        0.0,
+        1.0,
+        COPY_WARNING_INTERVAL - 1,
+        COPY_WARNING_INTERVAL,
+        COPY_WARNING_INTERVAL + 1,
+    ):
         copies.check(KNOWN, COPY, now)
     assert len(lines) == 2
-    for number in range(2 * PAIRS_MAX):
-        copies.check(KNOWN, node(1, name=f"c{number}"), REPEAT_INTERVAL)
-    assert len(copies._named_at) <= PAIRS_MAX
+    for number in range(2 * COPY_WARNINGS_MAX):
+        copies.check(KNOWN, node(1, name=f"c{number}"), COPY_WARNING_INTERVAL)
+    assert len(copies._named_at) <= COPY_WARNINGS_MAX

@@ -24,22 +24,7 @@ from swimnomad.live.runtime.timers import TimerHeap
 from swimnomad.live.storage.identity import client_ids
 from swimnomad.nomad.api.nodes import Node
 from swimnomad.nomad.api.operations import Request
-from swimnomad.nomad.client.node import (
-    ANSWER_TIMES,
-    Beaten,
-    CallFailed,
-    CallServers,
-    ClientNode,
-    Log,
-    NodeCall,
-    NodeChanged,
-    NodeInput,
-    OtherCallSucceeded,
-    Polled,
-    Registered,
-    Started,
-    UseServers,
-)
+from swimnomad.nomad.client import node as client
 from swimnomad.nomad.client.node_map import NodeFacts, NodeIdentity, make_node
 from swimnomad.nomad.config.agent import AgentConfig
 
@@ -47,10 +32,10 @@ Reply = TypeVar("Reply")
 
 MODULE: Final = "client"
 NO_ANSWER: Final = "rpc error: i/o deadline reached: no response within {:.0f} s"
-_OUTCOMES: Final[dict[NodeCall, Callable[[Any], NodeInput]]] = {
-    NodeCall.REGISTER: Registered,
-    NodeCall.BEAT: Beaten,
-    NodeCall.POLL: Polled,
+_OUTCOMES: Final[dict[client.NodeCall, Callable[[Any], client.NodeInput]]] = {
+    client.NodeCall.REGISTER: client.Registered,
+    client.NodeCall.BEAT: client.Beaten,
+    client.NodeCall.POLL: client.Polled,
 }
 
 
@@ -73,7 +58,7 @@ class NodeServers(Protocol):
 class NodeDriver:
     """The driver of one client node, whose state machine is `node`."""
 
-    def __init__(self, node: ClientNode, servers: NodeServers, write_log: LogWriter) -> None:
+    def __init__(self, node: client.ClientNode, servers: NodeServers, write_log: LogWriter) -> None:
         """Create the driver; no requests are sent until `serve` runs."""
         self.node = node
         self._servers = servers
@@ -97,8 +82,8 @@ class NodeDriver:
         try:
             async with trio.open_nursery() as self._nursery:
                 if looks is not None:
-                    self.feed(NodeChanged(looks))
-                self.feed(Started())
+                    self.feed(client.NodeChanged(looks))
+                self.feed(client.Started())
                 task_status.started()
                 await self._keep_time()
         finally:
@@ -106,36 +91,36 @@ class NodeDriver:
 
     def note_answer(self) -> None:
         """Record that an unrelated call succeeded, which shows that the servers are up."""
-        self.feed(OtherCallSucceeded())
+        self.feed(client.OtherCallSucceeded())
 
-    def feed(self, incoming: NodeInput) -> None:
+    def feed(self, incoming: client.NodeInput) -> None:
         """Pass an input to the state machine and start the resulting effects."""
         if self._nursery is None:
             return
         for effect in self.node.handle(incoming, trio.current_time()):
             match effect:
-                case CallServers():
+                case client.CallServers():
                     self._nursery.start_soon(self._ask, effect)
                 case SetTimer(call, at):
                     self._timers.set(call, at)
                     self._changed.set()
                 case CancelTimer(call):
                     self._timers.cancel(call)
-                case UseServers(servers):
+                case client.UseServers(servers):
                     self._servers.use_servers(servers)
-                case Log(level, message):
+                case client.Log(level, message):
                     self._write_log(level_of(level), MODULE, message)
 
-    async def _ask(self, effect: CallServers) -> None:
+    async def _ask(self, effect: client.CallServers) -> None:
         call = effect.call
-        seconds = ANSWER_TIMES[call]
-        outcome: NodeInput = CallFailed(call, NO_ANSWER.format(seconds))
+        seconds = client.ANSWER_TIMES[call]
+        outcome: client.NodeInput = client.CallFailed(call, NO_ANSWER.format(seconds))
         try:
             with trio.move_on_after(seconds) as waiting:
                 reply = await self._servers.ask_servers(effect.request)
                 outcome = _OUTCOMES[call](reply)
         except OperationError as error:
-            outcome = CallFailed(call, str(error))
+            outcome = client.CallFailed(call, str(error))
         else:
             if waiting.cancelled_caught:
                 self._servers.pass_over_server()
@@ -151,7 +136,7 @@ class NodeDriver:
                 self.feed(TimerFired(call))
 
 
-def open_node(config: AgentConfig) -> ClientNode:
+def open_node(config: AgentConfig) -> client.ClientNode:
     """Create a client agent's node with the IDs stored in its data directory.
 
     Host attributes and the HTTP address are added later by `read_node`.
@@ -161,7 +146,7 @@ def open_node(config: AgentConfig) -> ClientNode:
     """
     node_id, secret_id = client_ids(config)
     node = make_node(_identity(config, node_id, secret_id), NodeFacts())
-    return ClientNode(node, config.region, random.Random(), dev_mode=config.dev_mode)
+    return client.ClientNode(node, config.region, random.Random(), dev_mode=config.dev_mode)
 
 
 async def read_node(config: AgentConfig, node: Node) -> Node:

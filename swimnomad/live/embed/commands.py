@@ -20,19 +20,8 @@ from swimnomad.live.embed.options import (
 )
 from swimnomad.live.embed.records import QueryEvent, QueryResult
 from swimnomad.live.embed.session import MemberSession
+from swimnomad.protocol.serf import inputs
 from swimnomad.protocol.serf.events import KeysFinished
-from swimnomad.protocol.serf.inputs import (
-    AnswerQuery,
-    ChangeKeys,
-    ForceLeave,
-    KeyAction,
-    NodeFilter,
-    QueryFilter,
-    SendQuery,
-    SendUserEvent,
-    SetTags,
-    TagFilter,
-)
 from swimnomad.protocol.serf.query_replies import NOT_WAITING, PAST_DEADLINE
 
 QUERY_SECONDS_MAX = 86_400.0
@@ -43,19 +32,19 @@ def broadcast(session: MemberSession, name: str, payload: bytes) -> Future[objec
     """Send a user event."""
     name, payload = checked("name", name, str), checked("payload", payload, bytes)
     return session.submit(
-        partial(session.execute, partial(SendUserEvent, name=name, payload=payload))
+        partial(session.execute, partial(inputs.SendUserEvent, name=name, payload=payload))
     )
 
 
 def set_tags(session: MemberSession, tags: Mapping[str, str]) -> Future[object]:
     """Replace the tags."""
     pairs = tuple(checked("tags", tags, dict[str, str]).items())
-    return session.submit(partial(session.execute, partial(SetTags, tags=pairs)))
+    return session.submit(partial(session.execute, partial(inputs.SetTags, tags=pairs)))
 
 
 def force_leave(session: MemberSession, name: str) -> Future[object]:
     """Mark a failed member as left."""
-    command = partial(ForceLeave, node=checked("name", name, str))
+    command = partial(inputs.ForceLeave, node=checked("name", name, str))
     return session.submit(partial(session.execute, command))
 
 
@@ -74,20 +63,22 @@ def query(
     seconds = 0.0 if timeout is None else checked_seconds("timeout", timeout)
     if seconds > QUERY_SECONDS_MAX:
         raise UsageError(f"timeout: expected at most {QUERY_SECONDS_MAX:g} seconds, got {timeout}")
-    filters: list[QueryFilter] = [
-        TagFilter(tag, _exact_pattern(value))
+    filters: list[inputs.QueryFilter] = [
+        inputs.TagFilter(tag, _exact_pattern(value))
         for tag, value in checked("tags", tags or {}, dict[str, str]).items()
     ]
     wanted = 0
     if nodes is not None:
         names = tuple(dict.fromkeys(checked_strings("nodes", nodes)))
-        filters.append(NodeFilter(names))
+        filters.append(inputs.NodeFilter(names))
         wanted = len(names)
     if replies is not None:
         wanted = checked_count("replies", replies)
 
-    def make_query(operation: Operation) -> SendQuery:
-        return SendQuery(operation, name, payload, tuple(filters), wants_acks=True, timeout=seconds)
+    def make_query(operation: Operation) -> inputs.SendQuery:
+        return inputs.SendQuery(
+            operation, name, payload, tuple(filters), wants_acks=True, timeout=seconds
+        )
 
     return session.query(make_query, wanted)
 
@@ -102,7 +93,7 @@ def reply(session: MemberSession, event: QueryEvent, payload: bytes) -> Future[b
     if not isinstance(event, QueryEvent):
         raise UsageError(f"query: expected a QueryEvent, got {type(event).__name__}")
     payload = checked("payload", payload, bytes)
-    command = partial(AnswerQuery, ltime=event.ltime, id=event.id, payload=payload)
+    command = partial(inputs.AnswerQuery, ltime=event.ltime, id=event.id, payload=payload)
 
     async def send() -> bool:
         try:
@@ -117,15 +108,15 @@ def reply(session: MemberSession, event: QueryEvent, payload: bytes) -> Future[b
 
 
 def change_keys(
-    session: MemberSession, action: KeyAction, key: str | bytes = b""
+    session: MemberSession, action: inputs.KeyAction, key: str | bytes = b""
 ) -> Future[dict[str, int]]:
     """Run a key operation on all members; the result counts the members that have each key."""
     if session.node.keyring is None:
         raise UsageError("the pool is not encrypted; pass keys= to join()")
-    raw = b"" if action is KeyAction.LIST else checked_key(key)
+    raw = b"" if action is inputs.KeyAction.LIST else checked_key(key)
 
     async def change() -> dict[str, int]:
-        outcome = await session.execute(partial(ChangeKeys, action=action, key=raw))
+        outcome = await session.execute(partial(inputs.ChangeKeys, action=action, key=raw))
         assert isinstance(outcome, KeysFinished)
         return dict(outcome.keys)
 

@@ -86,7 +86,7 @@ class FaultShim:
         return faulty_send, faulty_deliver
 
     async def hold_stream(self, inbound: bool, remote: str, data: bytes) -> None:
-        """Wait until the fault rules allow `data`; empty data represents a connection attempt."""
+        """Wait until the fault rules allow `data`; empty data represents a connect or EOF."""
         while self._table.blocks("tcp", inbound, remote):
             await self._rules_changed.wait()
         if self._table.applies("tcp", inbound):

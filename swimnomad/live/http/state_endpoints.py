@@ -29,18 +29,7 @@ from swimnomad.live.http.state_json import read_autopilot, read_policy, read_tok
 from swimnomad.live.http.unsupported import reject_fields
 from swimnomad.live.runtime.timeslices import offload
 from swimnomad.nomad.acl.policies import PARSE_COST
-from swimnomad.nomad.api.acl import (
-    ACLBootstrap,
-    ACLDeletePolicies,
-    ACLDeleteTokens,
-    ACLGetPolicy,
-    ACLGetToken,
-    ACLListPolicies,
-    ACLResolveToken,
-    ACLUpsertPolicies,
-    ACLUpsertTokens,
-    TokenFound,
-)
+from swimnomad.nomad.api import acl
 from swimnomad.nomad.api.fields import NANOSECONDS, ApiRecord, to_json
 from swimnomad.nomad.api.nodes import (
     DEFAULT_POOL,
@@ -240,8 +229,8 @@ async def acl_bootstrap(agent: Agent, call: Call) -> object:
     """PUT /v1/acl/bootstrap: create the initial management token."""
     # Nomad 1.0.4 ignores the body. A malformed object may hide a secret, so that is an error.
     body = json_object(call.body) if b"{" in call.body else {}
-    secret = fields_in(ACLBootstrap, {"bootstrapsecret": body.get("bootstrapsecret")})
-    reply = await _ask(ACLBootstrap, agent, call, **secret)
+    secret = fields_in(acl.ACLBootstrap, {"bootstrapsecret": body.get("bootstrapsecret")})
+    reply = await _ask(acl.ACLBootstrap, agent, call, **secret)
     return written_answer(reply.index, call, to_json((reply.tokens or ())[0]))
 
 
@@ -252,11 +241,11 @@ async def acl_policy(agent: Agent, call: Call) -> object:
         raise RequestFailed("Missing Policy Name", status=400)
     if call.method == "GET" and name == "self":
         # Later versions list the caller's policies here. A policy of that name takes precedence.
-        own = await _ask(ACLListPolicies, agent, call)
+        own = await _ask(acl.ACLListPolicies, agent, call)
         if all(policy.name != name for policy in own.policies):
             return found_answer(call, [to_json(policy) for policy in own.policies], own)
     if call.method == "GET":
-        found = await _ask(ACLGetPolicy, agent, call, name=name)
+        found = await _ask(acl.ACLGetPolicy, agent, call, name=name)
         if found.policy is None:
             return missing_answer("ACL policy not found", found)
         policy = found.policy
@@ -264,13 +253,13 @@ async def acl_policy(agent: Agent, call: Call) -> object:
         shown = to_json(policy) | {"RulesJSON": rules}
         return found_answer(call, shown, found)
     if call.method == "DELETE":
-        reply = await _ask(ACLDeletePolicies, agent, call, names=(name,))
+        reply = await _ask(acl.ACLDeletePolicies, agent, call, names=(name,))
         return written_answer(reply.index, call)
     policy = read_policy(call.body)
     reject_fields(json_object(call.body), {"JobACL": "policies for workload identities"})
     if policy.name != name:
         raise RequestFailed("ACL policy name does not match request path", status=400)
-    reply = await _ask(ACLUpsertPolicies, agent, call, policies=(policy,))
+    reply = await _ask(acl.ACLUpsertPolicies, agent, call, policies=(policy,))
     return written_answer(reply.index, call)
 
 
@@ -285,20 +274,22 @@ async def acl_token(agent: Agent, call: Call) -> object:
     if accessor_id == "self":
         if call.method != "GET":
             raise _invalid(405)
-        return _token_found(call, await _ask(ACLResolveToken, agent, call, secret_id=call.token))
+        return _token_found(
+            call, await _ask(acl.ACLResolveToken, agent, call, secret_id=call.token)
+        )
     if accessor_id in ("onetime", "onetime/exchange"):
         raise UnsupportedFeature("one-time tokens")
     if not accessor_id:
         raise RequestFailed("Missing Token Accessor", status=400)
     if call.method == "GET":
-        return _token_found(call, await _ask(ACLGetToken, agent, call, accessor_id=accessor_id))
+        return _token_found(call, await _ask(acl.ACLGetToken, agent, call, accessor_id=accessor_id))
     if call.method == "DELETE":
-        reply = await _ask(ACLDeleteTokens, agent, call, accessor_ids=(accessor_id,))
+        reply = await _ask(acl.ACLDeleteTokens, agent, call, accessor_ids=(accessor_id,))
         return written_answer(reply.index, call)
     return await _put_token(agent, call, accessor_id)
 
 
-def _token_found(call: Call, found: TokenFound) -> HttpAnswer:
+def _token_found(call: Call, found: acl.TokenFound) -> HttpAnswer:
     if found.is_expired:
         raise token_expired()
     if found.token is None:
@@ -314,12 +305,12 @@ async def _put_token(agent: Agent, call: Call, accessor_id: str) -> HttpAnswer:
         if not accessor_id:
             text = "Accessor ID must not be given for a new token"
         raise RequestFailed(text, status=400)
-    reply = await _ask(ACLUpsertTokens, agent, call, tokens=(token,))
+    reply = await _ask(acl.ACLUpsertTokens, agent, call, tokens=(token,))
     (written,) = reply.tokens or ()
     if (token.expiration_ttl or token.expiration_time_ns) and not written.expiration_time_ns:
         # An older leader has dropped the fields, and must not be left with a permanent token.
         if not accessor_id:
-            await _ask(ACLDeleteTokens, agent, call, accessor_ids=(written.accessor_id,))
+            await _ask(acl.ACLDeleteTokens, agent, call, accessor_ids=(written.accessor_id,))
         text = "the leader does not support token expiry: upgrade all servers first"
         raise RequestFailed(text, status=501)
     return written_answer(reply.index, call, to_json(written))

@@ -13,28 +13,17 @@ from swimnomad.errors import UsageError
 from swimnomad.live.ipc.gathering import MemberBatch, StreamEvent
 from swimnomad.nomad.api.fields import to_json
 from swimnomad.nomad.api.status import MemberRecord
+from swimnomad.protocol.serf import events as serf
 from swimnomad.protocol.serf.coordinates import Coordinate
-from swimnomad.protocol.serf.events import (
-    KeysFinished,
-    Member,
-    MemberEvent,
-    MemberFailed,
-    MemberJoined,
-    MemberLeft,
-    MemberReaped,
-    MemberUpdated,
-    QueryReceived,
-    UserEventReceived,
-)
 
 Record = dict[str, object]
 
-_MEMBER_EVENTS: Final[Mapping[type[MemberEvent], str]] = {
-    MemberJoined: "member-join",
-    MemberLeft: "member-leave",
-    MemberFailed: "member-failed",
-    MemberUpdated: "member-update",
-    MemberReaped: "member-reap",
+_MEMBER_EVENTS: Final[Mapping[type[serf.MemberEvent], str]] = {
+    serf.MemberJoined: "member-join",
+    serf.MemberLeft: "member-leave",
+    serf.MemberFailed: "member-failed",
+    serf.MemberUpdated: "member-update",
+    serf.MemberReaped: "member-reap",
 }
 _NAMED: Final = ("user", "query")
 """Events that a filter may restrict to one name, as `user:deploy`."""
@@ -46,12 +35,12 @@ NO_COORDINATE: Final[Record] = {
 """The response for a node whose coordinate is unknown."""
 
 
-def member_record(member: Member) -> Record:
+def member_record(member: serf.Member) -> Record:
     """Encode a member as in Nomad's API, except that the address is bytes."""
     return {**to_json(MemberRecord.of(member)), "Addr": member.ip}
 
 
-def members_record(members: Iterable[Member]) -> Record:
+def members_record(members: Iterable[serf.Member]) -> Record:
     return {"Members": [member_record(member) for member in members]}
 
 
@@ -65,9 +54,9 @@ def coordinate_record(coordinate: Coordinate) -> Record:
     return {"Coord": place, "Ok": True}
 
 
-def keys_record(outcome: KeysFinished | None, *, is_list: bool) -> Record:
+def keys_record(outcome: serf.KeysFinished | None, *, is_list: bool) -> Record:
     """Encode the result of a keyring command; `outcome` is None if it was never sent."""
-    outcome = outcome or KeysFinished(0)
+    outcome = outcome or serf.KeysFinished(0)
     return {
         "Keys": dict(outcome.keys) if is_list else None,
         "Messages": dict(outcome.messages),
@@ -82,7 +71,7 @@ def member_event_record(batch: MemberBatch) -> Record:
     return {"Event": _MEMBER_EVENTS[batch.kind], **members_record(batch.members)}
 
 
-def user_event_record(event: UserEventReceived) -> Record:
+def user_event_record(event: serf.UserEventReceived) -> Record:
     """Encode a user event as a stream record."""
     return {
         "Coalesce": event.coalesce,
@@ -93,7 +82,7 @@ def user_event_record(event: UserEventReceived) -> Record:
     }
 
 
-def query_record(query: QueryReceived, number: int) -> Record:
+def query_record(query: serf.QueryReceived, number: int) -> Record:
     """Encode a query as a stream record; `number` is the ID to pass to `respond`."""
     return {
         "Event": "query",
@@ -135,8 +124,8 @@ class EventFilter(Value, frozen=True):
         match item:
             case MemberBatch():
                 kind, name = _MEMBER_EVENTS[item.kind], ""
-            case UserEventReceived():
+            case serf.UserEventReceived():
                 kind, name = "user", item.name
-            case QueryReceived():
+            case serf.QueryReceived():
                 kind, name = "query", item.name
         return any(one in ("*", kind) and only in ("", name) for one, only in self.wanted)

@@ -22,20 +22,7 @@ from swimnomad.live.logs.log import Level, LogWriter
 from swimnomad.live.runtime.throttle import HostileLog, Throttle, suppressed
 from swimnomad.nomad.config.tags import Server
 from swimnomad.nomad.gossip.peers import NonServerSeen, ServerAdded, ServerRemoved
-from swimnomad.protocol.serf.events import (
-    KeyQueryAnswered,
-    Member,
-    MemberFailed,
-    MemberJoined,
-    MemberLeft,
-    MemberReaped,
-    MemberUpdated,
-    MessageDropped,
-    NameConflict,
-    NameVoteFinished,
-    QueueTooLong,
-    RejoinFinished,
-)
+from swimnomad.protocol.serf import events as serf
 from swimnomad.protocol.swim.events import (
     ExchangeFailed,
     HealthChanged,
@@ -80,24 +67,24 @@ class EventLog:
         self._hostile = HostileLog()
         self._throttles: dict[type[Value], Throttle] = {}
         self._writers: dict[type[Value], Callable[[Any], None]] = {
-            MemberJoined: lambda event: self._member("EventMemberJoin", event.member),
-            MemberLeft: self._left,
-            MemberFailed: lambda event: self._member("EventMemberFailed", event.member),
-            MemberUpdated: lambda event: self._member("EventMemberUpdate", event.member),
-            MemberReaped: lambda event: self._member("EventMemberReap", event.member),
+            serf.MemberJoined: lambda event: self._member("EventMemberJoin", event.member),
+            serf.MemberLeft: self._left,
+            serf.MemberFailed: lambda event: self._member("EventMemberFailed", event.member),
+            serf.MemberUpdated: lambda event: self._member("EventMemberUpdate", event.member),
+            serf.MemberReaped: lambda event: self._member("EventMemberReap", event.member),
             ServerAdded: lambda event: self._server("adding server", event.server),
             ServerRemoved: lambda event: self._server("removing server", event.server),
             NonServerSeen: lambda event: self._write(
                 Level.WARN, MODULE, "non-server in gossip pool", member=event.name
             ),
-            NameConflict: self._conflict,
-            NameVoteFinished: self._voted,
-            KeyQueryAnswered: self._key_query,
-            RejoinFinished: self._rejoined,
+            serf.NameConflict: self._conflict,
+            serf.NameVoteFinished: self._voted,
+            serf.KeyQueryAnswered: self._key_query,
+            serf.RejoinFinished: self._rejoined,
             NodeSuspected: self._suspected,
             InputDropped: self._dropped,
-            MessageDropped: self._message_dropped,
-            QueueTooLong: self._queue_too_long,
+            serf.MessageDropped: self._message_dropped,
+            serf.QueueTooLong: self._queue_too_long,
             BroadcastsDropped: self._broadcasts_dropped,
             StreamOnlyContact: self._stream_only_contact,
         }
@@ -121,10 +108,10 @@ class EventLog:
             level, cause, text = trouble
             self._trouble(event, cause.format(event), f"memberlist: {text.format(event)}", level)
 
-    def _member(self, title: str, member: Member) -> None:
+    def _member(self, title: str, member: serf.Member) -> None:
         self._write(Level.INFO, MODULE, f"serf: {title}: {member.name} {host_of_ip(member.ip)}")
 
-    def _left(self, event: MemberLeft) -> None:
+    def _left(self, event: serf.MemberLeft) -> None:
         self._member(
             "EventMemberLeave (forced)" if event.forced else "EventMemberLeave", event.member
         )
@@ -133,7 +120,7 @@ class EventLog:
         text = f"{server.name} (Addr: {server.address}) (DC: {server.datacenter})"
         self._write(Level.INFO, MODULE, title, server=text)
 
-    def _conflict(self, event: NameConflict) -> None:
+    def _conflict(self, event: serf.NameConflict) -> None:
         self._write(
             Level.ERROR if event.is_ours else Level.WARN,
             MODULE,
@@ -141,7 +128,7 @@ class EventLog:
             "are claiming",
         )
 
-    def _voted(self, event: NameVoteFinished) -> None:
+    def _voted(self, event: serf.NameVoteFinished) -> None:
         tally = f"[{event.matching} / {event.answers}]"
         if event.is_lost:
             text = f"serf: minority in name conflict resolution, quitting {tally}"
@@ -149,7 +136,7 @@ class EventLog:
         else:
             self._write(Level.INFO, MODULE, f"serf: majority in name conflict resolution {tally}")
 
-    def _rejoined(self, event: RejoinFinished) -> None:
+    def _rejoined(self, event: serf.RejoinFinished) -> None:
         if event.by is not None:
             known = f"{event.by.name}: {event.by.address}"
             self._write(Level.INFO, MODULE, f"serf: Re-joined to previously known node: {known}")
@@ -157,7 +144,7 @@ class EventLog:
             text = "serf: Failed to re-join any previously known node"
             self._write(Level.WARN, MODULE, text, tried=event.tried)
 
-    def _key_query(self, event: KeyQueryAnswered) -> None:
+    def _key_query(self, event: serf.KeyQueryAnswered) -> None:
         self._write(Level.INFO, MODULE, f"serf: Received {event.action} query", source=event.source)
         if event.error:
             self._write(Level.ERROR, MODULE, f"serf: {event.action} failed: {event.error}")
@@ -177,7 +164,7 @@ class EventLog:
         if line is not None:
             self._write(Level.WARN, MODULE, f"memberlist: {line}")
 
-    def _message_dropped(self, event: MessageDropped) -> None:
+    def _message_dropped(self, event: serf.MessageDropped) -> None:
         line = self._hostile.note(_SERF_SOURCE, event.reason, self._now())
         if line is not None:
             self._write(Level.WARN, MODULE, f"serf: {line}")
@@ -193,7 +180,7 @@ class EventLog:
         if count is not None:
             self._write(level, MODULE, text + suppressed(count), **pairs)
 
-    def _queue_too_long(self, event: QueueTooLong) -> None:
+    def _queue_too_long(self, event: serf.QueueTooLong) -> None:
         queue = event.queue.capitalize()
         text = f"serf: {queue} queue depth: {event.depth}"
         if event.dropped:

@@ -10,25 +10,8 @@ from typing import Any, Final
 
 from swimnomad.live.logs.log import Level, LogWriter
 from swimnomad.live.runtime.throttle import HostileLog
+from swimnomad.protocol.raft import events as raft
 from swimnomad.protocol.raft.effects import Event
-from swimnomad.protocol.raft.events import (
-    BecameLeader,
-    CaughtUp,
-    ConfigurationChanged,
-    ElectionAborted,
-    ElectionStarted,
-    EntriesLost,
-    LeaderChanged,
-    LostLeadership,
-    PeerFailed,
-    PeerForgot,
-    PeerRecovered,
-    ReplyRefused,
-    RequestRefused,
-    StateReplaced,
-    VoteDenied,
-    VoteFailed,
-)
 
 MODULE = "nomad.raft"
 NOMAD = "nomad"
@@ -47,35 +30,37 @@ class RaftEventLog:
         self._hostile = HostileLog()
         self._causes: dict[tuple[str, object], float] = {}
         self._writers: dict[type[Event], Callable[[Any], None]] = {
-            ElectionStarted: self._election,
-            ElectionAborted: lambda event: self._log_cause(
+            raft.ElectionStarted: self._election,
+            raft.ElectionAborted: lambda event: self._log_cause(
                 Level.WARN, f"{event.reason}, aborting election"
             ),
-            VoteFailed: lambda event: self._log_cause(
+            raft.VoteFailed: lambda event: self._log_cause(
                 Level.ERROR,
                 "failed to make requestVote RPC",
                 target=event.voter,
                 error=event.reason,
             ),
-            BecameLeader: self._became_leader,
-            LostLeadership: self._lost_leadership,
-            LeaderChanged: self._leader,
-            VoteDenied: self._vote_denied,
-            ConfigurationChanged: self._configuration,
-            RequestRefused: lambda event: self._refused(
+            raft.BecameLeader: self._became_leader,
+            raft.LostLeadership: self._lost_leadership,
+            raft.LeaderChanged: self._leader,
+            raft.VoteDenied: self._vote_denied,
+            raft.ConfigurationChanged: self._configuration,
+            raft.RequestRefused: lambda event: self._refused(
                 event.sender, f"{event.request}: {event.reason}"
             ),
-            ReplyRefused: lambda event: self._refused(event.sender, f"a reply: {event.reason}"),
-            StateReplaced: lambda event: self._log_line(
+            raft.ReplyRefused: lambda event: self._refused(
+                event.sender, f"a reply: {event.reason}"
+            ),
+            raft.StateReplaced: lambda event: self._log_line(
                 Level.INFO, "restored user snapshot", index=event.index
             ),
-            PeerFailed: lambda event: self._log_line(
+            raft.PeerFailed: lambda event: self._log_line(
                 Level.ERROR, "failed to appendEntries to", peer=event.address, error=event.reason
             ),
-            PeerRecovered: lambda event: self._log_line(
+            raft.PeerRecovered: lambda event: self._log_line(
                 Level.INFO, "pipelining replication", peer=event.address
             ),
-            EntriesLost: lambda event: self._log_line(
+            raft.EntriesLost: lambda event: self._log_line(
                 Level.WARN,
                 "this server has lost entries that it acknowledged: until a leader restores them,"
                 " it will not start an election, and it votes only for a server that has them and"
@@ -83,10 +68,10 @@ class RaftEventLog:
                 acknowledged=event.acknowledged_index,
                 last_index=event.last_index,
             ),
-            CaughtUp: lambda event: self._log_line(
+            raft.CaughtUp: lambda event: self._log_line(
                 Level.INFO, "lost entries restored, resuming normal voting", index=event.index
             ),
-            PeerForgot: lambda event: self._log_line(
+            raft.PeerForgot: lambda event: self._log_line(
                 Level.ERROR,
                 "a server has lost entries that it acknowledged; was its disk wiped?",
                 peer=event.address,
@@ -114,28 +99,28 @@ class RaftEventLog:
         self._causes[key] = now
         self._log_line(level, text, **pairs)
 
-    def _election(self, event: ElectionStarted) -> None:
+    def _election(self, event: raft.ElectionStarted) -> None:
         if event.is_pre_vote:
             self._log_line(Level.DEBUG, "starting pre-vote", term=event.term)
         else:
             self._log_line(Level.INFO, "entering candidate state", term=event.term)
 
-    def _became_leader(self, event: BecameLeader) -> None:
+    def _became_leader(self, event: raft.BecameLeader) -> None:
         self._log_line(Level.INFO, "election won", term=event.term)
         self._write(Level.INFO, NOMAD, "cluster leadership acquired")
 
-    def _lost_leadership(self, event: LostLeadership) -> None:
+    def _lost_leadership(self, event: raft.LostLeadership) -> None:
         self._log_line(Level.INFO, "entering follower state", term=event.term, reason=event.reason)
         self._write(Level.INFO, NOMAD, "cluster leadership lost")
 
-    def _leader(self, event: LeaderChanged) -> None:
+    def _leader(self, event: raft.LeaderChanged) -> None:
         if event.leader is None:
             self._log_line(Level.WARN, "no known leader", term=event.term)
         else:
             self._causes.clear()
             self._log_line(Level.INFO, "following a leader", leader=event.leader, term=event.term)
 
-    def _vote_denied(self, event: VoteDenied) -> None:
+    def _vote_denied(self, event: raft.VoteDenied) -> None:
         self._log_line(
             Level.DEBUG,
             "rejecting vote request",
@@ -144,7 +129,7 @@ class RaftEventLog:
             reason=event.reason,
         )
 
-    def _configuration(self, event: ConfigurationChanged) -> None:
+    def _configuration(self, event: raft.ConfigurationChanged) -> None:
         text = "configuration is committed" if event.is_committed else "updating configuration"
         self._log_line(Level.INFO, text, servers=event.configuration, index=event.index)
 

@@ -33,20 +33,7 @@ from swimnomad.live.rpc.disconnect import Disconnect
 from swimnomad.live.rpc.failures import SessionClosed, StreamsExhausted
 from swimnomad.live.rpc.limits import RpcLimits
 from swimnomad.live.rpc.waiter import Waiter
-from swimnomad.live.rpc.yamux.session import (
-    DataReceived,
-    GoAwayReceived,
-    PeerFinished,
-    PeerOpened,
-    PingAnswered,
-    SessionEnded,
-    StreamAcked,
-    StreamReset,
-    WindowGrew,
-    YamuxEvent,
-    YamuxRole,
-    YamuxSession,
-)
+from swimnomad.live.rpc.yamux import session as yamux
 
 READ_BYTES: Final = 65_536
 WRITE_BYTES: Final = 262_144
@@ -289,11 +276,11 @@ class MuxSession:
     """
 
     def __init__(
-        self, connection: trio.abc.Stream, role: YamuxRole, limits: RpcLimits | None = None
+        self, connection: trio.abc.Stream, role: yamux.YamuxRole, limits: RpcLimits | None = None
     ) -> None:
         self._limits = RpcLimits() if limits is None else limits
         self._connection = connection
-        self._core = YamuxSession(role, self._limits.of_session(), trio.current_time())
+        self._core = yamux.YamuxSession(role, self._limits.of_session(), trio.current_time())
         self._streams: dict[int, MuxStream] = {}
         self._incoming: deque[MuxStream] = deque()
         self._closing: deque[tuple[float, int]] = deque()  # when to reset which stream
@@ -413,47 +400,47 @@ class MuxSession:
             if core.output_bytes:
                 self._writer.wake()
 
-    def _apply(self, events: list[YamuxEvent]) -> None:
+    def _apply(self, events: list[yamux.YamuxEvent]) -> None:
         streams = self._streams
         for event in events:
             kind = type(event)
-            if kind is DataReceived:
-                assert isinstance(event, DataReceived)
+            if kind is yamux.DataReceived:
+                assert isinstance(event, yamux.DataReceived)
                 stream = streams.get(event.stream)
                 if stream is not None:
                     stream._feed(event.data)
             else:
                 self._apply_rare(event)
 
-    def _apply_rare(self, event: YamuxEvent) -> None:
+    def _apply_rare(self, event: yamux.YamuxEvent) -> None:
         streams = self._streams
         match event:
-            case WindowGrew(number):
+            case yamux.WindowGrew(number):
                 if number in streams:
                     streams[number]._sending.wake()
-            case PeerOpened(number):
+            case yamux.PeerOpened(number):
                 stream = streams[number] = MuxStream(self, number)
                 self._incoming.append(stream)
                 self._accepting.unpark()
-            case StreamAcked():
+            case yamux.StreamAcked():
                 self._wake_openers()
-            case PeerFinished(number):
+            case yamux.PeerFinished(number):
                 if number in streams:
                     stream = streams[number]
                     stream._on_end()
                     if stream._finished:
                         del streams[number]
-            case StreamReset(number):
+            case yamux.StreamReset(number):
                 if number in streams:
                     stream = streams.pop(number)
                     stream._chunks.clear()
                     stream._on_lost("stream reset")
                 self._wake_openers()
-            case GoAwayReceived():
+            case yamux.GoAwayReceived():
                 self._wake_openers()  # so that they raise SessionClosed
-            case SessionEnded(reason):
+            case yamux.SessionEnded(reason):
                 self.end(reason)
-            case DataReceived() | PingAnswered():
+            case yamux.DataReceived() | yamux.PingAnswered():
                 pass
 
     def _wake_openers(self) -> None:

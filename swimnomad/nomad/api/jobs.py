@@ -9,19 +9,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Annotated
 
+from swimnomad.nomad.api import job_records as records
 from swimnomad.nomad.api.fields import LATER, ApiRecord, Clean, Int, Named, TimeNs
-from swimnomad.nomad.api.job_records import (
-    Allocation,
-    AllocStub,
-    Deployment,
-    Evaluation,
-    JobCounts,
-    JobStub,
-    NomadJob,
-    ScalingEvent,
-    ScalingPolicy,
-    ScalingPolicyStub,
-)
 from swimnomad.nomad.api.nodes import DETAIL_DEPTH_MAX, Detail, WithResources, detail_within
 from swimnomad.nomad.api.operations import Answered, Done, Read, Right, Write, operation
 
@@ -34,68 +23,68 @@ Diff = Annotated[object, detail_within(2 * DETAIL_DEPTH_MAX + 8)]
 class JobsFound(Answered, frozen=True, kw_only=True):
     """Jobs, sorted by ID."""
 
-    jobs: tuple[JobStub, ...] | None = None
+    jobs: tuple[records.JobStub, ...] | None = None
 
 
 class JobFound(Answered, frozen=True, kw_only=True):
     """The requested job, or None if it does not exist."""
 
-    job: NomadJob | None = None
+    job: records.NomadJob | None = None
 
 
 class SummaryFound(Answered, frozen=True, kw_only=True):
     """The job's summary, or None if the job does not exist."""
 
-    job_summary: JobCounts | None = None
+    job_summary: records.JobCounts | None = None
 
 
 class VersionsFound(Answered, frozen=True, kw_only=True):
     """A job's versions, newest first, and the diff between each version and its predecessor."""
 
-    versions: tuple[NomadJob, ...] | None = None
+    versions: tuple[records.NomadJob, ...] | None = None
     diffs: tuple[Diff, ...] | None = None
 
 
 class EvalsFound(Answered, frozen=True, kw_only=True):
     """Evaluations, sorted by ID."""
 
-    evaluations: tuple[Evaluation, ...] | None = None
+    evaluations: tuple[records.Evaluation, ...] | None = None
 
 
 class EvalFound(Answered, frozen=True, kw_only=True):
     """The requested evaluation, or None if it does not exist."""
 
-    eval: Evaluation | None = None
+    eval: records.Evaluation | None = None
 
 
 class AllocsFound(Answered, frozen=True, kw_only=True):
     """Allocations, sorted by ID."""
 
-    allocations: tuple[AllocStub, ...] | None = None
+    allocations: tuple[records.AllocStub, ...] | None = None
 
 
 class NodeAllocsFound(Answered, frozen=True, kw_only=True):
     """The full allocation records of a node."""
 
-    allocs: tuple[Allocation, ...] | None = None
+    allocs: tuple[records.Allocation, ...] | None = None
 
 
 class AllocFound(Answered, frozen=True, kw_only=True):
     """The requested allocation, or None if it does not exist."""
 
-    alloc: Allocation | None = None
+    alloc: records.Allocation | None = None
 
 
 class DeploymentsFound(Answered, frozen=True, kw_only=True):
     """Deployments, sorted by ID."""
 
-    deployments: tuple[Deployment, ...] | None = None
+    deployments: tuple[records.Deployment, ...] | None = None
 
 
 class DeploymentFound(Answered, frozen=True, kw_only=True):
     """The requested deployment, or None if it does not exist."""
 
-    deployment: Deployment | None = None
+    deployment: records.Deployment | None = None
 
 
 class JobWritten(Answered, frozen=True, kw_only=True):
@@ -122,7 +111,7 @@ class JobPlanned(ApiRecord, frozen=True, kw_only=True):
     annotations: Detail = None
     failed_allocs: Annotated[Detail, Named("FailedTGAllocs")] = None
     job_modify_index: int = 0
-    created_evals: tuple[Evaluation, ...] | None = None
+    created_evals: tuple[records.Evaluation, ...] | None = None
     diff: Diff = None
     next_periodic_launch: TimeNs = 0
     warnings: str = ""
@@ -226,7 +215,7 @@ class JobLatestDeployment(Read[DeploymentFound], frozen=True, kw_only=True):
 class JobRegister(Write[JobWritten], frozen=True, kw_only=True):
     """Create or update a job; `enforce_index` makes it a check-and-set."""
 
-    job: NomadJob | None = None
+    job: records.NomadJob | None = None
     enforce_index: bool = False
     job_modify_index: int = 0
     preserve_counts: bool = False
@@ -238,7 +227,7 @@ class JobRegister(Write[JobWritten], frozen=True, kw_only=True):
 class JobPlan(Write[JobPlanned], frozen=True, kw_only=True):
     """Dry-run a job registration; `diff` also returns the changes to the job."""
 
-    job: NomadJob | None = None
+    job: records.NomadJob | None = None
     diff: bool = False
 
 
@@ -246,7 +235,7 @@ class JobPlan(Write[JobPlanned], frozen=True, kw_only=True):
 class JobValidate(Write[JobValidated], frozen=True, kw_only=True):
     """Check a job without registering it."""
 
-    job: NomadJob | None = None
+    job: records.NomadJob | None = None
 
 
 @operation("Job.Deregister", Right.SUBMIT_JOB, http="DELETE /v1/job/{name}?eval_priority")
@@ -305,7 +294,7 @@ class GroupScale(ApiRecord, frozen=True, kw_only=True):
     running: Int
     healthy: Int
     unhealthy: Int
-    events: tuple[ScalingEvent, ...] | None
+    events: tuple[records.ScalingEvent, ...] | None
 
 
 class ScaleStatus(ApiRecord, frozen=True):
@@ -350,7 +339,7 @@ class JobScale(Write[JobWritten], frozen=True, kw_only=True):
 class ScalingPoliciesFound(Answered, frozen=True, kw_only=True):
     """Scaling policies."""
 
-    policies: tuple[ScalingPolicyStub, ...] | None = None
+    policies: tuple[records.ScalingPolicyStub, ...] | None = None
 
 
 @operation("Scaling.ListPolicies", Right.LIST_SCALING, http="GET /v1/scaling/policies?job&type")
@@ -364,7 +353,7 @@ class ScalingListPolicies(Read[ScalingPoliciesFound], frozen=True, kw_only=True)
 class ScalingPolicyFound(Answered, frozen=True, kw_only=True):
     """The requested scaling policy, or None if it does not exist."""
 
-    policy: ScalingPolicy | None = None
+    policy: records.ScalingPolicy | None = None
 
 
 @operation(

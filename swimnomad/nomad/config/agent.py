@@ -20,24 +20,9 @@ from swimnomad.base.durations import parse_duration
 from swimnomad.base.names import PORT_MAX, Address, Redacted
 from swimnomad.base.suggestions import choices, did_you_mean
 from swimnomad.errors import ConfigError, UsageError
+from swimnomad.nomad.config import blocks
 from swimnomad.nomad.config.addresses import first_private_address, is_unspecified, split_advertise
-from swimnomad.nomad.config.blocks import (
-    AclConfig,
-    ClientConfig,
-    GossipConfig,
-    Hosts,
-    HttpConfig,
-    Limits,
-    Ports,
-    RpcConfig,
-    ServerConfig,
-    TlsConfig,
-)
-from swimnomad.nomad.config.gossip_settings import (
-    check_for_agents,
-    given_settings,
-    serf_settings,
-)
+from swimnomad.nomad.config.gossip_settings import check_for_agents, given_settings, serf_settings
 from swimnomad.nomad.config.origins import check_origin
 from swimnomad.nomad.config.tags import NOMAD_VERSION
 from swimnomad.protocol.serf.config import SerfConfig
@@ -67,9 +52,9 @@ class AgentConfig(Redacted, frozen=True):
     """Node name; defaults to the host name."""
     data_dir: str = ""
     bind_addr: str = "127.0.0.1"
-    addresses: Hosts = Hosts()
-    advertise: Hosts = Hosts()
-    ports: Ports = Ports()
+    addresses: blocks.Hosts = blocks.Hosts()
+    advertise: blocks.Hosts = blocks.Hosts()
+    ports: blocks.Ports = blocks.Ports()
     log_level: str = "INFO"
     log_json: bool = False
     log_file: str = ""
@@ -86,14 +71,14 @@ class AgentConfig(Redacted, frozen=True):
     leave_on_terminate: bool = False
     enable_debug: bool = False
     dev_mode: bool = False
-    server: ServerConfig = ServerConfig()
-    client: ClientConfig = ClientConfig()
-    limits: Limits = Limits()
-    acl: AclConfig = AclConfig()
-    tls: TlsConfig = TlsConfig()
-    gossip: GossipConfig = GossipConfig()
-    rpc: RpcConfig = RpcConfig()
-    http: HttpConfig = HttpConfig()
+    server: blocks.ServerConfig = blocks.ServerConfig()
+    client: blocks.ClientConfig = blocks.ClientConfig()
+    limits: blocks.Limits = blocks.Limits()
+    acl: blocks.AclConfig = blocks.AclConfig()
+    tls: blocks.TlsConfig = blocks.TlsConfig()
+    gossip: blocks.GossipConfig = blocks.GossipConfig()
+    rpc: blocks.RpcConfig = blocks.RpcConfig()
+    http: blocks.HttpConfig = blocks.HttpConfig()
     http_api_response_headers: Mapping[str, str] = msgspec.field(default_factory=dict)
     foreign: Mapping[str, object] = msgspec.field(default_factory=dict)
     """Keys for Nomad features that swimnomad does not implement, by dotted path.

@@ -9,20 +9,7 @@ from collections.abc import Iterable, Mapping
 from typing import Any, Final, Protocol
 
 from swimnomad.base.names import Redacted
-from swimnomad.nomad.api.acl import (
-    ACLGetPolicies,
-    ACLGetTokens,
-    ACLListPolicies,
-    ACLListTokens,
-    ListedPolicy,
-    ListedToken,
-    PoliciesFound,
-    PoliciesListed,
-    Policy,
-    Token,
-    TokensFound,
-    TokensListed,
-)
+from swimnomad.nomad.api import acl
 from swimnomad.nomad.api.operations import Answered, Read
 from swimnomad.nomad.duties.messages import DutyTimer
 from swimnomad.nomad.state.commands import (
@@ -35,7 +22,7 @@ from swimnomad.nomad.state.commands import (
 from swimnomad.nomad.state.limits import policy_problem, token_problem
 from swimnomad.nomad.state.store import StateStore
 
-Record = Policy | ListedPolicy | Token | ListedToken
+Record = acl.Policy | acl.ListedPolicy | acl.Token | acl.ListedToken
 
 
 class CopySource(Redacted, frozen=True):
@@ -91,13 +78,13 @@ class _Policies:
     timer = DutyTimer.COPY_POLICIES
 
     def listing(self, source: CopySource, index: int) -> Read[Any]:
-        return ACLListPolicies(region=source.region, token=source.token, min_index=index)
+        return acl.ACLListPolicies(region=source.region, token=source.token, min_index=index)
 
     def fetching(self, source: CopySource, keys: tuple[str, ...]) -> Read[Any]:
-        return ACLGetPolicies(region=source.region, token=source.token, names=keys)
+        return acl.ACLGetPolicies(region=source.region, token=source.token, names=keys)
 
     def read(self, reply: Answered) -> Mapping[str, Record]:
-        assert isinstance(reply, PoliciesListed | PoliciesFound)
+        assert isinstance(reply, acl.PoliciesListed | acl.PoliciesFound)
         found = reply.policies or ()
         policies = found.values() if isinstance(found, Mapping) else found
         return {policy.name: policy for policy in policies}
@@ -106,11 +93,11 @@ class _Policies:
         return {policy.name: policy for policy in state.policies()}
 
     def problem(self, record: Record) -> str:
-        assert isinstance(record, Policy)
+        assert isinstance(record, acl.Policy)
         return policy_problem(record)
 
     def upsert(self, records: Iterable[Record]) -> Command:
-        return UpsertPolicies(tuple(each for each in records if isinstance(each, Policy)))
+        return UpsertPolicies(tuple(each for each in records if isinstance(each, acl.Policy)))
 
     def delete(self, keys: tuple[str, ...]) -> Command:
         return DeletePolicies(keys)
@@ -121,15 +108,15 @@ class _GlobalTokens:
     timer = DutyTimer.COPY_TOKENS
 
     def listing(self, source: CopySource, index: int) -> Read[Any]:
-        return ACLListTokens(
+        return acl.ACLListTokens(
             region=source.region, token=source.token, min_index=index, global_only=True
         )
 
     def fetching(self, source: CopySource, keys: tuple[str, ...]) -> Read[Any]:
-        return ACLGetTokens(region=source.region, token=source.token, accessor_ids=keys)
+        return acl.ACLGetTokens(region=source.region, token=source.token, accessor_ids=keys)
 
     def read(self, reply: Answered) -> Mapping[str, Record]:
-        assert isinstance(reply, TokensListed | TokensFound)
+        assert isinstance(reply, acl.TokensListed | acl.TokensFound)
         found = reply.tokens or ()
         tokens = found.values() if isinstance(found, Mapping) else found
         # Never replicate a local token, even if the other region sends one.
@@ -139,11 +126,11 @@ class _GlobalTokens:
         return {token.accessor_id: token for token in state.tokens() if token.is_global}
 
     def problem(self, record: Record) -> str:
-        assert isinstance(record, Token)
+        assert isinstance(record, acl.Token)
         return token_problem(record)
 
     def upsert(self, records: Iterable[Record]) -> Command:
-        return upsert_tokens(tuple(each for each in records if isinstance(each, Token)))
+        return upsert_tokens(tuple(each for each in records if isinstance(each, acl.Token)))
 
     def delete(self, keys: tuple[str, ...]) -> Command:
         return DeleteTokens(keys)

@@ -26,6 +26,7 @@ from swimnomad.base.timers import CancelTimer, SetTimer, TimerFired
 from swimnomad.nomad.api.nodes import NodeEvent
 from swimnomad.nomad.api.operators import AutopilotConfig, RegionHealth
 from swimnomad.nomad.config.gossip_keys import fingerprint
+from swimnomad.nomad.duties import messages as duty
 from swimnomad.nomad.duties.autopilot import HealthTable, clean_up
 from swimnomad.nomad.duties.copied import NOWHERE, CopySource
 from swimnomad.nomad.duties.garbage import (
@@ -36,27 +37,6 @@ from swimnomad.nomad.duties.garbage import (
     expired_tokens,
 )
 from swimnomad.nomad.duties.heartbeats import TICK_INTERVAL, HeartbeatDeadlines
-from swimnomad.nomad.duties.messages import (
-    AskStats,
-    ConfirmLead,
-    DutyEffect,
-    DutyInput,
-    DutyTimer,
-    Finished,
-    ForceLeave,
-    IdentityReported,
-    LeadBegan,
-    LeadEnded,
-    Log,
-    MemberChanged,
-    PeersReported,
-    Propose,
-    RegionAnswered,
-    RegionIsForeign,
-    SenderRefused,
-    Started,
-    StatsReported,
-)
 from swimnomad.nomad.duties.region_servers import RegionServers
 from swimnomad.nomad.duties.replication import Replication
 from swimnomad.nomad.duties.view import ServerView
@@ -78,11 +58,11 @@ EXPIRIES_MAX = 64
 """Maximum number of nodes being marked down at once. Others wait for the next tick."""
 
 LEADERS_TIMERS = {
-    DutyTimer.SWEEP: SWEEP_INTERVAL,
-    DutyTimer.AUTOPILOT: AUTOPILOT_INTERVAL,
-    DutyTimer.HEALTH: HEALTH_INTERVAL,
-    DutyTimer.HEARTBEATS: TICK_INTERVAL,
-    DutyTimer.GARBAGE: COLLECTION_INTERVAL,
+    duty.DutyTimer.SWEEP: SWEEP_INTERVAL,
+    duty.DutyTimer.AUTOPILOT: AUTOPILOT_INTERVAL,
+    duty.DutyTimer.HEALTH: HEALTH_INTERVAL,
+    duty.DutyTimer.HEARTBEATS: TICK_INTERVAL,
+    duty.DutyTimer.GARBAGE: COLLECTION_INTERVAL,
 }
 
 
@@ -128,7 +108,7 @@ class DutyNode:
         self._confirming: tuple[int, tuple[str, ...]] | None = None
         self._expiring: dict[int, str] = {}
         self._replication = Replication(source, view, rng, self._next_number)
-        self._effects: list[DutyEffect] = []
+        self._effects: list[duty.DutyEffect] = []
 
     @property
     def leads(self) -> bool:
@@ -139,33 +119,33 @@ class DutyNode:
         """Return the health of the region's servers. The result is empty on a follower."""
         return self._health.region()
 
-    def handle(self, incoming: DutyInput, now: float) -> list[DutyEffect]:
+    def handle(self, incoming: duty.DutyInput, now: float) -> list[duty.DutyEffect]:
         """Apply one input at `now` (seconds, monotonic); return the effects in order."""
         self.servers.renew()
         match incoming:
-            case Started():
+            case duty.Started():
                 self.servers.start(now)
-            case MemberChanged():
+            case duty.MemberChanged():
                 self.servers.on_member(incoming, now)
-            case LeadBegan():
+            case duty.LeadBegan():
                 self._on_lead(now)
-            case LeadEnded():
+            case duty.LeadEnded():
                 self._on_lead_ended()
             case TimerFired(timer):
                 self._on_timer(timer, now)
-            case IdentityReported():
+            case duty.IdentityReported():
                 self.servers.on_identity(incoming, now)
-            case RegionIsForeign():
+            case duty.RegionIsForeign():
                 self.servers.on_foreign_region()
-            case SenderRefused(sender):
+            case duty.SenderRefused(sender):
                 self.servers.on_refused(sender, now)
-            case PeersReported():
+            case duty.PeersReported():
                 self.servers.on_peers(incoming, now)
-            case StatsReported():
+            case duty.StatsReported():
                 self._on_stats(incoming, now)
-            case Finished():
+            case duty.Finished():
                 self._on_finished(incoming, now)
-            case RegionAnswered():
+            case duty.RegionAnswered():
                 self._effects += self._replication.on_answer(incoming, now)
             case _:
                 assert_never(incoming)
@@ -212,30 +192,30 @@ class DutyNode:
         self._effects += [CancelTimer(timer) for timer in LEADERS_TIMERS]
         self._effects += self._replication.end()
 
-    def _on_timer(self, timer: DutyTimer, now: float) -> None:
+    def _on_timer(self, timer: duty.DutyTimer, now: float) -> None:
         if (
-            timer is DutyTimer.ASK_AGAIN
-            or timer is DutyTimer.ADMISSION
-            or timer is DutyTimer.ORIGINAL
+            timer is duty.DutyTimer.ASK_AGAIN
+            or timer is duty.DutyTimer.ADMISSION
+            or timer is duty.DutyTimer.ORIGINAL
         ):
             self.servers.on_timer(timer, now)
             return
         if not self._leads:
             return
-        if timer is DutyTimer.COPY_POLICIES or timer is DutyTimer.COPY_TOKENS:
+        if timer is duty.DutyTimer.COPY_POLICIES or timer is duty.DutyTimer.COPY_TOKENS:
             self._effects += self._replication.on_timer(timer, now)
             return
         self._effects.append(SetTimer(timer, now + LEADERS_TIMERS[timer]))
         match timer:
-            case DutyTimer.SWEEP:
+            case duty.DutyTimer.SWEEP:
                 self.servers.sweep(now)
-            case DutyTimer.AUTOPILOT:
+            case duty.DutyTimer.AUTOPILOT:
                 self._autopilot(now)
-            case DutyTimer.HEALTH:
+            case duty.DutyTimer.HEALTH:
                 self._ask_stats()
-            case DutyTimer.HEARTBEATS:
+            case duty.DutyTimer.HEARTBEATS:
                 self._look_at_deadlines(now)
-            case DutyTimer.GARBAGE:
+            case duty.DutyTimer.GARBAGE:
                 self._forget_nodes()
                 self._delete_expired_tokens()
             case _:
@@ -247,17 +227,17 @@ class DutyNode:
 
     def _propose(self, command: Command) -> int:
         number = self._next_number()
-        self._effects.append(Propose(number, command))
+        self._effects.append(duty.Propose(number, command))
         return number
 
-    def _on_finished(self, report: Finished, now: float) -> None:
+    def _on_finished(self, report: duty.Finished, now: float) -> None:
         number, error = report.number, report.error
         if self.servers.on_finished(number, error, now):
             return
         if self._confirming is not None and number == self._confirming[0]:
             self._on_confirmed(error, now)
         elif (key := self._expiring.pop(number, None)) is not None and error:
-            self._effects.append(Log("error", f"failed to mark node as down: {error}"))
+            self._effects.append(duty.Log("error", f"failed to mark node as down: {error}"))
             self._heartbeats.try_again(key, now)
         else:
             self._effects += self._replication.on_finished(report, now)
@@ -272,19 +252,19 @@ class DutyNode:
         found = clean_up(self._view, self._config)
         if found.refused:
             text = f"Failed to remove dead servers: too many are dead: {found.refused}"
-            self._effects.append(Log("debug", text))
+            self._effects.append(duty.Log("debug", text))
         for name in found.force_leave:
             text = f"Attempting removal of failed server node: name={name}"
-            self._effects += [Log("info", text), ForceLeave(name)]
+            self._effects += [duty.Log("info", text), duty.ForceLeave(name)]
         promotable = self._health.promotable(self._view, self._config, now)
         self.servers.tidy(found.remove, promotable, now)
 
     def _ask_stats(self) -> None:
         if self._asking_stats is None:
             self._asking_stats = self._next_number()
-            self._effects.append(AskStats(self._asking_stats, self.servers.heard()))
+            self._effects.append(duty.AskStats(self._asking_stats, self.servers.heard()))
 
-    def _on_stats(self, report: StatsReported, now: float) -> None:
+    def _on_stats(self, report: duty.StatsReported, now: float) -> None:
         if report.number == self._asking_stats:
             self._asking_stats = None
             self._health.update(self._view, self._config, report.answers, now, report.wall_time)
@@ -301,7 +281,7 @@ class DutyNode:
         capacity = EXPIRIES_MAX - len(self._expiring)
         if capacity > 0:
             self._confirming = (number, overdue[:capacity])
-            self._effects.append(ConfirmLead(number))
+            self._effects.append(duty.ConfirmLead(number))
 
     def _on_confirmed(self, error: str, now: float) -> None:
         assert self._confirming is not None
@@ -309,7 +289,7 @@ class DutyNode:
         self._confirming = None
         if error:
             text = f"failed to confirm leadership before marking nodes as down: {error}"
-            self._effects.append(Log("warn", text))
+            self._effects.append(duty.Log("warn", text))
             return
         time = int(self._wall_time())
         for key in self._heartbeats.expire(keys, now):
@@ -317,7 +297,7 @@ class DutyNode:
             if node is None or node.status == DOWN:
                 continue
             event = NodeEvent("Node heartbeat missed", time * NANOSECONDS)
-            self._effects.append(Log("warn", f"node TTL expired: node_id={node.id}"))
+            self._effects.append(duty.Log("warn", f"node TTL expired: node_id={node.id}"))
             number = self._propose(SetNodeStatus(node.id, DOWN, time, event))
             self._expiring[number] = key
 
@@ -325,11 +305,11 @@ class DutyNode:
         down_since = self._wall_time() - self._node_threshold
         for command in expired_nodes(self._view.state, down_since):
             text = f"garbage collecting down nodes: count={len(command.node_ids)}"
-            self._effects.append(Log("info", text))
+            self._effects.append(duty.Log("info", text))
             self._propose(command)
 
     def _delete_expired_tokens(self) -> None:
         for command in expired_tokens(self._view.state, self._wall_time() - TOKEN_THRESHOLD):
             text = f"deleting expired ACL tokens: count={len(command.accessor_ids)}"
-            self._effects.append(Log("info", text))
+            self._effects.append(duty.Log("info", text))
             self._propose(command)

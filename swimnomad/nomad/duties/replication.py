@@ -25,17 +25,8 @@ from collections.abc import Callable, Iterable, Mapping
 from swimnomad.base.timers import CancelTimer, SetTimer
 from swimnomad.errors import UsageError
 from swimnomad.nomad.api.operations import Read
+from swimnomad.nomad.duties import messages as duty
 from swimnomad.nomad.duties.copied import GLOBAL_TOKENS, POLICIES, Copied, CopySource, Record
-from swimnomad.nomad.duties.messages import (
-    AskRegion,
-    DutyEffect,
-    DutyTimer,
-    Finished,
-    Log,
-    Propose,
-    RegionAnswered,
-    StopAsking,
-)
 from swimnomad.nomad.duties.view import ServerView
 from swimnomad.nomad.interfaces.failures import no_path_to_region
 from swimnomad.nomad.state.commands import COMMAND_BYTES_MAX, Command, encode_command
@@ -73,20 +64,20 @@ class Replication:
         self._tokens = _Copy(GLOBAL_TOKENS, source, view, rng, next_number)
         self._policies = _Copy(POLICIES, source, view, rng, next_number)
 
-    def begin(self, now: float) -> list[DutyEffect]:
+    def begin(self, now: float) -> list[duty.DutyEffect]:
         """Start replicating after becoming leader."""
         return self._tokens.begin(now) if self._is_wanted else []
 
-    def end(self) -> list[DutyEffect]:
+    def end(self) -> list[duty.DutyEffect]:
         """Stop replicating after losing leadership."""
         return [*self._tokens.end(), *self._policies.end()]
 
-    def on_timer(self, timer: DutyTimer, now: float) -> list[DutyEffect]:
+    def on_timer(self, timer: duty.DutyTimer, now: float) -> list[duty.DutyEffect]:
         """Start the next cycle of the loop that owns this timer."""
-        copy = self._tokens if timer is DutyTimer.COPY_TOKENS else self._policies
+        copy = self._tokens if timer is duty.DutyTimer.COPY_TOKENS else self._policies
         return copy.begin(now)
 
-    def on_answer(self, report: RegionAnswered, now: float) -> list[DutyEffect]:
+    def on_answer(self, report: duty.RegionAnswered, now: float) -> list[duty.DutyEffect]:
         """Handle a reply or error from the authoritative region."""
         if self._policies.awaits(report.number):
             return self._policies.on_answer(report, now)
@@ -97,7 +88,7 @@ class Replication:
             effects += self._policies.begin(now)
         return effects
 
-    def on_finished(self, report: Finished, now: float) -> list[DutyEffect]:
+    def on_finished(self, report: duty.Finished, now: float) -> list[duty.DutyEffect]:
         """Handle the result of a write, ignoring writes that replication did not propose."""
         for copy in (self._tokens, self._policies):
             if copy.awaits(report.number):
@@ -136,22 +127,22 @@ class _Copy:
         """Return whether `number` identifies the step in progress."""
         return number == self._awaited
 
-    def begin(self, now: float) -> list[DutyEffect]:
+    def begin(self, now: float) -> list[duty.DutyEffect]:
         """Start a cycle by listing the remote records."""
         self.has_begun, self._begun_at, self._is_listing = True, now, True
         self._missing.clear()
         self._commands.clear()
         return self._ask(self._copied.listing(self._source, self._index), now)
 
-    def end(self) -> list[DutyEffect]:
+    def end(self) -> list[duty.DutyEffect]:
         """Stop the loop and reset its state."""
-        effects: list[DutyEffect] = [CancelTimer(self._copied.timer)] if self.has_begun else []
+        effects: list[duty.DutyEffect] = [CancelTimer(self._copied.timer)] if self.has_begun else []
         if self._awaited is not None and self._is_asking:
-            effects.append(StopAsking(self._awaited))
+            effects.append(duty.StopAsking(self._awaited))
         self._forget()
         return effects
 
-    def on_answer(self, report: RegionAnswered, now: float) -> list[DutyEffect]:
+    def on_answer(self, report: duty.RegionAnswered, now: float) -> list[duty.DutyEffect]:
         """Handle the reply to a list or fetch request."""
         self._awaited = None
         if report.reply is None:
@@ -164,7 +155,7 @@ class _Copy:
             logs = self._take(records.values())
         return [*logs, *self._proceed(now)]
 
-    def on_written(self, error: str, now: float) -> list[DutyEffect]:
+    def on_written(self, error: str, now: float) -> list[duty.DutyEffect]:
         """Continue after a successful write, or back off after a failed one."""
         self._awaited = None
         return self._fail(error, now) if error else self._proceed(now)
@@ -178,9 +169,9 @@ class _Copy:
             key for key, record in there.items() if key not in here or here[key].hash != record.hash
         )
 
-    def _take(self, records: Iterable[Record]) -> list[DutyEffect]:
+    def _take(self, records: Iterable[Record]) -> list[duty.DutyEffect]:
         """Queue upserts for these records, in batches that fit the command size limit."""
-        logs: list[DutyEffect] = []
+        logs: list[duty.DutyEffect] = []
         fitting: list[Record] = []
         bytes_left = COMMAND_BYTES_MAX
         for record in records:
@@ -188,7 +179,7 @@ class _Copy:
                 length = self._length(record)
             except UsageError as error:
                 text = f"skipped one of the {self._copied.name} from region {self._source.region}"
-                logs.append(Log("error", f"{text}: {error}"))
+                logs.append(duty.Log("error", f"{text}: {error}"))
                 continue
             if length > bytes_left:
                 self._commands.append(self._copied.upsert(fitting))
@@ -205,11 +196,11 @@ class _Copy:
             raise UsageError(problem)
         return len(encode_command(self._copied.upsert((record,))))
 
-    def _proceed(self, now: float) -> list[DutyEffect]:
+    def _proceed(self, now: float) -> list[duty.DutyEffect]:
         """Start the next step of the cycle."""
         if self._commands:
             self._awaited, self._is_asking = self._next_number(), False
-            return [Propose(self._awaited, self._commands.popleft())]
+            return [duty.Propose(self._awaited, self._commands.popleft())]
         if self._missing:
             count = min(BATCH_MAX, len(self._missing))
             keys = tuple(self._missing.popleft() for _ in range(count))
@@ -217,15 +208,15 @@ class _Copy:
         self._index, self._errors = self._listed_index, 0
         return [SetTimer(self._copied.timer, max(now, self._begun_at + CYCLE_MIN))]
 
-    def _ask(self, request: Read[object], now: float) -> list[DutyEffect]:
+    def _ask(self, request: Read[object], now: float) -> list[duty.DutyEffect]:
         servers = self._view.servers_of(self._source.region)
         if not servers:
             return self._fail(str(no_path_to_region()), now)
         self._awaited, self._is_asking = self._next_number(), True
-        return [AskRegion(self._awaited, self._rng.choice(servers), request)]
+        return [duty.AskRegion(self._awaited, self._rng.choice(servers), request)]
 
-    def _fail(self, error: str, now: float) -> list[DutyEffect]:
+    def _fail(self, error: str, now: float) -> list[duty.DutyEffect]:
         pause = min(PAUSE_MIN * 2.0**self._errors, PAUSE_MAX)
         self._errors = min(self._errors + 1, 10)
         text = f"failed to replicate {self._copied.name} from region {self._source.region}: {error}"
-        return [Log("error", text), SetTimer(self._copied.timer, now + pause)]
+        return [duty.Log("error", text), SetTimer(self._copied.timer, now + pause)]

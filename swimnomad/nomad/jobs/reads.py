@@ -14,6 +14,7 @@ from typing import Any, TypeVar
 import msgspec
 
 from swimnomad.base.incremental import Incremental, collect
+from swimnomad.nomad.api import jobs as api
 from swimnomad.nomad.api.fields import ApiRecord, first_field, to_json
 from swimnomad.nomad.api.job_records import (
     BLOCKED,
@@ -33,42 +34,6 @@ from swimnomad.nomad.api.job_records import (
     ScalingPolicy,
     ScalingPolicyStub,
     WorkRecord,
-)
-from swimnomad.nomad.api.jobs import (
-    AllocFound,
-    AllocGetAlloc,
-    AllocList,
-    AllocsFound,
-    DeploymentAllocations,
-    DeploymentFound,
-    DeploymentGetDeployment,
-    DeploymentList,
-    DeploymentsFound,
-    EvalAllocations,
-    EvalFound,
-    EvalGetEval,
-    EvalList,
-    EvalsFound,
-    JobAllocations,
-    JobDeployments,
-    JobEvaluations,
-    JobFound,
-    JobGetJob,
-    JobGetJobVersions,
-    JobLatestDeployment,
-    JobList,
-    JobScaleStatus,
-    JobsFound,
-    JobSummary,
-    NodeAllocsFound,
-    NodeGetAllocs,
-    ScaleFound,
-    ScalingGetPolicy,
-    ScalingListPolicies,
-    ScalingPoliciesFound,
-    ScalingPolicyFound,
-    SummaryFound,
-    VersionsFound,
 )
 from swimnomad.nomad.api.operations import DEFAULT_NAMESPACE, OPERATIONS, Read, Right, namespace_of
 from swimnomad.nomad.interfaces.failures import RequestFailed
@@ -101,29 +66,29 @@ class JobReads:
     def handlers(self) -> Handlers:
         """Return the handler for each request class."""
         return {
-            JobList: self.jobs,
-            JobGetJob: self.job,
-            JobSummary: self.summary,
-            JobScaleStatus: self.scale,
-            ScalingListPolicies: self.policies,
-            ScalingGetPolicy: self.policy,
-            JobGetJobVersions: self.versions,
-            EvalList: self.evaluations,
-            EvalGetEval: self.evaluation,
-            JobEvaluations: self.job_evaluations,
-            AllocList: self.allocations,
-            AllocGetAlloc: self.allocation,
-            JobAllocations: self.job_allocations,
-            EvalAllocations: self.evaluation_allocations,
-            DeploymentAllocations: self.deployment_allocations,
-            NodeGetAllocs: self.node_allocations,
-            DeploymentList: self.deployments,
-            DeploymentGetDeployment: self.deployment,
-            JobDeployments: self.job_deployments,
-            JobLatestDeployment: self.latest_deployment,
+            api.JobList: self.jobs,
+            api.JobGetJob: self.job,
+            api.JobSummary: self.summary,
+            api.JobScaleStatus: self.scale,
+            api.ScalingListPolicies: self.policies,
+            api.ScalingGetPolicy: self.policy,
+            api.JobGetJobVersions: self.versions,
+            api.EvalList: self.evaluations,
+            api.EvalGetEval: self.evaluation,
+            api.JobEvaluations: self.job_evaluations,
+            api.AllocList: self.allocations,
+            api.AllocGetAlloc: self.allocation,
+            api.JobAllocations: self.job_allocations,
+            api.EvalAllocations: self.evaluation_allocations,
+            api.DeploymentAllocations: self.deployment_allocations,
+            api.NodeGetAllocs: self.node_allocations,
+            api.DeploymentList: self.deployments,
+            api.DeploymentGetDeployment: self.deployment,
+            api.JobDeployments: self.job_deployments,
+            api.JobLatestDeployment: self.latest_deployment,
         }
 
-    async def jobs(self, request: JobList) -> JobsFound:
+    async def jobs(self, request: api.JobList) -> api.JobsFound:
         """List jobs by ID prefix."""
 
         def look(work: WorkView) -> Incremental[tuple[JobStub, ...]]:
@@ -132,21 +97,21 @@ class JobReads:
 
         return await self._read(request, None, look)
 
-    async def job(self, request: JobGetJob) -> JobFound:
+    async def job(self, request: api.JobGetJob) -> api.JobFound:
         """Return the latest version of a job."""
         return await self._read(request, NomadJob, lambda work: work.job(request.job_id))
 
-    async def summary(self, request: JobSummary) -> SummaryFound:
+    async def summary(self, request: api.JobSummary) -> api.SummaryFound:
         """Return a job's allocation counts by task group."""
         return await self._read(
             request, None, lambda work: _summary(work, work.job(request.job_id))
         )
 
-    async def scale(self, request: JobScaleStatus) -> ScaleFound:
+    async def scale(self, request: api.JobScaleStatus) -> api.ScaleFound:
         """Return a job's scaling status."""
         return await self._read(request, None, partial(scale_status, request.job_id))
 
-    async def policies(self, request: ScalingListPolicies) -> ScalingPoliciesFound:
+    async def policies(self, request: api.ScalingListPolicies) -> api.ScalingPoliciesFound:
         """List scaling policies by ID prefix, job and type."""
 
         def stub(one: ScalingPolicy) -> ScalingPolicyStub | None:
@@ -162,7 +127,7 @@ class JobReads:
 
         return _from_index_1(await self._read(request, NomadJob, look))
 
-    async def policy(self, request: ScalingGetPolicy) -> ScalingPolicyFound:
+    async def policy(self, request: api.ScalingGetPolicy) -> api.ScalingPolicyFound:
         """Return a scaling policy by ID."""
 
         def look(work: WorkView) -> Incremental[ScalingPolicy | None]:
@@ -171,7 +136,7 @@ class JobReads:
 
         return _from_index_1(await self._read(request, NomadJob, look))
 
-    async def versions(self, request: JobGetJobVersions) -> VersionsFound:
+    async def versions(self, request: api.JobGetJobVersions) -> api.VersionsFound:
         """List a job's versions, with diffs if requested."""
         found = await self._read(
             request, NomadJob, lambda work: work.find(NomadJob, request.job_id)[::-1]
@@ -182,7 +147,7 @@ class JobReads:
         )
         return msgspec.structs.replace(found, diffs=diffs or None)
 
-    async def evaluations(self, request: EvalList) -> EvalsFound:
+    async def evaluations(self, request: api.EvalList) -> api.EvalsFound:
         """List evaluations by prefix, job and status."""
 
         def if_matching(one: Evaluation) -> Evaluation | None:
@@ -195,7 +160,7 @@ class JobReads:
 
         return await self._read(request, Evaluation, look)
 
-    async def evaluation(self, request: EvalGetEval) -> EvalFound:
+    async def evaluation(self, request: api.EvalGetEval) -> api.EvalFound:
         """Return an evaluation by ID."""
 
         def look(work: WorkView) -> Evaluation | None:
@@ -204,13 +169,13 @@ class JobReads:
 
         return await self._read(request, Evaluation, look)
 
-    async def job_evaluations(self, request: JobEvaluations) -> EvalsFound:
+    async def job_evaluations(self, request: api.JobEvaluations) -> api.EvalsFound:
         """List a job's evaluations."""
         return await self._read(
             request, Evaluation, lambda work: work.find(Evaluation, request.job_id)
         )
 
-    async def allocations(self, request: AllocList) -> AllocsFound:
+    async def allocations(self, request: api.AllocList) -> api.AllocsFound:
         """List allocations by ID prefix."""
 
         def look(work: WorkView) -> Incremental[tuple[AllocStub, ...]]:
@@ -219,7 +184,7 @@ class JobReads:
 
         return await self._read(request, Allocation, look)
 
-    async def allocation(self, request: AllocGetAlloc) -> AllocFound:
+    async def allocation(self, request: api.AllocGetAlloc) -> api.AllocFound:
         """Return an allocation by ID."""
 
         def look(work: WorkView) -> Allocation | None:
@@ -228,31 +193,31 @@ class JobReads:
 
         return await self._read(request, Allocation, look)
 
-    async def job_allocations(self, request: JobAllocations) -> AllocsFound:
+    async def job_allocations(self, request: api.JobAllocations) -> api.AllocsFound:
         """List a job's allocations."""
         return await self._read(
             request, Allocation, lambda work: _stubs(work.find(Allocation, request.job_id))
         )
 
-    async def evaluation_allocations(self, request: EvalAllocations) -> AllocsFound:
+    async def evaluation_allocations(self, request: api.EvalAllocations) -> api.AllocsFound:
         """List the allocations created or updated by an evaluation."""
         return await self._allocations(request, lambda one: one.eval_id == request.eval_id)
 
-    async def deployment_allocations(self, request: DeploymentAllocations) -> AllocsFound:
+    async def deployment_allocations(self, request: api.DeploymentAllocations) -> api.AllocsFound:
         """List a deployment's allocations."""
         return await self._allocations(
             request, lambda one: one.deployment_id == request.deployment_id
         )
 
     async def _allocations(
-        self, request: Read[AllocsFound], predicate: Callable[[Allocation], bool]
-    ) -> AllocsFound:
+        self, request: Read[api.AllocsFound], predicate: Callable[[Allocation], bool]
+    ) -> api.AllocsFound:
         def look(work: WorkView) -> Incremental[tuple[AllocStub, ...]]:
             return (yield from _stubs((yield from work.scan(Allocation, predicate))))
 
         return await self._read(request, Allocation, look)
 
-    async def node_allocations(self, request: NodeGetAllocs) -> NodeAllocsFound:
+    async def node_allocations(self, request: api.NodeGetAllocs) -> api.NodeAllocsFound:
         """List a node's allocations. The list is empty if the caller may not read jobs."""
 
         def look(work: WorkView) -> Incremental[tuple[Allocation, ...]]:
@@ -260,32 +225,32 @@ class JobReads:
             allocs = yield from work.scan(Allocation, lambda one: key_of(one.node_id) == key)
             return (yield from collect(allocs, partial(_with_job, work)))
 
-        async def answer() -> NodeAllocsFound:
+        async def answer() -> api.NodeAllocsFound:
             may_see = (await self._access.rights_of(request.token)).allow(Right.READ_JOB)
             found = await self._read_here(request, Allocation, look, is_visible=may_see)
             return _from_index_1(found)
 
         return await self._forwarding.at_leader(request, answer)
 
-    async def deployments(self, request: DeploymentList) -> DeploymentsFound:
+    async def deployments(self, request: api.DeploymentList) -> api.DeploymentsFound:
         """List deployments by ID prefix."""
         return await self._read(
             request, Deployment, lambda work: _by_prefix(work, Deployment, request.prefix)
         )
 
-    async def deployment(self, request: DeploymentGetDeployment) -> DeploymentFound:
+    async def deployment(self, request: api.DeploymentGetDeployment) -> api.DeploymentFound:
         """Return a deployment by ID."""
         return await self._read(
             request, Deployment, lambda work: self._look_up(work, Deployment, request.deployment_id)
         )
 
-    async def job_deployments(self, request: JobDeployments) -> DeploymentsFound:
+    async def job_deployments(self, request: api.JobDeployments) -> api.DeploymentsFound:
         """List a job's deployments."""
         return await self._read(
             request, Deployment, lambda work: work.find(Deployment, request.job_id)
         )
 
-    async def latest_deployment(self, request: JobLatestDeployment) -> DeploymentFound:
+    async def latest_deployment(self, request: api.JobLatestDeployment) -> api.DeploymentFound:
         """Return a job's most recent deployment."""
 
         def look(work: WorkView) -> Deployment | None:

@@ -12,6 +12,7 @@ from typing import TypeVar
 from msgspec.structs import replace
 
 from swimnomad.base.incremental import collect
+from swimnomad.nomad.api import jobs as api
 from swimnomad.nomad.api.job_records import (
     PAUSED,
     RUNNING,
@@ -19,28 +20,6 @@ from swimnomad.nomad.api.job_records import (
     Deployment,
     DesiredTransition,
     NomadJob,
-)
-from swimnomad.nomad.api.jobs import (
-    AllocStop,
-    AllocStopped,
-    DeploymentFail,
-    DeploymentPause,
-    DeploymentSetAllocHealth,
-    DeploymentWritten,
-    JobDeregister,
-    JobEvaluate,
-    JobPlan,
-    JobPlanned,
-    JobRegister,
-    JobRevert,
-    JobScale,
-    JobStable,
-    JobValidate,
-    JobValidated,
-    JobWritten,
-    PeriodicForce,
-    PeriodicForced,
-    SystemReconcileJobSummaries,
 )
 from swimnomad.nomad.api.nodes import Node
 from swimnomad.nomad.api.operations import DEFAULT_NAMESPACE, Done, Write, namespace_of
@@ -82,20 +61,20 @@ class JobWrites:
     def handlers(self) -> Handlers:
         """Return the handler for each request class."""
         return {
-            JobValidate: self.validate,
-            JobPlan: self.plan,
-            JobRegister: self.register,
-            JobDeregister: self.deregister,
-            JobEvaluate: self.evaluate,
-            PeriodicForce: self.force_launch,
-            JobRevert: self.revert,
-            JobScale: self.scale,
-            JobStable: self.set_stable,
-            SystemReconcileJobSummaries: self.reconcile_summaries,
-            AllocStop: self.stop_allocation,
-            DeploymentFail: self.fail,
-            DeploymentPause: self.pause,
-            DeploymentSetAllocHealth: self.set_health,
+            api.JobValidate: self.validate,
+            api.JobPlan: self.plan,
+            api.JobRegister: self.register,
+            api.JobDeregister: self.deregister,
+            api.JobEvaluate: self.evaluate,
+            api.PeriodicForce: self.force_launch,
+            api.JobRevert: self.revert,
+            api.JobScale: self.scale,
+            api.JobStable: self.set_stable,
+            api.SystemReconcileJobSummaries: self.reconcile_summaries,
+            api.AllocStop: self.stop_allocation,
+            api.DeploymentFail: self.fail,
+            api.DeploymentPause: self.pause,
+            api.DeploymentSetAllocHealth: self.set_health,
         }
 
     async def _at_leader(
@@ -112,16 +91,16 @@ class JobWrites:
 
     # --- jobs ---------------------------------------------------------------------------------
 
-    async def validate(self, request: JobValidate) -> JobValidated:
+    async def validate(self, request: api.JobValidate) -> api.JobValidated:
         """Validate a job. If fake jobs are disabled, also return a warning."""
 
-        async def answer() -> JobValidated:
+        async def answer() -> api.JobValidated:
             problems = tuple(job_problems(request.job or NomadJob()))
             if not self._fakes_jobs:
                 problems = tuple(
                     problem for problem in problems if not problem.startswith(LIMIT_PREFIX)
                 )
-            return JobValidated(
+            return api.JobValidated(
                 # Nomad always sets this; the `nomad` command reads false as "no connection".
                 driver_config_validated=True,
                 validation_errors=problems or None,
@@ -131,20 +110,20 @@ class JobWrites:
 
         return await self._forwarding.at_leader(request, answer)
 
-    async def plan(self, request: JobPlan) -> JobPlanned:
+    async def plan(self, request: api.JobPlan) -> api.JobPlanned:
         """Return the result of a dry run of registering a job."""
 
-        async def answer() -> JobPlanned:
+        async def answer() -> api.JobPlanned:
             return await plan(request, self._writer, self._services)
 
         return await self._at_leader(request, answer)
 
-    async def register(self, request: JobRegister) -> JobWritten:
+    async def register(self, request: api.JobRegister) -> api.JobWritten:
         """Register a job."""
         job_id = request.job.id if request.job else ""
         return await self._change_job(request, job_id, "JobRegistered", partial(register, request))
 
-    async def deregister(self, request: JobDeregister) -> JobWritten:
+    async def deregister(self, request: api.JobDeregister) -> api.JobWritten:
         """Stop a job."""
 
         def edit(draft: JobDraft) -> str:
@@ -159,7 +138,7 @@ class JobWrites:
 
         return await self._change_job(request, request.job_id, "JobDeregistered", edit)
 
-    async def evaluate(self, request: JobEvaluate) -> JobWritten:
+    async def evaluate(self, request: api.JobEvaluate) -> api.JobWritten:
         """Force a new evaluation of a job."""
 
         def edit(draft: JobDraft) -> str:
@@ -171,10 +150,10 @@ class JobWrites:
 
         return await self._change_job(request, request.job_id, "EvaluationUpdated", edit)
 
-    async def force_launch(self, request: PeriodicForce) -> PeriodicForced:
+    async def force_launch(self, request: api.PeriodicForce) -> api.PeriodicForced:
         """Launch a periodic job now."""
 
-        async def answer() -> PeriodicForced:
+        async def answer() -> api.PeriodicForced:
             work = self._state.work
             job = work.job(request.job_id)
             if job is None:
@@ -187,11 +166,11 @@ class JobWrites:
                 raise RequestFailed(f'force launch for job "{job.id}" failed: {why}')
             now = self._writer.now()
             eval_id, index = await launch(self._writer, work, job, now, is_forced=True)
-            return PeriodicForced(eval_id=eval_id, eval_create_index=index, index=index)
+            return api.PeriodicForced(eval_id=eval_id, eval_create_index=index, index=index)
 
         return await self._at_leader(request, answer)
 
-    async def revert(self, request: JobRevert) -> JobWritten:
+    async def revert(self, request: api.JobRevert) -> api.JobWritten:
         """Revert a job to an earlier version."""
 
         def edit(draft: JobDraft) -> str:
@@ -205,18 +184,18 @@ class JobWrites:
                 raise RequestFailed(
                     f"Current job has version {job.version}; enforcing version {prior}"
                 )
-            return register(JobRegister(job=earlier), draft)
+            return register(api.JobRegister(job=earlier), draft)
 
         return await self._change_job(request, request.job_id, "JobRegistered", edit)
 
-    async def scale(self, request: JobScale) -> JobWritten:
+    async def scale(self, request: api.JobScale) -> api.JobWritten:
         """Scale a task group."""
         event_type = "" if request.count is None else "JobRegistered"
         return await self._change_job(
             request, request.job_id, event_type, partial(scaling.scale, request)
         )
 
-    async def set_stable(self, request: JobStable) -> JobWritten:
+    async def set_stable(self, request: api.JobStable) -> api.JobWritten:
         """Mark a job version as stable or unstable."""
 
         def edit(draft: JobDraft) -> str:
@@ -227,17 +206,17 @@ class JobWrites:
 
     async def _change_job(
         self,
-        request: Write[JobWritten],
+        request: Write[api.JobWritten],
         job_id: str,
         event_type: str,
         edit: Callable[[JobDraft], str],
-    ) -> JobWritten:
+    ) -> api.JobWritten:
         """Commit `edit` on the leader. `edit` returns the ID of any evaluation it creates."""
 
-        async def answer() -> JobWritten:
+        async def answer() -> api.JobWritten:
             eval_id, index = await self._writer.change(job_id, event_type, edit)
             job = self._state.work.job(job_id)
-            return JobWritten(
+            return api.JobWritten(
                 eval_id=eval_id,
                 eval_create_index=index if eval_id else 0,
                 job_modify_index=job.job_modify_index if job else index,
@@ -246,7 +225,7 @@ class JobWrites:
 
         return await self._at_leader(request, answer)
 
-    async def reconcile_summaries(self, request: SystemReconcileJobSummaries) -> Done:
+    async def reconcile_summaries(self, request: api.SystemReconcileJobSummaries) -> Done:
         """Do nothing: job summaries are computed on every read, so they are never stale."""
 
         async def answer() -> Done:
@@ -256,7 +235,7 @@ class JobWrites:
 
     # --- allocations and deployments ----------------------------------------------------------
 
-    async def stop_allocation(self, request: AllocStop) -> AllocStopped:
+    async def stop_allocation(self, request: api.AllocStop) -> api.AllocStopped:
         """Stop an allocation and schedule a replacement."""
 
         def find() -> Allocation:
@@ -269,20 +248,20 @@ class JobWrites:
             draft.put(find(), desired_transition=DesiredTransition(migrate=True))
             return draft.evaluate("alloc-stop").id
 
-        async def answer() -> AllocStopped:
+        async def answer() -> api.AllocStopped:
             event_type = "AllocationUpdateDesiredStatus"
             eval_id, index = await self._writer.change(find().job_id, event_type, edit)
-            return AllocStopped(eval_id=eval_id, index=index)
+            return api.AllocStopped(eval_id=eval_id, index=index)
 
         return await self._at_leader(request, answer)
 
-    async def fail(self, request: DeploymentFail) -> DeploymentWritten:
+    async def fail(self, request: api.DeploymentFail) -> api.DeploymentWritten:
         """Fail a deployment."""
         return await self._change_deployment(
             request, "fail", lambda draft, _: deployments.fail(draft, "Deployment marked as failed")
         )
 
-    async def pause(self, request: DeploymentPause) -> DeploymentWritten:
+    async def pause(self, request: api.DeploymentPause) -> api.DeploymentWritten:
         """Pause or resume a deployment."""
 
         def edit(draft: JobDraft, deployment: Deployment) -> None:
@@ -291,7 +270,7 @@ class JobWrites:
 
         return await self._change_deployment(request, "pause" if request.pause else "resume", edit)
 
-    async def set_health(self, request: DeploymentSetAllocHealth) -> DeploymentWritten:
+    async def set_health(self, request: api.DeploymentSetAllocHealth) -> api.DeploymentWritten:
         """Set the health of allocations. Any unhealthy allocation fails the deployment."""
         verb = "set health of allocations for a"
         return await self._change_deployment(
@@ -300,11 +279,11 @@ class JobWrites:
 
     async def _change_deployment(
         self,
-        request: DeploymentFail | DeploymentPause | DeploymentSetAllocHealth,
+        request: api.DeploymentFail | api.DeploymentPause | api.DeploymentSetAllocHealth,
         verb: str,
         edit: Callable[[JobDraft, Deployment], int | None],
         event_type: str = "DeploymentStatusUpdate",
-    ) -> DeploymentWritten:
+    ) -> api.DeploymentWritten:
         """Apply `edit` to an active deployment. `edit` returns any reverted job version."""
 
         def find() -> Deployment:
@@ -318,9 +297,9 @@ class JobWrites:
         def change(draft: JobDraft) -> tuple[int | None, str]:
             return edit(draft, find()), deployments.evaluate_deployment(draft).id
 
-        async def answer() -> DeploymentWritten:
+        async def answer() -> api.DeploymentWritten:
             (version, eval_id), index = await self._writer.change(find().job_id, event_type, change)
-            return DeploymentWritten(
+            return api.DeploymentWritten(
                 eval_id=eval_id,
                 eval_create_index=index,
                 deployment_modify_index=index,
@@ -366,7 +345,7 @@ def _version(draft: JobDraft, number: int) -> NomadJob:
 
 
 def _set_health(
-    request: DeploymentSetAllocHealth, draft: JobDraft, deployment: Deployment
+    request: api.DeploymentSetAllocHealth, draft: JobDraft, deployment: Deployment
 ) -> int | None:
     health = dict.fromkeys(request.healthy_allocation_ids, True)
     health |= dict.fromkeys(request.unhealthy_allocation_ids, False)

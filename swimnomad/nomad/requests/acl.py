@@ -19,48 +19,14 @@ import msgspec
 from swimnomad.base.durations import duration_text
 from swimnomad.base.incremental import Incremental, collect
 from swimnomad.nomad.acl.policies import PARSE_COST, rules_problem
-from swimnomad.nomad.api.acl import (
-    ACLBootstrap,
-    ACLDeletePolicies,
-    ACLDeleteTokens,
-    ACLGetPolicies,
-    ACLGetPolicy,
-    ACLGetToken,
-    ACLGetTokens,
-    ACLListPolicies,
-    ACLListTokens,
-    ACLResolveToken,
-    ACLUpsertPolicies,
-    ACLUpsertTokens,
-    ListedPolicy,
-    ListedToken,
-    PoliciesFound,
-    PoliciesListed,
-    Policy,
-    PolicyFound,
-    Token,
-    TokenFound,
-    TokensFound,
-    TokensListed,
-    TokensWritten,
-    WrittenAt,
-)
+from swimnomad.nomad.api import acl as api
 from swimnomad.nomad.api.fields import NANOSECONDS
 from swimnomad.nomad.api.operations import Answered, Read, Write
 from swimnomad.nomad.interfaces.failures import RequestFailed, coded, permission_denied
 from swimnomad.nomad.interfaces.handlers import Handlers
 from swimnomad.nomad.interfaces.identifiers import key_of, prefix_problem, uuid_problem
 from swimnomad.nomad.routing.access import ANONYMOUS
-from swimnomad.nomad.state.commands import (
-    BootstrapAcl,
-    Command,
-    DeletePolicies,
-    DeleteTokens,
-    UpsertPolicies,
-    UpsertTokens,
-    Written,
-    upsert_tokens,
-)
+from swimnomad.nomad.state import commands
 from swimnomad.nomad.state.limits import policy_problems, token_problems
 from swimnomad.nomad.state.records import MANAGEMENT, RULES_BYTES_MAX
 from swimnomad.nomad.state.tables import Table
@@ -100,27 +66,27 @@ class ACLRequests:
     def handlers(self) -> Handlers:
         """Return the handler for each request class."""
         return {
-            ACLBootstrap: self.bootstrap,
-            ACLUpsertPolicies: self.upsert_policies,
-            ACLDeletePolicies: self.delete_policies,
-            ACLUpsertTokens: self.upsert_tokens,
-            ACLDeleteTokens: self.delete_tokens,
-            ACLGetPolicy: self.get_policy,
-            ACLGetPolicies: self.get_policies,
-            ACLListPolicies: self.list_policies,
-            ACLGetToken: self.get_token,
-            ACLGetTokens: self.get_tokens,
-            ACLResolveToken: self.resolve_token,
-            ACLListTokens: self.list_tokens,
+            api.ACLBootstrap: self.bootstrap,
+            api.ACLUpsertPolicies: self.upsert_policies,
+            api.ACLDeletePolicies: self.delete_policies,
+            api.ACLUpsertTokens: self.upsert_tokens,
+            api.ACLDeleteTokens: self.delete_tokens,
+            api.ACLGetPolicy: self.get_policy,
+            api.ACLGetPolicies: self.get_policies,
+            api.ACLListPolicies: self.list_policies,
+            api.ACLGetToken: self.get_token,
+            api.ACLGetTokens: self.get_tokens,
+            api.ACLResolveToken: self.resolve_token,
+            api.ACLListTokens: self.list_tokens,
         }
 
     # --- writes -------------------------------------------------------------------------------
 
-    async def bootstrap(self, request: ACLBootstrap) -> TokensWritten:
+    async def bootstrap(self, request: api.ACLBootstrap) -> api.TokensWritten:
         """Create the initial management token."""
         return await self._at_authority(request, lambda: self._bootstrap(request.secret_id))
 
-    async def _bootstrap(self, secret_id: str) -> TokensWritten:
+    async def _bootstrap(self, secret_id: str) -> api.TokensWritten:
         reset = 0
         if done := self._state.bootstrap_index:
             reset = self._replicated.reset_index()
@@ -131,34 +97,36 @@ class ACLRequests:
                     400,
                     f"Invalid bootstrap reset index (specified {reset}, reset index: {done})",
                 )
-        token = self._with_new_ids(Token(name="Bootstrap Token", type=MANAGEMENT, is_global=True))
+        token = self._with_new_ids(
+            api.Token(name="Bootstrap Token", type=MANAGEMENT, is_global=True)
+        )
         if secret_id:
             if uuid_problem(secret_id):
                 raise coded(400, "invalid acl token: BootstrapSecret must be a UUID")
             token = msgspec.structs.replace(token, secret_id=secret_id)
-        return await self._write_tokens(BootstrapAcl(token, reset))
+        return await self._write_tokens(commands.BootstrapAcl(token, reset))
 
-    async def upsert_policies(self, request: ACLUpsertPolicies) -> WrittenAt:
+    async def upsert_policies(self, request: api.ACLUpsertPolicies) -> api.WrittenAt:
         """Create or update policies."""
         return await self._at_authority(request, lambda: self._upsert_policies(request))
 
-    async def _upsert_policies(self, request: ACLUpsertPolicies) -> WrittenAt:
+    async def _upsert_policies(self, request: api.ACLUpsertPolicies) -> api.WrittenAt:
         if not request.policies:
             raise coded(400, "Must specify as least one policy")
         policies = request.policies
         await self._services.offload(partial(_check_policies, policies), policies, PARSE_COST)
-        return await self._write(UpsertPolicies(request.policies))
+        return await self._write(commands.UpsertPolicies(request.policies))
 
-    async def delete_policies(self, request: ACLDeletePolicies) -> WrittenAt:
+    async def delete_policies(self, request: api.ACLDeletePolicies) -> api.WrittenAt:
         """Delete policies."""
         return await self._at_authority(request, lambda: self._delete_policies(request))
 
-    async def _delete_policies(self, request: ACLDeletePolicies) -> WrittenAt:
+    async def _delete_policies(self, request: api.ACLDeletePolicies) -> api.WrittenAt:
         if not request.names:
             raise coded(400, "Must specify as least one policy")
-        return await self._write(DeletePolicies(request.names))
+        return await self._write(commands.DeletePolicies(request.names))
 
-    async def upsert_tokens(self, request: ACLUpsertTokens) -> TokensWritten:
+    async def upsert_tokens(self, request: api.ACLUpsertTokens) -> api.TokensWritten:
         """Create or update tokens."""
         self._check_enabled()
         tokens = request.tokens or ()
@@ -169,11 +137,11 @@ class ACLRequests:
         way = self._at_authority if tokens[0].is_global else self._at_leader
         return await way(request, lambda: self._upsert_tokens(tokens))
 
-    async def _upsert_tokens(self, tokens: Sequence[Token]) -> TokensWritten:
+    async def _upsert_tokens(self, tokens: Sequence[api.Token]) -> api.TokensWritten:
         written = tuple(self._checked(number, token) for number, token in enumerate(tokens))
-        return await self._write_tokens(upsert_tokens(written))
+        return await self._write_tokens(commands.upsert_tokens(written))
 
-    def _checked(self, number: int, token: Token) -> Token:
+    def _checked(self, number: int, token: api.Token) -> api.Token:
         """Validate a token and fill in the fields that the server controls."""
         _check_token(number, token_problems(token))
         if not token.accessor_id:
@@ -198,7 +166,7 @@ class ACLRequests:
             expiration_ttl=known.expiration_ttl,
         )
 
-    def _with_new_ids(self, token: Token) -> Token:
+    def _with_new_ids(self, token: api.Token) -> api.Token:
         return msgspec.structs.replace(
             token,
             accessor_id=self._replicated.new_id(),
@@ -206,7 +174,7 @@ class ACLRequests:
             create_time_ns=int(self._services.wall_time() * NANOSECONDS),
         )
 
-    async def delete_tokens(self, request: ACLDeleteTokens) -> WrittenAt:
+    async def delete_tokens(self, request: api.ACLDeleteTokens) -> api.WrittenAt:
         """Delete tokens."""
         self._check_enabled()
         accessors = request.accessor_ids or ()
@@ -215,8 +183,8 @@ class ACLRequests:
         return await self._at_leader(request, lambda: self._delete_tokens(request, accessors))
 
     async def _delete_tokens(
-        self, request: ACLDeleteTokens, accessors: tuple[str, ...]
-    ) -> WrittenAt:
+        self, request: api.ACLDeleteTokens, accessors: tuple[str, ...]
+    ) -> api.WrittenAt:
         for accessor_id in accessors:
             if problem := uuid_problem(accessor_id):
                 raise coded(
@@ -229,32 +197,34 @@ class ACLRequests:
         are_global = {token.is_global for token in tokens.values() if token is not None}
         if len(are_global) > 1:
             raise coded(400, "Cannot delete mixed global and non-global tokens")
-        command = DeleteTokens(accessors)
+        command = commands.DeleteTokens(accessors)
         if are_global == {True}:  # A local delete would be undone by replication.
             return await self._at_leader(self._for_authority(request), lambda: self._write(command))
         return await self._write(command)
 
-    async def _write(self, command: Command) -> WrittenAt:
+    async def _write(self, command: commands.Command) -> api.WrittenAt:
         outcome = await self._replicated.write(command, self._services.now())
-        return WrittenAt(index=outcome.index if isinstance(outcome, Written) else 0)
+        return api.WrittenAt(index=outcome.index if isinstance(outcome, commands.Written) else 0)
 
-    async def _write_tokens(self, command: UpsertTokens | BootstrapAcl) -> TokensWritten:
+    async def _write_tokens(
+        self, command: commands.UpsertTokens | commands.BootstrapAcl
+    ) -> api.TokensWritten:
         outcome = await self._replicated.write(command, self._services.now())
-        assert isinstance(outcome, Written)
-        return TokensWritten(tokens=outcome.tokens, index=outcome.index)
+        assert isinstance(outcome, commands.Written)
+        return api.TokensWritten(tokens=outcome.tokens, index=outcome.index)
 
     # --- reads --------------------------------------------------------------------------------
 
-    async def get_policy(self, request: ACLGetPolicy) -> PolicyFound:
+    async def get_policy(self, request: api.ACLGetPolicy) -> api.PolicyFound:
         """Return one of the caller's policies, or the anonymous policy, which is public."""
 
-        def look() -> PolicyFound:
+        def look() -> api.PolicyFound:
             policy = self._state.policy(request.name)
             if policy is None:
-                return PolicyFound(**self._about(Table.POLICIES))
-            return PolicyFound(policy=policy, **self._replicated.about(policy.modify_index))
+                return api.PolicyFound(**self._about(Table.POLICIES))
+            return api.PolicyFound(policy=policy, **self._replicated.about(policy.modify_index))
 
-        async def answer() -> PolicyFound:
+        async def answer() -> api.PolicyFound:
             own = await self._own_policies(request.token)
             if own is not None and request.name not in (*own, *(ANONYMOUS.policies or ())):
                 raise permission_denied()
@@ -262,17 +232,17 @@ class ACLRequests:
 
         return await self._at_leader(request, answer)
 
-    async def get_policies(self, request: ACLGetPolicies) -> PoliciesFound:
+    async def get_policies(self, request: api.ACLGetPolicies) -> api.PoliciesFound:
         """Return several policies by name. Clients use this to resolve a token's permissions."""
         names = request.names or ()
 
-        def look() -> PoliciesFound:
+        def look() -> api.PoliciesFound:
             found = {
                 name: policy for name in names if (policy := self._state.policy(name)) is not None
             }
-            return PoliciesFound(policies=found, **self._about(Table.POLICIES))
+            return api.PoliciesFound(policies=found, **self._about(Table.POLICIES))
 
-        async def answer() -> PoliciesFound:
+        async def answer() -> api.PoliciesFound:
             own = await self._own_policies(request.token)
             if own is not None and not set(own) >= set(names):
                 raise permission_denied()
@@ -280,21 +250,21 @@ class ACLRequests:
 
         return await self._at_leader(request, answer)
 
-    async def list_policies(self, request: ACLListPolicies) -> PoliciesListed:
+    async def list_policies(self, request: api.ACLListPolicies) -> api.PoliciesListed:
         """List the caller's policies, without their rules."""
 
-        async def answer() -> PoliciesListed:
+        async def answer() -> api.PoliciesListed:
             own = await self._own_policies(request.token)
 
-            def listed(policy: Policy) -> ListedPolicy | None:
+            def listed(policy: api.Policy) -> api.ListedPolicy | None:
                 if own is not None and policy.name not in own:
                     return None
-                return msgspec.convert(policy, ListedPolicy, from_attributes=True)
+                return msgspec.convert(policy, api.ListedPolicy, from_attributes=True)
 
-            def look() -> Incremental[PoliciesListed]:
+            def look() -> Incremental[api.PoliciesListed]:
                 about = self._about(Table.POLICIES)
                 policies = yield from collect(self._state.policies(request.prefix), listed)
-                return PoliciesListed(policies=policies, **about)
+                return api.PoliciesListed(policies=policies, **about)
 
             return await self._look(request, Table.POLICIES, look)
 
@@ -307,13 +277,13 @@ class ACLRequests:
         token = self._state.token_of_secret(secret) if secret else ANONYMOUS
         return () if token is None else token.policies or ()
 
-    async def get_token(self, request: ACLGetToken) -> TokenFound:
+    async def get_token(self, request: api.ACLGetToken) -> api.TokenFound:
         """Return a token by accessor ID. Only management tokens can read other tokens."""
 
-        async def answer() -> TokenFound:
+        async def answer() -> api.TokenFound:
             rights = await self._access.rights_of(request.token)
 
-            def look() -> TokenFound:
+            def look() -> api.TokenFound:
                 found = self._found(request.accessor_id, self._state.token)
                 secret = "" if found.token is None else found.token.secret_id
                 if not rights.is_management and (
@@ -326,20 +296,20 @@ class ACLRequests:
 
         return await self._at_leader(request, answer)
 
-    async def get_tokens(self, request: ACLGetTokens) -> TokensFound:
+    async def get_tokens(self, request: api.ACLGetTokens) -> api.TokensFound:
         """Return several tokens by accessor ID, including secrets. Used for replication."""
 
-        def look() -> TokensFound:
+        def look() -> api.TokensFound:
             asked = (self._look_up(each, self._state.token) for each in request.accessor_ids or ())
             found = {token.accessor_id: token for token in asked if token is not None}
-            return TokensFound(tokens=found, **self._about(Table.TOKENS))
+            return api.TokensFound(tokens=found, **self._about(Table.TOKENS))
 
         return await self._read(request, Table.TOKENS, look)
 
-    async def resolve_token(self, request: ACLResolveToken) -> TokenFound:
+    async def resolve_token(self, request: api.ACLResolveToken) -> api.TokenFound:
         """Look up a token by its secret, unless it has expired."""
 
-        def look() -> TokenFound:
+        def look() -> api.TokenFound:
             found = self._found(request.secret_id, self._state.token_of_secret)
             if found.token and found.token.is_expired(self._services.wall_time()):
                 return msgspec.structs.replace(found, token=None, is_expired=True)
@@ -347,31 +317,31 @@ class ACLRequests:
 
         return await self._read(request, Table.TOKENS, look)
 
-    def _look_up(self, uuid: str, find: Callable[[str], Token | None]) -> Token | None:
+    def _look_up(self, uuid: str, find: Callable[[str], api.Token | None]) -> api.Token | None:
         if problem := uuid_problem(uuid):
             raise RequestFailed(f"acl token lookup failed: index error: {problem}")
         return find(uuid)
 
-    def _found(self, uuid: str, find: Callable[[str], Token | None]) -> TokenFound:
+    def _found(self, uuid: str, find: Callable[[str], api.Token | None]) -> api.TokenFound:
         token = self._look_up(uuid, find)
         if token is None:
-            return TokenFound(**self._about(Table.TOKENS))
-        return TokenFound(token=token, **self._replicated.about(token.modify_index))
+            return api.TokenFound(**self._about(Table.TOKENS))
+        return api.TokenFound(token=token, **self._replicated.about(token.modify_index))
 
-    async def list_tokens(self, request: ACLListTokens) -> TokensListed:
+    async def list_tokens(self, request: api.ACLListTokens) -> api.TokensListed:
         """List tokens, without their secrets."""
 
-        def listed(token: Token) -> ListedToken | None:
+        def listed(token: api.Token) -> api.ListedToken | None:
             if request.global_only and not token.is_global:
                 return None
-            return msgspec.convert(token, ListedToken, from_attributes=True)
+            return msgspec.convert(token, api.ListedToken, from_attributes=True)
 
-        def look() -> Incremental[TokensListed]:
+        def look() -> Incremental[api.TokensListed]:
             if request.prefix and (problem := prefix_problem(request.prefix)):
                 raise RequestFailed(f"acl token lookup failed: index error: {problem}")
             about = self._about(Table.TOKENS)
             tokens = yield from collect(self._state.tokens(request.prefix), listed)
-            return TokensListed(tokens=tokens, **about)
+            return api.TokensListed(tokens=tokens, **about)
 
         return await self._read(request, Table.TOKENS, look)
 
@@ -423,7 +393,7 @@ def errors_text(problems: Sequence[str]) -> str:
     return f"{count} occurred:\n{lines}\n"
 
 
-def _check_policies(policies: Sequence[Policy]) -> None:
+def _check_policies(policies: Sequence[api.Policy]) -> None:
     for number, policy in enumerate(policies):
         problems = policy_problems(policy)
         # Parsing rules far beyond the limit would take minutes.
@@ -433,7 +403,7 @@ def _check_policies(policies: Sequence[Policy]) -> None:
             raise coded(404, f"policy {number} invalid: {errors_text(problems)}")
 
 
-def with_expiry(token: Token) -> Token:
+def with_expiry(token: api.Token) -> api.Token:
     """Derive a new token's expiration time from its TTL, unless it is already set."""
     if token.expiration_time_ns or not token.expiration_ttl:
         return token
@@ -441,7 +411,7 @@ def with_expiry(token: Token) -> Token:
     return msgspec.structs.replace(token, expiration_time_ns=time_ns)
 
 
-def lifetime_problems(token: Token, config: AclConfig) -> list[str]:
+def lifetime_problems(token: api.Token, config: AclConfig) -> list[str]:
     """Validate a new token's lifetime and return any errors."""
     if (ttl := token.expiration_ttl or 0) < 0:
         return [f"token expiration TTL '{duration_text(ttl)}' should not be negative"]
@@ -459,7 +429,7 @@ def lifetime_problems(token: Token, config: AclConfig) -> list[str]:
     return [f"expiration time cannot be {limit} in the future (was {duration_text(lifetime)})"]
 
 
-def expiry_update_problems(update: Token, known: Token) -> list[str]:
+def expiry_update_problems(update: api.Token, known: api.Token) -> list[str]:
     """Validate an update and return any errors. The expiry may be omitted but not changed."""
     fields = (
         ("TTL", update.expiration_ttl, known.expiration_ttl),

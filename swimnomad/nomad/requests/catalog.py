@@ -10,19 +10,7 @@ from collections.abc import Iterable
 from typing import Final
 
 from swimnomad.base.incremental import Incremental, collect, sort
-from swimnomad.nomad.api.catalog import (
-    CSIPluginList,
-    CSIVolumeList,
-    JobNamespace,
-    MatchesFound,
-    NamespaceFound,
-    NamespaceGetNamespace,
-    NamespaceListNamespaces,
-    NamespacesFound,
-    PluginsFound,
-    SearchPrefixSearch,
-    VolumesFound,
-)
+from swimnomad.nomad.api import catalog as api
 from swimnomad.nomad.api.job_records import ScalingPolicy
 from swimnomad.nomad.api.nodes import Node
 from swimnomad.nomad.api.operations import DEFAULT_NAMESPACE, Read, Right, namespace_of
@@ -38,7 +26,7 @@ from swimnomad.nomad.state.tables import Table
 from swimnomad.nomad.state.work import TABLE_OF, Work, WorkView
 
 _DESCRIPTION: Final = "Default shared namespace"
-_DEFAULT: Final = JobNamespace(
+_DEFAULT: Final = api.JobNamespace(
     name=DEFAULT_NAMESPACE,
     description=_DESCRIPTION,
     hash=hashlib.blake2b(f"{DEFAULT_NAMESPACE}{_DESCRIPTION}".encode(), digest_size=32).digest(),
@@ -74,17 +62,17 @@ class CatalogRequests:
     def handlers(self) -> Handlers:
         """Return the handler for each request class."""
         return {
-            SearchPrefixSearch: self.search,
-            NamespaceListNamespaces: self.namespaces,
-            NamespaceGetNamespace: self.namespace,
-            CSIPluginList: self.plugins,
-            CSIVolumeList: self.volumes,
+            api.SearchPrefixSearch: self.search,
+            api.NamespaceListNamespaces: self.namespaces,
+            api.NamespaceGetNamespace: self.namespace,
+            api.CSIPluginList: self.plugins,
+            api.CSIVolumeList: self.volumes,
         }
 
-    async def search(self, request: SearchPrefixSearch) -> MatchesFound:
+    async def search(self, request: api.SearchPrefixSearch) -> api.MatchesFound:
         """Search for IDs by prefix in the contexts that the caller may read."""
 
-        async def answer() -> MatchesFound:
+        async def answer() -> api.MatchesFound:
             if feature := _UNSUPPORTED_CONTEXTS.get(request.context):
                 raise UnsupportedFeature(f'{feature} (context "{request.context}")')
             if request.context == "node_pools":
@@ -97,23 +85,23 @@ class CatalogRequests:
             if request.context not in (*CONTEXTS, "all", ""):
                 allowed = f"[{' '.join(CONTEXTS)}] or 'all' for all contexts"
                 raise RequestFailed(f'context must be one of {allowed}; got "{request.context}"')
-            at_once: Read[MatchesFound] = Read(stale=request.stale)
+            at_once: Read[api.MatchesFound] = Read(stale=request.stale)
             return await self._read(at_once, lambda: self._matches(request, contexts))
 
         return await self._forwarding.at_leader(request, answer)
 
-    async def _search_pools(self, request: SearchPrefixSearch) -> MatchesFound:
+    async def _search_pools(self, request: api.SearchPrefixSearch) -> api.MatchesFound:
         pools = await readable_pools(self._access, request.token)
         names = tuple(pool.name for pool in pools if pool.name.startswith(request.prefix))
-        return MatchesFound(
+        return api.MatchesFound(
             matches={request.context: names or None},
             truncations={request.context: False},
             **self._replicated.about(1),
         )
 
     def _matches(
-        self, request: SearchPrefixSearch, contexts: list[str]
-    ) -> Incremental[MatchesFound]:
+        self, request: api.SearchPrefixSearch, contexts: list[str]
+    ) -> Incremental[api.MatchesFound]:
         index = self._state.index_of(*(table for table in Table if table in contexts))
         about = self._replicated.about(
             max(index, _DEFAULT.modify_index if "namespaces" in contexts else 0)
@@ -126,42 +114,42 @@ class CatalogRequests:
                 found[context] = yield from _search_namespace(work, context, request.prefix)
             else:
                 found[context] = ()
-        return MatchesFound(
+        return api.MatchesFound(
             matches={context: names[:MATCHES_MAX] or None for context, names in found.items()},
             truncations={context: len(names) > MATCHES_MAX for context, names in found.items()},
             **about,
         )
 
-    async def namespaces(self, request: NamespaceListNamespaces) -> NamespacesFound:
+    async def namespaces(self, request: api.NamespaceListNamespaces) -> api.NamespacesFound:
         """List the default namespace if the caller has any capability in it."""
 
-        async def answer() -> NamespacesFound:
+        async def answer() -> api.NamespacesFound:
             rights = await self._access.rights_of(request.token)
             is_shown = rights.allow(Right.NAMESPACE) and _DEFAULT.name.startswith(request.prefix)
             about = self._replicated.about(_DEFAULT.modify_index)
-            found = NamespacesFound(namespaces=(_DEFAULT,) if is_shown else (), **about)
+            found = api.NamespacesFound(namespaces=(_DEFAULT,) if is_shown else (), **about)
             return await self._read(request, lambda: found)
 
         return await self._forwarding.at_leader(request, answer)
 
-    async def namespace(self, request: NamespaceGetNamespace) -> NamespaceFound:
+    async def namespace(self, request: api.NamespaceGetNamespace) -> api.NamespaceFound:
         """Return a namespace by name. Only the default namespace exists."""
 
-        async def answer() -> NamespaceFound:
+        async def answer() -> api.NamespaceFound:
             await self._access.require(request.token, Right.NAMESPACE, request.name)
             about = self._replicated.about(_DEFAULT.modify_index)
             found = _DEFAULT if request.name == _DEFAULT.name else None
-            return await self._read(request, lambda: NamespaceFound(namespace=found, **about))
+            return await self._read(request, lambda: api.NamespaceFound(namespace=found, **about))
 
         return await self._forwarding.at_leader(request, answer)
 
-    async def plugins(self, request: CSIPluginList) -> PluginsFound:
+    async def plugins(self, request: api.CSIPluginList) -> api.PluginsFound:
         """Return an empty list of CSI plugins."""
-        return await self._nothing(request, PluginsFound, 1)
+        return await self._nothing(request, api.PluginsFound, 1)
 
-    async def volumes(self, request: CSIVolumeList) -> VolumesFound:
+    async def volumes(self, request: api.CSIVolumeList) -> api.VolumesFound:
         """Return an empty list of CSI volumes."""
-        return await self._nothing(request, VolumesFound, 0)
+        return await self._nothing(request, api.VolumesFound, 0)
 
     async def _nothing(self, request: Read[Found], reply: type[Found], index: int) -> Found:
         return await self._forwarding.at_leader(

@@ -14,27 +14,7 @@ import msgspec
 
 from swimnomad.base.incremental import Incremental, collect
 from swimnomad.base.texts import printable
-from swimnomad.nomad.api.nodes import (
-    ClientAllocs,
-    DrainStrategy,
-    Node,
-    NodeDeregister,
-    NodeEvaluate,
-    NodeEvent,
-    NodeFound,
-    NodeGetClientAllocs,
-    NodeGetNode,
-    NodeList,
-    NodeRegister,
-    NodesFound,
-    NodeStub,
-    NodeUpdate,
-    NodeUpdateDrain,
-    NodeUpdateEligibility,
-    NodeUpdateStatus,
-    NodeWritten,
-    ServerInfo,
-)
+from swimnomad.nomad.api import nodes as api
 from swimnomad.nomad.api.operations import Done
 from swimnomad.nomad.api.operators import SystemGarbageCollect
 from swimnomad.nomad.duties.garbage import expired_nodes, expired_tokens
@@ -105,33 +85,35 @@ class NodeRequests:
     def handlers(self) -> Handlers:
         """Return the handler for each request class."""
         return {
-            NodeDeregister: self.deregister,
-            NodeUpdateDrain: self.update_drain,
-            NodeUpdateEligibility: self.update_eligibility,
-            NodeEvaluate: self.evaluate,
+            api.NodeDeregister: self.deregister,
+            api.NodeUpdateDrain: self.update_drain,
+            api.NodeUpdateEligibility: self.update_eligibility,
+            api.NodeEvaluate: self.evaluate,
             SystemGarbageCollect: self.collect_garbage,
-            NodeGetNode: self.get,
-            NodeList: self.list,
+            api.NodeGetNode: self.get,
+            api.NodeList: self.list,
         }
 
     def link_handlers(self) -> LinkHandlers:
         """Return the handlers that also need the client's connection."""
         return {
-            NodeRegister: self.register,
-            NodeUpdateStatus: self.update_status,
-            NodeGetClientAllocs: self.client_allocs,
+            api.NodeRegister: self.register,
+            api.NodeUpdateStatus: self.update_status,
+            api.NodeGetClientAllocs: self.client_allocs,
         }
 
     # --- writes -------------------------------------------------------------------------------
 
-    async def register(self, request: NodeRegister, link: NodeLink | None = None) -> NodeUpdate:
+    async def register(
+        self, request: api.NodeRegister, link: NodeLink | None = None
+    ) -> api.NodeUpdate:
         """Register a node. `link` is the connection that the request arrived on."""
         reply = await self._forwarding.at_leader(request, lambda: self._register(request))
         if request.node is not None:
             self._note(request.node.id, link, forwarded=request.forwarded)
         return reply
 
-    async def _register(self, request: NodeRegister) -> NodeUpdate:
+    async def _register(self, request: api.NodeRegister) -> api.NodeUpdate:
         node = self._checked(request.node)
         time = int(self._services.wall_time())
         node = msgspec.structs.replace(
@@ -143,7 +125,7 @@ class NodeRequests:
             ttl = self._replicated.heartbeats.reset(node.id, self._services.now())
         return self._update(written, ttl)
 
-    def _checked(self, node: Node | None) -> Node:
+    def _checked(self, node: api.Node | None) -> api.Node:
         """Validate a registering node and default its status to initializing.
 
         Raises:
@@ -171,14 +153,14 @@ class NodeRequests:
         return node
 
     async def update_status(
-        self, request: NodeUpdateStatus, link: NodeLink | None = None
-    ) -> NodeUpdate:
+        self, request: api.NodeUpdateStatus, link: NodeLink | None = None
+    ) -> api.NodeUpdate:
         """Handle a heartbeat. `link` is the connection that it arrived on."""
         reply = await self._forwarding.at_leader(request, lambda: self._update_status(request))
         self._note(request.node_id, link, forwarded=request.forwarded)
         return reply
 
-    async def _update_status(self, request: NodeUpdateStatus) -> NodeUpdate:
+    async def _update_status(self, request: api.NodeUpdateStatus) -> api.NodeUpdate:
         if not request.node_id:
             raise RequestFailed("missing node ID for client status update")
         if request.status not in NODE_STATUSES:
@@ -191,7 +173,7 @@ class NodeRequests:
             time = int(self._services.wall_time())
             event = None
             if (node.status, request.status) == (DOWN, READY):
-                event = NodeEvent("Node reregistered by heartbeat", time * NANOSECONDS)
+                event = api.NodeEvent("Node reregistered by heartbeat", time * NANOSECONDS)
             written = await self._write(SetNodeStatus(node.id, request.status, time, event))
         heartbeats, ttl = self._replicated.heartbeats, 0.0
         if request.status == DOWN:
@@ -200,25 +182,25 @@ class NodeRequests:
             ttl = heartbeats.reset(node.id, self._services.now())
         return self._update(written, ttl)
 
-    async def deregister(self, request: NodeDeregister) -> NodeUpdate:
+    async def deregister(self, request: api.NodeDeregister) -> api.NodeUpdate:
         """Deregister a node and evaluate the affected jobs."""
         return await self._forwarding.at_leader(request, lambda: self._deregister(request))
 
-    async def _deregister(self, request: NodeDeregister) -> NodeUpdate:
+    async def _deregister(self, request: api.NodeDeregister) -> api.NodeUpdate:
         node = self._known(request.node_id, "client deregistration")
         written = await self._write(DeregisterNodes((request.node_id,)))
         self._replicated.heartbeats.forget(request.node_id)
         index = written.index if isinstance(written, Written) else 0
         eval_ids, at = await self._jobs.evaluate_node(node)
-        return NodeUpdate(
+        return api.NodeUpdate(
             index=index, node_modify_index=index, eval_ids=eval_ids, eval_create_index=at
         )
 
-    async def update_drain(self, request: NodeUpdateDrain) -> NodeWritten:
+    async def update_drain(self, request: api.NodeUpdateDrain) -> api.NodeWritten:
         """Start, update or stop a drain. The scheduler completes it once the node is empty."""
         return await self._forwarding.at_leader(request, lambda: self._update_drain(request))
 
-    async def _update_drain(self, request: NodeUpdateDrain) -> NodeWritten:
+    async def _update_drain(self, request: api.NodeUpdateDrain) -> api.NodeWritten:
         node, strategy = self._known(request.node_id, "drain update"), request.drain_strategy
         now = int(self._services.wall_time() * NANOSECONDS)
         message = "Node drain disabled" if node.drain else ""
@@ -227,50 +209,50 @@ class NodeRequests:
             message = "Node drain stategy updated" if node.drain else "Node drain strategy set"
             strategy = msgspec.structs.replace(
                 strategy,
-                started_at=DrainStrategy.of(node).started_at or now,
+                started_at=api.DrainStrategy.of(node).started_at or now,
                 force_deadline=now + strategy.deadline if strategy.deadline > 0 else 0,
             )
         if len(msgspec.msgpack.encode(request.meta)) > DRAIN_META_BYTES_MAX:
             raise coded(400, f"drain metadata must not exceed {DRAIN_META_BYTES_MAX} bytes")
-        event = NodeEvent(message, now, "Drain", request.meta or None) if message else None
+        event = api.NodeEvent(message, now, "Drain", request.meta or None) if message else None
         command = SetNodeDrain(node.id, now // NANOSECONDS, event, strategy, request.mark_eligible)
         written = await self._decide(node, command)
         return msgspec.structs.replace(written, node_modify_index=written.index)
 
-    async def update_eligibility(self, request: NodeUpdateEligibility) -> NodeWritten:
+    async def update_eligibility(self, request: api.NodeUpdateEligibility) -> api.NodeWritten:
         """Set whether a node is eligible for new allocations."""
         return await self._forwarding.at_leader(request, lambda: self._update_eligibility(request))
 
-    async def _update_eligibility(self, request: NodeUpdateEligibility) -> NodeWritten:
+    async def _update_eligibility(self, request: api.NodeUpdateEligibility) -> api.NodeWritten:
         wanted, time = request.eligibility, int(self._services.wall_time())
         if wanted not in (ELIGIBLE, INELIGIBLE):
             raise RequestFailed(f'invalid scheduling eligibility "{wanted}"')
         node = self._known(request.node_id, "setting scheduling eligibility")
-        event = NodeEvent(f"Node marked as {wanted} for scheduling", time * NANOSECONDS)
+        event = api.NodeEvent(f"Node marked as {wanted} for scheduling", time * NANOSECONDS)
         return await self._decide(
             node, SetNodeEligibility(node.id, time, event, wanted == ELIGIBLE)
         )
 
-    async def _decide(self, before: Node, command: Command) -> NodeWritten:
+    async def _decide(self, before: api.Node, command: Command) -> api.NodeWritten:
         """Commit a drain or eligibility change, and evaluate the node if it became eligible."""
         written = await self._write(command)
         index = written.index if isinstance(written, Written) else 0
         node = self._state.node(before.id)
         if node is None or (before.eligibility, node.eligibility) != (INELIGIBLE, ELIGIBLE):
-            return NodeWritten(index=index)
+            return api.NodeWritten(index=index)
         eval_ids, at = await self._jobs.evaluate_node(node)
-        return NodeWritten(index=index, eval_ids=eval_ids, eval_create_index=at)
+        return api.NodeWritten(index=index, eval_ids=eval_ids, eval_create_index=at)
 
-    async def evaluate(self, request: NodeEvaluate) -> NodeUpdate:
+    async def evaluate(self, request: api.NodeEvaluate) -> api.NodeUpdate:
         """Create evaluations for the jobs affected by a node."""
         return await self._forwarding.at_leader(request, lambda: self._evaluate(request))
 
-    async def _evaluate(self, request: NodeEvaluate) -> NodeUpdate:
+    async def _evaluate(self, request: api.NodeEvaluate) -> api.NodeUpdate:
         eval_ids, at = await self._jobs.evaluate_node(self._known(request.node_id, "evaluation"))
         update = self._update(Unchanged(), 0.0)
         return msgspec.structs.replace(update, index=at, eval_ids=eval_ids, eval_create_index=at)
 
-    def _known(self, node_id: str, purpose: str) -> Node:
+    def _known(self, node_id: str, purpose: str) -> api.Node:
         if not node_id:
             raise RequestFailed(f"missing node ID for {purpose}")
         node = self._look_up(node_id)
@@ -296,19 +278,19 @@ class NodeRequests:
     async def _write(self, command: Command) -> Written | Unchanged:
         return await self._replicated.write(command, self._services.now())
 
-    def _update(self, outcome: Written | Unchanged, ttl: float) -> NodeUpdate:
+    def _update(self, outcome: Written | Unchanged, ttl: float) -> api.NodeUpdate:
         """Build the reply to a node, including its TTL and the current servers."""
         index = outcome.index if isinstance(outcome, Written) else 0
         leader = self._replicated.consensus.leader
         servers = self._core.servers.local_peers.values()
-        return NodeUpdate(
+        return api.NodeUpdate(
             heartbeat_ttl=ttl,
             index=index,
             node_modify_index=index,
             leader="" if leader is None else str(leader),
             node_count=self._state.node_count,
             servers=tuple(
-                ServerInfo(
+                api.ServerInfo(
                     str(server.rpc_address),
                     server.datacenter,
                     server.major_version,
@@ -320,7 +302,7 @@ class NodeRequests:
 
     # --- reads --------------------------------------------------------------------------------
 
-    async def get(self, request: NodeGetNode) -> NodeFound:
+    async def get(self, request: api.NodeGetNode) -> api.NodeFound:
         """Return a node by ID, without its secret."""
         return await self._forwarding.at_leader(
             request,
@@ -329,14 +311,14 @@ class NodeRequests:
             ),
         )
 
-    def _get(self, request: NodeGetNode) -> NodeFound:
+    def _get(self, request: api.NodeGetNode) -> api.NodeFound:
         node = self._look_up(request.node_id)
         if node is None:
-            return NodeFound(**self._replicated.about(self._state.index_of(Table.NODES)))
+            return api.NodeFound(**self._replicated.about(self._state.index_of(Table.NODES)))
         shown = msgspec.structs.replace(node, secret_id="")
-        return NodeFound(node=shown, **self._replicated.about(node.modify_index))
+        return api.NodeFound(node=shown, **self._replicated.about(node.modify_index))
 
-    async def list(self, request: NodeList) -> NodesFound:
+    async def list(self, request: api.NodeList) -> api.NodesFound:
         """List nodes by ID prefix."""
         return await self._forwarding.at_leader(
             request,
@@ -345,7 +327,7 @@ class NodeRequests:
             ),
         )
 
-    def _list(self, request: NodeList) -> Incremental[NodesFound]:
+    def _list(self, request: api.NodeList) -> Incremental[api.NodesFound]:
         if request.prefix and (problem := prefix_problem(request.prefix)):
             raise RequestFailed(f"node lookup failed: index error: {problem}")
         about = self._replicated.about(self._state.index_of(Table.NODES))
@@ -353,11 +335,11 @@ class NodeRequests:
         stubs = yield from collect(
             nodes, lambda node: stub_of(node, resources=request.resources, os=request.os)
         )
-        return NodesFound(nodes=stubs, **about)
+        return api.NodesFound(nodes=stubs, **about)
 
     async def client_allocs(
-        self, request: NodeGetClientAllocs, link: NodeLink | None = None
-    ) -> ClientAllocs:
+        self, request: api.NodeGetClientAllocs, link: NodeLink | None = None
+    ) -> api.ClientAllocs:
         """Return a node's allocations, always empty. All queries after the first one block."""
         return await self._forwarding.at_leader(
             request,
@@ -366,7 +348,9 @@ class NodeRequests:
             ),
         )
 
-    def _client_allocs(self, request: NodeGetClientAllocs, link: NodeLink | None) -> ClientAllocs:
+    def _client_allocs(
+        self, request: api.NodeGetClientAllocs, link: NodeLink | None
+    ) -> api.ClientAllocs:
         if not request.node_id:
             raise RequestFailed("missing node ID")
         node = self._look_up(request.node_id)
@@ -377,9 +361,9 @@ class NodeRequests:
                 raise RequestFailed("node secret ID does not match")
             self._note(node.id, link, forwarded=request.forwarded)
         about = self._replicated.about(ALLOCS_INDEX)
-        return ClientAllocs(allocs={}, migrate_tokens={}, **about)
+        return api.ClientAllocs(allocs={}, migrate_tokens={}, **about)
 
-    def _look_up(self, node_id: str) -> Node | None:
+    def _look_up(self, node_id: str) -> api.Node | None:
         if problem := uuid_problem(node_id):
             raise RequestFailed(f"node lookup failed: index error: {problem}")
         return self._state.node(node_id)
@@ -389,10 +373,10 @@ class NodeRequests:
             self._replicated.links.note(node_id, link)
 
 
-def stub_of(node: Node, *, resources: bool = False, os: bool = False) -> NodeStub:
+def stub_of(node: api.Node, *, resources: bool = False, os: bool = False) -> api.NodeStub:
     """Return the node summary used in list responses."""
     details: Mapping[str, object] = node.details
-    return NodeStub(
+    return api.NodeStub(
         address=node.http_addr.rpartition(":")[0].strip("[]"),
         id=node.id,
         datacenter=node.datacenter,
@@ -426,7 +410,7 @@ class CopiedNodes:
         self._warn = warn
         self._named_at: dict[tuple[str, str, str], float] = {}
 
-    def check(self, known: Node | None, newcomer: Node, now: float) -> None:
+    def check(self, known: api.Node | None, newcomer: api.Node, now: float) -> None:
         """Warn if a registering node conflicts with `known`, the stored node with its ID."""
         if known is None or known.status == DOWN:
             return
@@ -446,5 +430,5 @@ class CopiedNodes:
         )
 
 
-def _place(node: Node) -> str:
+def _place(node: api.Node) -> str:
     return printable(f"{node.name}@{node.http_addr or 'unknown'}")

@@ -9,28 +9,8 @@ from collections.abc import Mapping
 from functools import partial
 from typing import TYPE_CHECKING
 
+from swimnomad.nomad.api import operators as api
 from swimnomad.nomad.api.operations import Done
-from swimnomad.nomad.api.operators import (
-    AutopilotConfig,
-    ConfiguredServer,
-    OperatorAutopilotGetConfiguration,
-    OperatorAutopilotSetConfiguration,
-    OperatorRaftGetConfiguration,
-    OperatorRaftRemovePeerByAddress,
-    OperatorRaftRemovePeerByID,
-    OperatorSchedulerGetConfiguration,
-    OperatorSchedulerSetConfiguration,
-    OperatorServerHealth,
-    OperatorSnapshotRestore,
-    OperatorSnapshotSave,
-    OperatorTransferLeadershipToPeer,
-    RaftConfiguration,
-    RegionHealth,
-    SchedulerConfigFound,
-    SchedulerConfigWritten,
-    SnapshotRestored,
-    SnapshotSaved,
-)
 from swimnomad.nomad.config.tags import Server, parse_server
 from swimnomad.nomad.interfaces.failures import RequestFailed
 from swimnomad.nomad.interfaces.handlers import Handlers
@@ -71,29 +51,31 @@ class OperatorRequests:
     def handlers(self) -> Handlers:
         """Return the handler for each request class."""
         return {
-            OperatorRaftGetConfiguration: self.raft_configuration,
-            OperatorRaftRemovePeerByAddress: self.remove_by_address,
-            OperatorRaftRemovePeerByID: self.remove_by_id,
-            OperatorTransferLeadershipToPeer: self.transfer_leadership,
-            OperatorAutopilotGetConfiguration: self.autopilot,
-            OperatorAutopilotSetConfiguration: self.set_autopilot,
-            OperatorSchedulerGetConfiguration: self.scheduler,
-            OperatorSchedulerSetConfiguration: self.set_scheduler,
-            OperatorServerHealth: self.health,
+            api.OperatorRaftGetConfiguration: self.raft_configuration,
+            api.OperatorRaftRemovePeerByAddress: self.remove_by_address,
+            api.OperatorRaftRemovePeerByID: self.remove_by_id,
+            api.OperatorTransferLeadershipToPeer: self.transfer_leadership,
+            api.OperatorAutopilotGetConfiguration: self.autopilot,
+            api.OperatorAutopilotSetConfiguration: self.set_autopilot,
+            api.OperatorSchedulerGetConfiguration: self.scheduler,
+            api.OperatorSchedulerSetConfiguration: self.set_scheduler,
+            api.OperatorServerHealth: self.health,
         }
 
-    async def raft_configuration(self, request: OperatorRaftGetConfiguration) -> RaftConfiguration:
+    async def raft_configuration(
+        self, request: api.OperatorRaftGetConfiguration
+    ) -> api.RaftConfiguration:
         """Return the Raft configuration."""
         return await self._forwarding.to_leader(request, self._raft_configuration)
 
-    def _raft_configuration(self) -> RaftConfiguration:
+    def _raft_configuration(self) -> api.RaftConfiguration:
         known = self._known_servers()
         leader = self._consensus.leader
         servers = []
         for peer in self._consensus.configuration:
             server = known.get(str(peer.address))
             servers.append(
-                ConfiguredServer(
+                api.ConfiguredServer(
                     id=peer.id,
                     node="(unknown)" if server is None else server.name,
                     address=str(peer.address),
@@ -102,7 +84,7 @@ class OperatorRequests:
                     raft_protocol="unknown" if server is None else str(server.raft_version),
                 )
             )
-        return RaftConfiguration(servers=tuple(servers) or None)
+        return api.RaftConfiguration(servers=tuple(servers) or None)
 
     def _known_servers(self) -> Mapping[str, Server]:
         """Return the region's servers by Raft address, in any status."""
@@ -113,12 +95,12 @@ class OperatorRequests:
             if server is not None and server.region == self._core.region
         }
 
-    async def remove_by_address(self, request: OperatorRaftRemovePeerByAddress) -> Done:
+    async def remove_by_address(self, request: api.OperatorRaftRemovePeerByAddress) -> Done:
         """Remove a Raft peer by address."""
         remove = partial(self._remove, "address", request.address)
         return await self._forwarding.at_leader(request, remove)
 
-    async def remove_by_id(self, request: OperatorRaftRemovePeerByID) -> Done:
+    async def remove_by_id(self, request: api.OperatorRaftRemovePeerByID) -> Done:
         """Remove a Raft peer by ID."""
         return await self._forwarding.at_leader(request, partial(self._remove, "id", request.id))
 
@@ -134,11 +116,11 @@ class OperatorRequests:
                 return peer.id
         raise RequestFailed(f'{what} "{text}" was not found in the Raft configuration')
 
-    async def transfer_leadership(self, request: OperatorTransferLeadershipToPeer) -> Done:
+    async def transfer_leadership(self, request: api.OperatorTransferLeadershipToPeer) -> Done:
         """Transfer leadership to another server."""
         return await self._forwarding.at_leader(request, lambda: self._transfer(request))
 
-    async def _transfer(self, request: OperatorTransferLeadershipToPeer) -> Done:
+    async def _transfer(self, request: api.OperatorTransferLeadershipToPeer) -> Done:
         target: str | None = None
         if request.id:
             target = self._id_of("id", request.id)
@@ -147,10 +129,12 @@ class OperatorRequests:
         await self._consensus.transfer_leadership(target, self._services.now() + WRITE_TIME)
         return Done()
 
-    async def autopilot(self, request: OperatorAutopilotGetConfiguration) -> AutopilotConfig:
+    async def autopilot(
+        self, request: api.OperatorAutopilotGetConfiguration
+    ) -> api.AutopilotConfig:
         """Return the autopilot configuration."""
 
-        async def look() -> AutopilotConfig:
+        async def look() -> api.AutopilotConfig:
             if not request.stale:
                 await self._consensus.read_index(self._services.now() + READ_TIME)
             config = self._replicated.state.autopilot
@@ -160,7 +144,7 @@ class OperatorRequests:
 
         return await self._forwarding.at_leader(request, look)
 
-    async def set_autopilot(self, request: OperatorAutopilotSetConfiguration) -> bool:
+    async def set_autopilot(self, request: api.OperatorAutopilotSetConfiguration) -> bool:
         """Update the autopilot configuration; return False if the check-and-set failed."""
 
         async def write() -> bool:
@@ -170,13 +154,15 @@ class OperatorRequests:
 
         return await self._forwarding.at_leader(request, write)
 
-    async def scheduler(self, request: OperatorSchedulerGetConfiguration) -> SchedulerConfigFound:
+    async def scheduler(
+        self, request: api.OperatorSchedulerGetConfiguration
+    ) -> api.SchedulerConfigFound:
         """Return the scheduler configuration."""
         replicated = self._replicated
 
-        def look() -> SchedulerConfigFound:
+        def look() -> api.SchedulerConfigFound:
             config = replicated.state.scheduler
-            return SchedulerConfigFound(
+            return api.SchedulerConfigFound(
                 scheduler_config=config, **replicated.about(config.modify_index)
             )
 
@@ -184,24 +170,24 @@ class OperatorRequests:
         return await self._forwarding.at_leader(request, read)
 
     async def set_scheduler(
-        self, request: OperatorSchedulerSetConfiguration
-    ) -> SchedulerConfigWritten:
+        self, request: api.OperatorSchedulerSetConfiguration
+    ) -> api.SchedulerConfigWritten:
         """Update the scheduler configuration."""
 
-        async def write() -> SchedulerConfigWritten:
+        async def write() -> api.SchedulerConfigWritten:
             command = SetSchedulerConfig(request.config, cas=request.cas)
             outcome = await self._replicated.write(command, self._services.now())
             if isinstance(outcome, Written):
-                return SchedulerConfigWritten(updated=True, index=outcome.index)
-            return SchedulerConfigWritten(index=self._replicated.state.last_index)
+                return api.SchedulerConfigWritten(updated=True, index=outcome.index)
+            return api.SchedulerConfigWritten(index=self._replicated.state.last_index)
 
         return await self._forwarding.at_leader(request, write)
 
-    async def health(self, request: OperatorServerHealth) -> RegionHealth:
+    async def health(self, request: api.OperatorServerHealth) -> api.RegionHealth:
         """Return the leader's view of server health."""
         return await self._forwarding.to_leader(request, self._health)
 
-    def _health(self) -> RegionHealth:
+    def _health(self) -> api.RegionHealth:
         servers = self._core.servers.local_peers.values()
         if any(server.raft_version < 3 for server in servers):
             raise RequestFailed(OLD_RAFT)
@@ -222,15 +208,15 @@ class SnapshotRequests:
     def handlers(self) -> Handlers:
         """Return the handler for each request class."""
         return {
-            OperatorSnapshotSave: self.save,
-            OperatorSnapshotRestore: self.restore,
+            api.OperatorSnapshotSave: self.save,
+            api.OperatorSnapshotRestore: self.restore,
         }
 
-    async def save(self, request: OperatorSnapshotSave) -> SnapshotSaved:
+    async def save(self, request: api.OperatorSnapshotSave) -> api.SnapshotSaved:
         """Save the replicated state as a snapshot archive."""
         return await self._forwarding.at_leader(request, lambda: self._save(request))
 
-    async def _save(self, request: OperatorSnapshotSave) -> SnapshotSaved:
+    async def _save(self, request: api.OperatorSnapshotSave) -> api.SnapshotSaved:
         deadline = self._services.now() + READ_TIME
         saved = await self._replicated.consensus.save_snapshot(deadline, stale=request.stale)
         try:
@@ -239,13 +225,13 @@ class SnapshotRequests:
             raise RequestFailed(str(error)) from None
         digest = await self._services.compute(partial(digest_of, archive))
         about = self._replicated.about(saved.index)
-        return SnapshotSaved(archive=archive, digest=digest, **about)
+        return api.SnapshotSaved(archive=archive, digest=digest, **about)
 
-    async def restore(self, request: OperatorSnapshotRestore) -> SnapshotRestored:
+    async def restore(self, request: api.OperatorSnapshotRestore) -> api.SnapshotRestored:
         """Replace the replicated state with the contents of a snapshot archive."""
         return await self._forwarding.at_leader(request, lambda: self._restore(request))
 
-    async def _restore(self, request: OperatorSnapshotRestore) -> SnapshotRestored:
+    async def _restore(self, request: api.OperatorSnapshotRestore) -> api.SnapshotRestored:
         try:
             backup = await self._services.compute(partial(unpack, request.archive))
         except BadArchive as error:
@@ -253,4 +239,4 @@ class SnapshotRequests:
             raise RequestFailed(text, status=400) from None
         deadline = self._services.now() + RESTORE_TIME
         await self._replicated.consensus.restore_snapshot(backup.state, deadline)
-        return SnapshotRestored(**self._replicated.about(self._replicated.state.last_index))
+        return api.SnapshotRestored(**self._replicated.about(self._replicated.state.last_index))

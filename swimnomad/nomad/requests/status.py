@@ -9,26 +9,8 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 import msgspec
 
+from swimnomad.nomad.api import status as api
 from swimnomad.nomad.api.operations import Done, Read
-from swimnomad.nomad.api.status import (
-    PROGRAM,
-    RAFT_FORMAT,
-    MemberRecord,
-    Members,
-    NodeConnection,
-    RaftStats,
-    RegionList,
-    ServerIdentity,
-    StatusHasNodeConn,
-    StatusLeader,
-    StatusMembers,
-    StatusPeers,
-    StatusPing,
-    StatusRaftStats,
-    StatusVersion,
-    SwimnomadIdentity,
-    Version,
-)
 from swimnomad.nomad.config.tags import NOMAD_VERSION, parse_server
 from swimnomad.nomad.interfaces.failures import RequestFailed
 from swimnomad.nomad.interfaces.handlers import Handlers
@@ -45,7 +27,7 @@ if TYPE_CHECKING:
 
 Asked = TypeVar("Asked", bound=Read[Any])
 
-VERSION = Version(NOMAD_VERSION, {"protocol": 1, "api.major": 1, "api.minor": 1})
+VERSION = api.Version(NOMAD_VERSION, {"protocol": 1, "api.major": 1, "api.minor": 1})
 
 
 class StatusRequests:
@@ -70,32 +52,32 @@ class StatusRequests:
     def handlers(self) -> Handlers:
         """Return the handler for each request class."""
         return {
-            StatusPing: self.ping,
-            StatusVersion: self.version,
-            StatusLeader: self.leader,
-            StatusPeers: self.peers,
-            StatusMembers: self.members,
-            StatusRaftStats: self.raft_stats,
-            RegionList: self.regions,
-            SwimnomadIdentity: self.identity,
-            StatusHasNodeConn: self.node_connection,
+            api.StatusPing: self.ping,
+            api.StatusVersion: self.version,
+            api.StatusLeader: self.leader,
+            api.StatusPeers: self.peers,
+            api.StatusMembers: self.members,
+            api.StatusRaftStats: self.raft_stats,
+            api.RegionList: self.regions,
+            api.SwimnomadIdentity: self.identity,
+            api.StatusHasNodeConn: self.node_connection,
         }
 
-    async def ping(self, request: StatusPing) -> Done:
+    async def ping(self, request: api.StatusPing) -> Done:
         """Respond to a ping."""
         return Done()
 
-    async def version(self, request: StatusVersion) -> Version:
+    async def version(self, request: api.StatusVersion) -> api.Version:
         """Return the Nomad and protocol versions."""
         return await self._forwarding.to_leader(request, lambda: VERSION)
 
-    async def leader(self, request: StatusLeader) -> str:
+    async def leader(self, request: api.StatusLeader) -> str:
         """Return the leader's Raft address, or an empty string if there is no leader."""
         return await self._forwarding.to_leader(
             self._with_region(request), lambda: str(self._raft.leader or "")
         )
 
-    async def peers(self, request: StatusPeers) -> tuple[str, ...]:
+    async def peers(self, request: api.StatusPeers) -> tuple[str, ...]:
         """Return the Raft addresses of the voters."""
         return await self._forwarding.to_leader(
             self._with_region(request), lambda: tuple(map(str, voters_of(self._raft.configuration)))
@@ -107,22 +89,22 @@ class StatusRequests:
             return request
         return msgspec.structs.replace(request, region=self._config.region)
 
-    async def members(self, request: StatusMembers) -> Members:
+    async def members(self, request: api.StatusMembers) -> api.Members:
         """Return all known members, in any status or region."""
         await self._access.check(request)
         config = self._config
-        known = tuple(map(MemberRecord.of, self._core.serf.members.values()))
-        return Members(config.node_name, config.region, config.datacenter, known)
+        known = tuple(map(api.MemberRecord.of, self._core.serf.members.values()))
+        return api.Members(config.node_name, config.region, config.datacenter, known)
 
-    async def raft_stats(self, request: StatusRaftStats) -> RaftStats:
+    async def raft_stats(self, request: api.StatusRaftStats) -> api.RaftStats:
         """Return this server's last log index and term, and its last contact with the leader."""
         return raft_stats_of(self._raft.status)
 
-    async def regions(self, request: RegionList) -> tuple[str, ...]:
+    async def regions(self, request: api.RegionList) -> tuple[str, ...]:
         """Return the sorted names of the regions that have at least one live server."""
         return tuple(self._core.servers.regions)
 
-    async def identity(self, request: SwimnomadIdentity) -> ServerIdentity:
+    async def identity(self, request: api.SwimnomadIdentity) -> api.ServerIdentity:
         """Return this server's identity, for another server's admission check."""
         replicated = self._replicated
         self._instance = self._instance or replicated.new_id()
@@ -130,19 +112,19 @@ class StatusRequests:
         process = self._instance, replicated.started
         return identity_of(self._core, self._raft, cluster_id, process)
 
-    async def node_connection(self, request: StatusHasNodeConn) -> NodeConnection:
+    async def node_connection(self, request: api.StatusHasNodeConn) -> api.NodeConnection:
         """Return whether a client node is connected to this server."""
         if not request.node_id:
             raise RequestFailed("Must provide the NodeID")
         link = self._replicated.links.newest(request.node_id)
         if link is None:
-            return NodeConnection(False)
-        return NodeConnection(True, link.established)
+            return api.NodeConnection(False)
+        return api.NodeConnection(True, link.established)
 
 
 def identity_of(
     core: NomadCore, consensus: ConsensusView, cluster_id: str, process: tuple[str, int]
-) -> ServerIdentity:
+) -> api.ServerIdentity:
     """Build the identity that a swimnomad server reports.
 
     Args:
@@ -155,9 +137,9 @@ def identity_of(
     server, voters = parse_server(own), [one for one in consensus.configuration if one.is_voter]
     is_voter = server is not None and any(one.address == server.address for one in voters)
     instance, started = process
-    return ServerIdentity(
-        program=PROGRAM,
-        raft_format=RAFT_FORMAT,
+    return api.ServerIdentity(
+        program=api.PROGRAM,
+        raft_format=api.RAFT_FORMAT,
         name=own.name,
         region=core.region,
         node_id=own.tags.get("id", "") if consensus.status.owns_id else "",

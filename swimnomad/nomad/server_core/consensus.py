@@ -32,6 +32,7 @@ from swimnomad.nomad.server_core.leader_barrier import BARRIER_PAUSE, LeaderBarr
 from swimnomad.nomad.server_core.operations import PendingOperations, ProcessTime, Restores, Then
 from swimnomad.nomad.server_core.view import ConsensusView
 from swimnomad.nomad.state.machine import Applier
+from swimnomad.protocol.raft import inputs as raft
 from swimnomad.protocol.raft.effects import Answer, Effect, Event, ReceiveSnapshot, Send
 from swimnomad.protocol.raft.events import (
     BecameLeader,
@@ -42,29 +43,17 @@ from swimnomad.protocol.raft.events import (
     StateReplaced,
     TransferDone,
 )
-from swimnomad.protocol.raft.inputs import (
-    AddServer,
-    Bootstrap,
-    Propose,
-    RaftInput,
-    ReadIndex,
-    RemoveServer,
-    Shutdown,
-    Start,
-    StorageFailed,
-    TransferLeadership,
-)
 from swimnomad.protocol.raft.log import EntryKind, Snapshot
 from swimnomad.protocol.raft.node import RaftNode
 from swimnomad.protocol.raft.servers import Configuration, ServerAddress
 
-Handle = Callable[[Sequence[RaftInput], float], list[Effect]]
+Handle = Callable[[Sequence[raft.RaftInput], float], list[Effect]]
 
 
 class ServerProcess(Protocol):
     """The host process, which receives a server's events and provides network access."""
 
-    def post(self, command: RaftInput) -> None:
+    def post(self, command: raft.RaftInput) -> None:
         """Schedule a call to `ConsensusCore.give` with this command."""
         ...
 
@@ -129,7 +118,7 @@ class ConsensusCore(ConsensusView):
         self._storage = storage
         self._operations = PendingOperations(clock)
         self._restores = Restores(clock, self._write)
-        self._inputs: deque[Sequence[RaftInput]] = deque()
+        self._inputs: deque[Sequence[raft.RaftInput]] = deque()
         self._is_feeding = True  # Inputs are queued until `start`.
         self._is_stopped = False
         self._stream = EffectStream(
@@ -156,29 +145,29 @@ class ConsensusCore(ConsensusView):
         self._write(EntryKind.COMMAND, data, seconds, then)
 
     def _write(self, kind: EntryKind, data: bytes, seconds: float, then: Then) -> None:
-        self._ask(lambda number, end: Propose(number, data, end, kind), seconds, then)
+        self._ask(lambda number, end: raft.Propose(number, data, end, kind), seconds, then)
 
     def read(self, seconds: float, then: Then) -> None:
         """Call `then` once the local state includes every write acknowledged so far."""
-        self._ask(ReadIndex, seconds, then)
+        self._ask(raft.ReadIndex, seconds, then)
 
     def add_server(self, peer: RaftPeer, seconds: float, then: Then) -> None:
         """Add a server to Raft, or change the address or voting status of an existing one."""
         server = server_of(peer)
-        self._ask(lambda number, end: AddServer(number, server, end), seconds, then)
+        self._ask(lambda number, end: raft.AddServer(number, server, end), seconds, then)
 
     def remove_server(self, server_id: str, seconds: float, then: Then) -> None:
         """Remove a server from the Raft configuration."""
-        self._ask(lambda number, end: RemoveServer(number, server_id, end), seconds, then)
+        self._ask(lambda number, end: raft.RemoveServer(number, server_id, end), seconds, then)
 
     def transfer_leadership(self, server_id: str | None, seconds: float, then: Then) -> None:
         """Transfer leadership to another voter. With None, Raft picks the target."""
-        self._ask(lambda number, _: TransferLeadership(number, server_id), seconds, then)
+        self._ask(lambda number, _: raft.TransferLeadership(number, server_id), seconds, then)
 
     def bootstrap(self, peers: Iterable[RaftPeer], seconds: float, then: Then) -> None:
         """Write the initial Raft configuration, which must be identical on all servers."""
         configuration = Configuration(tuple(map(server_of, peers)))
-        self._ask(lambda number, _: Bootstrap(number, configuration), seconds, then)
+        self._ask(lambda number, _: raft.Bootstrap(number, configuration), seconds, then)
 
     def save(self, then: Then) -> None:
         """Encode the local state as a `SavedSnapshot`. Call `read` first for a current one."""
@@ -220,7 +209,7 @@ class ConsensusCore(ConsensusView):
             then(no_leader())
 
     def _ask(
-        self, make: Callable[[Operation, float], RaftInput], seconds: float, then: Then
+        self, make: Callable[[Operation, float], raft.RaftInput], seconds: float, then: Then
     ) -> None:
         if self._is_stopped:
             then(no_leader())
@@ -233,14 +222,14 @@ class ConsensusCore(ConsensusView):
     def start(self) -> None:
         """Start the Raft node and process any queued inputs."""
         self._is_feeding = False
-        self._give_first(Start())
+        self._give_first(raft.Start())
 
-    def give(self, *inputs: RaftInput) -> None:
+    def give(self, *inputs: raft.RaftInput) -> None:
         """Queue inputs for the Raft node and process them in order."""
         self._inputs.append(inputs)
         self._feed_all()
 
-    def _give_first(self, incoming: RaftInput) -> None:
+    def _give_first(self, incoming: raft.RaftInput) -> None:
         self._inputs.appendleft((incoming,))
         self._feed_all()
 
@@ -254,7 +243,7 @@ class ConsensusCore(ConsensusView):
         finally:
             self._is_feeding = False
 
-    def _feed(self, inputs: Sequence[RaftInput]) -> None:
+    def _feed(self, inputs: Sequence[raft.RaftInput]) -> None:
         clock = self.clock
         stream: list[Effect] = []
         for effect in self._handle(inputs, clock.now):
@@ -277,7 +266,7 @@ class ConsensusCore(ConsensusView):
     def shut_down(self) -> None:
         """Notify the Raft node of a graceful shutdown. Call `end` afterwards."""
         self._stream.drop()
-        self._give_first(Shutdown())
+        self._give_first(raft.Shutdown())
 
     def end(self, reason: str = AGENT_STOPPED) -> None:
         """Stop executing effects, and fail all pending commands with an unknown outcome."""
@@ -287,7 +276,7 @@ class ConsensusCore(ConsensusView):
         self._operations.give_up(reason)
 
     def _on_disk_failure(self, reason: str) -> None:
-        self._give_first(StorageFailed(reason))
+        self._give_first(raft.StorageFailed(reason))
         self.end(f"storage failed: {reason}")
         self._process.stop(reason)
 

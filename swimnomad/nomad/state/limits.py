@@ -14,17 +14,7 @@ import msgspec
 from swimnomad.nomad.api.acl import Policy, Token
 from swimnomad.nomad.api.nodes import Node
 from swimnomad.nomad.interfaces.identifiers import uuid_problem
-from swimnomad.nomad.state.records import (
-    CLIENT,
-    DESCRIPTION_BYTES_MAX,
-    EVENTS_MAX,
-    MANAGEMENT,
-    NAME_BYTES_MAX,
-    NODE_BYTES_MAX,
-    NODE_STATUSES,
-    RULES_BYTES_MAX,
-    TOKEN_POLICIES_MAX,
-)
+from swimnomad.nomad.state import records
 
 POLICY_NAME: Final = re.compile(r"[a-zA-Z0-9-]{1,128}")
 
@@ -38,12 +28,12 @@ def node_problem(node: Node) -> str:
     if problem := uuid_problem(node.secret_id):
         # Nomad's index silently drops such a node.
         return f"node secret ID cannot be used: index error: {problem}"
-    if node.status not in NODE_STATUSES:
+    if node.status not in records.NODE_STATUSES:
         return "invalid status for node"
-    if len(node.events or ()) > EVENTS_MAX:
-        return f"a node can have at most {EVENTS_MAX} events"
-    if len(_encode(node)) > NODE_BYTES_MAX:
-        return f"node is too large: no more than {NODE_BYTES_MAX} bytes are allowed"
+    if len(node.events or ()) > records.EVENTS_MAX:
+        return f"a node can have at most {records.EVENTS_MAX} events"
+    if len(_encode(node)) > records.NODE_BYTES_MAX:
+        return f"node is too large: no more than {records.NODE_BYTES_MAX} bytes are allowed"
     return ""
 
 
@@ -52,10 +42,10 @@ def policy_problems(policy: Policy) -> list[str]:
     problems = []
     if not POLICY_NAME.fullmatch(policy.name):
         problems.append(f"invalid name '{policy.name}'")
-    if len(policy.rules.encode("utf-8", "replace")) > RULES_BYTES_MAX:
-        problems.append(f"rules longer than {RULES_BYTES_MAX}")
-    if len(policy.description.encode("utf-8", "replace")) > DESCRIPTION_BYTES_MAX:
-        problems.append(f"description longer than {DESCRIPTION_BYTES_MAX}")
+    if len(policy.rules.encode("utf-8", "replace")) > records.RULES_BYTES_MAX:
+        problems.append(f"rules longer than {records.RULES_BYTES_MAX}")
+    if len(policy.description.encode("utf-8", "replace")) > records.DESCRIPTION_BYTES_MAX:
+        problems.append(f"description longer than {records.DESCRIPTION_BYTES_MAX}")
     return problems
 
 
@@ -67,23 +57,23 @@ def policy_problem(policy: Policy) -> str:
 def token_problems(token: Token) -> list[str]:
     """Return Nomad's validation errors for the fields of a token that a caller can set."""
     problems = []
-    if len(token.name.encode("utf-8", "replace")) > NAME_BYTES_MAX:
+    if len(token.name.encode("utf-8", "replace")) > records.NAME_BYTES_MAX:
         problems.append("token name too long")
     policies = token.policies or ()
-    if token.type == CLIENT:
+    if token.type == records.CLIENT:
         if not policies:
             problems.append("client token missing policies")
-    elif token.type == MANAGEMENT:
+    elif token.type == records.MANAGEMENT:
         if policies:
             problems.append("management token cannot be associated with policies")
     else:
         problems.append("token type must be client or management")
-    if len(policies) > TOKEN_POLICIES_MAX or any(
-        len(name.encode("utf-8", "replace")) > NAME_BYTES_MAX for name in policies
+    if len(policies) > records.TOKEN_POLICIES_MAX or any(
+        len(name.encode("utf-8", "replace")) > records.NAME_BYTES_MAX for name in policies
     ):
         problems.append(
-            f"a token can have at most {TOKEN_POLICIES_MAX} policies, "
-            f"with names of at most {NAME_BYTES_MAX} bytes"
+            f"a token can have at most {records.TOKEN_POLICIES_MAX} policies, "
+            f"with names of at most {records.NAME_BYTES_MAX} bytes"
         )
     return problems
 

@@ -17,31 +17,8 @@ from swimnomad.nomad.api.acl import Policy, Token
 from swimnomad.nomad.api.nodes import Node, NodeEvent
 from swimnomad.nomad.api.operators import AutopilotConfig, PreemptionConfig, SchedulerConfig
 from swimnomad.nomad.interfaces.identifiers import key_of, uuid_problem
+from swimnomad.nomad.state import commands
 from swimnomad.nomad.state.changes import RecentChanges
-from swimnomad.nomad.state.commands import (
-    BootstrapAcl,
-    ChangeWork,
-    Command,
-    DeletePolicies,
-    DeleteTokens,
-    DeregisterNodes,
-    Outcome,
-    Refused,
-    RegisterNode,
-    SetAutopilot,
-    SetClusterId,
-    SetKeyring,
-    SetNodeDrain,
-    SetNodeEligibility,
-    SetNodeStatus,
-    SetSchedulerConfig,
-    Unchanged,
-    UpsertExpiringTokens,
-    UpsertPolicies,
-    UpsertTokens,
-    Written,
-    decode_command,
-)
 from swimnomad.nomad.state.limits import node_problem, policy_problem, token_problem
 from swimnomad.nomad.state.records import (
     DOWN,
@@ -96,29 +73,29 @@ class StateStore:
         self._indexes: dict[Table, int] = {}
         self._last_index = 0
         self._listeners: list[Listener] = []
-        self._appliers: Mapping[type[Command], Callable[[Any, int], Outcome]] = {
-            RegisterNode: self._register_node,
-            DeregisterNodes: self._deregister_nodes,
-            SetNodeStatus: self._set_node_status,
-            SetNodeDrain: self._set_drain,
-            SetNodeEligibility: self._set_eligibility,
-            SetSchedulerConfig: self._set_scheduler,
-            ChangeWork: self._change_work,
-            UpsertPolicies: self._upsert_policies,
-            DeletePolicies: self._delete_policies,
-            UpsertTokens: self._upsert_tokens,
-            UpsertExpiringTokens: self._upsert_tokens,
-            DeleteTokens: self._delete_tokens,
-            BootstrapAcl: self._bootstrap_acl,
-            SetAutopilot: self._set_autopilot,
-            SetClusterId: self._set_cluster,
-            SetKeyring: self._set_keyring,
+        self._appliers: Mapping[type[commands.Command], Callable[[Any, int], commands.Outcome]] = {
+            commands.RegisterNode: self._register_node,
+            commands.DeregisterNodes: self._deregister_nodes,
+            commands.SetNodeStatus: self._set_node_status,
+            commands.SetNodeDrain: self._set_drain,
+            commands.SetNodeEligibility: self._set_eligibility,
+            commands.SetSchedulerConfig: self._set_scheduler,
+            commands.ChangeWork: self._change_work,
+            commands.UpsertPolicies: self._upsert_policies,
+            commands.DeletePolicies: self._delete_policies,
+            commands.UpsertTokens: self._upsert_tokens,
+            commands.UpsertExpiringTokens: self._upsert_tokens,
+            commands.DeleteTokens: self._delete_tokens,
+            commands.BootstrapAcl: self._bootstrap_acl,
+            commands.SetAutopilot: self._set_autopilot,
+            commands.SetClusterId: self._set_cluster,
+            commands.SetKeyring: self._set_keyring,
         }
         self._changed: list[Table] = []
 
     # --- writing ------------------------------------------------------------------------------
 
-    def apply(self, index: int, data: bytes) -> Outcome:
+    def apply(self, index: int, data: bytes) -> commands.Outcome:
         """Apply a committed command.
 
         Args:
@@ -132,10 +109,10 @@ class StateStore:
             BadCommand: The data is not a valid command. The state is unchanged.
         """
         assert index > self._last_index, f"entry {index} after {self._last_index}"
-        command = decode_command(data)
+        command = commands.decode_command(data)
         self._last_index = index
         if command is None:
-            return Unchanged()
+            return commands.Unchanged()
         outcome = self._appliers[type(command)](command, index)
         if self._changed:
             changed, self._changed = tuple(self._changed), []
@@ -221,9 +198,9 @@ class StateStore:
         for listener in tuple(self._listeners):
             listener(tables)
 
-    def _write(self, index: int, *tables: Table) -> Written:
+    def _write(self, index: int, *tables: Table) -> commands.Written:
         self._changed += tables
-        return Written(index)
+        return commands.Written(index)
 
     # --- reading ------------------------------------------------------------------------------
 
@@ -292,16 +269,16 @@ class StateStore:
 
     # --- nodes --------------------------------------------------------------------------------
 
-    def _register_node(self, command: RegisterNode, index: int) -> Outcome:
+    def _register_node(self, command: commands.RegisterNode, index: int) -> commands.Outcome:
         node = command.node
         if problem := node_problem(node):
-            return Refused(problem)
+            return commands.Refused(problem)
         key = key_of(node.id)
         known = self._nodes.get(key)
         time = NodeEvent("Node registered", node.status_updated_at * NANOSECONDS)
         if known is None:
             if len(self._nodes) >= NODES_MAX:
-                return Refused(f"no more than {NODES_MAX} nodes are allowed")
+                return commands.Refused(f"no more than {NODES_MAX} nodes are allowed")
             node = msgspec.structs.replace(
                 node,
                 eligibility=node.eligibility or ELIGIBLE,
@@ -312,7 +289,7 @@ class StateStore:
             node = with_event(node, time)
         else:
             if known.secret_id != node.secret_id:
-                return Refused(WRONG_SECRET)
+                return commands.Refused(WRONG_SECRET)
             # A registration must not override the drain and eligibility that operators set.
             node = msgspec.structs.replace(
                 with_drain(node, known.details.get("DrainStrategy")),
@@ -328,52 +305,54 @@ class StateStore:
         self.changes.add(index, "NodeRegistration", node)
         return self._write(index, Table.NODES)
 
-    def _deregister_nodes(self, command: DeregisterNodes, index: int) -> Outcome:
+    def _deregister_nodes(self, command: commands.DeregisterNodes, index: int) -> commands.Outcome:
         keys = dict.fromkeys(map(key_of, command.node_ids))
         if not keys or any(key not in self._nodes for key in keys):
-            return Refused(NODE_NOT_FOUND)
+            return commands.Refused(NODE_NOT_FOUND)
         self.changes.add(index, "NodeDeregistration", *self._nodes.remove(keys))
         return self._write(index, Table.NODES)
 
-    def _set_node_status(self, command: SetNodeStatus, index: int) -> Outcome:
+    def _set_node_status(self, command: commands.SetNodeStatus, index: int) -> commands.Outcome:
         node = self.node(command.node_id)
         if node is None:
-            return Refused(NODE_NOT_FOUND)
+            return commands.Refused(NODE_NOT_FOUND)
         if command.status not in NODE_STATUSES:
-            return Refused("invalid status for node")
+            return commands.Refused("invalid status for node")
         node = msgspec.structs.replace(node, status=command.status)
         return self._update_node(node, command, index, "NodeStreamEvent")
 
-    def _set_drain(self, command: SetNodeDrain, index: int) -> Outcome:
+    def _set_drain(self, command: commands.SetNodeDrain, index: int) -> commands.Outcome:
         node, strategy = self.node(command.node_id), command.strategy
         if node is None:
-            return Refused(NODE_NOT_FOUND)
+            return commands.Refused(NODE_NOT_FOUND)
         node = with_drain(node, strategy and strategy.as_detail())
         if strategy or command.mark_eligible:
             node = msgspec.structs.replace(node, eligibility=INELIGIBLE if strategy else ELIGIBLE)
         return self._update_node(node, command, index, "NodeDrain")
 
-    def _set_eligibility(self, command: SetNodeEligibility, index: int) -> Outcome:
+    def _set_eligibility(
+        self, command: commands.SetNodeEligibility, index: int
+    ) -> commands.Outcome:
         node = self.node(command.node_id)
         if node is None:
-            return Refused(NODE_NOT_FOUND)
+            return commands.Refused(NODE_NOT_FOUND)
         if node.drain and command.is_eligible:
-            return Refused(
+            return commands.Refused(
                 "can not set node's scheduling eligibility to eligible while it is draining"
             )
         eligibility = ELIGIBLE if command.is_eligible else INELIGIBLE
         if node.eligibility == eligibility:
-            return Unchanged()
+            return commands.Unchanged()
         node = msgspec.structs.replace(node, eligibility=eligibility)
         return self._update_node(node, command, index, "NodeDrain")  # Nomad 1.0.4's event type
 
     def _update_node(
         self,
         node: Node,
-        command: SetNodeStatus | SetNodeDrain | SetNodeEligibility,
+        command: commands.SetNodeStatus | commands.SetNodeDrain | commands.SetNodeEligibility,
         index: int,
         event_type: str,
-    ) -> Written:
+    ) -> commands.Written:
         node = msgspec.structs.replace(node, status_updated_at=command.time, modify_index=index)
         if command.event is not None:
             node = with_event(node, msgspec.structs.replace(command.event, create_index=index))
@@ -383,14 +362,14 @@ class StateStore:
 
     # --- ACL ----------------------------------------------------------------------------------
 
-    def _upsert_policies(self, command: UpsertPolicies, index: int) -> Outcome:
+    def _upsert_policies(self, command: commands.UpsertPolicies, index: int) -> commands.Outcome:
         policies = {policy.name: policy for policy in command.policies}
         for policy in policies.values():
             if problem := policy_problem(policy):
-                return Refused(problem, 400)
+                return commands.Refused(problem, 400)
         new = sum(name not in self._policies for name in policies)
         if len(self._policies) + new > POLICIES_MAX:
-            return Refused(f"no more than {POLICIES_MAX} policies are allowed", 400)
+            return commands.Refused(f"no more than {POLICIES_MAX} policies are allowed", 400)
         for policy in policies.values():
             known = self._policies.get(policy.name)
             created = index if known is None else known.create_index
@@ -399,31 +378,31 @@ class StateStore:
             )
             self._policies.put(policy.name, policy)
         self.changes.add(index, "ACLPolicyUpserted", *map(self._policies.get, policies))
-        return self._write(index, Table.POLICIES) if policies else Unchanged()
+        return self._write(index, Table.POLICIES) if policies else commands.Unchanged()
 
-    def _delete_policies(self, command: DeletePolicies, index: int) -> Outcome:
+    def _delete_policies(self, command: commands.DeletePolicies, index: int) -> commands.Outcome:
         self.changes.add(index, "ACLPolicyDeleted", *self._policies.remove(command.names))
         return self._write(index, Table.POLICIES)
 
-    def _upsert_tokens(self, command: UpsertTokens, index: int) -> Outcome:
+    def _upsert_tokens(self, command: commands.UpsertTokens, index: int) -> commands.Outcome:
         tokens = {key_of(token.accessor_id): token for token in command.tokens}
         secrets: dict[str, str] = {}
         for key, token in tokens.items():
             if problem := token_problem(token):
-                return Refused(problem, 400)
+                return commands.Refused(problem, 400)
             secret = key_of(self._kept(key, token).secret_id)
             # Secrets must be unique, or one token would shadow another.
             if self._accessors.get(secret, key) != key or secrets.setdefault(secret, key) != key:
-                return Refused("the secret ID is already used by another token", 400)
+                return commands.Refused("the secret ID is already used by another token", 400)
         new = sum(key not in self._tokens for key in tokens)
         if len(self._tokens) + new > TOKENS_MAX:
-            return Refused(f"no more than {TOKENS_MAX} tokens are allowed", 400)
+            return commands.Refused(f"no more than {TOKENS_MAX} tokens are allowed", 400)
         if not tokens:
-            return Unchanged()
+            return commands.Unchanged()
         written = [self._put_token(key, token, index) for key, token in tokens.items()]
         self.changes.add(index, "ACLTokenUpserted", *written)
         self._write(index, Table.TOKENS)
-        return Written(index, tuple(written))
+        return commands.Written(index, tuple(written))
 
     def _kept(self, key: str, token: Token) -> Token:
         """Return the token with the immutable fields of the stored token, if there is one."""
@@ -446,36 +425,36 @@ class StateStore:
         self._accessors[key_of(token.secret_id)] = key
         return token
 
-    def _delete_tokens(self, command: DeleteTokens, index: int) -> Outcome:
+    def _delete_tokens(self, command: commands.DeleteTokens, index: int) -> commands.Outcome:
         deleted = self._tokens.remove(map(key_of, command.accessor_ids))
         self.changes.add(index, "ACLTokenDeleted", *deleted)
         for token in deleted:
             del self._accessors[key_of(token.secret_id)]
         return self._write(index, Table.TOKENS)
 
-    def _bootstrap_acl(self, command: BootstrapAcl, index: int) -> Outcome:
+    def _bootstrap_acl(self, command: commands.BootstrapAcl, index: int) -> commands.Outcome:
         done = self.bootstrap_index
         if done and not command.reset_index:
-            return Refused(f"ACL bootstrap already done (reset index: {done})", 400)
+            return commands.Refused(f"ACL bootstrap already done (reset index: {done})", 400)
         if done and command.reset_index != done:
-            return Refused(
+            return commands.Refused(
                 f"Invalid bootstrap reset index (specified {command.reset_index}, "
                 f"reset index: {done})",
                 400,
             )
-        outcome = self._upsert_tokens(UpsertTokens((command.token,)), index)
-        if isinstance(outcome, Written):
+        outcome = self._upsert_tokens(commands.UpsertTokens((command.token,)), index)
+        if isinstance(outcome, commands.Written):
             self._write(index, Table.BOOTSTRAP)
         return outcome
 
     # --- the rest -----------------------------------------------------------------------------
 
-    def _set_autopilot(self, command: SetAutopilot, index: int) -> Outcome:
+    def _set_autopilot(self, command: commands.SetAutopilot, index: int) -> commands.Outcome:
         known = self._autopilot
         if command.initial and known is not None:
-            return Unchanged()
+            return commands.Unchanged()
         if command.cas and (known is None or known.modify_index != command.config.modify_index):
-            return Unchanged()
+            return commands.Unchanged()
         self._autopilot = msgspec.structs.replace(
             command.config,
             create_index=index if known is None else known.create_index,
@@ -483,18 +462,18 @@ class StateStore:
         )
         return self._write(index, Table.AUTOPILOT)
 
-    def _set_scheduler(self, command: SetSchedulerConfig, index: int) -> Outcome:
+    def _set_scheduler(self, command: commands.SetSchedulerConfig, index: int) -> commands.Outcome:
         known = self.scheduler
         if command.cas and known.modify_index != command.config.modify_index:
-            return Unchanged()
+            return commands.Unchanged()
         self.scheduler = msgspec.structs.replace(
             command.config, create_index=known.create_index, modify_index=index
         )
         return self._write(index, Table.SCHEDULER)
 
-    def _change_work(self, command: ChangeWork, index: int) -> Outcome:
+    def _change_work(self, command: commands.ChangeWork, index: int) -> commands.Outcome:
         if command.revision != self.work.revision(command.job_id):
-            return Unchanged()
+            return commands.Unchanged()
         share = Deduplicator().share
         written = [share(stamped(record, index)) for record in command.written]
         removed = self.work.change(written, command.removed)
@@ -502,18 +481,18 @@ class StateStore:
         self.changes.add(index, command.event_type, *written)
         return self._write(index, *sorted(tables))
 
-    def _set_cluster(self, command: SetClusterId, index: int) -> Outcome:
+    def _set_cluster(self, command: commands.SetClusterId, index: int) -> commands.Outcome:
         if self._cluster is not None:
-            return Unchanged()
+            return commands.Unchanged()
         if problem := uuid_problem(command.cluster.id):
-            return Refused(f"invalid cluster ID: {problem}")
+            return commands.Refused(f"invalid cluster ID: {problem}")
         self._cluster = command.cluster
         return self._write(index, Table.CLUSTER)
 
-    def _set_keyring(self, command: SetKeyring, index: int) -> Outcome:
+    def _set_keyring(self, command: commands.SetKeyring, index: int) -> commands.Outcome:
         keyring, known = command.keyring, self._keyring
         if len(keyring.fingerprints) > KEYS_MAX:
-            return Refused(f"no more than {KEYS_MAX} keys are allowed")
+            return commands.Refused(f"no more than {KEYS_MAX} keys are allowed")
         self._keyring = msgspec.structs.replace(
             keyring,
             create_index=index if known is None else known.create_index,

@@ -68,6 +68,7 @@ from typing import assert_never
 
 from swimnomad.base.timers import TimerFired
 from swimnomad.errors import UsageError
+from swimnomad.protocol.raft import inputs, messages, timers
 from swimnomad.protocol.raft.changes import Changes
 from swimnomad.protocol.raft.commits import Commits
 from swimnomad.protocol.raft.config import RaftConfig
@@ -76,49 +77,9 @@ from swimnomad.protocol.raft.effects import Effect
 from swimnomad.protocol.raft.elections import Elections
 from swimnomad.protocol.raft.events import NodeStopped, ReplyRefused
 from swimnomad.protocol.raft.following import Follower
-from swimnomad.protocol.raft.inputs import (
-    AddServer,
-    Bootstrap,
-    Failure,
-    Introduce,
-    PromoteServer,
-    Propose,
-    RaftInput,
-    ReadIndex,
-    RemoveServer,
-    ReplyReceived,
-    RequestFailed,
-    RequestReceived,
-    Shutdown,
-    SnapshotFailed,
-    SnapshotNotReceived,
-    SnapshotReceived,
-    SnapshotTaken,
-    StandAside,
-    Start,
-    StorageFailed,
-    TakePart,
-    TransferLeadership,
-)
 from swimnomad.protocol.raft.leadership import LeaderRole
 from swimnomad.protocol.raft.log import INDEX_MAX, EntryKind, MemoryLog
 from swimnomad.protocol.raft.memory import Memory
-from swimnomad.protocol.raft.messages import (
-    AppendEntries,
-    AppendEntriesReply,
-    InstallSnapshot,
-    InstallSnapshotReply,
-    PreVote,
-    PreVoteReply,
-    Recall,
-    RecallReply,
-    Refusal,
-    Reply,
-    RequestVote,
-    RequestVoteReply,
-    TimeoutNow,
-    TimeoutNowReply,
-)
 from swimnomad.protocol.raft.proposals import STOPPED, Deadlines, Proposals
 from swimnomad.protocol.raft.reads import Reads
 from swimnomad.protocol.raft.replication import Followers
@@ -126,40 +87,29 @@ from swimnomad.protocol.raft.servers import Configuration, ServerAddress
 from swimnomad.protocol.raft.snapshots import Snapshots
 from swimnomad.protocol.raft.stats import NodeStats, State
 from swimnomad.protocol.raft.stored import Stored
-from swimnomad.protocol.raft.timers import (
-    CommitTick,
-    ElectionTimeout,
-    HeartbeatTick,
-    LeaseCheck,
-    OperationDeadline,
-    RaftTimer,
-    RetryReplication,
-    SnapshotTick,
-    TransferDeadline,
-)
 from swimnomad.protocol.raft.transfer import LeadershipTransfer
 from swimnomad.protocol.raft.untrusted import check_request, check_sender, sender_of
 
 _REPLY_KINDS: Mapping[type, type] = MappingProxyType(
     {
-        AppendEntries: AppendEntriesReply,
-        RequestVote: RequestVoteReply,
-        PreVote: PreVoteReply,
-        InstallSnapshot: InstallSnapshotReply,
-        TimeoutNow: TimeoutNowReply,
-        Recall: RecallReply,
+        messages.AppendEntries: messages.AppendEntriesReply,
+        messages.RequestVote: messages.RequestVoteReply,
+        messages.PreVote: messages.PreVoteReply,
+        messages.InstallSnapshot: messages.InstallSnapshotReply,
+        messages.TimeoutNow: messages.TimeoutNowReply,
+        messages.Recall: messages.RecallReply,
     }
 )
 
 _Command = (
-    Propose
-    | ReadIndex
-    | AddServer
-    | RemoveServer
-    | PromoteServer
-    | TransferLeadership
-    | Bootstrap
-    | Introduce
+    inputs.Propose
+    | inputs.ReadIndex
+    | inputs.AddServer
+    | inputs.RemoveServer
+    | inputs.PromoteServer
+    | inputs.TransferLeadership
+    | inputs.Bootstrap
+    | inputs.Introduce
 )
 
 
@@ -292,7 +242,7 @@ class RaftNode:
 
     # --- inputs -----------------------------------------------------------------------------------
 
-    def handle(self, incoming: RaftInput, now: float) -> list[Effect]:
+    def handle(self, incoming: inputs.RaftInput, now: float) -> list[Effect]:
         """Apply one input at `now` (seconds, monotonic); return the effects in order.
 
         Raises:
@@ -301,7 +251,7 @@ class RaftNode:
         """
         return self.handle_all((incoming,), now)
 
-    def handle_all(self, incoming: Sequence[RaftInput], now: float) -> list[Effect]:
+    def handle_all(self, incoming: Sequence[inputs.RaftInput], now: float) -> list[Effect]:
         """Apply a batch of inputs in order and return their combined effects.
 
         Entries from many proposals are then sent in one message and persisted in one write.
@@ -323,79 +273,79 @@ class RaftNode:
         effects, context.effects = context.effects, []
         return effects
 
-    def _handle_when_inactive(self, incoming: RaftInput) -> None:
+    def _handle_when_inactive(self, incoming: inputs.RaftInput) -> None:
         """Handle an input before start or after shutdown. Most inputs are ignored."""
         is_stopped = self._context.state is State.STOPPED
         match incoming:
-            case Start() if not is_stopped:
+            case inputs.Start() if not is_stopped:
                 self._on_start()
             case _ if not is_stopped:
                 raise UsageError(
                     f"cannot handle {type(incoming).__name__}: the node has not been started"
                 )
             case (
-                Propose()
-                | ReadIndex()
-                | AddServer()
-                | RemoveServer()
-                | PromoteServer()
-                | TransferLeadership()
-                | Bootstrap()
+                inputs.Propose()
+                | inputs.ReadIndex()
+                | inputs.AddServer()
+                | inputs.RemoveServer()
+                | inputs.PromoteServer()
+                | inputs.TransferLeadership()
+                | inputs.Bootstrap()
             ):
                 self._context.fail(incoming.operation, STOPPED)
             case _:
                 pass  # A request, reply or timer that was already in flight.
 
-    def _handle(self, incoming: RaftInput) -> None:
+    def _handle(self, incoming: inputs.RaftInput) -> None:
         match incoming:
-            case RequestReceived():
+            case inputs.RequestReceived():
                 self._on_request(incoming)
-            case ReplyReceived(number, reply):
+            case inputs.ReplyReceived(number, reply):
                 self._on_reply(number, reply)
-            case RequestFailed(number, failure, reason):
+            case inputs.RequestFailed(number, failure, reason):
                 self._on_failure(number, failure, reason)
             case TimerFired(timer):
                 self._on_timer(timer)
-            case SnapshotTaken():
+            case inputs.SnapshotTaken():
                 self._snapshots.on_taken(incoming)
-            case SnapshotFailed():
+            case inputs.SnapshotFailed():
                 self._snapshots.on_failed()
-            case SnapshotReceived(ticket):
+            case inputs.SnapshotReceived(ticket):
                 self._snapshots.on_received(ticket)
-            case SnapshotNotReceived(ticket, reason):
+            case inputs.SnapshotNotReceived(ticket, reason):
                 self._snapshots.on_not_received(ticket, reason)
-            case StandAside():
+            case inputs.StandAside():
                 self._on_stand_aside(incoming)
-            case TakePart():
+            case inputs.TakePart():
                 self._context.aside = ""
                 self._memory.ask()
-            case StorageFailed(reason):
+            case inputs.StorageFailed(reason):
                 self._context.drop_unwritten()
                 self._stop(f"storage failed: {reason}")
-            case Shutdown():
+            case inputs.Shutdown():
                 self._stop("shut down")
-            case Start():
+            case inputs.Start():
                 raise UsageError("the node is already started")
             case _:
                 self._on_command(incoming)
 
     def _on_command(self, command: _Command) -> None:
         match command:
-            case Propose():
+            case inputs.Propose():
                 problem = None
                 if command.kind is EntryKind.RESTORE:
                     problem = self._memory.restore_problem
                 self._proposals.propose(command, problem)
-            case ReadIndex():
+            case inputs.ReadIndex():
                 self._reads.add(command)
-            case AddServer() | RemoveServer() | PromoteServer():
+            case inputs.AddServer() | inputs.RemoveServer() | inputs.PromoteServer():
                 self._changes.start(command)
-            case TransferLeadership():
+            case inputs.TransferLeadership():
                 self._transfer.start(command)
-            case Bootstrap():
+            case inputs.Bootstrap():
                 self._changes.bootstrap(command)
                 self._memory.ask()
-            case Introduce(addresses, foreign):
+            case inputs.Introduce(addresses, foreign):
                 most = self._context.config.introduced_max
                 self._context.introduced = frozenset(sorted(addresses)[:most])
                 self._context.foreign = frozenset(sorted(foreign)[:most])
@@ -427,7 +377,7 @@ class RaftNode:
         self._snapshots.start()
         self._memory.start()
 
-    def _on_stand_aside(self, command: StandAside) -> None:
+    def _on_stand_aside(self, command: inputs.StandAside) -> None:
         self._context.aside = command.reason
         self._elections.step_down(command.reason)
         if command.is_copy:
@@ -446,80 +396,80 @@ class RaftNode:
 
     # --- timers -----------------------------------------------------------------------------------
 
-    def _on_timer(self, timer: RaftTimer) -> None:
+    def _on_timer(self, timer: timers.RaftTimer) -> None:
         self._context.note_fired(timer)
         match timer:
-            case ElectionTimeout():
+            case timers.ElectionTimeout():
                 self._elections.on_timeout()
-            case HeartbeatTick():
+            case timers.HeartbeatTick():
                 self._leadership.on_heartbeat_tick()
-            case LeaseCheck():
+            case timers.LeaseCheck():
                 self._leadership.on_lease_check()
-            case CommitTick():
+            case timers.CommitTick():
                 self._leadership.on_commit_tick()
-            case RetryReplication(to):
+            case timers.RetryReplication(to):
                 self._replication.on_retry(to)
-            case OperationDeadline():
+            case timers.OperationDeadline():
                 self._deadlines.on_fired()
                 self._proposals.expire()
                 self._reads.expire()
-            case TransferDeadline():
+            case timers.TransferDeadline():
                 self._transfer.on_deadline()
-            case SnapshotTick():
+            case timers.SnapshotTick():
                 self._snapshots.on_tick()
             case _:
                 raise UsageError(f"unknown Raft timer {timer!r}")
 
     # --- peers ------------------------------------------------------------------------------------
 
-    def _on_request(self, received: RequestReceived) -> None:
+    def _on_request(self, received: inputs.RequestReceived) -> None:
         context = self._context
         ticket, request = received.ticket, received.request
         sender = sender_of(request, received.source)
         problem: str | None = None
-        if not isinstance(request, TimeoutNow):
+        if not isinstance(request, messages.TimeoutNow):
             problem = check_sender(context, sender)
         is_unknown_sender = problem is not None
-        if isinstance(request, Recall):
+        if isinstance(request, messages.Recall):
             problem = None  # A server at a new address must learn what it had acknowledged.
         problem = problem or check_request(context, request)
         if problem is not None:
             context.reject(ticket, sender, request, problem)
             return
         match request:
-            case AppendEntries():
+            case messages.AppendEntries():
                 self._follower.on_append(ticket, request)
-            case RequestVote():
+            case messages.RequestVote():
                 self._elections.on_vote_request(ticket, request)
-            case PreVote():
+            case messages.PreVote():
                 self._elections.on_pre_vote(ticket, request)
-            case InstallSnapshot():
+            case messages.InstallSnapshot():
                 self._snapshots.on_install(ticket, request)
-            case TimeoutNow():
+            case messages.TimeoutNow():
                 self._elections.on_timeout_now(ticket, request, sender)
-            case Recall():
+            case messages.Recall():
                 self._memory.on_recall(ticket, request, is_unknown_sender=is_unknown_sender)
             case _:
                 assert_never(request)
 
-    def _on_reply(self, number: int, reply: Reply) -> None:
+    def _on_reply(self, number: int, reply: messages.Reply) -> None:
         context = self._context
         sent = context.in_flight.get(number)
         if sent is None:
             return  # Sent before a change of state, or no longer awaited.
-        if isinstance(reply, Refusal):
-            self._on_failure(number, Failure.REFUSED, reply.text)
+        if isinstance(reply, messages.Refusal):
+            self._on_failure(number, inputs.Failure.REFUSED, reply.text)
             return
         if type(reply) is not _REPLY_KINDS[sent.kind]:
             context.emit(
                 ReplyRefused(sent.to, f"unexpected {type(reply).__name__} for {sent.kind.__name__}")
             )
-            self._on_failure(number, Failure.REFUSED, "invalid reply")
+            self._on_failure(number, inputs.Failure.REFUSED, "invalid reply")
             return
-        if not isinstance(reply, TimeoutNowReply | RecallReply):
+        if not isinstance(reply, messages.TimeoutNowReply | messages.RecallReply):
             if not 0 <= reply.term <= INDEX_MAX:
                 context.emit(ReplyRefused(sent.to, f"invalid term {reply.term}"))
-                self._on_failure(number, Failure.REFUSED, "invalid reply")
+                self._on_failure(number, inputs.Failure.REFUSED, "invalid reply")
                 return
             if reply.term > context.term:
                 self._elections.adopt_term(reply.term, f"{sent.to} has newer term {reply.term}")
@@ -527,33 +477,33 @@ class RaftNode:
         del context.in_flight[number]
         self._settle(number, sent, reply)
 
-    def _settle(self, number: int, sent: Outgoing, reply: Reply) -> None:
+    def _settle(self, number: int, sent: Outgoing, reply: messages.Reply) -> None:
         """Handle a valid reply to a request that is still pending."""
         match reply:
-            case AppendEntriesReply():
+            case messages.AppendEntriesReply():
                 if sent.round:
                     self._replication.on_heartbeat_reply(number, sent, reply)
                 else:
                     self._replication.on_append_reply(number, sent, reply)
-            case InstallSnapshotReply():
+            case messages.InstallSnapshotReply():
                 self._replication.on_snapshot_reply(number, sent, reply)
-            case RequestVoteReply() | PreVoteReply():
+            case messages.RequestVoteReply() | messages.PreVoteReply():
                 self._elections.on_vote_reply(sent, reply)
-            case RecallReply():
+            case messages.RecallReply():
                 self._memory.on_reply(sent.to, reply)
             case _:
                 pass  # `TimeoutNowReply`: the next term will show whether the target won.
 
-    def _on_failure(self, number: int, failure: Failure, reason: str) -> None:
+    def _on_failure(self, number: int, failure: inputs.Failure, reason: str) -> None:
         sent = self._context.in_flight.pop(number, None)
         if sent is None:
             return
         text = reason or failure.value
-        if sent.kind in (PreVote, RequestVote):
+        if sent.kind in (messages.PreVote, messages.RequestVote):
             self._elections.on_vote_failure(sent, failure, text)
-        elif sent.kind is Recall:
+        elif sent.kind is messages.Recall:
             self._memory.on_failure(sent.to, failure)
-        elif sent.kind is TimeoutNow:
+        elif sent.kind is messages.TimeoutNow:
             self._transfer.on_failure(number, text)
         else:
             self._replication.on_failure(number, sent, text)

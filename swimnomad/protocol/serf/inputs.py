@@ -6,22 +6,7 @@ import enum
 
 from swimnomad.base.names import Operation, Value
 from swimnomad.base.timers import TimerFired
-from swimnomad.protocol.swim.inputs import (
-    Converge,
-    DatagramReceived,
-    Join,
-    JoinTarget,
-    Leave,
-    LetTicksRest,
-    Shutdown,
-    Start,
-    StreamEnded,
-    StreamFailed,
-    StreamOpened,
-    StreamReceived,
-    Timer,
-    TimerSkipped,
-)
+from swimnomad.protocol.swim import inputs as swim
 
 # Re-exported for packages that build a `SendQuery` but may not import `wire`.
 from swimnomad.protocol.wire.serf_bodies import NodeFilter as NodeFilter
@@ -46,7 +31,7 @@ class Rejoin(Value, frozen=True):
     Lamport times seen; events and queries up to those times are treated as duplicates.
     """
 
-    targets: tuple[JoinTarget, ...]
+    targets: tuple[swim.JoinTarget, ...]
     member_ltime: int
     event_ltime: int
     query_ltime: int
@@ -111,18 +96,18 @@ class ChangeKeys(Value, frozen=True):
 
 
 SerfInput = (
-    Start
-    | Converge
-    | LetTicksRest
-    | DatagramReceived
-    | StreamOpened
-    | StreamReceived
-    | StreamEnded
-    | StreamFailed
-    | TimerFired[Timer]
-    | TimerSkipped
-    | Join
-    | Leave
+    swim.Start
+    | swim.Converge
+    | swim.LetTicksRest
+    | swim.DatagramReceived
+    | swim.StreamOpened
+    | swim.StreamReceived
+    | swim.StreamEnded
+    | swim.StreamFailed
+    | TimerFired[swim.Timer]
+    | swim.TimerSkipped
+    | swim.Join
+    | swim.Leave
     | Rejoin
     | ForceLeave
     | SetTags
@@ -130,6 +115,6 @@ SerfInput = (
     | SendQuery
     | AnswerQuery
     | ChangeKeys
-    | Shutdown
+    | swim.Shutdown
 )
 """Union of all inputs that `SerfNode.handle` accepts."""

@@ -10,6 +10,7 @@ from typing import Any, Final, NamedTuple
 
 from swimnomad.base.names import MEMBERS_CACHED
 from swimnomad.errors import MalformedMessage
+from swimnomad.protocol.wire import serf_bodies as bodies
 from swimnomad.protocol.wire.dialect import (
     BOOL,
     BYTES,
@@ -28,26 +29,6 @@ from swimnomad.protocol.wire.dialect import (
     pack,
     scan_untrusted,
 )
-from swimnomad.protocol.wire.serf_bodies import (
-    BufferedEvent,
-    ConflictMember,
-    ConflictResponse,
-    EventSlot,
-    JoinIntent,
-    KeyRequest,
-    KeyResponse,
-    LeaveIntent,
-    MemberState,
-    NodeFilter,
-    Query,
-    QueryFilter,
-    QueryResponse,
-    Relay,
-    SerfMessage,
-    SerfType,
-    TagFilter,
-    UserEvent,
-)
 
 
 def _tuple_of(item: Kind) -> Kind:
@@ -57,19 +38,19 @@ def _tuple_of(item: Kind) -> Kind:
 
 
 _BUFFERED_EVENT = Schema(
-    BufferedEvent,
+    bodies.BufferedEvent,
     "Name Payload",
     Field("Name", "name", TEXT),
     Field("Payload", "payload", BYTES),
 )
 _EVENT_SLOT = Schema(
-    EventSlot,
+    bodies.EventSlot,
     "LTime Events",
     Field("LTime", "ltime", U64),
     Field("Events", "events", _tuple_of(_BUFFERED_EVENT.nested)),
 )
 _CONFLICT_MEMBER = Schema(
-    ConflictMember,
+    bodies.ConflictMember,
     "Name Addr Port Tags Status ProtocolMin ProtocolMax ProtocolCur "
     "DelegateMin DelegateMax DelegateCur",
     Field("Name", "name", TEXT),
@@ -85,30 +66,30 @@ _CONFLICT_MEMBER = Schema(
     Field("DelegateCur", "delegate_current", U8),
 )
 
-_SCHEMAS: Final[dict[type, tuple[SerfType, Schema[Any]]]] = {
-    LeaveIntent: (
-        SerfType.LEAVE,
+_SCHEMAS: Final[dict[type, tuple[bodies.SerfType, Schema[Any]]]] = {
+    bodies.LeaveIntent: (
+        bodies.SerfType.LEAVE,
         Schema(
-            LeaveIntent,
+            bodies.LeaveIntent,
             "LTime Node Prune",
             Field("LTime", "ltime", U64),
             Field("Node", "node", TEXT),
             Field("Prune", "prune", BOOL),
         ),
     ),
-    JoinIntent: (
-        SerfType.JOIN,
+    bodies.JoinIntent: (
+        bodies.SerfType.JOIN,
         Schema(
-            JoinIntent,
+            bodies.JoinIntent,
             "LTime Node",
             Field("LTime", "ltime", U64),
             Field("Node", "node", TEXT),
         ),
     ),
-    MemberState: (
-        SerfType.PUSH_PULL,
+    bodies.MemberState: (
+        bodies.SerfType.PUSH_PULL,
         Schema(
-            MemberState,
+            bodies.MemberState,
             "LTime StatusLTimes LeftMembers EventLTime Events QueryLTime",
             Field("LTime", "ltime", U64),
             Field("StatusLTimes", "status_ltimes", map_of(U64)),
@@ -118,10 +99,10 @@ _SCHEMAS: Final[dict[type, tuple[SerfType, Schema[Any]]]] = {
             Field("QueryLTime", "query_ltime", U64),
         ),
     ),
-    UserEvent: (
-        SerfType.USER_EVENT,
+    bodies.UserEvent: (
+        bodies.SerfType.USER_EVENT,
         Schema(
-            UserEvent,
+            bodies.UserEvent,
             "LTime Name Payload CC",
             Field("LTime", "ltime", U64),
             Field("Name", "name", TEXT),
@@ -129,10 +110,10 @@ _SCHEMAS: Final[dict[type, tuple[SerfType, Schema[Any]]]] = {
             Field("CC", "coalesce", BOOL),
         ),
     ),
-    Query: (
-        SerfType.QUERY,
+    bodies.Query: (
+        bodies.SerfType.QUERY,
         Schema(
-            Query,
+            bodies.Query,
             "LTime ID Addr Port SourceNode Filters Flags RelayFactor Timeout Name Payload",
             Field("LTime", "ltime", U64),
             Field("ID", "id", U32),
@@ -147,10 +128,10 @@ _SCHEMAS: Final[dict[type, tuple[SerfType, Schema[Any]]]] = {
             Field("Payload", "payload", BYTES),
         ),
     ),
-    QueryResponse: (
-        SerfType.QUERY_RESPONSE,
+    bodies.QueryResponse: (
+        bodies.SerfType.QUERY_RESPONSE,
         Schema(
-            QueryResponse,
+            bodies.QueryResponse,
             "LTime ID From Flags Payload",
             Field("LTime", "ltime", U64),
             Field("ID", "id", U32),
@@ -159,14 +140,14 @@ _SCHEMAS: Final[dict[type, tuple[SerfType, Schema[Any]]]] = {
             Field("Payload", "payload", BYTES),
         ),
     ),
-    KeyRequest: (
-        SerfType.KEY_REQUEST,
-        Schema(KeyRequest, "Key", Field("Key", "key", BYTES)),
+    bodies.KeyRequest: (
+        bodies.SerfType.KEY_REQUEST,
+        Schema(bodies.KeyRequest, "Key", Field("Key", "key", BYTES)),
     ),
-    KeyResponse: (
-        SerfType.KEY_RESPONSE,
+    bodies.KeyResponse: (
+        bodies.SerfType.KEY_RESPONSE,
         Schema(
-            KeyResponse,
+            bodies.KeyResponse,
             "Result Message Keys PrimaryKey",
             Field("Result", "result", BOOL),
             Field("Message", "message", TEXT),
@@ -212,32 +193,32 @@ _RELAY_HEADER: Final = Schema(
 )
 
 
-def _decode_relay(body: bytes) -> Relay:
+def _decode_relay(body: bytes) -> bodies.Relay:
     end, pending = scan_untrusted(body, 0, 1)
     if pending or end > len(body):
         raise MalformedMessage("unexpected EOF")
     header = _RELAY_HEADER.decode_untrusted(body[:end])
-    return Relay(header.to.ip, header.to.port, header.node, body[end:], header.to.zone)
+    return bodies.Relay(header.to.ip, header.to.port, header.node, body[end:], header.to.zone)
 
 
 # --- all messages ---------------------------------------------------------------------------------
 
 
-def encode_serf(message: SerfMessage) -> bytes:
+def encode_serf(message: bodies.SerfMessage) -> bytes:
     """Encode a Serf message with its Serf type byte, but without the gossip layer's."""
-    if isinstance(message, ConflictResponse):
+    if isinstance(message, bodies.ConflictResponse):
         member = message.member
         body = None if member is None else _CONFLICT_MEMBER.to_map(member)
-        return bytes((SerfType.CONFLICT_RESPONSE,)) + pack(body)
-    if isinstance(message, Relay):
+        return bytes((bodies.SerfType.CONFLICT_RESPONSE,)) + pack(body)
+    if isinstance(message, bodies.Relay):
         to = _UdpAddress(message.ip, message.port, message.zone)
         header = _RELAY_HEADER.encode(_RelayHeader(to, message.node))
-        return bytes((SerfType.RELAY,)) + header + message.inner
+        return bytes((bodies.SerfType.RELAY,)) + header + message.inner
     number, schema = _SCHEMAS[type(message)]
     return bytes((number,)) + schema.encode(message)
 
 
-def decode_serf_untrusted(data: bytes) -> SerfMessage:
+def decode_serf_untrusted(data: bytes) -> bodies.SerfMessage:
     """Decode the Serf message in a user message or a push/pull.
 
     Raises:
@@ -250,21 +231,23 @@ def decode_serf_untrusted(data: bytes) -> SerfMessage:
     return _decode(data)
 
 
-def _decode(data: bytes) -> SerfMessage:
+def _decode(data: bytes) -> bodies.SerfMessage:
     number, body = data[0], data[1:]
-    if number == SerfType.RELAY:
+    if number == bodies.SerfType.RELAY:
         return _decode_relay(body)
-    if number == SerfType.CONFLICT_RESPONSE:
-        return ConflictResponse(_CONFLICT_MEMBER.nullable.read(load_untrusted(body)))
+    if number == bodies.SerfType.CONFLICT_RESPONSE:
+        return bodies.ConflictResponse(_CONFLICT_MEMBER.nullable.read(load_untrusted(body)))
     schema = _BY_NUMBER.get(number)
     if schema is None:
         raise MalformedMessage(f"Serf message type {number} is unknown")
-    message: SerfMessage = schema.decode_untrusted(body)
+    message: bodies.SerfMessage = schema.decode_untrusted(body)
     return message
 
 
 # Gossiped messages arrive several times within a second, so they are worth caching.
-_REPEATED = frozenset((SerfType.LEAVE, SerfType.JOIN, SerfType.USER_EVENT, SerfType.QUERY))
+_REPEATED = frozenset(
+    (bodies.SerfType.LEAVE, bodies.SerfType.JOIN, bodies.SerfType.USER_EVENT, bodies.SerfType.QUERY)
+)
 _REPEATED_BYTES_MAX = 1024
 _decode_repeated = lru_cache(maxsize=MEMBERS_CACHED)(_decode)
 
@@ -275,21 +258,21 @@ _NODE_FILTER = 0
 _TAG_FILTER = 1
 _NAMES = _tuple_of(TEXT)
 _TAG_FILTER_SCHEMA = Schema(
-    TagFilter,
+    bodies.TagFilter,
     "Tag Expr",
     Field("Tag", "tag", TEXT),
     Field("Expr", "expression", TEXT),
 )
 
 
-def encode_filter(query_filter: QueryFilter) -> bytes:
+def encode_filter(query_filter: bodies.QueryFilter) -> bytes:
     """Encode a filter as an element of `Query.filters`."""
-    if isinstance(query_filter, NodeFilter):
+    if isinstance(query_filter, bodies.NodeFilter):
         return bytes((_NODE_FILTER,)) + pack(list(query_filter.nodes))
     return bytes((_TAG_FILTER,)) + _TAG_FILTER_SCHEMA.encode(query_filter)
 
 
-def decode_filter_untrusted(data: bytes | None) -> QueryFilter:
+def decode_filter_untrusted(data: bytes | None) -> bodies.QueryFilter:
     """Decode an element of `Query.filters`.
 
     Raises:
@@ -298,7 +281,7 @@ def decode_filter_untrusted(data: bytes | None) -> QueryFilter:
     if not data:
         raise MalformedMessage("empty query filter")
     if data[0] == _NODE_FILTER:
-        return NodeFilter(_NAMES.read(load_untrusted(data[1:])))
+        return bodies.NodeFilter(_NAMES.read(load_untrusted(data[1:])))
     if data[0] == _TAG_FILTER:
         return _TAG_FILTER_SCHEMA.decode_untrusted(data[1:])
     raise MalformedMessage(f"query filter type {data[0]} is unknown")

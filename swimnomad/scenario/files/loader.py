@@ -20,6 +20,7 @@ from swimnomad.base.suggestions import choices
 from swimnomad.base.texts import read_file
 from swimnomad.errors import ConfigError
 from swimnomad.scenario.expect import CHECKS, CONDITIONS
+from swimnomad.scenario.files import validate_form
 from swimnomad.scenario.files.attaching import fitted
 from swimnomad.scenario.files.cluster_section import read_cluster
 from swimnomad.scenario.files.errors import Errors, read_each
@@ -28,16 +29,6 @@ from swimnomad.scenario.files.outside import outside
 from swimnomad.scenario.files.program_file import find_program, with_files
 from swimnomad.scenario.files.reading import Reader, is_empty, parse_or
 from swimnomad.scenario.files.validate import problems
-from swimnomad.scenario.files.validate_form import (
-    EXPECT_KEYS,
-    STEP_KEYS,
-    TOP_KEYS,
-    flow,
-    why_misplaced,
-    why_not_on_top,
-    why_not_one,
-    why_unknown,
-)
 from swimnomad.scenario.files.yaml_nodes import TEXT_BYTES_MAX, compose
 from swimnomad.scenario.programs import with_default_timings
 from swimnomad.scenario.runtime.kinds import (
@@ -267,7 +258,7 @@ class _Parser:
                 parts[key] = self._section(found, key, node)
             if key not in parts:
                 self._is_complete = False
-                self._knows_nodes &= key in TOP_KEYS and key != "cluster"
+                self._knows_nodes &= key in validate_form.TOP_KEYS and key != "cluster"
         parts = {key.replace("-", "_"): value for key, value in parts.items()}
         defaults = {"description": "", "cluster": ScenarioCluster(), "network": NetworkSpec()}
         return Scenario(**{**defaults, "duration": 0.0, "steps": (), "expect": (), **parts})
@@ -286,9 +277,9 @@ class _Parser:
                 yield Problem(key, text)
 
     def _section(self, found: Mapping[str, yaml.Node], key: str, node: yaml.Node) -> object:
-        if key not in TOP_KEYS:
+        if key not in validate_form.TOP_KEYS:
             self._reader.fail(
-                node, key, f"unknown key; expected one of {why_not_on_top(key, node)}"
+                node, key, f"unknown key; expected one of {validate_form.why_not_on_top(key, node)}"
             )
         if key == "cluster":
             cluster = read_cluster(self._reader, node, self._folder)
@@ -315,7 +306,7 @@ class _Parser:
                 self._keys[section].append(key)
                 continue
             self._is_complete = False
-            self._knows_nodes &= re.search(r"\bstart\b", flow(item)) is None
+            self._knows_nodes &= re.search(r"\bstart\b", validate_form.flow(item)) is None
         return tuple(entries)
 
     def _network(self, found: Mapping[str, yaml.Node]) -> NetworkSpec:
@@ -355,7 +346,7 @@ class _Parser:
         found = self._entry(node, key)
         return TimedStep(
             **_read_parts(
-                args=partial(self._word, "step", found, STEPS, STEP_KEYS, node, key),
+                args=partial(self._word, "step", found, STEPS, validate_form.STEP_KEYS, node, key),
                 at=partial(self._read, found, key, "at", Duration, None),
                 after=lambda: (
                     self._after(found["after"], f"{key}.after") if "after" in found else None
@@ -392,12 +383,12 @@ class _Parser:
         reader = self._reader
         words = [name for name in found if name not in others]
         if len(words) != 1:
-            reader.fail(node, key, why_not_one(kind, found, known, others))
+            reader.fail(node, key, validate_form.why_not_one(kind, found, known, others))
         word = words[0]
         where, key = found[word], f"{key}.{word}"
-        if reason := why_unknown(kind, word, known):
+        if reason := validate_form.why_unknown(kind, word, known):
             reader.fail(where, key, reason)
-        if reason := why_misplaced(kind, word, found, known[word], others):
+        if reason := validate_form.why_misplaced(kind, word, found, known[word], others):
             reader.fail(where, key, reason)
         special = {"steps": self._steps, "wait": self._after}
         is_loop = issubclass(known[word], LoopStep)
@@ -421,7 +412,9 @@ class _Parser:
         found = self._entry(node, key)
         return Expectation(
             **_read_parts(
-                args=partial(self._word, "check", found, CHECKS, EXPECT_KEYS, node, key),
+                args=partial(
+                    self._word, "check", found, CHECKS, validate_form.EXPECT_KEYS, node, key
+                ),
                 at=lambda: self._at(found["at"], f"{key}.at") if "at" in found else None,
                 within=lambda: self._within(found["within"], key) if "within" in found else None,
                 of=partial(self._read, found, key, "of", str, ""),

@@ -33,6 +33,7 @@ from swimnomad.nomad.state.cluster_id import cluster_id_of
 from swimnomad.nomad.state.commands import Command, encode_command
 from swimnomad.nomad.state.machine import Applier
 from swimnomad.nomad.state.store import StateStore
+from swimnomad.protocol.raft import inputs as raft
 from swimnomad.protocol.raft.config import RaftConfig
 from swimnomad.protocol.raft.effects import (
     Answer,
@@ -45,16 +46,6 @@ from swimnomad.protocol.raft.effects import (
     Send,
 )
 from swimnomad.protocol.raft.events import OperationFailed, ProposalDone, ReadReady, TransferDone
-from swimnomad.protocol.raft.inputs import (
-    Failure,
-    Propose,
-    RaftInput,
-    ReadIndex,
-    ReplyReceived,
-    RequestFailed,
-    RequestReceived,
-    Ticket,
-)
 from swimnomad.protocol.raft.log import EntryKind
 from swimnomad.protocol.raft.messages import InstallSnapshot, Request
 from swimnomad.protocol.raft.node import RaftNode
@@ -138,7 +129,7 @@ class SimServer(ConsensusView):
         self.loop = ProcessLoop(host, world.schedule, self._end)
         self._port = RequestPort(host, self.loop, world.network, world.streams, self._serve)
         self._tickets = itertools.count(1)
-        self._visitors: dict[Ticket, tuple[Visitor, Request]] = {}
+        self._visitors: dict[raft.Ticket, tuple[Visitor, Request]] = {}
         seed = f"{world.seed}/{host.name}/raft/{host.boots}"
         config = place.settings.config(self._port.address, server_id_of(core))
         if self._journal is not None:
@@ -249,7 +240,7 @@ class SimServer(ConsensusView):
                     answer = OperationError(answer.reason, may_have_happened=True)
                 waiting.pop()(answer)
 
-        late = Failed(Failure.LOST, f"no answer within {seconds:g} s")
+        late = Failed(raft.Failure.LOST, f"no answer within {seconds:g} s")
         self.loop.set_timer(key, self.loop.now + seconds, partial(report, late))
         self._port.ask_status(server, request, report)
         return waiting.clear
@@ -266,18 +257,18 @@ class SimServer(ConsensusView):
 
     # --- the core ---------------------------------------------------------------------------------
 
-    def post(self, command: RaftInput) -> None:
+    def post(self, command: raft.RaftInput) -> None:
         self.changes += 1
         if self.loop.is_frozen:
             self._world.wake()
         if self._watch is not None:
-            if isinstance(command, Propose) and command.kind is EntryKind.COMMAND:
+            if isinstance(command, raft.Propose) and command.kind is EntryKind.COMMAND:
                 self._watch.note_proposed((self._process_name, command.operation), command.data)
-            elif isinstance(command, ReadIndex):
+            elif isinstance(command, raft.ReadIndex):
                 self._watch.note_read((self._process_name, command.operation))
         self.loop.read(partial(self.core.give, command))
 
-    def _handle(self, inputs: Sequence[RaftInput], now: float) -> list[Effect]:
+    def _handle(self, inputs: Sequence[raft.RaftInput], now: float) -> list[Effect]:
         """Pass an input to the Raft node, journal it and check the invariants."""
         (incoming,) = inputs
         node, journal = self.node, self._journal
@@ -299,9 +290,9 @@ class SimServer(ConsensusView):
 
     def _serve(self, request: Any, visitor: Visitor) -> None:  # noqa: ANN401 - any RPC request
         if isinstance(request, Request):
-            ticket = Ticket(next(self._tickets))
+            ticket = raft.Ticket(next(self._tickets))
             self._visitors[ticket] = visitor, request
-            self.core.give(RequestReceived(ticket, request, str(visitor.remote)))
+            self.core.give(raft.RequestReceived(ticket, request, str(visitor.remote)))
             return
         if isinstance(request, NodeRequest):
             self._clients.serve(request, partial(self._port.answer, visitor))
@@ -336,7 +327,9 @@ class SimServer(ConsensusView):
             kept = self._disk.snapshots.get(request.snapshot)
             if kept is None:
                 self.core.give(
-                    RequestFailed(number, Failure.LOST, "the snapshot is not kept any more")
+                    raft.RequestFailed(
+                        number, raft.Failure.LOST, "the snapshot is not kept any more"
+                    )
                 )
                 return
             contents = kept
@@ -345,9 +338,9 @@ class SimServer(ConsensusView):
 
     def _on_reply(self, number: int, reply: Any) -> None:  # noqa: ANN401 - a `Reply` or `Failed`
         if isinstance(reply, Failed):
-            self.core.give(RequestFailed(number, reply.failure, reply.reason))
+            self.core.give(raft.RequestFailed(number, reply.failure, reply.reason))
         else:
-            self.core.give(ReplyReceived(number, reply))
+            self.core.give(raft.ReplyReceived(number, reply))
 
     # --- events -----------------------------------------------------------------------------------
 

@@ -23,23 +23,7 @@ from swimnomad.live.rpc.raft.entries import (
     marks_to_wire,
 )
 from swimnomad.nomad.api.fields import ApiRecord, Named, codec_of
-from swimnomad.protocol.raft.messages import (
-    AppendEntries,
-    AppendEntriesReply,
-    InstallSnapshot,
-    InstallSnapshotReply,
-    PreVote,
-    PreVoteReply,
-    Recall,
-    RecallReply,
-    Refusal,
-    Reply,
-    Request,
-    RequestVote,
-    RequestVoteReply,
-    TimeoutNow,
-    TimeoutNowReply,
-)
+from swimnomad.protocol.raft import messages as raft
 from swimnomad.protocol.wire.dialect import TEXT, load_untrusted, pack
 from swimnomad.protocol.wire.go_dialect import NIL
 
@@ -88,30 +72,30 @@ _NO_ERROR: Final = b"\xa0"
 REFUSAL_CHARS_MAX: Final = 1024
 
 
-def encode_reply(reply: Reply, protocol: int) -> bytes:
+def encode_reply(reply: raft.Reply, protocol: int) -> bytes:
     """Encode a response: the error string, then the map (nil if there is an error)."""
     match reply:
-        case AppendEntriesReply(term, last_index, success, retry_at_once):
+        case raft.AppendEntriesReply(term, last_index, success, retry_at_once):
             body = _APPENDED.encode(
                 _WireAppended(protocol, term, last_index, success, retry_at_once)
             )
-        case RequestVoteReply(term, granted, if_unanimous):
+        case raft.RequestVoteReply(term, granted, if_unanimous):
             peers = _IF_UNANIMOUS if if_unanimous else b""
             body = _VOTED.encode(_WireVoted(protocol, term, peers, granted))
-        case PreVoteReply(term, granted):
+        case raft.PreVoteReply(term, granted):
             body = _PRE_VOTED.encode(_WirePreVoted(protocol, term, granted))
-        case InstallSnapshotReply(term, success):
+        case raft.InstallSnapshotReply(term, success):
             body = _INSTALLED.encode(_WireInstalled(protocol, term, success))
-        case TimeoutNowReply():
+        case raft.TimeoutNowReply():
             body = _PROTOCOL_ALONE.encode(WireProtocol(protocol))
-        case RecallReply(marks):
+        case raft.RecallReply(marks):
             body = _RECALLED.encode(_WireRecalled(protocol, marks_to_wire(marks)))
-        case Refusal(text):
+        case raft.Refusal(text):
             return pack(text[:REFUSAL_CHARS_MAX]) + NIL
     return _NO_ERROR + body
 
 
-def decode_reply_untrusted(asked: Request, error: bytes, body: bytes) -> Reply:
+def decode_reply_untrusted(asked: raft.Request, error: bytes, body: bytes) -> raft.Reply:
     """Decode a response from its two MessagePack objects.
 
     Args:
@@ -124,22 +108,22 @@ def decode_reply_untrusted(asked: Request, error: bytes, body: bytes) -> Reply:
     """
     text: str = TEXT.read(load_untrusted(error))
     if text:
-        return Refusal(text[:REFUSAL_CHARS_MAX].encode("utf-8", "replace").decode())
+        return raft.Refusal(text[:REFUSAL_CHARS_MAX].encode("utf-8", "replace").decode())
     if body.startswith(NIL):  # which would read as a record of zero values
         raise MalformedMessage("expected a record")
     match asked:
-        case AppendEntries():
-            return AppendEntriesReply(*astuple(_APPENDED.decode_untrusted(body))[1:])
-        case RequestVote():
+        case raft.AppendEntries():
+            return raft.AppendEntriesReply(*astuple(_APPENDED.decode_untrusted(body))[1:])
+        case raft.RequestVote():
             voted = _VOTED.decode_untrusted(body)
             if_unanimous = not voted.granted and voted.peers == _IF_UNANIMOUS
-            return RequestVoteReply(voted.term, voted.granted, if_unanimous)
-        case PreVote():
-            return PreVoteReply(*astuple(_PRE_VOTED.decode_untrusted(body))[1:])
-        case InstallSnapshot():
-            return InstallSnapshotReply(*astuple(_INSTALLED.decode_untrusted(body))[1:])
-        case TimeoutNow():
-            return TimeoutNowReply()
-        case Recall():
+            return raft.RequestVoteReply(voted.term, voted.granted, if_unanimous)
+        case raft.PreVote():
+            return raft.PreVoteReply(*astuple(_PRE_VOTED.decode_untrusted(body))[1:])
+        case raft.InstallSnapshot():
+            return raft.InstallSnapshotReply(*astuple(_INSTALLED.decode_untrusted(body))[1:])
+        case raft.TimeoutNow():
+            return raft.TimeoutNowReply()
+        case raft.Recall():
             marks = _RECALLED.decode_untrusted(body).marks
-            return RecallReply(marks_from_wire(marks, RaftWireLimits().servers_max))
+            return raft.RecallReply(marks_from_wire(marks, RaftWireLimits().servers_max))

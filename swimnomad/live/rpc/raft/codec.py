@@ -37,17 +37,8 @@ from swimnomad.live.rpc.raft.entries import (
     marks_to_wire,
 )
 from swimnomad.nomad.api.fields import ApiRecord, As, Named, codec_of
+from swimnomad.protocol.raft import messages as raft
 from swimnomad.protocol.raft.log import Snapshot
-from swimnomad.protocol.raft.messages import (
-    AppendEntries,
-    InstallSnapshot,
-    PreVote,
-    Recall,
-    Refusal,
-    Request,
-    RequestVote,
-    TimeoutNow,
-)
 from swimnomad.protocol.wire.dialect import U8
 
 WRONG_PROTOCOL: Final = "operation not supported with current protocol version"
@@ -65,12 +56,12 @@ class RequestType(IntEnum):
     RECALL = 83
 
 
-def protocol_refusal(protocol: int, own: int) -> Refusal | None:
+def protocol_refusal(protocol: int, own: int) -> raft.Refusal | None:
     """Return a rejection if `protocol` is incompatible with version `own`, else None.
 
     Source: hashicorp/raft v1.1.3, raft.go, checkRPCHeader.
     """
-    return None if own - 1 <= protocol <= PROTOCOL_MAX else Refusal(WRONG_PROTOCOL)
+    return None if own - 1 <= protocol <= PROTOCOL_MAX else raft.Refusal(WRONG_PROTOCOL)
 
 
 class _WireAppend(ApiRecord, frozen=True):
@@ -127,7 +118,7 @@ _RECALL: Final = codec_of(_WireRecall)
 _PROTOCOL_ALONE: Final = codec_of(WireProtocol)
 
 
-def encode_request(request: Request, protocol: int) -> bytes:
+def encode_request(request: raft.Request, protocol: int) -> bytes:
     """Encode a request, including its type byte.
 
     Args:
@@ -135,7 +126,7 @@ def encode_request(request: Request, protocol: int) -> bytes:
         protocol: The sender's Raft protocol version, 2 or 3.
     """
     match request:
-        case AppendEntries(term, leader, previous_index, previous_term, entries, commit_index):
+        case raft.AppendEntries(term, leader, previous_index, previous_term, entries, commit_index):
             kind = RequestType.APPEND_ENTRIES
             encoded = None
             if entries is not None:
@@ -145,21 +136,21 @@ def encode_request(request: Request, protocol: int) -> bytes:
                     protocol, term, leader, previous_index, previous_term, encoded, commit_index
                 )
             )
-        case RequestVote(term, candidate, last_index, last_term, is_transfer):
+        case raft.RequestVote(term, candidate, last_index, last_term, is_transfer):
             kind = RequestType.REQUEST_VOTE
             body = _VOTE.encode(
                 _WireVote(protocol, term, candidate, last_index, last_term, is_transfer)
             )
-        case PreVote(term, candidate, last_index, last_term):
+        case raft.PreVote(term, candidate, last_index, last_term):
             kind = RequestType.PRE_VOTE
             body = _PRE_VOTE.encode(_WirePreVote(protocol, term, candidate, last_index, last_term))
-        case InstallSnapshot(term, leader, snapshot):
+        case raft.InstallSnapshot(term, leader, snapshot):
             kind = RequestType.INSTALL_SNAPSHOT
             body = _SNAPSHOT.encode(_snapshot_to_wire(protocol, term, leader, snapshot))
-        case TimeoutNow():
+        case raft.TimeoutNow():
             kind = RequestType.TIMEOUT_NOW
             body = _PROTOCOL_ALONE.encode(WireProtocol(protocol))
-        case Recall(server, marks):
+        case raft.Recall(server, marks):
             kind = RequestType.RECALL
             body = _RECALL.encode(_WireRecall(protocol, server, marks_to_wire(marks)))
     return bytes((kind,)) + body
@@ -184,7 +175,7 @@ def _snapshot_to_wire(protocol: int, term: int, leader: str, snapshot: Snapshot)
 class Asked(NamedTuple):
     """A received request and its sender's Raft protocol version."""
 
-    request: Request
+    request: raft.Request
     protocol: int
 
 
@@ -209,16 +200,16 @@ def decode_request_untrusted(
             return _append_from_wire(_APPEND.decode_untrusted(data), limits)
         case RequestType.REQUEST_VOTE:
             vote = _VOTE.decode_untrusted(data)
-            return Asked(RequestVote(*astuple(vote)[1:]), vote.protocol)
+            return Asked(raft.RequestVote(*astuple(vote)[1:]), vote.protocol)
         case RequestType.PRE_VOTE:
             pre_vote = _PRE_VOTE.decode_untrusted(data)
-            return Asked(PreVote(*astuple(pre_vote)[1:]), pre_vote.protocol)
+            return Asked(raft.PreVote(*astuple(pre_vote)[1:]), pre_vote.protocol)
         case RequestType.TIMEOUT_NOW:
-            return Asked(TimeoutNow(), _PROTOCOL_ALONE.decode_untrusted(data).protocol)
+            return Asked(raft.TimeoutNow(), _PROTOCOL_ALONE.decode_untrusted(data).protocol)
         case RequestType.RECALL:
             recall = _RECALL.decode_untrusted(data)
             marks = marks_from_wire(recall.marks, limits.servers_max)
-            return Asked(Recall(recall.server, marks), recall.protocol)
+            return Asked(raft.Recall(recall.server, marks), recall.protocol)
         case RequestType.INSTALL_SNAPSHOT:
             return _snapshot_from_wire(_SNAPSHOT.decode_untrusted(data), limits)
 
@@ -238,7 +229,7 @@ def _append_from_wire(found: _WireAppend, limits: RaftWireLimits) -> Asked:
         )
     elif found.previous_index or found.previous_term or found.commit_index:
         entries = ()  # a nil list means a heartbeat only where all these are 0
-    request = AppendEntries(
+    request = raft.AppendEntries(
         found.term,
         found.leader,
         found.previous_index,
@@ -263,4 +254,4 @@ def _snapshot_from_wire(found: _WireSnapshot, limits: RaftWireLimits) -> Asked:
     snapshot = Snapshot(
         found.last_index, found.last_term, configuration, found.configuration_index, found.size
     )
-    return Asked(InstallSnapshot(found.term, found.leader, snapshot), found.protocol)
+    return Asked(raft.InstallSnapshot(found.term, found.leader, snapshot), found.protocol)

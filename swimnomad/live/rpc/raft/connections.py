@@ -30,17 +30,8 @@ from swimnomad.live.rpc.raft.codec import encode_request
 from swimnomad.live.rpc.raft.entries import RaftWireLimits
 from swimnomad.live.rpc.raft.reader import ReplyReader
 from swimnomad.live.tls.failures import describe_failure
+from swimnomad.protocol.raft import lanes
 from swimnomad.protocol.raft.inputs import Failure
-from swimnomad.protocol.raft.lanes import (
-    HANG_UPS_MAX,
-    IDLE_CONNECTIONS,
-    IDLE_TIMEOUT,
-    IO_TIMEOUT,
-    OURS,
-    Lane,
-    answer_time,
-    lane_of,
-)
 from swimnomad.protocol.raft.messages import Reply, Request
 from swimnomad.protocol.raft.servers import ServerAddress
 
@@ -59,9 +50,9 @@ class RaftLimits(Value, frozen=True):
     """
 
     wire: RaftWireLimits = RaftWireLimits()
-    io_timeout: float = IO_TIMEOUT
-    idle_timeout: float = IDLE_TIMEOUT
-    idle_connections: int = IDLE_CONNECTIONS
+    io_timeout: float = lanes.IO_TIMEOUT
+    idle_timeout: float = lanes.IDLE_TIMEOUT
+    idle_connections: int = lanes.IDLE_CONNECTIONS
     waiting_max: int = 256
     """Maximum number of requests queued per connection; the oldest fails when the queue is full."""
     in_flight_max: int = 128
@@ -90,7 +81,7 @@ class RaftCall:
 
     def time_limit(self, io_timeout: float) -> float:
         """Return the response timeout in seconds."""
-        return answer_time(self.request, io_timeout)
+        return lanes.answer_time(self.request, io_timeout)
 
 
 class LineFailed(Value, frozen=True):
@@ -267,7 +258,7 @@ class Lines:
         self._protocol = protocol
         self._limits = limits
         self._report = report
-        self._lanes: dict[tuple[ServerAddress, Lane], RaftLine] = {}
+        self._lanes: dict[tuple[ServerAddress, lanes.Lane], RaftLine] = {}
         self._idle: dict[ServerAddress, list[RaftLine]] = {}
         self._lines = 0
 
@@ -278,7 +269,7 @@ class Lines:
 
     def ask(self, call: RaftCall) -> None:
         """Send a request on the connection assigned to its type."""
-        lane = lane_of(call.request)
+        lane = lanes.lane_of(call.request)
         if lane is not None:
             key = (call.to, lane)
             line = self._lanes.get(key)
@@ -300,9 +291,9 @@ class Lines:
         def report(call: RaftCall, outcome: Reply | LineFailed) -> None:
             if not isinstance(outcome, LineFailed):
                 self._keep(to, line)
-            elif outcome.hung_up and isinstance(call.request, OURS):
+            elif outcome.hung_up and isinstance(call.request, lanes.OURS):
                 call.hang_ups += line.is_fresh
-                if call.hang_ups < HANG_UPS_MAX:
+                if call.hang_ups < lanes.HANG_UPS_MAX:
                     call.needs_fresh = True
                     self.ask(call)
                     return

@@ -4,27 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from swimnomad.nomad.config.sockaddr import syntax
 from swimnomad.nomad.config.sockaddr.builtins import BUILTINS
 from swimnomad.nomad.config.sockaddr.functions import checked, functions_of
 from swimnomad.nomad.config.sockaddr.host import HostAddresses
 from swimnomad.nomad.config.sockaddr.lexer import place
 from swimnomad.nomad.config.sockaddr.parser import parse
-from swimnomad.nomad.config.sockaddr.syntax import (
-    Constant,
-    Dot,
-    EvaluationError,
-    Function,
-    Node,
-    Operand,
-    Pipeline,
-    TemplateAction,
-    TemplateBlock,
-    TemplateCommand,
-    TemplateError,
-    TemplateField,
-    Text,
-    Variable,
-)
 from swimnomad.nomad.config.sockaddr.values import field_of, is_true, kind_of, written
 
 STEPS_MAX = 200_000
@@ -54,22 +39,22 @@ class _Run:
         self._steps = 0
         self._written = 0
 
-    def text(self, nodes: tuple[Node, ...]) -> str:
+    def text(self, nodes: tuple[syntax.Node, ...]) -> str:
         return "".join(self._write(nodes, self._variables[0][1]))
 
-    def _error(self, at: int, reason: str) -> TemplateError:
-        return TemplateError(f"{place(self._template, at)}: {reason}")
+    def _error(self, at: int, reason: str) -> syntax.TemplateError:
+        return syntax.TemplateError(f"{place(self._template, at)}: {reason}")
 
-    def _write(self, nodes: tuple[Node, ...], dot: object) -> Iterator[str]:
+    def _write(self, nodes: tuple[syntax.Node, ...], dot: object) -> Iterator[str]:
         for node in nodes:
             match node:
-                case Text(text):
+                case syntax.Text(text):
                     yield self._counted(text)
-                case TemplateAction(pipeline):
+                case syntax.TemplateAction(pipeline):
                     value = self._pipeline(pipeline, dot)
                     if not pipeline.variables:
                         yield self._counted(written(value))
-                case TemplateBlock():
+                case syntax.TemplateBlock():
                     known = len(self._variables)
                     yield from self._block(node, dot)
                     del self._variables[known:]
@@ -77,7 +62,7 @@ class _Run:
     def _counted(self, text: str) -> str:
         self._written += len(text)
         if self._written > TEXT_CHARACTERS_MAX:
-            raise TemplateError(f"output exceeds {TEXT_CHARACTERS_MAX} characters")
+            raise syntax.TemplateError(f"output exceeds {TEXT_CHARACTERS_MAX} characters")
         return text
 
     def _count(self, steps: int, at: int) -> None:
@@ -85,7 +70,7 @@ class _Run:
         if self._steps > STEPS_MAX:
             raise self._error(at, f"evaluation exceeds {STEPS_MAX} steps")
 
-    def _block(self, block: TemplateBlock, dot: object) -> Iterator[str]:
+    def _block(self, block: syntax.TemplateBlock, dot: object) -> Iterator[str]:
         value = self._pipeline(block.pipeline, dot)
         if block.kind == "range":
             yield from self._range(block, dot, value)
@@ -94,7 +79,7 @@ class _Run:
         else:
             yield from self._write(block.otherwise, dot)
 
-    def _range(self, block: TemplateBlock, dot: object, value: object) -> Iterator[str]:
+    def _range(self, block: syntax.TemplateBlock, dot: object, value: object) -> Iterator[str]:
         if not isinstance(value, tuple):
             raise self._error(block.at, f"range can't iterate over {kind_of(value)}")
         names = block.pipeline.variables
@@ -109,7 +94,7 @@ class _Run:
         if not value:
             yield from self._write(block.otherwise, dot)
 
-    def _pipeline(self, pipeline: Pipeline, dot: object) -> object:
+    def _pipeline(self, pipeline: syntax.Pipeline, dot: object) -> object:
         last: tuple[object, ...] = ()
         for command in pipeline.commands:
             last = (self._command(command, dot, last),)
@@ -126,49 +111,53 @@ class _Run:
                 return number
         raise self._error(at, f'undefined variable "{name}"')
 
-    def _command(self, command: TemplateCommand, dot: object, last: tuple[object, ...]) -> object:
+    def _command(
+        self, command: syntax.TemplateCommand, dot: object, last: tuple[object, ...]
+    ) -> object:
         self._count(1, command.at)
         first, *others = command.operands
-        if isinstance(first, Pipeline):
+        if isinstance(first, syntax.Pipeline):
             # Newer Go versions reject arguments after a parenthesis; older ones ignore them.
             # go-sockaddr's tests and real configurations use `if ($x | len) gt 0`.
             return self._pipeline(first, dot)
         arguments = (*(self._operand(operand, dot) for operand in others), *last)
-        if isinstance(first, Function):
+        if isinstance(first, syntax.Function):
             return self._call(first, arguments)
-        if isinstance(first, TemplateField):
+        if isinstance(first, syntax.TemplateField):
             return self._field(first, dot, arguments)
-        if first == Constant(None):
+        if first == syntax.Constant(None):
             raise self._error(command.at, "nil is not a command")
         if arguments:
             raise self._error(command.at, "can't give arguments to a non-function")
         return self._operand(first, dot)
 
-    def _operand(self, operand: Operand, dot: object) -> object:
+    def _operand(self, operand: syntax.Operand, dot: object) -> object:
         match operand:
-            case Constant(value):
+            case syntax.Constant(value):
                 return value
-            case Dot():
+            case syntax.Dot():
                 return dot
-            case Variable(name, at):
+            case syntax.Variable(name, at):
                 return self._variables[self._place_of(name, at)][1]
-            case Function():
+            case syntax.Function():
                 return self._call(operand, ())
-            case TemplateField():
+            case syntax.TemplateField():
                 return self._field(operand, dot, ())
-            case Pipeline():
+            case syntax.Pipeline():
                 return self._pipeline(operand, dot)
 
-    def _field(self, field: TemplateField, dot: object, arguments: tuple[object, ...]) -> object:
+    def _field(
+        self, field: syntax.TemplateField, dot: object, arguments: tuple[object, ...]
+    ) -> object:
         value = self._operand(field.base, dot)
         try:
             return field_of(value, field.name, arguments)
         except LookupError:
             raise self._error(field.at, f"{kind_of(value)} has no .{field.name}") from None
-        except EvaluationError as error:
+        except syntax.EvaluationError as error:
             raise self._error(field.at, str(error)) from None
 
-    def _call(self, function: Function, arguments: tuple[object, ...]) -> object:
+    def _call(self, function: syntax.Function, arguments: tuple[object, ...]) -> object:
         lists = (value for value in arguments if isinstance(value, tuple))
         self._count(sum(map(len, lists)), function.at)
         value = self._result(function, arguments)
@@ -177,7 +166,7 @@ class _Run:
             raise self._error(function.at, reason)
         return value
 
-    def _result(self, function: Function, arguments: tuple[object, ...]) -> object:
+    def _result(self, function: syntax.Function, arguments: tuple[object, ...]) -> object:
         name, at = function.name, function.at
         try:
             if name in BUILTINS:
@@ -187,10 +176,12 @@ class _Run:
             call, kinds = self._own[name]
             self._check_count(function, len(arguments), len(kinds), len(kinds))
             return call(*map(checked, kinds, arguments))
-        except EvaluationError as error:
+        except syntax.EvaluationError as error:
             raise self._error(at, f"{name}: {error}") from None
 
-    def _check_count(self, function: Function, count: int, fewest: int, most: int | None) -> None:
+    def _check_count(
+        self, function: syntax.Function, count: int, fewest: int, most: int | None
+    ) -> None:
         if fewest <= count and (most is None or count <= most):
             return
         wanted = f"{fewest}" if fewest == most else f"at least {fewest}"

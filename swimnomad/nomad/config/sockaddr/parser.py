@@ -9,22 +9,8 @@ import re
 from collections.abc import Collection
 
 from swimnomad.base.suggestions import did_you_mean
+from swimnomad.nomad.config.sockaddr import syntax
 from swimnomad.nomad.config.sockaddr.lexer import TemplateToken, place, tokens_of
-from swimnomad.nomad.config.sockaddr.syntax import (
-    Constant,
-    Dot,
-    Function,
-    Node,
-    Operand,
-    Pipeline,
-    TemplateAction,
-    TemplateBlock,
-    TemplateCommand,
-    TemplateError,
-    TemplateField,
-    Text,
-    Variable,
-)
 
 TEMPLATE_CHARACTERS_MAX = 8192
 INT_MAX = 2**63 - 1
@@ -41,7 +27,7 @@ _ESCAPE = re.compile(
 _ESCAPED = dict(zip('abfnrtv\\"', '\a\b\f\n\r\t\v\\"', strict=True))
 
 
-def parse(template: str, functions: Collection[str]) -> tuple[Node, ...]:
+def parse(template: str, functions: Collection[str]) -> tuple[syntax.Node, ...]:
     """Parse a template into syntax nodes.
 
     Args:
@@ -52,7 +38,7 @@ def parse(template: str, functions: Collection[str]) -> tuple[Node, ...]:
         TemplateError: The template is malformed.
     """
     if len(template) > TEMPLATE_CHARACTERS_MAX:
-        raise TemplateError(f"template is longer than {TEMPLATE_CHARACTERS_MAX} characters")
+        raise syntax.TemplateError(f"template is longer than {TEMPLATE_CHARACTERS_MAX} characters")
     return _Parser(template, functions).read()
 
 
@@ -65,15 +51,15 @@ class _Parser:
         self._variables = ["$"]
         self._depth = 0
 
-    def read(self) -> tuple[Node, ...]:
+    def read(self) -> tuple[syntax.Node, ...]:
         nodes, ending = self._nodes()
         if ending is not None:
             raise self._error(ending, f"unexpected {{{{{ending.text}}}}}")
         return nodes
 
-    def _error(self, token: TemplateToken | int, reason: str) -> TemplateError:
+    def _error(self, token: TemplateToken | int, reason: str) -> syntax.TemplateError:
         at = token if isinstance(token, int) else token.at
-        return TemplateError(f"{place(self._template, at)}: {reason}")
+        return syntax.TemplateError(f"{place(self._template, at)}: {reason}")
 
     def _peek(self) -> TemplateToken:
         return self._tokens[self._next]  # safe: the lexer closes every action with an end token
@@ -87,23 +73,23 @@ class _Parser:
         if token.kind != "end":
             raise self._error(token, f"unexpected {token.text!r}")
 
-    def _nodes(self) -> tuple[tuple[Node, ...], TemplateToken | None]:
+    def _nodes(self) -> tuple[tuple[syntax.Node, ...], TemplateToken | None]:
         """Parse nodes until `else`, `end` or EOF; return the nodes and the terminator."""
-        nodes: list[Node] = []
+        nodes: list[syntax.Node] = []
         while self._next < len(self._tokens):
             token = self._peek()
             if token.kind == "text":
-                nodes.append(Text(self._take().text))
+                nodes.append(syntax.Text(self._take().text))
             elif token.kind == "word" and token.text in ("else", "end"):
                 return tuple(nodes), self._take()
             elif token.kind == "word" and token.text in _BLOCKS:
                 nodes.append(self._block(self._take()))
             else:
-                nodes.append(TemplateAction(self._pipeline()))
+                nodes.append(syntax.TemplateAction(self._pipeline()))
                 self._expect_end()
         return tuple(nodes), None
 
-    def _block(self, opening: TemplateToken) -> TemplateBlock:
+    def _block(self, opening: TemplateToken) -> syntax.TemplateBlock:
         self._enter(opening)
         known = len(self._variables)
         block = self._rest_of_block(opening)
@@ -111,28 +97,28 @@ class _Parser:
         self._depth -= 1
         return block
 
-    def _rest_of_block(self, opening: TemplateToken) -> TemplateBlock:
+    def _rest_of_block(self, opening: TemplateToken) -> syntax.TemplateBlock:
         pipeline = self._pipeline()
         self._expect_end()
         body, ending = self._nodes()
-        otherwise: tuple[Node, ...] = ()
+        otherwise: tuple[syntax.Node, ...] = ()
         if ending is not None and ending.text == "else":
             if self._peek().text in _BLOCKS:  # `else if` shares the outer block's `end`
                 otherwise = (self._block(self._take()),)
-                return TemplateBlock(opening.text, pipeline, body, otherwise, opening.at)
+                return syntax.TemplateBlock(opening.text, pipeline, body, otherwise, opening.at)
             self._expect_end()
             otherwise, ending = self._nodes()
         if ending is None or ending.text != "end":
             raise self._error(opening, f"{{{{{opening.text}}}}} has no {{{{end}}}}")
         self._expect_end()
-        return TemplateBlock(opening.text, pipeline, body, otherwise, opening.at)
+        return syntax.TemplateBlock(opening.text, pipeline, body, otherwise, opening.at)
 
     def _enter(self, token: TemplateToken) -> None:
         self._depth += 1
         if self._depth > DEPTH_MAX:
             raise self._error(token, f"blocks or parentheses are nested more than {DEPTH_MAX} deep")
 
-    def _pipeline(self) -> Pipeline:
+    def _pipeline(self) -> syntax.Pipeline:
         """Parse commands up to, but not including, a `)` or the end of the action."""
         variables, declares = self._assigned()
         commands = [self._command()]
@@ -141,10 +127,12 @@ class _Parser:
             if self._peek().kind == "end":
                 break  # Go allows a trailing |
             commands.append(self._command())
-            if not isinstance(commands[-1].operands[0], Function | TemplateField | Variable):
+            if not isinstance(
+                commands[-1].operands[0], syntax.Function | syntax.TemplateField | syntax.Variable
+            ):
                 raise self._error(bar, "expected a function after |")
         self._variables += variables if declares else ()
-        return Pipeline(tuple(commands), variables, declares)
+        return syntax.Pipeline(tuple(commands), variables, declares)
 
     def _assigned(self) -> tuple[tuple[str, ...], bool]:
         """Parse an optional leading `$a :=`, `$a =` or `$a, $b :=`."""
@@ -160,52 +148,52 @@ class _Parser:
         self._next = start
         return (), True
 
-    def _command(self) -> TemplateCommand:
+    def _command(self) -> syntax.TemplateCommand:
         first = self._peek()
-        operands: list[Operand] = []
+        operands: list[syntax.Operand] = []
         while (token := self._peek()).kind != "end" and token.text not in ("|", ")"):
             if operands and not token.is_apart:
                 raise self._error(token, f"unexpected {token.text!r}; expected a space before it")
             operands.append(self._operand())
         if not operands:
             raise self._error(first, "missing value for command")
-        return TemplateCommand(tuple(operands), first.at)
+        return syntax.TemplateCommand(tuple(operands), first.at)
 
-    def _operand(self) -> Operand:
+    def _operand(self) -> syntax.Operand:
         operand = self._term(self._take())
         while (token := self._peek()).kind == "field" and not token.is_apart:
-            operand = TemplateField(operand, self._take().text[1:], token.at)
+            operand = syntax.TemplateField(operand, self._take().text[1:], token.at)
         return operand
 
-    def _term(self, token: TemplateToken) -> Operand:
+    def _term(self, token: TemplateToken) -> syntax.Operand:
         text = token.text
         match token.kind:
             case "string":
-                return Constant(self._unquoted(token))
+                return syntax.Constant(self._unquoted(token))
             case "raw":
-                return Constant(text[1:-1])
+                return syntax.Constant(text[1:-1])
             case "number":
-                return Constant(self._number(token))
+                return syntax.Constant(self._number(token))
             case "field":
-                return TemplateField(Dot(), text[1:], token.at)
+                return syntax.TemplateField(syntax.Dot(), text[1:], token.at)
             case "variable":
                 if text not in self._variables:
                     raise self._error(token, f'undefined variable "{text}"')
-                return Variable(text, token.at)
+                return syntax.Variable(text, token.at)
             case "word" if text in _CONSTANTS:
-                return Constant(_CONSTANTS[text])
+                return syntax.Constant(_CONSTANTS[text])
             case "word" if text not in (*_BLOCKS, *_NOT_HERE, "else", "end"):
                 if text in self._functions:
-                    return Function(text, token.at)
+                    return syntax.Function(text, token.at)
                 close = did_you_mean(text, self._functions)
                 raise self._error(token, f'function "{text}" not defined{close}')
             case "sign" if text == ".":
-                return Dot()
+                return syntax.Dot()
             case "sign" if text == "(":
                 return self._parenthesized(token)
         raise self._error(token, f"unexpected {text!r}")
 
-    def _parenthesized(self, opening: TemplateToken) -> Pipeline:
+    def _parenthesized(self, opening: TemplateToken) -> syntax.Pipeline:
         self._enter(opening)
         pipeline = self._pipeline()
         if self._take().text != ")":

@@ -15,16 +15,7 @@ from swimnomad.scenario.backends.model.reports import (
     Wanted,
     pair_count,
 )
-from swimnomad.scenario.expect.failures import (
-    ALREADY_FAILED,
-    NO_FALSE_POSITIVES,
-    NO_OBSERVER,
-    DetectedCheck,
-    DisseminationCheck,
-    FalsePositivesCheck,
-    FlapsCheck,
-    detected_text,
-)
+from swimnomad.scenario.expect import failures
 from swimnomad.scenario.expect.nodes import HealthScoreCheck
 from swimnomad.scenario.expect.views import AgreeCheck, ConvergedCheck, StatusCheck, converged_text
 from swimnomad.scenario.runtime.check_context import Judgement, Scene
@@ -119,7 +110,7 @@ class _Agree(AgreeCheck, tag="agree"):
         )
 
 
-class _Detected(DetectedCheck, tag="detected"):
+class _Detected(failures.DetectedCheck, tag="detected"):
     def begin(self, scene: Scene) -> None:
         self.scene = scene
         self._followed: list[tuple[ModelOutage, Mask]] = []
@@ -162,14 +153,14 @@ class _Detected(DetectedCheck, tag="detected"):
         if missing := self._first_missing():
             return _missing_reports(missing, self.scene, "failed")
         if not len(times):
-            return ALREADY_FAILED if self._has_observers() else NO_OBSERVER
+            return failures.ALREADY_FAILED if self._has_observers() else failures.NO_OBSERVER
         subjects = np.any([its for _, its, _ in self._parts()], axis=0)
         peers = np.any([observers for _, _, observers in self._parts()], axis=0)
         nodes = _facts(self.scene).nodes.some(where(subjects))
-        return detected_text(int(peers.sum()), nodes, float(times.max()))
+        return failures.detected_text(int(peers.sum()), nodes, float(times.max()))
 
 
-class _Dissemination(DisseminationCheck, tag="dissemination"):
+class _Dissemination(failures.DisseminationCheck, tag="dissemination"):
     def begin(self, scene: Scene) -> None:
         self.scene = scene
         self._reports = FirstReports(len(_running(scene)))
@@ -195,10 +186,10 @@ class _Dissemination(DisseminationCheck, tag="dissemination"):
             return _missing_reports(missing, self.scene, self.seen)
         spreads = [float(np.ptp(one)) for one in self._reports.of(self._selected())]
         nodes = _facts(self.scene).nodes.some(where(self._selected()))
-        return self.spread_text(nodes, max(spreads)) if spreads else NO_OBSERVER
+        return self.spread_text(nodes, max(spreads)) if spreads else failures.NO_OBSERVER
 
 
-class _FalsePositives(FalsePositivesCheck, tag="false-positives"):
+class _FalsePositives(failures.FalsePositivesCheck, tag="false-positives"):
     def begin(self, scene: Scene) -> None:
         self.scene = scene
         self._before = _facts(scene).false_positives
@@ -212,7 +203,7 @@ class _FalsePositives(FalsePositivesCheck, tag="false-positives"):
         facts = _facts(self.scene)
         count = facts.false_positives - self._before
         if not count:
-            return NO_FALSE_POSITIVES
+            return failures.NO_FALSE_POSITIVES
         return f"{plural(count, 'false positive')}, the last: {facts.last_false_positive}"
 
 
@@ -231,7 +222,9 @@ class _HealthScore(HealthScoreCheck, tag="health-score"):
 
 
 _KINDS = _Converged, _Status, _Agree, _Detected, _Dissemination, _FalsePositives, _HealthScore
-MODEL_CHECKS: dict[str, type[CheckKind]] = {word_of(kind): kind for kind in (*_KINDS, FlapsCheck)}
+MODEL_CHECKS: dict[str, type[CheckKind]] = {
+    word_of(kind): kind for kind in (*_KINDS, failures.FlapsCheck)
+}
 
 
 def modelled(check: CheckKind) -> CheckKind:

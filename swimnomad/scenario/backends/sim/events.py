@@ -6,18 +6,7 @@ from collections.abc import Callable, Mapping
 from typing import Any
 
 from swimnomad.base.names import host_of_ip
-from swimnomad.protocol.serf.events import (
-    MemberEvent,
-    MemberFailed,
-    MemberJoined,
-    MemberLeft,
-    MemberReaped,
-    MessageDropped,
-    NameConflict,
-    QueryReplied,
-    QueueTooLong,
-    UserEventReceived,
-)
+from swimnomad.protocol.serf import events as serf
 from swimnomad.protocol.swim.effects import Event
 from swimnomad.protocol.swim.events import InputDropped, SelfRefuted
 from swimnomad.scenario.runtime.facts import Facts, Seen
@@ -25,10 +14,10 @@ from swimnomad.scenario.runtime.facts import Facts, Seen
 Handler = Callable[[float, str, Any], None]
 """Called with the time, the node and its event."""
 SEEN: Mapping[type[Event], Seen] = {
-    MemberJoined: "alive",
-    MemberLeft: "left",
-    MemberFailed: "failed",
-    MemberReaped: "none",
+    serf.MemberJoined: "alive",
+    serf.MemberLeft: "left",
+    serf.MemberFailed: "failed",
+    serf.MemberReaped: "none",
 }
 
 
@@ -49,12 +38,12 @@ class SimEvents:
         self._names = names
         self._handlers: dict[type[Event], tuple[Handler, ...]] = {
             **dict.fromkeys(SEEN, (self._on_member,)),
-            **dict.fromkeys((InputDropped, MessageDropped), (self._on_dropped,)),
-            NameConflict: (self._on_conflict,),
+            **dict.fromkeys((InputDropped, serf.MessageDropped), (self._on_dropped,)),
+            serf.NameConflict: (self._on_conflict,),
             SelfRefuted: (self._on_refuted,),
-            QueueTooLong: (self._on_queue,),
-            UserEventReceived: (self._on_user_event,),
-            QueryReplied: (self._on_reply,),
+            serf.QueueTooLong: (self._on_queue,),
+            serf.UserEventReceived: (self._on_user_event,),
+            serf.QueryReplied: (self._on_reply,),
         }
 
     def add_handlers(self, handlers: Mapping[type[Event], Handler]) -> None:
@@ -67,25 +56,25 @@ class SimEvents:
         for handler in self._handlers.get(type(event), ()):
             handler(now, node, event)
 
-    def _on_member(self, now: float, node: str, event: MemberEvent) -> None:
+    def _on_member(self, now: float, node: str, event: serf.MemberEvent) -> None:
         if subject := self._names.get(event.member.name):
             if subject in self._facts.wrong_addresses:
                 is_right = host_of_ip(event.member.ip) == self._host_of(subject)
                 self._facts.saw_address(now, node, subject, is_right=is_right)
             self._facts.saw(now, node, subject, SEEN[type(event)])
 
-    def _on_user_event(self, now: float, node: str, event: UserEventReceived) -> None:
+    def _on_user_event(self, now: float, node: str, event: serf.UserEventReceived) -> None:
         self._facts.saw_user_event(now, node, event.name)
 
-    def _on_reply(self, now: float, _: str, event: QueryReplied) -> None:
+    def _on_reply(self, now: float, _: str, event: serf.QueryReplied) -> None:
         if replier := self._names.get(event.node):
             self._facts.saw_reply(now, replier, event.name)
 
-    def _on_dropped(self, now: float, node: str, event: InputDropped | MessageDropped) -> None:
+    def _on_dropped(self, now: float, node: str, event: InputDropped | serf.MessageDropped) -> None:
         self._facts.warnings.add("dropped-message", node)
         self._facts.saw_error(now, node, event.reason)
 
-    def _on_conflict(self, now: float, node: str, event: NameConflict) -> None:
+    def _on_conflict(self, now: float, node: str, event: serf.NameConflict) -> None:
         text = f"{event.existing} and {event.other} both claim the name {event.name}"
         self._facts.warnings.add("name-conflict", self._names.get(event.name, event.name))
         self._facts.saw_error(now, node, text)
@@ -94,6 +83,6 @@ class SimEvents:
         if event.claim != "alive":  # An outdated `alive` after a restart is not an accusation.
             self._facts.warnings.add("refutation", node)
 
-    def _on_queue(self, now: float, node: str, event: QueueTooLong) -> None:
+    def _on_queue(self, now: float, node: str, event: serf.QueueTooLong) -> None:
         if event.dropped:
             self._facts.warnings.add("queue", node)

@@ -185,11 +185,11 @@ async def _record_attached(fleet: AttachedFleet, recorder: Recorder, length: flo
     import trio
 
     from swimnomad.cli.common.interrupts import cancelled_by_signals
-    from swimnomad.scenario.backends.attach.target import keep_members
+    from swimnomad.scenario.backends.attach.target import drop_non_members
     from swimnomad.tools.report.injected import record_attached
 
     async with fleet.bound():
-        await keep_members(fleet)
+        await drop_non_members(fleet)
     start = trio.current_time()
     async with cancelled_by_signals():
         with trio.move_on_after(length):

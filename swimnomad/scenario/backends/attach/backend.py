@@ -16,7 +16,7 @@ from swimnomad.errors import OperationError, error_text
 from swimnomad.live.cluster.local import Condition
 from swimnomad.scenario.backends.agents.backend import AgentsBackend, run_on_fleet
 from swimnomad.scenario.backends.attach.fleet import AttachedFleet
-from swimnomad.scenario.backends.attach.writes import ask_under
+from swimnomad.scenario.backends.attach.writes import ask_with_prefix
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.kinds import Scenario
 from swimnomad.scenario.runtime.observer import Life, fan_out
@@ -94,7 +94,7 @@ class AttachedBackend(AgentsBackend):
             self._prefix = f"swimnomad-{secrets.token_hex(4)}"
             with self._attached.ledger.edit() as faults:
                 faults.written.add(self._prefix)
-        answer = await ask_under(self._nodes[name], self._prefix, self._fence, request)
+        answer = await ask_with_prefix(self._nodes[name], self._prefix, self._fence, request)
         if request.action == "create":
             self._fence = self._fence or answer.accessor
         then(answer)

@@ -22,14 +22,14 @@ from swimnomad.live.hosts.filter import carriers_part
 from swimnomad.live.runtime.nurseries import plain_nursery
 from swimnomad.scenario.backends.agents.api import AgentApi
 from swimnomad.scenario.backends.agents.listings import MemberEntry
-from swimnomad.scenario.backends.attach.docker import docker, save_log, undisturbed
+from swimnomad.scenario.backends.attach.docker import docker, run_shielded, save_log
 from swimnomad.scenario.backends.attach.firewall import NO_RULES, node_rules
 from swimnomad.scenario.backends.attach.fleet import AttachedFleet
 from swimnomad.scenario.backends.attach.helper import HELPER_LABEL, Helper, relay_sockets
 from swimnomad.scenario.backends.attach.helper_image import helper_image
 from swimnomad.scenario.backends.attach.ledger import KilledNode, in_use
 from swimnomad.scenario.backends.attach.node import AttachedNode
-from swimnomad.scenario.backends.attach.observed import each
+from swimnomad.scenario.backends.attach.observed import run_for_each
 from swimnomad.scenario.backends.attach.project import ComposeContainer, inspect
 from swimnomad.scenario.files.config_values import last_value
 from swimnomad.scenario.logs.messages import host_of
@@ -40,6 +40,7 @@ REMOVE_TIME = 30.0
 EXIT_TIME = 5.0
 PLACEHOLDERS_MAX = 16
 _LINE_BYTES_MAX = 65_536
+_RESTARTING = ("always", "unless-stopped")
 _LOOPBACK = "127.0.0.1"
 
 logger = logging.getLogger(__name__)
@@ -63,7 +64,7 @@ class ContainerFleet(AttachedFleet):
         self._stopped_helpers: list[Helper] = []
         self._rules: dict[str, str] = {}
         """The rules that this process has installed, by the same marks."""
-        self._filtering = trio.Lock()
+        self._firewall_lock = trio.Lock()
 
     def adopt(self, nodes: Sequence[AttachedNode], containers: Sequence[ComposeContainer]) -> None:
         """Take over nodes, given all containers of the project: one may own a node's network."""
@@ -72,7 +73,7 @@ class ContainerFleet(AttachedFleet):
             name: one.addresses for name, one in self.ledger.read().killed.items()
         }
         self._adopt(nodes)
-        self._take(containers)
+        self._update_containers(containers)
 
     # --- addresses and helpers --------------------------------------------------------------------
 
@@ -137,9 +138,9 @@ class ContainerFleet(AttachedFleet):
     async def refresh(self) -> None:
         owners = {self._owner(node).name for node in self.all_nodes.values()}
         names = owners | {node.container for node in self.all_nodes.values()}
-        self._take(await inspect(*names))
+        self._update_containers(await inspect(*names))
 
-    def _take(self, containers: Sequence[ComposeContainer]) -> None:
+    def _update_containers(self, containers: Sequence[ComposeContainer]) -> None:
         before = [(node.host, *self._addresses(node)) for node in self.nodes.values()]
         self._containers |= {one.name: one for one in containers}
         self._update_nodes()
@@ -161,8 +162,8 @@ class ContainerFleet(AttachedFleet):
         owner = self._owner(node)
         if owner.process not in self._helpers:
             # The host's firewall is never ours to change.
-            rights = [] if self._on_host(node) else ["--cap-add=NET_ADMIN"]
-            self._helpers[owner.process] = self._new_helper(f"container:{owner.id}", *rights)
+            capabilities = [] if self._on_host(node) else ["--cap-add=NET_ADMIN"]
+            self._helpers[owner.process] = self._new_helper(f"container:{owner.id}", *capabilities)
         return self._helpers[owner.process]
 
     def _stop(self, helper: Helper) -> None:
@@ -189,9 +190,9 @@ class ContainerFleet(AttachedFleet):
     async def examine(self) -> dict[str, list[str]]:
         """Also start the helper of every running member."""
         await self._find_image()
-        await each(lambda node: self._helper_of(node).wait_started(), self._running())
+        await run_for_each(lambda node: self._helper_of(node).wait_started(), self._running())
         if any(node.logs_members for node in self.nodes.values()):
-            await each(self._replay_log, self._running())
+            await run_for_each(self._replay_log, self._running())
         return await super().examine()
 
     async def join_network(self) -> None:
@@ -235,7 +236,7 @@ class ContainerFleet(AttachedFleet):
         elif verb != "resume" or node.condition == "paused":  # Starvation may end between pauses.
             await docker("unpause" if verb == "resume" else verb, node.container)
         if verb in ("kill", "leave"):
-            self._take(await inspect(node.container))
+            self._update_containers(await inspect(node.container))
 
     async def _leave(self, node: AttachedNode) -> None:
         launcher = node.program.launcher
@@ -257,16 +258,16 @@ class ContainerFleet(AttachedFleet):
         began = time.time()
         try:
             for network, address in before.items() if not self._owner(node).addresses else ():
-                count = await _free_below(network, address)
+                count = await _count_free_below(network, address)
                 placeholders += [self._new_helper(network) for _ in range(count)]
-            await each(Helper.wait_started, placeholders)
+            await run_for_each(Helper.wait_started, placeholders)
             await docker("start", node.container)
         finally:
             for helper in placeholders:
                 self._stop(helper)
         for helper in placeholders:
             await trio.to_thread.run_sync(helper.wait, REMOVE_TIME)
-        self._take(await inspect(node.container))
+        self._update_containers(await inspect(node.container))
         if before and before != self._last_addresses[node.name]:
             logger.warning("note: Docker restarted %s at a new address, %s", node.name, node.host)
         if node.name in self.nodes:
@@ -305,10 +306,10 @@ class ContainerFleet(AttachedFleet):
 
     # --- links ------------------------------------------------------------------------------------
 
-    def _for_shim(self, fault: LinkFault) -> LinkFault | None:
+    def _agent_part(self, fault: LinkFault) -> LinkFault | None:
         return carriers_part(fault)
 
-    def _unfilterable(self, node: AttachedNode) -> str:
+    def _why_no_firewall(self, node: AttachedNode) -> str:
         """Return why a node's network cannot have rules of its own, or an empty string."""
         owner = self._owner(node)
         if self._on_host(node):
@@ -319,7 +320,7 @@ class ContainerFleet(AttachedFleet):
             return f"{node.name} shares its network with another member, or with another project"
         return ""
 
-    async def _filter(self, *, is_forced: bool = False) -> None:
+    async def _update_firewalls(self, *, is_forced: bool = False) -> None:
         # The faults of a scenario without clients must not reach them.
         nodes = self.nodes | self._clients if self._is_up else self.all_nodes
         addresses = {name: list(self._last_addresses.get(name, {}).values()) for name in nodes}
@@ -328,22 +329,22 @@ class ContainerFleet(AttachedFleet):
             owner, rules = self._owner(node), node_rules(node.name, addresses, links)
             if is_forced or rules != self._rules.get(owner.process, NO_RULES):
                 self._rules[owner.process] = "unknown"
-                await undisturbed(partial(self._helper_of(node).filter, rules))
+                await run_shielded(partial(self._helper_of(node).filter, rules))
                 self._rules[owner.process] = rules
 
         reachable = (one for one in nodes.values() if self._owner(one).condition != "stopped")
-        async with self._filtering:
+        async with self._firewall_lock:
             links = self.ledger.read().links
-            await each(install, [one for one in reachable if not self._unfilterable(one)])
+            await run_for_each(
+                install, [one for one in reachable if not self._why_no_firewall(one)]
+            )
 
     async def refusals(self) -> dict[str, str]:
         found = {"flood": "junk packets cannot be sent into the containers' network"}
         for node in self._running():
-            launcher, settings = (
-                node.program.launcher,
-                self.container_of(node).details["HostConfig"],
-            )
-            if why := self._unfilterable(node):
+            launcher = node.program.launcher
+            policy = self.container_of(node).details["HostConfig"]["RestartPolicy"]["Name"]
+            if why := self._why_no_firewall(node):
                 found["links"] = why
             if "delays" not in found and await node.shim_faults(self.http_url(node.name)) is None:
                 found["delays"] = (
@@ -352,20 +353,16 @@ class ContainerFleet(AttachedFleet):
                 )
             if launcher and launcher.leave_setting:
                 found["leave"] = f"{node.program.title} cannot be told to leave"
-            elif (
-                launcher
-                and "leave" in launcher.requests
-                and settings["RestartPolicy"]["Name"] in ("always", "unless-stopped")
-            ):
+            elif launcher and "leave" in launcher.requests and policy in _RESTARTING:
                 found["leave"] = f"Docker would restart {node.name} at once, by its restart policy"
         for node in self.running_clients().values():
-            if why := self._unfilterable(node):
+            if why := self._why_no_firewall(node):
                 found["client-links"] = why
             if await node.shim_faults(self.http_url(node.name)) is None:
                 found["client-delays"] = f"{node.name} cannot inject such a fault itself"
         if "links" not in found:
             try:  # The kernel may have no nftables.
-                await each(
+                await run_for_each(
                     lambda node: self._helper_of(node).filter("list tables\n"), self._running()[:1]
                 )
             except OperationError as error:
@@ -373,7 +370,7 @@ class ContainerFleet(AttachedFleet):
         return found
 
 
-async def _free_below(network: str, address: str) -> int:
+async def _count_free_below(network: str, address: str) -> int:
     """Return how many lower addresses are free on a network; 0 if there are too many to hold."""
     (details,) = msgspec.json.decode(await docker("network", "inspect", network))
     used = [one["IPv4Address"].partition("/")[0] for one in details["Containers"].values()]

@@ -47,7 +47,7 @@ async def run_command(
     Raises:
         OperationError: If the command fails or times out.
     """
-    return await undisturbed(partial(_run_to_end, command, stdin, timeout))
+    return await run_shielded(partial(_run_to_end, command, stdin, timeout))
 
 
 async def save_log(container: str, path: Path, *options: str, names: Mapping[str, str]) -> None:
@@ -61,19 +61,19 @@ async def save_log(container: str, path: Path, *options: str, names: Mapping[str
             file.write(_SHORT_ID.sub(lambda found: encoded.get(found[0], found[0]), line))
 
 
-async def undisturbed(work: Callable[[], Awaitable[T]]) -> T:
+async def run_shielded(work: Callable[[], Awaitable[T]]) -> T:
     """Run `work` to completion, even if the caller is cancelled or Ctrl-C is pressed.
 
     Ctrl-C interrupts only the main task, so the work runs in a separate task.
     """
     results: list[T] = []
 
-    async def run_shielded() -> None:
+    async def keep_result() -> None:
         with trio.CancelScope(shield=True):
             results.append(await work())
 
     async with plain_nursery() as nursery:
-        nursery.start_soon(run_shielded)
+        nursery.start_soon(keep_result)
     return results[0]
 
 
@@ -92,11 +92,11 @@ async def _run_to_end(command: Sequence[str], stdin: bytes, timeout: float) -> b
         done = await run()
         if done.returncode == 0:
             return bytes(done.stdout)
-        raise OperationError(f"{shown} failed: {reason_in(done.stderr)}", may_have_happened=True)
+        raise OperationError(f"{shown} failed: {error_line(done.stderr)}", may_have_happened=True)
     raise OperationError(f"{shown} timed out after {timeout:g} s", may_have_happened=True)
 
 
-def reason_in(output: bytes) -> str:
+def error_line(output: bytes) -> str:
     """Return the first line of output that mentions an error, or else the last line."""
     lines = [line.strip() for line in output.decode(errors="replace").splitlines() if line.strip()]
     errors = [line for line in lines if "error" in line.lower()]
@@ -109,7 +109,7 @@ def _query(*command: str) -> subprocess.CompletedProcess[bytes]:
     )
 
 
-def works(*command: str) -> bool:
+def command_succeeds(*command: str) -> bool:
     """Return whether a command succeeds."""
     try:
         return _query(*command).returncode == 0
@@ -127,7 +127,7 @@ def check_engine() -> None:
         raise UsageError(f"`docker version` failed: {error}") from None
     if answer.returncode == 0:
         return
-    why = reason_in(answer.stderr)
+    why = error_line(answer.stderr)
     if "permission denied" in why.lower():
         raise UsageError(
             "permission denied for the Docker engine: run as root, or join the docker group"

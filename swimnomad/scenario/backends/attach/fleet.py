@@ -16,7 +16,7 @@ from swimnomad.base.faults import LinkFault, partition_faults
 from swimnomad.errors import OperationError, SwimnomadError
 from swimnomad.live.cluster.local import Condition
 from swimnomad.live.cluster.registry import ClusterRefusal
-from swimnomad.scenario.backends.attach.docker import undisturbed
+from swimnomad.scenario.backends.attach.docker import run_shielded
 from swimnomad.scenario.backends.attach.ledger import KilledNode, Ledger
 from swimnomad.scenario.backends.attach.node import AttachedNode
 from swimnomad.scenario.backends.attach.observed import ObservedFleet
@@ -30,7 +30,7 @@ from swimnomad.scenario.steps.links import PartitionStep
 
 START_TIME = 60.0
 """Seconds to wait for a restarted node to respond."""
-_AFTER: dict[str, Condition] = {"pause": "paused", "kill": "stopped", "leave": "stopped"}
+_CONDITION_AFTER: dict[str, Condition] = {"pause": "paused", "kill": "stopped", "leave": "stopped"}
 
 logger = logging.getLogger(__name__)
 
@@ -52,7 +52,7 @@ class AttachedFleet(ObservedFleet):
         """Whether a scenario is running."""
         self._clients: dict[str, AttachedNode] = {}
         """The Nomad clients that take part in that scenario."""
-        self._turn = trio.Lock()
+        self._change_lock = trio.Lock()
         """Serializes changes, so that `restore` waits for one that is in progress."""
 
     # --- what differs between processes and containers --------------------------------------------
@@ -62,10 +62,10 @@ class AttachedFleet(ObservedFleet):
         """Do one of `kill`, `leave`, `start`, `pause` and `resume` to a node."""
 
     @abstractmethod
-    def _for_shim(self, fault: LinkFault) -> LinkFault | None:
+    def _agent_part(self, fault: LinkFault) -> LinkFault | None:
         """Return the part of a fault that swimnomad's agent must inject itself."""
 
-    async def _filter(self, *, is_forced: bool = False) -> None:
+    async def _update_firewalls(self, *, is_forced: bool = False) -> None:
         """Update the firewalls from the ledger; if `is_forced`, also those that seem current."""
 
     @abstractmethod
@@ -100,7 +100,7 @@ class AttachedFleet(ObservedFleet):
         node = self.all_nodes[name]
         await self._change("start", name)
         await self._wait_ready(node)
-        await self._fill_shim(name, self.ledger.read().links.get(name, {}))
+        await self._set_agent_faults(name, self.ledger.read().links.get(name, {}))
 
     async def prepare_start(self, names: Sequence[str]) -> None:
         """Find out what `start` needs to know, or raise if these nodes cannot be started."""
@@ -115,7 +115,7 @@ class AttachedFleet(ObservedFleet):
         node = self.all_nodes[name]
         # `restore` must not overlook a change in progress. A run's own cluster is just removed.
         is_guarded = self.backend == ATTACHED
-        async with self._turn if is_guarded else nullcontext():
+        async with self._change_lock if is_guarded else nullcontext():
             with self.ledger.edit() as faults:
                 if verb == "pause":
                     faults.paused.add(name)
@@ -125,21 +125,21 @@ class AttachedFleet(ObservedFleet):
                         faults.links.pop(name, None)
             with trio.CancelScope(shield=is_guarded or verb != "leave"):
                 await self._control(verb, node)
-                node.condition = _AFTER.get(verb, "running")
+                node.condition = _CONDITION_AFTER.get(verb, "running")
                 with self.ledger.edit() as faults:
                     if verb != "pause":
                         faults.paused.discard(name)
                     if verb == "start":
                         faults.killed.pop(name, None)
                 if verb == "start":
-                    await self._filter()
+                    await self._update_firewalls()
 
     async def set_fault(self, name: str, fault_name: str, fault: LinkFault) -> None:
         """Add a fault to a node's links. If the node is stopped, it applies after its restart."""
         with self.ledger.edit() as faults:
             faults.links.setdefault(name, {})[fault_name] = fault
-        await self._filter()
-        await self._fill_shim(name, {fault_name: fault})
+        await self._update_firewalls()
+        await self._set_agent_faults(name, {fault_name: fault})
 
     async def partition(self, side: Sequence[str], others: Sequence[str]) -> None:
         """Partition nodes outside a scenario, or raise `ClusterRefusal`."""
@@ -159,26 +159,26 @@ class AttachedFleet(ObservedFleet):
         for node, fault in partition_faults(*hosts).items() if all(hosts) else ():
             await self.set_fault(node, name, fault)
 
-    async def _fill_shim(self, name: str, faults: dict[str, LinkFault]) -> None:
+    async def _set_agent_faults(self, name: str, faults: dict[str, LinkFault]) -> None:
         for fault_name, fault in faults.items():
-            if (part := self._for_shim(fault)) and self._has_shim(name):
+            if (part := self._agent_part(fault)) and self._can_ask_agent(name):
                 await self._api.set_fault(self.http_url(name), fault_name, part)
 
-    def _has_shim(self, name: str) -> bool:
+    def _can_ask_agent(self, name: str) -> bool:
         """Return whether an agent can take a request. During a run, a paused one is starved."""
         usable = ("running", "paused") if self._is_up else ("running",)
         node = self.nodes.get(name) or self._clients.get(name)
         return node is not None and node.condition in usable
 
     async def clear_fault(self, name: str, fault_name: str) -> None:
-        await self._empty_shim(name, fault_name)
+        await self._clear_agent_fault(name, fault_name)
         with self.ledger.edit() as faults:
             faults.links.get(name, {}).pop(fault_name, None)
-        await self._filter()
+        await self._update_firewalls()
 
-    async def _empty_shim(self, name: str, fault_name: str) -> None:
+    async def _clear_agent_fault(self, name: str, fault_name: str) -> None:
         fault = self.ledger.read().links.get(name, {}).get(fault_name)
-        if fault and self._for_shim(fault) and self._has_shim(name):
+        if fault and self._agent_part(fault) and self._can_ask_agent(name):
             await self._api.clear_fault(self.http_url(name), fault_name)
 
     async def other_faults(self) -> dict[str, dict[str, LinkFault]]:
@@ -223,27 +223,24 @@ class AttachedFleet(ObservedFleet):
             except SwimnomadError as error:
                 errors.append(str(error))
 
-        async with self._turn:
+        async with self._change_lock:
             await attempt(self.refresh())
         faults = self.ledger.read()
         had_faults = bool(faults.killed or faults.paused or any(faults.links.values()))
         for name, node in self.all_nodes.items():
             if name in faults.paused and node.condition == "paused":
                 await attempt(self.resume(name))
-            if (
-                node.is_client
-                and faults.links.get(name)
-                and await node.shim_faults(self.http_url(name))
-            ):
+            links = list(faults.links.get(name, ()))
+            if node.is_client and links and await node.shim_faults(self.http_url(name)):
                 self._clients[name] = node  # An earlier run has left them.
-            for fault_name in list(faults.links.get(name, ())):
-                await attempt(self._empty_shim(name, fault_name))
+            for fault_name in links:
+                await attempt(self._clear_agent_fault(name, fault_name))
         for name, others in (await self.other_faults() if is_thorough else {}).items():
             for fault_name in others:
                 await attempt(self._api.clear_fault(self.http_url(name), fault_name))
         with self.ledger.edit() as emptied:  # If anything fails, `steps` still lists the faults.
             emptied.links = {}
-        await attempt(self._filter(is_forced=is_thorough))
+        await attempt(self._update_firewalls(is_forced=is_thorough))
         for name, node in self.all_nodes.items():
             if name in faults.killed and node.condition == "stopped":
                 await attempt(self.start(name))
@@ -294,13 +291,13 @@ class AttachedFleet(ObservedFleet):
             return
         self._is_up = False
         if self.keeps_faults:
-            await undisturbed(self._remove_written)
+            await run_shielded(self._remove_written)
             if faults := self.active_faults():
                 logger.warning(
                     "kept the faults (%s); to undo them, %s", ", ".join(faults), self.remedy
                 )
             return
-        await undisturbed(self.restore)
+        await run_shielded(self.restore)
         try:
             await self._wait_converged(may_join=True)
         except OperationError as error:

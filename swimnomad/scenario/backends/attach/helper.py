@@ -24,7 +24,7 @@ import trio  # noqa: TID251 - real containers live in real time
 
 from swimnomad.errors import OperationError
 from swimnomad.scenario.backends.attach import helper_program
-from swimnomad.scenario.backends.attach.docker import reason_in
+from swimnomad.scenario.backends.attach.docker import error_line
 
 HELPER_LABEL = "swimnomad.helper"
 _REFUSED = 111
@@ -63,7 +63,7 @@ class Helper:
         with output, errors:
             while reply := helper_program.read_message(output):
                 self._waiting.pop(reply[0]).put(reply[1:])
-            self.problem = f"the helper container exited: {reason_in(errors.read())}"
+            self.problem = f"the helper container exited: {error_line(errors.read())}"
         for waiting in list(self._waiting.values()):
             waiting.put((errno.EPIPE, None))
         self._process.wait()
@@ -103,7 +103,7 @@ class Helper:
         except OSError as error:
             raise OperationError(str(error.strerror), may_have_happened=True) from None
         if status:
-            raise OperationError(f"nft failed: {reason_in(errors)}", may_have_happened=False)
+            raise OperationError(f"nft failed: {error_line(errors)}", may_have_happened=False)
 
     def stop(self) -> None:
         """Make the helper exit."""
@@ -151,9 +151,12 @@ class _RelayedSocket(trio.socket.SocketType):
             self.close()
             self._helper, self._number = helper, next(_numbers)
             helper.post(self._number, "open", self._is_udp)
-            with suppress(*([] if one == hosts[-1] else [ConnectionRefusedError])):
+            try:
                 self._name = await self._call(method, (one, port))
                 return
+            except ConnectionRefusedError:
+                if one == hosts[-1]:
+                    raise
 
     async def _call(self, method: str, *arguments: object) -> Any:  # noqa: ANN401
         if self._helper is None:

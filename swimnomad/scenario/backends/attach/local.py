@@ -82,7 +82,7 @@ class LocalFleet(AttachedFleet):
     def _shares_address(self) -> bool:
         return len({node.host for node in self.nodes.values()}) < len(self.nodes)
 
-    def _for_shim(self, fault: LinkFault) -> LinkFault:
+    def _agent_part(self, fault: LinkFault) -> LinkFault:
         if fault.hosts and self._shares_address:
             raise UsageError(SHARED_ADDRESS)
         return fault

@@ -27,7 +27,7 @@ Item = TypeVar("Item")
 T = TypeVar("T")
 
 
-async def each(work: Callable[[Item], Awaitable[object]], items: Iterable[Item]) -> None:
+async def run_for_each(work: Callable[[Item], Awaitable[object]], items: Iterable[Item]) -> None:
     """Do the work for all items concurrently, and then raise the first `OperationError`."""
     errors: list[OperationError] = []
 
@@ -174,7 +174,7 @@ class ObservedFleet(Fleet):
                     problems.append(str(error))
             node.has_api, node.problem = True, "; ".join(problems)
 
-        await each(examine, self._running())
+        await run_for_each(examine, self._running())
         example = self.nodes[next(iter(seen))] if seen else None
         for node in self.nodes.values():
             if node.condition != "running":
@@ -213,7 +213,7 @@ class ObservedFleet(Fleet):
                     region = self.region_of(node)  # A deposed leader has a lower term.
                     claims[region] = max(claims.get(region, (0, "")), (view.term, node.name))
 
-        await each(ask, [node for node in self._running() if node.is_server])
+        await run_for_each(ask, [node for node in self._running() if node.is_server])
         return [name for _, (_, name) in sorted(claims.items())]
 
     def region_of(self, node: AttachedNode) -> str:
@@ -237,11 +237,8 @@ class ObservedFleet(Fleet):
                     problems[name] = f"does not list {some_names(missing)} as alive"
                     if may_join:
                         await self._introduce(name, missing[0])
-            if (
-                may_join
-                and any(one.is_server for one in self._running())
-                and not await self.leaders()
-            ):
+            has_servers = any(one.is_server for one in self._running())
+            if may_join and has_servers and not await self.leaders():
                 problems["Raft"] = "there is no leader"
             await trio.sleep(0.2 if problems else 0)
             return problems

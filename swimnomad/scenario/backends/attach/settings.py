@@ -37,7 +37,7 @@ def product_in(line: str) -> Product | None:
     return DSKIT if re.search(r" --?memberlist\.", line) else None
 
 
-def runs(program: Program, line: str) -> bool:
+def runs_program(program: Program, line: str) -> bool:
     """Return whether a command line runs a product, or the executable of a user's program."""
     if program.command:
         return _words(line)[0] == _words(" ".join(program.command))[0]
@@ -57,9 +57,8 @@ async def read_settings(
     """Return the configuration files that a command line names, and then the line itself."""
     command = parse_document(" ".join(line.split()), Path("the command line"), ["(?!)"])
     documents = []
-    for path in values_at(
-        [command], program.definition.joining.config_at if program.definition else ()
-    ):
+    config_flags = program.definition.joining.config_at if program.definition else ()
+    for path in values_at([command], config_flags):
         try:
             for name, text in (await read(path)).items():
                 documents.append(parse_document(expanded(text, environment), Path(name), BLOCKS))

@@ -27,13 +27,13 @@ from swimnomad.scenario.backends.attach.fleet import AttachedFleet
 from swimnomad.scenario.backends.attach.ledger import Ledger
 from swimnomad.scenario.backends.attach.local import LocalFleet
 from swimnomad.scenario.backends.attach.node import AttachedNode
-from swimnomad.scenario.backends.attach.observed import each
+from swimnomad.scenario.backends.attach.observed import run_for_each
 from swimnomad.scenario.backends.attach.project import by_node_name, find_project
 from swimnomad.scenario.backends.attach.settings import (
     ATTACHABLE,
     product_in,
     read_settings,
-    runs,
+    runs_program,
     timings_of,
 )
 from swimnomad.scenario.backends.attach.writes import why_unwritable
@@ -118,11 +118,8 @@ def _program(options: AttachOptions, scenario: Path | None) -> Program | None:
     cluster = replace(cluster, program=find_program(name, cluster)) if name else cluster
     program = cluster.main_program
     if not program.command:
-        return (
-            Program(product=program.definition.name)
-            if cluster.program and program.definition
-            else None
-        )
+        product = program.definition
+        return Program(product=product.name) if cluster.program and product else None
     commands = [
         shlex.join(one.command) for one in (program.members, program.leader) if one and one.command
     ]
@@ -150,26 +147,21 @@ async def _find_containers(
         is_killed = name in killed and named[name].condition == "stopped"
         lines[name] = [killed[name].command] if is_killed else await named[name].command_lines()
 
-    await each(read_lines, named)
+    await run_for_each(read_lines, named)
     program = program or _main_program(project, lines)
     nodes, notes = {}, list[str]()
     for name, container in named.items():
-        if line := next((one for one in lines[name] if runs(program, one)), None):
+        if line := next((one for one in lines[name] if runs_program(program, one)), None):
             nodes[name] = AttachedNode(name, "", program)
             nodes[name].container, nodes[name].command = container.name, line
     if not nodes:
         raise ClusterRefusal(f"no container of the Compose project {project} runs {program.title}")
 
     async def configure(node: AttachedNode) -> None:
-        container = named[node.name]
-        node.configure(
-            await read_settings(
-                node.command, program, container.read_files, container.environment, notes
-            ),
-            keys,
-        )
+        read, environment = named[node.name].read_files, named[node.name].environment
+        node.configure(await read_settings(node.command, program, read, environment, notes), keys)
 
-    await each(configure, nodes.values())
+    await run_for_each(configure, nodes.values())
     fleet = ContainerFleet(f"{project}/{use}")
     fleet.title, fleet.target = f"the Compose project {project}", project
     fleet.ledger, fleet.notes = ledger, notes
@@ -194,7 +186,7 @@ def _main_program(project: str, lines: Mapping[str, Sequence[str]]) -> Program:
     return Program(product=names[0])
 
 
-async def keep_members(fleet: AttachedFleet) -> None:
+async def drop_non_members(fleet: AttachedFleet) -> None:
     """Leave out the running nodes that are in no member list.
 
     Raises:
@@ -225,7 +217,7 @@ async def _describe(fleet: AttachedFleet) -> AttachedCluster:
     fleet.check_no_faults()
     if paused := [name for name, node in fleet.nodes.items() if node.condition == "paused"]:
         raise ClusterRefusal(f"{paused[0]} is paused; resume it with `swimnomad cluster resume`")
-    await keep_members(fleet)
+    await drop_non_members(fleet)
     nodes = fleet.nodes = {
         name: one for name, one in fleet.nodes.items() if one.condition == "running"
     }

@@ -25,14 +25,12 @@ _API = "http://{address}:4646/"
 
 def _keys_url(node: ProgramNode, prefix: str) -> str:
     launcher = node.program.launcher
-    return (
-        f"{node.url_of(launcher.key_values, {})}/{prefix}"
-        if launcher and launcher.key_values
-        else ""
-    )
+    if not launcher or not launcher.key_values:
+        return ""
+    return f"{node.url_of(launcher.key_values, {})}/{prefix}"
 
 
-async def ask_under(
+async def ask_with_prefix(
     node: ProgramNode, prefix: str, fence: str, request: TokenRequest
 ) -> TokenAnswer:
     """Send a client's request to a node. It sees only what was stored under `prefix`.

@@ -21,12 +21,12 @@ from swimnomad.scenario.backends.attach.containers import ContainerFleet
 from swimnomad.scenario.backends.attach.docker import (
     agent_image,
     check_engine,
+    command_succeeds,
     docker,
-    reason_in,
+    error_line,
     run_command,
+    run_shielded,
     save_log,
-    undisturbed,
-    works,
 )
 from swimnomad.scenario.backends.attach.node import AttachedNode
 from swimnomad.scenario.backends.attach.project import find_project
@@ -58,14 +58,14 @@ class ContainerEngine(Value, frozen=True):
             UsageError: If one of them is missing. The message explains how to get it.
         """
         check_engine()
-        compose = next((words for words in _COMPOSE if works(*words, "version")), None)
+        compose = next((words for words in _COMPOSE if command_succeeds(*words, "version")), None)
         if compose is None:
             raise UsageError(
                 "Docker Compose is missing: install Compose v2 (`docker compose`) or "
                 "docker-compose 1.29"
             )
         image = agent_image()
-        if not works("docker", "image", "inspect", image):
+        if not command_succeeds("docker", "image", "inspect", image):
             raise UsageError(
                 f"image {image} not found: build it in the swimnomad source directory with "
                 f"`docker build -t {image} .`, or without registry access with "
@@ -140,12 +140,12 @@ class ComposeFleet(ContainerFleet):
             if node.condition != "stopped":
                 raise
         await save_log(node.container, log := self._file.with_name("log"), names={})
-        text = f"{name} stopped: {reason_in(log.read_bytes())}"
+        text = f"{name} stopped: {error_line(log.read_bytes())}"
         raise OperationError(text, may_have_happened=True)
 
     async def down(self) -> None:
         """Save logs and journals if requested, then remove all of this run's Docker resources."""
-        await undisturbed(self._down)
+        await run_shielded(self._down)
 
     async def _down(self) -> None:
         try:

@@ -21,17 +21,17 @@ from swimnomad.protocol.serf.node import SerfNode
 from swimnomad.protocol.swim.timers import GossipTick
 from swimnomad.sim.cores import serf_node
 from swimnomad.sim.host import Host
-from swimnomad.sim.idle_traffic import Routine, routines
+from swimnomad.sim.idle_traffic import Increment, idle_traffic
 from swimnomad.sim.network import Link
 from swimnomad.sim.schedule import Jump
 from swimnomad.sim.servers.idle import IdleServers
 from swimnomad.sim.tcp_packets import TcpPackets
 from swimnomad.sim.world import World
 
-NODES_PER_LOOK = 100
-"""Comparing views takes quadratic time, so it needs one quiet look for this many nodes."""
-FIRST_LOOK = 0.0123
-"""Seconds until the first look after a jump. At a round time, rounding would decide whether a look
+NODES_PER_CHECK = 100
+"""Comparing views takes quadratic time, so it needs one quiet check for this many nodes."""
+FIRST_CHECK_DELAY = 0.0123
+"""Seconds until the first check after a jump. At a round time, rounding would decide whether it
 comes before or after a step, and a saved `Simulation` might not repeat its run."""
 DRAIN_DELAYS = 8
 """One-way delays within which a probe or push/pull finishes, even with a TCP handshake."""
@@ -65,8 +65,8 @@ class IdleSkipper:
         self._skipped = 0.0
         self._obstacles: Counter[str] = Counter()
         self._servers = servers
-        self._quiet_looks = self._wakes = 0
-        self._routines: list[Routine] = []
+        self._quiet_checks = self._wakes = 0
+        self._traffic: list[Increment] = []
         """The traffic of the current jump."""
         self._start = self._counted_until = 0.0
         self.is_skipping = False
@@ -76,7 +76,7 @@ class IdleSkipper:
         if obstacle := link_obstacle(links):
             self._obstacles[obstacle] += 1
         else:
-            world.schedule.at(world.now + FIRST_LOOK, self._look, 0)
+            world.schedule.at(world.now + FIRST_CHECK_DELAY, self._check_idle, 0)
 
     @property
     def skipped(self) -> float:
@@ -93,9 +93,9 @@ class IdleSkipper:
     def count_traffic(self) -> None:
         """Add the traffic of the current jump so far to the hosts' counters."""
         before, self._counted_until = self._counted_until, self._world.now
-        for routine in self._routines:
-            traffic, name = routine.host.traffic, routine.counter
-            added = routine.total(self._world.now) - routine.total(before)
+        for increment in self._traffic:
+            traffic, name = increment.host.traffic, increment.counter
+            added = increment.total(self._world.now) - increment.total(before)
             setattr(traffic, name, getattr(traffic, name) + added)
 
     def wake(self) -> None:
@@ -103,7 +103,7 @@ class IdleSkipper:
         if (jump := self._world.jump) is None:
             return
         self.count_traffic()
-        self._skipped, self.is_skipping, self._routines = self.skipped, False, []
+        self._skipped, self.is_skipping, self._traffic = self.skipped, False, []
         self._wakes += 1
         self._set_jump(None)
         if self._servers is not None:
@@ -112,10 +112,10 @@ class IdleSkipper:
             host.catch_up()
         for poll in jump.polls:
             self._world.schedule.at(self._world.now, poll)
-        self._world.schedule.at(self._world.now + FIRST_LOOK, self._look, self._wakes)
+        self._world.schedule.at(self._world.now + FIRST_CHECK_DELAY, self._check_idle, self._wakes)
 
-    def _look(self, wakes: int) -> None:
-        """Start skipping if possible, or else look again after a probe interval."""
+    def _check_idle(self, wakes: int) -> None:
+        """Start skipping if possible, or else check again after a probe interval."""
         if wakes != self._wakes:
             return
         world, servers = self._world, self._servers
@@ -124,7 +124,7 @@ class IdleSkipper:
             servers.observe()
         end = 0.0 if not world.jump else servers.idle_until(self._delay) if servers else math.inf
         if end <= world.now:
-            world.schedule.at(world.now + interval, self._look, wakes)
+            world.schedule.at(world.now + interval, self._check_idle, wakes)
             return
         if servers is not None:
             servers.freeze()
@@ -137,9 +137,9 @@ class IdleSkipper:
         nodes = {host: serf_node(host.core) for host in world.hosts.values() if host.is_running}
         interval = max((node.swim.config.probe_interval for node in nodes.values()), default=0) or 1
         obstacle = self._find_obstacle(nodes)
-        self._quiet_looks = 0 if obstacle else self._quiet_looks + 1
-        if self._quiet_looks > len(nodes) // NODES_PER_LOOK:
-            self._quiet_looks = 0
+        self._quiet_checks = 0 if obstacle else self._quiet_checks + 1
+        if self._quiet_checks > len(nodes) // NODES_PER_CHECK:
+            self._quiet_checks = 0
             reaps = (host.world_time(next_reap(node)) for host, node in nodes.items())
             if (end := min(reaps, default=math.inf)) <= world.now + interval:
                 return interval
@@ -168,7 +168,7 @@ class IdleSkipper:
     def _jump(self, nodes: Mapping[Host, SerfNode], end: float) -> None:
         world = self._world
         self.jumps += 1
-        self._routines = [one for one in routines(nodes) if one.amount]
+        self._traffic = [one for one in idle_traffic(nodes) if one.amount]
         self._counted_until = world.now
         self._set_jump(Jump(world.now + DRAIN_DELAYS * self._delay, self.wake, []))
         # The traffic must be computed again when the tables have shrunk.

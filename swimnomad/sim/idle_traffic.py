@@ -20,7 +20,7 @@ SEQUENCE_GROWTH = {1 << 7: 1, 1 << 8: 1, 1 << 16: 2}
 """The sequence numbers at which their MessagePack encoding grows, and by how many bytes."""
 
 
-class Routine(NamedTuple):
+class Increment(NamedTuple):
     """Adds `amount` to a counter of a host's `Traffic` at `first`, and after every `interval`."""
 
     host: Host
@@ -34,7 +34,7 @@ class Routine(NamedTuple):
         return round(ticks * self.amount)
 
 
-def routines(nodes: Mapping[Host, SerfNode]) -> Iterator[Routine]:
+def idle_traffic(nodes: Mapping[Host, SerfNode]) -> Iterator[Increment]:
     """Yield the traffic of settled nodes. A node is taken to answer as often as it asks."""
     states: dict[object, int] = {}
     for host, node in nodes.items():
@@ -47,7 +47,7 @@ def routines(nodes: Mapping[Host, SerfNode]) -> Iterator[Routine]:
             states[pool] = len(streams.pack(swim.exchanger.local_state(False), dialer=True))
 
         # A reconnect attempt is refused, so it gets no answer.
-        add = partial(Routine, host, host.due(ReconnectTick()), node.config.reconnect_interval)
+        add = partial(Increment, host, host.due(ReconnectTick()), node.config.reconnect_interval)
         attempts = min(node.table.failed_count / swim.live_count, 1.0)
         yield add("streams_opened", attempts)
         yield add("stream_bytes_sent", attempts * states[pool])
@@ -56,21 +56,20 @@ def routines(nodes: Mapping[Host, SerfNode]) -> Iterator[Routine]:
 
         wait = push_pull_interval(config.push_pull_interval, size)
         first = host.due(PushPullTick()) + (0.0 if swim.exchanger.has_waited else wait)
-        found = 1 - (1 - peers / size) ** (
-            3 * size
-        )  # A peer is picked in a limited number of tries.
-        yield Routine(host, first, wait, "streams_opened", found)
-        yield Routine(host, first, wait, "stream_bytes_sent", 2 * found * states[pool])
+        # A peer is picked in a limited number of tries.
+        found = 1 - (1 - peers / size) ** (3 * size)
+        yield Increment(host, first, wait, "streams_opened", found)
+        yield Increment(host, first, wait, "stream_bytes_sent", 2 * found * states[pool])
 
         first, (sequence, messages) = host.due(ProbeTick()), swim.sample_probe()
         rate = _probes_per_tick(size, peers) if config.round_robin else found
         sent = sum(len(packets.pack(one, False, None)) for one in messages)
-        yield Routine(host, first, config.probe_interval, "datagrams_sent", 2 * rate)
+        yield Increment(host, first, config.probe_interval, "datagrams_sent", 2 * rate)
         # The node does not count skipped probes, so its age tells which number it would have.
         growth = {at: 2 * more for at, more in SEQUENCE_GROWTH.items() if at > sequence}
         for probes, added in {0: sent, **growth}.items():
             start = max(first, host.booted_at + probes * config.probe_interval / rate)
-            yield Routine(host, start, config.probe_interval, "datagram_bytes_sent", rate * added)
+            yield Increment(host, start, config.probe_interval, "datagram_bytes_sent", rate * added)
 
 
 @cache

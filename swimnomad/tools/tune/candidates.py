@@ -20,22 +20,8 @@ from swimnomad.tools.tune.scorecard import CLIENTS_DOWN, INSTABILITY, LEADER_CHA
 from swimnomad.tools.tune.timings import Timings
 
 PROBE_INTERVALS = (
-    0.2,
-    0.25,
-    0.3,
-    0.4,
-    0.5,
-    0.75,
-    1.0,
-    1.5,
-    2.0,
-    2.5,
-    3.0,
-    4.0,
-    5.0,
-    7.5,
-    10.0,
-    15.0,
+    *(0.2, 0.25, 0.3, 0.4, 0.5, 0.75),
+    *(1.0, 1.5, 2.0, 2.5, 3.0, 4.0, 5.0, 7.5, 10.0, 15.0),
 )
 SUSPICION_MULTS = (*range(2, 13), 14, 16, 18, 20, 23, 26, 30, 35, 40, 50)
 RAFT_MULTIPLIER_MAX = 10

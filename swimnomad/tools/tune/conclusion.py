@@ -84,7 +84,7 @@ def conclusion(search: SettingsSearch, *, is_confirmed: bool) -> Iterator[str]:
         met += f", with {effects} in {plural(len(best.runs), 'run')} of the scenario"
     if best is not current:
         yield f"The recommended settings meet {met}."
-        yield from (text for _, text in sorted(_prices(current, best), reverse=True))
+        yield from (text for _, text in sorted(_side_effects(current, best), reverse=True))
         if not search.is_exhaustive:
             yield "A smaller change may also meet them."
     elif best.is_complete:
@@ -137,7 +137,7 @@ def _faults(tried: list[Scorecard], target: str) -> str:
     return abbreviated(ranked, FAULTS_MAX) if ranked else ""
 
 
-def _prices(current: Scorecard, best: Scorecard) -> Iterator[tuple[float, str]]:
+def _side_effects(current: Scorecard, best: Scorecard) -> Iterator[tuple[float, str]]:
     """Yield a sentence for each figure that changes, with the factor by which it gets worse."""
     old, new, targets = current.figures(), best.figures(), best.targets
     changed = best.timings.changes_from(current.timings).keys()

@@ -49,6 +49,9 @@ SEEDS_APART = 10_000_000
 """Distance between the run seeds of two searches."""
 SERIES_APART = 10_000
 """Distance between the run seeds of two series of trials within a search."""
+IDLE_SERIES, CRASH_SERIES, PAUSE_SERIES, STALL_SERIES, FAULT_SERIES, FAILOVER_SERIES = range(6)
+"""The series of trials. `FAULT_SERIES` is the user's scenario or, without one, the first cause of
+false positives, which the other causes follow."""
 SEARCH_FRACTION, FIGURES_FRACTION = 0.7, 0.9
 """Fractions of the time limit that end the search for candidates, and the runs of the best one.
 The rest is for the longest pause and stall."""
@@ -156,7 +159,7 @@ class SettingsSearch:
         self.alternatives: list[Scorecard] = []
         """The product's other profiles, or the best settings that meet all targets but one."""
         self._favourite: Scorecard | None = None
-        self._first: Scorecard | None = None
+        self._first_confirmed: Scorecard | None = None
         """The first settings that met all targets in all their runs."""
 
     def run(self) -> None:
@@ -184,7 +187,11 @@ class SettingsSearch:
     def best(self) -> Scorecard:
         """The settings that are confirmed to meet all targets, or else the current ones."""
         one = self._favourite
-        return one if one and one.is_complete and not one.unmet else self._first or self.current
+        return (
+            one
+            if one and one.is_complete and not one.unmet
+            else self._first_confirmed or self.current
+        )
 
     @property
     def unconfirmed(self) -> Scorecard | None:
@@ -212,7 +219,7 @@ class SettingsSearch:
 
     def run_seed(self, number: int) -> int:
         """Return the seed of one of a scorecard's `runs`."""
-        return self._seed(4, number)
+        return self._seed(FAULT_SERIES, number)
 
     def _scorecard(self, timings: Timings) -> Scorecard:
         if timings not in self.tried:
@@ -229,8 +236,8 @@ class SettingsSearch:
             for profile in targets.definition.profiles:
                 self.alternatives.append(self._scorecard(targets.timings_of(profile)))
                 self._evaluate(self.alternatives[-1])
-        self._first = self._solve(is_greedy=True)
-        self._favourite = self._first and (self._solve() or self._first)
+        self._first_confirmed = self._solve(is_greedy=True)
+        self._favourite = self._first_confirmed and (self._solve() or self._first_confirmed)
         if self._favourite is None and targets.tunable:
             self._find_alternatives()
 
@@ -333,15 +340,16 @@ class SettingsSearch:
 
     def _add_failovers(self, scorecard: Scorecard) -> None:
         trials, count = self.trials_of(scorecard), self._effort.crashes // 5
-        results = self._run(scorecard, [trials.failover(self._seed(5, n)) for n in range(count)])
+        seeds = (self._seed(FAILOVER_SERIES, number) for number in range(count))
+        results = self._run(scorecard, [trials.failover(seed) for seed in seeds])
         scorecard.failovers = [one.detections[-1] or math.inf for one in results]
 
     def _measure_idle(self, scorecard: Scorecard) -> None:
         """Measure the traffic, and derive the causes of false positives."""
         trials, network = self.trials_of(scorecard), self.targets.network
-        wanted = [trials.quiet(self._seed(0, 0))]
+        wanted = [trials.quiet(self._seed(IDLE_SERIES, 0))]
         if self.backend == "model" and any(one.burst for one in (network, *network.links)):
-            wanted.append(trials.quiet(self._seed(0, 0), is_for_bursts=True))
+            wanted.append(trials.quiet(self._seed(IDLE_SERIES, 0), is_for_bursts=True))
         results = self._run(scorecard, wanted)
         scale = self.targets.members / trials.storm_members if len(results) > 1 else 1.0
         rate = self._estimates.suspicion_rate(scorecard.timings)
@@ -362,14 +370,15 @@ class SettingsSearch:
         trials = self.trials_of(scorecard)
         size = trials.crashes_per_run
         numbers = range(len(scorecard.crashes) // size, max(math.ceil(total / size), 1))
-        results = self._run(scorecard, [trials.crashes(self._seed(1, one)) for one in numbers])
+        seeds = (self._seed(CRASH_SERIES, number) for number in numbers)
+        results = self._run(scorecard, [trials.crashes(seed) for seed in seeds])
         times = (time for result in results for time in result.detections)
         scorecard.crashes += [math.inf if time is None else time for time in times]
 
     def _add_trials(self, scorecard: Scorecard, totals: dict[FalsePositiveCause, int]) -> None:
         """Run trials until each of these causes has its total."""
         trials = self.trials_of(scorecard)
-        for series, (cause, results) in enumerate(scorecard.results.items(), 4):
+        for series, (cause, results) in enumerate(scorecard.results.items(), FAULT_SERIES):
             if cause in totals and cause.needs_trials(self.targets):
                 seeds = (self._seed(series, one) for one in range(len(results), totals[cause]))
                 results += self._run(scorecard, [trials.disturbance(cause, one) for one in seeds])
@@ -427,7 +436,7 @@ class SettingsSearch:
         yours = outage.length if outage else math.inf
         if outage and kind == "stall" and self.targets.scenario:
             seconds = max(seconds, 2 * yours)  # Unconfirmed suspicions outlast the longest pause.
-        series = 2 if kind == "pause" else 3
+        series = PAUSE_SERIES if kind == "pause" else STALL_SERIES
         while (seconds := _in_tenths(seconds)) >= OUTAGE_MIN:
             done = 0
             while done < count:
@@ -448,7 +457,7 @@ class SettingsSearch:
 
     def _failed_stalls(self, scorecard: Scorecard) -> Iterable[float]:
         """Yield the durations of the stalls of the whole network that caused a false positive."""
-        for series, (cause, results) in enumerate(scorecard.results.items(), 4):
+        for series, (cause, results) in enumerate(scorecard.results.items(), FAULT_SERIES):
             if cause.kind == "stall" and cause.stall is not None and cause.is_of_all:
                 for number, result in enumerate(results):
                     if result.failure_events:

@@ -283,7 +283,7 @@ class SimBackend(Backend):
         join: Sequence[str],
     ) -> None:
         """Restart a dead node. Its link faults ended with its previous process."""
-        if self._nodes.woken(name):
+        if self._nodes.wake_host(name):
             self._nodes.start(name)
             return
         self.world.clear_faults(name)
@@ -335,19 +335,19 @@ class SimBackend(Backend):
         await self._finish([by], lambda number: ForceLeave(number, member, prune), "force-leave")
 
     async def kill(self, name: str) -> None:
-        if client := self._nodes.woken(name):
+        if client := self._nodes.wake_host(name):
             client.kill()
         else:
             self.cluster.kill(name)
 
     async def pause(self, name: str) -> None:
-        if client := self._nodes.woken(name):
+        if client := self._nodes.wake_host(name):
             client.pause()
         else:
             self.cluster.pause(name)
 
     async def resume(self, name: str) -> None:
-        if client := self._nodes.woken(name):
+        if client := self._nodes.wake_host(name):
             client.resume()
         else:
             self.cluster.resume(name)
@@ -420,13 +420,13 @@ class SimBackend(Backend):
         self._sender_outside.flood(self.cluster.host(name).address, rate, size, duration, rng)
 
     async def set_fault(self, name: str, fault_name: str, fault: LinkFault) -> None:
-        if client := self._nodes.woken(name):
+        if client := self._nodes.wake_host(name):
             client.faults.set_fault(fault_name, fault)
         else:
             self.world.set_fault(name, fault_name, fault)
 
     async def clear_fault(self, name: str, fault_name: str) -> None:
-        if client := self._nodes.woken(name):
+        if client := self._nodes.wake_host(name):
             client.faults.clear_faults(fault_name)
         else:
             self.world.clear_faults(name, fault_name)

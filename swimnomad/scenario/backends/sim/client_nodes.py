@@ -29,7 +29,7 @@ class ClientNodes:
         servers = map(self._cluster.server, self._cluster.specs)
         return any(server and server.is_ready for server in servers)
 
-    def woken(self, name: str) -> Host | None:
+    def wake_host(self, name: str) -> Host | None:
         """Return a client's host in order to change it, or None if the node is no client."""
         if name in self.hosts:
             self._cluster.world.wake()

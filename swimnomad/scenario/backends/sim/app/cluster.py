@@ -26,7 +26,7 @@ from swimnomad.sim.cluster import CoreFactory, SimCluster
 from swimnomad.sim.host import Host, core_seed
 from swimnomad.sim.world import World
 
-MOMENT = 1e-6
+WAKE_DELAY = 1e-6
 """Seconds until a task runs that a test has woken, which orders it after the test's steps."""
 
 
@@ -48,7 +48,7 @@ class AppCluster(SimCluster):
         super().__init__(world, make_core)
         self.app = app
         self._facts, self._names, self._logs = facts, names, logs
-        self._nodes: dict[str, _Node] = {}
+        self._nodes: dict[str, _TurnScheduler] = {}
         self._starts: Counter[str] = Counter()
 
     def kill(self, name: str) -> None:
@@ -79,7 +79,7 @@ class AppCluster(SimCluster):
             self.kill(name)
         process = self.app.process(name, core_seed(self.world.seed, name, self._starts[name]))
         self._starts[name] += 1
-        self._nodes[name] = node = _Node(self, self.host(name), process)
+        self._nodes[name] = node = _TurnScheduler(self, self.host(name), process)
         node.take_turn()
 
     def _on_event(self, now: float, node: str, event: Event) -> None:
@@ -137,7 +137,7 @@ class AppCluster(SimCluster):
         self.kill(name)
 
 
-class _Node:
+class _TurnScheduler:
     """Schedules the turns of a process. Turns that it has already taken are replayed."""
 
     def __init__(self, cluster: AppCluster, host: Host, process: AppProcess) -> None:
@@ -161,7 +161,7 @@ class _Node:
 
     def _wake(self) -> None:
         if simulated.process is not self._process:
-            self._last.deadline = min(self._last.deadline, self.host.clock_time + MOMENT)
+            self._last.deadline = min(self._last.deadline, self.host.clock_time + WAKE_DELAY)
             self.schedule()
 
     def _fire(self, timer: int, due: float) -> None:
@@ -174,7 +174,7 @@ class _Node:
         events, cancel, self.events, self.must_cancel = self.events, self.must_cancel, [], False
         if self._turns < len(process.turns):
             turn = process.turns[self._turns]
-            assert abs(turn.time - now) < MOMENT, "the replay differs from the run"
+            assert abs(turn.time - now) < WAKE_DELAY, "the replay differs from the run"
         else:
             turn = process.take_turn(now, events, cluster.world.hosts, cancel=cancel)
             turn.effects[:0] = app.check_conditions()

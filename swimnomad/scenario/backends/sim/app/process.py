@@ -85,7 +85,7 @@ class AppProcess:
         self._iterations = 0
         self._sessions: list[SimulatedMember] = []
         """The member, followed by any that waits for it to finish leaving."""
-        self._handler = _Handler(self)
+        self._handler = _LogCapture(self)
         self._is_interrupted = False
         self._loop = TrioLoop(self, seed) if library == "trio" else AsyncioLoop(self)
 
@@ -109,7 +109,7 @@ class AppProcess:
                 session.leave()
             self._sessions = [one for one in self._sessions if not one.ended.done()]
             if self._sessions:
-                turn.deadline = min(turn.deadline, self._sessions[0].settle(self.now))
+                turn.deadline = min(turn.deadline, self._sessions[0].end_turn(self.now))
             elif not self._loop.tasks:
                 self.emit(Exit())
         if self._is_interrupted:
@@ -196,7 +196,7 @@ class AppProcess:
                 root.setLevel(level)
 
 
-class _Handler(logging.Handler):
+class _LogCapture(logging.Handler):
     """Turns a process's log records into effects, and passes those of other threads to `others`."""
 
     def __init__(self, process: AppProcess) -> None:

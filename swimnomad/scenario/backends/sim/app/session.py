@@ -62,7 +62,7 @@ class SimulatedMember(MemberSession):
                 del self._sleeping[job]
                 self._resume(job)
 
-    def settle(self, now: float) -> float:
+    def end_turn(self, now: float) -> float:
         """Start the member if it is new, and return the time at which to call `advance`."""
         if not self._is_bound:
             self._is_bound = True

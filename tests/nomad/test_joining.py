@@ -19,6 +19,7 @@ from swimnomad.nomad.gossip.joining import (
 )
 from swimnomad.protocol.swim.events import JoinFinished
 from swimnomad.protocol.swim.inputs import JoinTarget
+from tests.protocol.swim.swim_vectors import scripts
 
 
 @pytest.mark.parametrize(
@@ -28,6 +29,7 @@ from swimnomad.protocol.swim.inputs import JoinTarget
         ("10.0.0.1:99", ("", "10.0.0.1", 99)),
         ("s1.global/10.0.0.1", ("s1.global", "10.0.0.1", 4648)),
         ("s1/host.test:1", ("s1", "host.test", 1)),
+        ("host.test", ("", "host.test", 4648)),
         ("[::1]:99", ("", "::1", 99)),
         ("[::1]", ("", "::1", 4648)),
         ("fe80::1", ("", "fe80::1", 4648)),
@@ -35,8 +37,15 @@ from swimnomad.protocol.swim.inputs import JoinTarget
     ],
 )
 def test_address_is_split_into_name_host_and_port(text: str, parts: tuple[str, str, int]) -> None:
-    """join-7"""
+    """join-7, gossip-44"""
     assert split_address(text, 4648) == WrittenAddress(*parts)
+
+
+def test_default_port_is_added_like_memberlist() -> None:
+    (rows,) = scripts("address-port")
+    for row in rows:
+        written = split_address(row["in"], 7946)
+        assert str(Address(written.host, written.port)) == row["out"], row
 
 
 @pytest.mark.parametrize(
@@ -50,6 +59,7 @@ def test_address_is_split_into_name_host_and_port(text: str, parts: tuple[str, s
     ],
 )
 def test_invalid_address_error_matches_upstream(text: str, words: str) -> None:
+    """gossip-44"""
     with pytest.raises(BadAddress) as caught:
         split_address(text, 4648)
     assert str(caught.value) == words

@@ -1,6 +1,6 @@
-"""Parsing of join addresses, and the allowlist of networks.
+"""Which IP addresses are public, and the allowlist of networks.
 
-Source: memberlist v0.5.1, memberlist.go, resolveAddr; config.go, IPAllowed.
+Source: memberlist v0.5.1, config.go, IPAllowed.
 """
 
 from __future__ import annotations
@@ -8,49 +8,10 @@ from __future__ import annotations
 import ipaddress
 from collections.abc import Sequence
 
-from swimnomad.base.names import PORT_MAX, host_of_ip
+from swimnomad.base.names import host_of_ip
 from swimnomad.errors import UsageError
 
 _CACHE_MAX = 4096
-
-
-def split_address(text: str, default_port: int) -> tuple[str, str, int]:
-    """Split a join address of the form `[name/]host[:port]`.
-
-    An IPv6 address needs brackets if a port follows. The host is not resolved.
-
-    Returns:
-        Node name (empty if not given), host without brackets, port.
-
-    Raises:
-        UsageError: If the name, host or port is empty or invalid.
-    """
-    name, slash, rest = text.rpartition("/")
-    if slash and not name:
-        raise UsageError(f"address {text!r} has an empty node name before the slash")
-    host, port_text = _split_port(rest)
-    if not host:
-        raise UsageError(f"address {text!r} has no host")
-    if port_text is None:
-        return name, host, default_port
-    if not (port_text.isascii() and port_text.isdigit() and 0 < int(port_text) <= PORT_MAX):
-        raise UsageError(
-            f"address {text!r}: expected a port from 1 to {PORT_MAX}, got {port_text!r}"
-        )
-    return name, host, int(port_text)
-
-
-def _split_port(text: str) -> tuple[str, str | None]:
-    """Return the host without brackets, and the port as text or None."""
-    if text.startswith("["):
-        host, bracket, tail = text[1:].partition("]")
-        if not bracket or (tail and not tail.startswith(":")):
-            raise UsageError(f"address {text!r} has mismatched brackets")
-        return host, tail[1:] if tail else None
-    if text.count(":") > 1:
-        return text, None  # A bare IPv6 address: the last group is not a port.
-    host, colon, port = text.partition(":")
-    return host, port if colon else None
 
 
 def is_public(host: str) -> bool:

@@ -26,9 +26,9 @@ from swimnomad.nomad.config.agent import AgentConfig
 from swimnomad.nomad.config.self_config import describe_config
 from swimnomad.nomad.gossip.core import NomadCore
 from swimnomad.nomad.gossip.gossip_view import Json, describe_event, describe_gossip
-from swimnomad.nomad.gossip.joining import JoinReport, errors_text, find_targets, report
+from swimnomad.nomad.gossip.joining import JoinReport, find_targets, report
 from swimnomad.nomad.gossip.pruning import wait_until_pruned
-from swimnomad.nomad.interfaces.failures import RequestFailed, role_missing
+from swimnomad.nomad.interfaces.failures import RequestFailed, errors_text, role_missing
 from swimnomad.nomad.interfaces.node_links import NodeLink
 from swimnomad.nomad.interfaces.remote import Pieces
 from swimnomad.nomad.meter import Meter

@@ -175,10 +175,6 @@ class Network:
         for one in ("udp", "tcp") if transport is None else (transport,):
             self._ways[source, target, one] = way
 
-    def link(self, source: str, target: str, transport: Transport = "udp") -> Link:
-        """Return the link from one region to another."""
-        return self._ways.get((source, target, transport), self._default).link
-
     def bursty_lines(self) -> list[tuple[Line, Burst]]:
         """Return the state and the burst model of each link that has one."""
         ways = dict.fromkeys((self._default, *self._ways.values()))

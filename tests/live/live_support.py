@@ -15,12 +15,13 @@ from swimnomad.base.names import Address, Operation, Stream, Value
 from swimnomad.live.cluster.local import LocalCluster
 from swimnomad.live.cluster.spec import ClusterSpec
 from swimnomad.live.gossip.bind import bind_pair
-from swimnomad.live.gossip.endpoint import LOOPBACK, Core, EndpointLimits, GossipEndpoint, Witness
+from swimnomad.live.gossip.endpoint import Core, EndpointLimits, GossipEndpoint, Witness
 from swimnomad.live.gossip.shim import FaultShim
 from swimnomad.live.runtime.nurseries import plain_nursery
 from swimnomad.protocol.swim.effects import Effect, Event
 from swimnomad.protocol.swim.inputs import Timer
 
+LOOPBACK = Address("127.0.0.1", 0)
 _numbers = itertools.count(1)
 
 

@@ -12,11 +12,11 @@ from swimnomad.nomad.gossip.joining import (
     BadAddress,
     JoinReport,
     WrittenAddress,
-    errors_text,
     find_targets,
     report,
     split_address,
 )
+from swimnomad.nomad.interfaces.failures import errors_text
 from swimnomad.protocol.swim.events import JoinFinished
 from swimnomad.protocol.swim.inputs import JoinTarget
 from tests.protocol.swim.swim_vectors import scripts

@@ -9,7 +9,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from swimnomad.live.rpc.calls import ClientCalls, ServerCalls
-from swimnomad.live.rpc.failures import coded, parse_coded
+from swimnomad.live.rpc.failures import parse_coded
 from swimnomad.live.rpc.streaming import (
     ClientHandshake,
     HandshakeAnswered,
@@ -21,6 +21,7 @@ from swimnomad.live.rpc.streaming import (
     WrapperReader,
     encode_wrapper,
 )
+from swimnomad.nomad.interfaces.failures import coded
 from swimnomad.protocol.wire.dialect import BOOL, BYTES, FLOAT, TEXT, U64, Field, load_untrusted
 from swimnomad.protocol.wire.go_dialect import (
     ANY,
@@ -184,4 +185,4 @@ def test_streaming_calls_round_trip(
 @given(st.integers(-(10**17), 10**17), st.text())
 @settings(max_examples=25)
 def test_coded_errors_round_trip(code: int, message: str) -> None:
-    assert parse_coded(coded(code, message)) == (code, message)
+    assert parse_coded(str(coded(code, message))) == (code, message)

@@ -64,7 +64,6 @@ from swimnomad.protocol.swim.remarks import Remark, SuspicionEnded
 
 HTTP_END_MAX = 5.0
 """Seconds to wait for the HTTP listener to stop; it closes its connections sooner."""
-NONCE_BYTES = 12
 
 
 class LiveAgent:

@@ -76,7 +76,6 @@ class LiveServices:
         *,
         log: AgentLog | None = None,
         remote: Remote | None = None,
-        rng: random.Random | None = None,
     ) -> None:
         """Create the services.
 
@@ -86,7 +85,6 @@ class LiveServices:
             stop: The switch that stop requests trigger.
             log: The agent's log, or None for an empty one.
             remote: The RPC client for other agents, or None without RPC. May be set later.
-            rng: Random generator for jitter and server selection, or None for a new one.
         """
         self._endpoint = endpoint
         self._shim = shim
@@ -95,7 +93,7 @@ class LiveServices:
         self.on_leave_step: Callable[[LeaveStep], Awaitable[None]] | None = None
         """A callback that is awaited before each step of a graceful leave."""
         self.remote = remote
-        self.rng = rng or random.Random()
+        self.rng = random.Random()
         self.profiler = ProcessProfiler()
         self._computing = trio.CapacityLimiter(1)
 

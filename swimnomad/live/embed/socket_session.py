@@ -29,9 +29,9 @@ from swimnomad.nomad.gossip.joining import find_targets
 from swimnomad.protocol.serf.node import SerfNode
 from swimnomad.protocol.swim.effects import Event
 from swimnomad.protocol.swim.inputs import JoinTarget, Leave, LetTicksRest, Start
+from swimnomad.protocol.wire.encryption import NONCE_BYTES
 from swimnomad.protocol.wire.keyring import Keyring
 
-NONCE_BYTES = 12
 GRID_MAX = 0.2
 """Longest time in seconds by which periodic work is postponed to share a wake-up."""
 _log = logging.getLogger("swimnomad")

@@ -33,7 +33,7 @@ def family_of(host: str) -> socket.AddressFamily:
     return socket.AF_INET6 if ":" in host else socket.AF_INET
 
 
-def bind_pair(wanted: Address, buffer_bytes: int = SOCKET_BUFFER_BYTES) -> BoundSockets:
+def bind_pair(wanted: Address) -> BoundSockets:
     """Bind a UDP socket and a TCP listener to the same address.
 
     With port 0, TCP picks the port. That port may be taken for UDP, so up to ten ports are tried.
@@ -57,7 +57,7 @@ def bind_pair(wanted: Address, buffer_bytes: int = SOCKET_BUFFER_BYTES) -> Bound
         except BaseException:
             listener.close()
             raise
-        enlarge_buffers(udp, buffer_bytes)
+        enlarge_buffers(udp, SOCKET_BUFFER_BYTES)
         return BoundSockets(udp, listener, address)
     raise AssertionError("unreachable: the last attempt returns or raises")
 

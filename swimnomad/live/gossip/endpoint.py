@@ -56,7 +56,6 @@ from swimnomad.protocol.swim.inputs import (
 )
 from swimnomad.protocol.swim.remarks import NoteRemark, Remark
 
-LOOPBACK = Address("127.0.0.1", 0)
 Witness = Callable[[float, Any, list[Effect]], None]
 """Callback for each step of the core, given the time, the input and the effects."""
 _STREAM_INPUTS = (StreamOpened, StreamReceived, StreamEnded, StreamFailed)

@@ -33,8 +33,12 @@ from swimnomad.nomad.api.jobs import (
     JobValidated,
 )
 from swimnomad.nomad.api.operations import OPERATIONS, Answered
-from swimnomad.nomad.gossip.joining import errors_text
-from swimnomad.nomad.interfaces.failures import RequestFailed, UnsupportedFeature, no_jobs
+from swimnomad.nomad.interfaces.failures import (
+    RequestFailed,
+    UnsupportedFeature,
+    errors_text,
+    no_jobs,
+)
 from swimnomad.nomad.jobs.scaling_policies import with_whole_policies
 
 if TYPE_CHECKING:

@@ -17,10 +17,10 @@ from typing import Final
 import trio
 
 from swimnomad.errors import MalformedMessage
-from swimnomad.live.rpc import failures
 from swimnomad.live.rpc.calls import ClientCalls, RpcReplyReceived
 from swimnomad.live.rpc.failures import (
     CONNECTION_LOST,
+    UNKNOWN_STREAMING_METHOD,
     RpcFailed,
     no_connection,
     parse_coded,
@@ -37,6 +37,7 @@ from swimnomad.live.rpc.streaming import (
     WrapperReader,
 )
 from swimnomad.live.tls.failures import describe_failure, is_refusal
+from swimnomad.nomad.interfaces.failures import ACL_REFUSALS, NO_LEADER
 
 DEADLINE_REACHED: Final = "rpc error: i/o deadline reached"
 """The error returned when a call times out."""
@@ -45,20 +46,18 @@ _GONE: Final = (trio.BrokenResourceError, trio.ClosedResourceError)
 
 _REFUSED_WHOLE: Final = frozenset(
     {
-        failures.NO_LEADER,
-        failures.NOT_READY,
-        failures.NO_PATH_TO_REGION,
-        failures.NO_PATH_TO_NODE,
-        failures.TOKEN_NOT_FOUND,
-        failures.TOKEN_EXPIRED,
-        failures.PERMISSION_DENIED,
-        failures.UNKNOWN_NODE_VERSION,
-        failures.NODE_LACKS_RPC,
-        failures.MISSING_REGION,
-        failures.MISSING_TARGET,
-        failures.INVALID_SERVER_ADDRESS,
-        failures.MISSING_NODE_ID,
-        failures.NO_SERVERS,
+        *ACL_REFUSALS,
+        NO_LEADER,
+        "Not ready to serve consistent reads",
+        "No path to region",
+        "No path to node",
+        "Unable to determine Nomad version",
+        "Node does not support RPC; requires 0.8 or later",
+        "missing region for target RPC",
+        "missing target RPC",
+        "must be given a valid server address",
+        "Must provide the NodeID",
+        "no servers",
     }
 )
 _REFUSED_BEGIN: Final = (
@@ -67,7 +66,7 @@ _REFUSED_BEGIN: Final = (
     "msgpack decode error [pos ",
     "failed to get conn: ",
     "failed to start stream: ",
-    failures.UNKNOWN_STREAMING_METHOD,
+    UNKNOWN_STREAMING_METHOD,
     "Unknown node ",
     "unknown Nomad server ",
 )

@@ -14,22 +14,7 @@ from typing import Final
 
 from swimnomad.errors import OperationError
 
-NO_LEADER: Final = "No cluster leader"
-NOT_READY: Final = "Not ready to serve consistent reads"
-NO_PATH_TO_REGION: Final = "No path to region"
-NO_PATH_TO_NODE: Final = "No path to node"
-TOKEN_NOT_FOUND: Final = "ACL token not found"
-TOKEN_EXPIRED: Final = "ACL token expired"
-PERMISSION_DENIED: Final = "Permission denied"
 UNKNOWN_STREAMING_METHOD: Final = "Unknown rpc method"
-UNKNOWN_NODE_VERSION: Final = "Unable to determine Nomad version"
-NODE_LACKS_RPC: Final = "Node does not support RPC; requires 0.8 or later"
-MISSING_REGION: Final = "missing region for target RPC"
-MISSING_TARGET: Final = "missing target RPC"
-INVALID_SERVER_ADDRESS: Final = "must be given a valid server address"
-MISSING_NODE_ID: Final = "Must provide the NodeID"
-NODE_NOT_FOUND: Final = "node not found"
-NO_SERVERS: Final = "no servers"
 
 CONNECTION_LOST: Final = "rpc error: EOF"
 """The error returned when the connection closes before the response."""
@@ -39,11 +24,6 @@ NO_LEAD_THREAD: Final = "rpc error: lead thread didn't get connection"
 _CODED_PREFIX: Final = "RPC Error:: "
 _CODED: Final = re.compile(r"RPC Error:: ([+-]?[0-9]{1,18}),", re.ASCII)
 _RELAYED_PREFIX: Final = "rpc error: "
-
-
-def coded(code: int, message: str) -> str:
-    """Format an error with a status code; forwarding servers pass this form on unchanged."""
-    return f"{_CODED_PREFIX}{code},{message}"
 
 
 def parse_coded(text: str) -> tuple[int, str] | None:
@@ -154,19 +134,17 @@ class BadArguments(RpcFailed):
 
     Args:
         detail: The decoding error.
-        offset: The error's byte offset within the arguments.
     """
 
     ends_conversation = True
 
-    def __init__(self, detail: str, *, offset: int = 1) -> None:
-        super().__init__(f"msgpack decode error [pos {offset}]: {detail}")
+    def __init__(self, detail: str) -> None:
+        super().__init__(f"msgpack decode error [pos 1]: {detail}")
         self.detail = detail
-        self.offset = offset
 
     def text_at(self, position: int) -> str:
         """Return the wire message, given the arguments' byte offset in the stream."""
-        return f"msgpack decode error [pos {position + self.offset}]: {self.detail}"
+        return f"msgpack decode error [pos {position + 1}]: {self.detail}"
 
 
 class SessionClosed(RpcFailed):

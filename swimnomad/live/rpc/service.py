@@ -43,11 +43,6 @@ class Peer(Value, frozen=True):
     session: MuxSession | None = None
     certificate_names: tuple[str, ...] = ()
 
-    @property
-    def is_multiplexed(self) -> bool:
-        """Whether the peer can be called back over this connection."""
-        return self.session is not None
-
 
 class PeerStalled(trio.BrokenResourceError):
     """The peer has stalled."""

@@ -17,8 +17,14 @@ from swimnomad.nomad.api.events import Streamed
 from swimnomad.nomad.api.operations import Read, Request
 from swimnomad.nomad.api.status import StatusPing
 from swimnomad.nomad.client.server_list import ServerList, resolve_servers
-from swimnomad.nomad.gossip.joining import BadAddress, errors_text
-from swimnomad.nomad.interfaces.failures import NO_LEADER, RequestFailed, cannot_forward, no_servers
+from swimnomad.nomad.gossip.joining import BadAddress
+from swimnomad.nomad.interfaces.failures import (
+    NO_LEADER,
+    RequestFailed,
+    cannot_forward,
+    errors_text,
+    no_servers,
+)
 from swimnomad.nomad.interfaces.remote import Pieces, Remote, RemoteStreamFailed
 from swimnomad.nomad.process.services import Services
 from swimnomad.nomad.routing.region_leader import HOLD_TIME, PAUSE_MAX

@@ -23,6 +23,7 @@ from collections.abc import Callable
 from typing import assert_never
 
 from swimnomad.base.timers import CancelTimer, SetTimer, TimerFired
+from swimnomad.nomad.api.fields import NANOSECONDS
 from swimnomad.nomad.api.nodes import NodeEvent
 from swimnomad.nomad.api.operators import AutopilotConfig, RegionHealth
 from swimnomad.nomad.config.gossip_keys import fingerprint
@@ -49,7 +50,6 @@ from swimnomad.nomad.state.commands import (
     SetNodeStatus,
 )
 from swimnomad.nomad.state.records import DOWN, ClusterId, KeyringRecord
-from swimnomad.nomad.state.store import NANOSECONDS
 
 SWEEP_INTERVAL = 60.0
 AUTOPILOT_INTERVAL = 10.0

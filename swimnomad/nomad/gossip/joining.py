@@ -12,6 +12,7 @@ import ipaddress
 from collections.abc import Awaitable, Callable, Sequence
 
 from swimnomad.base.names import PORT_MAX, Address, Value
+from swimnomad.nomad.interfaces.failures import errors_text
 from swimnomad.protocol.swim.events import JoinFinished
 from swimnomad.protocol.swim.inputs import JoinTarget
 
@@ -141,9 +142,3 @@ def report(found: Sequence[JoinTarget | str], outcome: JoinFinished | None) -> J
             # Failures come in the order of the targets.
             texts.append(f"Failed to join {item.address.host}: {failures.pop(0)[1]}")
     return JoinReport(0, errors_text(texts))
-
-
-def errors_text(texts: Sequence[str]) -> str:
-    """Format several errors as one message in the style of go-multierror."""
-    count = "1 error" if len(texts) == 1 else f"{len(texts)} errors"
-    return f"{count} occurred:\n" + "".join(f"\t* {text}\n" for text in texts) + "\n"

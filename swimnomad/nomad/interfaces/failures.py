@@ -6,6 +6,7 @@ Source: nomad v1.0.4, nomad/structs/errors.go; command/agent/http.go, errCodeFro
 from __future__ import annotations
 
 import re
+from collections.abc import Sequence
 
 from swimnomad.errors import OperationError
 from swimnomad.nomad.interfaces.identifiers import uuid_problem
@@ -110,3 +111,9 @@ def node_failure(node_id: str) -> RequestFailed:
     if problem := uuid_problem(node_id):
         return coded(500, f"node lookup failed: index error: {problem}")
     return coded(404, f'Unknown node "{node_id}"')
+
+
+def errors_text(texts: Sequence[str]) -> str:
+    """Format several errors as one message in the style of go-multierror."""
+    count = "1 error" if len(texts) == 1 else f"{len(texts)} errors"
+    return f"{count} occurred:\n" + "".join(f"\t* {text}\n" for text in texts) + "\n"

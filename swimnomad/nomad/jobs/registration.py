@@ -13,8 +13,7 @@ from swimnomad.nomad.api.job_records import NomadJob, TaskGroup
 from swimnomad.nomad.api.jobs import JobRegister
 from swimnomad.nomad.api.nodes import DEFAULT_POOL
 from swimnomad.nomad.api.operations import DEFAULT_NAMESPACE
-from swimnomad.nomad.gossip.joining import errors_text
-from swimnomad.nomad.interfaces.failures import RequestFailed
+from swimnomad.nomad.interfaces.failures import RequestFailed, errors_text
 from swimnomad.nomad.jobs.draft import JobDraft
 from swimnomad.nomad.jobs.scaling_policies import with_whole_policies
 from swimnomad.nomad.jobs.specs import JOBS_MAX, is_same_spec, job_problems

@@ -23,8 +23,7 @@ from swimnomad.nomad.api.job_records import (
 )
 from swimnomad.nomad.api.nodes import Node
 from swimnomad.nomad.api.operations import DEFAULT_NAMESPACE, Done, Write, namespace_of
-from swimnomad.nomad.gossip.joining import errors_text
-from swimnomad.nomad.interfaces.failures import NO_JOBS, RequestFailed, coded, no_jobs
+from swimnomad.nomad.interfaces.failures import NO_JOBS, RequestFailed, coded, errors_text, no_jobs
 from swimnomad.nomad.interfaces.handlers import Handlers
 from swimnomad.nomad.jobs import deployments, scaling
 from swimnomad.nomad.jobs.cron import periodic_of

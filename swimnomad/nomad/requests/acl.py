@@ -22,7 +22,7 @@ from swimnomad.nomad.acl.policies import PARSE_COST, rules_problem
 from swimnomad.nomad.api import acl as api
 from swimnomad.nomad.api.fields import NANOSECONDS
 from swimnomad.nomad.api.operations import Answered, Read, Write
-from swimnomad.nomad.interfaces.failures import RequestFailed, coded, permission_denied
+from swimnomad.nomad.interfaces.failures import RequestFailed, coded, errors_text, permission_denied
 from swimnomad.nomad.interfaces.handlers import Handlers
 from swimnomad.nomad.interfaces.identifiers import key_of, prefix_problem, uuid_problem
 from swimnomad.nomad.routing.access import ANONYMOUS
@@ -384,13 +384,6 @@ class ACLRequests:
 def _check_token(number: int, problems: Sequence[str]) -> None:
     if problems:
         raise coded(400, f"token {number} invalid: {errors_text(problems)}")
-
-
-def errors_text(problems: Sequence[str]) -> str:
-    """Format several errors as one message in the style of go-multierror."""
-    count = "1 error" if len(problems) == 1 else f"{len(problems)} errors"
-    lines = "".join(f"\t* {problem}\n" for problem in problems)
-    return f"{count} occurred:\n{lines}\n"
 
 
 def _check_policies(policies: Sequence[api.Policy]) -> None:

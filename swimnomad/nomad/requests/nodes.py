@@ -15,6 +15,7 @@ import msgspec
 from swimnomad.base.incremental import Incremental, collect
 from swimnomad.base.texts import printable
 from swimnomad.nomad.api import nodes as api
+from swimnomad.nomad.api.fields import NANOSECONDS
 from swimnomad.nomad.api.operations import Done
 from swimnomad.nomad.api.operators import SystemGarbageCollect
 from swimnomad.nomad.duties.garbage import expired_nodes, expired_tokens
@@ -41,7 +42,7 @@ from swimnomad.nomad.state.records import (
     READY,
     computed_class,
 )
-from swimnomad.nomad.state.store import NANOSECONDS, NODE_NOT_FOUND, WRONG_SECRET
+from swimnomad.nomad.state.store import NODE_NOT_FOUND, WRONG_SECRET
 from swimnomad.nomad.state.tables import Table
 
 if TYPE_CHECKING:

@@ -14,6 +14,7 @@ from typing import Any, Final
 import msgspec
 
 from swimnomad.nomad.api.acl import Policy, Token
+from swimnomad.nomad.api.fields import NANOSECONDS
 from swimnomad.nomad.api.nodes import Node, NodeEvent
 from swimnomad.nomad.api.operators import AutopilotConfig, PreemptionConfig, SchedulerConfig
 from swimnomad.nomad.interfaces.identifiers import key_of, uuid_problem
@@ -41,7 +42,6 @@ from swimnomad.nomad.state.work import TABLE_OF, Deduplicator, WorkTables, stamp
 WRONG_SECRET = "node secret ID does not match. Not registering node."
 NODE_NOT_FOUND = "node not found"
 
-NANOSECONDS: Final = 1_000_000_000
 _FIRST_SCHEDULER: Final = SchedulerConfig(
     scheduler_algorithm="binpack",
     preemption_config=PreemptionConfig(system_scheduler_enabled=True),

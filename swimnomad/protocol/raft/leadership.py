@@ -16,7 +16,6 @@ from swimnomad.protocol.raft.context import RaftContext
 from swimnomad.protocol.raft.elections import Elections
 from swimnomad.protocol.raft.log import EntryKind
 from swimnomad.protocol.raft.memory import Memory
-from swimnomad.protocol.raft.proposals import Proposals
 from swimnomad.protocol.raft.reads import DEPOSED, Reads
 from swimnomad.protocol.raft.replication import Followers
 from swimnomad.protocol.raft.stats import State
@@ -38,7 +37,6 @@ class LeaderRole:
         elections: Elections,
         replication: Followers,
         commits: Commits,
-        proposals: Proposals,
         reads: Reads,
         transfer: LeadershipTransfer,
         memory: Memory,
@@ -47,7 +45,6 @@ class LeaderRole:
         self._elections = elections
         self._replication = replication
         self._commits = commits
-        self._proposals = proposals
         self._reads = reads
         self._transfer = transfer
         self._memory = memory

@@ -154,7 +154,6 @@ class RaftNode:
             self._elections,
             self._replication,
             commits,
-            self._proposals,
             self._reads,
             self._transfer,
             self._memory,

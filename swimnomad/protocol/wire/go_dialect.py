@@ -17,6 +17,7 @@ from operator import attrgetter
 from typing import Any, Final, NamedTuple, TypeVar
 
 from swimnomad.errors import MalformedMessage
+from swimnomad.protocol.wire import dialect
 from swimnomad.protocol.wire.dialect import I64, TEXT, Field, Kind, Schema, pack
 
 T = TypeVar("T")
@@ -65,11 +66,11 @@ def pack_map_head(count: int) -> bytes:
 
 def _pack_list(items: Iterable[object], pack_item: Pack) -> bytes:
     parts = [pack_item(item) for item in items]
-    return _pack_head(0x90, 15, 0xDC, len(parts)) + b"".join(parts)
+    return pack_list_head(len(parts)) + b"".join(parts)
 
 
 def _pack_map(entries: Mapping[str, object], pack_item: Pack) -> bytes:
-    parts = [_pack_head(0x80, 15, 0xDE, len(entries))]
+    parts = [pack_map_head(len(entries))]
     for key, entry in entries.items():
         parts += (pack(key), pack_item(entry))
     return b"".join(parts)
@@ -213,19 +214,12 @@ def optional(kind: Kind) -> Kind:
 
 def list_of(item: Kind) -> Kind:
     """Return the field type for a list of `item`, read as a tuple, or None for nil."""
-    read_item, pack_item = item.read, _packer(item)
-
-    def read(value: object) -> tuple[object, ...] | None:
-        if type(value) is list:
-            return tuple(map(read_item, value))
-        if value is None:
-            return None
-        raise MalformedMessage("expected a list")
+    pack_item = _packer(item)
 
     def pack_items(value: Iterable[object] | None) -> bytes:
         return NIL if value is None else _pack_list(value, pack_item)
 
-    return Kind(read, None, pack_items)
+    return Kind(dialect.list_of(item).read, None, pack_items)
 
 
 def map_of(item: Kind) -> Kind:

@@ -49,8 +49,6 @@ from swimnomad.scenario.steps import STEPS
 from swimnomad.scenario.steps.links import LossStep
 from swimnomad.scenario.steps.loops import LoopStep
 
-BACKENDS = tuple(name for name, backend in CAPABILITIES.items() if backend.runs_protocol)
-"""The backends that run the real protocol code."""
 ALL_BACKENDS = tuple(CAPABILITIES)
 RECURRENCES = 5
 """Default of `times` for a fault with `every`, in a file that has no `duration`."""

@@ -9,7 +9,6 @@ from swimnomad.live.rpc.failures import (
     BadArguments,
     RpcFailed,
     StreamClosed,
-    coded,
     no_connection,
     no_stream,
     parse_coded,
@@ -18,13 +17,14 @@ from swimnomad.live.rpc.failures import (
     unknown_method,
     unknown_streaming_method,
 )
+from swimnomad.nomad.interfaces.failures import coded
 
 
 def test_coded_error_format() -> None:
-    text = coded(404, NO_PATH_TO_NODE)
+    text = str(coded(404, NO_PATH_TO_NODE))
     assert text == "RPC Error:: 404,No path to node"
     assert parse_coded(text) == (404, NO_PATH_TO_NODE)
-    nested = coded(500, text)
+    nested = str(coded(500, text))
     assert parse_coded(nested) == (500, text)  # the outer code wins
     assert RpcFailed(nested).code == 500
 
@@ -49,7 +49,7 @@ def test_uncoded_errors_are_not_parsed(text: str) -> None:
 
 def test_each_hop_prefixes_uncoded_errors() -> None:
     assert relayed(relayed("No cluster leader")) == "rpc error: rpc error: No cluster leader"
-    assert relayed(coded(400, "x")) == "RPC Error:: 400,x"
+    assert relayed(str(coded(400, "x"))) == "RPC Error:: 400,x"
 
 
 def test_client_side_error_messages() -> None:

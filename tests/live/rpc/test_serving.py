@@ -427,7 +427,7 @@ async def test_call_works_on_each_session_type(acceptor: Acceptor, service: Fake
             assert await raw_client.take(len(answer)) == answer
             await raw_client.send(fin())
             assert await raw_client.take(12) == fin()
-    assert all(call[2].is_multiplexed for call in service.calls)
+    assert all(call[2].session is not None for call in service.calls)
 
 
 async def test_slow_call_does_not_block_other_streams(

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from swimnomad.scenario.files.loader import BACKENDS, load_text, load_tree, read_tree
+from swimnomad.scenario.files.loader import load_text, load_tree, read_tree
 from swimnomad.scenario.files.shipped import (
     TOPICS,
     ShippedScenario,
@@ -18,8 +18,11 @@ from swimnomad.scenario.files.shipped import (
     traces_of,
 )
 from swimnomad.scenario.files.writing import to_yaml
+from swimnomad.scenario.spec.capabilities import CAPABILITIES
 from tests.scenario.files.test_scenario_schema import SCHEMA, Validator
 
+BACKENDS = tuple(name for name, backend in CAPABILITIES.items() if backend.runs_protocol)
+"""The backends that run the real protocol code."""
 ROOT = Path(__file__).resolve().parents[3]
 SHIPPED = shipped_scenarios()
 VALIDATOR = Validator(json.loads(SCHEMA.read_text()))

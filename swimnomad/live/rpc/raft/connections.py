@@ -118,11 +118,6 @@ class RaftLine:
         self.is_over = False
         self.is_fresh = True
 
-    @property
-    def is_idle(self) -> bool:
-        """Whether no requests are queued or in flight."""
-        return not self._waiting and not self._sent
-
     def ask(self, call: RaftCall) -> None:
         """Queue a request for sending."""
         assert not self.is_over

@@ -10,8 +10,6 @@ from collections.abc import Callable
 from swimnomad.nomad.config.sockaddr.attributes import attribute, first_usable, last_usable, type_of
 from swimnomad.nomad.config.sockaddr.host import IfAddr, Interface, Ip, text_of
 
-Value = str | int | bool | IfAddr | Interface | Ip | tuple[object, ...] | None
-
 
 def kind_of(value: object) -> str:
     """Describe the type of a value for an error message."""

@@ -26,6 +26,7 @@ from swimnomad.errors import SwimnomadError
 from swimnomad.live.http.bodies import read_body
 from swimnomad.live.http.calls import (
     JSON,
+    AnswerStream,
     Call,
     HttpAnswer,
     QueryParameters,
@@ -47,7 +48,6 @@ from swimnomad.live.http.sending import (
     send_stream,
     unless_gone,
 )
-from swimnomad.live.http.streams import AnswerStream
 from swimnomad.nomad.interfaces.failures import RequestFailed
 
 if TYPE_CHECKING:

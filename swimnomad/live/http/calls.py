@@ -6,7 +6,8 @@ Source: nomad v1.0.4, command/agent/http.go, parse, parseWait.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
+from typing import NamedTuple
 from urllib.parse import unquote_to_bytes
 
 from swimnomad.base.durations import parse_duration
@@ -165,3 +166,19 @@ def failure_answer(error: Exception) -> HttpAnswer:
         if text.endswith(refusal):
             return text_answer(403, refusal)
     return text_answer(500, text)
+
+
+SendPiece = Callable[[bytes], Awaitable[None]]
+
+
+class AnswerStream(NamedTuple):
+    """A streamed response, whose headers are sent with the first piece.
+
+    Attributes:
+        content_type: The content type, also used for an error that precedes the first piece.
+        run: Sends pieces until the stream ends or is cancelled. Raises `RemoteStreamFailed` if the
+            stream cannot be opened or breaks.
+    """
+
+    content_type: str
+    run: Callable[[SendPiece], Awaitable[None]]

@@ -12,7 +12,7 @@ import trio
 from starlette.datastructures import Headers
 
 from swimnomad.base.incremental import Incremental, collect
-from swimnomad.live.http.calls import GZIP, HttpAnswer, text_answer
+from swimnomad.live.http.calls import GZIP, AnswerStream, HttpAnswer, text_answer
 from swimnomad.live.http.dialect import Gzip, accepts_gzip, gzip, gzip_parts
 from swimnomad.live.runtime.timeslices import run_sliced
 from swimnomad.nomad.interfaces.remote import RemoteStreamFailed
@@ -21,8 +21,6 @@ if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Mapping
 
     from starlette.types import Receive, Scope, Send
-
-    from swimnomad.live.http.streams import AnswerStream
 
 
 ANSWER_SECONDS_MAX = 300.0

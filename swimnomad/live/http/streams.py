@@ -8,13 +8,21 @@ Source: nomad v1.0.4, command/agent/event_endpoint.go; agent_endpoint.go, AgentM
 
 from __future__ import annotations
 
-from collections.abc import AsyncGenerator, Awaitable, Callable
+from collections.abc import AsyncGenerator
 from contextlib import AbstractAsyncContextManager, AbstractContextManager, aclosing
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING
 
 import trio
 
-from swimnomad.live.http.calls import JSON, Call, QueryParameters, parse_bool, read_index
+from swimnomad.live.http.calls import (
+    JSON,
+    AnswerStream,
+    Call,
+    QueryParameters,
+    SendPiece,
+    parse_bool,
+    read_index,
+)
 from swimnomad.live.http.declared import make_request
 from swimnomad.live.http.dialect import encode_json
 from swimnomad.live.http.state_endpoints import request_to_one
@@ -30,22 +38,8 @@ if TYPE_CHECKING:
 HEARTBEAT = 1.0
 """Seconds without an event after which an empty line is sent as a heartbeat."""
 
-SendPiece = Callable[[bytes], Awaitable[None]]
 Json = dict[str, object]
 Events = AsyncGenerator[Json, None]
-
-
-class AnswerStream(NamedTuple):
-    """A streamed response, whose headers are sent with the first piece.
-
-    Attributes:
-        content_type: The content type, also used for an error that precedes the first piece.
-        run: Sends pieces until the stream ends or is cancelled. Raises `RemoteStreamFailed` if the
-            stream cannot be opened or breaks.
-    """
-
-    content_type: str
-    run: Callable[[SendPiece], Awaitable[None]]
 
 
 def event_stream(source: Events, place: AbstractContextManager[None]) -> AnswerStream:

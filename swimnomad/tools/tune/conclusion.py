@@ -179,4 +179,4 @@ def _margin(best: Scorecard) -> Iterator[str]:
         if yours := longest_outage(targets, kind):
             survive = f"up to {seconds:g} s" if seconds else outage_text(seconds)
             risk = "" if seconds >= yours.length else ", so some may still cause a flap"
-            yield f"They survive {kind}s of {survive}; yours were {yours.length:g} s{risk}."
+            yield f"They survive {kind}s of {survive}; your longest was {yours.length:g} s{risk}."

@@ -93,3 +93,8 @@ def test_inferred_faults_approximate_injected_faults():
 def test_live_consul_incident_is_diagnosed(tmp_path):
     result = diagnose(record("udp", tmp_path))
     assert result.is_top_right, str(result)
+
+
+def test_stated_pause_length_is_within_a_probe_interval_of_the_real_10_s():
+    (pauses,) = diagnose(INCIDENTS["consul-freeze-debug"]).findings
+    assert "3 times for about 9 s" in pauses.summary

@@ -61,7 +61,7 @@ def test_search_finds_stall_tolerant_settings() -> None:
         f"Detecting a crash typically takes {best.figures.typical_detection:.1f} s"
         f" instead of {usual.figures.typical_detection:.1f} s"
     )
-    margin = f"They survive stalls of up to {best.figures.longest_stall:g} s; yours were 7 s."
+    margin = f"They survive stalls of up to {best.figures.longest_stall:g} s; your longest was 7 s."
     assert margin in advice.conclusion
     assert [one.figures.crashes for one in advice.options] == [50, 50]
     assert "Detection is the median and the slowest of 50 simulated crashes." in advice.notes

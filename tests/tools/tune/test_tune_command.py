@@ -131,7 +131,9 @@ def test_a_scenario_needs_no_other_options(tune: CommandLine, tmp_path) -> None:
     outcome = tune("tune", "--scenario", str(CRASH), *outputs, "--json", str(tmp_path / "out.json"))
     assert outcome.status == 0, outcome
     assert_report_marks_both_settings(tmp_path / "out")
-    assert re.search(r"They survive pauses of up to 1\d(\.\d)? s; yours were 9.4 s", outcome.out)
+    assert re.search(
+        r"They survive pauses of up to 1\d(\.\d)? s; your longest was 9.4 s", outcome.out
+    )
     assert re.search(r"\ngossip_lan {\n  suspicion_mult = 1\d\n}\n$", outcome.out)
     given, saved = load_scenario(CRASH), load_scenario(tmp_path / "recommended.yaml", "hosts")
     assert (saved.steps, saved.expect) == (given.steps, given.expect)

@@ -61,7 +61,7 @@ def judge(trouble: Trouble) -> Assessment | None:
     pauses = tuple((start - case.interval, end) for start, end in outages)
     fault = InferredFault(intervals=pauses or guessed)
     count = len(fault.intervals)
-    lengths = [end - start for start, end in outages if end is not None]
+    lengths = [end - start for start, end in pauses if end is not None]
     happened = f"{name} stopped responding{f' {times(count)}' if count > 1 else ''}"
     happened += lasting(case, median(lengths)) if lengths else ""
     unanswered = trouble.inbound(Sign.UNANSWERED)

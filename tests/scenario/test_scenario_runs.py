@@ -105,7 +105,7 @@ steps:
 duration: 60s
 """)
     assert result.convergence_s is None
-    assert "membership did not converge" in result.headline
+    assert result.headline.startswith("Membership did not converge")
 
 
 def test_failed_check_fails_the_run_and_reports_the_measurement(lab: Lab) -> None:

@@ -93,8 +93,9 @@ def convergence(run: ObservedRun) -> Clauses:
         is_early = run.now - last < detection
         text = "had not converged yet when the run ended" if is_early else "did not converge"
         text = text if run.is_over else "has not converged yet"
-        views = wrong_views(facts.converged, facts)
-        yield "diverged", f"membership {text}: {views}" if views else f"membership {text}"
+        yield "diverged", f"membership {text}"
+        if views := wrong_views(facts.converged, facts):
+            yield "wrong views", views
     # A paused node has no correct status, so it does not count against convergence.
     elif paused := [name for name, life in facts.lives.items() if life == "paused"]:
         yield (

@@ -135,7 +135,7 @@ async def test_settings_are_compared_and_applied_by_config_key(tmp_path: Path) -
             await lab.click_button("Settings")
             await fill_in_settings(lab, {"product": "nomad"})
             await lab.click_button("Apply")
-            await lab.reads("#sentences", "running Nomad (default settings)")
+            await lab.reads("#sentences", "Ran Nomad (default settings)")
 
 
 async def test_saved_session_replays_identically(tmp_path: Path) -> None:
@@ -158,7 +158,8 @@ async def test_saved_session_replays_identically(tmp_path: Path) -> None:
     recorder = Recorder(tmp_path / "record.jsonl")
     result = run_scenario(load_scenario(path, "sim"), 1, on="sim", watched_by=recorder)
     assert result.passed, result
-    assert summary == " ".join(result.summary)
+    facts = "".join(label + text for label, text in result.facts.items())
+    assert " ".join(summary.split()) == result.headline + facts + " ".join(result.notes)
     assert result.flaps > 0
     assert [int(word) for word in counts.split() if word.isdigit()] == [
         result.flaps,

@@ -106,7 +106,7 @@ class Stalling:
             effects.append(SetTimer(Read(), now + self._reading))
         return effects
 
-    def _take(self, incoming: TimerFired, now: float) -> list[Effect]:
+    def _take(self, incoming: TimerFired[Timer], now: float) -> list[Effect]:
         effects = self._core.handle(incoming, now)
         for effect in effects:
             # What is cancelled or set anew while it waits must not strike for its old reason.

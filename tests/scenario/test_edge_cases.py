@@ -38,7 +38,9 @@ def test_check_of_the_final_state_is_not_postponed():
     assert result.passed
     summary = " ".join(result.summary)
     assert "had not converged yet when the run ended" in result.headline
-    assert result.facts["Membership"] == "node-2, node-3 list node-1 as failed"
+    assert result.facts["Membership"] == (
+        "node-2, node-3 list node-1 as failed; node-1 does not list node-2, node-3"
+    )
     assert "removed" not in summary
 
 

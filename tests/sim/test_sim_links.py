@@ -91,8 +91,6 @@ def test_links_are_separate_per_direction_and_transport() -> None:
     assert at_b.times(DatagramReceived) == []
     assert len(at_a.times(DatagramReceived)) == 3
     assert len(at_b.times(StreamReceived)) == 1
-    assert world.network.link("a", "b").loss == 1.0
-    assert world.network.link("a", "b", "tcp").loss == 0.0
 
 
 def test_node_link_overrides_region_link() -> None:

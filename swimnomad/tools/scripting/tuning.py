@@ -9,7 +9,16 @@ from pathlib import Path
 from typing import Literal
 
 from swimnomad.errors import UsageError
-from swimnomad.tools.scripting import arguments
+from swimnomad.tools.scripting.arguments import (
+    Delay,
+    Duration,
+    Rate,
+    flow_text,
+    given,
+    python_name,
+    seconds_of,
+    timed,
+)
 from swimnomad.tools.scripting.sweeping import Simulator, check_simulator, workers
 from swimnomad.tools.tune.advice import Advice
 from swimnomad.tools.tune.targets import read_targets
@@ -22,16 +31,16 @@ def tune(
     product: str | None = None,
     current: str | os.PathLike[str] | None = None,
     members: int | None = None,
-    latency: arguments.Delay | None = None,
-    loss: arguments.Rate | None = None,
+    latency: Delay | None = None,
+    loss: Rate | None = None,
     stalls: str | Mapping[str, object] | None = None,
     network: str | os.PathLike[str] | Mapping[str, object] | None = None,
-    detect_within: arguments.Duration | None = None,
+    detect_within: Duration | None = None,
     false_positives: str | None = None,
     bandwidth: str | None = None,
     profile: Literal["lan", "wan", "local"] | None = None,
     seed: int = 1,
-    time_limit: arguments.Duration = TIME_LIMIT,
+    time_limit: Duration = TIME_LIMIT,
     on: Simulator = "auto",
     jobs: int | None = 1,
     cache_dir: str | os.PathLike[str] | None = None,
@@ -64,29 +73,27 @@ def tune(
         UsageError: If an argument is invalid, or no settings could possibly meet the targets.
     """
     check_simulator(on)
-    if not (limit := arguments.seconds_of("time_limit", time_limit)):
+    if not (limit := seconds_of("time_limit", time_limit)):
         raise UsageError("time_limit: must be greater than 0 s")
     values = {
         "product": product,
         "members": members,
-        "latency": arguments.timed(latency),
+        "latency": timed(latency),
         "loss": loss,
         "stalls": stalls,
         "network": network,
-        "detect-within": arguments.timed(detect_within),
+        "detect-within": timed(detect_within),
         "false-verdicts": false_positives,
         "bandwidth": bandwidth,
         "profile": profile,
     }
-    options = {key: arguments.flow_text(value) for key, value in arguments.given(values).items()}
+    options = {key: flow_text(value) for key, value in given(values).items()}
     if current is not None:
         options["current"] = os.fspath(current)
     try:
         targets = read_targets(None, options, scenario=None if scenario is None else Path(scenario))
     except UsageError as error:
-        text = re.sub(
-            r"(?<!\S)--([a-z-]+)", lambda flag: arguments.python_name(flag[1]), str(error)
-        )
+        text = re.sub(r"(?<!\S)--([a-z-]+)", lambda flag: python_name(flag[1]), str(error))
         raise UsageError(text) from None
     with workers(jobs, cache_dir) as (engine, store):
         return find_settings(targets, engine, store, seed=seed, on=on, time_limit=limit)

@@ -18,7 +18,7 @@ import trio.testing
 
 from swimnomad.base.names import Address
 from swimnomad.errors import OperationError, UsageError
-from swimnomad.live.agent.client_node import ANSWER_TIMES, NodeDriver, open_node, read_node
+from swimnomad.live.agent.client_node import NodeDriver, open_node, read_node
 from swimnomad.live.agent.node_facts import read_node_facts
 from swimnomad.live.logs.log import Level
 from swimnomad.live.storage.identity import client_ids, hold_client_dir
@@ -31,7 +31,7 @@ from swimnomad.nomad.api.nodes import (
     ServerInfo,
 )
 from swimnomad.nomad.api.operations import Request
-from swimnomad.nomad.client.node import ClientNode, NodeCall
+from swimnomad.nomad.client.node import ANSWER_TIMES, ClientNode, NodeCall
 from swimnomad.nomad.config.agent import AgentConfig
 from swimnomad.nomad.config.blocks import ClientConfig, TlsConfig
 from tests.live.live_support import until

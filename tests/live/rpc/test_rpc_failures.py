@@ -5,7 +5,6 @@ from __future__ import annotations
 import pytest
 
 from swimnomad.live.rpc.failures import (
-    NO_PATH_TO_NODE,
     BadArguments,
     RpcFailed,
     StreamClosed,
@@ -21,9 +20,9 @@ from swimnomad.nomad.interfaces.failures import coded
 
 
 def test_coded_error_format() -> None:
-    text = str(coded(404, NO_PATH_TO_NODE))
+    text = str(coded(404, "No path to node"))
     assert text == "RPC Error:: 404,No path to node"
-    assert parse_coded(text) == (404, NO_PATH_TO_NODE)
+    assert parse_coded(text) == (404, "No path to node")
     nested = str(coded(500, text))
     assert parse_coded(nested) == (500, text)  # the outer code wins
     assert RpcFailed(nested).code == 500

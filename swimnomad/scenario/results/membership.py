@@ -67,7 +67,9 @@ def symptoms(run: ObservedRun) -> Clauses:
     result = run.result
     if call := result.closest_call:
         who = f"{call.member} was suspected once and refuted the suspicion"
-        if result.close_calls != 1:
+        if result.close_calls is None:  # Some nodes do not report them, so there is no count.
+            who = f"{call.member} refuted a suspicion"
+        elif result.close_calls != 1:
             who = f"{result.close_calls:,} suspicions were refuted, the closest by {call.member}"
         yield "close calls", f"{who} with {show_seconds(call.left_s)} to spare"
     if run.has_passed("health-score"):

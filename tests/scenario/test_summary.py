@@ -10,6 +10,7 @@ from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.files.shipped import library_folder
 from swimnomad.scenario.results.terminal import report_lines
 from swimnomad.scenario.run import run_file, run_scenario
+from swimnomad.scenario.runtime.close_calls import CloseCalls
 from swimnomad.scenario.runtime.leadership import Leadership
 from swimnomad.scenario.spec.units import show_seconds
 
@@ -60,6 +61,14 @@ def test_narrated_result_repeats_only_the_failed_checks():
     result = run("duration: 5s\nexpect: [converged, {status: {of: node-1, as: left}}]")
     starts = [line[:5] for line in report_lines(result, narrated=True)]
     assert (starts.count("PASS "), starts.count("FAIL ")) == (0, 1)
+
+
+def test_close_call_has_no_count_if_some_nodes_do_not_report_them(monkeypatch):
+    never = property(lambda _: False, lambda *_: None)
+    monkeypatch.setattr(CloseCalls, "is_followed", never, raising=False)
+    result = run_file(library_folder() / "short-freeze.yaml")
+    assert result.close_calls is None
+    assert f"{result.closest_call.member} refuted a suspicion with" in result.headline
 
 
 def test_failed_step_leads_the_headline():

@@ -6,6 +6,7 @@ import pytest
 
 from swimnomad.errors import ConfigError
 from swimnomad.scenario.backends.sim.backend import SimBackend
+from swimnomad.scenario.checker import Checker
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.run import run_scenario
 from swimnomad.scenario.runner import Runner
@@ -116,6 +117,27 @@ expect: [{leader: {none: true}, within: 5s, of: others}]
     assert first != second
     assert facts.hits["others"] == tuple(name for name in facts.lives if name != second)
     assert facts.lives == {**dict.fromkeys(facts.lives, "killed"), second: "paused"}
+
+
+def test_leader_that_steps_down_during_a_slow_step_counts_as_changed(monkeypatch) -> None:
+    after_step = Checker.after_step
+
+    async def after_slow_step(checker, *args):
+        await checker._backend.wait_until(checker._backend.now + 2)
+        await after_step(checker, *args)
+
+    monkeypatch.setattr(Checker, "after_step", after_slow_step)
+    check = only_check(
+        THREE
+        + """
+steps:
+  - {after: leader, partition: {side: leader}, id: cut}
+  - {after: 1s, heal: cut}
+expect: [{leader: {seen-by: of cut, none: true}, within: 10s, of: cut}]
+"""
+    )
+    assert check.passed, check
+    assert "knew no leader after 2" in check.measured
 
 
 def test_step_targeting_the_leader_fails_without_a_leader() -> None:

@@ -84,6 +84,7 @@ class LeaderCheck(CheckKind, tag="leader"):
         self._leaders: list[str] = []
         self._wrong: list[tuple[str, str, str]] = []
         """The servers that report a different leader, as input for `grouped`."""
+        self._initial_leaders = {one.claimant for one in scene.facts.leadership.regions.values()}
 
     async def judge(self) -> Judgement:
         facts, backend = self.scene.facts, self.scene.backend
@@ -96,7 +97,11 @@ class LeaderCheck(CheckKind, tag="leader"):
             self._since, self._has_failed = None, True
         elif self._since is None:
             self._since = max(self.scene.start, backend.now)
-        return Judgement(self._since is not None, since=self._since, looked=bool(asked))
+        # On real agents a step takes time, so a leader may step down before it is first asked.
+        broken = None
+        if self.none and not self._initial_leaders.isdisjoint(asked):
+            broken, self._has_failed = self.scene.start, True
+        return Judgement(self._since is not None, self._since, broken, looked=bool(asked))
 
     def _look(self, servers: Sequence[str], views: Mapping[str, RaftInfo]) -> None:
         """Evaluate the servers of one region."""

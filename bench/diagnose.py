@@ -20,7 +20,7 @@ import tempfile
 from collections.abc import Iterator
 from pathlib import Path
 
-from swimnomad.scenario.logs.timestamps import rfc3339
+from swimnomad.products.logs.timestamps import rfc3339
 
 RATIO_MAX, MEGABYTES_MAX = 20, 300
 NODES = ("n1", "n2", "n3", "n4", "n5")

@@ -28,11 +28,11 @@ from typing import NamedTuple
 from rich.console import Console
 from rich.table import Table
 
+from swimnomad.clusters.events import ignore
 from swimnomad.scenario.files.loader import load_scenario
 from swimnomad.scenario.files.shipped import find_scenario, shipped_scenarios
 from swimnomad.scenario.run import run_scenario
 from swimnomad.scenario.runtime.kinds import Scenario
-from swimnomad.scenario.runtime.observer import ignore
 from swimnomad.tools.report.recorder import Recorder
 
 WANTED = 1.05

@@ -23,8 +23,8 @@ from swimnomad.base.names import Address
 from swimnomad.live.hosts.isolation import end_with_the_command, isolated
 from swimnomad.live.hosts.network import HostNetwork, inside
 from swimnomad.nomad.config.gossip_keys import decode_key
+from swimnomad.products.catalog import product_named
 from swimnomad.protocol.wire.keyring import Keyring
-from swimnomad.scenario.products.catalog import product_named
 from swimnomad.tools.probe import streams
 from swimnomad.tools.probe.survey import View, live_members
 

@@ -11,13 +11,13 @@ import msgspec
 
 from swimnomad.base.names import Address
 from swimnomad.nomad.config.gossip_settings import gossip_settings, serf_settings
+from swimnomad.products.product import Product
 from swimnomad.protocol.serf.config import SerfConfig
 from swimnomad.protocol.serf.node import SerfNode
 from swimnomad.protocol.swim.effects import Effect
 from swimnomad.protocol.swim.inputs import Start
 from swimnomad.protocol.wire.keyring import Keyring
 from swimnomad.scenario.backends.sim.node_logs import NodeLogs
-from swimnomad.scenario.products.product import Product
 from swimnomad.sim.cluster import NodeSpec, SimCluster
 from swimnomad.sim.world import World
 

@@ -10,8 +10,8 @@ from typing import Literal, cast
 from reproduce.diagnosis.cluster import TWIN, LoggingCluster
 from reproduce.diagnosis.scoring import HEALTHY, Incident
 from swimnomad.base.faults import Latency, LinkFault
+from swimnomad.products.catalog import product_named
 from swimnomad.protocol.swim.inputs import Leave
-from swimnomad.scenario.products.catalog import product_named
 from swimnomad.sim.converged import converge
 from swimnomad.sim.network import Link
 

@@ -8,9 +8,9 @@ from typing import cast
 
 from reproduce.diagnosis.incidents import simulate
 from reproduce.diagnosis.scoring import UNDESCRIBED, Incident
+from swimnomad.products.catalog import product_named
 from swimnomad.scenario.backends.sim.node_logs import NodeLogs
 from swimnomad.scenario.files.loader import load_text
-from swimnomad.scenario.products.catalog import product_named
 from swimnomad.scenario.run import run_scenario
 
 PRODUCTS = ("consul", "consul", "nomad", "serf", "alertmanager", "loki", "mimir")

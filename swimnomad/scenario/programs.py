@@ -12,15 +12,15 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
+from swimnomad.base.prose import listed
 from swimnomad.base.texts import printable
 from swimnomad.errors import UsageError
+from swimnomad.products.product import Product, is_before, version_in
+from swimnomad.products.program import OWN_AGENT, Program
 from swimnomad.protocol.swim.config import PROFILES, profile_settings
-from swimnomad.scenario.products.product import Product, is_before, version_in
 from swimnomad.scenario.runtime.kinds import Scenario, StepKind
 from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.scenario.spec.cluster import ScenarioCluster
-from swimnomad.scenario.spec.programs import OWN_AGENT, Program
-from swimnomad.scenario.spec.prose import listed
 from swimnomad.scenario.steps.boots import RestartStep
 from swimnomad.scenario.steps.loops import all_steps, map_steps
 from swimnomad.scenario.steps.machines import DiskStep

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from swimnomad.base.platforms import require_linux, require_unix
+from swimnomad.clusters.events import RunObserver, ignore
 from swimnomad.errors import OperationError, UsageError, error_text
 from swimnomad.scenario.files.loader import load_attached, load_scenario
 from swimnomad.scenario.programs import (
@@ -27,14 +28,7 @@ from swimnomad.scenario.runner import Runner
 from swimnomad.scenario.runtime.backend import run_to_end
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.kinds import Scenario
-from swimnomad.scenario.runtime.observer import (
-    OnProgress,
-    RunClosed,
-    RunEnded,
-    RunObserver,
-    RunStarted,
-    ignore,
-)
+from swimnomad.scenario.runtime.observer import OnProgress, RunClosed, RunEnded, RunStarted
 from swimnomad.scenario.runtime.result import Result
 from swimnomad.scenario.spec.capabilities import ATTACHED
 from swimnomad.scenario.spec.quantities import LARGE

@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, NoReturn
 
 import msgspec
 
+from swimnomad.clusters.events import FaultEnded, IsolationChanged, StepDone, ignore
 from swimnomad.errors import OperationError, UsageError
 from swimnomad.scenario.checker import COSTLY_POLL, EPSILON, Checker
 from swimnomad.scenario.results.executed import ExecutedStep, ObservedRun
@@ -27,14 +28,7 @@ from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.fault_log import NETWORK_LOSS, Fault
 from swimnomad.scenario.runtime.kinds import Condition, Scenario, TimedStep
 from swimnomad.scenario.runtime.leaderless import leaderless_causes
-from swimnomad.scenario.runtime.observer import (
-    CheckDecided,
-    FaultEnded,
-    IsolationChanged,
-    StepDone,
-    StepStarted,
-    ignore,
-)
+from swimnomad.scenario.runtime.observer import CheckDecided, StepStarted
 from swimnomad.scenario.runtime.result import CheckResult, Result, detection_of
 from swimnomad.scenario.runtime.stalls import StallSource
 from swimnomad.scenario.runtime.step_context import StepContext

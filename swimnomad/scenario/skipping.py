@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
+from swimnomad.base.prose import plural
 from swimnomad.nomad.config.gossip_settings import gossip_settings
 from swimnomad.scenario.files.validate import minimum_length
 from swimnomad.scenario.runtime.kinds import Scenario, TimedStep
 from swimnomad.scenario.runtime.result import Result, SkippedTime
-from swimnomad.scenario.spec.prose import plural
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.scenario.spec.wiring import default_link, links_of
 from swimnomad.scenario.steps.loops import LoopStep, RepeatStep

@@ -11,20 +11,22 @@ import pytest
 from rich.console import Console
 
 from swimnomad.cli.simulate.narrator import Narrator
+from swimnomad.clusters.events import (
+    ErrorOccurred,
+    LeadershipChanged,
+    LifeChanged,
+    StepDone,
+    ViewChanged,
+)
 from swimnomad.scenario.files.loader import load_scenario
 from swimnomad.scenario.files.shipped import library_folder
 from swimnomad.scenario.run import run_scenario
 from swimnomad.scenario.runtime.observer import (
     ApiListening,
     CheckDecided,
-    ErrorOccurred,
-    LeadershipChanged,
-    LifeChanged,
     RunClosed,
     RunStarted,
-    StepDone,
     StepStarted,
-    ViewChanged,
 )
 from swimnomad.scenario.runtime.result import CheckResult
 from tests.cli.cli_support import CommandLine

@@ -3,12 +3,12 @@
 import pytest
 
 from swimnomad.errors import ConfigError
+from swimnomad.products.program import Program
 from swimnomad.scenario.backends.attach.settings import product_in, read_settings, timings_of
 from swimnomad.scenario.files.loader import load_attached, load_text
 from swimnomad.scenario.files.shipped import find_scenario
 from swimnomad.scenario.run import run_scenario
 from swimnomad.scenario.spec.cluster import AttachedCluster, ScenarioCluster
-from swimnomad.scenario.spec.programs import Program
 
 NAMES = ("web-2", "web-9", "web-10")
 

@@ -6,10 +6,10 @@ from pathlib import Path
 import pytest
 
 from swimnomad.errors import ConfigError
+from swimnomad.products.catalog import PRODUCTS, product_named
+from swimnomad.products.launch import NodeSetup
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.files.writing import to_yaml
-from swimnomad.scenario.products.catalog import PRODUCTS, product_named
-from swimnomad.scenario.products.launch import NodeSetup
 from swimnomad.scenario.programs import as_configured, launch_changes
 from swimnomad.scenario.run import run_scenario
 

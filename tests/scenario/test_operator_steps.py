@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import pytest
 
+from swimnomad.clusters.events import LifeChanged, StepDone
 from swimnomad.errors import ConfigError
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.files.writing import to_yaml
 from swimnomad.scenario.run import run_scenario
-from swimnomad.scenario.runtime.observer import LifeChanged, StepDone
 
 FOUR = "cluster: {nodes: 4, start: converged}\n"
 ZONES = "cluster: {zones: {a: 2, b: 2, c: 2}, start: converged}\n"

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import pytest
 
+from swimnomad.clusters.events import LifeChanged, RunEvent
 from swimnomad.errors import ConfigError
 from swimnomad.scenario.backends.sim.virtual_tasks import TimePasses, VirtualTasks
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.files.writing import to_yaml
 from swimnomad.scenario.run import run_scenario
-from swimnomad.scenario.runtime.observer import LifeChanged, RunEvent
 from swimnomad.sim.schedule import Schedule
 
 SCENARIO = """

@@ -9,11 +9,12 @@ from typing import Any
 
 import pytest
 
+from swimnomad.clusters.events import RunEvent, ViewChanged
 from swimnomad.errors import ConfigError
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.files.writing import to_yaml
 from swimnomad.scenario.run import run_scenario
-from swimnomad.scenario.runtime.observer import NetworkStalled, RunEvent, ViewChanged
+from swimnomad.scenario.runtime.observer import NetworkStalled
 from swimnomad.scenario.runtime.result import Result
 from swimnomad.tools.report.record import StepLine
 from swimnomad.tools.report.recorder import LineMaker

@@ -104,7 +104,7 @@ def partition(*, names: Sequence[str], fleet: AttachedFleet) -> None:
 
     NAME is an agent, or `leader`. You can still reach the HTTP API of every agent.
     """
-    from swimnomad.scenario.spec.prose import abbreviated
+    from swimnomad.base.prose import abbreviated
 
     side = _select(fleet, names)
     others = [name for name in fleet.all_nodes if name not in side]

@@ -118,8 +118,8 @@ def described(fleet: AttachedFleet | None) -> AttachedCluster | None:
 
 def echo_cluster(backend: str, found: AttachedCluster | None) -> None:
     """Say on standard error which real cluster is about to get faults."""
+    from swimnomad.base.prose import abbreviated, plural
     from swimnomad.cli.common.output import echo_line
-    from swimnomad.scenario.spec.prose import abbreviated, plural
 
     text = f"Starting a new cluster on {backend}; --attach uses one that is already running."
     if found is not None:

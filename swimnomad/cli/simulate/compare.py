@@ -282,9 +282,9 @@ def _run(
 
 
 def _show(comparison: Comparison, results: Mapping[str, Sequence[Result]]) -> None:
+    from swimnomad.base.prose import listed
     from swimnomad.cli.common.output import echo_wrapped
     from swimnomad.cli.simulate.run_summary import seed_line
-    from swimnomad.scenario.spec.prose import listed
     from swimnomad.tools.batch.compare import YARDSTICK
 
     real = [backend for backend in results if backend != YARDSTICK]

@@ -10,8 +10,8 @@ from typing import TYPE_CHECKING
 
 import click
 
+from swimnomad.base.prose import plural
 from swimnomad.cli.common.output import echo_line, echo_table, echo_wrapped
-from swimnomad.scenario.spec.prose import plural
 from swimnomad.tools.diagnose import descriptions
 from swimnomad.tools.diagnose.diagnosis import Diagnosis
 from swimnomad.tools.diagnose.findings import Finding, Unexplained

@@ -167,8 +167,8 @@ def _folded(text: str) -> str:
 
 
 def _lines(file: Path, found: Found) -> Iterator[str]:
+    from swimnomad.base.prose import plural
     from swimnomad.scenario.files.writing import step_text
-    from swimnomad.scenario.spec.prose import plural
 
     shrunk, steps = found.shrunk, found.shrunk.scenario.steps
     verb, runs = "raised" if shrunk.scenario.cluster.app else "violated", len(found.runs)

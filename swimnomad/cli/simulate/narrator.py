@@ -14,12 +14,10 @@ from rich.live import Live
 from rich.table import Table
 from rich.text import Text
 
+from swimnomad.base.prose import some_names
 from swimnomad.base.texts import printable
 from swimnomad.cli.common.output import styled
-from swimnomad.scenario.results.terminal import check_lines
-from swimnomad.scenario.runtime.observer import (
-    ApiListening,
-    CheckDecided,
+from swimnomad.clusters.events import (
     ClaimRefuted,
     ErrorOccurred,
     FaultEnded,
@@ -27,17 +25,21 @@ from swimnomad.scenario.runtime.observer import (
     LeadershipChanged,
     Life,
     LifeChanged,
-    NetworkStalled,
-    RunClosed,
     RunEvent,
-    RunStarted,
-    StartedConverged,
     StepDone,
-    StepStarted,
     ViewChanged,
 )
+from swimnomad.scenario.results.terminal import check_lines
+from swimnomad.scenario.runtime.observer import (
+    ApiListening,
+    CheckDecided,
+    NetworkStalled,
+    RunClosed,
+    RunStarted,
+    StartedConverged,
+    StepStarted,
+)
 from swimnomad.scenario.spec.capabilities import capabilities
-from swimnomad.scenario.spec.targets import some_names
 
 if TYPE_CHECKING:
     from rich.console import Console

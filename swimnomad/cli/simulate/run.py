@@ -48,11 +48,12 @@ from swimnomad.errors import DISK_FULL, UsageError, error_text
 if TYPE_CHECKING:
     from swimnomad.cli.simulate.run_many import Case
     from swimnomad.cli.simulate.run_reports import RunReports
+    from swimnomad.clusters.events import RunObserver
     from swimnomad.scenario.backends.attach.fleet import AttachedFleet
     from swimnomad.scenario.backends.attach.target import AttachOptions
     from swimnomad.scenario.backends.sim.node_logs import NodeLogs
     from swimnomad.scenario.runtime.kinds import Scenario
-    from swimnomad.scenario.runtime.observer import OnProgress, RunObserver
+    from swimnomad.scenario.runtime.observer import OnProgress
     from swimnomad.scenario.runtime.result import Result
     from swimnomad.tools.batch.many import Job
     from swimnomad.tools.engines import Engine
@@ -428,8 +429,8 @@ class Runs:
         directory: Path | None,
         on_progress: OnProgress | None = None,
     ) -> Result:
+        from swimnomad.clusters.events import fan_out
         from swimnomad.scenario.run import run_scenario
-        from swimnomad.scenario.runtime.observer import fan_out
 
         observers: list[RunObserver] = []
         if self.narrate:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING
 
-from swimnomad.scenario.spec.prose import plural
+from swimnomad.base.prose import plural
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.tools.batch.runs_summary import show_interval, summarize_runs
 from swimnomad.tools.batch.statistics import percentile, wilson_interval

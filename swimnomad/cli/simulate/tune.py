@@ -213,7 +213,7 @@ def command(
 
 def _print(advice: Advice, *, has_all_formats: bool) -> None:
     from swimnomad.cli.common.output import echo_table, echo_wrapped
-    from swimnomad.scenario.products.catalog import product_named
+    from swimnomad.products.catalog import product_named
     from swimnomad.tools.tune.showing import table
 
     targets, product = advice.targets, advice.targets.definition

@@ -33,9 +33,9 @@ def check_real(targets: Targets, backend: str, binary: str = "") -> ProgramChoic
     """
     from msgspec.structs import replace
 
+    from swimnomad.products.program import Program
     from swimnomad.scenario.files.loader import check_scenario
     from swimnomad.scenario.run import check_machine
-    from swimnomad.scenario.spec.programs import Program
     from swimnomad.tools.tune.saving import demonstration
 
     programs = ProgramChoice(_real_product(targets, binary) if backend == "hosts" else "", binary)
@@ -52,7 +52,7 @@ def check_real(targets: Targets, backend: str, binary: str = "") -> ProgramChoic
 
 def _real_product(targets: Targets, binary: str) -> str:
     """Return the name of the product to run on `hosts`, or an empty string for none."""
-    from swimnomad.scenario.products.catalog import product_named
+    from swimnomad.products.catalog import product_named
 
     # Consul's two pools share their code, so the LAN pool can run with the WAN pool's timings.
     product = product_named(targets.definition.name.removesuffix("-wan"))
@@ -110,7 +110,7 @@ def _write(scenarios: Sequence[Scenario], directory: Path) -> list[Path]:
 def compare_settings(advice: Advice, backend: str, seed: int, programs: ProgramChoice) -> bool:
     """Compare the settings on real agents with the simulator; return whether any differ."""
     from swimnomad.cli.simulate.compare import compare_file
-    from swimnomad.scenario.spec.programs import Program
+    from swimnomad.products.program import Program
 
     agents = "swimnomad's agents with the product's settings, not the product itself"
     title = Program(product=programs.program).title if programs.program else agents

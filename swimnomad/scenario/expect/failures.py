@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 from typing import ClassVar, Literal
 
+from swimnomad.base.prose import all_of, plural, some_names
 from swimnomad.scenario.expect.views import one_node
 from swimnomad.scenario.results.flap_text import describe_flaps
 from swimnomad.scenario.runtime.check_context import (
@@ -22,9 +23,8 @@ from swimnomad.scenario.runtime.nomad_clients import clients_in
 from swimnomad.scenario.runtime.outages import Outage
 from swimnomad.scenario.spec.cluster import Targets
 from swimnomad.scenario.spec.problem import Problem, Problems
-from swimnomad.scenario.spec.prose import all_of, plural
 from swimnomad.scenario.spec.quantities import Duration
-from swimnomad.scenario.spec.targets import is_late, some_names
+from swimnomad.scenario.spec.targets import is_late
 from swimnomad.scenario.spec.units import show_seconds
 
 FAILED_NODES = {"pause": "the paused nodes", "partition": "the other side"}

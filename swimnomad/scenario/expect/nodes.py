@@ -6,6 +6,7 @@ import math
 from collections.abc import Mapping, Sequence
 from typing import ClassVar
 
+from swimnomad.base.prose import plural
 from swimnomad.base.suggestions import choices
 from swimnomad.nomad.config.gossip_settings import gossip_settings
 from swimnomad.scenario.runtime.backend import Inspection, Usage, ability
@@ -14,7 +15,6 @@ from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.kinds import CheckKind, Expectation, Survey, TimedStep
 from swimnomad.scenario.spec.cluster import Targets
 from swimnomad.scenario.spec.problem import Problem, Problems
-from swimnomad.scenario.spec.prose import plural
 from swimnomad.scenario.spec.units import show_seconds
 
 _NOTHING = Usage(0, 0)

@@ -7,6 +7,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from collections.abc import Set as AbstractSet
 from typing import ClassVar
 
+from swimnomad.base.prose import listed, plural
 from swimnomad.scenario.runtime.backend import RaftAccess, RaftInfo, ability
 from swimnomad.scenario.runtime.check_context import (
     Judgement,
@@ -31,7 +32,6 @@ from swimnomad.scenario.runtime.tokens import ANSWER_TIME, TokenAnswer, TokenReq
 from swimnomad.scenario.spec.bounds import election_bound, peers_bound
 from swimnomad.scenario.spec.cluster import ScenarioCluster, Targets
 from swimnomad.scenario.spec.problem import Problem, Problems
-from swimnomad.scenario.spec.prose import listed, plural
 
 LOOK_INTERVAL = 0.1
 _SILENT = "no leader (no answer)"

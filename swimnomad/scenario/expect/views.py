@@ -6,6 +6,7 @@ from collections.abc import Iterator, Sequence
 from copy import copy
 from typing import ClassVar, Literal
 
+from swimnomad.base.prose import plural
 from swimnomad.scenario.runtime.check_context import (
     Judgement,
     Scene,
@@ -21,7 +22,6 @@ from swimnomad.scenario.runtime.kinds import CheckKind, Expectation, Survey, Tim
 from swimnomad.scenario.runtime.pair_watch import PairWatch
 from swimnomad.scenario.spec.cluster import Targets
 from swimnomad.scenario.spec.problem import Problem, Problems
-from swimnomad.scenario.spec.prose import plural
 from swimnomad.scenario.spec.targets import is_late, of_step
 from swimnomad.scenario.spec.units import show_seconds
 

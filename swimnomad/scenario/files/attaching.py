@@ -8,11 +8,11 @@ from typing import Any
 import msgspec
 from msgspec.structs import replace
 
+from swimnomad.base.prose import abbreviated, listed
 from swimnomad.scenario.runtime.kinds import CheckKind, Scenario, StepKind
 from swimnomad.scenario.runtime.links import needs_carrier, standing_rules
 from swimnomad.scenario.spec.cluster import AttachedCluster, ScenarioCluster
 from swimnomad.scenario.spec.problem import Problem, Problems, fields_of
-from swimnomad.scenario.spec.prose import abbreviated, listed
 from swimnomad.scenario.spec.targets import TARGET_FIELDS, is_glob, matching
 from swimnomad.scenario.steps.links import LinkStep, LossStep, PartitionStep, StallStep, is_carried
 from swimnomad.scenario.steps.requests import KeyRotateStep

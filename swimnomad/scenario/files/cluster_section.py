@@ -12,12 +12,13 @@ import msgspec
 import yaml
 
 from swimnomad.base.inputs import files_read
+from swimnomad.base.yaml_nodes import is_empty
 from swimnomad.errors import UsageError
-from swimnomad.scenario.files.configuration import ProductConfig, read_configuration
+from swimnomad.products.catalog import product_named
+from swimnomad.products.configuration.settings import ProductConfig, read_configuration
+from swimnomad.products.nomad import NOMAD
 from swimnomad.scenario.files.outside import outside, unquoted_outside
-from swimnomad.scenario.files.reading import Reader, is_empty
-from swimnomad.scenario.products.catalog import product_named
-from swimnomad.scenario.products.nomad import NOMAD
+from swimnomad.scenario.files.reading import Reader
 from swimnomad.scenario.spec.cluster import ScenarioCluster, size_of
 from swimnomad.scenario.spec.quantities import NODES_MAX, Nodes
 from swimnomad.scenario.spec.targets import matching

@@ -18,6 +18,7 @@ import yaml
 
 from swimnomad.base.suggestions import choices
 from swimnomad.base.texts import read_file
+from swimnomad.base.yaml_nodes import TEXT_BYTES_MAX, compose, is_empty
 from swimnomad.errors import ConfigError
 from swimnomad.scenario.expect import CHECKS, CONDITIONS
 from swimnomad.scenario.files import validate_form
@@ -27,9 +28,8 @@ from swimnomad.scenario.files.errors import Errors, read_each
 from swimnomad.scenario.files.network_file import read_named
 from swimnomad.scenario.files.outside import outside
 from swimnomad.scenario.files.program_file import find_program, with_files
-from swimnomad.scenario.files.reading import Reader, is_empty, parse_or
+from swimnomad.scenario.files.reading import Reader, parse_or
 from swimnomad.scenario.files.validate import problems
-from swimnomad.scenario.files.yaml_nodes import TEXT_BYTES_MAX, compose
 from swimnomad.scenario.programs import with_default_timings
 from swimnomad.scenario.runtime.kinds import (
     STEP_TIMEOUT,

@@ -9,7 +9,7 @@ import msgspec
 from swimnomad.base.faults import Latency
 from swimnomad.errors import UsageError
 from swimnomad.nomad.config.gossip_settings import gossip_settings
-from swimnomad.scenario.products.agent_settings import RAFT_TYPES
+from swimnomad.products.agent_settings import RAFT_TYPES
 from swimnomad.scenario.runtime.kinds import Condition, Scenario, TimedStep
 from swimnomad.scenario.spec.cluster import LinkSpec, NetworkSpec, ScenarioCluster
 from swimnomad.scenario.spec.problem import Problem, Problems, fields_of

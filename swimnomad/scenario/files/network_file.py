@@ -14,11 +14,11 @@ from msgspec.structs import replace
 from swimnomad.base.inputs import note_input
 from swimnomad.base.suggestions import did_you_mean
 from swimnomad.base.texts import decode_text, read_file
+from swimnomad.base.yaml_nodes import TEXT_BYTES_MAX, compose
 from swimnomad.errors import ConfigError, UsageError
 from swimnomad.scenario.files.outside import unquoted_outside
 from swimnomad.scenario.files.reading import Reader
 from swimnomad.scenario.files.shipped import find_network, network_names
-from swimnomad.scenario.files.yaml_nodes import TEXT_BYTES_MAX, compose
 from swimnomad.scenario.spec.cluster import NetworkSpec, Observed
 from swimnomad.scenario.spec.units import duration_seconds
 from swimnomad.scenario.spec.wiring import network_problems

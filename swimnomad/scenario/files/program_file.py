@@ -9,13 +9,13 @@ from msgspec.structs import replace
 from swimnomad.base.inputs import note_input
 from swimnomad.base.suggestions import choices
 from swimnomad.base.texts import read_file
+from swimnomad.base.yaml_nodes import TEXT_BYTES_MAX, compose
 from swimnomad.errors import ConfigError
+from swimnomad.products.program import BUILT_IN, Program
 from swimnomad.scenario.files.outside import unquoted_outside
 from swimnomad.scenario.files.reading import Reader
 from swimnomad.scenario.files.validate_programs import definition_problems
-from swimnomad.scenario.files.yaml_nodes import TEXT_BYTES_MAX, compose
 from swimnomad.scenario.spec.cluster import ScenarioCluster
-from swimnomad.scenario.spec.programs import BUILT_IN, Program
 
 _ENDINGS = (".yaml", ".yml")
 

@@ -30,13 +30,14 @@ from swimnomad.base.names import Value
 from swimnomad.base.redaction import redact
 from swimnomad.base.suggestions import choices
 from swimnomad.base.texts import printable
+from swimnomad.base.yaml_nodes import MERGE_TAG, is_empty
 from swimnomad.errors import KeyringError, UsageError
 from swimnomad.nomad.config.gossip_keys import decode_key
 from swimnomad.nomad.config.gossip_settings import SET_ELSEWHERE
+from swimnomad.products.catalog import product_named
+from swimnomad.products.product import Product
 from swimnomad.scenario.files.errors import Errors, InvalidFile, read_each
 from swimnomad.scenario.files.traces import Traces
-from swimnomad.scenario.products.catalog import product_named
-from swimnomad.scenario.products.product import Product
 from swimnomad.scenario.spec.problem import Problem, fields_of, standard_key
 from swimnomad.scenario.spec.quantities import NODES_MAX
 from swimnomad.scenario.spec.settings import SETTING_KINDS
@@ -64,8 +65,6 @@ TRACES = ("trace", "shuffled")
 QUANTILES: Final = "quantiles"
 """The latency given as a mapping from quantiles to delays."""
 DISTRIBUTIONS = (*LATENCIES, *TRACES, QUANTILES)
-MERGE_TAG = "tag:yaml.org,2002:merge"
-"""The tag of the merge key `<<`, which YAML 1.2 no longer has."""
 
 
 class Reader:
@@ -439,13 +438,6 @@ _BARE = (("b", "lognormal"), ("b", "pareto"))
 @cache
 def _types_of(kind: type[msgspec.Struct]) -> dict[str, Any]:
     return typing.get_type_hints(kind, include_extras=True)
-
-
-def is_empty(node: _Node) -> bool:
-    """Return whether a node has no value, as in `heal:` or `{converged}`."""
-    return (
-        isinstance(node, yaml.ScalarNode) and node.style is None and node.value in ("", "~", "null")
-    )
 
 
 def show(node: _Node) -> str:

@@ -12,8 +12,9 @@ from collections.abc import Mapping, Sequence
 import yaml
 
 from swimnomad.base.suggestions import choices
+from swimnomad.base.yaml_nodes import is_empty
 from swimnomad.scenario.expect import CHECKS, CONDITIONS
-from swimnomad.scenario.files.reading import DISTRIBUTIONS, is_empty
+from swimnomad.scenario.files.reading import DISTRIBUTIONS
 from swimnomad.scenario.runtime.kinds import CheckKind, StepKind
 from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster
 from swimnomad.scenario.spec.problem import fields_of, standard_key

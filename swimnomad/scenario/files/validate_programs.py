@@ -9,11 +9,11 @@ from collections.abc import Iterable, Sequence
 from swimnomad.base.names import PORT_MAX
 from swimnomad.base.suggestions import choices
 from swimnomad.errors import UsageError
-from swimnomad.scenario.products.launch import MemberSource, NodeRequest, placeholders_in
+from swimnomad.products.launch import MemberSource, NodeRequest, placeholders_in
+from swimnomad.products.program import BUILT_IN, OWN_AGENT, PLACEHOLDERS, Program
 from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.spec.problem import Problem, Problems, fields_of
-from swimnomad.scenario.spec.programs import BUILT_IN, OWN_AGENT, PLACEHOLDERS, Program
 from swimnomad.scenario.spec.targets import matching
 from swimnomad.scenario.spec.validate_cluster import no_clients
 from swimnomad.sim.tcp_packets import TCP_TYPES

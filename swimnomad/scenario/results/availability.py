@@ -5,12 +5,11 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Sequence
 
+from swimnomad.base.prose import listed, plural, some_names, times
 from swimnomad.scenario.results.executed import Clauses, ObservedRun
 from swimnomad.scenario.runtime.leadership import RegionLeadership
 from swimnomad.scenario.runtime.linearizability import AccessOutcome
 from swimnomad.scenario.runtime.result import MtuTraffic, Result, WriteOutage
-from swimnomad.scenario.spec.prose import listed, plural, times
-from swimnomad.scenario.spec.targets import some_names
 from swimnomad.scenario.spec.units import show_seconds
 
 ITEMS_MAX = 3

@@ -5,13 +5,13 @@ from __future__ import annotations
 import math
 from collections.abc import Sequence
 
+from swimnomad.base.prose import some_names
 from swimnomad.nomad.duties.heartbeats import TICK_INTERVAL
 from swimnomad.scenario.results.executed import Clauses, ObservedRun
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.fault_log import Fault
 from swimnomad.scenario.runtime.nomad_clients import clients_in
 from swimnomad.scenario.runtime.result import ClientDown
-from swimnomad.scenario.spec.targets import some_names
 from swimnomad.scenario.spec.units import show_seconds
 
 FAILOVER_SLACK = 5.0

@@ -6,13 +6,20 @@ from collections import Counter
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
+from swimnomad.base.prose import (
+    NAMES_SHOWN_MAX,
+    all_of,
+    listed,
+    natural_order,
+    plural,
+    some_names,
+    times,
+)
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.fault_log import Fault
 from swimnomad.scenario.runtime.kinds import Scenario, StepKind, word_of
 from swimnomad.scenario.runtime.result import CheckResult, Result
 from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster, size_of
-from swimnomad.scenario.spec.prose import all_of, listed, plural, times
-from swimnomad.scenario.spec.targets import NAMES_SHOWN_MAX, natural_order, some_names
 from swimnomad.scenario.spec.units import show_seconds, write_share
 
 Clauses = Iterator[tuple[str, str]]

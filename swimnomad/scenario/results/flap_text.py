@@ -5,10 +5,9 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
 
+from swimnomad.base.prose import all_of, plural, some_names, times
 from swimnomad.scenario.runtime.fault_log import NETWORK_LOSS, NETWORK_STALL
 from swimnomad.scenario.runtime.flaps import Flap
-from swimnomad.scenario.spec.prose import all_of, plural, times
-from swimnomad.scenario.spec.targets import some_names
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.scenario.steps import STEPS
 

@@ -4,14 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
+from swimnomad.base.prose import all_of, listed, plural, some_names
 from swimnomad.scenario.results.executed import Clauses, ObservedRun
 from swimnomad.scenario.results.flap_text import FAULT_NOUNS, flap_clauses
 from swimnomad.scenario.runtime.agent_warnings import WARNING_TEXTS
 from swimnomad.scenario.runtime.check_context import wrong_views
 from swimnomad.scenario.runtime.fault_log import ENDS_PROCESS, NETWORK_LOSS, Fault
 from swimnomad.scenario.spec.capabilities import capabilities
-from swimnomad.scenario.spec.prose import all_of, listed, plural
-from swimnomad.scenario.spec.targets import some_names
 from swimnomad.scenario.spec.units import show_seconds
 
 STOPPED_NODES_MAX = 100

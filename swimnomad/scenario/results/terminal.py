@@ -9,12 +9,12 @@ from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
+from swimnomad.base.prose import plural
 from swimnomad.base.texts import printable
 from swimnomad.scenario.results.flap_text import flap_rows
 from swimnomad.scenario.runtime.agent_warnings import WARNING_TEXTS
 from swimnomad.scenario.runtime.result import CheckResult, Result
 from swimnomad.scenario.spec.capabilities import ATTACHED, capabilities
-from swimnomad.scenario.spec.prose import plural
 from swimnomad.scenario.spec.units import show_seconds
 
 if TYPE_CHECKING:

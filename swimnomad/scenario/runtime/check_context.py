@@ -5,11 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 
 from swimnomad.base.names import Value
+from swimnomad.base.prose import some_names
 from swimnomad.scenario.runtime.backend import Backend, Usage
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.pair_watch import PairWatch
 from swimnomad.scenario.spec.cluster import ScenarioCluster
-from swimnomad.scenario.spec.targets import Names, OfStep, of_step, some_names
+from swimnomad.scenario.spec.targets import Names, OfStep, of_step
 from swimnomad.scenario.spec.units import show_seconds
 
 EXAMPLES_SHOWN_MAX = 3

@@ -30,6 +30,14 @@ from typing import Literal, TypeVar
 
 from swimnomad.base.names import Value
 from swimnomad.base.overlay import Overlay
+from swimnomad.clusters.events import (
+    ErrorOccurred,
+    Life,
+    LifeChanged,
+    RunObserver,
+    SuspicionResolved,
+    ignore,
+)
 from swimnomad.protocol.swim.remarks import SuspicionEnded
 from swimnomad.scenario.runtime.agent_warnings import AgentWarnings
 from swimnomad.scenario.runtime.close_calls import CloseCall, CloseCalls
@@ -37,15 +45,7 @@ from swimnomad.scenario.runtime.fault_log import Fault, FaultLog
 from swimnomad.scenario.runtime.flaps import FlapLog, FlapTracker
 from swimnomad.scenario.runtime.leadership import Leadership
 from swimnomad.scenario.runtime.nomad_clients import NomadClients
-from swimnomad.scenario.runtime.observer import (
-    ErrorOccurred,
-    Life,
-    LifeChanged,
-    OnProgress,
-    RunObserver,
-    SuspicionResolved,
-    ignore,
-)
+from swimnomad.scenario.runtime.observer import OnProgress
 from swimnomad.scenario.runtime.outages import Cause, Outage, Outages
 from swimnomad.scenario.runtime.pair_watch import Allowed, KindOf, PairWatch
 from swimnomad.scenario.runtime.result import AppError

@@ -14,13 +14,14 @@ from typing import ClassVar, Literal, NamedTuple, Self, TypeVar
 import msgspec
 
 from swimnomad.base.names import Value
+from swimnomad.base.prose import some_names
+from swimnomad.clusters.events import Life
 from swimnomad.scenario.runtime.check_context import Judgement, Scene
 from swimnomad.scenario.runtime.facts import Facts
-from swimnomad.scenario.runtime.observer import Life
 from swimnomad.scenario.runtime.step_context import StepContext
 from swimnomad.scenario.spec.cluster import AttachedCluster, ScenarioCluster, Setup, Targets
 from swimnomad.scenario.spec.problem import Problems
-from swimnomad.scenario.spec.targets import matching, some_names
+from swimnomad.scenario.spec.targets import matching
 from swimnomad.scenario.spec.units import show_seconds, show_short
 
 ROUNDING = 1e-9

@@ -5,10 +5,9 @@ from __future__ import annotations
 import math
 from collections.abc import Mapping, Sequence
 
+from swimnomad.base.prose import plural, some_names
 from swimnomad.scenario.runtime.backend import Backend, RaftAccess, RaftInfo, ability
 from swimnomad.scenario.runtime.facts import Facts
-from swimnomad.scenario.spec.prose import plural
-from swimnomad.scenario.spec.targets import some_names
 
 
 async def leaderless_causes(backend: Backend, facts: Facts) -> dict[str, str]:

@@ -9,13 +9,14 @@ from __future__ import annotations
 import random
 from functools import partial
 
+from swimnomad.base.prose import some_names
+from swimnomad.clusters.events import ErrorOccurred
 from swimnomad.errors import OperationError
 from swimnomad.scenario.runtime.active_faults import LastingFaults
 from swimnomad.scenario.runtime.fault_log import NETWORK_STALL, Fault
 from swimnomad.scenario.runtime.links import LinkRule, stall_rule, stall_text
-from swimnomad.scenario.runtime.observer import ErrorOccurred, NetworkStalled
+from swimnomad.scenario.runtime.observer import NetworkStalled
 from swimnomad.scenario.spec.cluster import NetworkSpec
-from swimnomad.scenario.spec.targets import some_names
 from swimnomad.scenario.spec.wiring import nodes_at, places_of
 
 EPSILON = 1e-6

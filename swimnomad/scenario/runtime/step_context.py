@@ -9,12 +9,12 @@ from typing import TypeVar
 
 import msgspec
 
+from swimnomad.clusters.events import Life
 from swimnomad.errors import UsageError
 from swimnomad.scenario.runtime.active_faults import LastingFaults
 from swimnomad.scenario.runtime.agenda import Agenda
 from swimnomad.scenario.runtime.backend import Backend, Growth, RaftAccess, ability
 from swimnomad.scenario.runtime.facts import Facts
-from swimnomad.scenario.runtime.observer import Life
 from swimnomad.scenario.spec.cluster import NodeSettings, ScenarioCluster
 from swimnomad.scenario.spec.targets import TARGET_FIELDS, leader_region, of_step, resolve
 

@@ -13,11 +13,11 @@ import msgspec
 from swimnomad.base.faults import Bandwidth, Latency
 from swimnomad.base.names import Value
 from swimnomad.nomad.config.gossip_keys import decode_key
-from swimnomad.scenario.products.agent_settings import AGENT_TYPES
-from swimnomad.scenario.products.catalog import product_named
-from swimnomad.scenario.products.product import Product, Profile
+from swimnomad.products.agent_settings import AGENT_TYPES
+from swimnomad.products.catalog import product_named
+from swimnomad.products.product import Product, Profile
+from swimnomad.products.program import OWN_AGENT, Program
 from swimnomad.scenario.spec.bounds import ConvergenceBound, convergence_bound
-from swimnomad.scenario.spec.programs import OWN_AGENT, Program
 from swimnomad.scenario.spec.quantities import (
     Duration,
     Nodes,

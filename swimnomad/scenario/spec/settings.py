@@ -20,11 +20,11 @@ from swimnomad.nomad.config.gossip_settings import (
     check_for_agents,
     serf_settings,
 )
+from swimnomad.products.agent_settings import AGENT_TYPES, HEARTBEAT_TYPES, RAFT_TYPES
+from swimnomad.products.product import Product
+from swimnomad.products.syntax import plain
 from swimnomad.protocol.serf.config import SerfConfig
 from swimnomad.protocol.swim.config import PROFILES
-from swimnomad.scenario.products.agent_settings import AGENT_TYPES, HEARTBEAT_TYPES, RAFT_TYPES
-from swimnomad.scenario.products.product import Product
-from swimnomad.scenario.products.syntax import plain
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.spec.problem import Problem, Problems
 from swimnomad.scenario.spec.quantities import Duration, Share

@@ -17,7 +17,6 @@ from types import MappingProxyType
 from typing import NamedTuple
 
 from swimnomad.errors import UsageError
-from swimnomad.scenario.spec.prose import listed, plural
 
 TARGET_FIELDS = ("target", "peers", "side", "against", "to", "by", "of", "source")
 """The step and check arguments that hold targets."""
@@ -29,8 +28,6 @@ _OF_STEP = re.compile(r"(not )?of (.+)")
 NO_NAME = "*?[ /.+"
 """Characters that node and region names must not contain, as globs and addresses use them."""
 NAME_ALLOWED = "a name of letters, digits and hyphens"
-NAMES_SHOWN_MAX = 4
-"""Maximum number of nodes listed by name in a sentence. Larger sets are shown as a count."""
 Places = Mapping[str, str]
 """The zone of each node, or its region if the cluster has no zones."""
 NO_PLACES: Places = MappingProxyType({})
@@ -103,20 +100,6 @@ def is_late(text: str) -> bool:
 def is_name(text: str) -> bool:
     """Return whether the text is a valid name for a node, zone or region."""
     return bool(text) and not is_late(text) and not any(one in text for one in NO_NAME)
-
-
-def natural_order(name: str) -> list[tuple[int, str]]:
-    """Return a sort key that puts `node-2` before `node-10`."""
-    return [(len(part) if part.isdigit() else 0, part) for part in re.split(r"(\d+)", name)]
-
-
-def some_names(nodes: Sequence[str]) -> str:
-    """Return node names for use in a sentence, or their number if there are many."""
-    if not nodes:
-        return "no node"
-    if len(nodes) > NAMES_SHOWN_MAX:
-        return plural(len(nodes), "node")
-    return listed(nodes)
 
 
 def rewritten(text: str) -> str:

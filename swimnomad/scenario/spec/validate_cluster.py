@@ -13,12 +13,12 @@ from ipaddress import IPv4Address
 
 from swimnomad.errors import UsageError
 from swimnomad.nomad.config.gossip_settings import gossip_settings, serf_settings
-from swimnomad.protocol.raft.config import MULTIPLIER_MAX, RaftConfig
+from swimnomad.products.agent_settings import HEARTBEAT_TYPES, RANGES
+from swimnomad.products.product import VERSION
+from swimnomad.products.swimnomad_agent import SWIMNOMAD
+from swimnomad.protocol.raft.config import RaftConfig
 from swimnomad.protocol.serf.config import SerfConfig
 from swimnomad.protocol.wire.labels import LABEL_BYTES_MAX
-from swimnomad.scenario.products.agent_settings import HEARTBEAT_TYPES
-from swimnomad.scenario.products.product import VERSION
-from swimnomad.scenario.products.swimnomad_agent import SWIMNOMAD
 from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.scenario.spec.cluster import ScenarioCluster, size_of
 from swimnomad.scenario.spec.problem import Problem, Problems
@@ -229,9 +229,6 @@ def setting_problems(
             yield Problem(f"{key}.advertise_addr", f"expected an IPv4 address, got {address!r}")
     if not capabilities(on).is_simulated:
         yield from override_problems(cluster.profile, overrides, key)
-
-
-RANGES = {"raft_multiplier": range(1, MULTIPLIER_MAX + 1), "raft_protocol": range(2, 4)}
 
 
 def _labels(cluster: ScenarioCluster, names: Iterable[str]) -> Problems:

@@ -8,17 +8,17 @@ from typing import ClassVar, Literal
 import msgspec
 from msgspec.structs import replace
 
+from swimnomad.base.prose import listed
 from swimnomad.base.suggestions import choices
+from swimnomad.clusters.events import Life
 from swimnomad.errors import UsageError
-from swimnomad.scenario.products.swimnomad_agent import SWIMNOMAD
+from swimnomad.products.swimnomad_agent import SWIMNOMAD
 from swimnomad.scenario.runtime.backend import Growth
 from swimnomad.scenario.runtime.kinds import NodeStep, Survey
-from swimnomad.scenario.runtime.observer import Life
 from swimnomad.scenario.runtime.step_context import StepContext
 from swimnomad.scenario.spec.capabilities import capabilities, supports
 from swimnomad.scenario.spec.cluster import NodeSettings
 from swimnomad.scenario.spec.problem import Problem, Problems
-from swimnomad.scenario.spec.prose import listed
 from swimnomad.scenario.spec.quantities import Settings
 from swimnomad.scenario.spec.settings import setting_texts
 from swimnomad.scenario.spec.targets import NAME_ALLOWED, is_name

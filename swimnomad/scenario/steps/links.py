@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import ClassVar, Literal
 
 from swimnomad.base.faults import Latency, LinkFault, Transport
+from swimnomad.base.prose import some_names
 from swimnomad.base.suggestions import choices
 from swimnomad.live.hosts.filter import carriers_part
 from swimnomad.scenario.runtime.kinds import FaultLook, StepKind, Survey
@@ -13,7 +14,7 @@ from swimnomad.scenario.runtime.step_context import StepContext
 from swimnomad.scenario.spec.cluster import LinkFields, Stalled, Targets
 from swimnomad.scenario.spec.problem import Problem, Problems
 from swimnomad.scenario.spec.quantities import Duration, Share
-from swimnomad.scenario.spec.targets import is_late, some_names
+from swimnomad.scenario.spec.targets import is_late
 from swimnomad.scenario.spec.units import show_latency, write_share
 from swimnomad.scenario.spec.wiring import burst_problems, bursts
 

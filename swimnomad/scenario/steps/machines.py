@@ -8,6 +8,7 @@ from typing import ClassVar, Protocol, runtime_checkable
 from swimnomad.base.faults import Latency
 from swimnomad.errors import UsageError
 from swimnomad.live.hosts.cpu_groups import SHARE_MIN
+from swimnomad.products.program import OWN_AGENT, Program
 from swimnomad.scenario.runtime.backend import ClockControl, Disks, Starvation, ability
 from swimnomad.scenario.runtime.fault_log import Fault
 from swimnomad.scenario.runtime.kinds import FaultLook, NodeStep, Survey
@@ -15,7 +16,6 @@ from swimnomad.scenario.runtime.step_context import StepContext
 from swimnomad.scenario.spec.capabilities import capabilities, supports
 from swimnomad.scenario.spec.cluster import DiskCrash
 from swimnomad.scenario.spec.problem import Problem, Problems
-from swimnomad.scenario.spec.programs import OWN_AGENT, Program
 from swimnomad.scenario.spec.quantities import Duration, Share, SignedDuration
 from swimnomad.scenario.spec.units import show_latency, show_short
 from swimnomad.sim.clock import JUMP_MAX, RATE_MAX, RATE_MIN

@@ -9,16 +9,17 @@ from typing import ClassVar, Literal, Protocol, runtime_checkable
 
 from msgspec.structs import replace
 
+from swimnomad.base.prose import some_names
+from swimnomad.clusters.events import Life
 from swimnomad.errors import UsageError
 from swimnomad.scenario.runtime.backend import Growth, SerfRequests, ability
 from swimnomad.scenario.runtime.fault_log import Fault
 from swimnomad.scenario.runtime.kinds import FaultLook, NodeStep, StepKind, Survey, word_of
-from swimnomad.scenario.runtime.observer import Life
 from swimnomad.scenario.runtime.step_context import StepContext
 from swimnomad.scenario.spec.cluster import Targets
 from swimnomad.scenario.spec.problem import Problem, Problems
 from swimnomad.scenario.spec.quantities import Duration
-from swimnomad.scenario.spec.targets import Names, some_names
+from swimnomad.scenario.spec.targets import Names
 from swimnomad.scenario.spec.units import show_short
 from swimnomad.scenario.steps.boots import BootStep, RestartStep
 

@@ -9,6 +9,8 @@ from typing import ClassVar, Protocol, runtime_checkable
 
 import msgspec
 
+from swimnomad.base.prose import plural
+from swimnomad.clusters.events import Life
 from swimnomad.errors import OperationError
 from swimnomad.protocol.serf.inputs import KeyAction
 from swimnomad.protocol.serf.sent_queries import RELAY_FACTOR_MAX
@@ -16,12 +18,10 @@ from swimnomad.scenario.runtime.backend import RaftAccess, SerfRequests, ability
 from swimnomad.scenario.runtime.clients import Clients
 from swimnomad.scenario.runtime.fault_log import Fault
 from swimnomad.scenario.runtime.kinds import FaultLook, NodeStep, StepKind, Survey, word_of
-from swimnomad.scenario.runtime.observer import Life
 from swimnomad.scenario.runtime.step_context import StepContext
 from swimnomad.scenario.runtime.tokens import ANSWER_TIME, Workload
 from swimnomad.scenario.spec.cluster import Targets
 from swimnomad.scenario.spec.problem import Problem, Problems
-from swimnomad.scenario.spec.prose import plural
 from swimnomad.scenario.spec.quantities import Duration
 from swimnomad.scenario.spec.targets import is_random
 

@@ -13,10 +13,10 @@ from tempfile import TemporaryDirectory
 import msgspec
 
 from swimnomad.base.names import Value
+from swimnomad.clusters.events import RunObserver, ignore
 from swimnomad.errors import DISK_FULL, OperationError, error_text
 from swimnomad.scenario.run import run_scenario
 from swimnomad.scenario.runtime.kinds import Scenario
-from swimnomad.scenario.runtime.observer import RunObserver, ignore
 from swimnomad.scenario.runtime.result import Result
 from swimnomad.tools.engines.engine import Engine
 

@@ -8,7 +8,7 @@ from itertools import chain, islice, zip_longest
 
 from msgspec.structs import replace
 
-from swimnomad.scenario.logs.messages import MessageKind
+from swimnomad.products.logs.messages import MessageKind
 from swimnomad.tools.diagnose.checks import check_nodes
 from swimnomad.tools.diagnose.findings import Alternative, Confidence, Finding, Impact, Unexplained
 from swimnomad.tools.diagnose.model import LogEvent, Logs

@@ -7,10 +7,9 @@ from collections.abc import Callable, Iterator, Sequence
 from typing import Final
 from xml.etree.ElementTree import Element
 
-from swimnomad.scenario.logs.messages import MessageKind
-from swimnomad.scenario.logs.timestamps import rfc3339
-from swimnomad.scenario.spec.prose import plural
-from swimnomad.scenario.spec.targets import natural_order
+from swimnomad.base.prose import natural_order, plural
+from swimnomad.products.logs.messages import MessageKind
+from swimnomad.products.logs.timestamps import rfc3339
 from swimnomad.tools.diagnose.descriptions import message_of, period
 from swimnomad.tools.diagnose.findings import Finding
 from swimnomad.tools.diagnose.model import LogEvent, Logs

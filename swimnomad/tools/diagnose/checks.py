@@ -6,10 +6,10 @@ import re
 from collections.abc import Callable, Iterator, Sequence
 from typing import NamedTuple
 
-from swimnomad.scenario.files.config_values import port_in
-from swimnomad.scenario.logs.messages import MessageKind, host_of
-from swimnomad.scenario.products.catalog import BY_NAME
-from swimnomad.scenario.spec.prose import abbreviated
+from swimnomad.base.prose import abbreviated
+from swimnomad.products.catalog import BY_NAME
+from swimnomad.products.configuration.values import port_in
+from swimnomad.products.logs.messages import MessageKind, host_of
 from swimnomad.tools.diagnose.facts.record import FactSheet
 from swimnomad.tools.diagnose.findings import Confidence, Finding
 from swimnomad.tools.diagnose.model import LogEvent

@@ -4,11 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from swimnomad.scenario.logs.lines import parse_line
-from swimnomad.scenario.logs.timestamps import rfc3339
-from swimnomad.scenario.products.catalog import product_named
-from swimnomad.scenario.spec.prose import abbreviated, listed, plural
-from swimnomad.scenario.spec.targets import natural_order
+from swimnomad.base.prose import abbreviated, listed, natural_order, plural
+from swimnomad.products.catalog import product_named
+from swimnomad.products.logs.lines import parse_line
+from swimnomad.products.logs.timestamps import rfc3339
 from swimnomad.tools.diagnose.checks import checked_titles
 from swimnomad.tools.diagnose.diagnosis import Diagnosis
 from swimnomad.tools.diagnose.findings import Finding, Unexplained

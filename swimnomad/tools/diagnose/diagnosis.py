@@ -10,8 +10,8 @@ import msgspec
 
 from swimnomad.base.names import Value
 from swimnomad.errors import UsageError
-from swimnomad.scenario.logs.timestamps import parse_moment, rfc3339
-from swimnomad.scenario.products.catalog import product_named
+from swimnomad.products.catalog import product_named
+from swimnomad.products.logs.timestamps import parse_moment, rfc3339
 from swimnomad.tools.diagnose.analysis import examine, importance
 from swimnomad.tools.diagnose.checks import check_nodes, checked_titles
 from swimnomad.tools.diagnose.findings import Finding, Observation, Unexplained

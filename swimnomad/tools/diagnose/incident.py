@@ -10,14 +10,15 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
 from swimnomad.base.names import Value
+from swimnomad.base.prose import natural_order
 from swimnomad.errors import UsageError
+from swimnomad.products.catalog import product_named
+from swimnomad.products.logs.messages import MessageKind
+from swimnomad.products.product import Product
 from swimnomad.scenario.files.loader import load_text
-from swimnomad.scenario.logs.messages import MessageKind
-from swimnomad.scenario.products.catalog import product_named
-from swimnomad.scenario.products.product import Product
 from swimnomad.scenario.runtime.kinds import Scenario
 from swimnomad.scenario.spec.cluster import ScenarioCluster
-from swimnomad.scenario.spec.targets import is_name, is_random, natural_order
+from swimnomad.scenario.spec.targets import is_name, is_random
 from swimnomad.tools.diagnose.descriptions import blame
 from swimnomad.tools.diagnose.findings import Finding
 from swimnomad.tools.diagnose.model import Logs

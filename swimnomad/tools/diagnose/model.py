@@ -12,8 +12,8 @@ from typing import Literal
 
 import msgspec
 
-from swimnomad.scenario.logs.catalog import CatalogEntry
-from swimnomad.scenario.logs.messages import MessageKind, host_of
+from swimnomad.products.logs.catalog import CatalogEntry
+from swimnomad.products.logs.messages import MessageKind, host_of
 from swimnomad.tools.diagnose.facts.record import FactSheet
 
 Pool = Literal["lan", "wan"]

@@ -6,9 +6,9 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 from xml.etree.ElementTree import Element
 
-from swimnomad.scenario.logs.timestamps import rfc3339
-from swimnomad.scenario.products.catalog import product_named
-from swimnomad.scenario.spec.prose import abbreviated, plural
+from swimnomad.base.prose import abbreviated, plural
+from swimnomad.products.catalog import product_named
+from swimnomad.products.logs.timestamps import rfc3339
 from swimnomad.tools.diagnose import charts, descriptions
 from swimnomad.tools.diagnose.diagnosis import DiagnosedLogs, Diagnosis
 from swimnomad.tools.diagnose.findings import Finding, Unexplained

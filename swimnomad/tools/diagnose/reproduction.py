@@ -9,12 +9,12 @@ from pathlib import Path
 from typing import Final
 
 from swimnomad.base.names import Value
+from swimnomad.base.prose import abbreviated, listed
+from swimnomad.products.logs.lines import parse_line
+from swimnomad.products.logs.messages import MessageKind
 from swimnomad.scenario.backends.sim.node_logs import NodeLogs
 from swimnomad.scenario.files.writing import to_yaml
-from swimnomad.scenario.logs.lines import parse_line
-from swimnomad.scenario.logs.messages import MessageKind
 from swimnomad.scenario.run import run_scenario
-from swimnomad.scenario.spec.prose import abbreviated, listed
 from swimnomad.tools.diagnose.descriptions import period
 from swimnomad.tools.diagnose.findings import Finding
 from swimnomad.tools.diagnose.incident import Incident, incident_of

@@ -23,8 +23,8 @@ from operator import length_hint
 from queue import Empty, SimpleQueue
 from typing import TYPE_CHECKING, Any
 
+from swimnomad.base.prose import plural
 from swimnomad.errors import OperationError, UsageError
-from swimnomad.scenario.spec.prose import plural
 from swimnomad.tools.engines.dask_connection import WORKERS_TIMEOUT, Notify, no_workers
 from swimnomad.tools.engines.dask_worker import Piece, PieceDone, do_piece, program_code, stop_run
 from swimnomad.tools.engines.engine import Answer, Job, JobFailure, WorkerDied

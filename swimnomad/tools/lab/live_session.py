@@ -12,6 +12,7 @@ from functools import partial
 
 import trio
 
+from swimnomad.clusters.events import fan_out
 from swimnomad.errors import UsageError
 from swimnomad.live.runtime.nurseries import plain_nursery
 from swimnomad.scenario.backends.agents.backend import AgentsBackend, agents_backend
@@ -20,7 +21,6 @@ from swimnomad.scenario.backends.attach.fleet import AttachedFleet
 from swimnomad.scenario.backends.live import live_agents
 from swimnomad.scenario.files.validate import can_overlap
 from swimnomad.scenario.runtime.kinds import Scenario
-from swimnomad.scenario.runtime.observer import fan_out
 from swimnomad.tools.lab.details import NodeDetails, RecordView, ask_agent, listed_by
 from swimnomad.tools.lab.session import TICK, LabSession
 from swimnomad.tools.lab.stage import Action, Stage

@@ -10,6 +10,7 @@ import trio
 import trio.lowlevel
 
 from swimnomad.base.texts import printable
+from swimnomad.clusters.events import RunEvent, RunObserver
 from swimnomad.errors import ConfigError
 from swimnomad.scenario.backends.sim.backend import SimBackend
 from swimnomad.scenario.expect.failures import DetectedCheck, FalsePositivesCheck, FlapsCheck
@@ -22,7 +23,7 @@ from swimnomad.scenario.run import excuse_grace, expects_invariants
 from swimnomad.scenario.runner import Runner
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.kinds import Expectation, Scenario
-from swimnomad.scenario.runtime.observer import CheckDecided, RunEvent, RunObserver
+from swimnomad.scenario.runtime.observer import CheckDecided
 from swimnomad.scenario.runtime.result import CheckResult, Result
 from swimnomad.tools.lab.sim_stage import MOMENT, SLICE
 from swimnomad.tools.lab.stage import Stage, describe_step

@@ -15,8 +15,8 @@ from swimnomad.base.faults import Latency
 from swimnomad.base.suggestions import choices
 from swimnomad.errors import ConfigError
 from swimnomad.nomad.config.gossip_settings import gossip_settings
+from swimnomad.products.catalog import PRODUCTS
 from swimnomad.protocol.swim.config import PROFILES
-from swimnomad.scenario.products.catalog import PRODUCTS
 from swimnomad.scenario.runtime.kinds import NodeStep, Scenario, StepKind
 from swimnomad.scenario.spec.capabilities import supports
 from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster

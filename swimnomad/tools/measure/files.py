@@ -10,8 +10,8 @@ from pathlib import Path
 
 import msgspec
 
+from swimnomad.base.prose import plural
 from swimnomad.errors import UsageError
-from swimnomad.scenario.spec.prose import plural
 from swimnomad.tools.measure import mtr
 from swimnomad.tools.measure.agents import Estimates, describe_estimates
 from swimnomad.tools.measure.consul import NODES_PATH, read_consul

@@ -12,7 +12,7 @@ from typing import BinaryIO
 
 from swimnomad.base.texts import SAVE_AS, plain_lines
 from swimnomad.errors import UsageError
-from swimnomad.scenario.logs.lines import without_colours
+from swimnomad.products.logs.lines import without_colours
 
 FILE_BYTES_MAX = 2**31
 """Maximum size of an input, enough for a month of `ping -D -i 0.2`."""

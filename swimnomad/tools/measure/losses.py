@@ -15,8 +15,8 @@ from statistics import fmean
 from msgspec.structs import replace
 
 from swimnomad.base.faults import DELAY_MAX
+from swimnomad.base.prose import abbreviated, plural
 from swimnomad.scenario.spec.cluster import NetworkSpec, Observed, Stalled, StallSpec
-from swimnomad.scenario.spec.prose import abbreviated, plural
 from swimnomad.scenario.spec.units import DURATION_MAX, PERIOD_MAX, show_short
 from swimnomad.tools.measure.measurement import (
     Measurement,

@@ -10,8 +10,8 @@ from typing import Final
 from msgspec.structs import replace
 
 from swimnomad.base.names import Address
+from swimnomad.base.prose import abbreviated, plural, times
 from swimnomad.protocol.wire.messages import NodeState
-from swimnomad.scenario.spec.prose import abbreviated, plural, times
 from swimnomad.tools.diagnose.checks import check_nodes
 from swimnomad.tools.diagnose.descriptions import period
 from swimnomad.tools.diagnose.facts.record import FactSheet, tag_facts

@@ -11,8 +11,7 @@ from typing import Final
 import msgspec
 
 from swimnomad.base.names import Value
-from swimnomad.scenario.spec.prose import abbreviated
-from swimnomad.scenario.spec.targets import natural_order
+from swimnomad.base.prose import abbreviated, natural_order
 from swimnomad.tools.diagnose.findings import Alternative, Confidence, Finding, Observation
 from swimnomad.tools.probe.survey import ClusterSurvey, Reply
 

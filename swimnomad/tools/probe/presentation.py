@@ -6,8 +6,8 @@ from collections.abc import Iterator
 from typing import Final
 from xml.etree.ElementTree import Element
 
-from swimnomad.scenario.products.catalog import product_named
-from swimnomad.scenario.spec.prose import abbreviated, plural
+from swimnomad.base.prose import abbreviated, plural
+from swimnomad.products.catalog import product_named
 from swimnomad.tools.diagnose.page import findings_page
 from swimnomad.tools.probe.planning import ALL_PAIRS_MAX
 from swimnomad.tools.probe.result import ProbedLink, ProbedNode, ProbeResult

@@ -13,11 +13,11 @@ from msgspec.structs import replace
 from swimnomad.base.names import Address, address_at, ip_of_host
 from swimnomad.errors import UsageError
 from swimnomad.live.runtime.nurseries import plain_nursery
+from swimnomad.products.catalog import PRODUCTS, product_named
+from swimnomad.products.product import Product
 from swimnomad.protocol.swim.pushpull import push_pull_interval
 from swimnomad.protocol.wire.keyring import Keyring
 from swimnomad.protocol.wire.messages import Ping, PushPull
-from swimnomad.scenario.products.catalog import PRODUCTS, product_named
-from swimnomad.scenario.products.product import Product
 from swimnomad.tools.probe import losses, planning, streams
 from swimnomad.tools.probe.pinger import RATE, Path, Pinger
 from swimnomad.tools.probe.request import ADDRESSES_MAX, ProbeRequest

@@ -16,9 +16,14 @@ from swimnomad.base.redaction import redact
 from swimnomad.base.texts import printable
 from swimnomad.errors import ConfigError, UsageError
 from swimnomad.nomad.gossip.joining import BadAddress, split_address
-from swimnomad.protocol.wire.labels import label_bytes
-from swimnomad.scenario.files.config_entries import ConfigDocument
-from swimnomad.scenario.files.config_values import (
+from swimnomad.products.catalog import product_named
+from swimnomad.products.configuration.documents import ConfigDocument
+from swimnomad.products.configuration.settings import (
+    ProductConfig,
+    read_configuration,
+    read_documents,
+)
+from swimnomad.products.configuration.values import (
     KEY_VARIABLE,
     configured_keys,
     given_keys,
@@ -26,10 +31,9 @@ from swimnomad.scenario.files.config_values import (
     port_in,
     values_at,
 )
-from swimnomad.scenario.files.configuration import ProductConfig, read_configuration, read_documents
-from swimnomad.scenario.products.catalog import product_named
-from swimnomad.scenario.products.joining import Joining
-from swimnomad.scenario.products.product import Product, Profile
+from swimnomad.products.joining import Joining
+from swimnomad.products.product import Product, Profile
+from swimnomad.protocol.wire.labels import label_bytes
 
 if TYPE_CHECKING:
     from swimnomad.scenario.backends.attach.fleet import AttachedFleet

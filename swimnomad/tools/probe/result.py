@@ -12,9 +12,9 @@ import msgspec
 import trio
 
 from swimnomad.base.names import Value
+from swimnomad.base.prose import natural_order
 from swimnomad.live.embed.options import checked_strings
-from swimnomad.scenario.logs.timestamps import rfc3339
-from swimnomad.scenario.spec.targets import natural_order
+from swimnomad.products.logs.timestamps import rfc3339
 from swimnomad.tools.diagnose.diagnosis import finding_json
 from swimnomad.tools.diagnose.findings import Finding
 from swimnomad.tools.measure.measurement import rounded

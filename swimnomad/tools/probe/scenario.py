@@ -10,6 +10,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from swimnomad.base.prose import natural_order
 from swimnomad.errors import UsageError
 from swimnomad.scenario.files.writing import to_yaml
 from swimnomad.scenario.runtime.kinds import Scenario
@@ -20,7 +21,6 @@ from swimnomad.scenario.spec.cluster import (
     ScenarioCluster,
     StallSpec,
 )
-from swimnomad.scenario.spec.targets import natural_order
 from swimnomad.tools.diagnose.descriptions import period
 from swimnomad.tools.diagnose.incident import scenario_names
 from swimnomad.tools.measure.measurement import distribution, loss_bound, one_way, rounded

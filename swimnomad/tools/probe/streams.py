@@ -14,6 +14,7 @@ import trio
 from swimnomad.base.names import Address, address_at
 from swimnomad.base.texts import printable
 from swimnomad.errors import MalformedMessage
+from swimnomad.products.dskit import DSKIT_STREAM
 from swimnomad.protocol.wire.dialect import pack
 from swimnomad.protocol.wire.encryption import NONCE_BYTES
 from swimnomad.protocol.wire.frames import StreamCodec, StreamSettings, UnwrapFailed
@@ -21,7 +22,6 @@ from swimnomad.protocol.wire.keyring import Keyring
 from swimnomad.protocol.wire.messages import ErrorReply, MessageType, Ping, PushPull, StreamMessage
 from swimnomad.protocol.wire.serf_bodies import MemberState
 from swimnomad.protocol.wire.serf_messages import decode_serf_untrusted
-from swimnomad.scenario.products.dskit import DSKIT_STREAM
 from swimnomad.tools.probe.survey import ListEntry, Reply, ReplyKind
 
 EMPTY_STATE: Final = PushPull(is_join=False, nodes=())

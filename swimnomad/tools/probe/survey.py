@@ -10,9 +10,9 @@ import msgspec
 
 from swimnomad.base.names import Address, Value
 from swimnomad.base.texts import printable
+from swimnomad.products.product import Product
 from swimnomad.protocol.wire.messages import NodeState
 from swimnomad.protocol.wire.tags import decode_tags
-from swimnomad.scenario.products.product import Product
 
 Outcome = Literal["ack", "nack", "silent"]
 ReplyKind = Literal[

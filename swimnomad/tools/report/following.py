@@ -20,14 +20,10 @@ import msgspec
 import trio  # noqa: TID251 - as above
 
 from swimnomad.base.names import Value
+from swimnomad.base.prose import natural_order
 from swimnomad.base.texts import printable
 from swimnomad.base.version import __version__
-from swimnomad.errors import SwimnomadError
-from swimnomad.live.runtime.nurseries import plain_nursery
-from swimnomad.scenario.backends.agents.events import SEEN_BY_EVENT, AgentEvent, EventTranslator
-from swimnomad.scenario.backends.agents.events import SentByKind as Traffic
-from swimnomad.scenario.backends.agents.log_events import longest_suspicion
-from swimnomad.scenario.runtime.observer import (
+from swimnomad.clusters.events import (
     HealthScoreChanged,
     Life,
     LifeChanged,
@@ -35,7 +31,11 @@ from swimnomad.scenario.runtime.observer import (
     TrafficSampled,
     ViewChanged,
 )
-from swimnomad.scenario.spec.targets import natural_order
+from swimnomad.errors import SwimnomadError
+from swimnomad.live.runtime.nurseries import plain_nursery
+from swimnomad.scenario.backends.agents.events import SEEN_BY_EVENT, AgentEvent, EventTranslator
+from swimnomad.scenario.backends.agents.events import SentByKind as Traffic
+from swimnomad.scenario.backends.agents.log_events import longest_suspicion
 from swimnomad.tools.report.record import VERSION, Header
 
 SILENCE_MAX = 3.0

@@ -7,13 +7,13 @@ from collections.abc import Callable
 import trio  # noqa: TID251 - real agents run in real time
 from msgspec.structs import replace
 
+from swimnomad.clusters.events import FaultEnded, IsolationChanged, RunObserver, StepDone
 from swimnomad.scenario.backends.agents.backend import agents_backend
 from swimnomad.scenario.backends.attach.backend import AttachedBackend
 from swimnomad.scenario.backends.attach.fleet import AttachedFleet
 from swimnomad.scenario.backends.attach.ledger import Ledger
 from swimnomad.scenario.backends.attach.target import cluster_of
 from swimnomad.scenario.runtime.facts import Facts
-from swimnomad.scenario.runtime.observer import FaultEnded, IsolationChanged, RunObserver, StepDone
 from swimnomad.tools.report.following import describe_recording
 from swimnomad.tools.report.recorder import Recorder
 

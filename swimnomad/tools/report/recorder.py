@@ -14,11 +14,7 @@ import msgspec
 
 from swimnomad.base.texts import printable
 from swimnomad.base.version import __version__
-from swimnomad.errors import OperationError
-from swimnomad.scenario.runtime.linearizability import AccessOutcome, KeyAccess
-from swimnomad.scenario.runtime.observer import (
-    AppLogged,
-    CheckDecided,
+from swimnomad.clusters.events import (
     ClaimRefuted,
     ErrorOccurred,
     FaultEnded,
@@ -27,21 +23,27 @@ from swimnomad.scenario.runtime.observer import (
     LeadershipChanged,
     Life,
     LifeChanged,
+    RunEvent,
+    StepDone,
+    SuspicionResolved,
+    TrafficSampled,
+    ViewChanged,
+    ignore,
+)
+from swimnomad.errors import OperationError
+from swimnomad.scenario.runtime.linearizability import AccessOutcome, KeyAccess
+from swimnomad.scenario.runtime.observer import (
+    AppLogged,
+    CheckDecided,
     NetworkLossSet,
     NetworkStalled,
     OperationEnded,
     PacketsCaptured,
     RunClosed,
     RunEnded,
-    RunEvent,
     RunStarted,
     ShownPacket,
     StartedConverged,
-    StepDone,
-    SuspicionResolved,
-    TrafficSampled,
-    ViewChanged,
-    ignore,
 )
 from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.tools.report.record import (

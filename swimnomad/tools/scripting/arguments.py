@@ -21,11 +21,11 @@ from typing import TypeAlias, TypedDict
 import yaml
 
 from swimnomad.base.suggestions import did_you_mean
+from swimnomad.base.yaml_nodes import DEPTH_MAX
 from swimnomad.errors import ConfigError, UsageError
 from swimnomad.scenario.files.errors import InvalidFile
 from swimnomad.scenario.files.loader import load_tree
 from swimnomad.scenario.files.validate import problems
-from swimnomad.scenario.files.yaml_nodes import DEPTH_MAX
 from swimnomad.scenario.runtime.kinds import Scenario
 from swimnomad.scenario.spec.units import parse_duration
 

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 import msgspec
 
+from swimnomad.clusters.events import RunEvent
 from swimnomad.scenario.backends.sim.backend import SimBackend
 from swimnomad.scenario.backends.sim.node_logs import NodeLogs
 from swimnomad.scenario.run import excuse_grace, expects_invariants
@@ -15,7 +16,7 @@ from swimnomad.scenario.runner import Runner, StepFailed
 from swimnomad.scenario.runtime.backend import run_to_end
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.kinds import Condition, Scenario, TimedStep
-from swimnomad.scenario.runtime.observer import CheckDecided, RunEvent
+from swimnomad.scenario.runtime.observer import CheckDecided
 from swimnomad.scenario.runtime.result import CheckResult, Result
 from swimnomad.scenario.spec.units import DURATION_MAX
 from swimnomad.scenario.steps.links import HealStep
@@ -24,7 +25,7 @@ from swimnomad.tools.report.record import RecordLine
 from swimnomad.tools.report.recorder import LineMaker
 
 if TYPE_CHECKING:
-    from swimnomad.scenario.backends.sim.app.application import Application
+    from swimnomad.scenario.backends.sim.application import Application
 
 T = TypeVar("T")
 

@@ -25,7 +25,9 @@ from msgspec.structs import replace
 
 from swimnomad.base.inputs import check_outputs, files_read
 from swimnomad.base.names import address_at
+from swimnomad.base.prose import plural
 from swimnomad.base.suggestions import choices, did_you_mean
+from swimnomad.clusters.events import Life
 from swimnomad.errors import ConfigError, SwimnomadError, UsageError
 from swimnomad.scenario.backends.sim.node_logs import NodeLogs
 from swimnomad.scenario.checker import EPSILON
@@ -36,9 +38,7 @@ from swimnomad.scenario.results.terminal import check_lines
 from swimnomad.scenario.runner import POLL
 from swimnomad.scenario.runtime.app_failures import app_check
 from swimnomad.scenario.runtime.kinds import STEP_TIMEOUT, Condition, Scenario, TimedStep
-from swimnomad.scenario.runtime.observer import Life
 from swimnomad.scenario.runtime.result import CheckResult, Result
-from swimnomad.scenario.spec.prose import plural
 from swimnomad.scenario.spec.units import DURATION_MAX, show_seconds
 from swimnomad.scenario.steps.loops import all_steps
 from swimnomad.tools.report.page import make_page
@@ -164,7 +164,7 @@ class Simulation(StepMethods[StepResult]):
         """Numbers of the playback's failures and application errors that have been raised."""
         self._app = None
         if app:
-            from swimnomad.scenario.backends.sim.app.application import Application
+            from swimnomad.scenario.backends.sim.application import Application
 
             main = None if isinstance(app, str) else app
             self._app = Application(setup.cluster, main, is_recorded=True)

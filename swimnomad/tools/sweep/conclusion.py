@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 from collections.abc import Iterator, Mapping, Sequence
 
-from swimnomad.scenario.spec.prose import listed
+from swimnomad.base.prose import listed
 from swimnomad.scenario.spec.units import duration_seconds
 from swimnomad.tools.sweep.measures import (
     CLIENTS_DOWN,

@@ -17,13 +17,13 @@ import yaml
 
 from swimnomad.base.names import Value
 from swimnomad.base.suggestions import choices
+from swimnomad.base.yaml_nodes import compose, is_empty
 from swimnomad.errors import ConfigError, UsageError
 from swimnomad.scenario.expect import CHECKS
 from swimnomad.scenario.files.loader import load_tree, read_tree
 from swimnomad.scenario.files.network_file import network_tree
-from swimnomad.scenario.files.reading import TRACES, is_empty, show
+from swimnomad.scenario.files.reading import TRACES, show
 from swimnomad.scenario.files.validate_form import TOP_KEYS
-from swimnomad.scenario.files.yaml_nodes import compose
 from swimnomad.scenario.runtime.kinds import Scenario
 from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster
 from swimnomad.scenario.spec.problem import STANDARD_KEYS, fields_of

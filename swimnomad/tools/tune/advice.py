@@ -11,9 +11,9 @@ from collections.abc import Iterator, Sequence
 import msgspec
 
 from swimnomad.base.names import Value
+from swimnomad.base.prose import listed, plural
+from swimnomad.products.product import Profile
 from swimnomad.scenario.files.writing import written_value
-from swimnomad.scenario.products.product import Profile
-from swimnomad.scenario.spec.prose import listed, plural
 from swimnomad.scenario.spec.settings import SETTING_KINDS
 from swimnomad.scenario.spec.units import show_seconds, write_duration
 from swimnomad.tools.tune.conclusion import conclusion

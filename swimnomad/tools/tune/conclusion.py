@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from operator import attrgetter
 
 from swimnomad.base.durations import duration_text
-from swimnomad.scenario.spec.prose import abbreviated, listed, plural
+from swimnomad.base.prose import abbreviated, listed, plural
 from swimnomad.tools.tune.limits import rounded
 from swimnomad.tools.tune.scorecard import CLIENTS_DOWN, FLAPS, LEADER_CHANGES, STEPS, Scorecard
 from swimnomad.tools.tune.search import OUTAGE_MIN, SettingsSearch

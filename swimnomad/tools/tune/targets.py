@@ -18,16 +18,16 @@ from swimnomad.base.faults import Latency
 from swimnomad.base.names import Value
 from swimnomad.base.suggestions import choices, did_you_mean
 from swimnomad.base.texts import printable, read_file
+from swimnomad.base.yaml_nodes import TEXT_BYTES_MAX, compose, is_empty
 from swimnomad.errors import ConfigError, UsageError
 from swimnomad.nomad.config.gossip_keys import encode_key
+from swimnomad.products.catalog import product_named
+from swimnomad.products.configuration.settings import ProductConfig, read_configuration
+from swimnomad.products.product import Product, Profile
 from swimnomad.protocol.swim.config import profile_settings
-from swimnomad.scenario.files.configuration import ProductConfig, read_configuration
 from swimnomad.scenario.files.loader import check_scenario, load_tree, read_tree
 from swimnomad.scenario.files.network_file import read_network
-from swimnomad.scenario.files.reading import Reader, is_empty
-from swimnomad.scenario.files.yaml_nodes import TEXT_BYTES_MAX, compose
-from swimnomad.scenario.products.catalog import product_named
-from swimnomad.scenario.products.product import Product, Profile
+from swimnomad.scenario.files.reading import Reader
 from swimnomad.scenario.programs import for_simulator
 from swimnomad.scenario.runtime.kinds import Scenario
 from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster, StallSpec

@@ -7,10 +7,10 @@ from collections.abc import Mapping
 from typing import Any, Self
 
 from swimnomad.base.names import Value
+from swimnomad.products.agent_settings import AgentDefaults
+from swimnomad.products.product import Profile
 from swimnomad.protocol.swim.pushpull import push_pull_interval
 from swimnomad.protocol.swim.suspicion import suspicion_timeout_min
-from swimnomad.scenario.products.agent_settings import AgentDefaults
-from swimnomad.scenario.products.product import Profile
 
 
 class Timings(Value, frozen=True):

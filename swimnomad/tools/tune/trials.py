@@ -13,13 +13,13 @@ from typing import Literal
 import msgspec
 
 from swimnomad.errors import UsageError
+from swimnomad.products.agent_settings import RAFT_TYPES
 from swimnomad.protocol.swim.pushpull import push_pull_interval
 from swimnomad.scenario.expect.failures import DetectedCheck
 from swimnomad.scenario.expect.servers import LeaderCheck
 from swimnomad.scenario.files.loader import check_scenario
 from swimnomad.scenario.files.model_vocabulary import model_network_problems
 from swimnomad.scenario.files.validate import problems
-from swimnomad.scenario.products.agent_settings import RAFT_TYPES
 from swimnomad.scenario.runtime.kinds import Condition, Expectation, Scenario, StepKind, TimedStep
 from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster, StallSpec
 from swimnomad.scenario.spec.quantities import LARGE

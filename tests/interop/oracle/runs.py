@@ -9,9 +9,9 @@ from tempfile import TemporaryDirectory
 
 import msgspec
 
+from swimnomad.clusters.events import TrafficSampled, ViewChanged
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.run import run_scenario
-from swimnomad.scenario.runtime.observer import TrafficSampled, ViewChanged
 
 
 class Fault(msgspec.Struct, frozen=True):

@@ -2,17 +2,12 @@
 
 from __future__ import annotations
 
+from swimnomad.clusters.events import LeadershipChanged, ViewChanged, fan_out, ignore
 from swimnomad.scenario.backends.agents.events import (
     AgentEvent,
     EventTranslator,
     Leaders,
     SentByKind,
-)
-from swimnomad.scenario.runtime.observer import (
-    LeadershipChanged,
-    ViewChanged,
-    fan_out,
-    ignore,
 )
 
 

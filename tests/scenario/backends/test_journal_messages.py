@@ -6,14 +6,11 @@ import json
 from pathlib import Path
 
 from swimnomad.base.names import Address
+from swimnomad.clusters.events import ErrorOccurred, RunEvent
 from swimnomad.scenario.backends.agents.journal_messages import KeptJournals, publish_packets
 from swimnomad.scenario.files.loader import load_scenario
 from swimnomad.scenario.run import run_scenario
-from swimnomad.scenario.runtime.observer import (
-    ErrorOccurred,
-    PacketsCaptured,
-    RunEvent,
-)
+from swimnomad.scenario.runtime.observer import PacketsCaptured
 
 AHEAD = 5000.0
 """Offset of the journal clocks from the run's clock, in seconds."""

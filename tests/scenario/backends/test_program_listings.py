@@ -3,8 +3,8 @@
 import pytest
 
 from swimnomad.errors import MalformedMessage
+from swimnomad.products.launch import LeaderSource, LogPatterns, MemberSource, expand
 from swimnomad.scenario.backends.agents.listings import member_in_line, parse_leader, parse_members
-from swimnomad.scenario.products.launch import LeaderSource, LogPatterns, MemberSource, expand
 from swimnomad.scenario.runtime.backend import RaftInfo
 
 BOTH_ALIVE = {"a": "alive", "b": "alive"}

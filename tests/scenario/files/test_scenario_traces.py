@@ -10,12 +10,12 @@ import pytest
 
 from swimnomad.base.fault_json import fault_to_json
 from swimnomad.base.faults import Latency
+from swimnomad.base.yaml_nodes import TEXT_BYTES_MAX
 from swimnomad.errors import ConfigError, UsageError
 from swimnomad.scenario.files import traces
 from swimnomad.scenario.files.loader import load_scenario, load_text
 from swimnomad.scenario.files.traces import read_trace
 from swimnomad.scenario.files.writing import to_yaml
-from swimnomad.scenario.files.yaml_nodes import TEXT_BYTES_MAX
 from swimnomad.scenario.run import run_file
 from swimnomad.scenario.runtime.kinds import Scenario
 from swimnomad.scenario.runtime.links import LinkRule

@@ -6,12 +6,12 @@ import re
 import msgspec
 import pytest
 
+from swimnomad.clusters.events import LeadershipChanged
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.run import run_scenario
 from swimnomad.scenario.runtime.availability import write_outage
 from swimnomad.scenario.runtime.leadership import Leadership
 from swimnomad.scenario.runtime.linearizability import AccessKind, AccessOutcome, KeyAccess
-from swimnomad.scenario.runtime.observer import LeadershipChanged
 from swimnomad.scenario.runtime.result import Result, WriteOutage
 from swimnomad.scenario.runtime.tokens import Workload
 

@@ -13,7 +13,7 @@ from swimnomad.tools.diagnose.diagnosis import diagnose
 
 ENTRIES = [
     entry
-    for path in sorted(files("swimnomad.scenario.logs").joinpath("entries").iterdir(), key=str)
+    for path in sorted(files("swimnomad.products.logs").joinpath("entries").iterdir(), key=str)
     for entry in tomllib.loads(path.read_text(encoding="utf-8")).values()
     if isinstance(entry, dict)
 ]

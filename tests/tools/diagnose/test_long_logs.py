@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from swimnomad.errors import UsageError
-from swimnomad.scenario.logs.timestamps import parse_moment, rfc3339
+from swimnomad.products.logs.timestamps import parse_moment, rfc3339
 from swimnomad.tools.diagnose.reading import floods, streams
 from swimnomad.tools.diagnose.reading.reader import read_logs, read_texts
 from tests.tools.diagnose.rewritten import INCIDENTS, anonymous

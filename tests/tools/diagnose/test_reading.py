@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from swimnomad.scenario.logs.messages import MessageKind
-from swimnomad.scenario.logs.timestamps import rfc3339
+from swimnomad.products.logs.messages import MessageKind
+from swimnomad.products.logs.timestamps import rfc3339
 from swimnomad.tools.diagnose.analysis import analyse
 from swimnomad.tools.diagnose.reading import scanning
 from swimnomad.tools.diagnose.reading.reader import read_logs, read_texts

@@ -4,18 +4,17 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from swimnomad.protocol.swim.remarks import SuspicionEnded
-from swimnomad.scenario.runtime.observer import (
+from swimnomad.clusters.events import (
     ClaimRefuted,
     LeadershipChanged,
     LifeChanged,
-    PacketsCaptured,
-    StartedConverged,
     StepDone,
     SuspicionResolved,
     TrafficSampled,
     ViewChanged,
 )
+from swimnomad.protocol.swim.remarks import SuspicionEnded
+from swimnomad.scenario.runtime.observer import PacketsCaptured, StartedConverged
 from swimnomad.tools.report.record import VERSION, Header
 from swimnomad.tools.report.recorder import Recorder
 

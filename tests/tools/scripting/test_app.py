@@ -13,7 +13,7 @@ import trio
 import swimnomad
 from swimnomad import ExpectationFailed, Simulation, checks
 from swimnomad.errors import ConfigError, UsageError
-from swimnomad.scenario.backends.sim.app import process
+from swimnomad.sim.app import process
 
 log = logging.getLogger("shop")
 

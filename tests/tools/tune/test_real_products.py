@@ -8,7 +8,7 @@ import pytest
 
 from swimnomad.tools.tune.targets import read_targets
 from swimnomad.tools.tune.tuning import find_settings
-from tests.scenario.products.test_real_products import GET, consul_settings, query
+from tests.products.test_real_products import GET, consul_settings, query
 from tests.tools.tune.formula_engine import FormulaEngine
 
 pytestmark = [pytest.mark.live, pytest.mark.needs("namespaces", "ip", "curl")]

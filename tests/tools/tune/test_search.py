@@ -7,8 +7,8 @@ from functools import cache
 import pytest
 
 from swimnomad.errors import OperationError
+from swimnomad.products.catalog import PRODUCTS
 from swimnomad.scenario.files.loader import check_scenario
-from swimnomad.scenario.products.catalog import PRODUCTS
 from swimnomad.tools.sweep.store import RunStore
 from swimnomad.tools.tune.advice import Advice, advice_of
 from swimnomad.tools.tune.saving import demonstration

@@ -16,6 +16,7 @@ from swimnomad.base.names import Address
 from swimnomad.errors import OperationError
 from swimnomad.live.runtime.nurseries import plain_nursery
 from swimnomad.nomad.config.gossip_keys import encode_key
+from swimnomad.products.nomad import NOMAD
 from swimnomad.protocol.serf.inputs import KeyAction
 from swimnomad.scenario.backends.agents.api import AgentApi, opened_api
 from swimnomad.scenario.backends.agents.fleet import Fleet
@@ -28,7 +29,6 @@ from swimnomad.scenario.backends.agents.token_calls import (
     ask_for_tokens,
 )
 from swimnomad.scenario.backends.shared.junk import junk
-from swimnomad.scenario.products.nomad import NOMAD
 from swimnomad.scenario.runner import Runner
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.kinds import Scenario

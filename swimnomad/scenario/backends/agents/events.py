@@ -11,8 +11,7 @@ from typing import Literal
 
 import msgspec
 
-from swimnomad.protocol.swim.remarks import SuspicionEnded
-from swimnomad.scenario.runtime.observer import (
+from swimnomad.clusters.events import (
     ClaimRefuted,
     ErrorOccurred,
     HealthScoreChanged,
@@ -21,6 +20,7 @@ from swimnomad.scenario.runtime.observer import (
     SuspicionResolved,
     ViewChanged,
 )
+from swimnomad.protocol.swim.remarks import SuspicionEnded
 
 SEEN_BY_EVENT: Mapping[str, str] = {
     "member-joined": "alive",

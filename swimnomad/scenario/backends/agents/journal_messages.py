@@ -18,6 +18,7 @@ import msgspec
 
 from swimnomad.base.faults import Transport
 from swimnomad.base.names import Address, Value
+from swimnomad.clusters.events import ErrorOccurred, RunObserver
 from swimnomad.errors import SwimnomadError
 from swimnomad.journal.recipe import Recipe, make_core
 from swimnomad.journal.types import read_struct
@@ -30,7 +31,7 @@ from swimnomad.scenario.backends.shared.packets import (
     SMALL,
     PacketDescriber,
 )
-from swimnomad.scenario.runtime.observer import ErrorOccurred, PacketsCaptured, RunObserver
+from swimnomad.scenario.runtime.observer import PacketsCaptured
 
 BYTES_MAX = 512 * 1024 * 1024
 """Maximum total size of the journals. Reading more would take longer than most runs."""

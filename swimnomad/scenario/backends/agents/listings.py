@@ -12,9 +12,9 @@ import msgspec
 from swimnomad.base.redaction import redact
 from swimnomad.base.suggestions import choices
 from swimnomad.errors import MalformedMessage
+from swimnomad.products.launch import LeaderSource, LogPatterns, MemberSource
+from swimnomad.products.logs.messages import LogMessage, MessageKind
 from swimnomad.protocol.wire.messages import NodeState, PushPull
-from swimnomad.scenario.logs.messages import LogMessage, MessageKind
-from swimnomad.scenario.products.launch import LeaderSource, LogPatterns, MemberSource
 from swimnomad.scenario.runtime.backend import RaftInfo
 
 Listed = Literal["alive", "failed", "left", "none", "gone"]

@@ -13,10 +13,10 @@ from typing import Final
 
 import msgspec
 
+from swimnomad.products.logs.messages import MessageKind, parse_message
 from swimnomad.protocol.swim.config import SwimConfig, profile_settings
 from swimnomad.protocol.swim.suspicion import suspicion_timeout_min
 from swimnomad.scenario.backends.agents.events import AgentEvent
-from swimnomad.scenario.logs.messages import MessageKind, parse_message
 
 _SLOWEST: Final = msgspec.structs.replace(SwimConfig(name=""), **profile_settings("wan"))
 """The WAN profile is assumed: Nomad always uses it, and Serf's RPC does not report the profile."""

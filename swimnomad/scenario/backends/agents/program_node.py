@@ -17,6 +17,12 @@ from swimnomad.base.redaction import redact
 from swimnomad.base.texts import printable
 from swimnomad.errors import MalformedMessage, OperationError
 from swimnomad.live.cluster.http_probe import NoAnswer
+from swimnomad.products.dskit import DSKIT_STREAM
+from swimnomad.products.launch import MemberSource, NodeRequest, Placeholders, expand
+from swimnomad.products.logs.lines import parse_line, without_colours
+from swimnomad.products.logs.messages import LogMessage
+from swimnomad.products.product import version_in
+from swimnomad.products.program import OWN_AGENT, Program
 from swimnomad.protocol.wire.encryption import NONCE_BYTES
 from swimnomad.protocol.wire.frames import StreamCodec, StreamSettings
 from swimnomad.protocol.wire.keyring import Keyring
@@ -24,13 +30,7 @@ from swimnomad.protocol.wire.messages import ErrorReply, PushPull
 from swimnomad.scenario.backends.agents import listings
 from swimnomad.scenario.backends.agents.listings import MemberEntry
 from swimnomad.scenario.backends.agents.log_events import user_event_in
-from swimnomad.scenario.logs.lines import parse_line, without_colours
-from swimnomad.scenario.logs.messages import LogMessage
-from swimnomad.scenario.products.dskit import DSKIT_STREAM
-from swimnomad.scenario.products.launch import MemberSource, NodeRequest, Placeholders, expand
-from swimnomad.scenario.products.product import version_in
 from swimnomad.scenario.runtime.backend import OPERATION_TIMEOUT, RaftInfo
-from swimnomad.scenario.spec.programs import OWN_AGENT, Program
 
 ANSWER_TIME = 5.0
 """Seconds that a node may take to return its member list or its leader."""

@@ -15,6 +15,7 @@ from typing import Any
 
 import trio  # noqa: TID251 - as above
 
+from swimnomad.clusters.events import HealthScoreChanged, TrafficSampled, ViewChanged
 from swimnomad.errors import OperationError
 from swimnomad.live.cluster.agent_addresses import AgentAddresses
 from swimnomad.live.runtime.nurseries import plain_nursery
@@ -22,7 +23,6 @@ from swimnomad.scenario.backends.agents.events import EventTranslator, SentByKin
 from swimnomad.scenario.backends.agents.journal_messages import KeptJournals, publish_packets
 from swimnomad.scenario.runtime.backend import RaftInfo
 from swimnomad.scenario.runtime.facts import Facts
-from swimnomad.scenario.runtime.observer import HealthScoreChanged, TrafficSampled, ViewChanged
 
 TRAFFIC_INTERVAL = 2.0
 ANSWER_TIME = 1.0

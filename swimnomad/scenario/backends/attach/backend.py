@@ -12,6 +12,7 @@ from typing import cast
 
 import trio  # noqa: TID251 - real agents run in real time
 
+from swimnomad.clusters.events import Life, fan_out
 from swimnomad.errors import OperationError, error_text
 from swimnomad.live.cluster.local import Condition
 from swimnomad.scenario.backends.agents.backend import AgentsBackend, run_on_fleet
@@ -19,7 +20,6 @@ from swimnomad.scenario.backends.attach.fleet import AttachedFleet
 from swimnomad.scenario.backends.attach.writes import ask_with_prefix
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.kinds import Scenario
-from swimnomad.scenario.runtime.observer import Life, fan_out
 from swimnomad.scenario.runtime.result import Result
 from swimnomad.scenario.runtime.tokens import Then, TokenRequest
 from swimnomad.scenario.spec.cluster import ScenarioCluster

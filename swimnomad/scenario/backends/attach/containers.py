@@ -20,6 +20,8 @@ from swimnomad.base.faults import LinkFault
 from swimnomad.errors import OperationError
 from swimnomad.live.hosts.filter import carriers_part
 from swimnomad.live.runtime.nurseries import plain_nursery
+from swimnomad.products.configuration.values import last_value
+from swimnomad.products.logs.messages import host_of
 from swimnomad.scenario.backends.agents.api import AgentApi
 from swimnomad.scenario.backends.agents.listings import MemberEntry
 from swimnomad.scenario.backends.attach.docker import docker, run_shielded, save_log
@@ -31,8 +33,6 @@ from swimnomad.scenario.backends.attach.ledger import KilledNode, in_use
 from swimnomad.scenario.backends.attach.node import AttachedNode
 from swimnomad.scenario.backends.attach.observed import run_for_each
 from swimnomad.scenario.backends.attach.project import ComposeContainer, inspect
-from swimnomad.scenario.files.config_values import last_value
-from swimnomad.scenario.logs.messages import host_of
 
 LEAVE_TIME = 30.0
 REMOVE_TIME = 30.0

@@ -13,6 +13,8 @@ from contextlib import nullcontext
 import trio  # noqa: TID251 - real agents run in real time
 
 from swimnomad.base.faults import LinkFault, partition_faults
+from swimnomad.base.prose import abbreviated, some_names
+from swimnomad.clusters.events import IsolationChanged, StepDone
 from swimnomad.errors import OperationError, SwimnomadError
 from swimnomad.live.cluster.local import Condition
 from swimnomad.live.cluster.registry import ClusterRefusal
@@ -21,11 +23,8 @@ from swimnomad.scenario.backends.attach.ledger import KilledNode, Ledger
 from swimnomad.scenario.backends.attach.node import AttachedNode
 from swimnomad.scenario.backends.attach.observed import ObservedFleet
 from swimnomad.scenario.backends.attach.writes import remove_written
-from swimnomad.scenario.runtime.observer import IsolationChanged, StepDone
 from swimnomad.scenario.spec.capabilities import ATTACHED
 from swimnomad.scenario.spec.cluster import NodeSettings, ScenarioCluster
-from swimnomad.scenario.spec.prose import abbreviated
-from swimnomad.scenario.spec.targets import some_names
 from swimnomad.scenario.steps.links import PartitionStep
 
 START_TIME = 60.0

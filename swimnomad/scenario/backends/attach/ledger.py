@@ -15,11 +15,11 @@ import msgspec
 
 from swimnomad.base.faults import LinkFault
 from swimnomad.base.names import Value
+from swimnomad.clusters.events import FaultEnded, IsolationChanged, RunEvent, StepDone
 from swimnomad.errors import OperationError, UsageError, error_text
 from swimnomad.live.cluster.registry import ClusterRefusal
 from swimnomad.live.cluster.state import state_lock
 from swimnomad.live.runtime.whole_file import write_whole
-from swimnomad.scenario.runtime.observer import FaultEnded, IsolationChanged, RunEvent, StepDone
 from swimnomad.scenario.steps import STEPS
 
 

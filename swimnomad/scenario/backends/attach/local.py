@@ -16,11 +16,11 @@ from swimnomad.live.cluster.local import LocalCluster
 from swimnomad.live.cluster.registry import base_of
 from swimnomad.live.cluster.state import Role
 from swimnomad.nomad.config.blocks import Ports
+from swimnomad.products.program import OWN_AGENT
 from swimnomad.scenario.backends.attach.fleet import AttachedFleet
 from swimnomad.scenario.backends.attach.ledger import Ledger
 from swimnomad.scenario.backends.attach.node import AttachedNode
 from swimnomad.scenario.backends.attach.settings import read_settings
-from swimnomad.scenario.spec.programs import OWN_AGENT
 
 REGISTRATION_TIME = 5.0
 """Seconds to wait for the servers to mark a restarted client as ready."""

@@ -12,16 +12,16 @@ from swimnomad.base.faults import LinkFault
 from swimnomad.errors import OperationError, UsageError
 from swimnomad.live.cluster.http_probe import NoAnswer
 from swimnomad.live.cluster.local import Condition
+from swimnomad.products.configuration.documents import ConfigDocument
+from swimnomad.products.configuration.values import configured_keys, last_value, port_in
+from swimnomad.products.joining import Joining
+from swimnomad.products.launch import MemberSource
+from swimnomad.products.program import Program
 from swimnomad.protocol.wire.keyring import Keyring
 from swimnomad.scenario.backends.agents.api import AgentApi
 from swimnomad.scenario.backends.agents.program_node import TAIL_LINES, ProgramNode
 from swimnomad.scenario.backends.attach.docker import run_command
 from swimnomad.scenario.backends.attach.settings import is_enabled
-from swimnomad.scenario.files.config_entries import ConfigDocument
-from swimnomad.scenario.files.config_values import configured_keys, last_value, port_in
-from swimnomad.scenario.products.joining import Joining
-from swimnomad.scenario.products.launch import MemberSource
-from swimnomad.scenario.spec.programs import Program
 
 _PUSH_PULL = MemberSource()
 

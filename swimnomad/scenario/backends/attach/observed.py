@@ -11,6 +11,7 @@ from typing import Self, TypeVar
 
 import trio  # noqa: TID251 - real agents run in real time
 
+from swimnomad.base.prose import some_names
 from swimnomad.errors import OperationError
 from swimnomad.live.cluster.http_probe import NoAnswer
 from swimnomad.live.cluster.starting import wait_until_ready
@@ -19,7 +20,6 @@ from swimnomad.scenario.backends.agents.api import AgentApi, opened_api
 from swimnomad.scenario.backends.agents.fleet import Fleet
 from swimnomad.scenario.backends.agents.listings import MemberEntry
 from swimnomad.scenario.backends.attach.node import AttachedNode
-from swimnomad.scenario.spec.targets import some_names
 
 CONVERGE_TIME = 60.0
 """Seconds to wait for all members to list each other as alive, before and after a run."""

@@ -14,13 +14,14 @@ from typing import Any
 import msgspec
 
 from swimnomad.base.names import Value
+from swimnomad.base.prose import natural_order
 from swimnomad.base.suggestions import choices
+from swimnomad.base.yaml_nodes import TEXT_BYTES_MAX
 from swimnomad.errors import OperationError, UsageError
 from swimnomad.live.cluster.local import Condition
 from swimnomad.live.cluster.registry import ClusterRefusal
 from swimnomad.scenario.backends.attach.docker import docker, run_command
-from swimnomad.scenario.files.yaml_nodes import TEXT_BYTES_MAX
-from swimnomad.scenario.spec.targets import is_name, natural_order
+from swimnomad.scenario.spec.targets import is_name
 
 _LABEL = "com.docker.compose"
 _CONDITIONS: Mapping[str, Condition] = {"running": "running", "paused": "paused"}

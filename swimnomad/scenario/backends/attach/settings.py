@@ -8,14 +8,14 @@ from contextlib import suppress
 from pathlib import Path, PurePosixPath
 
 from swimnomad.errors import OperationError, UsageError
-from swimnomad.scenario.files.config_entries import ConfigDocument, parse_document
-from swimnomad.scenario.files.config_values import expanded, last_value, values_at
-from swimnomad.scenario.files.configuration import BLOCKS, configuration_in
-from swimnomad.scenario.products.catalog import PRODUCTS
-from swimnomad.scenario.products.dskit import DSKIT
-from swimnomad.scenario.products.product import Product
+from swimnomad.products.catalog import PRODUCTS
+from swimnomad.products.configuration.documents import ConfigDocument, parse_document
+from swimnomad.products.configuration.settings import BLOCKS, configuration_in
+from swimnomad.products.configuration.values import expanded, last_value, values_at
+from swimnomad.products.dskit import DSKIT
+from swimnomad.products.product import Product
+from swimnomad.products.program import OWN_AGENT, Program
 from swimnomad.scenario.spec.cluster import ScenarioCluster
-from swimnomad.scenario.spec.programs import OWN_AGENT, Program
 
 ATTACHABLE = {
     name: product

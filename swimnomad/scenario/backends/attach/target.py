@@ -15,11 +15,17 @@ from msgspec.structs import replace
 
 from swimnomad.base.names import Value
 from swimnomad.base.platforms import require_unix
+from swimnomad.base.prose import abbreviated, listed
 from swimnomad.base.texts import printable
 from swimnomad.errors import UsageError
 from swimnomad.live.cluster import registry
 from swimnomad.live.cluster.registry import ClusterRefusal
 from swimnomad.live.cluster.state import state_home
+from swimnomad.products.catalog import BY_NAME
+from swimnomad.products.configuration.values import KEY_VARIABLE, given_keys
+from swimnomad.products.dskit import DSKIT
+from swimnomad.products.nomad import NOMAD
+from swimnomad.products.program import OWN_AGENT, Program
 from swimnomad.scenario.backends.agents.interrupts import interrupts_deferred
 from swimnomad.scenario.backends.attach.containers import ContainerFleet
 from swimnomad.scenario.backends.attach.docker import check_engine, engine_address
@@ -38,15 +44,9 @@ from swimnomad.scenario.backends.attach.settings import (
 )
 from swimnomad.scenario.backends.attach.writes import why_unwritable
 from swimnomad.scenario.expect import CHECKS
-from swimnomad.scenario.files.config_values import KEY_VARIABLE, given_keys
 from swimnomad.scenario.files.loader import load_tree, read_tree
 from swimnomad.scenario.files.program_file import find_program
-from swimnomad.scenario.products.catalog import BY_NAME
-from swimnomad.scenario.products.dskit import DSKIT
-from swimnomad.scenario.products.nomad import NOMAD
 from swimnomad.scenario.spec.cluster import AttachedCluster, ScenarioCluster
-from swimnomad.scenario.spec.programs import OWN_AGENT, Program
-from swimnomad.scenario.spec.prose import abbreviated, listed
 from swimnomad.scenario.steps import STEPS
 
 

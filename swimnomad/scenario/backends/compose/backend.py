@@ -15,6 +15,7 @@ from swimnomad.base.names import Value
 from swimnomad.errors import OperationError, UsageError
 from swimnomad.live.cluster.http_probe import NoAnswer
 from swimnomad.live.cluster.starting import wait_until_complete
+from swimnomad.products.program import OWN_AGENT
 from swimnomad.scenario.backends.agents.backend import run_on_fleet
 from swimnomad.scenario.backends.agents.fleet import can_replay
 from swimnomad.scenario.backends.attach.containers import ContainerFleet
@@ -36,7 +37,6 @@ from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.kinds import Scenario
 from swimnomad.scenario.runtime.result import Result
 from swimnomad.scenario.spec.cluster import NodeSettings, ScenarioCluster
-from swimnomad.scenario.spec.programs import OWN_AGENT
 
 READY_TIMEOUT = 120.0
 """Seconds to wait for all agents to see each other."""

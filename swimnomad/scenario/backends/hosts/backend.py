@@ -18,6 +18,7 @@ from pathlib import Path
 
 import trio  # noqa: TID251 - real agents run in real time
 
+from swimnomad.clusters.events import RunEvent, RunObserver, ignore
 from swimnomad.errors import OperationError, SwimnomadError, UsageError
 from swimnomad.live.hosts import isolation
 from swimnomad.live.hosts.cpu_groups import group_folder
@@ -34,7 +35,7 @@ from swimnomad.scenario.programs import disk_steps, programs_of
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.kinds import Scenario
 from swimnomad.scenario.runtime.links import needs_carrier
-from swimnomad.scenario.runtime.observer import OnProgress, RunEvent, RunObserver, ignore
+from swimnomad.scenario.runtime.observer import OnProgress
 from swimnomad.scenario.runtime.result import Result
 from swimnomad.scenario.spec.cluster import DiskCrash, NodeSettings
 from swimnomad.scenario.steps.links import is_carried

@@ -24,6 +24,8 @@ from swimnomad.live.hosts.disks import HostDisk
 from swimnomad.live.hosts.network import address_of, inside, processes_on, signal_host
 from swimnomad.live.logs.log_tail import last_lines
 from swimnomad.live.runtime.nurseries import plain_nursery
+from swimnomad.products.launch import NodeSetup, expand
+from swimnomad.products.program import Program
 from swimnomad.scenario.backends.agents.program_node import (
     TAIL_LINES,
     TAIL_WIDTH,
@@ -31,8 +33,6 @@ from swimnomad.scenario.backends.agents.program_node import (
     last_line,
     read_all,
 )
-from swimnomad.scenario.products.launch import NodeSetup, expand
-from swimnomad.scenario.spec.programs import Program
 
 LEAVE_TIME = 30.0
 _DRAIN_TIME = 2.0

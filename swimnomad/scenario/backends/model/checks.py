@@ -5,6 +5,7 @@ from __future__ import annotations
 import msgspec
 import numpy as np
 
+from swimnomad.base.prose import plural
 from swimnomad.scenario.backends.model.backend import ModelBackend
 from swimnomad.scenario.backends.model.facts import ModelFacts
 from swimnomad.scenario.backends.model.reports import (
@@ -20,7 +21,6 @@ from swimnomad.scenario.expect.nodes import HealthScoreCheck
 from swimnomad.scenario.expect.views import AgreeCheck, ConvergedCheck, StatusCheck, converged_text
 from swimnomad.scenario.runtime.check_context import Judgement, Scene
 from swimnomad.scenario.runtime.kinds import CheckKind, word_of
-from swimnomad.scenario.spec.prose import plural
 from swimnomad.sim.model.arrays import Ints, Mask, Times, where
 
 

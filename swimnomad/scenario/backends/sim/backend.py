@@ -12,6 +12,7 @@ import msgspec
 
 from swimnomad.base.faults import Latency, LinkFault
 from swimnomad.base.names import Address, Operation, Value
+from swimnomad.clusters.events import ignore
 from swimnomad.errors import OperationError, UsageError
 from swimnomad.journal.writer import Journal
 from swimnomad.live.hosts.cpu_groups import quota_of
@@ -50,7 +51,7 @@ from swimnomad.scenario.runtime.backend import (
     run_to_end,
 )
 from swimnomad.scenario.runtime.facts import Facts
-from swimnomad.scenario.runtime.observer import StartedConverged, ignore
+from swimnomad.scenario.runtime.observer import StartedConverged
 from swimnomad.scenario.runtime.tokens import Then, TokenRequest
 from swimnomad.scenario.spec.bounds import bound_of
 from swimnomad.scenario.spec.cluster import DiskCrash, NetworkSpec, NodeSettings, ScenarioCluster
@@ -65,7 +66,7 @@ from swimnomad.sim.tcp_packets import TcpPackets, tcp_settings
 from swimnomad.sim.world import World
 
 if TYPE_CHECKING:
-    from swimnomad.scenario.backends.sim.app.application import Application
+    from swimnomad.scenario.backends.sim.application import Application
     from swimnomad.scenario.backends.sim.node_logs import NodeLogs
     from swimnomad.scenario.backends.sim.watch import SimWatch
 
@@ -194,8 +195,8 @@ class SimBackend(Backend):
 
     def _make_cluster(self, cluster: ScenarioCluster) -> SimCluster:
         if cluster.app:  # Importing the event loops would slow down every other run.
-            from swimnomad.scenario.backends.sim.app.application import Application
-            from swimnomad.scenario.backends.sim.app.cluster import AppCluster
+            from swimnomad.scenario.backends.sim.app_cluster import AppCluster
+            from swimnomad.scenario.backends.sim.application import Application
 
             self._app = app = self._app or Application(cluster)
             return AppCluster(

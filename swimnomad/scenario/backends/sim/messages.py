@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 
 from swimnomad.base.names import Address, Value
+from swimnomad.clusters.events import RunObserver
 from swimnomad.protocol.swim.node import SwimNode
 from swimnomad.scenario.backends.shared.packets import (
     AFTER,
@@ -18,7 +19,7 @@ from swimnomad.scenario.backends.shared.packets import (
     SMALL,
     PacketDescriber,
 )
-from swimnomad.scenario.runtime.observer import PacketsCaptured, RunObserver, ShownPacket
+from swimnomad.scenario.runtime.observer import PacketsCaptured, ShownPacket
 from swimnomad.sim.packet_log import PacketLog, Way
 from swimnomad.sim.world import World
 

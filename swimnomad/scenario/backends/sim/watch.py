@@ -5,6 +5,14 @@ from __future__ import annotations
 import math
 from collections.abc import Mapping
 
+from swimnomad.clusters.events import (
+    ClaimRefuted,
+    HealthScoreChanged,
+    LeadershipChanged,
+    RunObserver,
+    TrafficSampled,
+    ViewChanged,
+)
 from swimnomad.protocol.raft.effects import Event as RaftEvent
 from swimnomad.protocol.raft.events import BecameLeader, LostLeadership
 from swimnomad.protocol.serf.events import (
@@ -16,14 +24,6 @@ from swimnomad.protocol.swim.node import SwimNode
 from swimnomad.protocol.swim.sent_kinds import SentCounts
 from swimnomad.scenario.backends.sim.events import SEEN, Handler
 from swimnomad.scenario.backends.sim.messages import SimMessages
-from swimnomad.scenario.runtime.observer import (
-    ClaimRefuted,
-    HealthScoreChanged,
-    LeadershipChanged,
-    RunObserver,
-    TrafficSampled,
-    ViewChanged,
-)
 from swimnomad.sim.cluster import SimCluster
 from swimnomad.sim.world import World
 

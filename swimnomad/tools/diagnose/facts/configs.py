@@ -15,10 +15,10 @@ from pathlib import Path
 
 from swimnomad.base.redaction import redact
 from swimnomad.errors import UsageError
-from swimnomad.scenario.files.config_entries import ConfigDocument, ConfigEntry, parse_document
-from swimnomad.scenario.files.configuration import BLOCKS, detect_product
-from swimnomad.scenario.products.catalog import BY_NAME
-from swimnomad.scenario.products.product import Product
+from swimnomad.products.catalog import BY_NAME
+from swimnomad.products.configuration.documents import ConfigDocument, ConfigEntry, parse_document
+from swimnomad.products.configuration.settings import BLOCKS, detect_product
+from swimnomad.products.product import Product
 from swimnomad.tools.diagnose.facts.record import Fact, FactSheet
 
 _Setting = tuple[str, Fact]

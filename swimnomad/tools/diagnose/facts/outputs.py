@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from typing import Final
 
-from swimnomad.scenario.products.catalog import LOG_FORMATS
+from swimnomad.products.catalog import LOG_FORMATS
 from swimnomad.tools.diagnose.facts.record import Fact, FactSheet, tag_facts
 
 _PATTERNS: Final = [re.compile(one) for each in LOG_FORMATS.values() for one in each.facts]

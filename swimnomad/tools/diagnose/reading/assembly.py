@@ -9,10 +9,10 @@ from itertools import pairwise
 from typing import Final
 
 from swimnomad.base.durations import duration_text
-from swimnomad.scenario.logs.kinds import GOSSIP_KINDS
-from swimnomad.scenario.logs.messages import MessageKind, host_of
-from swimnomad.scenario.products.catalog import BY_NAME
-from swimnomad.scenario.spec.prose import abbreviated
+from swimnomad.base.prose import abbreviated
+from swimnomad.products.catalog import BY_NAME
+from swimnomad.products.logs.kinds import GOSSIP_KINDS
+from swimnomad.products.logs.messages import MessageKind, host_of
 from swimnomad.tools.diagnose.model import LogEvent, Logs, NodeLog
 from swimnomad.tools.diagnose.reading import writers
 from swimnomad.tools.diagnose.reading.clocks import clocks_disagree, complete_times, remove_skew

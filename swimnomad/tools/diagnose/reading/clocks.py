@@ -8,9 +8,9 @@ from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from typing import Final
 
-from swimnomad.scenario.logs.kinds import GOSSIP_KINDS
-from swimnomad.scenario.logs.messages import MessageKind
-from swimnomad.scenario.logs.timestamps import Precision, with_year
+from swimnomad.products.logs.kinds import GOSSIP_KINDS
+from swimnomad.products.logs.messages import MessageKind
+from swimnomad.products.logs.timestamps import Precision, with_year
 from swimnomad.tools.diagnose.model import LogEvent
 from swimnomad.tools.diagnose.reading.lives import PREAMBLE, Life
 from swimnomad.tools.diagnose.reading.records import KeptLine, LogStream

@@ -9,7 +9,7 @@ from collections.abc import Iterable, Iterator
 from itertools import chain, islice
 from typing import Final
 
-from swimnomad.scenario.logs.timestamps import match_timestamp
+from swimnomad.products.logs.timestamps import match_timestamp
 from swimnomad.tools.diagnose.reading.scanning import GOSSIP, decoded
 from swimnomad.tools.diagnose.reading.sources import DOCUMENT_BYTES_MAX, UnreadableFile
 

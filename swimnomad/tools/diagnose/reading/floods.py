@@ -6,7 +6,7 @@ import re
 import sys
 from typing import Final
 
-from swimnomad.scenario.logs.messages import LogMessage, host_of
+from swimnomad.products.logs.messages import LogMessage, host_of
 from swimnomad.tools.diagnose.model import LogEvent
 
 TOPICS_MAX: Final = 1000

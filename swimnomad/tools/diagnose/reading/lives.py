@@ -12,9 +12,9 @@ from typing import Final
 
 import msgspec
 
-from swimnomad.scenario.logs.kinds import GOSSIP_KINDS
-from swimnomad.scenario.logs.messages import MessageKind, host_of
-from swimnomad.scenario.logs.timestamps import Precision
+from swimnomad.products.logs.kinds import GOSSIP_KINDS
+from swimnomad.products.logs.messages import MessageKind, host_of
+from swimnomad.products.logs.timestamps import Precision
 from swimnomad.tools.diagnose.model import LogEvent
 from swimnomad.tools.diagnose.reading.records import KeptLine, LogStream
 

@@ -12,10 +12,10 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
+from swimnomad.base.prose import abbreviated, plural
 from swimnomad.errors import UsageError
-from swimnomad.scenario.logs.timestamps import rfc3339
-from swimnomad.scenario.products.catalog import BY_NAME, LOG_FORMATS
-from swimnomad.scenario.spec.prose import abbreviated, plural
+from swimnomad.products.catalog import BY_NAME, LOG_FORMATS
+from swimnomad.products.logs.timestamps import rfc3339
 from swimnomad.tools.diagnose.facts.configs import configured_nodes
 from swimnomad.tools.diagnose.facts.record import FactSheet, merge_by_node
 from swimnomad.tools.diagnose.model import Logs

@@ -7,7 +7,7 @@ from typing import Literal
 
 import msgspec
 
-from swimnomad.scenario.logs.timestamps import Precision
+from swimnomad.products.logs.timestamps import Precision
 from swimnomad.tools.diagnose.facts.outputs import OutputFacts
 from swimnomad.tools.diagnose.model import LogEvent
 from swimnomad.tools.diagnose.reading.floods import Floods

@@ -13,10 +13,10 @@ from typing import Final
 
 import re2
 
-from swimnomad.scenario.logs.lines import WARNING_PATTERN
-from swimnomad.scenario.logs.messages import keyword_pattern
-from swimnomad.scenario.products.catalog import LOG_FORMATS
-from swimnomad.scenario.products.log_format import without_fields
+from swimnomad.products.catalog import LOG_FORMATS
+from swimnomad.products.log_format import without_fields
+from swimnomad.products.logs.lines import WARNING_PATTERN
+from swimnomad.products.logs.messages import keyword_pattern
 
 COMPLETE_BYTES: Final = 16 << 20
 """Inputs up to this total size are parsed line by line."""

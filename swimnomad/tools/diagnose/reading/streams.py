@@ -12,12 +12,12 @@ import msgspec
 
 from swimnomad.base.redaction import redact
 from swimnomad.errors import UsageError
-from swimnomad.scenario.files.config_entries import ConfigDocument, parse_document
-from swimnomad.scenario.files.configuration import BLOCKS, FILES_MAX
-from swimnomad.scenario.logs.kinds import GOSSIP_KINDS
-from swimnomad.scenario.logs.lines import ParsedLine, parse_line, without_colours
-from swimnomad.scenario.logs.messages import LogMessage, MessageKind, unknown_message
-from swimnomad.scenario.products.catalog import BY_NAME, LOG_FORMATS
+from swimnomad.products.catalog import BY_NAME, LOG_FORMATS
+from swimnomad.products.configuration.documents import ConfigDocument, parse_document
+from swimnomad.products.configuration.settings import BLOCKS, FILES_MAX
+from swimnomad.products.logs.kinds import GOSSIP_KINDS
+from swimnomad.products.logs.lines import ParsedLine, parse_line, without_colours
+from swimnomad.products.logs.messages import LogMessage, MessageKind, unknown_message
 from swimnomad.tools.diagnose.model import LogEvent
 from swimnomad.tools.diagnose.reading.exports import as_log_lines
 from swimnomad.tools.diagnose.reading.floods import Topics

@@ -5,9 +5,9 @@ from __future__ import annotations
 import math
 from collections.abc import Sequence
 
-from swimnomad.scenario.logs.messages import MessageKind
-from swimnomad.scenario.logs.timestamps import Precision, rfc3339, with_year
-from swimnomad.scenario.spec.prose import plural
+from swimnomad.base.prose import plural
+from swimnomad.products.logs.messages import MessageKind
+from swimnomad.products.logs.timestamps import Precision, rfc3339, with_year
 from swimnomad.tools.diagnose.reading.floods import Floods
 from swimnomad.tools.diagnose.reading.records import KeptLine, LogStream
 

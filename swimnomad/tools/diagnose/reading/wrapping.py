@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from itertools import pairwise
 from typing import Final, NamedTuple
 
-from swimnomad.scenario.logs.lines import parse_line, without_colours
+from swimnomad.products.logs.lines import parse_line, without_colours
 from swimnomad.tools.diagnose.reading.scanning import LINE_BYTES_MAX, decoded
 
 _WIDTHS: Final = range(60, 400)

@@ -14,7 +14,7 @@ from functools import lru_cache
 from itertools import chain, pairwise
 from typing import Final
 
-from swimnomad.scenario.logs.messages import MessageKind
+from swimnomad.products.logs.messages import MessageKind
 from swimnomad.tools.diagnose.reading.lives import Life
 from swimnomad.tools.diagnose.reading.records import LogStream
 

@@ -12,8 +12,8 @@ from itertools import pairwise
 from operator import attrgetter
 from typing import cast
 
-from swimnomad.scenario.logs.messages import MessageKind
-from swimnomad.scenario.products.catalog import BY_NAME
+from swimnomad.products.catalog import BY_NAME
+from swimnomad.products.logs.messages import MessageKind
 from swimnomad.tools.diagnose.model import LogEvent, Logs, NodeLog, Pool
 from swimnomad.tools.diagnose.reasoning.cadence import probe_interval
 from swimnomad.tools.diagnose.reasoning.directory import AddressDirectory

@@ -6,7 +6,7 @@ from collections import defaultdict
 from collections.abc import Sequence
 from operator import attrgetter
 
-from swimnomad.scenario.logs.messages import MessageKind, host_of
+from swimnomad.products.logs.messages import MessageKind, host_of
 from swimnomad.tools.diagnose.model import LogEvent
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
 from swimnomad.tools.diagnose.reasoning.symptoms import Sign, having

@@ -7,7 +7,7 @@ from collections import defaultdict
 from collections.abc import Sequence
 from ipaddress import ip_address, ip_network
 
-from swimnomad.scenario.logs.messages import MessageKind, host_of
+from swimnomad.products.logs.messages import MessageKind, host_of
 from swimnomad.tools.diagnose.model import LogEvent, NodeLog
 
 _NAMING = frozenset(

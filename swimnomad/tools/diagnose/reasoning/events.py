@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterable, Sequence
 from operator import attrgetter
 from typing import NamedTuple, TypeVar
 
-from swimnomad.scenario.logs.messages import MessageKind
+from swimnomad.products.logs.messages import MessageKind
 from swimnomad.tools.diagnose.model import LogEvent
 
 _TIME = attrgetter("time")

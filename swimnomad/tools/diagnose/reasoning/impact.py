@@ -6,8 +6,8 @@ from bisect import bisect_right
 from collections import defaultdict
 from collections.abc import Sequence
 
-from swimnomad.scenario.logs.messages import MessageKind
-from swimnomad.scenario.spec.prose import plural
+from swimnomad.base.prose import plural
+from swimnomad.products.logs.messages import MessageKind
 from swimnomad.tools.diagnose.findings import Impact
 from swimnomad.tools.diagnose.model import LogEvent
 from swimnomad.tools.diagnose.reasoning.case import PoolCase

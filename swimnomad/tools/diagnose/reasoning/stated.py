@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator, Sequence
 
-from swimnomad.scenario.logs.catalog import CatalogEntry
+from swimnomad.products.logs.catalog import CatalogEntry
 from swimnomad.tools.diagnose.findings import Cause, InferredFault
 from swimnomad.tools.diagnose.model import LogEvent
 from swimnomad.tools.diagnose.reasoning.case import PoolCase

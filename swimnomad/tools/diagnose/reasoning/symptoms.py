@@ -12,7 +12,7 @@ from typing import TypeVar
 
 import msgspec
 
-from swimnomad.scenario.logs.messages import MessageKind
+from swimnomad.products.logs.messages import MessageKind
 from swimnomad.tools.diagnose.model import LogEvent, NodeLog
 from swimnomad.tools.diagnose.reasoning.directory import AddressDirectory
 from swimnomad.tools.diagnose.reasoning.events import grouped

@@ -10,7 +10,7 @@ from functools import cached_property
 from itertools import groupby
 from typing import NamedTuple
 
-from swimnomad.scenario.logs.messages import MessageKind
+from swimnomad.products.logs.messages import MessageKind
 from swimnomad.tools.diagnose.model import NodeLog
 from swimnomad.tools.diagnose.reasoning.cadence import failure_rate_from_gaps, is_regular
 from swimnomad.tools.diagnose.reasoning.case import PoolCase

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from string import Formatter
 
-from swimnomad.scenario.spec.prose import listed
+from swimnomad.base.prose import listed
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
 
 NAMES_SHOWN = 4

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from swimnomad.scenario.logs.messages import MessageKind, host_of
+from swimnomad.products.logs.messages import MessageKind, host_of
 from swimnomad.tools.diagnose.findings import InferredFault
 from swimnomad.tools.diagnose.model import LogEvent
 from swimnomad.tools.diagnose.reasoning.case import PoolCase

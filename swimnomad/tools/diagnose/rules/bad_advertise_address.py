@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from itertools import islice
 
-from swimnomad.scenario.logs.messages import MessageKind, host_of
+from swimnomad.products.logs.messages import MessageKind, host_of
 from swimnomad.tools.diagnose.findings import Alternative, InferredFault
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
 from swimnomad.tools.diagnose.reasoning.directory import address_kind, network_of

@@ -10,7 +10,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from statistics import median
 
-from swimnomad.scenario.spec.prose import plural
+from swimnomad.base.prose import plural
 from swimnomad.tools.diagnose.findings import InferredFault
 from swimnomad.tools.diagnose.reasoning.cadence import is_regular
 from swimnomad.tools.diagnose.reasoning.case import PoolCase

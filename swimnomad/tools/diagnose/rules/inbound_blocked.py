@@ -6,7 +6,7 @@ a stateful firewall its own connections still work, so it reaches its accusers o
 
 from __future__ import annotations
 
-from swimnomad.scenario.logs.messages import MessageKind
+from swimnomad.products.logs.messages import MessageKind
 from swimnomad.tools.diagnose.findings import InferredFault
 from swimnomad.tools.diagnose.reasoning.explanation import Assessment, Fit
 from swimnomad.tools.diagnose.reasoning.rule import Rule

@@ -9,8 +9,8 @@ import re
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 
-from swimnomad.scenario.logs.messages import MessageKind
-from swimnomad.scenario.spec.prose import abbreviated
+from swimnomad.base.prose import abbreviated
+from swimnomad.products.logs.messages import MessageKind
 from swimnomad.tools.diagnose.findings import InferredFault
 from swimnomad.tools.diagnose.model import LogEvent
 from swimnomad.tools.diagnose.reasoning.case import PoolCase

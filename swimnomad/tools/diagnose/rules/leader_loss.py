@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from swimnomad.scenario.logs.messages import MessageKind
-from swimnomad.scenario.spec.prose import times
+from swimnomad.base.prose import times
+from swimnomad.products.logs.messages import MessageKind
 from swimnomad.tools.diagnose.findings import InferredFault
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
 from swimnomad.tools.diagnose.reasoning.explanation import Explanation, Fit

@@ -6,8 +6,8 @@ import math
 from collections.abc import Iterator
 from dataclasses import replace
 
-from swimnomad.scenario.logs.messages import MessageKind, host_of
-from swimnomad.scenario.spec.prose import abbreviated, listed, plural
+from swimnomad.base.prose import abbreviated, listed, plural
+from swimnomad.products.logs.messages import MessageKind, host_of
 from swimnomad.tools.diagnose.findings import InferredFault
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
 from swimnomad.tools.diagnose.reasoning.consequences import NETWORK_ERRORS

@@ -10,8 +10,8 @@ import math
 from collections import Counter
 from collections.abc import Iterator
 
-from swimnomad.scenario.logs.messages import MessageKind
-from swimnomad.scenario.spec.prose import plural
+from swimnomad.base.prose import plural
+from swimnomad.products.logs.messages import MessageKind
 from swimnomad.tools.diagnose.findings import InferredFault
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
 from swimnomad.tools.diagnose.reasoning.explanation import Assessment, Explanation, Fit

@@ -13,8 +13,8 @@ import math
 from collections.abc import Iterator, Sequence
 from statistics import median
 
-from swimnomad.scenario.logs.messages import MessageKind
-from swimnomad.scenario.spec.prose import plural, times
+from swimnomad.base.prose import plural, times
+from swimnomad.products.logs.messages import MessageKind
 from swimnomad.tools.diagnose.findings import Alternative, InferredFault
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
 from swimnomad.tools.diagnose.reasoning.events import between

@@ -12,8 +12,8 @@ import math
 from collections.abc import Iterator
 from statistics import median
 
-from swimnomad.scenario.logs.messages import MessageKind
-from swimnomad.scenario.spec.prose import plural, times
+from swimnomad.base.prose import plural, times
+from swimnomad.products.logs.messages import MessageKind
 from swimnomad.tools.diagnose.findings import InferredFault
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
 from swimnomad.tools.diagnose.reasoning.events import by_writer

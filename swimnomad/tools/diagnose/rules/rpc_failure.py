@@ -9,8 +9,8 @@ import re
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence
 
-from swimnomad.scenario.logs.messages import MessageKind, host_of
-from swimnomad.scenario.spec.prose import listed, plural
+from swimnomad.base.prose import listed, plural
+from swimnomad.products.logs.messages import MessageKind, host_of
 from swimnomad.tools.diagnose.findings import Alternative, InferredFault
 from swimnomad.tools.diagnose.model import LogEvent
 from swimnomad.tools.diagnose.reasoning.case import PoolCase

@@ -8,8 +8,8 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 
-from swimnomad.scenario.logs.messages import MessageKind
-from swimnomad.scenario.spec.prose import abbreviated
+from swimnomad.base.prose import abbreviated
+from swimnomad.products.logs.messages import MessageKind
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
 from swimnomad.tools.diagnose.reasoning.events import has_id, last_time
 from swimnomad.tools.diagnose.reasoning.explanation import Explanation, Fit

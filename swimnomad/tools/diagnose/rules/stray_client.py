@@ -7,8 +7,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from swimnomad.scenario.logs.messages import MessageKind, host_of
-from swimnomad.scenario.spec.prose import abbreviated
+from swimnomad.base.prose import abbreviated
+from swimnomad.products.logs.messages import MessageKind, host_of
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
 from swimnomad.tools.diagnose.reasoning.events import by_writer, grouped, has_id
 from swimnomad.tools.diagnose.reasoning.explanation import Explanation, Fit

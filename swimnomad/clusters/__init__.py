@@ -1,0 +1,1 @@
+"""Running clusters: where they are, how to observe them, and faults with their undoing."""

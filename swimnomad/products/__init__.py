@@ -1,0 +1,4 @@
+"""What we know about the products built on memberlist: settings, configuration and log messages.
+
+Each product is defined in its own module and listed in `catalog.py`.
+"""

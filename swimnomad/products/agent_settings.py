@@ -1,0 +1,63 @@
+"""The settings of an agent outside its gossip layer: Raft, heartbeats, key and address."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from types import MappingProxyType
+from typing import Annotated, Any
+
+from swimnomad.base.names import Value
+from swimnomad.nomad.duties.heartbeats import HeartbeatSettings
+from swimnomad.protocol.raft.config import MULTIPLIER_MAX
+
+Key = Annotated[bool | str, "key"]
+"""A gossip key in Base64, True for the cluster's key, or False for no encryption."""
+
+RAFT_TYPES: Mapping[str, Any] = MappingProxyType(
+    {
+        "raft_multiplier": int,
+        "raft_protocol": int,
+        "raft_prevote_disabled": bool,
+        "cleanup_dead_servers": bool,
+    }
+)
+"""The type of each setting that only servers use."""
+RANGES = {"raft_multiplier": range(1, MULTIPLIER_MAX + 1), "raft_protocol": range(2, 4)}
+"""The valid values of the settings that have few."""
+HEARTBEAT_TYPES: Mapping[str, Any] = MappingProxyType(
+    {
+        "heartbeat_grace": float,
+        "min_heartbeat_ttl": float,
+        "max_heartbeats_per_second": int,
+        "failover_heartbeat_ttl": float,
+    }
+)
+"""The type of each setting with which Nomad's servers watch its clients."""
+AGENT_TYPES: Mapping[str, Any] = MappingProxyType(
+    {**RAFT_TYPES, **HEARTBEAT_TYPES, "encrypt": Key, "advertise_addr": str}
+)
+AUTOPILOT_NOT_SIMULATED = (
+    *("autopilot.last_contact_threshold", "autopilot.max_trailing_logs"),
+    *("autopilot.server_stabilization_time", "autopilot.min_quorum"),
+)
+"""The settings of Consul's and Nomad's Autopilot that are not simulated."""
+_HEARTBEATS = HeartbeatSettings()
+
+
+class AgentDefaults(Value, frozen=True, kw_only=True):
+    """A product's defaults of the settings in `AGENT_TYPES`."""
+
+    raft_multiplier: int = 1
+    """Multiplier for Raft's heartbeat timeout, election timeout and leader lease."""
+    raft_protocol: int = 2
+    """Whether Raft identifies servers by address (2) or by ID (3)."""
+    raft_prevote_disabled: bool = False
+    cleanup_dead_servers: bool = False
+    """Whether Autopilot forces out failed servers."""
+    heartbeat_grace: float = _HEARTBEATS.grace
+    min_heartbeat_ttl: float = _HEARTBEATS.ttl_min
+    max_heartbeats_per_second: int = int(_HEARTBEATS.per_second_max)
+    failover_heartbeat_ttl: float = _HEARTBEATS.failover_ttl
+    encrypt: bool = False
+    advertise_addr: str = ""
+    """The IP address that a node announces; empty for its own."""

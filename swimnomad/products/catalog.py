@@ -1,0 +1,64 @@
+"""All products, by name."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from types import MappingProxyType
+
+from swimnomad.base.suggestions import choices
+from swimnomad.errors import UsageError
+from swimnomad.products.alertmanager import ALERTMANAGER
+from swimnomad.products.consul import CONSUL, CONSUL_WAN
+from swimnomad.products.dskit import DSKIT, MIMIR, TEMPO
+from swimnomad.products.go_libraries import MEMBERLIST, SERF_LIBRARY
+from swimnomad.products.log_format import LogFormat
+from swimnomad.products.metallb import METALLB
+from swimnomad.products.nomad import NOMAD
+from swimnomad.products.product import Product
+from swimnomad.products.serf_agent import SERF_AGENT
+from swimnomad.products.swarm import SWARM
+from swimnomad.products.swimnomad_agent import SWIMNOMAD
+from swimnomad.products.weaviate import WEAVIATE
+
+PRODUCTS: tuple[Product, ...] = (
+    CONSUL,
+    CONSUL_WAN,
+    NOMAD,
+    SERF_AGENT,
+    DSKIT,
+    MIMIR,
+    TEMPO,
+    ALERTMANAGER,
+    WEAVIATE,
+    SWARM,
+    METALLB,
+    MEMBERLIST,
+    SERF_LIBRARY,
+    SWIMNOMAD,
+)
+
+BY_NAME: Mapping[str, Product] = MappingProxyType(
+    {name: product for product in PRODUCTS for name in (product.name, *product.aliases)}
+)
+"""The products by name and by alias."""
+
+LOG_FORMATS: Mapping[str, LogFormat] = MappingProxyType(
+    {
+        product.name: product.logs
+        for index, product in enumerate(PRODUCTS)
+        if product.logs and all(product.logs is not other.logs for other in PRODUCTS[:index])
+    }
+)
+"""The log formats by product name. Of products that share a format, only the first is listed."""
+
+
+def product_named(name: str) -> Product:
+    """Return the product with this name or alias, in any letter case.
+
+    Raises:
+        UsageError: If there is none. The message suggests a similar name.
+    """
+    product = BY_NAME.get(name.lower().replace("_", "-"))
+    if product is None:
+        raise UsageError(f"unknown product {name!r}; expected {choices(name, BY_NAME)}")
+    return product

@@ -1,0 +1,1 @@
+"""Reading of the products' own configuration files and command lines."""

@@ -1,0 +1,81 @@
+"""Looks up ports, keys and other single values in a product's configuration."""
+
+from __future__ import annotations
+
+import os
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from pathlib import Path
+from typing import Final
+
+import msgspec
+
+from swimnomad.base.texts import read_text
+from swimnomad.errors import KeyringError, UsageError
+from swimnomad.live.embed.options import checked_key
+from swimnomad.products.configuration.documents import ConfigDocument
+from swimnomad.products.joining import Joining, Places
+
+KEY_VARIABLE: Final = "SWIMNOMAD_GOSSIP_KEY"
+_KEY_FILE_BYTES_MAX: Final = 65_536
+_VARIABLE: Final = re.compile(r"\$[({](\w+)(?::-?([^)}]*))?[)}]|\$(\w+)")
+
+
+def values_at(documents: Sequence[ConfigDocument], places: Places) -> Iterator[str]:
+    """Yield the values of these keys, then of these flags, with variables expanded."""
+    keys = tuple(f".{place}" for place in places)
+    for document in documents:
+        for entry in document.entries:
+            if ".".join(("", *entry.path)).endswith(keys):
+                yield expanded(entry.value).strip()
+    for flag in (place for place in places if place.startswith("-")):
+        pattern = (
+            rf"""(?<![\w.-])-?{re.escape(flag)}(?:=|["',\s]++(?:- )?)["']?+(?!-)([^\s"'\\]+)"""
+        )
+        for document in documents:
+            yield from (expanded(one) for one in re.findall(pattern, document.text))
+
+
+def expanded(text: str, environment: Mapping[str, str] = os.environ) -> str:
+    """Replace the variables that are set or have a default."""
+    return _VARIABLE.sub(lambda one: environment.get(one[1] or one[3]) or one[2] or one[0], text)
+
+
+def last_value(documents: Sequence[ConfigDocument], places: Places) -> str:
+    """Return the value that takes effect, or an empty string."""
+    value = ["", *values_at(documents, places)][-1]
+    if unset := _VARIABLE.search(value):
+        raise UsageError(f"{places[0]} needs the environment variable {unset[1] or unset[3]}")
+    return value
+
+
+def port_in(value: str) -> int:
+    """Return the port in `PORT` or `HOST:PORT`, or 0."""
+    found = re.search(r"(?:^|:)(\d{1,5})$", value)
+    return int(found[1]) if found else 0
+
+
+def given_keys(key_file: Path | None) -> tuple[bytes, ...]:
+    """Return the gossip keys in a file, or else in `KEY_VARIABLE`, the primary key first."""
+    if key_file is not None:
+        return _decode(read_text(key_file, _KEY_FILE_BYTES_MAX), str(key_file))
+    text = os.environ.get(KEY_VARIABLE, "").strip()
+    return _decode(text, KEY_VARIABLE) if text else ()
+
+
+def configured_keys(documents: Sequence[ConfigDocument], joining: Joining) -> tuple[bytes, ...]:
+    """Return the gossip key in a configuration, if it has one."""
+    text = last_value(documents, joining.key_at)
+    return _decode(text, f"{joining.key_at[0]} in the configuration") if text else ()
+
+
+def _decode(text: str, source: str) -> tuple[bytes, ...]:
+    """Decode Base64 keys, given one per line or as the JSON array of a keyring file."""
+    try:
+        is_json = text.lstrip().startswith("[")
+        words = msgspec.json.decode(text, type=list[str]) if is_json else text.split()
+        if keys := tuple(map(checked_key, words)):
+            return keys
+    except (KeyringError, msgspec.DecodeError):
+        pass
+    raise UsageError(f"{source}: expected a gossip key: 16, 24 or 32 bytes in Base64")

@@ -1,0 +1,242 @@
+"""Consul's LAN and WAN pools.
+
+Source: hashicorp/consul, agent/config/default.go and agent/consul/config.go, DefaultConfig.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping
+
+import msgspec
+
+from swimnomad.products.agent_settings import (
+    AGENT_TYPES,
+    AUTOPILOT_NOT_SIMULATED,
+    HEARTBEAT_TYPES,
+    AgentDefaults,
+)
+from swimnomad.products.joining import Joining
+from swimnomad.products.launch import (
+    BOLT_SYNCS,
+    Launch,
+    Launcher,
+    LeaderSource,
+    MemberSource,
+    NodeRequest,
+    NodeSetup,
+)
+from swimnomad.products.log_format import SIGNALLED, LogFormat
+from swimnomad.products.product import ConfigLayout, Earlier, Product, ProductHints, Profile
+from swimnomad.products.syntax import hcl_blocks
+
+_IN_BLOCK = (
+    *("gossip_interval", "gossip_nodes", "probe_interval", "probe_timeout"),
+    *("retransmit_mult", "suspicion_mult"),
+)
+_BLOCKS = {"raft_multiplier": "performance", "cleanup_dead_servers": "autopilot"}
+"""The other settings that are not at the top level, each with its block."""
+_VERIFY = {name: f"encrypt_{name}" for name in ("verify_incoming", "verify_outgoing")}
+_JOIN_RETRY = 30.0
+_DEFAULTS = {
+    "dead_node_reclaim_time": 30.0,
+    "leave_propagate_delay": 3.0,
+    "reconnect_timeout": 72 * 3600.0,
+}
+
+
+def _syntax(product: Product, changed: Mapping[str, object], profile: Profile) -> str:
+    own = product.own_names(changed)
+    return hcl_blocks(own, {**dict.fromkeys(_IN_BLOCK, f"gossip_{profile}"), **_BLOCKS})
+
+
+def _launch(node: NodeSetup) -> Launch:
+    """Start a client agent or a server."""
+    config: dict[str, object] = {
+        "node_name": node.name,
+        "bind_addr": node.host,
+        "client_addr": node.host,
+        "data_dir": str(node.data),
+        "retry_join": node.seeds,
+        "disable_update_check": True,
+        "encrypt": node.key,
+    }
+    if node.servers:
+        config |= {"server": True, "bootstrap_expect": node.servers}
+    files = {node.directory / "agent.json": json.dumps(config)}
+    if node.gossip:
+        files[node.directory / "gossip.hcl"] = node.gossip
+    return Launch(["agent", *(f"-config-file={path}" for path in files)], files)
+
+
+_API = "http://{address}:8500/v1/agent"
+_LAUNCHER = Launcher(
+    binaries=("consul",),
+    launch=_launch,
+    port=8301,
+    pool="consul",
+    members=MemberSource(
+        url=f"{_API}/members",
+        name="Name",
+        status="Status",
+        alive=("1", "2"),
+        left=("3",),
+        failed=("4",),
+    ),
+    leader=LeaderSource(
+        url=f"{_API}/self",
+        path="Stats.consul.leader_addr",
+        term="Stats.raft.term",
+        peers="Stats.raft.latest_configuration",
+    ),
+    requests={
+        "leave": NodeRequest(url=_API + "/leave"),
+        "join": NodeRequest(url=_API + "/join/{target}"),
+        "force-leave": NodeRequest(url=_API + "/force-leave/{member}"),
+        "prune": NodeRequest(url=_API + "/force-leave/{member}?prune=1"),
+    },
+    features=frozenset({"encrypt", "clients", "write", "linearizable", "no-lost-writes"}),
+    changes={"disable_update_check": "true"},
+    syncs_per_write=BOLT_SYNCS,
+    version_path="Config.Version",
+    key_values="http://{address}:8500/v1/kv",
+)
+
+_ENCRYPTION_KEYS = {"encrypt": "encrypt", **{own: name for name, own in _VERIFY.items()}}
+_NOT_SIMULATED = (
+    *("leave_on_terminate", "skip_leave_on_interrupt", "rejoin_after_leave"),
+    *("retry_interval", "retry_max", "advertise_reconnect_timeout", "serf_lan_allowed_cidrs"),
+    *("non_voting_server", "read_replica", "segments"),
+    *("raft_snapshot_threshold", "raft_snapshot_interval", "raft_trailing_logs"),
+    *("performance.rpc_hold_timeout", "performance.leave_drain_time", *AUTOPILOT_NOT_SIMULATED),
+)
+_LAYOUT = ConfigLayout(
+    programs=("consul",),
+    markers=r"^(?:server|datacenter|data_dir|node_name|retry_join|client_addr|global\.name)$",
+    blocks=("gossip_lan",),
+    is_closed=True,
+    keys={
+        **_ENCRYPTION_KEYS,
+        **{name: name for name in ("reconnect_timeout", "raft_protocol", "raft_prevote_disabled")},
+        **{f"{block}.{name}": name for name, block in _BLOCKS.items()},
+    },
+    zero_is_default=("reconnect_timeout", "raft_protocol"),
+)
+
+_JOINING = Joining(
+    port=8301,
+    rpc_byte=b"\x00",
+    roles=("consul", "node"),
+    addresses_at=("retry_join", "start_join", "-retry-join", "-join"),
+    port_at=("ports.serf_lan", "-serf-lan-port"),
+    other_ports_at={8500: ("ports.http", "-http-port"), 8300: ("ports.server", "-server-port")},
+    bind_at=("bind_addr", "-bind"),
+    config_at=("-config-file", "-config-dir"),
+    token=("CONSUL_HTTP_TOKEN", "X-Consul-Token"),
+    key_at=("encrypt", "-encrypt"),
+    datacenter_at=("datacenter", "-datacenter"),
+    keyring_at=("data_dir", "-data-dir"),
+    keyring_file="serf/local.keyring",
+    facts_at={
+        "name": ("node_name", "-node"),
+        "id": ("node_id", "-node-id"),
+        "role": ("server", "-server"),
+        "bootstrap": ("bootstrap", "-bootstrap"),
+        "expect": ("bootstrap_expect", "-bootstrap-expect", "server.bootstrapexpect"),
+        "advertise": ("advertise_addr", "-advertise"),
+    },
+)
+
+_LOGS = LogFormat(
+    marks=r"agent\.(?:server|client)|Consul agent|[ /]consul(?:\[\d+\]:|\])"
+    r"|\] consul(?:\.\w+)?: |^[^{]*:830[01]\b|agent: \([LW]AN\) ",
+    starting="Starting Consul agent",
+    started="started state syncer",
+    stopping=f"{SIGNALLED}|Graceful shutdown disabled",
+    name="Node name: '(?P<name>.+)'",
+    facts=(
+        *(
+            "Node name: '(?P<name>.+)'",
+            "Node ID: '(?P<id>.+)'",
+            r"Version: '?v?(?P<version>[\d.]+)",
+        ),
+        *("Datacenter: '(?P<datacenter>[^']+)'", r"Cluster Addr: (?P<advertise>\S+)"),
+        r"Server: (?P<role>\w+) \([Bb]ootstrap: (?P<bootstrap>\w+)",
+        r"bootstrap_expect > 0: expecting (?P<expect>\d+)",
+        r"\(LAN\) joining: [^\[]*\[(?P<join>.+)\]",
+    ),
+)
+
+CONSUL = Product(
+    name="consul",
+    title="Consul",
+    aliases=("consul-lan",),
+    defaults=_DEFAULTS,
+    settings={**{name: name for name in (*_IN_BLOCK, "reconnect_timeout")}, **_VERIFY},
+    agent_defaults=AgentDefaults(raft_multiplier=5, raft_protocol=3, cleanup_dead_servers=True),
+    agent_settings={name: name for name in AGENT_TYPES if name not in HEARTBEAT_TYPES},
+    has_raft=True,
+    hold_time=7.0,
+    earlier=(
+        Earlier(before="1.20", agent_defaults={"raft_prevote_disabled": True}),
+        Earlier(before="1.11", transfers_leadership=False),  # hashicorp/consul#11376
+    ),
+    not_simulated=_NOT_SIMULATED,
+    join_retry=_JOIN_RETRY,
+    layout=_LAYOUT,
+    joining=_JOINING,
+    serf=True,
+    syntax=_syntax,
+    launcher=_LAUNCHER,
+    logs=_LOGS,
+    hints=ProductHints(
+        port="port 8301",
+        members="`consul members`",
+        advertise="`advertise_addr`",
+        name="`node_name`",
+        keys="`encrypt` and `consul keyring -list`; a keyring in the data directory wins",
+        join="`retry_join`",
+        tls="`ca_file`, `cert_file` and the `verify_*` settings",
+        rpc="TCP port 8300",
+        peers="`consul operator raft list-peers -stale`",
+        isolate="Give each cluster its own `encrypt` key, and check `retry_join` and `datacenter`",
+        forget="Run `consul force-leave -prune NAME` to drop the old entry",
+        new_id="Remove the file `node-id` from the clone's data directory, or change its `node_id`",
+        other_ports={8300: "RPC", 8500: "HTTP", 8501: "HTTPS", 8502: "gRPC", 8600: "DNS"},
+    ),
+)
+
+CONSUL_WAN = Product(
+    name="consul-wan",
+    title="Consul's WAN pool",
+    profiles=("wan",),
+    # Consul takes the default of `gossip_wan.gossip_nodes` from the LAN profile.
+    defaults={**_DEFAULTS, "gossip_nodes": 3},
+    settings={**CONSUL.settings, "reconnect_timeout": "reconnect_timeout_wan"},
+    agent_settings={"encrypt": "encrypt", "advertise_addr": "advertise_addr_wan"},
+    not_simulated=("retry_interval_wan", "retry_max_wan", "serf_wan_allowed_cidrs"),
+    clients_gossip=False,
+    has_raft=True,
+    join_retry=_JOIN_RETRY,
+    joining=msgspec.structs.replace(
+        _JOINING,
+        port=8302,
+        addresses_at=("retry_join_wan", "start_join_wan", "-retry-join-wan", "-join-wan"),
+        port_at=("ports.serf_wan", "-serf-wan-port"),
+        datacenter_at=(),
+        keyring_file="serf/remote.keyring",
+    ),
+    layout=msgspec.structs.replace(
+        _LAYOUT,
+        blocks=("gossip_wan",),
+        keys={**_ENCRYPTION_KEYS, "reconnect_timeout_wan": "reconnect_timeout"},
+    ),
+    serf=True,
+    syntax=_syntax,
+    hints=CONSUL.hints._replace(
+        port="port 8302",
+        members="`consul members -wan`",
+        advertise="`advertise_addr_wan`",
+        join="`retry_join_wan`",
+    ),
+)

@@ -1,0 +1,189 @@
+"""The pool of Nomad's servers, which has no gossip settings.
+
+Source: hashicorp/nomad, nomad/config.go, DefaultConfig, and nomad/server.go, setupSerf.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping
+
+from swimnomad.products.agent_settings import (
+    AUTOPILOT_NOT_SIMULATED,
+    HEARTBEAT_TYPES,
+    AgentDefaults,
+)
+from swimnomad.products.joining import Joining
+from swimnomad.products.launch import (
+    BOLT_SYNCS,
+    Launch,
+    Launcher,
+    LeaderSource,
+    MemberSource,
+    NodeRequest,
+    NodeSetup,
+)
+from swimnomad.products.log_format import SIGNALLED, LogFormat
+from swimnomad.products.product import ConfigLayout, Earlier, Product, ProductHints, Profile
+from swimnomad.products.syntax import hcl_blocks
+
+NOMAD_BLOCKS = {
+    **dict.fromkeys(("raft_multiplier", "raft_protocol", "encrypt", *HEARTBEAT_TYPES), "server"),
+    "cleanup_dead_servers": "autopilot",
+    "advertise_addr": "advertise",
+}
+"""The block of each setting."""
+NOMAD_KEYS = {
+    f"{block}.{name}": name for name, block in NOMAD_BLOCKS.items() if name != "advertise_addr"
+}
+"""The paths of the settings that apply to a whole cluster."""
+ZERO_IS_DEFAULT = ("raft_multiplier", "raft_protocol", *HEARTBEAT_TYPES)
+_CONSUL_OFF = ("auto_advertise", "server_auto_join", "client_auto_join")
+
+
+def nomad_syntax(changed: Mapping[str, object]) -> str:
+    """Format settings that are in `NOMAD_BLOCKS`."""
+    own = {"serf" if name == "advertise_addr" else name: value for name, value in changed.items()}
+    return hcl_blocks(own, {**NOMAD_BLOCKS, "serf": "advertise"})
+
+
+def _syntax(_product: Product, changed: Mapping[str, object], _profile: Profile) -> str:
+    return nomad_syntax(changed)
+
+
+def _launch(node: NodeSetup) -> Launch:
+    """Start a server. A client would query cloud metadata addresses and the Docker socket."""
+    server: dict[str, object] = {
+        "enabled": True,
+        "bootstrap_expect": node.servers,
+        "encrypt": node.key,
+    }
+    if node.seeds:
+        server["server_join"] = {"retry_join": node.seeds}
+    config = {
+        "name": node.name,
+        "bind_addr": node.host,
+        "data_dir": str(node.data),
+        "leave_on_terminate": node.may_leave,
+        "disable_update_check": True,
+        "server": server,
+        "consul": dict.fromkeys(_CONSUL_OFF, False),
+    }
+    files = {node.directory / "agent.json": json.dumps(config)}
+    if node.gossip:
+        files[node.directory / "settings.hcl"] = node.gossip
+    return Launch(["agent", *(f"-config={path}" for path in files)], files)
+
+
+_API = "http://{address}:4646/v1/agent"
+NOMAD_LAUNCHER = Launcher(
+    binaries=("nomad",),
+    launch=_launch,
+    port=4648,
+    pool="nomad",
+    members=MemberSource(url=f"{_API}/members", path="Members", name="Name", status="Status"),
+    leader=LeaderSource(
+        url=f"{_API}/self",
+        path="stats.nomad.leader_addr",
+        term="stats.raft.term",
+        peers="stats.raft.latest_configuration",
+    ),
+    requests={
+        "join": NodeRequest(url=_API + "/join?address={target}"),
+        "force-leave": NodeRequest(url=_API + "/force-leave?node={member}"),
+        "prune": NodeRequest(url=_API + "/force-leave?node={member}&prune=true"),
+    },
+    # Its reads do not confirm leadership, so they are not meant to be linearizable.
+    features=frozenset({"encrypt", "write", "no-lost-writes"}),
+    syncs_per_write=BOLT_SYNCS,
+    version_path="member.Tags.build",
+    changes={"disable_update_check": "true", **{f"consul.{name}": "false" for name in _CONSUL_OFF}},
+    leave_setting="leave_on_terminate",
+)
+
+_JOINING = Joining(
+    port=4648,
+    rpc_byte=b"\x01",
+    roles=("nomad",),
+    addresses_at=(
+        *("server.server_join.retry_join", "server.server_join.start_join"),
+        *("server.retry_join", "server.start_join", "-retry-join", "-join"),
+    ),
+    port_at=("ports.serf", "-serf-port"),
+    other_ports_at={4646: ("ports.http", "-http-port"), 4647: ("ports.rpc", "-rpc-port")},
+    bind_at=("bind_addr", "-bind"),
+    config_at=("-config",),
+    facts_at={
+        "name": ("name", "-node"),
+        "region": ("region", "-region"),
+        "role": ("server.enabled", "-server"),
+        "expect": ("server.bootstrap_expect", "-bootstrap-expect"),
+        "advertise": ("advertise.serf",),
+        "bind": ("bind_addr", "addresses.serf", "-bind"),
+    },
+    token=("NOMAD_TOKEN", "X-Nomad-Token"),
+    key_at=("server.encrypt", "-encrypt"),
+    keyring_at=("data_dir", "-data-dir"),
+    keyring_file="server/serf.keyring",
+)
+
+_LOGS = LogFormat(
+    marks=r'\] +(?:\S+\.go:\d+: )?nomad[.:]|"@module": ?"nomad|Nomad agent|\.global\b|:464[78]\b'
+    r"|[ /]nomad(?:\[\d+\]:|\])|\] +client(?:\.rpc)?: ",
+    starting="Starting Nomad agent",
+    stopping=SIGNALLED,
+    facts=(
+        *(r"Advertise Addrs: .*Serf: (?P<advertise>\S+)", r"Bind Addrs: .*Serf: (?P<bind>\S+)"),
+        *(r"Region: (?P<region>\S+) \(DC: (?P<datacenter>\S+)\)", "Server: (?P<role>true|false)"),
+    ),
+)
+
+NOMAD = Product(
+    name="nomad",
+    title="Nomad",
+    profiles=("wan",),
+    defaults={"reconnect_timeout": 72 * 3600.0},
+    agent_defaults=AgentDefaults(raft_protocol=3, cleanup_dead_servers=True),
+    agent_settings={name: name for name in NOMAD_BLOCKS},
+    not_simulated=(
+        *("leave_on_interrupt", "leave_on_terminate", "server.rejoin_after_leave"),
+        *("server.server_join.retry_interval", "server.server_join.retry_max"),
+        *("server.retry_interval", "server.retry_max", "server.non_voting_server"),
+        *("server.raft_snapshot_threshold", "server.raft_snapshot_interval"),
+        *("server.raft_trailing_logs", *AUTOPILOT_NOT_SIMULATED),
+    ),
+    clients_gossip=False,
+    transfers_leadership=False,
+    has_raft=True,
+    earlier=(
+        Earlier(before="1.9", agent_defaults={"raft_prevote_disabled": True}),
+        Earlier(before="1.3", agent_defaults={"raft_protocol": 2}),
+    ),
+    drops_protocol_2="1.4",
+    join_retry=30.0,
+    syntax=_syntax,
+    layout=ConfigLayout(
+        programs=("nomad",),
+        markers=r"^(?:region|datacenter|data_dir|server\.enabled|client\.enabled)$",
+        keys=NOMAD_KEYS,
+        zero_is_default=ZERO_IS_DEFAULT,
+    ),
+    joining=_JOINING,
+    serf=True,
+    launcher=NOMAD_LAUNCHER,
+    logs=_LOGS,
+    hints=ProductHints(
+        port="port 4648",
+        members="`nomad server members`",
+        advertise="`advertise.serf`",
+        name="`name`",
+        keys="`server.encrypt` and the output of `nomad operator gossip keyring list`",
+        join="`server_join`",
+        tls="the `tls` block",
+        rpc="TCP port 4647",
+        peers="`nomad operator raft list-peers -stale`",
+        isolate="Give each cluster its own `server.encrypt` key, and check `server_join`",
+        forget="Run `nomad server force-leave -prune NAME` to drop the old entry",
+        other_ports={4646: "HTTP", 4647: "RPC"},
+    ),
+)

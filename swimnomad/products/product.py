@@ -1,0 +1,288 @@
+"""The definition of a product. Settings have swimnomad's names, and durations are in seconds."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Mapping
+from types import MappingProxyType
+from typing import Literal, NamedTuple
+
+import msgspec
+
+from swimnomad.base.names import Value
+from swimnomad.base.suggestions import did_you_mean
+from swimnomad.errors import UsageError
+from swimnomad.nomad.config.gossip_settings import (
+    SERF_TYPES,
+    SWIM_TYPES,
+    gossip_settings,
+    serf_settings,
+)
+from swimnomad.products.agent_settings import AgentDefaults
+from swimnomad.products.joining import Joining
+from swimnomad.products.launch import Launcher
+from swimnomad.products.log_format import LogFormat
+from swimnomad.protocol.serf.config import SerfConfig
+from swimnomad.protocol.swim.config import PROFILES
+
+Profile = Literal["lan", "wan", "local", "nomad", "paper"]
+
+WITHOUT_RECONNECT: Mapping[str, object] = {"reconnect_interval": 0.0}
+"""The defaults of a product that uses memberlist without Serf's reconnect loop."""
+_WITHOUT_SERF: Mapping[str, object] = {"intents_max": 0}
+"""The setting with which a simulated node recognises a graceful leave as memberlist does."""
+
+VERSION = r"v?(\d{1,4}\.\d{1,4}(?:\.\d{1,4})?)"
+"""A version such as `1.20` or `v1.7.3`. The group has it without the prefix."""
+
+
+class Earlier(Value, frozen=True, kw_only=True):
+    """The behaviour of the versions `before` a release."""
+
+    before: str
+    agent_defaults: Mapping[str, object] = msgspec.field(default_factory=dict)
+    transfers_leadership: bool = True
+    """False if these versions never transfer leadership on a graceful leave."""
+
+
+def version_in(text: str) -> str:
+    """Return the first version in a text, or an empty string."""
+    found = re.search(VERSION, text)
+    return found[1] if found else ""
+
+
+def is_before(version: str, release: str) -> bool:
+    """Return whether a version precedes a release. An empty version is the current one."""
+    return bool(version) and _numbers(version) < _numbers(release)
+
+
+def _numbers(version: str) -> list[int]:
+    return [int(part) for part in version_in(version).split(".") if part]
+
+
+class HelmChart(Value, frozen=True, kw_only=True):
+    """The settings that a product's Helm chart adds, which a values file does not show."""
+
+    name: str
+    defaults: Mapping[str, object]
+    unless: str
+    """A regular expression for dotted keys that replace the defaults or are of another chart."""
+
+
+class ConfigLayout(Value, frozen=True, kw_only=True):
+    """The gossip-related parts of a product's files and flags. Keys are in lower case."""
+
+    programs: tuple[str, ...]
+    """Program names that suggest the product in a file's name or text."""
+    markers: str
+    """A regular expression for dotted keys that are typical of the product; each match counts."""
+    blocks: tuple[str, ...] = ()
+    """The blocks, at any depth, that hold settings under the product's own names."""
+    is_closed: bool = False
+    """Whether the blocks can hold nothing but settings."""
+    keys: Mapping[str, str] = msgspec.field(default_factory=dict)
+    """Keys outside the blocks, each with swimnomad's name for its setting. A key is a dotted path
+    from the top level, or `*.NAME` for any depth."""
+    is_complete: bool = False
+    """Whether a file must have all `keys`: a missing duration is an error, anything else is 0."""
+    negated: tuple[str, ...] = ()
+    """The keys that turn their setting off."""
+    flag_prefix: str = ""
+    """The common prefix of the gossip flags, without dashes."""
+    flags: Mapping[str, str] = msgspec.field(default_factory=dict)
+    """The flags without their prefix, each with swimnomad's name for its setting."""
+    profile: str = ""
+    """The default of the `profile` key, if the product has that key."""
+    zero_is_default: tuple[str, ...] = ()
+    """The settings for which 0 selects the default."""
+    chart: HelmChart | None = None
+
+
+class ProductHints(NamedTuple):
+    """Phrases for the placeholders in advice. The defaults suit any product.
+
+    An empty phrase means that the product has no such thing, and advice that needs it is omitted.
+    """
+
+    port: str = "the gossip port (7946 by default)"
+    members: str = "the member list"
+    advertise: str = "the advertise address (`AdvertiseAddr`)"
+    name: str = "the node name"
+    keys: str = "the gossip keys (`SecretKey` or `Keyring`)"
+    join: str = "the join addresses"
+    tls: str = "the TLS settings"
+    rpc: str = "the Raft port"
+    """The port for Raft and RPC."""
+    peers: str = "the Raft configuration"
+    """Where to see the voters and their addresses."""
+    isolate: str = "Give each cluster its own `Label` or gossip key"
+    forget: str = "Set `DeadNodeReclaimTime`, so that a failed member's name can be reused"
+    new_id: str = ""
+    """How to give a cloned node its own node ID."""
+    rejoin: str = ""
+    """How to make the sides of a partition reconnect, if they do not by default."""
+    other_ports: Mapping[int, str] = MappingProxyType({})
+    """Default ports that are mistaken for the gossip port, each with its purpose."""
+
+
+class Product(Value, frozen=True, kw_only=True, eq=False):
+    """A program or library that runs a gossip pool."""
+
+    name: str
+    """The name in scenarios and on the command line."""
+    title: str
+    """The name in messages."""
+    aliases: tuple[str, ...] = ()
+    profiles: tuple[Profile, ...] = ("lan",)
+    """The timing profiles that users can select. The first is the default."""
+    defaults: Mapping[str, object] = msgspec.field(default_factory=dict)
+    """Values that differ from the profile. Those not in `settings` are fixed."""
+    profile_defaults: Mapping[Profile, Mapping[str, object]] = msgspec.field(default_factory=dict)
+    """Values that replace `defaults` with another profile."""
+    sized_defaults: Callable[[int], Mapping[str, object]] | None = None
+    """Returns the values that depend on the number of nodes."""
+    settings: Mapping[str, str] = msgspec.field(default_factory=dict)
+    """The gossip settings that users can change, each with the product's own name for it."""
+    agent_defaults: AgentDefaults = AgentDefaults()
+    agent_settings: Mapping[str, str] = msgspec.field(default_factory=dict)
+    """Like `settings`, for Raft, the gossip key and the advertise address."""
+    not_simulated: tuple[str, ...] = ()
+    """The product's own settings that affect membership or elections, but are not simulated.
+    A dotted name is a path in its configuration."""
+    clients_gossip: bool = True
+    """Whether agents that are not servers are members of the pool."""
+    transfers_leadership: bool = True
+    """Whether a leader that leaves transfers leadership, instead of causing an election."""
+    join_retry: float = 2.0
+    """Seconds before an agent retries a failed initial join."""
+    has_raft: bool = False
+    hold_time: float = 5.0
+    """Seconds for which a server holds a request while it knows no leader."""
+    earlier: tuple[Earlier, ...] = ()
+    """What differed in earlier versions. The other fields describe the current release."""
+    drops_protocol_2: str = ""
+    """The first version that refuses to start with Raft protocol 2."""
+    note: str = ""
+    """What every result assumes about the product."""
+    serf: bool = False
+    """Whether the product runs Serf, with its events, queries and graceful leave."""
+    packets: Literal["udp", "tcp"] = "udp"
+    """The transport of probes and gossip."""
+    compat: Literal["safe", "upstream"] = "upstream"
+    syntax: Callable[[Product, Mapping[str, object], Profile], str] | None = None
+    """Formats settings and a profile as configuration; None if nothing can be configured."""
+    layout: ConfigLayout | None = None
+    """Where the settings are in the product's configuration; None if that cannot be read."""
+    joining: Joining = Joining()
+    """The gossip port, and where the configuration has the key, label and join addresses."""
+    logs: LogFormat | None = None
+    """How to recognise the product's logs; None for a library."""
+    hints: ProductHints = ProductHints()
+    """The ports, settings and commands that advice names."""
+    launcher: Launcher | None = None
+    """How to run the product on the `hosts` backend; None if that is not supported."""
+
+    @property
+    def profile(self) -> Profile:
+        """The default timing profile."""
+        return self.profiles[0]
+
+    @property
+    def changeable(self) -> dict[str, str]:
+        """All settings that users can change, each with the product's own name for it."""
+        return {**self.settings, **self.agent_settings}
+
+    @property
+    def synonyms(self) -> dict[str, str]:
+        """The product's configuration keys, each with swimnomad's name for it.
+
+        The exported fields of Go structs are not keys, and one of them negates its setting.
+        """
+        return {own: ours for ours, own in self.changeable.items() if own.islower()}
+
+    def agent_values(self, version: str = "") -> dict[str, object]:
+        """Return the defaults of the settings in `AGENT_TYPES`."""
+        values = msgspec.structs.asdict(self.agent_defaults)
+        for earlier in self._differences(version):
+            values |= earlier.agent_defaults
+        return values
+
+    def transfers(self, version: str = "") -> bool:
+        """Return whether a leader of this version transfers leadership when it leaves."""
+        earlier = self._differences(version)
+        return self.transfers_leadership and all(one.transfers_leadership for one in earlier)
+
+    def _differences(self, version: str) -> list[Earlier]:
+        return [one for one in self.earlier if is_before(version, one.before)]
+
+    def defaults_for(self, profile: Profile) -> dict[str, object]:
+        """Return the values that differ from those of a profile."""
+        own = self.profile_defaults.get("wan" if profile == "nomad" else profile, {})
+        return {**({} if self.serf else _WITHOUT_SERF), **self.defaults, **own}
+
+    def values(
+        self,
+        changed: Mapping[str, object] | None = None,
+        profile: Profile | None = None,
+        version: str = "",
+    ) -> dict[str, object]:
+        """Return the effective value of every setting, after applying `changed`."""
+        given = {**self.defaults_for(profile or self.profile), **(changed or {})}
+        base = SerfConfig(swim=gossip_settings(profile or self.profile))
+        config = serf_settings(given, base)
+        return {
+            **self.agent_values(version),
+            **given,
+            **{name: getattr(config.swim, name) for name in SWIM_TYPES},
+            **{name: getattr(config, name) for name in SERF_TYPES},
+        }
+
+    def setting(self, name: str) -> str:
+        """Return swimnomad's name of a changeable setting, given that or the product's name.
+
+        Raises:
+            UsageError: If users of the product cannot change such a setting.
+        """
+        settings, synonyms = self.changeable, self.synonyms
+        if name in settings:
+            return name
+        if name in synonyms:
+            return synonyms[name]
+        if ours := next((ours for ours, own in settings.items() if own == name), None):
+            raise UsageError(f"{name} is called {ours} here")
+        plain = name.replace("-", "_").lower()
+        if any(plain in (key, key.rpartition(".")[2]) for key in self.not_simulated):
+            raise UsageError(f"{name} is a setting of {self.title}, but it is not simulated")
+        known = [own if own in synonyms else ours for ours, own in settings.items()]
+        if name in {*SWIM_TYPES, *SERF_TYPES}:
+            problem, hint = f"{self.title} has no setting {name!r}", ""
+        else:  # The product may have it, since the definitions list only some of its settings.
+            problem = f"{name!r} is not a simulated setting of {self.title}"
+            hint = did_you_mean(name, known)
+        others = f"expected one of {', '.join(known)}" if known else "it has no gossip settings"
+        raise UsageError(f"{problem}; {others}{hint}")
+
+    def render(self, changed: Mapping[str, object], profile: Profile | None = None) -> str:
+        """Format settings in the product's syntax, in the given order.
+
+        Raises:
+            UsageError: If the product lacks one of the settings, or the profile.
+        """
+        ours = {self.setting(name): value for name, value in changed.items()}
+        defaults = self.values()
+        for name, value in ours.items():
+            if isinstance(defaults[name], float) and isinstance(value, int):
+                ours[name] = float(value)  # Only floats are formatted as durations.
+        self.check_profile(profile or self.profile)
+        return self.syntax(self, ours, profile or self.profile) if self.syntax else ""
+
+    def check_profile(self, profile: str) -> None:
+        """Raise UsageError unless users of the product can select this profile."""
+        # Compare the timings, because `nomad` is another name for `wan`.
+        if PROFILES.get(profile) not in [PROFILES[own] for own in self.profiles]:
+            expected = " or ".join(self.profiles)
+            raise UsageError(f"{self.title} has no profile {profile!r}; expected {expected}")
+
+    def own_names(self, changed: Mapping[str, object]) -> dict[str, object]:
+        """Return the settings under the product's own names."""
+        return {self.changeable[name]: value for name, value in changed.items()}

@@ -1,0 +1,123 @@
+"""The `serf agent` command, whose timings come from a profile.
+
+Source: hashicorp/serf, cmd/serf/command/agent/config.go and command.go, setupAgent.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping
+
+from swimnomad.nomad.config.tags import NOMAD_VERSION
+from swimnomad.products.joining import Joining
+from swimnomad.products.launch import Launch, Launcher, MemberSource, NodeRequest, NodeSetup
+from swimnomad.products.log_format import SIGNALLED, LogFormat
+from swimnomad.products.product import ConfigLayout, Product, ProductHints, Profile
+from swimnomad.products.syntax import plain
+
+_PORT = 7946
+_SETTINGS = ("reconnect_interval", "reconnect_timeout", "tombstone_timeout", "broadcast_timeout")
+
+
+def _syntax(product: Product, changed: Mapping[str, object], profile: Profile) -> str:
+    return json.dumps({"profile": profile, **plain(product.own_names(changed))}, indent=2) + "\n"
+
+
+def _launch(node: NodeSetup) -> Launch:
+    config, keyring = node.directory / "gossip.json", node.data / "keyring"
+    files = {config: node.gossip}
+    arguments = ["agent", f"-config-file={config}", f"-bind={node.host}:{_PORT}"]
+    arguments.append(f"-snapshot={node.data / 'snapshot'}")  # The data that `restart` keeps.
+    arguments += [f"-retry-join={seed}" for seed in node.seeds]
+    if node.region:  # Nomad's servers admit only members that are named and tagged like them.
+        tags = {"role": "nomad", "region": node.region, "dc": "dc1", "port": "4647", "vsn": "1"}
+        arguments += [f"-tag={key}={value}" for key, value in tags.items()]
+        arguments += [f"-tag=build={NOMAD_VERSION}", f"-node={node.name}.{node.region}"]
+    else:
+        arguments.append(f"-node={node.name}")
+    if node.key:
+        arguments.append(f"-keyring-file={keyring}")
+        if not keyring.exists():  # Keep the result of a key rotation across restarts.
+            files[keyring] = json.dumps([node.key])
+    return Launch(arguments, files)
+
+
+def _command(*arguments: str) -> NodeRequest:
+    return NodeRequest(command=("{binary}", *arguments))
+
+
+_LAUNCHER = Launcher(
+    binaries=("serf",),
+    launch=_launch,
+    port=_PORT,
+    pool="nomad",
+    members=MemberSource(
+        command=("{binary}", "members", "-format=json"), path="members", status="status"
+    ),
+    requests={
+        "leave": _command("leave"),
+        "join": _command("join", "{target}"),
+        "force-leave": _command("force-leave", "--", "{member}"),
+        "prune": _command("force-leave", "-prune", "--", "{member}"),
+        "event": _command("event", "-coalesce=false", "--", "{event}", "{payload}"),
+        "query": _command(
+            "query", "-format=json", "-relay-factor={relay}", "--", "{query}", "{payload}"
+        ),
+        "key-rotate": _command("keys", "-{action}={key}"),
+    },
+    features=frozenset({"encrypt", "event-delivered", "query-answered"}),
+    changes={"snapshot_path": "set"},
+)
+
+_LOGS = LogFormat(
+    marks=r"Serf agent|agent: Received event: |agent\.ipc: ",
+    starting="Starting Serf agent|Serf agent starting",
+    stopping=f"{SIGNALLED}|requesting graceful leave from Serf",
+    name="Node name: '(?P<name>.+)'",
+)
+
+SERF_AGENT = Product(
+    name="serf",
+    title="the Serf agent",
+    aliases=("serf-agent",),
+    profiles=("lan", "wan", "local"),
+    settings={name: name for name in _SETTINGS},
+    agent_settings={"encrypt": "encrypt_key", "advertise_addr": "advertise"},
+    not_simulated=(
+        *("leave_on_terminate", "skip_leave_on_interrupt", "rejoin_after_leave"),
+        *("retry_interval", "retry_max_attempts", "enable_compression", "disable_name_resolution"),
+        *("query_size_limit", "query_response_size_limit", "user_event_size_limit"),
+    ),
+    join_retry=30.0,
+    layout=ConfigLayout(
+        programs=("serf",),
+        markers=r"^(?:bind|node_name|discover|encrypt_key|event_handlers|rpc_addr|snapshot_path)$",
+        keys={**{name: name for name in ("profile", *_SETTINGS)}, "encrypt_key": "encrypt"},
+        profile="lan",
+        zero_is_default=_SETTINGS,
+    ),
+    joining=Joining(
+        addresses_at=("start_join", "retry_join", "-join", "-retry-join"),
+        port_at=("bind", "-bind"),
+        bind_at=("bind", "-bind"),
+        config_at=("-config-file", "-config-dir"),
+        key_at=("encrypt_key", "-encrypt"),
+        keyring_at=("keyring_file", "-keyring-file"),
+        facts_at={"name": ("node_name", "-node"), "advertise": ("advertise", "-advertise")},
+    ),
+    serf=True,
+    syntax=_syntax,
+    launcher=_LAUNCHER,
+    logs=_LOGS,
+    hints=ProductHints(
+        port="port 7946",
+        members="`serf members`",
+        advertise="`-advertise`",
+        name="`-node`",
+        keys="`-encrypt` and the output of `serf keys -list`",
+        join="`-join` and `-retry-join`",
+        isolate="Give each cluster its own `-encrypt` key",
+        forget="Run `serf force-leave -prune NAME` to drop the old entry",
+        other_ports={7373: "RPC"},
+    ),
+)

@@ -1,0 +1,84 @@
+"""swimnomad's own agent, in which every setting can be changed."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from msgspec.structs import replace
+
+from swimnomad.nomad.config.blocks import GossipConfig
+from swimnomad.nomad.config.gossip_settings import SERF_TYPES, SWIM_TYPES
+from swimnomad.products.agent_settings import AGENT_TYPES
+from swimnomad.products.launch import Launch, NodeRequest, NodeSetup
+from swimnomad.products.nomad import (
+    NOMAD,
+    NOMAD_BLOCKS,
+    NOMAD_KEYS,
+    NOMAD_LAUNCHER,
+    ZERO_IS_DEFAULT,
+    nomad_syntax,
+)
+from swimnomad.products.product import ConfigLayout, Product, Profile
+from swimnomad.products.syntax import hcl_block
+
+
+def _syntax(_product: Product, changed: Mapping[str, object], profile: Profile) -> str:
+    gossip = {name: value for name, value in changed.items() if name not in AGENT_TYPES}
+    others = {name: value for name, value in changed.items() if name in NOMAD_BLOCKS}
+    return hcl_block("gossip", {"profile": profile, **gossip}) + nomad_syntax(others)
+
+
+def _launch(node: NodeSetup) -> Launch:
+    config = node.directory / "agent.json"
+    arguments = ["agent", "--server", f"--node={node.name}", f"--bind={node.host}"]
+    arguments += [f"--data-dir={node.data}", f"--profile={node.profile}", f"--config={config}"]
+    arguments += [f"--retry-join={seed}" for seed in node.seeds]
+    if node.seeds:
+        arguments.append("--retry-interval=1s")
+    if node.servers:
+        arguments.append(f"--bootstrap-expect={node.servers}")
+    if node.journal:
+        arguments.append(f"--journal={node.journal}")
+    return Launch(arguments, {config: node.gossip})
+
+
+_LEAVE = NodeRequest(url="http://{address}:4646/v1/swimnomad/leave")
+_LAUNCHER = replace(
+    NOMAD_LAUNCHER,
+    binaries=(),
+    launch=_launch,
+    requests={**NOMAD_LAUNCHER.requests, "leave": _LEAVE},
+    changes={},
+    leave_setting="",
+    syncs_per_write=1,
+    version_path="",
+)
+
+SWIMNOMAD = Product(
+    name="swimnomad",
+    title="swimnomad",
+    profiles=("lan", "wan", "local", "nomad", "paper"),
+    settings={name: name for name in (*SWIM_TYPES, *SERF_TYPES)},
+    agent_settings={name: name for name in AGENT_TYPES},
+    layout=ConfigLayout(
+        programs=("swimnomad",),
+        markers=r"^gossip\.",
+        blocks=("gossip",),
+        profile=GossipConfig().profile,
+        keys=NOMAD_KEYS,
+        zero_is_default=ZERO_IS_DEFAULT,
+    ),
+    not_simulated=("gossip.scale", "gossip.compat", *NOMAD.not_simulated),
+    joining=replace(NOMAD.joining, label_at=("gossip.label",)),
+    serf=True,
+    has_raft=True,
+    compat="safe",
+    syntax=_syntax,
+    launcher=_LAUNCHER,
+    hints=NOMAD.hints._replace(
+        members="`swimnomad members`",
+        keys="`server.encrypt` and the output of `swimnomad keyring list`",
+        peers="the Raft configuration",
+        forget="Run `swimnomad force-leave NAME` to drop the old entry",
+    ),
+)

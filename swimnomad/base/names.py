@@ -116,3 +116,5 @@ class Stream(Value, frozen=True):
 
 Operation = int
 """A caller-chosen command ID, echoed in the event that reports the outcome."""
+OPERATION_TIMEOUT = 120.0
+"""Seconds after which a join or leave without a result counts as indeterminate."""

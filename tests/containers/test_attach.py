@@ -11,9 +11,9 @@ import pytest
 import trio
 
 from swimnomad.base.faults import LinkFault
-from swimnomad.scenario.backends.attach import helper_image
-from swimnomad.scenario.backends.attach.firewall import node_rules
-from swimnomad.scenario.backends.attach.helper import Helper
+from swimnomad.clusters.docker import helper_image
+from swimnomad.clusters.docker.firewall import node_rules
+from swimnomad.clusters.docker.helper import Helper
 from swimnomad.tools.report.reader import read_record
 from swimnomad.tools.report.record import LifeLine, NodeLine, OverLine, SeesLine, StepLine
 from tests.containers.containers_support import ROOT, docker, wait_for

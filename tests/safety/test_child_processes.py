@@ -12,7 +12,7 @@ import pytest
 
 import swimnomad
 from swimnomad.cli.common.interrupts import endings_as_interrupts
-from swimnomad.scenario.backends.agents.interrupts import interrupts_deferred
+from swimnomad.live.runtime.interrupts import interrupts_deferred
 
 # -P keeps the current directory off the import path, as in an installed program.
 PROGRAM = [sys.executable, "-P", "-c", "from swimnomad.cli import main; raise SystemExit(main())"]

@@ -9,8 +9,8 @@ from types import SimpleNamespace
 
 import pytest
 
+from swimnomad.clusters.program_node import TAIL_WIDTH, ProgramNode
 from swimnomad.live.logs.log_tail import last_lines
-from swimnomad.scenario.backends.agents.program_node import TAIL_WIDTH, ProgramNode
 from tests.cli.cli_support import CommandLine, fake_agent, reply
 
 TOKEN = "00000000-1111-2222-3333-444444444444"

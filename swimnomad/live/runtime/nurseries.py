@@ -1,11 +1,17 @@
-"""A nursery for context managers that run background tasks."""
+"""Ways to run tasks in a nursery whose exceptions are not wrapped in groups."""
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
 from contextlib import asynccontextmanager
+from typing import TypeVar
 
 import trio
+
+from swimnomad.errors import OperationError
+
+Item = TypeVar("Item")
+T = TypeVar("T")
 
 
 @asynccontextmanager
@@ -27,3 +33,36 @@ async def plain_nursery() -> AsyncIterator[trio.Nursery]:
         if lone is group:
             raise
         raise lone from None
+
+
+async def run_for_each(work: Callable[[Item], Awaitable[object]], items: Iterable[Item]) -> None:
+    """Do the work for all items concurrently, and then raise the first `OperationError`."""
+    errors: list[OperationError] = []
+
+    async def attempt(item: Item) -> None:
+        try:
+            await work(item)
+        except OperationError as error:
+            errors.append(error)
+
+    async with plain_nursery() as nursery:
+        for item in items:
+            nursery.start_soon(attempt, item)
+    if errors:
+        raise errors[0]
+
+
+async def run_shielded(work: Callable[[], Awaitable[T]]) -> T:
+    """Run `work` to completion, even if the caller is cancelled or Ctrl-C is pressed.
+
+    Ctrl-C interrupts only the main task, so the work runs in a separate task.
+    """
+    results: list[T] = []
+
+    async def keep_result() -> None:
+        with trio.CancelScope(shield=True):
+            results.append(await work())
+
+    async with plain_nursery() as nursery:
+        nursery.start_soon(keep_result)
+    return results[0]

@@ -8,7 +8,8 @@ from collections.abc import Set as AbstractSet
 from typing import ClassVar
 
 from swimnomad.base.prose import listed, plural
-from swimnomad.scenario.runtime.backend import RaftAccess, RaftInfo, ability
+from swimnomad.clusters.views import RaftInfo
+from swimnomad.scenario.runtime.backend import RaftAccess, ability
 from swimnomad.scenario.runtime.check_context import (
     Judgement,
     Scene,

@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Any, Protocol, TypeVar, cast, runtime_checkabl
 
 from swimnomad.base.faults import Latency, LinkFault
 from swimnomad.base.names import Value
+from swimnomad.clusters.views import RaftInfo
 from swimnomad.protocol.serf.inputs import KeyAction
 from swimnomad.scenario.runtime.tokens import Then, TokenRequest
 from swimnomad.scenario.spec.cluster import DiskCrash, NetworkSpec, NodeSettings, ScenarioCluster
@@ -24,32 +25,12 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 
-OPERATION_TIMEOUT = 120.0
-"""Seconds after which a join or leave without a result counts as indeterminate."""
-
 
 class Usage(Value, frozen=True):
     """Traffic sent: UDP packets plus TCP connections (None if unknown), and their bytes."""
 
     messages: int | None
     bytes: int
-
-
-class RaftInfo(Value, frozen=True):
-    """One server's view of Raft in its region.
-
-    `leader` and `peers` are node names, or addresses if no node currently has that address.
-    """
-
-    leader: str | None
-    term: int
-    peers: tuple[str, ...]
-    non_voters: tuple[str, ...] = ()
-
-    @property
-    def voters(self) -> list[str]:
-        """The peers that count towards a quorum."""
-        return [name for name in self.peers if name not in self.non_voters]
 
 
 class Backend(Protocol):

@@ -6,7 +6,8 @@ import math
 from collections.abc import Mapping, Sequence
 
 from swimnomad.base.prose import plural, some_names
-from swimnomad.scenario.runtime.backend import Backend, RaftAccess, RaftInfo, ability
+from swimnomad.clusters.views import RaftInfo
+from swimnomad.scenario.runtime.backend import Backend, RaftAccess, ability
 from swimnomad.scenario.runtime.facts import Facts
 
 

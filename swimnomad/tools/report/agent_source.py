@@ -11,10 +11,10 @@ import httpx
 import msgspec
 
 from swimnomad.base.names import Address
+from swimnomad.clusters.observing.observer import AgentEvent
 from swimnomad.nomad.api.answers import Gossip, Self
 from swimnomad.nomad.api.reading import read_answer
 from swimnomad.nomad.api.status import MemberRecord, Members
-from swimnomad.scenario.backends.agents.events import AgentEvent
 from swimnomad.tools.report.following import ListedMember, Look, NotThere
 
 LINE_BYTES_MAX = 1 << 20

@@ -16,13 +16,13 @@ import trio  # noqa: TID251 - real agents run in real time
 
 from swimnomad.base.durations import parse_duration
 from swimnomad.base.names import Address
+from swimnomad.clusters.observing.log_events import read_line, stamped
+from swimnomad.clusters.observing.observer import AgentEvent
 from swimnomad.errors import UsageError
 from swimnomad.live.runtime.nurseries import plain_nursery
 from swimnomad.products.logs.lines import parse_line
 from swimnomad.protocol.swim.config import SwimConfig
 from swimnomad.protocol.swim.suspicion import suspicion_timeout_min
-from swimnomad.scenario.backends.agents.events import AgentEvent
-from swimnomad.scenario.backends.agents.log_events import read_line, stamped
 from swimnomad.tools.report.agent_source import LINE_BYTES_MAX, AgentSource, figure, no_agent
 from swimnomad.tools.report.following import ListedMember, Look, NotThere
 

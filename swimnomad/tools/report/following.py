@@ -31,11 +31,11 @@ from swimnomad.clusters.events import (
     TrafficSampled,
     ViewChanged,
 )
+from swimnomad.clusters.observing.log_events import longest_suspicion
+from swimnomad.clusters.observing.observer import SEEN_BY_EVENT, AgentEvent, EventTranslator
+from swimnomad.clusters.observing.observer import SentByKind as Traffic
 from swimnomad.errors import SwimnomadError
 from swimnomad.live.runtime.nurseries import plain_nursery
-from swimnomad.scenario.backends.agents.events import SEEN_BY_EVENT, AgentEvent, EventTranslator
-from swimnomad.scenario.backends.agents.events import SentByKind as Traffic
-from swimnomad.scenario.backends.agents.log_events import longest_suspicion
 from swimnomad.tools.report.record import VERSION, Header
 
 SILENCE_MAX = 3.0

@@ -8,10 +8,10 @@ from contextlib import asynccontextmanager
 import httpx
 import msgspec
 
+from swimnomad.clusters.observing.log_events import read_line, stamped
+from swimnomad.clusters.observing.observer import AgentEvent
 from swimnomad.nomad.api.answers import Self
 from swimnomad.nomad.api.reading import LogFrames
-from swimnomad.scenario.backends.agents.events import AgentEvent
-from swimnomad.scenario.backends.agents.log_events import read_line, stamped
 from swimnomad.tools.report.agent_source import (
     LINE_BYTES_MAX,
     AgentSource,

@@ -14,13 +14,13 @@ from typing import Any, Final, cast
 import trio  # noqa: TID251 - real agents run in real time
 
 from swimnomad.base.names import Address, host_of_ip
+from swimnomad.clusters.observing.log_events import read_line, stamped
+from swimnomad.clusters.observing.observer import AgentEvent
 from swimnomad.errors import MalformedMessage
 from swimnomad.live.ipc.codec import pack
 from swimnomad.live.runtime.nurseries import plain_nursery
 from swimnomad.protocol.wire.dialect import load_untrusted
 from swimnomad.protocol.wire.objects import ObjectSplitter
-from swimnomad.scenario.backends.agents.events import AgentEvent
-from swimnomad.scenario.backends.agents.log_events import read_line, stamped
 from swimnomad.tools.report.following import ListedMember, Look, NotThere
 
 PORT: Final = 7373

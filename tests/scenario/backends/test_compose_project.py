@@ -7,7 +7,7 @@ from typing import Any
 import msgspec
 
 from swimnomad.base.faults import LinkFault
-from swimnomad.scenario.backends.attach.firewall import node_rules
+from swimnomad.clusters.docker.firewall import node_rules
 from swimnomad.scenario.backends.compose.project import Project, compose_file
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 

@@ -13,16 +13,16 @@ import trio  # noqa: TID251 - real agents run in real time
 
 from swimnomad.base.faults import Latency, LinkFault
 from swimnomad.base.names import Address
+from swimnomad.clusters.api import AgentApi, opened_api
+from swimnomad.clusters.program_node import ProgramFailed
 from swimnomad.errors import OperationError
+from swimnomad.live.runtime.interrupts import interrupts_deferred
 from swimnomad.live.runtime.nurseries import plain_nursery
 from swimnomad.nomad.config.gossip_keys import encode_key
 from swimnomad.products.nomad import NOMAD
 from swimnomad.protocol.serf.inputs import KeyAction
-from swimnomad.scenario.backends.agents.api import AgentApi, opened_api
 from swimnomad.scenario.backends.agents.fleet import Fleet
-from swimnomad.scenario.backends.agents.interrupts import interrupts_deferred
 from swimnomad.scenario.backends.agents.observing import ObservingBackend
-from swimnomad.scenario.backends.agents.program_node import ProgramFailed
 from swimnomad.scenario.backends.agents.token_calls import (
     ask_for_keys,
     ask_for_namespaces,

@@ -15,14 +15,14 @@ from msgspec.structs import asdict, replace
 
 from swimnomad.base.durations import duration_text
 from swimnomad.base.faults import LinkFault
+from swimnomad.clusters.program_node import ProgramNode
+from swimnomad.clusters.views import Listed, MemberEntry
 from swimnomad.errors import OperationError
 from swimnomad.live.cluster.agent_addresses import AgentAddresses
 from swimnomad.nomad.config.blocks import Ports
 from swimnomad.nomad.config.gossip_keys import encode_key
 from swimnomad.products.agent_settings import HEARTBEAT_TYPES, AgentDefaults
 from swimnomad.products.logs.messages import host_of
-from swimnomad.scenario.backends.agents.listings import Listed, MemberEntry
-from swimnomad.scenario.backends.agents.program_node import ProgramNode
 from swimnomad.scenario.spec.cluster import NodeSettings, ScenarioCluster
 from swimnomad.scenario.spec.settings import agent_keys
 

@@ -10,7 +10,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from swimnomad.live.cluster.spec import JOURNAL
-from swimnomad.scenario.backends.agents.interrupts import interrupts_deferred
+from swimnomad.live.runtime.interrupts import interrupts_deferred
 
 logger = logging.getLogger(__name__)
 

@@ -18,20 +18,20 @@ import msgspec
 import trio  # noqa: TID251 - real agents run in real time
 
 from swimnomad.base.prose import some_names
+from swimnomad.clusters.api import AgentApi
 from swimnomad.clusters.events import ClaimRefuted, ViewChanged, ignore
+from swimnomad.clusters.observing.observer import SEEN_BY_EVENT, AgentEvent
+from swimnomad.clusters.program_node import ProgramFailed, ProgramNode
+from swimnomad.clusters.views import MemberEntry, RaftInfo
 from swimnomad.errors import OperationError
 from swimnomad.live.agent.host_counters import BusyMeter
 from swimnomad.live.cluster.http_probe import NoAnswer
 from swimnomad.live.runtime.nurseries import plain_nursery
 from swimnomad.nomad.gossip.gossip_view import checksum_of
 from swimnomad.products.logs.messages import LogMessage, MessageKind
-from swimnomad.scenario.backends.agents.api import AgentApi
-from swimnomad.scenario.backends.agents.events import SEEN_BY_EVENT, AgentEvent
 from swimnomad.scenario.backends.agents.fleet import Fleet
-from swimnomad.scenario.backends.agents.listings import MemberEntry
-from swimnomad.scenario.backends.agents.program_node import ProgramFailed, ProgramNode
 from swimnomad.scenario.backends.agents.watch import AgentsWatch
-from swimnomad.scenario.runtime.backend import Backend, RaftInfo, Usage
+from swimnomad.scenario.runtime.backend import Backend, Usage
 from swimnomad.scenario.runtime.facts import Facts, Seen
 from swimnomad.scenario.runtime.observer import ApiListening
 from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster

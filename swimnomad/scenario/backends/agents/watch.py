@@ -16,12 +16,12 @@ from typing import Any
 import trio  # noqa: TID251 - as above
 
 from swimnomad.clusters.events import HealthScoreChanged, TrafficSampled, ViewChanged
+from swimnomad.clusters.observing.observer import EventTranslator, SentByKind
+from swimnomad.clusters.views import RaftInfo
 from swimnomad.errors import OperationError
 from swimnomad.live.cluster.agent_addresses import AgentAddresses
 from swimnomad.live.runtime.nurseries import plain_nursery
-from swimnomad.scenario.backends.agents.events import EventTranslator, SentByKind
 from swimnomad.scenario.backends.agents.journal_messages import KeptJournals, publish_packets
-from swimnomad.scenario.runtime.backend import RaftInfo
 from swimnomad.scenario.runtime.facts import Facts
 
 TRAFFIC_INTERVAL = 2.0

@@ -17,21 +17,20 @@ import msgspec
 import trio  # noqa: TID251 - as above
 
 from swimnomad.base.faults import LinkFault
+from swimnomad.clusters.api import AgentApi
+from swimnomad.clusters.docker.engine import docker, save_log
+from swimnomad.clusters.docker.firewall import NO_RULES, node_rules
+from swimnomad.clusters.docker.helper import HELPER_LABEL, Helper, relay_sockets
+from swimnomad.clusters.docker.helper_image import helper_image
+from swimnomad.clusters.views import MemberEntry
 from swimnomad.errors import OperationError
 from swimnomad.live.hosts.filter import carriers_part
-from swimnomad.live.runtime.nurseries import plain_nursery
+from swimnomad.live.runtime.nurseries import plain_nursery, run_for_each, run_shielded
 from swimnomad.products.configuration.values import last_value
 from swimnomad.products.logs.messages import host_of
-from swimnomad.scenario.backends.agents.api import AgentApi
-from swimnomad.scenario.backends.agents.listings import MemberEntry
-from swimnomad.scenario.backends.attach.docker import docker, run_shielded, save_log
-from swimnomad.scenario.backends.attach.firewall import NO_RULES, node_rules
 from swimnomad.scenario.backends.attach.fleet import AttachedFleet
-from swimnomad.scenario.backends.attach.helper import HELPER_LABEL, Helper, relay_sockets
-from swimnomad.scenario.backends.attach.helper_image import helper_image
 from swimnomad.scenario.backends.attach.ledger import KilledNode, in_use
 from swimnomad.scenario.backends.attach.node import AttachedNode
-from swimnomad.scenario.backends.attach.observed import run_for_each
 from swimnomad.scenario.backends.attach.project import ComposeContainer, inspect
 
 LEAVE_TIME = 30.0

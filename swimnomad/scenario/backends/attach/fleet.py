@@ -18,7 +18,7 @@ from swimnomad.clusters.events import IsolationChanged, StepDone
 from swimnomad.errors import OperationError, SwimnomadError
 from swimnomad.live.cluster.local import Condition
 from swimnomad.live.cluster.registry import ClusterRefusal
-from swimnomad.scenario.backends.attach.docker import run_shielded
+from swimnomad.live.runtime.nurseries import run_shielded
 from swimnomad.scenario.backends.attach.ledger import KilledNode, Ledger
 from swimnomad.scenario.backends.attach.node import AttachedNode
 from swimnomad.scenario.backends.attach.observed import ObservedFleet

@@ -9,6 +9,9 @@ from contextlib import suppress
 import msgspec
 
 from swimnomad.base.faults import LinkFault
+from swimnomad.clusters.api import AgentApi
+from swimnomad.clusters.docker.engine import run_command
+from swimnomad.clusters.program_node import TAIL_LINES, ProgramNode
 from swimnomad.errors import OperationError, UsageError
 from swimnomad.live.cluster.http_probe import NoAnswer
 from swimnomad.live.cluster.local import Condition
@@ -18,9 +21,6 @@ from swimnomad.products.joining import Joining
 from swimnomad.products.launch import MemberSource
 from swimnomad.products.program import Program
 from swimnomad.protocol.wire.keyring import Keyring
-from swimnomad.scenario.backends.agents.api import AgentApi
-from swimnomad.scenario.backends.agents.program_node import TAIL_LINES, ProgramNode
-from swimnomad.scenario.backends.attach.docker import run_command
 from swimnomad.scenario.backends.attach.settings import is_enabled
 
 _PUSH_PULL = MemberSource()

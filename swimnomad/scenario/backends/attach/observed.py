@@ -12,36 +12,19 @@ from typing import Self, TypeVar
 import trio  # noqa: TID251 - real agents run in real time
 
 from swimnomad.base.prose import some_names
+from swimnomad.clusters.api import AgentApi, opened_api
+from swimnomad.clusters.views import MemberEntry
 from swimnomad.errors import OperationError
 from swimnomad.live.cluster.http_probe import NoAnswer
 from swimnomad.live.cluster.starting import wait_until_ready
-from swimnomad.live.runtime.nurseries import plain_nursery
-from swimnomad.scenario.backends.agents.api import AgentApi, opened_api
+from swimnomad.live.runtime.nurseries import run_for_each
 from swimnomad.scenario.backends.agents.fleet import Fleet
-from swimnomad.scenario.backends.agents.listings import MemberEntry
 from swimnomad.scenario.backends.attach.node import AttachedNode
 
 CONVERGE_TIME = 60.0
 """Seconds to wait for all members to list each other as alive, before and after a run."""
 Item = TypeVar("Item")
 T = TypeVar("T")
-
-
-async def run_for_each(work: Callable[[Item], Awaitable[object]], items: Iterable[Item]) -> None:
-    """Do the work for all items concurrently, and then raise the first `OperationError`."""
-    errors: list[OperationError] = []
-
-    async def attempt(item: Item) -> None:
-        try:
-            await work(item)
-        except OperationError as error:
-            errors.append(error)
-
-    async with plain_nursery() as nursery:
-        for item in items:
-            nursery.start_soon(attempt, item)
-    if errors:
-        raise errors[0]
 
 
 class ObservedFleet(Fleet):

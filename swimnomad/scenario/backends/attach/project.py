@@ -17,10 +17,10 @@ from swimnomad.base.names import Value
 from swimnomad.base.prose import natural_order
 from swimnomad.base.suggestions import choices
 from swimnomad.base.yaml_nodes import TEXT_BYTES_MAX
+from swimnomad.clusters.docker.engine import docker, run_command
 from swimnomad.errors import OperationError, UsageError
 from swimnomad.live.cluster.local import Condition
 from swimnomad.live.cluster.registry import ClusterRefusal
-from swimnomad.scenario.backends.attach.docker import docker, run_command
 from swimnomad.scenario.spec.targets import is_name
 
 _LABEL = "com.docker.compose"

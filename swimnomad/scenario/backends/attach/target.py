@@ -17,23 +17,23 @@ from swimnomad.base.names import Value
 from swimnomad.base.platforms import require_unix
 from swimnomad.base.prose import abbreviated, listed
 from swimnomad.base.texts import printable
+from swimnomad.clusters.docker.engine import check_engine, engine_address
 from swimnomad.errors import UsageError
 from swimnomad.live.cluster import registry
 from swimnomad.live.cluster.registry import ClusterRefusal
 from swimnomad.live.cluster.state import state_home
+from swimnomad.live.runtime.interrupts import interrupts_deferred
+from swimnomad.live.runtime.nurseries import run_for_each
 from swimnomad.products.catalog import BY_NAME
 from swimnomad.products.configuration.values import KEY_VARIABLE, given_keys
 from swimnomad.products.dskit import DSKIT
 from swimnomad.products.nomad import NOMAD
 from swimnomad.products.program import OWN_AGENT, Program
-from swimnomad.scenario.backends.agents.interrupts import interrupts_deferred
 from swimnomad.scenario.backends.attach.containers import ContainerFleet
-from swimnomad.scenario.backends.attach.docker import check_engine, engine_address
 from swimnomad.scenario.backends.attach.fleet import AttachedFleet
 from swimnomad.scenario.backends.attach.ledger import Ledger
 from swimnomad.scenario.backends.attach.local import LocalFleet
 from swimnomad.scenario.backends.attach.node import AttachedNode
-from swimnomad.scenario.backends.attach.observed import run_for_each
 from swimnomad.scenario.backends.attach.project import by_node_name, find_project
 from swimnomad.scenario.backends.attach.settings import (
     ATTACHABLE,

@@ -12,9 +12,9 @@ import trio  # noqa: TID251 - real agents run in real time
 from msgspec.structs import replace
 
 from swimnomad.base.texts import printable
+from swimnomad.clusters.api import AgentApi
+from swimnomad.clusters.program_node import ProgramNode
 from swimnomad.errors import OperationError
-from swimnomad.scenario.backends.agents.api import AgentApi
-from swimnomad.scenario.backends.agents.program_node import ProgramNode
 from swimnomad.scenario.backends.agents.token_calls import ask_for_keys, ask_for_tokens
 from swimnomad.scenario.runtime.tokens import ANSWER_TIME, TokenAnswer, TokenRequest
 

@@ -12,23 +12,23 @@ import msgspec
 import trio  # noqa: TID251 - real containers live in real time
 
 from swimnomad.base.names import Value
-from swimnomad.errors import OperationError, UsageError
-from swimnomad.live.cluster.http_probe import NoAnswer
-from swimnomad.live.cluster.starting import wait_until_complete
-from swimnomad.products.program import OWN_AGENT
-from swimnomad.scenario.backends.agents.backend import run_on_fleet
-from swimnomad.scenario.backends.agents.fleet import can_replay
-from swimnomad.scenario.backends.attach.containers import ContainerFleet
-from swimnomad.scenario.backends.attach.docker import (
+from swimnomad.clusters.docker.engine import (
     agent_image,
     check_engine,
     command_succeeds,
     docker,
     error_line,
     run_command,
-    run_shielded,
     save_log,
 )
+from swimnomad.errors import OperationError, UsageError
+from swimnomad.live.cluster.http_probe import NoAnswer
+from swimnomad.live.cluster.starting import wait_until_complete
+from swimnomad.live.runtime.nurseries import run_shielded
+from swimnomad.products.program import OWN_AGENT
+from swimnomad.scenario.backends.agents.backend import run_on_fleet
+from swimnomad.scenario.backends.agents.fleet import can_replay
+from swimnomad.scenario.backends.attach.containers import ContainerFleet
 from swimnomad.scenario.backends.attach.node import AttachedNode
 from swimnomad.scenario.backends.attach.project import find_project
 from swimnomad.scenario.backends.compose.leftovers import own_mark, remove_leftovers, remove_marked

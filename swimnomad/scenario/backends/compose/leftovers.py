@@ -10,8 +10,8 @@ import logging
 import os
 import socket  # noqa: TID251 - for this machine's name: an engine may serve several
 
+from swimnomad.clusters.docker.engine import docker
 from swimnomad.live.runtime.processes import ProcessMark, mark_of
-from swimnomad.scenario.backends.attach.docker import docker
 
 OWNER_LABEL = "swimnomad.run"
 """Docker label that holds the owner mark on every resource of a run."""

@@ -18,16 +18,16 @@ from pathlib import Path
 
 import trio  # noqa: TID251 - real agents run in real time
 
+from swimnomad.clusters.api import AgentApi
 from swimnomad.clusters.events import RunEvent, RunObserver, ignore
 from swimnomad.errors import OperationError, SwimnomadError, UsageError
 from swimnomad.live.hosts import isolation
 from swimnomad.live.hosts.cpu_groups import group_folder
 from swimnomad.live.hosts.network import TOOLS
 from swimnomad.live.hosts.packet_forwarder import why_no_device
-from swimnomad.scenario.backends.agents.api import AgentApi
+from swimnomad.live.runtime.interrupts import interrupts_deferred
 from swimnomad.scenario.backends.agents.backend import AgentsBackend, run_on_fleet
 from swimnomad.scenario.backends.agents.fleet import Fleet
-from swimnomad.scenario.backends.agents.interrupts import interrupts_deferred
 from swimnomad.scenario.backends.agents.kept_files import run_folder
 from swimnomad.scenario.backends.hosts.fleet import HostsFleet
 from swimnomad.scenario.backends.hosts.node import check_executables

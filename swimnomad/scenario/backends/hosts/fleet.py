@@ -12,6 +12,9 @@ import trio  # noqa: TID251 - real agents run in real time
 
 from swimnomad.base.faults import LinkFault
 from swimnomad.base.prose import some_names
+from swimnomad.clusters.api import AgentApi
+from swimnomad.clusters.program_node import ProgramFailed
+from swimnomad.clusters.views import MemberEntry
 from swimnomad.errors import OperationError
 from swimnomad.live.cluster.local import JOIN_TARGETS_MAX
 from swimnomad.live.cluster.spec import JOURNAL
@@ -21,11 +24,8 @@ from swimnomad.live.hosts.network import HostNetwork, processes_on
 from swimnomad.live.runtime.nurseries import plain_nursery
 from swimnomad.nomad.config.gossip_keys import encode_key
 from swimnomad.products.launch import NodeSetup
-from swimnomad.scenario.backends.agents.api import AgentApi
 from swimnomad.scenario.backends.agents.fleet import Fleet, agent_settings, can_replay
 from swimnomad.scenario.backends.agents.kept_files import journals_in, node_folder, number_journal
-from swimnomad.scenario.backends.agents.listings import MemberEntry
-from swimnomad.scenario.backends.agents.program_node import ProgramFailed
 from swimnomad.scenario.backends.hosts.node import HostNode
 from swimnomad.scenario.programs import disk_steps, may_leave, programs_of
 from swimnomad.scenario.runtime.kinds import Scenario

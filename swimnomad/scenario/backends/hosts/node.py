@@ -16,6 +16,7 @@ import trio  # noqa: TID251 - real programs run in real time
 
 from swimnomad.base.children import module_command
 from swimnomad.base.texts import printable
+from swimnomad.clusters.program_node import TAIL_LINES, TAIL_WIDTH, ProgramNode, last_line, read_all
 from swimnomad.errors import OperationError, UsageError, error_text
 from swimnomad.live.cluster.http_probe import NoAnswer
 from swimnomad.live.cluster.local import STOP_TIME
@@ -26,13 +27,6 @@ from swimnomad.live.logs.log_tail import last_lines
 from swimnomad.live.runtime.nurseries import plain_nursery
 from swimnomad.products.launch import NodeSetup, expand
 from swimnomad.products.program import Program
-from swimnomad.scenario.backends.agents.program_node import (
-    TAIL_LINES,
-    TAIL_WIDTH,
-    ProgramNode,
-    last_line,
-    read_all,
-)
 
 LEAVE_TIME = 30.0
 _DRAIN_TIME = 2.0

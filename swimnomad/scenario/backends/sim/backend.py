@@ -11,8 +11,9 @@ from typing import TYPE_CHECKING, Any
 import msgspec
 
 from swimnomad.base.faults import Latency, LinkFault
-from swimnomad.base.names import Address, Operation, Value
+from swimnomad.base.names import OPERATION_TIMEOUT, Address, Operation, Value
 from swimnomad.clusters.events import ignore
+from swimnomad.clusters.views import RaftInfo
 from swimnomad.errors import OperationError, UsageError
 from swimnomad.journal.writer import Journal
 from swimnomad.live.hosts.cpu_groups import quota_of
@@ -43,13 +44,7 @@ from swimnomad.scenario.backends.sim.node_cores import TWIN_MARK, NodeCores
 from swimnomad.scenario.backends.sim.server_cluster import ServerCluster, raft_settings
 from swimnomad.scenario.backends.sim.virtual_tasks import TimePasses, VirtualTasks
 from swimnomad.scenario.files.capacity import guard_memory
-from swimnomad.scenario.runtime.backend import (
-    OPERATION_TIMEOUT,
-    Backend,
-    RaftInfo,
-    Usage,
-    run_to_end,
-)
+from swimnomad.scenario.runtime.backend import Backend, Usage, run_to_end
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.observer import StartedConverged
 from swimnomad.scenario.runtime.tokens import Then, TokenRequest

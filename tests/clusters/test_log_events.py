@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from swimnomad.scenario.backends.agents.events import AgentEvent
-from swimnomad.scenario.backends.agents.log_events import longest_suspicion, read_line
+from swimnomad.clusters.observing.log_events import longest_suspicion, read_line
+from swimnomad.clusters.observing.observer import AgentEvent
 
 NOW = "2026/12/22 10:00:00"
 

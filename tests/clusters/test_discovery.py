@@ -11,7 +11,7 @@ import pytest
 import trio
 import trio.testing
 
-from swimnomad.scenario.backends.agents.events import AgentEvent
+from swimnomad.clusters.observing.observer import AgentEvent
 from swimnomad.tools.report.following import (
     SILENCE_MAX,
     TRAFFIC_INTERVAL,

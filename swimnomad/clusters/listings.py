@@ -3,22 +3,19 @@
 from __future__ import annotations
 
 import re
-import socket  # noqa: TID251 - only to format addresses
+import socket
 from collections.abc import Iterator, Mapping
-from typing import Literal, NamedTuple
 
 import msgspec
 
 from swimnomad.base.redaction import redact
 from swimnomad.base.suggestions import choices
+from swimnomad.clusters.views import Listed, MemberEntry, RaftInfo
 from swimnomad.errors import MalformedMessage
 from swimnomad.products.launch import LeaderSource, LogPatterns, MemberSource
 from swimnomad.products.logs.messages import LogMessage, MessageKind
 from swimnomad.protocol.wire.messages import NodeState, PushPull
-from swimnomad.scenario.runtime.backend import RaftInfo
 
-Listed = Literal["alive", "failed", "left", "none", "gone"]
-"""A member's status. `none` means reaped, and `gone` means either failed or left."""
 LISTED_BY_MESSAGE: Mapping[MessageKind, Listed] = {
     MessageKind.JOINED: "alive",
     MessageKind.FAILED: "failed",
@@ -29,14 +26,6 @@ LISTED_BY_MESSAGE: Mapping[MessageKind, Listed] = {
 _LISTED_BY_STATE: Mapping[int, Listed] = {NodeState.DEAD: "failed", NodeState.LEFT: "left"}
 _PATH_STEP = re.compile(r"""\[["']([^"']*)["']\]|([^.\[\]]+)""")
 _EXCERPT = 80
-
-
-class MemberEntry(NamedTuple):
-    """An entry of a member list. `name` may itself be an address, with or without a port."""
-
-    name: str
-    status: Listed
-    address: str = ""
 
 
 def select(value: object, path: str) -> object:

@@ -14,9 +14,9 @@ import tarfile
 from pathlib import Path
 
 from swimnomad.base.children import base_interpreter
+from swimnomad.clusters.docker import helper_program
+from swimnomad.clusters.docker.engine import agent_image, docker, run_command
 from swimnomad.errors import OperationError, UsageError
-from swimnomad.scenario.backends.attach import helper_program
-from swimnomad.scenario.backends.attach.docker import agent_image, docker, run_command
 
 IMAGE = "swimnomad-helper"
 _DOCKERFILE = b"""\

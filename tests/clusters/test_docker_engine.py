@@ -11,7 +11,7 @@ from swimnomad.errors import UsageError
 from swimnomad.scenario.backends.compose.backend import ContainerEngine
 from tests.cli.cli_support import CommandLine
 
-SCENARIO = Path(__file__).resolve().parents[3] / "scenarios" / "kill-one.yaml"
+SCENARIO = Path(__file__).resolve().parents[2] / "scenarios" / "kill-one.yaml"
 ANSWERS = {"version": "echo 28.0", "compose version": "true", "image inspect": "true"}
 """Shell commands that the fake `docker` runs for each subcommand when nothing is missing."""
 

@@ -8,15 +8,15 @@ their refutation. `longest_suspicion` bounds when one must have ended. Supports 
 from __future__ import annotations
 
 import re
-import time  # noqa: TID251 - log timestamps may be whole seconds, so use the arrival time
+import time
 from typing import Final
 
 import msgspec
 
+from swimnomad.clusters.observing.observer import AgentEvent
 from swimnomad.products.logs.messages import MessageKind, parse_message
 from swimnomad.protocol.swim.config import SwimConfig, profile_settings
 from swimnomad.protocol.swim.suspicion import suspicion_timeout_min
-from swimnomad.scenario.backends.agents.events import AgentEvent
 
 _SLOWEST: Final = msgspec.structs.replace(SwimConfig(name=""), **profile_settings("wan"))
 """The WAN profile is assumed: Nomad always uses it, and Serf's RPC does not report the profile."""

@@ -11,10 +11,14 @@ from typing import TypeVar
 from urllib.parse import quote
 
 import httpx
-import trio  # noqa: TID251 - real programs run in real time
+import trio
 
+from swimnomad.base.names import OPERATION_TIMEOUT
 from swimnomad.base.redaction import redact
 from swimnomad.base.texts import printable
+from swimnomad.clusters import listings
+from swimnomad.clusters.observing.log_events import user_event_in
+from swimnomad.clusters.views import MemberEntry, RaftInfo
 from swimnomad.errors import MalformedMessage, OperationError
 from swimnomad.live.cluster.http_probe import NoAnswer
 from swimnomad.products.dskit import DSKIT_STREAM
@@ -27,10 +31,6 @@ from swimnomad.protocol.wire.encryption import NONCE_BYTES
 from swimnomad.protocol.wire.frames import StreamCodec, StreamSettings
 from swimnomad.protocol.wire.keyring import Keyring
 from swimnomad.protocol.wire.messages import ErrorReply, PushPull
-from swimnomad.scenario.backends.agents import listings
-from swimnomad.scenario.backends.agents.listings import MemberEntry
-from swimnomad.scenario.backends.agents.log_events import user_event_in
-from swimnomad.scenario.runtime.backend import OPERATION_TIMEOUT, RaftInfo
 
 ANSWER_TIME = 5.0
 """Seconds that a node may take to return its member list or its leader."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import re
 import subprocess
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
@@ -13,10 +13,10 @@ from tempfile import TemporaryFile
 from typing import TypeVar
 from urllib.parse import urlsplit
 
-import trio  # noqa: TID251 - real containers live in real time
+import trio
 
 from swimnomad.errors import OperationError, UsageError
-from swimnomad.live.runtime.nurseries import plain_nursery
+from swimnomad.live.runtime.nurseries import run_shielded
 
 T = TypeVar("T")
 
@@ -59,22 +59,6 @@ async def save_log(container: str, path: Path, *options: str, names: Mapping[str
         raw.seek(0)
         for line in raw:
             file.write(_SHORT_ID.sub(lambda found: encoded.get(found[0], found[0]), line))
-
-
-async def run_shielded(work: Callable[[], Awaitable[T]]) -> T:
-    """Run `work` to completion, even if the caller is cancelled or Ctrl-C is pressed.
-
-    Ctrl-C interrupts only the main task, so the work runs in a separate task.
-    """
-    results: list[T] = []
-
-    async def keep_result() -> None:
-        with trio.CancelScope(shield=True):
-            results.append(await work())
-
-    async with plain_nursery() as nursery:
-        nursery.start_soon(keep_result)
-    return results[0]
 
 
 async def _run_to_end(command: Sequence[str], stdin: bytes, timeout: float) -> bytes:

@@ -3,12 +3,7 @@
 from __future__ import annotations
 
 from swimnomad.clusters.events import LeadershipChanged, ViewChanged, fan_out, ignore
-from swimnomad.scenario.backends.agents.events import (
-    AgentEvent,
-    EventTranslator,
-    Leaders,
-    SentByKind,
-)
+from swimnomad.clusters.observing.observer import AgentEvent, EventTranslator, Leaders, SentByKind
 
 
 def test_paused_leader_counts_as_leader_until_another_is_elected() -> None:

@@ -6,7 +6,7 @@ message is a value in `marshal` format, after four bytes of length.
 
 import marshal
 import os
-import socket  # noqa: TID251 - its job
+import socket
 import subprocess
 import sys
 import threading

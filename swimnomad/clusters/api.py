@@ -9,7 +9,7 @@ from urllib.parse import quote
 
 import httpx
 import msgspec
-import trio  # noqa: TID251 - real agents run in real time
+import trio
 
 from swimnomad.base.fault_json import fault_to_json
 from swimnomad.base.faults import LinkFault

@@ -17,14 +17,14 @@ import threading
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from queue import SimpleQueue
-from socket import SocketKind  # noqa: TID251
+from socket import SocketKind
 from typing import Any
 
-import trio  # noqa: TID251 - real containers live in real time
+import trio
 
+from swimnomad.clusters.docker import helper_program
+from swimnomad.clusters.docker.engine import error_line
 from swimnomad.errors import OperationError
-from swimnomad.scenario.backends.attach import helper_program
-from swimnomad.scenario.backends.attach.docker import error_line
 
 HELPER_LABEL = "swimnomad.helper"
 _REFUSED = 111

@@ -1,0 +1,1 @@
+"""Docker: its command line (`engine.py`), and helper containers that reach into a network."""

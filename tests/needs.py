@@ -15,11 +15,11 @@ from pathlib import Path
 
 import pytest
 
+from swimnomad.clusters.docker.engine import ContainerEngine
 from swimnomad.errors import SwimnomadError
 from swimnomad.live.hosts.cpu_groups import group_folder
 from swimnomad.live.hosts.isolation import check_possible
 from swimnomad.live.hosts.packet_forwarder import why_no_device
-from swimnomad.scenario.backends.compose.backend import ContainerEngine
 
 PROGRAMS = {
     "chromium": "the Debian package chromium",

@@ -1,1 +1,5 @@
-"""Running clusters: where they are, how to observe them, and faults with their undoing."""
+"""Running clusters: where they are, how to observe them, and faults with their undoing.
+
+Start with `cluster.py`, which joins the three parts: a place (`places/`), a survey of what its
+nodes say (`survey.py`), and the faults with their ledger (`faults.py`).
+"""

@@ -34,16 +34,18 @@ def select(value: object, path: str) -> object:
     Raises:
         MalformedMessage: If the path does not exist.
     """
-    return _descend(value, [a or b for a, b in _PATH_STEP.findall(path.removeprefix("$"))])
+    return _descend(
+        value, [quoted or plain for quoted, plain in _PATH_STEP.findall(path.removeprefix("$"))]
+    )
 
 
 def _descend(value: object, steps: list[str]) -> object:
-    for place, step in enumerate(steps):
+    for index, step in enumerate(steps):
         if value is None:  # Go encodes an empty list as null.
             break
         if step == "*" and isinstance(value, list | dict):
             items = value.values() if isinstance(value, dict) else value
-            return [_descend(item, steps[place + 1 :]) for item in items]
+            return [_descend(item, steps[index + 1 :]) for item in items]
         if isinstance(value, list) and step.isdecimal() and int(step) < len(value):
             value = value[int(step)]
         elif isinstance(value, dict) and step in value:
@@ -64,23 +66,26 @@ def parse_members(data: bytes, source: MemberSource) -> list[MemberEntry]:
     text = _text(data)
     if source.url or source.path or text.startswith(("[", "{")):
         return list(_json_members(select(_json(text), source.path), source))
-    rows = [line.split() for line in text.splitlines() if line.strip()]
-    return [MemberEntry(row[0], _status(row[-1], source) if row[1:] else "alive") for row in rows]
+    entries = []
+    for line in filter(str.strip, text.splitlines()):
+        name, *columns = line.split()
+        entries.append(MemberEntry(name, _status(columns[-1], source) if columns else "alive"))
+    return entries
 
 
-def _json_members(found: object, source: MemberSource) -> Iterator[MemberEntry]:
-    if isinstance(found, dict):  # keyed by member name
-        for name, entry in found.items():
-            if isinstance(entry, dict | list) and not source.status:
-                if isinstance(entry, list):
-                    raise MalformedMessage(f"{name!r} holds a list; set `path` to the member list")
-                yield MemberEntry(name, "alive")
-            else:
+def _json_members(members: object, source: MemberSource) -> Iterator[MemberEntry]:
+    if isinstance(members, dict):  # keyed by member name
+        for name, entry in members.items():
+            if source.status or not isinstance(entry, dict | list):
                 yield MemberEntry(name, _status(select(entry, source.status), source))
+            elif isinstance(entry, list):
+                raise MalformedMessage(f"{name!r} holds a list; set `path` to the member list")
+            else:
+                yield MemberEntry(name, "alive")
         return
-    if not isinstance(found, list | None):
-        raise MalformedMessage(f"expected a list of members, got {_excerpt(found)}")
-    for entry in found or ():
+    if not isinstance(members, list | None):
+        raise MalformedMessage(f"expected a list of members, got {_excerpt(members)}")
+    for entry in members or ():
         name = select(entry, source.name) if isinstance(entry, dict) else entry
         if not isinstance(name, str):
             raise MalformedMessage(f"expected a member's name, got {_excerpt(name)}")
@@ -158,17 +163,21 @@ def _ipv4(packed: bytes) -> str:
 def member_in_message(message: LogMessage) -> MemberEntry | None:
     """Return the change to the member list that a known log message reports, if any."""
     status = LISTED_BY_MESSAGE.get(message.kind)
-    return status and MemberEntry(message.subject, status, message.address)
+    return MemberEntry(message.subject, status, message.address) if status else None
 
 
 def member_in_line(line: str, patterns: LogPatterns) -> MemberEntry | None:
     """Return the change to the member list that a line reports, by the user's patterns."""
     # With no pattern for a graceful leave, the failure pattern stands for both.
     failed: Listed = "failed" if patterns.left else "gone"
-    tried: dict[Listed, str] = {"left": patterns.left, failed: patterns.failed}
-    for status, pattern in {**tried, "alive": patterns.alive}.items():
-        if pattern and (found := re.search(pattern, line)):
-            return MemberEntry(next(filter(None, found.groups()), ""), status)
+    by_status: dict[Listed, str] = {
+        "left": patterns.left,
+        failed: patterns.failed,
+        "alive": patterns.alive,
+    }
+    for status, pattern in by_status.items():
+        if pattern and (match := re.search(pattern, line)):
+            return MemberEntry(next(filter(None, match.groups()), ""), status)
     return None
 
 

@@ -7,7 +7,7 @@ from abc import ABC, abstractmethod
 from collections.abc import AsyncIterable, Awaitable, Callable, Sequence
 from contextlib import suppress
 from functools import partial
-from typing import TypeVar
+from typing import Any, TypeVar
 from urllib.parse import quote
 
 import httpx
@@ -17,10 +17,13 @@ from swimnomad.base.names import OPERATION_TIMEOUT
 from swimnomad.base.redaction import redact
 from swimnomad.base.texts import printable
 from swimnomad.clusters import listings
+from swimnomad.clusters.api import Query, request_json
 from swimnomad.clusters.observing.log_events import user_event_in
 from swimnomad.clusters.views import MemberEntry, RaftInfo
 from swimnomad.errors import MalformedMessage, OperationError
+from swimnomad.live.cluster.agent_addresses import AgentAddresses
 from swimnomad.live.cluster.http_probe import NoAnswer
+from swimnomad.nomad.config.blocks import Ports
 from swimnomad.products.dskit import DSKIT_STREAM
 from swimnomad.products.launch import MemberSource, NodeRequest, Placeholders, expand
 from swimnomad.products.logs.lines import parse_line, without_colours
@@ -51,6 +54,12 @@ class ProgramNode(ABC):
     """A node's program, with its member list, its leader and its log.
 
     Attributes:
+        member: Its name in member lists, as far as that is known.
+        aliases: Other names that it may have there.
+        agent_name: The name with which a Nomad client registers; empty if unknown.
+        is_client: Whether it is a Nomad client, which does not gossip.
+        is_on_host_network: Whether it is a container that uses the host's addresses.
+        public_url: Where other programs on this machine reach its API; empty if they cannot.
         ports: The ports that differ from the program's defaults, by their default.
         keyring: The gossip keys, and `label` the cluster label, for a push/pull.
         logged: The member list according to the log of the current process.
@@ -65,6 +74,10 @@ class ProgramNode(ABC):
         self.name = name
         self.host = host
         self.program = program
+        self.member = name
+        self.aliases: Sequence[str] = ()
+        self.agent_name = self.public_url = ""
+        self.is_client = self.is_on_host_network = False
         self.ports: dict[int, int] = {}
         self.keyring, self.label = Keyring(), ""
         self.logged: dict[str, MemberEntry] = {}
@@ -82,8 +95,25 @@ class ProgramNode(ABC):
     @property
     def port(self) -> int:
         """The gossip port."""
-        usual = (self.program.launcher or self.program).port
-        return self.ports.get(usual, usual)
+        default = (self.program.launcher or self.program).port
+        return self.ports.get(default, default)
+
+    @property
+    def hosts(self) -> list[str]:
+        """All its IP addresses."""
+        return [self.host]
+
+    @property
+    def addresses(self) -> AgentAddresses:
+        """Its address and gossip port. The other ports are those of Nomad and swimnomad."""
+        defaults = Ports()
+        http, rpc = (self.ports.get(port, port) for port in (defaults.http, defaults.rpc))
+        return AgentAddresses(self.host, Ports(http, rpc, self.port))
+
+    @property
+    def http_url(self) -> str:
+        """The root of Nomad's HTTP API on this node."""
+        return f"http://{self.addresses.http}"
 
     @property
     def source(self) -> MemberSource:
@@ -189,7 +219,7 @@ class ProgramNode(ABC):
     async def _parsed(self, what: str, read: Callable[[], Awaitable[Parsed]]) -> Parsed:
         try:
             with trio.fail_after(ANSWER_TIME):
-                found = await read()
+                parsed = await read()
         except trio.TooSlowError:
             raise NoAnswer(f"no {what} within {ANSWER_TIME:g} s") from None
         except MalformedMessage as error:
@@ -198,7 +228,7 @@ class ProgramNode(ABC):
                 raise NoAnswer(f"its {what} cannot be parsed: {error}") from None
             raise self.error(f"returned a {what} that cannot be parsed: {error}") from None
         self._unparsable_since.pop(what, None)
-        return found
+        return parsed
 
     async def _listed_by(self, source: MemberSource) -> list[MemberEntry]:
         return listings.parse_members(await self._fetch(source, "GET", {}), source)
@@ -240,11 +270,21 @@ class ProgramNode(ABC):
             text = f"{self.name}: {step} failed: {str(error) or 'timed out'}"
             raise OperationError(printable(text), may_have_happened=True) from None
 
+    async def call_api(
+        self, method: str, path: str, query: Query | None = None, content: bytes | None = None
+    ) -> Any:  # noqa: ANN401 - JSON
+        """Call Nomad's HTTP API as `request_json` does. An error starts with the node's name."""
+        try:
+            return await request_json(self.client, method, self.http_url + path, query, content)
+        except OperationError as error:
+            text = f"{self.name}: {error}"
+            raise OperationError(text, may_have_happened=error.may_have_happened) from None
+
     def url_of(self, template: str, values: Placeholders) -> str:
         """Return a URL of the program's definition, with the port that this node uses."""
-        for usual, port in self.ports.items():
-            if f"{{address}}:{usual}/" in template:
-                template = template.replace(f":{usual}/", f":{port}/", 1)
+        for default, port in self.ports.items():
+            if f"{{address}}:{default}/" in template:
+                template = template.replace(f":{default}/", f":{port}/", 1)
                 break
         return ",".join(expand([template], {**values, "address": self.host}))
 

@@ -6,8 +6,10 @@ from typing import Literal, NamedTuple
 
 from swimnomad.base.names import Value
 
-Listed = Literal["alive", "failed", "left", "none", "gone"]
-"""A member's status. `none` means reaped, and `gone` means either failed or left."""
+Seen = Literal["alive", "failed", "left", "none"]
+"""A member's status in an observer's list; `none` if it is not listed."""
+Listed = Seen | Literal["gone"]
+"""A status as a program reports it. `gone` means either failed or left."""
 
 
 class MemberEntry(NamedTuple):

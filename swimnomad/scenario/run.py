@@ -35,7 +35,7 @@ from swimnomad.scenario.spec.quantities import LARGE
 from swimnomad.sim.collector import collected_rarely
 
 if TYPE_CHECKING:
-    from swimnomad.scenario.backends.attach.fleet import AttachedFleet
+    from swimnomad.clusters.cluster import RunningCluster
     from swimnomad.scenario.backends.sim.backend import Observe
     from swimnomad.scenario.backends.sim.node_logs import NodeLogs
 
@@ -75,16 +75,17 @@ def run_file(
         SwimnomadError: If the cluster to attach is missing, in use, or has faults.
     """
     if attach is not None:
-        from swimnomad.scenario.backends.attach import target
+        from swimnomad.clusters.places.place import AttachOptions
+        from swimnomad.scenario.backends.attach import describe
 
         if on != "sim" or journal_path is not None:
             raise UsageError("attach cannot be combined with on or journal_path")
         keys = None if key_file is None else Path(key_file)
         flags = allow_commands, allow_remote_engine, keep_faults
-        options = target.AttachOptions(os.fspath(attach), os.fspath(program), keys, *flags)
-        with target.attach(options, "run", Path(path)) as fleet:
-            scenario = load_attached(Path(path), target.describe(fleet))
-            return run_scenario(scenario, seed, on=ATTACHED, fleet=fleet)
+        options = AttachOptions(os.fspath(attach), os.fspath(program), keys, *flags)
+        with describe.attach(options, "run", Path(path)) as running:
+            scenario = load_attached(Path(path), describe.describe(running))
+            return run_scenario(scenario, seed, on=ATTACHED, running=running)
     scenario = load_scenario(Path(path), on, program=os.fspath(program))
     journal = None if journal_path is None else Path(journal_path)
     return run_scenario(scenario, seed, on=on, journal_path=journal, allow_commands=allow_commands)
@@ -105,7 +106,7 @@ def run_scenario(
     on_unwritten: Callable[[str], None] | None = None,
     logs: NodeLogs | None = None,
     allow_commands: bool = False,
-    fleet: AttachedFleet | None = None,
+    running: RunningCluster | None = None,
 ) -> Result:
     """Run a scenario that has been validated for this backend.
 
@@ -124,14 +125,14 @@ def run_scenario(
             without the journal; with None it raises.
         logs: On `sim`, receives each node's log lines.
         allow_commands: See `run_file`.
-        fleet: The running cluster that the scenario was loaded for, if `on` is `attach`.
+        running: The running cluster that the scenario was loaded for, if `on` is `attach`.
 
     Raises:
         UsageError: If the scenario names a command and `allow_commands` is false.
         OperationError: If the cluster could not be started, or the journal could not be written.
     """
     start = perf_counter()
-    if not allow_commands and fleet is None:
+    if not allow_commands and running is None:
         check_commands_allowed(scenario, "pass allow_commands=True")
     if on == "hosts":
         scenario = with_real_version(scenario)
@@ -150,7 +151,7 @@ def run_scenario(
         elif on == "model":
             result = _run_modelled(scenario, seed)
         else:
-            result = _runner_on(on, base, fleet)(scenario, facts, seed, keep_in)
+            result = _runner_on(on, base, running)(scenario, facts, seed, keep_in)
         result = msgspec.structs.replace(
             with_notes(result, *notes),
             wall_seconds=round(perf_counter() - start, 3),
@@ -221,13 +222,13 @@ def _run_modelled(scenario: Scenario, seed: int) -> Result:
 RealRun = Callable[[Scenario, Facts, int, Path | None], Result]
 
 
-def _runner_on(on: str, base: str | None, fleet: AttachedFleet | None) -> RealRun:
+def _runner_on(on: str, base: str | None, running: RunningCluster | None) -> RealRun:
     """Return the run function of a real backend, importing only that backend."""
     _check_platform(on)
-    if fleet is not None:
+    if running is not None:
         from swimnomad.scenario.backends.attach.backend import run_attached
 
-        return partial(run_attached, fleet)
+        return partial(run_attached, running)
     if on == "hosts":
         from swimnomad.scenario.backends.hosts.backend import run_hosts
 
@@ -257,7 +258,7 @@ def check_machine(on: str, scenario: Scenario | None = None) -> None:
         if scenario is not None:
             check_requirements(scenario)
     elif on == "compose":
-        from swimnomad.scenario.backends.compose.backend import ContainerEngine
+        from swimnomad.clusters.docker.engine import ContainerEngine
 
         ContainerEngine.find()
 

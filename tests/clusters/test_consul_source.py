@@ -4,8 +4,8 @@ import httpx
 import pytest
 import trio
 
-from swimnomad.tools.report.consul_source import ConsulSource
-from swimnomad.tools.report.following import NotThere
+from swimnomad.clusters.observing.http_sources import ConsulSource
+from swimnomad.clusters.observing.source import Unavailable
 
 MEMBERS = [
     {"Name": "a", "Addr": "192.0.2.1", "Status": 1, "Tags": {"dc": "dc1", "port": "8300"}},
@@ -42,19 +42,24 @@ def source_of(log=None, members=MEMBERS, error_of_self=lambda: None):
 
 
 async def test_snapshot_has_members_leader_and_suspicion_timeout():
-    look = await source_of().look()
-    assert (look.name, look.leader, look.term, look.health) == ("a", "192.0.2.1:8300", 7, 2)
-    assert [(one.status, one.servers) for one in look.members] == [
+    snapshot = await source_of().snapshot()
+    assert (snapshot.name, snapshot.leader, snapshot.term, snapshot.health) == (
+        "a",
+        "192.0.2.1:8300",
+        7,
+        2,
+    )
+    assert [(one.status, one.servers) for one in snapshot.members] == [
         ("alive", ("192.0.2.1:8300",)),
         ("failed", ()),
     ]
-    assert look.suspicion_max == 6 * 3 * 2
+    assert snapshot.suspicion_max == 6 * 3 * 2
 
 
 @pytest.mark.parametrize(("members", "error"), [([], "node:read"), ([7], "is this an agent")])
 async def test_an_unusable_member_list_is_an_error(members, error):
-    with pytest.raises(NotThere, match=error):
-        await source_of(members=members).look()
+    with pytest.raises(Unavailable, match=error):
+        await source_of(members=members).snapshot()
 
 
 async def test_final_lan_events_are_delivered_when_the_stream_breaks():

@@ -11,16 +11,8 @@ import pytest
 import trio
 import trio.testing
 
-from swimnomad.clusters.observing.observer import AgentEvent
-from swimnomad.tools.report.following import (
-    SILENCE_MAX,
-    TRAFFIC_INTERVAL,
-    Following,
-    ListedMember,
-    Look,
-    NotThere,
-    describe_recording,
-)
+from swimnomad.clusters.observing.discovery import SAMPLE_INTERVAL, SILENCE_MAX, Discovery
+from swimnomad.clusters.observing.source import AgentEvent, ListedMember, Snapshot, Unavailable
 from swimnomad.tools.report.reader import read_record
 from swimnomad.tools.report.record import (
     HealthLine,
@@ -33,7 +25,7 @@ from swimnomad.tools.report.record import (
     SentLine,
     SuspicionLine,
 )
-from swimnomad.tools.report.recorder import Recorder
+from swimnomad.tools.report.recorder import Recorder, describe_recording
 
 SERVERS = ("a", "b", "c")
 T = TypeVar("T", bound=RecordLine)
@@ -42,9 +34,9 @@ T = TypeVar("T", bound=RecordLine)
 class World:
     """Agents by host; `pool` is the member list that they all return."""
 
-    def __init__(self, *, reports_everything: bool = True) -> None:
+    def __init__(self, *, reads_log: bool = False) -> None:
         self.agents = {name: ScriptedAgent(self, name) for name in SERVERS}
-        self.reports_everything = reports_everything
+        self.reads_log = reads_log
         self.leader, self.term = "a:4647", 2
 
     def members(self) -> tuple[ListedMember, ...]:
@@ -67,8 +59,8 @@ class ScriptedAgent:
         self.sent = 0
 
     @property
-    def reports_everything(self) -> bool:
-        return self._world.reports_everything
+    def reads_log(self) -> bool:
+        return self._world.reads_log
 
     def say(self, word: str, **fields: object) -> None:
         event = AgentEvent(word, trio.current_time(), **fields)  # type: ignore[arg-type]
@@ -87,7 +79,7 @@ class ScriptedAgent:
     @asynccontextmanager
     async def events(self) -> AsyncIterator[AsyncIterator[AgentEvent | None]]:
         if not self.is_up:
-            raise NotThere("no connection", is_gone=True)
+            raise Unavailable("no connection", is_gone=True)
         sender, receiver = trio.open_memory_channel[AgentEvent | None](100)
         self._readers.append(sender)
         async with trio.open_nursery() as nursery:
@@ -101,11 +93,11 @@ class ScriptedAgent:
                 sender.send_nowait(None)
             await trio.sleep(1.0)
 
-    async def look(self) -> Look:
+    async def snapshot(self) -> Snapshot:
         leader = {"leader": self._world.leader, "term": self._world.term}
         counters = await self.counters()
         members = self._world.members()
-        return Look(self._name, members, counters=counters, process=self._process, **leader)
+        return Snapshot(self._name, members, counters=counters, started_at=self._process, **leader)
 
     async def counters(self) -> Mapping[str, int]:
         return {"sent.ping": self.sent, "sent.ping.bytes": 10 * self.sent}
@@ -114,22 +106,22 @@ class ScriptedAgent:
         return self._world.agents[host]
 
 
-Story = Callable[[World], Awaitable[None]]
+Script = Callable[[World], Awaitable[None]]
 
 
-async def record(path: Path, script: Story, world: World | None = None) -> list[RecordLine]:
+async def record(path: Path, script: Script, world: World | None = None) -> list[RecordLine]:
     """Record while the script runs, and return the lines in time order."""
     world = world or World()
-    recorder, told = Recorder(path), list[str]()
-    following = Following(recorder, told.append, clock=trio.current_time)
+    recorder, notes = Recorder(path), list[str]()
+    discovery = Discovery(recorder, notes.append, clock=trio.current_time)
     recorder.start(describe_recording("http://a:4646", 3))
     async with trio.open_nursery() as nursery:
-        nursery.start_soon(following.run, [world.agents["a"]])
+        nursery.start_soon(discovery.run, world.agents["a"])
         await trio.sleep(1.5)
         await script(world)
         nursery.cancel_scope.cancel()
-    recorder.stop(following.now)
-    assert sorted(following.followed) == list(SERVERS)
+    recorder.stop(discovery.now)
+    assert sorted(discovery.followed) == list(SERVERS)
     found = read_record(path)
     assert found.ending is not None
     assert set(found.names.values()) >= set(SERVERS)
@@ -239,7 +231,7 @@ async def test_refutation_implies_alive_for_agents_that_do_not_log_it(
         world.agents["b"].say("self-refuted", node="b", claim="suspect", accuser="a")
         await trio.sleep(0.5)
 
-    lines = await record(tmp_path / "record.jsonl", script, World(reports_everything=False))
+    lines = await record(tmp_path / "record.jsonl", script, World(reads_log=True))
     seen = [(line.observer, line.subject, line.seen) for line in of(SeesLine, lines)]
     assert seen == [(0, 1, "suspect")]
     (*_, last) = of(MeetsLine, lines)
@@ -249,16 +241,16 @@ async def test_refutation_implies_alive_for_agents_that_do_not_log_it(
 async def test_leader_is_polled_if_agents_do_not_report_it(tmp_path, autojump_clock) -> None:
     async def script(world: World) -> None:
         world.leader, world.term = "b:4647", 3
-        await trio.sleep(2 * TRAFFIC_INTERVAL)
+        await trio.sleep(2 * SAMPLE_INTERVAL)
 
-    lines = await record(tmp_path / "record.jsonl", script, World(reports_everything=False))
+    lines = await record(tmp_path / "record.jsonl", script, World(reads_log=True))
     assert [(line.node, line.term) for line in of(LeadsLine, lines)] == [(0, 2), (1, 3)]
 
 
 async def views_from_log(tmp_path, script):
     """Return agent a's status changes for b as (seconds since the first change, status)."""
     views = []
-    for line in await record(tmp_path / "record.jsonl", script, World(reports_everything=False)):
+    for line in await record(tmp_path / "record.jsonl", script, World(reads_log=True)):
         if isinstance(line, SeesLine) and (line.observer, line.subject) == (0, 1):
             views.append((line.time, line.seen))
         elif views and isinstance(line, MeetsLine) and (line.observer, line.subjects) == (0, (1,)):

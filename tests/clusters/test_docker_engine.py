@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
+from swimnomad.clusters.docker.engine import ContainerEngine
 from swimnomad.errors import UsageError
-from swimnomad.scenario.backends.compose.backend import ContainerEngine
 from tests.cli.cli_support import CommandLine
 
 SCENARIO = Path(__file__).resolve().parents[2] / "scenarios" / "kill-one.yaml"

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from swimnomad.clusters.observing.log_events import longest_suspicion, read_line
-from swimnomad.clusters.observing.observer import AgentEvent
+from swimnomad.clusters.observing.discovery import longest_suspicion
+from swimnomad.clusters.observing.log_events import event_in_line
+from swimnomad.clusters.observing.source import AgentEvent
 
 NOW = "2026/12/22 10:00:00"
 
@@ -52,7 +53,7 @@ NOW = "2026/12/22 10:00:00"
     ],
 )
 def test_log_lines_are_parsed_into_events(line: str, event: AgentEvent | None) -> None:
-    assert read_line(f"{NOW} {line}", "a") == event
+    assert event_in_line(f"{NOW} {line}", "a") == event
 
 
 @pytest.mark.parametrize(("members", "seconds"), [(3, 180), (10, 180), (100, 360)])

@@ -7,7 +7,7 @@ from collections.abc import AsyncIterator
 
 import httpx
 
-from swimnomad.tools.report.nomad_source import NomadSource
+from swimnomad.clusters.observing.http_sources import NomadSource
 
 SELF = {
     "member": {"Name": "s1.global"},
@@ -52,6 +52,6 @@ async def test_log_lines_split_across_chunks_are_parsed() -> None:
 
 
 async def test_snapshot_has_leader_and_members() -> None:
-    look = await source_with_log().look()
-    assert (look.name, look.leader, look.term) == ("s1.global", "192.0.2.2:4647", 7)
-    assert [member.host for member in look.members] == ["192.0.2.1"]
+    snapshot = await source_with_log().snapshot()
+    assert (snapshot.name, snapshot.leader, snapshot.term) == ("s1.global", "192.0.2.2:4647", 7)
+    assert [member.host for member in snapshot.members] == ["192.0.2.1"]

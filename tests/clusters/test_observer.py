@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from swimnomad.clusters.events import LeadershipChanged, ViewChanged, fan_out, ignore
-from swimnomad.clusters.observing.observer import AgentEvent, EventTranslator, Leaders, SentByKind
+from swimnomad.clusters.observing.observer import ClusterObserver, Leaders, TrafficCounter
+from swimnomad.clusters.observing.source import AgentEvent, NodeNames
 
 
 def test_paused_leader_counts_as_leader_until_another_is_elected() -> None:
@@ -38,29 +39,31 @@ def test_leaders_are_tracked_per_region() -> None:
 
 
 def test_restarted_agent_traffic_is_counted_from_restart() -> None:
-    traffic = SentByKind()
-    traffic.begin("a", {"sent.ping": 100, "sent.ping.bytes": 1000})
-    traffic.read("a", {"sent.ping": 103, "sent.ping.bytes": 1030})
+    traffic = TrafficCounter()
+    traffic.set_baseline("a", {"sent.ping": 100, "sent.ping.bytes": 1000})
+    traffic.add("a", {"sent.ping": 103, "sent.ping.bytes": 1030})
     assert traffic.take() == {"ping": (3, 30)}
-    traffic.read("a", {"sent.ping": 2, "sent.ping.bytes": 20})
+    traffic.add("a", {"sent.ping": 2, "sent.ping.bytes": 20})
     assert traffic.take() == {"ping": (2, 20)}
     assert traffic.take() == {}
 
 
 def test_traffic_is_counted_for_agents_that_report_no_message_types() -> None:
-    traffic = SentByKind()
-    traffic.read("a", {"udp.datagrams": 4, "udp.sent": 300, "tcp.connect": 1, "tcp.sent": 700})
+    traffic = TrafficCounter()
+    traffic.add("a", {"udp.datagrams": 4, "udp.sent": 300, "tcp.connect": 1, "tcp.sent": 700})
     assert traffic.take() == {"other": (5, 1000)}
 
 
 def test_unknown_nodes_are_reported_only_as_accusers() -> None:
     events = []
     names = {"s1.global": "node-1", "s2.global": "node-2"}
-    translator = EventTranslator(events.append, names.get, str, lambda _: "global")
-    suspected = AgentEvent("node-suspected", node="s2.global", incarnation=3, accuser="who?")
-    translator.note(1.0, "node-1", suspected)
-    translator.note(1.0, "node-1", AgentEvent("member-failed", node="stranger"))
-    translator.note(1.0, "node-1", AgentEvent("of-a-later-version", node="s2.global"))
+    observer = ClusterObserver(events.append, lambda _: "global")
+    for event in (
+        AgentEvent("node-suspected", node="s2.global", incarnation=3, accuser="who?"),
+        AgentEvent("member-failed", node="stranger"),
+        AgentEvent("of-a-later-version", node="s2.global"),
+    ):
+        observer.saw_event(1.0, "node-1", NodeNames(names.get, str).in_event(event))
     assert events == [ViewChanged(1.0, "node-1", "node-2", "suspect", 3, "who?")]
 
 

@@ -8,7 +8,7 @@ import httpx
 import trio
 import trio.testing
 
-from swimnomad.scenario.backends.attach.writes import remove_written
+from swimnomad.clusters.written_data import remove_written
 
 
 def test_token_that_a_server_still_held_is_removed():
@@ -26,7 +26,7 @@ def test_token_that_a_server_still_held_is_removed():
             node = SimpleNamespace(
                 client=client,
                 program=SimpleNamespace(launcher=None),
-                url_of=lambda *_: "http://agent/",
+                http_url="http://agent",
             )
             await remove_written([node], "run", after_faults=True)
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from swimnomad.scenario.backends.compose.backend import ContainerEngine
+from swimnomad.clusters.docker.engine import ContainerEngine
 
 
 @pytest.fixture(scope="session", autouse=True)

@@ -12,7 +12,7 @@ from typing import Any
 
 import httpx
 
-from swimnomad.scenario.backends.compose.backend import ContainerEngine
+from swimnomad.clusters.docker.engine import ContainerEngine
 
 ROOT = Path(__file__).resolve().parent.parent.parent
 PROJECT = "swimnomad-test"

@@ -15,7 +15,7 @@ from contextlib import contextmanager
 from functools import cache
 from pathlib import Path
 
-from swimnomad.scenario.backends.compose.backend import ContainerEngine
+from swimnomad.clusters.docker.engine import ContainerEngine
 from tests.containers.containers_support import PORTS, ROOT, docker, wait_for
 
 ROUTE = "route: {receiver: none}\nreceivers: [{name: none}]\n"

@@ -168,12 +168,12 @@ def test_helper_image_is_made_from_local_programs(monkeypatch):
     monkeypatch.setattr(helper_image, "IMAGE", "swimnomad-test/helper")
     monkeypatch.setenv("SWIMNOMAD_IMAGE", "swimnomad-test/missing")
     image = trio.run(helper_image.helper_image)
-    helper = Helper(image, ["--network=none", "--cap-add=NET_ADMIN"])
+    helper = Helper(image, "none", "swimnomad.helper=test", may_filter=True)
     try:
         assert image == "swimnomad-test/helper"
         loss = LinkFault(transport="udp", loss=0.1)
         trio.run(
-            helper.filter,
+            helper.run_nft,
             node_rules("a", {"a": ["10.0.0.1"], "b": ["10.0.0.2"]}, {"a": {"x": loss}}),
         )
     finally:

@@ -3,8 +3,9 @@
 import pytest
 
 from swimnomad.errors import ConfigError
+from swimnomad.products.configuration.command_line import product_in, read_settings
 from swimnomad.products.program import Program
-from swimnomad.scenario.backends.attach.settings import product_in, read_settings, timings_of
+from swimnomad.scenario.backends.attach.describe import timings_of
 from swimnomad.scenario.files.loader import load_attached, load_text
 from swimnomad.scenario.files.shipped import find_scenario
 from swimnomad.scenario.run import run_scenario

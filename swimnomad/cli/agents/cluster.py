@@ -18,10 +18,10 @@ if TYPE_CHECKING:
     from rich.text import Text
 
     from swimnomad.cli.common.client import Answers
+    from swimnomad.clusters.attached_node import AttachedNode
+    from swimnomad.clusters.cluster import RunningCluster
     from swimnomad.live.cluster.local import LocalCluster, NodeStatus
     from swimnomad.live.cluster.spec import ClusterSpec
-    from swimnomad.scenario.backends.attach.fleet import AttachedFleet
-    from swimnomad.scenario.backends.attach.node import AttachedNode
 
 NODES_MAX = 250
 SERVER_HEADINGS = ("Node", "Process", "State", "HTTP API", "Gossip", "Sees alive")
@@ -39,8 +39,8 @@ def command() -> None:
     require_unix("a local cluster")
 
 
-for one in cluster_nodes.COMMANDS:
-    command.add_command(one)
+for subcommand in cluster_nodes.COMMANDS:
+    command.add_command(subcommand)
 
 
 @option_reader
@@ -127,7 +127,7 @@ def up(*, nodes: int, clients: int, base: str, detach: bool, **given: Any) -> in
 @command.command("status")
 @cluster_options("read")
 @json_option
-def status(*, fleet: AttachedFleet) -> Answers:
+def status(*, cluster: RunningCluster) -> Answers:
     """Show the status of every agent in a cluster.
 
     Lists each agent's process, state and addresses, the number of members that each server
@@ -136,33 +136,36 @@ def status(*, fleet: AttachedFleet) -> Answers:
     import trio
 
     from swimnomad.cli.common.output import echo_line, echo_table
+    from swimnomad.clusters.places.local import LocalPlace
     from swimnomad.live.cluster.registry import base_of
-    from swimnomad.scenario.backends.attach.local import LocalFleet
 
-    async def look() -> tuple[dict[str, list[str]], list[str], list[str]]:
-        return await fleet.examine(), await fleet.leaders(), await fault_lines(fleet)
+    async def read_status() -> tuple[dict[str, list[str]], list[str], list[str]]:
+        survey = cluster.survey
+        return await survey.examine(), await survey.leaders(), await fault_lines(cluster)
 
-    seen, leaders, faults = fleet.run(look)
-    both = {"leaders": leaders, "faults": faults}
-    if isinstance(fleet, LocalFleet):
-        cluster = fleet.cluster
-        nodes = trio.run(cluster.status)
-        place = {"base": base_of(cluster), "directory": str(cluster.directory)}
-        yield {**place, "nodes": [_node_json(node) for node in nodes], **both}
+    seen, leaders, faults = cluster.run(read_status)
+    common = {"leaders": leaders, "faults": faults}
+    if isinstance(cluster.place, LocalPlace):
+        local = cluster.place.cluster
+        nodes = trio.run(local.status)
+        location = {"base": base_of(local), "directory": str(local.directory)}
+        yield {**location, "nodes": [_node_json(node) for node in nodes], **common}
         _echo_nodes(nodes)
     else:
-        rows = [_container_json(node, seen) for node in fleet.all_nodes.values()]
-        yield {"project": fleet.target, "nodes": rows, **both}
-        cells = [["-" if one is None else str(one) for one in row.values()] for row in rows]
+        rows = [_container_json(node, seen) for node in cluster.roster.nodes.values()]
+        yield {"project": cluster.place.target, "nodes": rows, **common}
+        cells = [["-" if cell is None else str(cell) for cell in row.values()] for row in rows]
         echo_table(CONTAINER_HEADINGS, cells)
     click.echo()
-    for node in fleet.nodes.values():
+    for node in cluster.roster.members.values():
         if node.problem and node.condition == "running":
             echo_line(f"Cannot read the member list of {node.name}: {node.problem}")
-    if any(node.is_server for node in fleet.nodes.values()):
+    if any(node.is_server for node in cluster.roster.members.values()):
         echo_line(f"Leader: {', '.join(leaders) or 'none'}")
-    for line in faults or ["none"]:
-        echo_line(f"Fault: {line}" if faults else "Faults: none")
+    for line in faults:
+        echo_line(f"Fault: {line}")
+    if not faults:
+        echo_line("Faults: none")
 
 
 @command.command("down")

@@ -9,14 +9,14 @@ from typing import TYPE_CHECKING, Any, Literal
 
 import click
 
-from swimnomad.cli.common.attaching import attach_options
+from swimnomad.cli.common.attaching import attach_options, attached
 from swimnomad.cli.common.options import option
 
 if TYPE_CHECKING:
+    from swimnomad.clusters.cluster import RunningCluster
+    from swimnomad.clusters.places.place import AttachOptions
     from swimnomad.live.cluster.local import LocalCluster
     from swimnomad.live.logs.log_tail import LogReader
-    from swimnomad.scenario.backends.attach.fleet import AttachedFleet
-    from swimnomad.scenario.backends.attach.target import AttachOptions
 
 LINES = 20
 FOLLOW_INTERVAL = 0.1
@@ -29,23 +29,23 @@ base_option = option(
 _names = click.argument("names", metavar="NAME...", nargs=-1, required=True)
 
 
-_FleetCommand = Callable[..., Any]
+_Command = Callable[..., Any]
 
 
-def cluster_options(use: Literal["change", "read"]) -> Callable[[_FleetCommand], _FleetCommand]:
-    """Add `--base` and `--attach` to a command, which receives the cluster as `fleet`."""
+def cluster_options(use: Literal["change", "read"]) -> Callable[[_Command], _Command]:
+    """Add `--base` and `--attach` to a command, which receives a `RunningCluster`."""
 
-    def decorate(command: _FleetCommand) -> _FleetCommand:
+    def decorate(command: _Command) -> _Command:
         @functools.wraps(command)
         def run(*, base: str | None, attach: AttachOptions | None, **given: object) -> object:
             from swimnomad.cli.common.interrupts import endings_as_interrupts
-            from swimnomad.scenario.backends.attach import target
+            from swimnomad.clusters.places.place import AttachOptions
 
             if attach is not None and base is not None:
                 raise click.UsageError("--base cannot be combined with --attach")
-            options = attach or target.AttachOptions(f"local:{base or ''}")
-            with endings_as_interrupts(), target.attach(options, use) as fleet:
-                return command(fleet=fleet, **given)
+            options = attach or AttachOptions(f"local:{base or ''}")
+            with endings_as_interrupts(), attached(options, use) as cluster:
+                return command(cluster=cluster, **given)
 
         return base_option(attach_options("program", "allow_commands", "key_file")(run))
 
@@ -55,68 +55,76 @@ def cluster_options(use: Literal["change", "read"]) -> Callable[[_FleetCommand],
 @click.command("start")
 @_names
 @cluster_options("change")
-def start(*, names: Sequence[str], fleet: AttachedFleet) -> None:
+def start(*, names: Sequence[str], cluster: RunningCluster) -> None:
     """Restart agents that were killed or have stopped.
 
     Each agent keeps its name, address, data and flags. The command waits until they respond.
     """
-    chosen = _select(fleet, names, running="already running", paused="paused; use `cluster resume`")
+    chosen = _select(
+        cluster, names, running="already running", paused="paused; use `cluster resume`"
+    )
     with _refusals():
-        fleet.run(lambda: fleet.prepare_start(chosen))
-        _act(fleet, chosen, fleet.start, "Started")
+        cluster.faults.place.check_startable(chosen)
+        cluster.run(cluster.survey.examine)  # This finds out how to tell that an agent is ready.
+        _act(cluster, chosen, cluster.faults.start, "Started")
 
 
 @click.command("kill")
 @_names
 @cluster_options("change")
-def kill(*, names: Sequence[str], fleet: AttachedFleet) -> None:
+def kill(*, names: Sequence[str], cluster: RunningCluster) -> None:
     """Kill agents to simulate a crash (SIGKILL).
 
     NAME is an agent, or `leader`. The other agents have to detect the failure. Use `cluster start`
     to restart a killed agent.
     """
-    _act(fleet, _select(fleet, names, stopped="already stopped"), fleet.kill, "Killed")
+    _act(cluster, _select(cluster, names, stopped="already stopped"), cluster.faults.kill, "Killed")
 
 
 @click.command("pause")
 @_names
 @cluster_options("change")
-def pause(*, names: Sequence[str], fleet: AttachedFleet) -> None:
+def pause(*, names: Sequence[str], cluster: RunningCluster) -> None:
     """Pause agents so that they stop responding (SIGSTOP)."""
-    chosen = _select(fleet, names, stopped="stopped", paused="already paused")
-    _act(fleet, chosen, fleet.pause, "Paused")
+    chosen = _select(cluster, names, stopped="stopped", paused="already paused")
+    _act(cluster, chosen, cluster.faults.pause, "Paused")
 
 
 @click.command("resume")
 @_names
 @cluster_options("change")
-def resume(*, names: Sequence[str], fleet: AttachedFleet) -> None:
+def resume(*, names: Sequence[str], cluster: RunningCluster) -> None:
     """Resume paused agents (SIGCONT)."""
-    chosen = _select(fleet, names, stopped="stopped", running="not paused")
-    _act(fleet, chosen, fleet.resume, "Resumed")
+    chosen = _select(cluster, names, stopped="stopped", running="not paused")
+    _act(cluster, chosen, cluster.faults.resume, "Resumed")
 
 
 @click.command("partition")
 @_names
 @cluster_options("change")
-def partition(*, names: Sequence[str], fleet: AttachedFleet) -> None:
+def partition(*, names: Sequence[str], cluster: RunningCluster) -> None:
     """Partition agents from all others, until `cluster heal`.
 
     NAME is an agent, or `leader`. You can still reach the HTTP API of every agent.
     """
     from swimnomad.base.prose import abbreviated
 
-    side = _select(fleet, names)
-    others = [name for name in fleet.all_nodes if name not in side]
+    side = _select(cluster, names)
+    others = [name for name in cluster.roster.nodes if name not in side]
     if not others:
         raise click.UsageError("there is no agent on the other side")
-    fleet.run(lambda: fleet.partition(side, others))
+
+    async def inject() -> None:
+        await cluster.survey.examine()
+        await cluster.faults.partition(side, others)
+
+    cluster.run(inject)
     click.echo(f"Partitioned {abbreviated(side)} from {abbreviated(others)}")
 
 
 @click.command("heal")
 @cluster_options("change")
-def heal(*, fleet: AttachedFleet) -> None:
+def heal(*, cluster: RunningCluster) -> None:
     """Undo all faults: remove link faults, resume agents, and restart killed ones.
 
     This also cleans up after a run with --attach that was killed, or that had --keep-faults.
@@ -124,60 +132,70 @@ def heal(*, fleet: AttachedFleet) -> None:
     from swimnomad.cli.common.output import echo_line
 
     async def undo() -> list[str]:
-        await fleet.examine()
-        faults = await fault_lines(fleet)
-        await fleet.restore(is_thorough=True)
+        await cluster.survey.examine()
+        faults = await fault_lines(cluster)
+        await cluster.faults.restore(is_thorough=True)
         return faults
 
-    for line in (faults := fleet.run(undo)):
+    faults = cluster.run(undo)
+    for line in faults:
         echo_line(f"Undone: {line}")
     if not faults:
         click.echo("No faults to undo")
-    for name, node in fleet.all_nodes.items():
+    for name, node in cluster.roster.nodes.items():
         if node.condition != "running":
             click.echo(f"Left {name} {node.condition}, since no swimnomad command did that")
 
 
-async def fault_lines(fleet: AttachedFleet) -> list[str]:
+async def fault_lines(cluster: RunningCluster) -> list[str]:
     """Describe all active faults, including those of `faults set`."""
     from swimnomad.cli.operate.fault_text import effects_of, hosts_of
 
-    return fleet.active_faults() + [
+    if cluster.is_read_only:
+        return []
+    return cluster.faults.describe() + [
         f"fault {key} of {name}: {effects_of(fault)}, on links to {hosts_of(fault)}"
-        for name, faults in (await fleet.other_faults()).items()
+        for name, faults in (await cluster.faults.unrecorded()).items()
         for key, fault in faults.items()
     ]
 
 
 def _act(
-    fleet: AttachedFleet, names: Sequence[str], action: Callable[[str], Awaitable[None]], done: str
+    cluster: RunningCluster,
+    names: Sequence[str],
+    action: Callable[[str], Awaitable[None]],
+    done: str,
 ) -> None:
     for name in names:
-        fleet.run(functools.partial(action, name))
-        click.echo(f"{done} {name} ({fleet.process_of(name)})")
+        cluster.run(functools.partial(action, name))
+        process = cluster.faults.place.describe_process(cluster.roster.nodes[name])
+        click.echo(f"{done} {name} ({process})")
 
 
-def _select(fleet: AttachedFleet, names: Sequence[str], **reasons: str) -> list[str]:
+def _select(cluster: RunningCluster, names: Sequence[str], **refusals: str) -> list[str]:
     """Return the named nodes, with the leader of each region for `leader`.
 
     Raises:
         click.UsageError: The cluster has no such node.
-        ClusterRefusal: There is no leader, or a node is in one of the states in `reasons`.
+        ClusterRefusal: There is no leader, or a node is in one of the conditions in `refusals`.
     """
     from swimnomad.live.cluster.registry import ClusterRefusal
 
     async def find_leaders() -> list[str]:
-        await fleet.examine()
-        return await fleet.leaders()
+        await cluster.survey.examine()
+        return await cluster.survey.leaders()
 
-    leaders = fleet.run(find_leaders) if "leader" in names else []
+    leaders = cluster.run(find_leaders) if "leader" in names else []
     if "leader" in names and not leaders:
-        raise ClusterRefusal(f"{fleet.title} has no leader")
-    words = [one for name in names for one in (leaders if name == "leader" else [name])]
-    chosen = _known(words, fleet.all_nodes)
-    conditions = {name: fleet.all_nodes[name].condition for name in chosen}
-    if wrong := [f"{name} is {reasons[one]}" for name, one in conditions.items() if one in reasons]:
-        raise ClusterRefusal(", ".join(wrong))
+        raise ClusterRefusal(f"{cluster.place.title} has no leader")
+    resolved: list[str] = []
+    for name in names:
+        resolved += leaders if name == "leader" else [name]
+    chosen = _known(resolved, cluster.roster.nodes)
+    nodes = [cluster.roster.nodes[name] for name in chosen]
+    if refused := [node for node in nodes if node.condition in refusals]:
+        problems = (f"{node.name} is {refusals[node.condition]}" for node in refused)
+        raise ClusterRefusal(", ".join(problems))
     return chosen
 
 

@@ -6,15 +6,16 @@ import functools
 from collections.abc import Callable
 from contextlib import AbstractContextManager, nullcontext
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Literal
+from typing import TYPE_CHECKING, Any
 
 import click
 
 from swimnomad.cli.common.options import option
+from swimnomad.clusters.places.catalog import PLACES
 
 if TYPE_CHECKING:
-    from swimnomad.scenario.backends.attach.fleet import AttachedFleet
-    from swimnomad.scenario.backends.attach.target import AttachOptions
+    from swimnomad.clusters.cluster import RunningCluster
+    from swimnomad.clusters.places.place import AttachOptions, Use
     from swimnomad.scenario.spec.cluster import AttachedCluster
 
 Command = Callable[..., Any]
@@ -61,10 +62,10 @@ def attach_options(*added: str, shared: tuple[str, ...] = ()) -> Callable[[Comma
         def run(*, attach: str | None, **given: Any) -> object:  # noqa: ANN401
             values = {name: given.pop(name) for name in names}
             if attach is None:
-                for name in filter(values.get, names):
+                if name := next(filter(values.get, names), None):
                     raise click.UsageError(f"--{name.replace('_', '-')} requires --attach")
                 return command(attach=None, **given)
-            from swimnomad.scenario.backends.attach.target import AttachOptions
+            from swimnomad.clusters.places.place import AttachOptions
 
             if not attach:
                 raise click.BadParameter("expected a target, got nothing", param_hint="--attach")
@@ -73,10 +74,8 @@ def attach_options(*added: str, shared: tuple[str, ...] = ()) -> Callable[[Comma
 
         for name in reversed(names):
             _OPTIONS[name](run)
-        text = (
-            "Use a running cluster: local for that of `cluster up`, or a Compose directory, file or"
-            " project name."
-        )
+        targets = ", or ".join(kind.targets for kind in PLACES.values())
+        text = f"Use a running cluster: {targets}."
         return option("--attach", metavar="TARGET", help=text)(run)
 
     return decorate
@@ -85,45 +84,44 @@ def attach_options(*added: str, shared: tuple[str, ...] = ()) -> Callable[[Comma
 def refuse_with_attach(*names: str) -> None:
     """Raise a usage error if one of these parameters was given on the command line."""
     context = click.get_current_context()
-    for one in context.command.params:
-        source = context.get_parameter_source(one.name or "")
-        if one.name in names and source is click.core.ParameterSource.COMMANDLINE:
-            name = (
-                one.opts[-1] if isinstance(one, click.Option) else one.human_readable_name.upper()
-            )
+    for parameter in context.command.params:
+        source = context.get_parameter_source(parameter.name or "")
+        if parameter.name in names and source is click.core.ParameterSource.COMMANDLINE:
+            is_option = isinstance(parameter, click.Option)
+            name = parameter.opts[-1] if is_option else parameter.human_readable_name.upper()
             raise click.UsageError(f"{name} cannot be combined with --attach")
 
 
 def attached(
     options: AttachOptions | None,
-    use: Literal["run", "change", "read"],
+    use: Use,
     scenario: Path | None = None,
-) -> AbstractContextManager[AttachedFleet | None]:
-    """Attach to a cluster, if there are options; see `target.attach`."""
+) -> AbstractContextManager[RunningCluster | None]:
+    """Attach to a cluster, if there are options; see `open_cluster`."""
     if options is None:
         return nullcontext()
-    from swimnomad.scenario.backends.attach.target import attach
+    from swimnomad.scenario.backends.attach.describe import attach
 
     return attach(options, use, scenario)
 
 
-def described(fleet: AttachedFleet | None) -> AttachedCluster | None:
-    """Describe a fleet for a scenario, if there is one; see `target.describe`."""
-    if fleet is None:
+def described(running: RunningCluster | None) -> AttachedCluster | None:
+    """Describe a cluster for a scenario, if there is one; see `describe`."""
+    if running is None:
         return None
-    from swimnomad.scenario.backends.attach.target import describe
+    from swimnomad.scenario.backends.attach.describe import describe
 
-    return describe(fleet)
+    return describe(running)
 
 
-def echo_cluster(backend: str, found: AttachedCluster | None) -> None:
+def echo_cluster(backend: str, attached: AttachedCluster | None) -> None:
     """Say on standard error which real cluster is about to get faults."""
     from swimnomad.base.prose import abbreviated, plural
     from swimnomad.cli.common.output import echo_line
 
     text = f"Starting a new cluster on {backend}; --attach uses one that is already running."
-    if found is not None:
-        count, program = plural(len(found.members), "node"), found.cluster.main_program.title
-        names = abbreviated(found.members, 50)
-        text = f"Attached to {found.title}: {count} running {program} ({names})."
+    if attached is not None:
+        count, program = plural(len(attached.members), "node"), attached.cluster.main_program.title
+        names = abbreviated(attached.members, 50)
+        text = f"Attached to {attached.title}: {count} running {program} ({names})."
     echo_line(text, err=True)

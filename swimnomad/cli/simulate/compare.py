@@ -24,8 +24,8 @@ from swimnomad.cli.simulate.run_options import SEED_MAX, output_option
 from swimnomad.cli.simulate.scenario_file import ScenarioFile, ScenarioType
 
 if TYPE_CHECKING:
-    from swimnomad.scenario.backends.attach.fleet import AttachedFleet
-    from swimnomad.scenario.backends.attach.target import AttachOptions
+    from swimnomad.clusters.cluster import RunningCluster
+    from swimnomad.clusters.places.place import AttachOptions
     from swimnomad.scenario.runtime.kinds import Scenario
     from swimnomad.scenario.runtime.result import Result
     from swimnomad.tools.batch.compare import Comparison
@@ -121,8 +121,8 @@ def command(
         programs.check_backends(*backends)
     else:
         refuse_with_attach("binary", *(["backends"] if backends != (YARDSTICK,) else []))
-    with attached(attach, "run", file.path) as fleet:
-        found = described(fleet)
+    with attached(attach, "run", file.path) as running:
+        found = described(running)
         with files_read(file.path) as inputs:
             if found is None:
                 scenario, left_out = load(file.path, backends, programs)
@@ -142,7 +142,7 @@ def command(
         if not real:
             raise click.UsageError("nothing to compare: only sim can run this scenario")
         seeds = range(seed, seed + runs)
-        comparison, results = _measure(scenario, real, seeds, sim_runs, left_out, fleet)
+        comparison, results = _measure(scenario, real, seeds, sim_runs, left_out, running)
     if json_path != STDOUT:
         _show(comparison, results)
     if json_path is not None:
@@ -174,7 +174,7 @@ def _measure(
     seeds: range,
     sim_runs: int,
     left_out: Mapping[str, str],
-    fleet: AttachedFleet | None = None,
+    running: RunningCluster | None = None,
 ) -> tuple[Comparison, dict[str, list[Result]]]:
     """Run `seeds` on each real backend, and `sim_runs` seeds from the same first seed on sim."""
     from swimnomad.scenario.programs import with_real_version
@@ -184,7 +184,7 @@ def _measure(
     scenario = standing(with_real_version(scenario))
     scenario = lasting(scenario, simulate(scenario, range(seed, seed + min(sim_runs, TRIAL_RUNS))))
     results = {YARDSTICK: simulate(scenario, range(seed, seed + sim_runs))}
-    results |= {backend: _run(scenario, backend, seeds, fleet) for backend in real}
+    results |= {backend: _run(scenario, backend, seeds, running) for backend in real}
     return compare(scenario, results, left_out), results
 
 
@@ -257,7 +257,7 @@ def simulate(scenario: Scenario, seeds: range) -> list[Result]:
 
 
 def _run(
-    scenario: Scenario, backend: str, seeds: range, fleet: AttachedFleet | None
+    scenario: Scenario, backend: str, seeds: range, running: RunningCluster | None
 ) -> list[Result]:
     from swimnomad.cli.common.interrupts import endings_as_interrupts
     from swimnomad.cli.common.progress import run_progress
@@ -274,7 +274,7 @@ def _run(
                 on=backend,
                 on_progress=progress.set_status,
                 allow_commands=True,
-                fleet=fleet,
+                running=running,
             )
             results.append(result)
             progress.finish(result.passed)

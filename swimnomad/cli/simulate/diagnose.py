@@ -16,7 +16,7 @@ from swimnomad.cli.common.failures import STDOUT, Unwritten, write_json
 from swimnomad.cli.common.options import option
 
 if TYPE_CHECKING:
-    from swimnomad.scenario.backends.attach.target import AttachOptions
+    from swimnomad.clusters.places.place import AttachOptions
     from swimnomad.tools.diagnose.diagnosis import Diagnosis
     from swimnomad.tools.diagnose.reading.reader import Progress
     from swimnomad.tools.diagnose.reproduction import Reproduction
@@ -134,13 +134,13 @@ def command(
 @contextmanager
 def _logs_of(attach: AttachOptions | None) -> Iterator[list[Path]]:
     """Yield the logs of an attached cluster as `NODE.log`, in a temporary working directory."""
-    with attached(attach, "read") as fleet:
-        if fleet is None:
+    with attached(attach, "read") as running:
+        if running is None:
             yield []
             return
         with TemporaryDirectory(prefix="swimnomad-") as directory, chdir(directory):
-            fleet.run(lambda: fleet.save_logs(Path(), is_whole=True))
-            yield [Path(f"{name}.log") for name in fleet.all_nodes]
+            running.run(lambda: running.place.save_logs(Path(), is_whole=True))
+            yield [Path(f"{name}.log") for name in running.roster.nodes]
 
 
 def check_targets(json_path: Path | None, scenario: Path | None, report: Path | None) -> None:

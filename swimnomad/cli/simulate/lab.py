@@ -20,7 +20,7 @@ from swimnomad.cli.simulate.run_options import SEED_MAX
 from swimnomad.cli.simulate.scenario_file import ScenarioFile, ScenarioType
 
 if TYPE_CHECKING:
-    from swimnomad.scenario.backends.attach.target import AttachOptions
+    from swimnomad.clusters.places.place import AttachOptions
     from swimnomad.scenario.runtime.kinds import Scenario
     from swimnomad.scenario.spec.cluster import AttachedCluster
 
@@ -121,10 +121,10 @@ def command(
 
     async def main() -> None:
         async with cancelled_by_signals():
-            await run_lab(scenario, backend, seed, Address(bind, port), show, fleet)
+            await run_lab(scenario, backend, seed, Address(bind, port), show, running)
 
-    with attached(attach, "run", file.path if file else None) as fleet:
-        found = described(fleet)
+    with attached(attach, "run", file.path if file else None) as running:
+        found = described(running)
         scenario = (
             _attached_scenario(file, found)
             if found

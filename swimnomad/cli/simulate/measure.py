@@ -177,9 +177,9 @@ def _ask(
 
 async def _estimate(source: CoordinateSource) -> Estimates:
     from swimnomad.cli.common.failures import ReadFailed
-    from swimnomad.tools.report.following import NotThere
+    from swimnomad.clusters.observing.source import Unavailable
 
     try:
         return await source.estimate()
-    except NotThere as error:
+    except Unavailable as error:
         raise ReadFailed(f"cannot query {source.address}: {error}") from None

@@ -18,7 +18,7 @@ from swimnomad.cli.common.output import echo_line, echo_table, echo_wrapped, esc
 from swimnomad.cli.simulate.diagnose import PAGE_NAME, check_targets
 
 if TYPE_CHECKING:
-    from swimnomad.scenario.backends.attach.target import AttachOptions
+    from swimnomad.clusters.places.place import AttachOptions
     from swimnomad.tools.probe.result import ProbeResult
     from swimnomad.tools.probe.survey import ClusterSurvey
 
@@ -121,9 +121,9 @@ def command(
     if attach is not None:
         refuse_with_attach("addresses", "config")
         attach = replace(attach, program=arguments["product"] or "")
-    with attached(attach, "read") as fleet:
+    with attached(attach, "read") as running:
         with files_read() as inputs:
-            request = attached_request(fleet, arguments) if fleet else read_request(**arguments)
+            request = attached_request(running, arguments) if running else read_request(**arguments)
         outputs = {"--json": json_path, "--scenario": scenario}
         if report is not None:
             outputs |= {
@@ -133,8 +133,8 @@ def command(
         check_outputs(inputs, outputs)
 
         async def run_tests() -> ClusterSurvey:
-            if fleet is not None:
-                await fleet.join_network()
+            if running is not None:
+                await running.place.join_network()
             return await survey_cluster(request, progress)
 
         with _progress(duration) as progress:

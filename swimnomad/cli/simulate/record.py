@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 from functools import partial
+from http import HTTPStatus
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -26,9 +27,10 @@ if TYPE_CHECKING:
 
     from swimnomad.base.names import Address
     from swimnomad.cli.common.client import AgentClient, Answers
-    from swimnomad.scenario.backends.attach.fleet import AttachedFleet
-    from swimnomad.scenario.backends.attach.target import AttachOptions
-    from swimnomad.tools.report.following import Following, Look, Source
+    from swimnomad.clusters.cluster import RunningCluster
+    from swimnomad.clusters.observing.discovery import Discovery
+    from swimnomad.clusters.observing.source import Snapshot, Source
+    from swimnomad.clusters.places.place import AttachOptions
     from swimnomad.tools.report.recorder import Recorder
 
 ANSWER_TIME = 10.0
@@ -105,7 +107,7 @@ def command(
 
     from swimnomad.cli.common.failures import writing
     from swimnomad.cli.common.output import echo_line
-    from swimnomad.tools.report.following import Following
+    from swimnomad.clusters.observing.discovery import Discovery
     from swimnomad.tools.report.recorder import Recorder
 
     if path is None:
@@ -113,17 +115,17 @@ def command(
     recorder = Recorder(path)
     if attach is not None:
         refuse_with_attach("address", "serf", "serf_auth", "consul_token", "token", "alone")
-    with attached(attach, "read") as fleet, writing(path):
-        if fleet is None:
-            following = Following(recorder, partial(echo_line, err=True), finds_others=not alone)
+    with attached(attach, "read") as running, writing(path):
+        if running is None:
+            discovery = Discovery(recorder, partial(echo_line, err=True), finds_others=not alone)
             first = f"serf at {serf}" if serf else agent.address
             find = partial(_find_source, agent.address, serf, serf_auth, consul_token)
-            trio.run(_record, following, recorder, agent, find, length or math.inf)
-            seconds, names = round(following.now, 1), following.followed
+            trio.run(_record, discovery, recorder, agent, find, length or math.inf)
+            seconds, names = round(discovery.now, 1), discovery.followed
         else:
-            echo_line(f"recording {fleet.title}", err=True)
-            seconds = round(trio.run(_record_attached, fleet, recorder, length or math.inf), 1)
-            first, names = fleet.title, list(fleet.nodes)
+            echo_line(f"recording {running.place.title}", err=True)
+            seconds = round(trio.run(_record_attached, running, recorder, length or math.inf), 1)
+            first, names = running.place.title, list(running.roster.members)
         if recorder.problem is not None:
             raise recorder.problem
     yield {"record": str(path), "seconds": seconds, "agents": names, "first": first}
@@ -133,10 +135,10 @@ def command(
 
 
 async def _record(
-    following: Following,
+    discovery: Discovery,
     recorder: Recorder,
     agent: AgentClient,
-    find: Callable[[httpx.AsyncClient], Awaitable[tuple[Source, Look]]],
+    find: Callable[[httpx.AsyncClient], Awaitable[tuple[Source, Snapshot]]],
     length: float,
 ) -> None:
     """Record the agents until a signal arrives or `length` seconds have passed.
@@ -149,84 +151,87 @@ async def _record(
 
     from swimnomad.cli.common.interrupts import cancelled_by_signals
     from swimnomad.live.runtime.nurseries import plain_nursery
-    from swimnomad.tools.report.following import describe_recording
+    from swimnomad.tools.report.recorder import describe_recording
 
     async with agent.for_many(ANSWER_TIME) as http:
-        source, look = await find(http)
-        count = sum(member.status == "alive" for member in look.members)
+        source, snapshot = await find(http)
+        count = sum(member.status == "alive" for member in snapshot.members)
         recorder.start(describe_recording(source.address, count))
         try:
             async with cancelled_by_signals():
                 with trio.move_on_after(length):
                     async with plain_nursery() as nursery:
-                        nursery.start_soon(following.run, [source])
-                        await _follow_local_faults(source.address, recorder, following)
-            recorder.stop(following.now)
+                        nursery.start_soon(discovery.run, source)
+                        await _follow_local_faults(source.address, recorder, discovery)
+            recorder.stop(discovery.now)
         finally:
             recorder.close()
 
 
-async def _follow_local_faults(address: str, recorder: Recorder, following: Following) -> None:
+async def _follow_local_faults(address: str, recorder: Recorder, discovery: Discovery) -> None:
     """If the agent is one of `cluster up`, record the faults that other commands inject."""
     from swimnomad.base.platforms import IS_WINDOWS
 
     if not IS_WINDOWS:
+        from swimnomad.clusters.places.local import LocalPlace
         from swimnomad.live.cluster.registry import find_by_url
-        from swimnomad.scenario.backends.attach.local import LocalFleet
-        from swimnomad.tools.report.injected import follow_faults
+        from swimnomad.tools.report.live_clusters import follow_faults
 
         if cluster := find_by_url(address):
-            ledger = LocalFleet().adopt(cluster).ledger
-            await follow_faults(ledger, recorder, lambda: following.now, ".global")
+            ledger = LocalPlace(cluster).ledger
+            await follow_faults(ledger, recorder, lambda: discovery.now, ".global")
 
 
-async def _record_attached(fleet: AttachedFleet, recorder: Recorder, length: float) -> float:
-    """Record a fleet until a signal arrives or `length` seconds have passed; return the time."""
+async def _record_attached(running: RunningCluster, recorder: Recorder, length: float) -> float:
+    """Record a cluster until a signal arrives or `length` seconds have passed; return the time."""
     import trio
 
     from swimnomad.cli.common.interrupts import cancelled_by_signals
-    from swimnomad.scenario.backends.attach.target import drop_non_members
-    from swimnomad.tools.report.injected import record_attached
+    from swimnomad.tools.report.live_clusters import record_attached
 
-    async with fleet.bound():
-        await drop_non_members(fleet)
+    async with running.bound():
+        await running.survey.drop_non_members()
     start = trio.current_time()
     async with cancelled_by_signals():
         with trio.move_on_after(length):
-            await record_attached(fleet, recorder)
+            await record_attached(running, recorder)
     return trio.current_time() - start
 
 
 async def _find_source(
     address: str, serf: Address | None, serf_auth: str, consul_token: str, http: httpx.AsyncClient
-) -> tuple[Source, Look]:
+) -> tuple[Source, Snapshot]:
     """Identify the product of the first agent; return its source and its current state.
 
     Raises:
         ReadFailed: The agent is unreachable or refuses the requests.
     """
     from swimnomad.cli.common.failures import ReadFailed
-    from swimnomad.tools.report.agent_source import AgentSource
-    from swimnomad.tools.report.consul_source import TOKEN_HEADER, ConsulSource, is_consul
-    from swimnomad.tools.report.following import NotThere
-    from swimnomad.tools.report.nomad_source import NomadSource
-    from swimnomad.tools.report.serf_source import SerfSource
+    from swimnomad.clusters.observing.http_sources import (
+        AgentSource,
+        ConsulSource,
+        NomadSource,
+        is_consul,
+    )
+    from swimnomad.clusters.observing.serf_source import SerfSource
+    from swimnomad.clusters.observing.source import Unavailable
 
     source: Source = AgentSource(http, address) if serf is None else SerfSource(serf, serf_auth)
     try:
         try:
-            return source, await source.look()
-        except NotThere as error:
-            if not error.is_unknown:
+            return source, await source.snapshot()
+        except Unavailable as error:
+            if error.status != HTTPStatus.NOT_FOUND:
                 raise
         source = NomadSource(http, address)
         if await is_consul(http, address):
             source = ConsulSource(http, address)
             http.headers.pop("X-Nomad-Token", None)
             if consul_token:
-                http.headers[TOKEN_HEADER] = consul_token
-        return source, await source.look()
-    except NotThere as error:
-        needs_token = isinstance(source, ConsulSource) and str(error).startswith("403")
-        hint = "; pass a token with agent:read and node:read as --consul-token" * needs_token
-        raise ReadFailed(f"cannot record {source.address}: {error}{hint}") from None
+                http.headers["X-Consul-Token"] = consul_token
+        return source, await source.snapshot()
+    except Unavailable as error:
+        text = f"cannot record {source.address}: {error}"
+        if isinstance(source, ConsulSource) and error.status == HTTPStatus.FORBIDDEN:
+            text += "; pass a token with agent:read and node:read as --consul-token"
+        raise ReadFailed(text) from None

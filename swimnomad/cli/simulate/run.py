@@ -48,9 +48,9 @@ from swimnomad.errors import DISK_FULL, UsageError, error_text
 if TYPE_CHECKING:
     from swimnomad.cli.simulate.run_many import Case
     from swimnomad.cli.simulate.run_reports import RunReports
+    from swimnomad.clusters.cluster import RunningCluster
     from swimnomad.clusters.events import RunObserver
-    from swimnomad.scenario.backends.attach.fleet import AttachedFleet
-    from swimnomad.scenario.backends.attach.target import AttachOptions
+    from swimnomad.clusters.places.place import AttachOptions
     from swimnomad.scenario.backends.sim.node_logs import NodeLogs
     from swimnomad.scenario.runtime.kinds import Scenario
     from swimnomad.scenario.runtime.observer import OnProgress
@@ -228,8 +228,8 @@ def command(
         skip_idle=skip_idle,
         settings=settings,
     )
-    with attached(attach, "run", files[0].path) as fleet:
-        runs = make_runs(fleet=fleet)
+    with attached(attach, "run", files[0].path) as running:
+        runs = make_runs(running=running)
         seeds = seeds or range(one, one + 1)
         status = runs.run_many(seeds, jobs) if is_many else runs.run_one(one)
     if open_browser and report is not None:
@@ -256,7 +256,7 @@ class Runs:
     programs: ProgramChoice = field(default_factory=ProgramChoice)
     skip_idle: bool = False
     settings: Sequence[Setting] = ()
-    fleet: AttachedFleet | None = None
+    running: RunningCluster | None = None
     """The running cluster that `--attach` selects."""
     has_journals: bool = True
     """Whether to save journals in the report directory."""
@@ -271,7 +271,7 @@ class Runs:
         from swimnomad.scenario.skipping import skipping_hint
         from swimnomad.scenario.spec.capabilities import capabilities
 
-        found = described(self.fleet)
+        found = described(self.running)
         with files_read(*(file.path for file in self.files)) as self._inputs:
             self.scenarios = {
                 file: self.programs.load(file.path, self.backend, found, self.settings)
@@ -463,7 +463,7 @@ class Runs:
                     on_unwritten=self._unwritten.add,
                     logs=logs,
                     allow_commands=True,  # Checked when the scenario was loaded.
-                    fleet=self.fleet,
+                    running=self.running,
                 )
         except AssertionError:
             self._report_bug(file, seed)
@@ -546,7 +546,7 @@ class Runs:
 
     def _repeat(self, file: ScenarioFile, seed: int) -> str:
         """Return the command that reproduces a run."""
-        where = ["--attach", self.fleet.target] if self.fleet else ["--on", self.backend]
+        where = ["--attach", self.running.place.target] if self.running else ["--on", self.backend]
         words = ["swimnomad", "run", file.word, *where, *self.programs.arguments]
         words += ["--skip-idle"] if self.skip_idle else []
         for setting in self.settings:

@@ -7,7 +7,7 @@ addresses of other nodes, so the host and other containers still reach every nod
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 
 from swimnomad.base.faults import LinkFault
 from swimnomad.live.hosts.filter import TABLE, actions_of
@@ -26,20 +26,35 @@ def node_rules(
         addresses: The IPv4 addresses of every node.
         faults: The faults of every node, by name.
     """
-    rules = []
+    rules: list[str] = []
     for sender, sources in addresses.items():
-        ends = (node, sender, "in"), (sender, node, "out")
-        for own, other, direction in ends if sender != node and sources else ():
-            for fault in faults.get(own, {}).values():
-                is_named = not fault.hosts or not set(fault.hosts).isdisjoint(addresses[other])
-                if is_named and fault.direction in (direction, "both"):
-                    match = f"ip saddr {{ {', '.join(sources)} }}"
-                    match += "" if fault.transport == "both" else f" ip protocol {fault.transport}"
-                    drops = [one for one in actions_of(fault) if one.endswith("drop")]
-                    rules += [f"    {match} {action}\n" for action in drops]
-    # Both sides of a partition have the same rule. Random drops, however, add up.
-    rules = [one for at, one in enumerate(rules) if "random" in one or one not in rules[:at]]
-    chain = (
-        f"  chain received {{\n    type filter hook input priority filter\n{''.join(rules)}  }}\n"
-    )
-    return f"{NO_RULES}table {TABLE} {{\n{chain}}}\n" if rules else NO_RULES
+        if sender == node or not sources:
+            continue
+        inbound = _faults_towards(faults.get(node, {}), "in", sources)
+        outbound = _faults_towards(faults.get(sender, {}), "out", addresses[node])
+        for fault in (*inbound, *outbound):
+            for rule in _drop_rules(fault, sources):
+                # Both sides of a partition have the same rule. Random drops, however, add up.
+                if "random" in rule or rule not in rules:
+                    rules.append(rule)
+    if not rules:
+        return NO_RULES
+    body = "".join(f"    {line}\n" for line in ("type filter hook input priority filter", *rules))
+    return f"{NO_RULES}table {TABLE} {{\n  chain received {{\n{body}  }}\n}}\n"
+
+
+def _faults_towards(
+    faults: Mapping[str, LinkFault], direction: str, peer_hosts: Sequence[str]
+) -> Iterator[LinkFault]:
+    """Yield those of a node's faults that affect one direction of its link to a peer."""
+    for fault in faults.values():
+        affects_peer = not fault.hosts or not set(fault.hosts).isdisjoint(peer_hosts)
+        if affects_peer and fault.direction in (direction, "both"):
+            yield fault
+
+
+def _drop_rules(fault: LinkFault, sources: Sequence[str]) -> list[str]:
+    match = f"ip saddr {{ {', '.join(sources)} }}"
+    if fault.transport != "both":
+        match += f" ip protocol {fault.transport}"
+    return [f"{match} {action}" for action in actions_of(fault) if action.endswith("drop")]

@@ -12,7 +12,6 @@ import inspect
 import itertools
 import math
 import os
-import subprocess
 import threading
 from collections.abc import Callable, Sequence
 from contextlib import suppress
@@ -23,13 +22,11 @@ from typing import Any
 import trio
 
 from swimnomad.clusters.docker import helper_program
-from swimnomad.clusters.docker.engine import error_line
+from swimnomad.clusters.docker.engine import error_line, start_python
 from swimnomad.errors import OperationError
 
-HELPER_LABEL = "swimnomad.helper"
 _REFUSED = 111
 """ECONNREFUSED on Linux. The host may run another system."""
-_CONFINED = ("--cap-drop=ALL", "--read-only", "--user=0", "--no-healthcheck", "--log-driver=none")
 _numbers = itertools.count(1)
 """Numbers for calls and sockets. An accepted socket has the number of its call."""
 
@@ -39,17 +36,14 @@ class Helper:
 
     Args:
         image: An image with `python3` and `nft`.
-        options: Its network and other options of `docker run`.
+        network: A network's name, or `container:ID` for that container's namespace.
+        label: Its label, as `NAME=VALUE`.
+        may_filter: Whether it may change the firewall.
     """
 
-    def __init__(self, image: str, options: Sequence[str]) -> None:
-        command = ["docker", "run", "--rm", "--interactive", "--pull=never", *_CONFINED, *options]
-        command += ["--entrypoint=python3", image, "-ISc", inspect.getsource(helper_program)]
-        pipe = subprocess.PIPE
-        # In a new session, Ctrl-C leaves the helper running for the clean-up.
-        self._process = subprocess.Popen(
-            command, stdin=pipe, stdout=pipe, stderr=pipe, start_new_session=True
-        )
+    def __init__(self, image: str, network: str, label: str, *, may_filter: bool) -> None:
+        source = inspect.getsource(helper_program)
+        self._process = start_python(image, source, network, label, is_net_admin=may_filter)
         self._waiting: dict[int, SimpleQueue[tuple[int, Any]]] = {}
         self.problem = ""
         """Why the helper has exited; empty while it runs."""
@@ -62,7 +56,8 @@ class Helper:
         assert errors is not None
         with output, errors:
             while reply := helper_program.read_message(output):
-                self._waiting.pop(reply[0]).put(reply[1:])
+                call, error, result = reply
+                self._waiting.pop(call).put((error, result))
             self.problem = f"the helper container exited: {error_line(errors.read())}"
         for waiting in list(self._waiting.values()):
             waiting.put((errno.EPIPE, None))
@@ -96,7 +91,7 @@ class Helper:
         except OSError:
             raise OperationError(self.problem, may_have_happened=False) from None
 
-    async def filter(self, script: str) -> None:
+    async def run_nft(self, script: str) -> None:
         """Run an nftables script, or raise `OperationError`."""
         try:
             status, errors = await self.call(0, "nft", script.encode())
@@ -147,15 +142,15 @@ class _RelayedSocket(trio.socket.SocketType):
 
     async def _open(self, method: str, host: str, port: int) -> None:
         helper, hosts = self._route(host, port)
-        for one in hosts:
+        for candidate in hosts:
             self.close()
             self._helper, self._number = helper, next(_numbers)
             helper.post(self._number, "open", self._is_udp)
             try:
-                self._name = await self._call(method, (one, port))
+                self._name = await self._call(method, (candidate, port))
                 return
             except ConnectionRefusedError:
-                if one == hosts[-1]:
+                if candidate == hosts[-1]:
                     raise
 
     async def _call(self, method: str, *arguments: object) -> Any:  # noqa: ANN401

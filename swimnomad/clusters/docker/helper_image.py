@@ -14,8 +14,7 @@ import tarfile
 from pathlib import Path
 
 from swimnomad.base.children import base_interpreter
-from swimnomad.clusters.docker import helper_program
-from swimnomad.clusters.docker.engine import agent_image, docker, run_command
+from swimnomad.clusters.docker import engine, helper_program
 from swimnomad.errors import OperationError, UsageError
 
 IMAGE = "swimnomad-helper"
@@ -37,17 +36,17 @@ async def helper_image() -> str:
     Raises:
         UsageError: If that fails.
     """
-    for image in (IMAGE, agent_image()):
-        if await docker("images", "--quiet", image):
+    for image in (IMAGE, engine.agent_image()):
+        if await engine.has_image(image):
             return image
     logger.warning("note: making the image %s, which is needed once", IMAGE)
     nft = shutil.which("nft") or shutil.which("nft", path="/usr/sbin:/sbin")
-    system = await docker("info", "--format", "{{.OSType}} {{.Architecture}}")
+    is_same_platform = await engine.platform() == (sys.platform, platform.machine())
     try:
-        if nft and system == f"{sys.platform} {platform.machine()}":
+        if nft and is_same_platform:
             await _import_local_programs(nft)
         else:
-            await run_command(["docker", "build", "--quiet", "--tag", IMAGE, "-"], _DOCKERFILE)
+            await engine.build_image(IMAGE, _DOCKERFILE)
     except (OSError, OperationError) as error:
         remedy = (
             f"install nftables on this machine, or tag an image with python3 and nft as {IMAGE}"
@@ -60,12 +59,14 @@ async def _import_local_programs(nft: str) -> None:
     """Make the image from this machine's Python and `nft`, which needs no registry."""
     python = base_interpreter()
     imports = inspect.getsource(helper_program).rpartition("if __name__")[0]
-    modules = (await run_command([python, "-ISc", imports + _LIST_MODULES])).decode().splitlines()
+    listing = await engine.run_command([python, "-ISc", imports + _LIST_MODULES])
+    modules = listing.decode().splitlines()
     # Python finds its library by `os.py`, and its extension modules by their directory.
     files = {python, nft, os.__file__, *filter(os.path.isfile, modules)}
     libraries: set[str] = set()
-    for file in [python, nft, *(one for one in files if one.endswith(".so"))]:
-        libraries.update(re.findall(r"(/.+) \(0x", (await run_command(["ldd", file])).decode()))
+    for file in [python, nft, *(path for path in files if path.endswith(".so"))]:
+        dependencies = await engine.run_command(["ldd", file])
+        libraries.update(re.findall(r"(/.+) \(0x", dependencies.decode()))
     archive = io.BytesIO()
     with tarfile.open(fileobj=archive, mode="w", dereference=True) as tar:
         for file in sorted(files | libraries):
@@ -73,6 +74,6 @@ async def _import_local_programs(nft: str) -> None:
         link = tarfile.TarInfo("helper/python3")
         link.type, link.linkname = tarfile.SYMTYPE, python
         tar.addfile(link)
-    folders = ":".join(sorted({str(Path(one).parent) for one in libraries}))
-    variables = f'ENV PATH="/helper:{Path(nft).parent}" LD_LIBRARY_PATH="{folders}"'
-    await run_command(["docker", "import", "--change", variables, "-", IMAGE], archive.getvalue())
+    directories = ":".join(sorted({str(Path(library).parent) for library in libraries}))
+    variables = f'ENV PATH="/helper:{Path(nft).parent}" LD_LIBRARY_PATH="{directories}"'
+    await engine.import_image(IMAGE, archive.getvalue(), variables)

@@ -1,8 +1,6 @@
-"""Parse membership and user events from the logs of Serf agents and Nomad servers.
+"""Converts the log messages of Serf, Nomad and Consul into the events of swimnomad's agent.
 
-The log shows the suspicions that the agent raises itself, but neither those it hears from peers nor
-their refutation. `longest_suspicion` bounds when one must have ended. Supports Serf 0.8+ and Nomad
-1.0+.
+Supports Serf 0.8+, Nomad 1.0+ and Consul 1.7+.
 """
 
 from __future__ import annotations
@@ -11,15 +9,10 @@ import re
 import time
 from typing import Final
 
-import msgspec
+from msgspec.structs import replace
 
-from swimnomad.clusters.observing.observer import AgentEvent
+from swimnomad.clusters.observing.source import AgentEvent
 from swimnomad.products.logs.messages import MessageKind, parse_message
-from swimnomad.protocol.swim.config import SwimConfig, profile_settings
-from swimnomad.protocol.swim.suspicion import suspicion_timeout_min
-
-_SLOWEST: Final = msgspec.structs.replace(SwimConfig(name=""), **profile_settings("wan"))
-"""The WAN profile is assumed: Nomad always uses it, and Serf's RPC does not report the profile."""
 
 _USER_EVENT = re.compile(r"agent: Received event: user-event: (.+)")
 _MEMBER_EVENTS: Final = {
@@ -33,11 +26,11 @@ _MEMBER_EVENTS: Final = {
 
 def user_event_in(line: str) -> str | None:
     """Return the name of the user event that a line of a Serf agent's log reports, if any."""
-    found = _USER_EVENT.search(line)
-    return found[1] if found else None
+    match = _USER_EVENT.search(line)
+    return match[1] if match else None
 
 
-def read_line(line: str, agent: str) -> AgentEvent | None:
+def event_in_line(line: str, agent: str) -> AgentEvent | None:
     """Return the event described by a line of `agent`'s log, or None."""
     # Match user events first: their names are free text and may look like any other line.
     if name := user_event_in(line):
@@ -61,11 +54,5 @@ def read_line(line: str, agent: str) -> AgentEvent | None:
 
 
 def stamped(event: AgentEvent) -> AgentEvent:
-    """Return the event with the current time."""
-    return msgspec.structs.replace(event, time=time.time())
-
-
-def longest_suspicion(members: int) -> float:
-    """Return the maximum duration of a suspicion, in seconds."""
-    shortest = suspicion_timeout_min(members, _SLOWEST.probe_interval, _SLOWEST.suspicion_mult)
-    return shortest * _SLOWEST.suspicion_max_timeout_mult
+    """Return the event with the current time, since a log's timestamps may be whole seconds."""
+    return replace(event, time=time.time())

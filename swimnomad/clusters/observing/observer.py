@@ -1,15 +1,14 @@
-"""Converts the events and counters of real agents into run events.
+"""Keeps what each real agent believes, and publishes the changes as events of the cluster.
 
-Events come from each agent's stream at `/v1/swimnomad/events`. Traffic counters are cumulative, so
-the traffic in an interval is the difference between two readings.
+swimnomad's agent reports the start and the end of every suspicion. The log of another program shows
+only the suspicions that it raises itself, and not their refutation. A logged suspicion therefore
+ends when its subject logs a refutation, or when it would have timed out.
 """
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Callable, Mapping
-from typing import Literal
-
-import msgspec
 
 from swimnomad.clusters.events import (
     ClaimRefuted,
@@ -18,46 +17,156 @@ from swimnomad.clusters.events import (
     LeadershipChanged,
     RunObserver,
     SuspicionResolved,
+    TrafficSampled,
     ViewChanged,
 )
+from swimnomad.clusters.observing.source import SEEN_BY_EVENT, AgentEvent, Snapshot
+from swimnomad.clusters.views import Seen
 from swimnomad.protocol.swim.remarks import SuspicionEnded
 
-SEEN_BY_EVENT: Mapping[str, str] = {
-    "member-joined": "alive",
-    "member-left": "left",
-    "member-failed": "failed",
-    "member-reaped": "none",
-    "node-suspected": "suspect",
-    "node-recovered": "alive",
-}
+EXPIRY_MARGIN = 3.0
+"""Seconds by which a logged suspicion outlasts its timeout, so that the failure is logged first."""
 EndSuspicion = Callable[[float, str, SuspicionEnded], None]
-"""Callback for the end of a suspicion, such as `Facts.suspicion_ended`."""
-_COUNTED = "sent."
-_SIZE = ".bytes"
+"""Receives the time, the observing node and the end of a suspicion."""
+_VIEW_BY_EVENT = {**SEEN_BY_EVENT, "node-suspected": "suspect", "node-recovered": "alive"}
 
 
-class AgentEvent(msgspec.Struct, frozen=True):
-    """The relevant fields of one line in an event stream. `event` determines which are set."""
+class ClusterObserver:
+    """The views, leaders and traffic of a cluster. All names are node names; see `NodeNames`.
 
-    event: str
-    time: float = 0.0
-    node: str = ""
-    name: str = ""
-    incarnation: int | None = None
-    accuser: str | None = None
-    claim: str = ""
-    score: int = 0
-    leader: str | None = None
-    term: int = 0
-    confirmations: int = 0
-    left: float = 0.0
-    outcome: Literal["refuted", "failed", "left"] = "refuted"
-    forced: bool = False
-    count: int = 0
+    Args:
+        publish: Receives the events.
+        region_of: Returns a node's region.
+        end_suspicion: Receives the ends of suspicions in place of `publish`.
+    """
 
-    def ended(self, subject: str) -> SuspicionEnded:
-        """Return this `suspicion-ended` event as a `SuspicionEnded` about `subject`."""
-        return SuspicionEnded(subject, self.confirmations, self.left, self.outcome)
+    def __init__(
+        self,
+        publish: RunObserver,
+        region_of: Callable[[str], str],
+        end_suspicion: EndSuspicion | None = None,
+    ) -> None:
+        self._publish = publish
+        self._region_of = region_of
+        self._end_suspicion = end_suspicion or self._publish_suspicion_end
+        self._leaders = Leaders(publish)
+        self._traffic = TrafficCounter()
+        self._views: defaultdict[str, dict[str, str]] = defaultdict(dict)
+        self._logged_suspicions: defaultdict[str, dict[str, float]] = defaultdict(dict)
+        """When each agent last logged that it suspects a member, by agent and member."""
+
+    # --- processes --------------------------------------------------------------------------------
+
+    def started(self, agent: str, counters: Mapping[str, int]) -> None:
+        """Forget an agent's earlier process. Its traffic is counted from `counters` on."""
+        self._views[agent].clear()
+        self._logged_suspicions[agent].clear()
+        self._traffic.set_baseline(agent, counters)
+
+    def stopped(self, now: float, agent: str) -> None:
+        """Note that an agent is paused or has exited, so that its leader no longer counts."""
+        self._leaders.gone(now, agent)
+
+    def resumed(self, now: float, agent: str) -> None:
+        """Restart an agent's suspicion timeouts, since its timers did not fire during the pause."""
+        self._logged_suspicions[agent] = dict.fromkeys(self._logged_suspicions[agent], now)
+
+    # --- state ------------------------------------------------------------------------------------
+
+    def saw_snapshot(self, now: float, agent: str, snapshot: Snapshot) -> None:
+        """Publish the differences between a snapshot and the agent's last known state."""
+        for member in snapshot.members:
+            if member.name in snapshot.suspects:
+                self._set_view(now, agent, member.name, "suspect", snapshot.suspects[member.name])
+            else:
+                self.saw_status(now, agent, member.name, member.seen)
+        if snapshot.health:
+            self._publish(HealthScoreChanged(now, agent, snapshot.health))
+        if snapshot.term:
+            self.saw_leader(now, agent, snapshot.leader, snapshot.term)
+
+    def saw_status(self, now: float, agent: str, subject: str, seen: Seen) -> None:
+        """Note a member's status in an agent's member list, where a suspect counts as alive."""
+        if seen == "alive" and subject in self._logged_suspicions[agent]:
+            return
+        self._logged_suspicions[agent].pop(subject, None)
+        self._set_view(now, agent, subject, seen)
+
+    def saw_leader(self, now: float, agent: str, leader: str | None, term: int) -> None:
+        """Note the leader that a server reports, or None if it has no leader."""
+        self._leaders.named(now, agent, self._region_of(agent), leader, term)
+
+    def saw_counters(self, agent: str, counters: Mapping[str, int]) -> None:
+        """Add the increase in an agent's cumulative counters to the current traffic sample."""
+        self._traffic.add(agent, counters)
+
+    def publish_traffic(self, now: float) -> None:
+        """Publish the current traffic sample, and start a new one."""
+        self._publish(TrafficSampled(now, self._traffic.take()))
+
+    def _set_view(
+        self, now: float, agent: str, subject: str, view: str, incarnation: int | None = None
+    ) -> None:
+        if subject != agent and self._views[agent].get(subject) != view:
+            self._views[agent][subject] = view
+            self._publish(ViewChanged(now, agent, subject, view, incarnation))
+
+    # --- events -----------------------------------------------------------------------------------
+
+    def saw_event(self, now: float, agent: str, event: AgentEvent) -> None:
+        """Process an event from an agent's event stream."""
+        match event.event:
+            case "self-refuted":
+                accuser, incarnation = event.accuser or "", event.incarnation or 0
+                self._publish(ClaimRefuted(now, agent, event.claim, accuser, incarnation))
+                for peer, suspicions in self._logged_suspicions.items():
+                    if agent in suspicions:
+                        self._end_logged_suspicion(now, peer, agent)
+            case "health-changed":
+                self._publish(HealthScoreChanged(now, agent, event.score))
+            case "leader-changed":
+                self.saw_leader(now, agent, event.leader, event.term)
+            case "events-lost":
+                text = f"{event.count} events were dropped (slow reader)"
+                self._publish(ErrorOccurred(now, agent, text))
+            case _ if event.node and event.node != agent:
+                self._saw_member_event(now, agent, event)
+
+    def saw_log_event(self, now: float, agent: str, event: AgentEvent) -> None:
+        """Process an event from an agent's log."""
+        if event.event == "node-suspected":
+            view = self._views[agent].get(event.node)
+            if view not in ("alive", "suspect"):
+                return  # A probe that was already running ends after the member is gone.
+            # A repeated line may be a new suspicion, after a refutation that was not logged.
+            self._logged_suspicions[agent][event.node] = now
+            if view == "suspect":
+                return
+        self.saw_event(now, agent, event)
+
+    def expire_suspicions(self, now: float, agent: str, suspicion_max: float) -> None:
+        """End an agent's logged suspicions that would have timed out by now."""
+        for subject, since in list(self._logged_suspicions[agent].items()):
+            if now - since > suspicion_max + EXPIRY_MARGIN:
+                self._end_logged_suspicion(now, agent, subject)
+
+    def _saw_member_event(self, now: float, agent: str, event: AgentEvent) -> None:
+        subject = event.node
+        if event.event == "suspicion-ended":
+            ended = SuspicionEnded(subject, event.confirmations, event.left, event.outcome)
+            self._end_suspicion(now, agent, ended)
+        elif view := _VIEW_BY_EVENT.get(event.event):
+            self._views[agent][subject] = view
+            if view != "suspect":
+                self._logged_suspicions[agent].pop(subject, None)
+            self._publish(ViewChanged(now, agent, subject, view, event.incarnation, event.accuser))
+
+    def _end_logged_suspicion(self, now: float, agent: str, subject: str) -> None:
+        del self._logged_suspicions[agent][subject]
+        self._set_view(now, agent, subject, "alive")
+
+    def _publish_suspicion_end(self, now: float, agent: str, ended: SuspicionEnded) -> None:
+        self._publish(SuspicionResolved(now, agent, ended))
 
 
 class Leaders:
@@ -67,136 +176,77 @@ class Leaders:
     claims leadership for a while after the others have elected a new one.
     """
 
-    def __init__(self, observer: RunObserver) -> None:
-        self._observer = observer
-        self._named: dict[str, tuple[str, str | None, int]] = {}
+    def __init__(self, publish: RunObserver) -> None:
+        self._publish = publish
+        self._reports: dict[str, tuple[str, str | None, int]] = {}
         """Region, reported leader and term, by server."""
         self._published: dict[str, tuple[str | None, int]] = {}
 
     def named(self, now: float, server: str, region: str, leader: str | None, term: int) -> None:
         """Record the leader that a server reports, or None if it has no leader."""
-        self._named[server] = region, leader, term
-        self._publish(now, region)
+        self._reports[server] = region, leader, term
+        self._update(now, region)
 
     def gone(self, now: float, server: str) -> None:
         """Discard the report of a server that is no longer running."""
-        if found := self._named.pop(server, None):
-            self._publish(now, found[0])
+        if server in self._reports:
+            region, _, _ = self._reports.pop(server)
+            self._update(now, region)
 
-    def _publish(self, now: float, region: str) -> None:
-        said = [(term, who) for where, who, term in self._named.values() if where == region]
-        named = [(term, who) for term, who in said if who is not None]
-        before, term = self._published.get(region, (None, 0))
-        leader = max(named)[1] if named else None
-        term = max([term, *(term for term, _ in said)]) if leader is None else max(named)[0]
-        if leader != before or (leader is not None and term != self._published[region][1]):
+    def _update(self, now: float, region: str) -> None:
+        reports = [(term, name) for where, name, term in self._reports.values() if where == region]
+        claims = [(term, name) for term, name in reports if name is not None]
+        old_leader, old_term = self._published.get(region, (None, 0))
+        leader: str | None = None
+        if claims:
+            term, leader = max(claims)
+        elif old_leader is None:
+            return
+        else:
+            term = max([old_term, *(term for term, _ in reports)])
+        if (leader, term) != (old_leader, old_term):
             self._published[region] = leader, term
-            self._observer(LeadershipChanged(now, leader, term, region))
+            self._publish(LeadershipChanged(now, leader, term, region))
 
 
-class SentByKind:
-    """The traffic that agents have sent since the previous sample, by message type."""
+class TrafficCounter:
+    """The messages and bytes that agents have sent since the previous sample, by message type."""
 
     def __init__(self) -> None:
-        self._before: dict[str, dict[str, tuple[int, int]]] = {}
-        self._since: dict[str, list[int]] = {}
+        self._readings: dict[str, dict[str, tuple[int, int]]] = {}
+        self._sample: dict[str, tuple[int, int]] = {}
 
-    def read(self, agent: str, counters: Mapping[str, int]) -> None:
+    def set_baseline(self, agent: str, counters: Mapping[str, int]) -> None:
+        """Exclude the traffic that an agent has sent so far."""
+        self._readings[agent] = _sent_by_kind(counters)
+
+    def add(self, agent: str, counters: Mapping[str, int]) -> None:
         """Add the increase in an agent's cumulative counters to the current sample."""
-        before, now = self._before.get(agent, {}), _kinds_in(counters)
-        if any(now.get(kind, (0, 0)) < count for kind, count in before.items()):
-            before = {}  # The agent restarted, which reset its counters.
-        self._before[agent] = now
-        for kind, (messages, size) in now.items():
-            old_messages, old_size = before.get(kind, (0, 0))
-            sums = self._since.setdefault(kind, [0, 0])
-            sums[0] += messages - old_messages
-            sums[1] += size - old_size
-
-    def begin(self, agent: str, counters: Mapping[str, int]) -> None:
-        """Set an agent's baseline, so that its earlier traffic is not counted."""
-        self._before[agent] = _kinds_in(counters)
+        previous, current = self._readings.get(agent, {}), _sent_by_kind(counters)
+        if any(current.get(kind, (0, 0)) < count for kind, count in previous.items()):
+            previous = {}  # The agent restarted, which reset its counters.
+        self._readings[agent] = current
+        for kind, (messages, size) in current.items():
+            old_messages, old_size = previous.get(kind, (0, 0))
+            sum_messages, sum_size = self._sample.get(kind, (0, 0))
+            self._sample[kind] = sum_messages + messages - old_messages, sum_size + size - old_size
 
     def take(self) -> dict[str, tuple[int, int]]:
-        """Return the traffic since the previous call, and start a new sample."""
-        found = {kind: (sums[0], sums[1]) for kind, sums in self._since.items() if sums[0]}
-        self._since.clear()
-        return found
+        """Return the current sample, and start a new one."""
+        sample, self._sample = self._sample, {}
+        return {kind: (messages, size) for kind, (messages, size) in sample.items() if messages}
 
 
-def _kinds_in(counters: Mapping[str, int]) -> dict[str, tuple[int, int]]:
-    found = {
-        name.removeprefix(_COUNTED): (count, counters.get(name + _SIZE, 0))
-        for name, count in counters.items()
-        if name.startswith(_COUNTED) and not name.endswith(_SIZE)
-    }
-    if found:
-        return found
-    # Older agents do not count traffic by message type.
+def total_sent(counters: Mapping[str, int]) -> tuple[int, int]:
+    """Return the UDP packets plus TCP connections that an agent has sent, and their bytes."""
     messages = counters.get("udp.datagrams", 0) + counters.get("tcp.connect", 0)
-    return {"other": (messages, counters.get("udp.sent", 0) + counters.get("tcp.sent", 0))}
+    return messages, counters.get("udp.sent", 0) + counters.get("tcp.sent", 0)
 
 
-class EventTranslator:
-    """Translates agent events into run events for an observer.
-
-    Args:
-        observer: The observer to notify.
-        name_of: Maps a member name to the observer's name for it, or to None to ignore the member.
-        leader_at: Maps an RPC address to the name of the server.
-        region_of: Maps a node name to its region.
-        end_suspicion: Receives the ends of suspicions instead of the observer.
-    """
-
-    def __init__(
-        self,
-        observer: RunObserver,
-        name_of: Callable[[str], str | None],
-        leader_at: Callable[[str], str],
-        region_of: Callable[[str], str],
-        end_suspicion: EndSuspicion | None = None,
-    ) -> None:
-        self.leaders = Leaders(observer)
-        self._observer = observer
-        self._name_of = name_of
-        self._leader_at = leader_at
-        self._region_of = region_of
-        self._end_suspicion = end_suspicion or self._publish_suspicion_end
-
-    def note(self, now: float, node: str, event: AgentEvent) -> None:
-        """Process one event from an agent's stream.
-
-        Args:
-            now: Time of the event on the observer's clock.
-            node: The agent that sent the event.
-            event: The event.
-        """
-        observer = self._observer
-        match event.event:
-            case "self-refuted":
-                accuser = self._accuser(event) or ""
-                observer(ClaimRefuted(now, node, event.claim, accuser, event.incarnation or 0))
-            case "health-changed":
-                observer(HealthScoreChanged(now, node, event.score))
-            case "leader-changed":
-                leader = self._leader_at(event.leader) if event.leader else None
-                self.leaders.named(now, node, self._region_of(node), leader, event.term)
-            case "events-lost":
-                observer(
-                    ErrorOccurred(now, node, f"{event.count} events were dropped (slow reader)")
-                )
-            case _ if (subject := self._name_of(event.node)) and subject != node:
-                self._note_member(now, node, subject, event)
-
-    def _note_member(self, now: float, node: str, subject: str, event: AgentEvent) -> None:
-        if event.event == "suspicion-ended":
-            self._end_suspicion(now, node, event.ended(subject))
-        elif seen := SEEN_BY_EVENT.get(event.event):
-            accuser = self._accuser(event)
-            self._observer(ViewChanged(now, node, subject, seen, event.incarnation, accuser))
-
-    def _publish_suspicion_end(self, now: float, node: str, ended: SuspicionEnded) -> None:
-        self._observer(SuspicionResolved(now, node, ended))
-
-    def _accuser(self, event: AgentEvent) -> str | None:
-        return event.accuser and (self._name_of(event.accuser) or event.accuser)
+def _sent_by_kind(counters: Mapping[str, int]) -> dict[str, tuple[int, int]]:
+    by_kind = {
+        name.removeprefix("sent."): (count, counters.get(f"{name}.bytes", 0))
+        for name, count in counters.items()
+        if name.startswith("sent.") and not name.endswith(".bytes")
+    }
+    return by_kind or {"other": total_sent(counters)}  # Older agents count only the total.

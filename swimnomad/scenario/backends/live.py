@@ -1,21 +1,25 @@
-"""The `live` backend: starts a local cluster, attaches to it, and removes it."""
+"""The `live` backend: starts a local cluster, runs a scenario on it, and removes it."""
 
 from __future__ import annotations
 
 import random
-from collections.abc import AsyncIterator, Sequence
-from contextlib import asynccontextmanager
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 from pathlib import Path
 
+import httpx
 import msgspec
+import trio  # noqa: TID251 - real agents run in real time
 
+from swimnomad.clusters.cluster import bind
+from swimnomad.clusters.faults import Faults
+from swimnomad.clusters.places.local import LocalPlace
 from swimnomad.live.cluster.agent_addresses import loopback_base
 from swimnomad.live.cluster.local import LocalCluster
-from swimnomad.live.cluster.spec import ClusterSpec as LocalSpec
-from swimnomad.scenario.backends.agents.backend import AgentsBackend, agents_backend, run_on_fleet
-from swimnomad.scenario.backends.agents.fleet import agent_settings, can_replay
+from swimnomad.live.cluster.spec import ClusterSpec
+from swimnomad.scenario.backends.agents.backend import AgentsBackend, MakeBackend, run_on_agents
+from swimnomad.scenario.backends.agents.fleet import Fleet, agent_settings, can_replay
 from swimnomad.scenario.backends.agents.kept_files import journals_in, number_journal, run_folder
-from swimnomad.scenario.backends.attach.local import LocalFleet
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.kinds import Scenario
 from swimnomad.scenario.runtime.result import Result
@@ -25,40 +29,51 @@ from swimnomad.scenario.spec.cluster import NodeSettings, ScenarioCluster
 def run_live(
     scenario: Scenario, facts: Facts, seed: int, keep_in: Path | None, *, base: str | None = None
 ) -> Result:
-    """Run a scenario on local agent processes. See `run_on_fleet` and `run_folder`."""
-    with run_folder(list(scenario.cluster.node_regions), keep_in) as folder:
-        fleet = ProcessFleet(folder, base, has_journals=keep_in is not None)
-        return run_on_fleet(scenario, facts, seed, fleet.bind)
+    """Run a scenario on local agent processes; see `run_on_agents`."""
+    with live_agents(scenario, keep_in, base) as make_backend:
+        return run_on_agents(scenario, facts, seed, make_backend)
 
 
-@asynccontextmanager
-async def live_agents(scenario: Scenario, facts: Facts) -> AsyncIterator[AgentsBackend]:
-    """Yield a backend of local processes. A caller that opens it must also close it."""
-    with run_folder(list(scenario.cluster.node_regions), None) as folder:
-        async with agents_backend(facts, ProcessFleet(folder).bind) as backend:
-            yield backend
+@contextmanager
+def live_agents(
+    scenario: Scenario, keep_in: Path | None = None, base: str | None = None
+) -> Iterator[MakeBackend]:
+    """Yield the function that creates a backend of local processes; see `run_folder`."""
+    with run_folder(list(scenario.cluster.node_regions), keep_in) as directory:
+
+        def make(facts: Facts, client: httpx.AsyncClient, nursery: trio.Nursery) -> AgentsBackend:
+            fleet = ProcessFleet(client, nursery, directory, base, has_journals=keep_in is not None)
+            return AgentsBackend(facts, fleet, nursery)
+
+        yield make
 
 
-class ProcessFleet(LocalFleet):
+class ProcessFleet(Fleet):
     """A local cluster that belongs to one run, whose data and labels may therefore change."""
 
     backend = "live"
 
     def __init__(
-        self, directory: Path, base: str | None = None, *, has_journals: bool = False
+        self,
+        client: httpx.AsyncClient,
+        nursery: trio.Nursery,
+        directory: Path,
+        base: str | None,
+        *,
+        has_journals: bool,
     ) -> None:
-        super().__init__()
+        self._client, self._nursery = client, nursery
         self._directory, self._base, self._has_journals = directory, base, has_journals
+        self._is_up = False
 
     async def up(self, cluster: ScenarioCluster) -> None:
-        """Start all agents, and wait until they see each other."""
         # Pick a random loopback subnet, to avoid any cluster that the user is running.
-        one, two = random.SystemRandom().sample(range(64, 250), 2)
+        second, third = random.SystemRandom().sample(range(64, 250), 2)
         names = list(cluster.node_regions)
         config = self._directory / "scenario.json"
         config.write_bytes(msgspec.json.encode(agent_settings(cluster)))
-        spec = LocalSpec(
-            base=self._base or loopback_base(f"127.{one}.{two}.1"),
+        spec = ClusterSpec(
+            base=self._base or loopback_base(f"127.{second}.{third}.1"),
             allow_faults=True,
             count=len(names),
             clients=len(cluster.client_places),
@@ -68,27 +83,26 @@ class ProcessFleet(LocalFleet):
             elects=cluster.raft,
             has_journals=self._has_journals and can_replay(cluster),
         )
-        self.adopt(await LocalCluster.up(spec, self._directory), list(cluster.all_places))
-        self.bind(self._api, self._nursery)
-        self._take_clients(cluster)
-        self._is_up = True
+        agents = await LocalCluster.up(spec, self._directory)
+        self._place, self._is_up = LocalPlace(agents, list(cluster.all_places)), True
+        bind(self._place, self._client, self._nursery)
+        faults = Faults(self._place, is_temporary=True)
+        faults.start_run(cluster.client_places)
+        self.roster, self.faults = self._place.roster, faults
 
     async def down(self) -> None:
         if self._is_up:
             self._is_up = False
-            await self.cluster.down()
+            await self._place.cluster.down()
 
-    async def start(
-        self, name: str, settings: NodeSettings | None = None, *, wipe: bool = False
-    ) -> None:
-        """Restart a dead agent, which joins the nodes listed in its configuration."""
-        assert settings is not None
-        number_journal(self._folder(name))
-        await self.cluster.start(self._agents[name], wipe=wipe, label=settings.label)
-        self.all_nodes[name].condition = "running"
+    async def start(self, name: str, settings: NodeSettings, *, wipe: bool) -> None:
+        node = self._place.roster.nodes[name]
+        number_journal(self._directory_of(name))
+        await self._place.cluster.start(node.agent_name, wipe=wipe, label=settings.label)
+        node.condition = "running"
 
     def journals(self, name: str) -> Sequence[Path]:
-        return journals_in(self._folder(name))
+        return journals_in(self._directory_of(name))
 
-    def _folder(self, name: str) -> Path:
-        return self.cluster.log_path(self._agents[name]).parent
+    def _directory_of(self, name: str) -> Path:
+        return self._place.cluster.log_path(self.roster.nodes[name].agent_name).parent

@@ -26,7 +26,7 @@ from collections.abc import (
 )
 from contextlib import contextmanager
 from itertools import count
-from typing import Literal, TypeVar
+from typing import TypeVar
 
 from swimnomad.base.names import Value
 from swimnomad.base.overlay import Overlay
@@ -38,6 +38,7 @@ from swimnomad.clusters.events import (
     SuspicionResolved,
     ignore,
 )
+from swimnomad.clusters.views import Seen
 from swimnomad.protocol.swim.remarks import SuspicionEnded
 from swimnomad.scenario.runtime.agent_warnings import AgentWarnings
 from swimnomad.scenario.runtime.close_calls import CloseCall, CloseCalls
@@ -53,8 +54,6 @@ from swimnomad.scenario.runtime.tokens import History
 from swimnomad.scenario.spec.targets import NodePlaces, OfStep
 from swimnomad.sim.traffic import MtuCounts
 
-Seen = Literal["alive", "failed", "left", "none"]
-"""A member's status in an observer's list; `none` if it is not listed."""
 DEAD: Container[str] = frozenset(("failed", "left", "none"))
 ALIVE: Container[str] = frozenset(("alive",))
 FAULT_OF_LIFE: Mapping[Life, str] = {"paused": "pause", "killed": "kill", "left": "leave"}

@@ -7,37 +7,38 @@ suspicion appears only in their journals.
 from __future__ import annotations
 
 from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager
+from contextlib import AbstractContextManager, asynccontextmanager, nullcontext
 from functools import partial
 
 import trio
 
-from swimnomad.clusters.events import fan_out
+from swimnomad.clusters.api import open_client
+from swimnomad.clusters.cluster import RunningCluster
 from swimnomad.errors import UsageError
 from swimnomad.live.runtime.nurseries import plain_nursery
-from swimnomad.scenario.backends.agents.backend import AgentsBackend, agents_backend
+from swimnomad.scenario.backends.agents.backend import AgentsBackend, MakeBackend
 from swimnomad.scenario.backends.attach.backend import AttachedBackend
-from swimnomad.scenario.backends.attach.fleet import AttachedFleet
 from swimnomad.scenario.backends.live import live_agents
 from swimnomad.scenario.files.validate import can_overlap
 from swimnomad.scenario.runtime.kinds import Scenario
+from swimnomad.scenario.spec.capabilities import ATTACHED
 from swimnomad.tools.lab.details import NodeDetails, RecordView, ask_agent, listed_by
 from swimnomad.tools.lab.session import TICK, LabSession
 from swimnomad.tools.lab.stage import Action, Stage
 
 
 class LiveSession(LabSession):
-    """A session on a running `fleet`, or else on agent processes that end with it."""
+    """A session on a `running` cluster, or else on agent processes that end with it."""
 
     agents: AgentsBackend
     """The backend, available only while the session is running."""
 
-    def __init__(self, scenario: Scenario, seed: int, fleet: AttachedFleet | None = None) -> None:
+    def __init__(
+        self, scenario: Scenario, seed: int, running: RunningCluster | None = None
+    ) -> None:
         super().__init__()
-        self.stage = Stage(scenario, fleet.backend if fleet else "live", seed)
-        self._fleet = fleet
-        if fleet is not None:
-            self.stage.facts.observer = fan_out([fleet.ledger.note, self.stage.record])
+        self.stage = Stage(scenario, ATTACHED if running else "live", seed)
+        self._running = running
         self._turn = trio.Lock()
 
     async def run(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
@@ -46,21 +47,23 @@ class LiveSession(LabSession):
         Raises:
             OperationError: If the agents could not be started.
         """
-        stage, fleet = self.stage, self._fleet
-        agents = (
-            agents_backend(stage.facts, fleet.bind, AttachedBackend)
-            if fleet
-            else live_agents(stage.scenario, stage.facts)
-        )
-        async with agents as self.agents:
-            stage.use(self.agents)
-            async with plain_nursery() as nursery:
-                nursery.start_soon(self._play)
-                task_status.started()
-                while True:
-                    stage.record.finish_line()
-                    self.tick()
-                    await trio.sleep(TICK)
+        stage = self.stage
+        with self._agents() as make_backend:
+            async with open_client() as (client, agent_tasks):
+                self.agents = make_backend(stage.facts, client, agent_tasks)
+                stage.use(self.agents)
+                async with plain_nursery() as nursery:
+                    nursery.start_soon(self._play)
+                    task_status.started()
+                    while True:
+                        stage.record.finish_line()
+                        self.tick()
+                        await trio.sleep(TICK)
+
+    def _agents(self) -> AbstractContextManager[MakeBackend]:
+        if self._running is None:
+            return live_agents(self.stage.scenario)
+        return nullcontext(partial(AttachedBackend, self._running))
 
     async def _play(self) -> None:
         try:
@@ -74,7 +77,7 @@ class LiveSession(LabSession):
         if name not in stage.facts.lives:
             raise UsageError(f"unknown node {name!r}")
         record = RecordView(stage.lines, stage.record.numbers)
-        if self._fleet is not None and not self._fleet.nodes[name].is_own:
+        if self._running is not None and not self._running.roster.members[name].is_own:
             return listed_by(name, stage.facts, record)
         return await ask_agent(self.agents, name, stage.facts.lives[name], record)
 

@@ -19,7 +19,7 @@ from swimnomad.tools.lab.session import LabSession
 from swimnomad.tools.lab.sim_session import SimSession
 
 if TYPE_CHECKING:
-    from swimnomad.scenario.backends.attach.fleet import AttachedFleet
+    from swimnomad.clusters.cluster import RunningCluster
 
 
 async def run_lab(
@@ -28,7 +28,7 @@ async def run_lab(
     seed: int,
     address: Address,
     on_ready: Callable[[str], Awaitable[None]],
-    fleet: AttachedFleet | None = None,
+    running: RunningCluster | None = None,
 ) -> None:
     """Serve the lab until cancelled, then stop everything that it started.
 
@@ -38,13 +38,13 @@ async def run_lab(
         seed: Random seed.
         address: Listen address; port 0 picks a free port.
         on_ready: Called with the page's URL once the server is ready.
-        fleet: The running cluster, if `on` is `attach`.
+        running: The running cluster, if `on` is `attach`.
 
     Raises:
         UsageError: If the server cannot listen on the address.
         OperationError: If the agents could not be started.
     """
-    session = _session(scenario, on, seed, fleet)
+    session = _session(scenario, on, seed, running)
     guard = Guard(address.host)
     async with plain_nursery() as nursery:
         # Listen first: a session on containers relays all later sockets through them.
@@ -57,12 +57,12 @@ async def run_lab(
         await on_ready(f"http://{_reachable(bound)}/?token={guard.token}")
 
 
-def _session(scenario: Scenario, on: str, seed: int, fleet: AttachedFleet | None) -> LabSession:
+def _session(scenario: Scenario, on: str, seed: int, running: RunningCluster | None) -> LabSession:
     if on == "sim":
         return SimSession(scenario, seed)
     from swimnomad.tools.lab.live_session import LiveSession
 
-    return LiveSession(scenario, seed, fleet)
+    return LiveSession(scenario, seed, running)
 
 
 def _reachable(bound: Address) -> Address:

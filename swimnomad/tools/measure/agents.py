@@ -14,6 +14,9 @@ from urllib.parse import quote
 
 from swimnomad.base.faults import DELAY_MAX, Latency
 from swimnomad.base.names import Value
+from swimnomad.clusters.observing.http_sources import AgentSource, nomad_members
+from swimnomad.clusters.observing.serf_source import SerfSource
+from swimnomad.clusters.observing.source import Unavailable
 from swimnomad.errors import UsageError
 from swimnomad.nomad.api.answers import RoundTrips
 from swimnomad.protocol.serf.coordinates import (
@@ -27,9 +30,6 @@ from swimnomad.scenario.spec.cluster import LinkSpec, NetworkSpec
 from swimnomad.scenario.spec.targets import is_name
 from swimnomad.tools.measure.measurement import Measurement, distribution, rounded
 from swimnomad.tools.measure.sites import group_nodes, trip_between
-from swimnomad.tools.report.agent_source import AgentSource
-from swimnomad.tools.report.following import NotThere
-from swimnomad.tools.report.serf_source import SerfSource
 
 NODES_MAX = 100
 """Maximum number of nodes to query per agent; larger clusters are sampled."""
@@ -52,7 +52,7 @@ class CoordinateSource(Protocol):
         """Query the agent for its round-trip time estimates.
 
         Raises:
-            NotThere: If the agent does not respond or has coordinates disabled.
+            Unavailable: If the agent does not respond or has coordinates disabled.
         """
         ...
 
@@ -62,16 +62,16 @@ class AgentEstimates(AgentSource):
 
     async def estimate(self) -> Estimates:
         """Fetch the estimates, with one request per node."""
-        first = await self._get("/v1/swimnomad/rtt", RoundTrips)
+        first = await self.get("/v1/swimnomad/rtt", RoundTrips)
         names = _some([first.node, *first.rtt_ms])
         trips: dict[tuple[str, str], float] = {}
         for name in names:
             path = f"/v1/swimnomad/rtt?node={quote(name, safe='')}"
-            found = first if name == first.node else await self._get(path, RoundTrips)
+            found = first if name == first.node else await self.get(path, RoundTrips)
             for other, trip_ms in found.rtt_ms.items():
                 if other in names and other != name:
                     trips[min(name, other), max(name, other)] = trip_ms / 1000
-        members = await self._members()
+        members = await nomad_members(self)
         return Estimates(trips, {one.name: one.region for one in members if one.region})
 
 
@@ -93,7 +93,7 @@ class SerfEstimates(SerfSource):
                     for name in _some(list(regions))
                 }
             except (TypeError, KeyError, AttributeError, ValueError):
-                raise NotThere("the response is not valid Serf RPC") from None
+                raise Unavailable("the response is not valid Serf RPC") from None
         known = {name: place for name, place in found.items() if place is not None}
         return estimates_between(known, regions)
 

@@ -6,10 +6,10 @@ import httpx
 import msgspec
 
 from swimnomad.base.names import Value
+from swimnomad.clusters.observing.http_sources import not_an_agent
+from swimnomad.clusters.observing.source import Unavailable
 from swimnomad.protocol.serf.coordinates import Coordinate
 from swimnomad.tools.measure.agents import AgentEstimates, Estimates, estimates_between
-from swimnomad.tools.report.agent_source import no_agent
-from swimnomad.tools.report.following import NotThere
 
 NODES_PATH = "/v1/coordinate/nodes"
 
@@ -67,15 +67,15 @@ class HttpEstimates:
         """Fetch the estimates."""
         try:
             return await AgentEstimates(self._http, self.address).estimate()
-        except NotThere as error:
-            if not error.is_unknown:
+        except Unavailable as error:
+            if error.status != httpx.codes.NOT_FOUND:
                 raise
         try:
             response = await self._http.get(self.address + NODES_PATH, headers=self._headers)
             if response.status_code == httpx.codes.OK:
                 return read_consul(msgspec.json.decode(response.content))
         except (httpx.HTTPError, msgspec.DecodeError, UnicodeDecodeError) as error:
-            raise no_agent(error) from None
+            raise not_an_agent(error) from None
         if response.status_code == httpx.codes.NOT_FOUND:
-            raise NotThere("it serves no coordinates; expected a Consul or swimnomad agent")
-        raise NotThere(f"{response.status_code} {response.text[:200].strip()}")
+            raise Unavailable("it serves no coordinates; expected a Consul or swimnomad agent")
+        raise Unavailable(f"{response.status_code} {response.text[:200].strip()}")

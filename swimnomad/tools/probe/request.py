@@ -36,7 +36,7 @@ from swimnomad.products.product import Product, Profile
 from swimnomad.protocol.wire.labels import label_bytes
 
 if TYPE_CHECKING:
-    from swimnomad.scenario.backends.attach.fleet import AttachedFleet
+    from swimnomad.clusters.cluster import RunningCluster
 
 ADDRESSES_MAX: Final = 100
 DURATION_MAX: Final = 3600.0
@@ -131,25 +131,25 @@ def read_request(
     )
 
 
-def attached_request(fleet: AttachedFleet, arguments: Mapping[str, Any]) -> ProbeRequest:
+def attached_request(running: RunningCluster, arguments: Mapping[str, Any]) -> ProbeRequest:
     """Return the request for a running cluster, given the arguments of `read_request`."""
     from swimnomad.live.cluster.registry import ClusterRefusal  # These need a Unix system.
-    from swimnomad.scenario.backends.attach.settings import timings_of
+    from swimnomad.scenario.backends.attach.describe import timings_of
 
-    fleet.run(fleet.read_settings)
-    nodes = [node for node in fleet.nodes.values() if node.condition != "stopped"]
+    place, members = running.place, running.roster.members.values()
+    nodes = [node for node in members if node.condition != "stopped"]
     if not nodes:
-        raise ClusterRefusal(f"no member of {fleet.title} is running")
-    first, notes = nodes[0], list(fleet.notes)
+        raise ClusterRefusal(f"no member of {place.title} is running")
+    first, notes = nodes[0], list(place.notes)
     cluster = timings_of(first.documents, first.program, notes)
     addresses = [f"{node.host}:{node.port}" for node in nodes[:ADDRESSES_MAX]]
     request = read_request(
         **{**arguments, "addresses": addresses, "product": first.program.product}
     )
     product = cluster.definition
-    names = fleet.generated_names()
+    names = place.generated_names()
     if product.logs and product.logs.random_names:
-        names |= {node.host: node.name for node in fleet.nodes.values()}
+        names |= {node.host: node.name for node in members}
     if first.container:
         notes.append("Round trips from here include the relay through a helper container.")
     return msgspec.structs.replace(

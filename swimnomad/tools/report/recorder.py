@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Collection, Mapping, Sequence
+from datetime import UTC, datetime
 from itertools import chain
 from math import floor
 from operator import itemgetter
@@ -368,3 +369,22 @@ def _text(text: str) -> str:
     """Truncate to `TEXT_MAX`, and escape control characters and lone surrogates."""
     text = text if len(text) <= TEXT_MAX else text[: TEXT_MAX - 1] + "…"
     return printable(text)
+
+
+def describe_recording(first: str, nodes: int) -> Header:
+    """Return the record header for a running cluster.
+
+    Args:
+        first: The cluster's title, or the address of the agent used to discover the others.
+        nodes: Number of live members.
+    """
+    started = datetime.now(UTC).strftime("%Y-%m-%d %H:%M:%S UTC")
+    text = f"Recording of a live cluster, started {started} via {first}"
+    return Header(
+        VERSION,
+        program=__version__,
+        scenario="recording",
+        description=printable(text),
+        backend="agents",
+        nodes=nodes,
+    )

@@ -12,6 +12,7 @@ import trio.testing
 
 from swimnomad.base.faults import Latency
 from swimnomad.base.names import Address
+from swimnomad.clusters.observing.source import Unavailable
 from swimnomad.errors import UsageError
 from swimnomad.live.ipc.codec import pack
 from swimnomad.protocol.serf.coordinates import estimates
@@ -30,7 +31,6 @@ from swimnomad.tools.measure.agents import (
 )
 from swimnomad.tools.measure.measurement import Measurement, combine
 from swimnomad.tools.measure.sites import group_nodes
-from swimnomad.tools.report.following import NotThere
 from tests.live.http.http_support import server, several
 
 NETWORK = """
@@ -163,7 +163,7 @@ async def test_serf_agent_is_queried_for_each_live_members_coordinate() -> None:
     answers = [members, place(0.0), place(0.02), place(0.5, error=1.5)]
     found = await OfflineSerf(answers).estimate()
     assert found.trips == {("a", "b"): pytest.approx(0.0202)}
-    with pytest.raises(NotThere, match="not valid Serf RPC"):
+    with pytest.raises(Unavailable, match="not valid Serf RPC"):
         await OfflineSerf([{b"Members": [{}]}]).estimate()
 
 
@@ -183,7 +183,7 @@ async def test_unresponsive_server_times_out(responses, message, monkeypatch, au
         return ours
 
     monkeypatch.setattr(trio, "open_tcp_stream", connect)
-    with trio.fail_after(11), pytest.raises(NotThere, match=message):
+    with trio.fail_after(11), pytest.raises(Unavailable, match=message):
         await SerfEstimates(Address("127.0.0.1", 8500), "key").estimate()
 
 

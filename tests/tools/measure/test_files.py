@@ -9,6 +9,7 @@ import httpx
 import pytest
 
 from swimnomad.base.faults import Latency
+from swimnomad.clusters.observing.source import Unavailable
 from swimnomad.errors import UsageError
 from swimnomad.live.hosts.isolation import sandboxed
 from swimnomad.scenario.files.network_file import read_network
@@ -18,7 +19,6 @@ from swimnomad.tools.measure.capture import study_capture
 from swimnomad.tools.measure.consul import HttpEstimates, read_consul
 from swimnomad.tools.measure.files import study_files
 from swimnomad.tools.measure.measurement import combine
-from swimnomad.tools.report.following import NotThere
 from tests.tools.measure.test_pings import HEAD, reply, summary
 
 INPUTS = Path(__file__).parent / "inputs"
@@ -180,9 +180,9 @@ async def test_consul_is_recognized_by_its_endpoint():
     async with httpx.AsyncClient(transport=httpx.MockTransport(consul)) as http:
         found = await HttpEstimates(http, "http://consul", "secret").estimate()
         assert list(found.trips.values()) == pytest.approx([0.00202] * 3, rel=0.001)
-        with pytest.raises(NotThere, match="403 ACL not found"):
+        with pytest.raises(Unavailable, match="403 ACL not found"):
             await HttpEstimates(http, "http://consul").estimate()
-        with pytest.raises(NotThere, match="serves no coordinates"):
+        with pytest.raises(Unavailable, match="serves no coordinates"):
             await HttpEstimates(http, "http://nomad").estimate()
 
 

@@ -4,63 +4,63 @@ from __future__ import annotations
 
 import random
 import socket  # noqa: TID251 - junk comes from a real socket
-from collections.abc import AsyncIterator, Callable, Sequence
-from contextlib import asynccontextmanager, suppress
-from functools import partial
+from collections.abc import Callable, Coroutine, Iterable, Sequence
+from contextlib import suppress
+from typing import Any
 
+import httpx
 import msgspec
 import trio  # noqa: TID251 - real agents run in real time
 
 from swimnomad.base.faults import Latency, LinkFault
 from swimnomad.base.names import Address
-from swimnomad.clusters.api import AgentApi, opened_api
-from swimnomad.clusters.program_node import ProgramFailed
+from swimnomad.clusters.api import open_client
+from swimnomad.clusters.observing.observer import total_sent
+from swimnomad.clusters.program_node import ProgramFailed, ProgramNode
+from swimnomad.clusters.views import MemberEntry, RaftInfo
 from swimnomad.errors import OperationError
+from swimnomad.live.agent.host_counters import BusyMeter
+from swimnomad.live.cluster.http_probe import NoAnswer
 from swimnomad.live.runtime.interrupts import interrupts_deferred
-from swimnomad.live.runtime.nurseries import plain_nursery
+from swimnomad.live.runtime.nurseries import plain_nursery, run_for_each
 from swimnomad.nomad.config.gossip_keys import encode_key
+from swimnomad.nomad.gossip.gossip_view import checksum_of
 from swimnomad.products.nomad import NOMAD
 from swimnomad.protocol.serf.inputs import KeyAction
 from swimnomad.scenario.backends.agents.fleet import Fleet
-from swimnomad.scenario.backends.agents.observing import ObservingBackend
 from swimnomad.scenario.backends.agents.token_calls import (
     ask_for_keys,
     ask_for_namespaces,
     ask_for_tokens,
 )
+from swimnomad.scenario.backends.agents.watch import POLL_INTERVAL, SILENCE_MAX, AgentsWatch
 from swimnomad.scenario.backends.shared.junk import junk
 from swimnomad.scenario.runner import Runner
+from swimnomad.scenario.runtime.backend import Backend, Usage
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.kinds import Scenario
 from swimnomad.scenario.runtime.result import Result
-from swimnomad.scenario.runtime.tokens import Then, TokenRequest
-from swimnomad.scenario.spec.cluster import NodeSettings
+from swimnomad.scenario.runtime.tokens import Then, TokenAnswer, TokenRequest
+from swimnomad.scenario.spec.cluster import NetworkSpec, NodeSettings, ScenarioCluster
 
+STATUS_TIMEOUT = 0.5
+"""Seconds to wait for an agent's status before skipping it, as it may be starved."""
 STARVED_TURN = 0.01
 """Seconds for which a starved process runs between two pauses."""
 JUNK_PAUSE = 0.005
 """Seconds between batches of junk packets."""
+MakeBackend = Callable[[Facts, httpx.AsyncClient, trio.Nursery], "AgentsBackend"]
+"""Creates a backend from a run's facts, its HTTP client and its nursery."""
 
 
-MakeFleet = Callable[[AgentApi, trio.Nursery], Fleet]
-MakeBackend = Callable[[Facts, Fleet, AgentApi, trio.Nursery], "AgentsBackend"]
-
-
-def run_on_fleet(
-    scenario: Scenario,
-    facts: Facts,
-    seed: int,
-    make_fleet: MakeFleet,
-    make_backend: MakeBackend | None = None,
-) -> Result:
+def run_on_agents(scenario: Scenario, facts: Facts, seed: int, make_backend: MakeBackend) -> Result:
     """Run a scenario on real agents, and stop them all afterwards.
 
     Args:
         scenario: What to run.
         facts: Receives what the nodes observe.
         seed: Random seed for the choices that steps make.
-        make_fleet: Creates the fleet from the agents' API client and the run's nursery.
-        make_backend: Creates the backend, for fleets that include other kinds of agents.
+        make_backend: Creates the backend, with its fleet.
 
     Raises:
         OperationError: If the cluster could not be started.
@@ -79,7 +79,8 @@ def run_on_fleet(
     async def main() -> Result:
         nonlocal token
         token = trio.lowlevel.current_trio_token()
-        async with agents_backend(facts, make_fleet, make_backend) as backend:
+        async with open_client() as (client, nursery):
+            backend = make_backend(facts, client, nursery)
             if not is_interrupted:
                 with scope:
                     return await Runner(scenario, backend, facts, seed).run()
@@ -90,17 +91,148 @@ def run_on_fleet(
         return trio.run(main)
 
 
-@asynccontextmanager
-async def agents_backend(
-    facts: Facts, make_fleet: MakeFleet, make_backend: MakeBackend | None = None
-) -> AsyncIterator[AgentsBackend]:
-    """Yield an unopened backend with its HTTP client and nursery. See `run_on_fleet`."""
-    async with opened_api() as (api, nursery):
-        yield (make_backend or AgentsBackend)(facts, make_fleet(api, nursery), api, nursery)
-
-
-class AgentsBackend(ObservingBackend):
+class AgentsBackend(Backend):
     """Implements `Backend` on top of a fleet of real agents."""
+
+    def __init__(self, facts: Facts, fleet: Fleet, nursery: trio.Nursery) -> None:
+        self.name = fleet.backend
+        self._facts = facts
+        self._fleet = fleet
+        self._nursery = nursery
+        self._watch = AgentsWatch(facts, nursery)
+        self._busy = BusyMeter()
+        self._starving: dict[str, trio.CancelScope] = {}
+        self._scheduled: set[trio.CancelScope] = set()
+        """Cancel scopes of the scheduled actions that have not finished."""
+        self._has_failed = False
+        """Whether a program's failure has been raised."""
+
+    # --- the run ----------------------------------------------------------------------------------
+
+    @property
+    def now(self) -> float:
+        """Seconds since the cluster was ready."""
+        return self._watch.now
+
+    async def open(self, cluster: ScenarioCluster, network: NetworkSpec) -> None:
+        """Start all agents, wait until they see each other, and subscribe to their events."""
+        await self._fleet.up(cluster)
+        self._nursery.start_soon(self._busy.run)
+        await self._watch.start(self._fleet.roster, cluster)
+
+    async def close(self) -> None:
+        """Stop all agents, and publish the final traffic and packet events."""
+        for scope in (*self._starving.values(), *self._scheduled):
+            scope.cancel()
+        try:
+            with trio.CancelScope(shield=True):
+                await self._watch.finish()
+        finally:
+            await self._fleet.down()
+        self._watch.publish_packets(self._fleet.journals)
+
+    async def wait_until(self, time: float) -> None:
+        """Wait, then raise `ProgramFailed` for the first program that has failed by itself."""
+        await trio.sleep(max(0.0, time - self.now))
+        self._watch.expire_suspicions()
+        for node in self._fleet.roster.members.values():
+            if node.failure and not self._has_failed:
+                self._has_failed = True
+                raise node.failure
+
+    def start_soon(self, action: Callable[[], Coroutine[Any, Any, None]]) -> None:
+        """Run `action` in a new task, until the backend is closed."""
+        self.do_at(self.now, action)
+
+    def do_at(self, time: float, action: Callable[[], Coroutine[Any, Any, None]]) -> None:
+        """Run `action` in a new task at `time`, unless the backend is closed first."""
+        scope = trio.CancelScope()
+
+        async def wait_and_act() -> None:
+            with scope:
+                await trio.sleep(max(0.0, time - self.now))
+                await action()
+            self._scheduled.discard(scope)
+
+        self._scheduled.add(scope)
+        self._nursery.start_soon(wait_and_act)
+
+    def busy_seconds(self) -> float:
+        """Return how long this machine's CPUs were saturated, in seconds."""
+        return round(self._busy.seconds, 3)
+
+    # --- queries ----------------------------------------------------------------------------------
+
+    def _node(self, name: str) -> ProgramNode:
+        return self._fleet.roster.nodes[name]
+
+    def _running_own_agents(self) -> list[str]:
+        return [name for name in self._facts.running if self._node(name).is_own]
+
+    def host_of(self, name: str) -> str:
+        return self._node(name).host
+
+    def short_name(self, member: str) -> str:
+        """Return a member's name in the scenario, or the member name if it has none."""
+        return self._watch.names.node_of(member) or member
+
+    async def gossip(self, name: str) -> Any:  # noqa: ANN401 - JSON
+        """Return the agent's response to `GET /v1/swimnomad/gossip`."""
+        return await self._node(name).call_api("GET", "/v1/swimnomad/gossip")
+
+    async def checksum(self, name: str) -> str:
+        node, why = self._node(name), "no reply"
+        with trio.move_on_after(SILENCE_MAX):
+            while True:
+                try:
+                    return self._checksum_of(name, await node.members())
+                except NoAnswer as error:
+                    why = str(error)
+                    await trio.sleep(POLL_INTERVAL)
+        raise node.error(f"did not return its member list for {SILENCE_MAX:g} s: {why}")
+
+    def _checksum_of(self, name: str, entries: Iterable[MemberEntry]) -> str:
+        roster = self._fleet.roster
+        statuses = {name: "alive", **roster.statuses(entries)}
+        products = [node.program.definition for node in roster.members.values()]
+        if not all(product and product.serf for product in products):
+            # Only Serf keeps dead members long enough for all nodes to agree on them.
+            statuses = {node: status for node, status in statuses.items() if status == "alive"}
+        return checksum_of(statuses.items())
+
+    async def health_score(self, name: str) -> int:
+        return int((await self.gossip(name))["HealthScore"])
+
+    async def raft_views(self, names: Sequence[str]) -> dict[str, RaftInfo]:
+        """Query the agents' Raft status concurrently, skipping any that do not respond."""
+        views: dict[str, RaftInfo] = {}
+
+        async def ask(name: str) -> None:
+            with trio.move_on_after(STATUS_TIMEOUT), suppress(OperationError):
+                views[name] = await self._watch.raft_view(name)
+
+        await run_for_each(ask, names)
+        return {name: views[name] for name in names if name in views}
+
+    async def usage(self) -> dict[str, Usage]:
+        """Return the traffic that each running swimnomad agent has sent since it started."""
+        usage = {}
+        for name in self._running_own_agents():
+            messages, size = total_sent((await self.gossip(name))["Counters"])
+            usage[name] = Usage(int(messages), int(size))
+        return usage
+
+    async def collect_warnings(self) -> None:
+        """Ask the running agents how many probes succeeded only over TCP."""
+
+        async def ask(name: str) -> None:
+            with trio.move_on_after(STATUS_TIMEOUT), suppress(OperationError):
+                count = (await self.gossip(name))["Counters"].get("stream_only_contact", 0)
+                self._facts.warnings.add("tcp-only-probe", count=count)
+
+        await run_for_each(ask, self._running_own_agents())
+
+    # --- steps ------------------------------------------------------------------------------------
 
     async def restart(
         self,
@@ -116,30 +248,14 @@ class AgentsBackend(ObservingBackend):
         try:
             await self._fleet.start(name, settings, wipe=not same_data)
         except ProgramFailed:
-            self._has_ended = True  # The step reports it.
+            self._has_failed = True  # The step reports it.
             raise
-        await self._watch(name)
+        await self._watch.follow(name)
 
     async def join(self, names: Sequence[str], to: Sequence[str]) -> None:
-        addresses = [str(self._fleet.place(other).serf) for other in to]
-        for name in names:
-            await (self._join_own if self._is_own(name) else self._join_other)(name, addresses)
-
-    async def _join_own(self, name: str, addresses: Sequence[str]) -> None:
-        answer = await self._request("PUT", name, "/v1/agent/join", {"address": addresses})
-        if not answer.get("num_joined"):
-            text = f"{name} could not join: {answer.get('error')}"
-            raise OperationError(text, may_have_happened=False)
-
-    async def _join_other(self, name: str, addresses: Sequence[str]) -> None:
-        errors = []
-        for address in addresses:
-            try:
-                await self._nodes[name].request("join", target=address)
-            except OperationError as error:
-                errors.append(error)
-        if errors and len(errors) == len(addresses):
-            raise errors[0]
+        addresses = [str(self._node(peer).addresses.serf) for peer in to]
+        for node in map(self._node, names):
+            await (_join_own if node.is_own else _join_other)(node, addresses)
 
     async def leave(self, names: Sequence[str]) -> None:
         """Ask agents to leave concurrently, and wait until they have stopped."""
@@ -147,100 +263,124 @@ class AgentsBackend(ObservingBackend):
             await self.feed(name)
         async with plain_nursery() as nursery:
             for name in names:
-                nursery.start_soon(self._fleet.leave, name)
+                nursery.start_soon(self._fleet.faults.leave, name)
         for name in names:
-            self._gone(name)
+            self._watch.stopped(name)
 
     async def force_leave(self, by: str, name: str, *, prune: bool) -> None:
         step = "prune" if prune else "force-leave"
-        await self._nodes[by].request(step, member=self._fleet.member_name(name))
+        await self._node(by).request(step, member=self._node(name).member)
 
     async def kill(self, name: str) -> None:
         await self.feed(name)
-        await self._fleet.kill(name)
-        self._gone(name)
+        await self._fleet.faults.kill(name)
+        self._watch.stopped(name)
 
     async def pause(self, name: str) -> None:
         await self.feed(name)
-        await self._fleet.pause(name)
-        self._gone(name)
+        await self._fleet.faults.pause(name)
+        self._watch.stopped(name)
 
     async def resume(self, name: str) -> None:
-        await self._fleet.resume(name)
+        await self._fleet.faults.resume(name)
 
     async def send_event(self, name: str, event: str, payload: bytes) -> None:
-        if self._is_own(name):
-            await self._request("PUT", name, "/v1/swimnomad/event", {"name": [event]}, payload)
+        node = self._node(name)
+        if node.is_own:
+            await node.call_api("PUT", "/v1/swimnomad/event", {"name": [event]}, payload)
         else:
-            await self._nodes[name].request("event", event=event, payload=payload.decode())
+            await node.request("event", event=event, payload=payload.decode())
 
     async def query(self, name: str, query: str, payload: bytes, relay: int) -> None:
-        if self._is_own(name):
+        node = self._node(name)
+        if node.is_own:
             parameters = {"name": [query], "relay": [str(relay)]}
-            await self._request("PUT", name, "/v1/swimnomad/query", parameters, payload)
+            await node.call_api("PUT", "/v1/swimnomad/query", parameters, payload)
             return
-        values = {"query": query, "payload": payload.decode(), "relay": str(relay)}
-        reply = msgspec.json.decode(await self._nodes[name].request("query", **values))
-        for member in reply["Acks"] or ():
-            if subject := self._members.get(member):
+        reply = await node.request("query", query=query, payload=payload.decode(), relay=str(relay))
+        for member in msgspec.json.decode(reply)["Acks"] or ():
+            if subject := self._watch.names.node_of(member):
                 self._facts.saw_reply(self.now, subject, query)
 
     async def change_keys(self, name: str, action: KeyAction, key: bytes) -> None:
-        operation = action.value.removesuffix("-key")
-        if self._is_own(name):
+        node, operation = self._node(name), action.value.removesuffix("-key")
+        if node.is_own:
             body = msgspec.json.encode({"Key": encode_key(key)})
-            await self._request("PUT", name, f"/v1/agent/keyring/{operation}", content=body)
+            await node.call_api("PUT", f"/v1/agent/keyring/{operation}", content=body)
         else:
-            await self._nodes[name].request("key-rotate", action=operation, key=encode_key(key))
+            await node.request("key-rotate", action=operation, key=encode_key(key))
 
     async def starve(self, name: str, delay: Latency) -> None:
         """Pause the process repeatedly for a sampled delay, letting it run briefly in between."""
         await self.feed(name)
         scope = self._starving[name] = trio.CancelScope()
+        self._watch.slowed.add(name)
         rng = random.Random(f"starve {name}")
 
-        async def stop_and_go() -> None:
+        async def pause_repeatedly() -> None:
             turn = 0
             with scope:
                 while True:
-                    await self._fleet.pause(name)
+                    await self._fleet.faults.pause(name)
                     await trio.sleep(delay.sample(rng, turn))
-                    await self._fleet.resume(name)
+                    await self._fleet.faults.resume(name)
                     await trio.sleep(STARVED_TURN)
                     turn += 1
 
-        self._nursery.start_soon(stop_and_go)
+        self._nursery.start_soon(pause_repeatedly)
 
     async def feed(self, name: str) -> None:
         """End an agent's starvation, if any."""
+        self._watch.slowed.discard(name)
         if scope := self._starving.pop(name, None):
             scope.cancel()
-            await self._fleet.resume(name)
+            await self._fleet.faults.resume(name)
 
     async def flood(
         self, name: str, rate: int, size: int, duration: float, rng: random.Random
     ) -> None:
         """Start sending junk packets to a node from this process."""
-        place = self._fleet.place(name).serf
-        self._nursery.start_soon(send_junk, place, rate, size, duration, rng)
+        self._nursery.start_soon(
+            send_junk, self._node(name).addresses.serf, rate, size, duration, rng
+        )
 
     async def set_fault(self, name: str, fault_name: str, fault: LinkFault) -> None:
-        await self._fleet.set_fault(name, fault_name, fault)
+        await self._fleet.faults.set_fault(name, fault_name, fault)
 
     async def clear_fault(self, name: str, fault_name: str) -> None:
-        await self._fleet.clear_fault(name, fault_name)
+        await self._fleet.faults.clear_fault(name, fault_name)
 
     def ask(self, name: str, request: TokenRequest, then: Then, *, is_local: bool = False) -> None:
         """Send a client request to an agent in the background, and pass the reply to `then`."""
-        self.start_soon(partial(self._ask, name, request, then))
 
-    async def _ask(self, name: str, request: TokenRequest, then: Then) -> None:
-        node = self._nodes[name]
+        async def send() -> None:
+            then(await self._send_request(self._node(name), request))
+
+        self.start_soon(send)
+
+    async def _send_request(self, node: ProgramNode, request: TokenRequest) -> TokenAnswer:
         if node.program.launcher and (url := node.program.launcher.key_values):
-            then(await ask_for_keys(self._api.client, node.url_of(url, {}), request))
-        else:
-            ask = ask_for_namespaces if node.program.definition is NOMAD else ask_for_tokens
-            then(await ask(self._api.client, self._fleet.http_url(name), request))
+            return await ask_for_keys(node.client, node.url_of(url, {}), request)
+        ask = ask_for_namespaces if node.program.definition is NOMAD else ask_for_tokens
+        return await ask(node.client, node.http_url, request)
+
+
+async def _join_own(node: ProgramNode, addresses: Sequence[str]) -> None:
+    answer = await node.call_api("PUT", "/v1/agent/join", {"address": addresses})
+    if not answer.get("num_joined"):
+        text = f"{node.name} could not join: {answer.get('error')}"
+        raise OperationError(text, may_have_happened=False)
+
+
+async def _join_other(node: ProgramNode, addresses: Sequence[str]) -> None:
+    errors = []
+    for address in addresses:
+        try:
+            await node.request("join", target=address)
+        except OperationError as error:
+            errors.append(error)
+    if errors and len(errors) == len(addresses):
+        raise errors[0]
 
 
 async def send_junk(to: Address, rate: int, size: int, duration: float, rng: random.Random) -> None:

@@ -1,135 +1,357 @@
-"""Publishes the events of a run on real agents, as `sim/watch.py` does for a simulation.
+"""Follows the nodes of a run on real agents, and feeds the run's facts and a `ClusterObserver`.
 
-Views, refutations, leaders and health come from the agents' event streams, and traffic from their
-counters. Packets that explain suspicions are read from the journals, if any, after the run.
+swimnomad's agents have an event stream with their own timestamps, which all come from this
+machine's clock. For other programs, changes of the member list are timestamped when their log line
+arrives or, if the log does not report them, when the list is polled.
 """
 
 from __future__ import annotations
 
 import time  # noqa: TID251 - real agents run in real time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Sequence
 from contextlib import suppress
-from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
-from typing import Any
 
-import trio  # noqa: TID251 - as above
+import trio  # noqa: TID251 - real agents run in real time
 
-from swimnomad.clusters.events import HealthScoreChanged, TrafficSampled, ViewChanged
-from swimnomad.clusters.observing.observer import EventTranslator, SentByKind
-from swimnomad.clusters.views import RaftInfo
+from swimnomad.base.prose import some_names
+from swimnomad.clusters.events import ignore
+from swimnomad.clusters.observing.http_sources import AgentSource
+from swimnomad.clusters.observing.observer import ClusterObserver
+from swimnomad.clusters.observing.source import (
+    SEEN_BY_EVENT,
+    AgentEvent,
+    NodeNames,
+    Snapshot,
+    Unavailable,
+)
+from swimnomad.clusters.program_node import ProgramFailed, ProgramNode
+from swimnomad.clusters.roster import Roster
+from swimnomad.clusters.views import MemberEntry, RaftInfo, Seen
 from swimnomad.errors import OperationError
-from swimnomad.live.cluster.agent_addresses import AgentAddresses
-from swimnomad.live.runtime.nurseries import plain_nursery
+from swimnomad.live.cluster.http_probe import NoAnswer
+from swimnomad.live.runtime.nurseries import run_for_each
+from swimnomad.products.logs.messages import LogMessage, MessageKind
 from swimnomad.scenario.backends.agents.journal_messages import KeptJournals, publish_packets
 from swimnomad.scenario.runtime.facts import Facts
+from swimnomad.scenario.runtime.observer import ApiListening
+from swimnomad.scenario.spec.cluster import ScenarioCluster
 
-TRAFFIC_INTERVAL = 2.0
+SUBSCRIBE_TIME = 30.0
+"""Seconds to wait for a new agent to open its event stream and return its state."""
 ANSWER_TIME = 1.0
-"""Seconds to wait for an agent's counters before skipping it, as it may be starved."""
-_SEEN_BY_STATE = {"alive": "alive", "suspect": "suspect", "dead": "failed", "left": "left"}
+"""Seconds to wait for an agent's counters or clients before skipping it, as it may be starved."""
+POLL_INTERVAL = 0.2
+"""Seconds between two reads of a member list or a leader, unless the reads are slow."""
+POLL_INTERVAL_MAX = 1.0
+TRAFFIC_INTERVAL = 2.0
+SILENCE_MAX = 30.0
+"""Seconds for which a running node may fail to return its member list before the run ends."""
 
-AskGossip = Callable[[str], Any]
-"""Async function that fetches a node's gossip state."""
 
-
-@dataclass(eq=False, repr=False)
 class AgentsWatch:
-    """Watches the agents of one run.
-
-    Args:
-        facts: The run's facts, which hold its observer.
-        members: Scenario node names, by member name.
-        places: The addresses of each node.
-        ask: Fetches a node's gossip state.
+    """Watches the agents of one run, from `start` until `finish`.
 
     Attributes:
-        translator: Converts the agents' events into run events.
+        slowed: The nodes that are starved or have a CPU limit, and so may not respond for long.
     """
 
-    facts: Facts
-    members: Mapping[str, str]
-    places: Mapping[str, AgentAddresses]
-    ask: AskGossip
-
-    def __post_init__(self) -> None:
-        self._observer = self.facts.observer
-        self._traffic = SentByKind()
-        self._following = trio.CancelScope()
-        self._end = 0.0
+    def __init__(self, facts: Facts, nursery: trio.Nursery) -> None:
+        self.slowed: set[str] = set()
+        self._facts = facts
+        self._nursery = nursery
+        self._zero = time.time()
+        self._roster: Roster[ProgramNode] = Roster()
+        self._observer = ClusterObserver(
+            facts.observer, lambda name: facts.regions.get(name, ""), facts.suspicion_ended
+        )
+        self._by_member_name: dict[str, str] = {}
+        self.names = NodeNames(self._by_member_name.get, self._node_or_address)
+        self._suspicion_max = 0.0
+        self._polls: dict[str, trio.CancelScope] = {}
+        self._tasks: list[trio.CancelScope] = []
         self._clocks: dict[str, list[float]] = {}
-        """Offsets from journal time to run time by node, one per agent process."""
-        servers = {str(place.rpc): name for name, place in self.places.items()}
-        self.translator = EventTranslator(
-            self._observer,
-            self.members.get,
-            lambda address: servers.get(address, address),
-            lambda node: self.facts.regions.get(node, ""),
-            self.facts.suspicion_ended,
+        """Offsets from journal time to run time by node, one per process of swimnomad's agent."""
+        self._is_publishing = False
+        """Whether the run has started and has an observer, which is given traffic and packets."""
+        self._finished_at = 0.0
+
+    @property
+    def now(self) -> float:
+        """Seconds since the cluster was ready."""
+        return time.time() - self._zero
+
+    async def start(self, roster: Roster[ProgramNode], cluster: ScenarioCluster) -> None:
+        """Set the clock to zero, and follow the running nodes."""
+        facts, self._roster, self._zero = self._facts, roster, time.time()
+        nodes = [roster.members[name] for name in cluster.node_regions]
+        self._by_member_name.update({node.member: node.name for node in nodes})
+        self._suspicion_max = cluster.bound(len(nodes)).suspicion_max
+        facts.close_calls.is_followed = True
+        self._is_publishing = facts.observer is not ignore
+        if self._is_publishing:
+            self._tasks.append(self._start_task(self._sample_traffic))
+        for node in nodes:
+            if node.public_url:
+                facts.observer(ApiListening(node.name, node.public_url))
+        for name in facts.running:
+            await self.follow(name)
+        if facts.clients.lives:
+            self._tasks.append(self._start_task(self._poll_clients))
+        while missing := sorted(facts.clients.lives.keys() - facts.clients.ready):
+            if self.now > SILENCE_MAX:
+                text = f"no leader lists {some_names(missing)} as ready in /v1/nodes"
+                raise OperationError(text, may_have_happened=False)
+            await trio.sleep(POLL_INTERVAL)
+
+    async def follow(self, name: str) -> None:
+        """Record the state of a node's new process and follow it, or raise `OperationError`."""
+        if name in self._facts.clients.lives:
+            return
+        node = self._roster.members[name]
+        await (self._subscribe(node) if node.is_own else self._start_polling(node))
+
+    def stopped(self, name: str) -> None:
+        """Note that a node was paused or has exited, as the facts already say."""
+        if name in self._facts.clients.lives:
+            return
+        if self._facts.lives[name] != "paused":
+            self._facts.leadership.stepped_down(self.now, name)
+            self._stop_polling(name)
+        self._observer.stopped(self.now, name)
+
+    def expire_suspicions(self) -> None:
+        """End the logged suspicions that would have timed out by now."""
+        for name in self._roster.members:
+            self._observer.expire_suspicions(self.now, name, self._suspicion_max)
+
+    async def finish(self) -> None:
+        """Stop polling, and publish the final traffic sample. Call this while the agents run."""
+        for name in self._roster.members:
+            self._stop_polling(name)
+        for scope in self._tasks:
+            scope.cancel()
+        self._finished_at = self.now
+        if self._is_publishing:
+            await self._publish_traffic()
+
+    def publish_packets(self, journals_of: Callable[[str], Sequence[Path]]) -> None:
+        """Publish the packets that explain suspicions. Call this after the agents have stopped."""
+        if self._is_publishing:
+            names = self._by_member_name.values()
+            journals = {name: journals_of(name) for name in names}
+            hosts = {self._roster.members[name].addresses.serf: name for name in names}
+            kept = KeptJournals(journals, self._clocks, hosts, self._by_member_name)
+            publish_packets(kept, self._facts.observer, self._finished_at)
+
+    async def raft_view(self, name: str) -> RaftInfo:
+        """Return a server's leader and peers by node name, or raise `OperationError`."""
+        try:
+            view = await self._roster.members[name].leader()
+        except NoAnswer as error:
+            raise OperationError(f"{name}: {error}", may_have_happened=False) from None
+        return RaftInfo(
+            view.leader and self._node_or_address(view.leader),
+            view.term,
+            tuple(map(self._node_or_address, view.peers)),
+            tuple(map(self._node_or_address, view.non_voters)),
         )
 
-    async def begin(self, node: str, zero: float) -> None:
-        """Publish an agent's initial views and health score.
+    def _node_or_address(self, address: str) -> str:
+        return self._roster.node_named(address) or address
 
-        Args:
-            node: The agent.
-            zero: Start time of the run, in seconds since the epoch.
+    def _is_server(self, name: str) -> bool:
+        return name in self._facts.places.servers
 
-        Raises:
-            OperationError: If the agent does not respond.
-        """
-        gossip = await self.ask(node)
-        wall = gossip.get("Time", time.time())  # Agents from an older image omit the time.
-        now = max(wall - zero, 0.0)
-        self._clocks.setdefault(node, []).append(wall - gossip.get("Clock", wall) - zero)
-        self._traffic.begin(node, gossip["Counters"])
-        for entry in gossip["Nodes"]:
-            subject = self.members.get(entry["Name"])
-            if subject is not None and subject != node:
-                seen = _SEEN_BY_STATE[entry["State"]]
-                incarnation = None if seen == "alive" else entry["Incarnation"]
-                self._observer(ViewChanged(now, node, subject, seen, incarnation))
-        if gossip["HealthScore"]:
-            self._observer(HealthScoreChanged(now, node, gossip["HealthScore"]))
+    def _note_leadership(self, at: float, name: str, leader: str | None) -> None:
+        if leader == name and self._is_server(name):
+            self._facts.leadership.elected(at, name, self._facts.pool_of(name))
+        else:
+            self._facts.leadership.stepped_down(at, name)
 
-    def name_leader(self, now: float, node: str, view: RaftInfo) -> None:
-        """Report a server's current leader when the watch starts."""
-        if view.term:
-            region = self.facts.regions.get(node, "")
-            self.translator.leaders.named(now, node, region, view.leader, view.term)
+    def _start_task(self, work: Callable[[], Awaitable[None]]) -> trio.CancelScope:
+        scope = trio.CancelScope()
 
-    async def follow_traffic(self, now: Callable[[], float]) -> None:
-        """Publish traffic samples periodically until `finish` is called."""
-        with self._following:
-            while True:
-                await trio.sleep(TRAFFIC_INTERVAL)
-                await self._publish_traffic(now)
+        async def run() -> None:
+            with scope:
+                await work()
 
-    async def finish(self, now: Callable[[], float]) -> None:
-        """Publish the final traffic sample. Call this before stopping the agents."""
-        self._following.cancel()
-        self._end = now()
-        await self._publish_traffic(now)
+        self._nursery.start_soon(run)
+        return scope
 
-    async def _publish_traffic(self, now: Callable[[], float]) -> None:
-        """Publish the traffic since the previous sample, skipping unresponsive agents."""
+    # --- swimnomad's agents -----------------------------------------------------------------------
 
-        async def read(node: str) -> None:
-            with trio.move_on_after(ANSWER_TIME), suppress(OperationError):
-                self._traffic.read(node, (await self.ask(node))["Counters"])
+    async def _subscribe(self, node: ProgramNode) -> None:
+        try:
+            with trio.fail_after(SUBSCRIBE_TIME):
+                await self._nursery.start(self._read_events, node)
+        except (Unavailable, trio.TooSlowError) as error:
+            text = f"{node.name}: cannot open the event stream: {str(error) or 'timed out'}"
+            raise OperationError(text, may_have_happened=True) from None
 
-        async with plain_nursery() as nursery:
-            for node in self.facts.running:
-                if node in self._clocks:
-                    nursery.start_soon(read, node)
-        self._observer(TrafficSampled(now(), self._traffic.take()))
+    async def _read_events(self, node: ProgramNode, task_status: trio.TaskStatus[None]) -> None:
+        """Record an agent's state, and then its events until its process exits."""
+        source, is_started = AgentSource(node.client, node.http_url), False
+        failure = Unavailable("the agent closed the connection")
+        try:
+            async with source.events() as events:
+                async for event in events:
+                    if not is_started:
+                        self._on_snapshot(node.name, await source.snapshot())
+                        is_started = True
+                        task_status.started()
+                    if event is not None:
+                        self._on_event(node.name, self.names.in_event(event))
+        except Unavailable as error:  # After the start, the exit of a process is expected.
+            failure = error
+        if not is_started:
+            raise failure
 
-    def publish_packets(self, journals: Mapping[str, Sequence[Path]]) -> None:
-        """Publish the packets that explain suspicions. Call this after the agents have stopped.
+    def _on_snapshot(self, name: str, snapshot: Snapshot) -> None:
+        now, snapshot = self.now, self.names.in_snapshot(snapshot)
+        for member in snapshot.members:
+            self._facts.saw(now, name, member.name, member.seen)
+        self._note_leadership(now, name, snapshot.leader)
+        self._clocks.setdefault(name, []).append((snapshot.started_at or 0.0) - self._zero)
+        self._observer.started(name, snapshot.counters)
+        self._observer.saw_snapshot(now, name, snapshot)
 
-        Args:
-            journals: Journal paths by node, one per agent process.
-        """
-        hosts = {place.serf: name for name, place in self.places.items()}
-        kept = KeptJournals(journals, self._clocks, hosts, self.members)
-        publish_packets(kept, self._observer, self._end)
+    def _on_event(self, name: str, event: AgentEvent) -> None:
+        facts, at = self._facts, event.time - self._zero
+        match event.event:
+            case "user-event":
+                facts.saw_user_event(at, name, event.name)
+            case "query-replied" if event.node:
+                facts.saw_reply(at, event.node, event.name)
+            case "self-refuted" if event.claim != "alive":
+                facts.warnings.add("refutation", name)
+            case "leader-changed":
+                self._note_leadership(at, name, event.leader)
+            case kind if kind in SEEN_BY_EVENT and event.node:
+                facts.saw(at, name, event.node, SEEN_BY_EVENT[kind])
+        self._observer.saw_event(at, name, event)
+
+    async def _sample_traffic(self) -> None:
+        while True:
+            await trio.sleep(TRAFFIC_INTERVAL)
+            await self._publish_traffic()
+
+    async def _publish_traffic(self) -> None:
+        async def read(name: str) -> None:
+            node = self._roster.members[name]
+            with trio.move_on_after(ANSWER_TIME), suppress(Unavailable):
+                counters = await AgentSource(node.client, node.http_url).counters()
+                self._observer.saw_counters(name, counters)
+
+        await run_for_each(read, [name for name in self._facts.running if name in self._clocks])
+        self._observer.publish_traffic(self.now)
+
+    async def _poll_clients(self) -> None:
+        """Follow the status of Nomad's clients, as the leader of each region lists them."""
+        names: dict[str, str] = {}  # By node ID, since an earlier node may have had the same name.
+        while True:
+            for region in list(self._facts.leadership.regions.values()):
+                if region.claimant and region.leaderless_since is None:
+                    with trio.move_on_after(ANSWER_TIME), suppress(OperationError):
+                        await self._read_clients(self._roster.members[region.claimant], names)
+            await trio.sleep(POLL_INTERVAL)
+
+    async def _read_clients(self, leader: ProgramNode, names: dict[str, str]) -> None:
+        statuses = {}
+        for client in await leader.call_api("GET", "/v1/nodes"):
+            name = self._roster.client_at(client["Name"], client["Address"])
+            if name and client["Status"] == "ready":
+                names.setdefault(client["ID"], name)
+            if client["ID"] in names:
+                statuses[names[client["ID"]]] = client["Status"]
+        self._facts.clients.saw(self.now, statuses)
+
+    # --- other programs ---------------------------------------------------------------------------
+
+    async def _start_polling(self, node: ProgramNode) -> None:
+        facts = self._facts
+        facts.close_calls.is_followed = False  # No log says when a suspicion was refuted.
+        self._observer.started(node.name, {})
+        node.on_log = partial(self._on_log, node)
+        node.on_event = lambda event: facts.saw_user_event(self.now, node.name, event)
+        if node.logs_members:
+            self._on_members(node.name, node.logged.values())
+        with suppress(NoAnswer, OperationError):  # The poll below reports a lasting failure.
+            await self._poll_once(node)
+        self._polls[node.name] = self._start_task(partial(self._poll, node))
+
+    def _stop_polling(self, name: str) -> None:
+        self._roster.members[name].on_log = ignore
+        if scope := self._polls.pop(name, None):
+            scope.cancel()
+
+    async def _poll(self, node: ProgramNode) -> None:
+        """Read what the log does not report: the leader, and for some programs the members."""
+        name, lives, replied_at = node.name, self._facts.lives, self.now
+        while self._is_server(name) or not node.logs_members:
+            began, is_slowed = self.now, name in self.slowed
+            try:
+                if lives[name] == "running":
+                    await self._poll_once(node)
+                elif lives[name] == "left":  # It steps down before it exits.
+                    with suppress(ProgramFailed):
+                        await self._poll_leader(name)
+                replied_at = self.now
+            except ProgramFailed as error:
+                node.failure = error
+                return
+            except (NoAnswer, OperationError) as error:
+                if is_slowed or lives[name] != "running":
+                    replied_at = self.now
+                elif self.now - replied_at > SILENCE_MAX:
+                    node.failure = node.error(f"did not respond for {SILENCE_MAX:g} s: {error}")
+                    return
+            # Back off if reads are slow, so that they do not starve the nodes of CPU.
+            await trio.sleep(min(max(POLL_INTERVAL, 2 * (self.now - began)), POLL_INTERVAL_MAX))
+
+    async def _poll_once(self, node: ProgramNode) -> None:
+        if not node.logs_members:
+            self._on_members(node.name, await node.members())
+        await self._poll_leader(node.name)
+
+    async def _poll_leader(self, name: str) -> None:
+        if self._is_server(name):
+            view = await self.raft_view(name)
+            self._note_leadership(self.now, name, view.leader)
+            self._observer.saw_leader(self.now, name, view.leader, view.term)
+
+    def _on_members(self, name: str, entries: Iterable[MemberEntry]) -> None:
+        """Record the differences between a node's member list and its previous one."""
+        facts, now, statuses = self._facts, self.now, self._roster.statuses(entries)
+        views = facts.views.get(name, {})
+        for subject in self._roster.members:
+            before, status = views.get(subject, "none"), statuses.get(subject, "gone")
+            seen: Seen = before
+            if status != "gone":
+                seen = status
+            elif before == "alive":  # The list does not say why, so go by what the step did.
+                seen = "left" if facts.lives[subject] == "left" else "failed"
+            if seen != before:
+                facts.saw(now, name, subject, seen)
+                self._observer.saw_status(now, name, subject, seen)
+
+    def _on_log(self, node: ProgramNode, message: LogMessage | None) -> None:
+        name, warnings = node.name, self._facts.warnings
+        if node.logs_members:
+            self._on_members(name, node.logged.values())
+        if message is None:
+            return
+        # A program with generated member names has logged the address when the member joined.
+        entry = node.logged.get(message.subject, MemberEntry(message.subject, "alive"))
+        subject = self._roster.node_of(entry)
+        if message.kind is MessageKind.SUSPECT and subject:
+            event = AgentEvent("node-suspected", node=subject, accuser=name)
+            self._observer.saw_log_event(self.now, name, event)
+        elif message.kind is MessageKind.TCP_ONLY and subject:
+            warnings.add("tcp-only-probe", name, subject)
+        elif message.kind is MessageKind.REFUTED and message.detail != "alive":
+            warnings.add("refutation", name)
+            accuser = self._node_or_address(message.other)
+            event = AgentEvent("self-refuted", claim=message.detail, accuser=accuser)
+            self._observer.saw_log_event(self.now, name, event)

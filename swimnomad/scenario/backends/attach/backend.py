@@ -1,100 +1,156 @@
-"""Runs scenarios on a cluster that the user has started, or only follows it."""
+"""Runs scenarios on a cluster that the user has started, and leaves it as it was."""
 
 from __future__ import annotations
 
 import logging
 import secrets
 import time  # noqa: TID251 - real agents run in real time
-from contextlib import suppress
 from functools import partial
 from pathlib import Path
-from typing import cast
 
+import httpx
 import trio  # noqa: TID251 - real agents run in real time
+from msgspec.structs import replace
 
-from swimnomad.clusters.events import Life, fan_out
+from swimnomad.base.prose import abbreviated
+from swimnomad.clusters.cluster import RunningCluster, bind
+from swimnomad.clusters.events import FaultEnded, IsolationChanged, RunEvent, StepDone, fan_out
+from swimnomad.clusters.faults import Faults
+from swimnomad.clusters.ledger import Ledger
+from swimnomad.clusters.program_node import ProgramNode
+from swimnomad.clusters.written_data import keys_url
 from swimnomad.errors import OperationError, error_text
-from swimnomad.live.cluster.local import Condition
-from swimnomad.scenario.backends.agents.backend import AgentsBackend, run_on_fleet
-from swimnomad.scenario.backends.attach.fleet import AttachedFleet
-from swimnomad.scenario.backends.attach.writes import ask_with_prefix
+from swimnomad.live.runtime.nurseries import run_shielded
+from swimnomad.scenario.backends.agents.backend import AgentsBackend, run_on_agents
+from swimnomad.scenario.backends.agents.fleet import Fleet
+from swimnomad.scenario.backends.agents.token_calls import ask_for_keys, ask_for_tokens
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.kinds import Scenario
 from swimnomad.scenario.runtime.result import Result
-from swimnomad.scenario.runtime.tokens import Then, TokenRequest
-from swimnomad.scenario.spec.cluster import ScenarioCluster
-
-_LIVES: dict[Condition, Life] = {"running": "running", "paused": "paused", "stopped": "killed"}
+from swimnomad.scenario.runtime.tokens import TokenAnswer, TokenRequest
+from swimnomad.scenario.spec.capabilities import ATTACHED
+from swimnomad.scenario.spec.cluster import NodeSettings, ScenarioCluster
+from swimnomad.scenario.steps import STEPS
 
 logger = logging.getLogger(__name__)
 
 
 def run_attached(
-    fleet: AttachedFleet, scenario: Scenario, facts: Facts, seed: int, keep_in: Path | None
+    running: RunningCluster, scenario: Scenario, facts: Facts, seed: int, keep_in: Path | None
 ) -> Result:
-    """Run a scenario that was loaded for this fleet, and then undo its faults.
+    """Run a scenario that was loaded for this cluster, and then undo its faults.
 
     With `keep_in`, what the nodes have logged meanwhile is saved there.
     """
-    facts.observer = fan_out([fleet.ledger.note, facts.observer])
-    result = run_on_fleet(scenario, facts, seed, fleet.bind, AttachedBackend)
+    result = run_on_agents(scenario, facts, seed, partial(AttachedBackend, running))
     if keep_in is not None:
         try:
             keep_in.mkdir(parents=True, exist_ok=True)
-            trio.run(partial(fleet.save_logs, keep_in, is_whole=False))
+            trio.run(partial(running.place.save_logs, keep_in, is_whole=False))
         except OSError as error:  # The run's result is still valid.
             logger.warning("cannot save all agent logs in %s: %s", keep_in, error_text(error))
     return result
 
 
+class AttachedFleet(Fleet):
+    """A running cluster that is checked before a run, and restored afterwards."""
+
+    backend = ATTACHED
+    faults: Faults
+
+    def __init__(self, running: RunningCluster) -> None:
+        self.roster, self.faults = running.roster, running.faults
+        self._running = running
+        self._is_up = False
+
+    async def up(self, cluster: ScenarioCluster) -> None:
+        """Check that the cluster is healthy. Nodes are not joined, since they may be kept apart."""
+        self.faults.check_none_active()
+        if clients := list(cluster.client_places):
+            logger.warning("note: the clients %s take part too", abbreviated(clients, 50))
+        for node in self._running.roster.members.values():
+            self._running.place.follow_log(node, time.time())
+        await self._running.survey.wait_converged(is_recovering=False)
+        self.faults.start_run(clients)
+        self._is_up = True
+
+    async def down(self) -> None:
+        """Undo all faults, even if cancelled. Otherwise also wait for the cluster to recover."""
+        if not self._is_up:
+            return
+        self._is_up = False
+        self.faults.end_run()
+        if self._running.keeps_faults:
+            await run_shielded(self.faults.remove_written)
+            if kept := ", ".join(self.faults.describe()):
+                logger.warning("kept the faults (%s); to undo them, %s", kept, self.faults.remedy)
+            return
+        await run_shielded(self.faults.restore)
+        try:
+            await self._running.survey.wait_converged(is_recovering=True)
+        except OperationError as error:
+            logger.warning("warning: all faults are undone, but %s", error)
+
+    async def start(self, name: str, settings: NodeSettings, *, wipe: bool) -> None:
+        assert not wipe, "the loader must reject this"
+        await self.faults.start(name)
+
+
 class AttachedBackend(AgentsBackend):
-    """Implements `Backend` for an `AttachedFleet`."""
+    """Implements `Backend` on a running cluster, and keeps its steps and writes in the ledger."""
 
-    _prefix = ""
-    """The prefix of everything that this run writes."""
-    _fence = ""
-    """The first token that this run has created."""
+    def __init__(
+        self,
+        running: RunningCluster,
+        facts: Facts,
+        client: httpx.AsyncClient,
+        nursery: trio.Nursery,
+    ) -> None:
+        self._ledger = running.faults.ledger
+        facts.observer = fan_out([partial(_note_in_ledger, self._ledger), facts.observer])
+        bind(running.place, client, nursery)
+        super().__init__(facts, AttachedFleet(running), nursery)
+        self._prefix = ""
+        """The prefix of everything that this run writes."""
+        self._fence = ""
+        """The first token that this run has created."""
 
-    @property
-    def _attached(self) -> AttachedFleet:
-        return cast("AttachedFleet", self._fleet)
+    async def _send_request(self, node: ProgramNode, request: TokenRequest) -> TokenAnswer:
+        """Send a client's request to a node. It sees only what was stored under the prefix.
 
-    async def start_following(self, cluster: ScenarioCluster) -> None:
-        """Observe the cluster as it is, in place of `open`."""
-        facts, fleet = self._facts, self._attached
-        facts.regions.update(cluster.node_regions)
-        facts.places = cluster.node_places
-        facts.set_lives(0.0, {name: _LIVES[one.condition] for name, one in fleet.nodes.items()})
-        for name in fleet.nodes:
-            fleet.follow_log(name, time.time())
-        await self._observe(cluster)
-        self._watched = set(facts.running)
-
-    async def follow_processes(self) -> None:
-        """Note the nodes that other commands have stopped, paused or started."""
-        facts, fleet = self._facts, self._attached
-        await fleet.refresh()
-        for name, node in fleet.nodes.items():
-            before, life = facts.lives[name], _LIVES[node.condition]
-            if life != before:
-                facts.set_lives(self.now, {name: life})
-                if before == "killed":
-                    fleet.follow_log(name, time.time())
-                if life != "running":
-                    self._gone(name)
-            if life == "killed":
-                self._watched.discard(name)
-            elif life == "running" and name not in self._watched:
-                with suppress(OperationError):  # It may still be starting.
-                    await self._watch(name)
-                    self._watched.add(name)
-
-    async def _ask(self, name: str, request: TokenRequest, then: Then) -> None:
+        A fault can delay a write until the prefix has been removed. Consul then rejects it, because
+        the fence no longer exists.
+        """
         if not self._prefix:
             self._prefix = f"swimnomad-{secrets.token_hex(4)}"
-            with self._attached.ledger.edit() as faults:
+            with self._ledger.edit() as faults:
                 faults.written.add(self._prefix)
-        answer = await ask_with_prefix(self._nodes[name], self._prefix, self._fence, request)
-        if request.action == "create":
-            self._fence = self._fence or answer.accessor
-        then(answer)
+        if url := keys_url(node, self._prefix):
+            answer = await ask_for_keys(node.client, url, request, fence=self._fence)
+        else:
+            answer = await _ask_for_prefixed_tokens(node, request, self._prefix)
+        if request.action == "create" and not self._fence:
+            self._fence = answer.accessor
+        return answer
+
+
+async def _ask_for_prefixed_tokens(
+    node: ProgramNode, request: TokenRequest, prefix: str
+) -> TokenAnswer:
+    prefixed = replace(request, name=f"{prefix}-{request.name}")
+    answer = await ask_for_tokens(node.client, node.http_url, prefixed, policy=prefix)
+    ours = [name for name in answer.names if name.startswith(prefix)]
+    return replace(answer, names=tuple(name.removeprefix(f"{prefix}-") for name in ours))
+
+
+def _note_in_ledger(ledger: Ledger, event: RunEvent) -> None:
+    """Keep the description of each fault that lasts until it is healed."""
+    if isinstance(event, StepDone) and STEPS[event.word].ENDED_BY == "heal":
+        with ledger.edit() as faults:
+            faults.steps[event.step] = event
+    elif isinstance(event, FaultEnded):
+        with ledger.edit() as faults:
+            faults.steps.pop(event.step, None)
+    elif isinstance(event, IsolationChanged) and set(event.nodes) != set(ledger.read().isolated):
+        with ledger.edit() as faults:
+            faults.isolated = list(event.nodes)

@@ -10,17 +10,11 @@ import logging
 import os
 import socket  # noqa: TID251 - for this machine's name: an engine may serve several
 
-from swimnomad.clusters.docker.engine import docker
+from swimnomad.clusters.docker import engine
 from swimnomad.live.runtime.processes import ProcessMark, mark_of
 
 OWNER_LABEL = "swimnomad.run"
 """Docker label that holds the owner mark on every resource of a run."""
-_KINDS = (
-    # Remove containers before the networks and volumes that they use.
-    (("ps", "--all", "--no-trunc"), ("rm", "--force", "--volumes")),
-    (("network", "ls"), ("network", "rm")),
-    (("volume", "ls"), ("volume", "rm")),
-)
 
 logger = logging.getLogger(__name__)
 
@@ -38,24 +32,12 @@ async def remove_marked(mark: str) -> int:
     Raises:
         OperationError: If the engine could not remove one of them.
     """
-    count = 0
-    for listing, removal in _KINDS:
-        form = "{{.Name}}" if "volume" in listing else "{{.ID}}"
-        found = await docker(*listing, "--filter", f"label={OWNER_LABEL}={mark}", "--format", form)
-        if names := found.split():
-            await docker(*removal, *names)
-            count += len(names)
-    return count
+    return await engine.remove_labelled(f"{OWNER_LABEL}={mark}")
 
 
 async def remove_leftovers() -> None:
     """Remove and log the resources left behind by killed runs on this machine."""
-    marks: set[str] = set()
-    for listing, _ in _KINDS:
-        form = f'{{{{.Label "{OWNER_LABEL}"}}}}'
-        found = await docker(*listing, "--filter", f"label={OWNER_LABEL}", "--format", form)
-        marks.update(found.split())
-    for mark in sorted(marks):
+    for mark in sorted(await engine.label_values(OWNER_LABEL)):
         if _is_dead(mark):
             count = await remove_marked(mark)
             logger.warning(

@@ -16,9 +16,9 @@ from contextlib import nullcontext
 from functools import partial
 from pathlib import Path
 
+import httpx
 import trio  # noqa: TID251 - real agents run in real time
 
-from swimnomad.clusters.api import AgentApi
 from swimnomad.clusters.events import RunEvent, RunObserver, ignore
 from swimnomad.errors import OperationError, SwimnomadError, UsageError
 from swimnomad.live.hosts import isolation
@@ -26,8 +26,7 @@ from swimnomad.live.hosts.cpu_groups import group_folder
 from swimnomad.live.hosts.network import TOOLS
 from swimnomad.live.hosts.packet_forwarder import why_no_device
 from swimnomad.live.runtime.interrupts import interrupts_deferred
-from swimnomad.scenario.backends.agents.backend import AgentsBackend, run_on_fleet
-from swimnomad.scenario.backends.agents.fleet import Fleet
+from swimnomad.scenario.backends.agents.backend import AgentsBackend, run_on_agents
 from swimnomad.scenario.backends.agents.kept_files import run_folder
 from swimnomad.scenario.backends.hosts.fleet import HostsFleet
 from swimnomad.scenario.backends.hosts.node import check_executables
@@ -51,8 +50,10 @@ class HostsBackend(AgentsBackend):
 
     _fleet: HostsFleet
 
-    def __init__(self, facts: Facts, fleet: Fleet, api: AgentApi, nursery: trio.Nursery) -> None:
-        super().__init__(facts, fleet, api, nursery)
+    def __init__(self, facts: Facts, fleet: HostsFleet, nursery: trio.Nursery) -> None:
+        super().__init__(facts, fleet, nursery)
+        self._limited: set[str] = set()
+        """The nodes that have a CPU limit."""
         self._disks: dict[str, tuple[bool, float]] = {}
         """The latest `full` and `slow` of each node's disk."""
 
@@ -66,7 +67,7 @@ class HostsBackend(AgentsBackend):
 
     def _on_exit(self, name: str) -> None:
         self._facts.set_lives(self.now, {name: "killed"})
-        self._gone(name)
+        self._watch.stopped(name)
 
     async def restart(
         self,
@@ -88,6 +89,7 @@ class HostsBackend(AgentsBackend):
         """Limit a node's CPU time with a dedicated cgroup."""
         await self.feed(name)
         self._limited.add(name)
+        self._watch.slowed.add(name)
         await self._fleet.limit_cpu(name, share)
 
     async def feed(self, name: str) -> None:
@@ -179,11 +181,14 @@ def main() -> None:
     facts.on_progress = _answer
     isolation.end_with_the_command()
 
-    def make_fleet(api: AgentApi, nursery: trio.Nursery) -> HostsFleet:
-        return HostsFleet(api, nursery, scenario, folder, has_journals=has_journals, groups=groups)
+    def make(facts: Facts, client: httpx.AsyncClient, nursery: trio.Nursery) -> HostsBackend:
+        fleet = HostsFleet(
+            client, nursery, scenario, folder, has_journals=has_journals, groups=groups
+        )
+        return HostsBackend(facts, fleet, nursery)
 
     try:
-        _answer(run_on_fleet(scenario, facts, seed, make_fleet, HostsBackend))
+        _answer(run_on_agents(scenario, facts, seed, make))
     except SwimnomadError as error:
         _answer(error)
 

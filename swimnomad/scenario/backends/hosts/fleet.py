@@ -4,16 +4,17 @@ from __future__ import annotations
 
 import shutil
 import signal
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Sequence
 from pathlib import Path
 
+import httpx
 import msgspec
 import trio  # noqa: TID251 - real agents run in real time
 
 from swimnomad.base.faults import LinkFault
 from swimnomad.base.prose import some_names
-from swimnomad.clusters.api import AgentApi
 from swimnomad.clusters.program_node import ProgramFailed
+from swimnomad.clusters.roster import Roster
 from swimnomad.clusters.views import MemberEntry
 from swimnomad.errors import OperationError
 from swimnomad.live.cluster.local import JOIN_TARGETS_MAX
@@ -39,7 +40,7 @@ class HostsFleet(Fleet):
     """A fleet with one network namespace per node. It runs inside `live.hosts.isolation`.
 
     Args:
-        api: The HTTP client.
+        client: The HTTP client.
         nursery: The nursery in which logs are read.
         scenario: The scenario.
         directory: The directory for all files.
@@ -48,11 +49,10 @@ class HostsFleet(Fleet):
     """
 
     backend = "hosts"
-    nodes: Mapping[str, HostNode]
 
     def __init__(
         self,
-        api: AgentApi,
+        client: httpx.AsyncClient,
         nursery: trio.Nursery,
         scenario: Scenario,
         directory: Path,
@@ -66,7 +66,7 @@ class HostsFleet(Fleet):
         self._groups = groups
         self._network: HostNetwork | None = None
         self.nodes = {
-            name: HostNode(name, number, program, node_folder(directory, number), api.client)
+            name: HostNode(name, number, program, node_folder(directory, number), client)
             for number, (name, program) in enumerate(cluster.node_programs.items())
         }
         self._settings = {name: cluster.node_settings(name) for name in self.nodes}
@@ -74,11 +74,11 @@ class HostsFleet(Fleet):
         self._may_fill = any(step.full for step in disk_steps(scenario))
         products = [one.definition.name for one in programs_of(scenario) if one.definition]
         self._region = "global" if {"nomad", "swimnomad"} & set(products) else ""
-        self._known_as = {
-            alias: name
-            for name, node in self.nodes.items()
-            for alias in (name, self.member_name(name), node.host)
-        }
+        for name, node in self.nodes.items():
+            node.member = f"{name}.{self._region}" if self._region else name
+            node.aliases = (name,)
+        self.roster = Roster(self.nodes.values(), has_known_names=True)
+        self.faults = self
 
     async def up(self, cluster: ScenarioCluster) -> None:
         """Create the network, start all nodes, and wait until they see each other."""
@@ -109,21 +109,21 @@ class HostsFleet(Fleet):
 
         async def count_alive(name: str) -> int:
             listed[name] = await self.nodes[name].members()
-            return len({name, *self._alive_in(listed[name])})
+            return len({name, *self.roster.alive_in(listed[name])})
 
         timeout = max(map(self._timeout, self.nodes.values()))
         labels = {name: settings.label for name, settings in self._settings.items()}
         try:
-            await wait_until_complete(labels, count_alive, self._introduce, timeout)
+            await wait_until_complete(labels, count_alive, self.roster.introduce, timeout)
         except ProgramFailed:
             raise
         except OperationError:
             for name, node in self.nodes.items():
                 members = listed.get(name, [])
-                alive = self._alive_in(members)
+                alive = self.roster.alive_in(members)
                 if missing := [one.name for one in self._peers(node) if one.name not in alive]:
                     problem = f"did not list {some_names(missing)} as alive within {timeout:g} s"
-                    unknown = (one.name for one in members if not self.node_of(one))
+                    unknown = (one.name for one in members if not self.roster.node_of(one))
                     if stranger := next(unknown, None):
                         problem += f"; it lists {stranger[:80]!r}, which matches no node"
                     raise node.error(problem) from None
@@ -222,9 +222,6 @@ class HostsFleet(Fleet):
         group.limit(share)
         for pid in processes_on(node.number) if share is not None else ():
             group.add(pid)
-
-    def member_name(self, name: str) -> str:
-        return f"{name}.{self._region}" if self._region else name
 
     def journals(self, name: str) -> Sequence[Path]:
         return journals_in(self.nodes[name].directory)

@@ -6,10 +6,11 @@ from collections.abc import Callable, Mapping
 from typing import Any
 
 from swimnomad.base.names import host_of_ip
+from swimnomad.clusters.views import Seen
 from swimnomad.protocol.serf import events as serf
 from swimnomad.protocol.swim.effects import Event
 from swimnomad.protocol.swim.events import InputDropped, SelfRefuted
-from swimnomad.scenario.runtime.facts import Facts, Seen
+from swimnomad.scenario.runtime.facts import Facts
 
 Handler = Callable[[float, str, Any], None]
 """Called with the time, the node and its event."""

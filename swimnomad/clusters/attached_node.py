@@ -3,71 +3,91 @@
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
+from urllib.parse import quote
 
 import msgspec
 
+from swimnomad.base.fault_json import fault_to_json
 from swimnomad.base.faults import LinkFault
-from swimnomad.clusters.api import AgentApi
-from swimnomad.clusters.docker.engine import run_command
+from swimnomad.clusters.api import request_json
 from swimnomad.clusters.program_node import TAIL_LINES, ProgramNode
 from swimnomad.errors import OperationError, UsageError
 from swimnomad.live.cluster.http_probe import NoAnswer
 from swimnomad.live.cluster.local import Condition
+from swimnomad.products.configuration.command_line import is_enabled
 from swimnomad.products.configuration.documents import ConfigDocument
 from swimnomad.products.configuration.values import configured_keys, last_value, port_in
 from swimnomad.products.joining import Joining
 from swimnomad.products.launch import MemberSource
 from swimnomad.products.program import Program
 from swimnomad.protocol.wire.keyring import Keyring
-from swimnomad.scenario.backends.attach.settings import is_enabled
 
 _PUSH_PULL = MemberSource()
 
 
 class AttachedNode(ProgramNode):
-    """A process of `cluster up`, or a container.
+    """A node that a place has found, such as a process of `cluster up` or a container.
 
     Attributes:
         condition: The state of its process when that was last read or changed.
         container: The name of its container, if it has one.
         command: The command line of its program in that container.
-        member: Its name in member lists, as far as that is known.
+        networks: Its IP address on each of the container's networks, also while it is stopped.
+        execute: Runs a command next to its program and returns the output; None if that cannot be
+            done. It raises `OperationError`.
         documents: Its configuration files, and then its command line.
-        is_client: Whether it is a Nomad client, which does not gossip.
         is_server: Whether it runs Raft.
         has_api: Whether its member list is read through its own API, and not with a push/pull.
         problem: Why its member list could not be read; empty if it could.
-        tail: The latest lines of its log.
     """
 
     def __init__(self, name: str, host: str, program: Program) -> None:
         super().__init__(name, host, program)
         self.condition: Condition = "running"
         self.container = self.command = self.problem = ""
-        self.member = name
+        self.networks: dict[str, str] = {}
+        self.execute: Callable[[Sequence[str]], Awaitable[bytes]] | None = None
         self.documents: Sequence[ConfigDocument] = ()
-        self.is_client = self.is_server = False
+        self.is_server = False
         self.has_api = True
-        self.tail: deque[str] = deque(maxlen=TAIL_LINES)
+        self._tail: deque[str] = deque(maxlen=TAIL_LINES)
         self._values = {"name": name, "port": str(self.port)}
 
     def configure(self, documents: Sequence[ConfigDocument], keys: Sequence[bytes]) -> None:
         """Take the ports, role, label and, unless `keys` are given, the key from its settings."""
-        product = self.program.definition
-        self.documents, joining = documents, product.joining if product else Joining()
-        for usual, places in {self.port: joining.port_at, **joining.other_ports_at}.items():
-            self.ports[usual] = port_in(last_value(documents, places)) or usual
+        self.documents, joining = documents, self.joining
+        for default, places in {self.port: joining.port_at, **joining.other_ports_at}.items():
+            self.ports[default] = port_in(last_value(documents, places)) or default
         self.is_server = "raft" in self.program.features and is_enabled(documents, "server")
-        self.is_client = (
-            "nomad" in joining.roles and not self.is_server and is_enabled(documents, "client")
-        )
+        self.is_client = self.is_nomad and not self.is_server and is_enabled(documents, "client")
         self.label = last_value(documents, joining.label_at)
         with suppress(UsageError):  # The key is needed only if the API cannot be used.
             keys = keys or configured_keys(documents, joining)
         self.keyring = Keyring(keys, next(iter(keys), None))
         self._values = {**self._values, "binary": self.command.split()[0]}
+
+    @property
+    def joining(self) -> Joining:
+        """Where its product's configuration has the ports, key and label."""
+        product = self.program.definition
+        return product.joining if product else Joining()
+
+    @property
+    def is_nomad(self) -> bool:
+        """Whether it is an agent of Nomad or of swimnomad."""
+        return "nomad" in self.joining.roles
+
+    @property
+    def region(self) -> str:
+        """Its Nomad region, which is the end of its member name."""
+        return self.member.rpartition(".")[2] if self.is_nomad and "." in self.member else "global"
+
+    @property
+    def hosts(self) -> list[str]:
+        """All its IP addresses."""
+        return [self.host, *self.networks.values()]
 
     @property
     def is_own(self) -> bool:
@@ -84,22 +104,44 @@ class AttachedNode(ProgramNode):
         """Whether the log has the member list. That of a product may be filtered or turned off."""
         return bool(self.program.members.log)
 
-    async def shim_faults(self, url: str) -> dict[str, LinkFault] | None:
-        """Return the link faults that the agent at `url` injects itself; None if it cannot."""
+    def note_line(self, line: str) -> None:
+        self._tail.append(line)
+        super().note_line(line)
+
+    async def shim_faults(self) -> dict[str, LinkFault] | None:
+        """Return the link faults that the agent injects itself; None if it cannot inject any.
+
+        swimnomad's agent can with `--allow-faults`, which puts a shim in front of its sockets.
+        """
         if self.is_own and self.condition == "running":
             with suppress(OperationError, msgspec.DecodeError):
-                found = await AgentApi(self.client).request("GET", f"{url}/v1/swimnomad/faults")
-                return msgspec.convert(found, dict[str, LinkFault])
+                faults = await request_json(self.client, "GET", self._shim_url)
+                return msgspec.convert(faults, dict[str, LinkFault])
         return None
+
+    async def set_shim_fault(self, name: str, fault: LinkFault) -> None:
+        """Add a fault to the shim, replacing any with the same name, or raise `OperationError`."""
+        url = f"{self._shim_url}/{quote(name, safe='')}"
+        await request_json(self.client, "PUT", url, content=fault_to_json(fault))
+
+    async def clear_shim_fault(self, name: str) -> None:
+        """Remove a fault from the shim, or raise `OperationError`."""
+        await request_json(self.client, "DELETE", f"{self._shim_url}/{quote(name, safe='')}")
+
+    @property
+    def _shim_url(self) -> str:
+        return f"{self.http_url}/v1/swimnomad/faults"
 
     async def check_running(self) -> None:
         """Do nothing: a node that has exited does not respond, which is reported."""
 
     async def _output_of(self, command: list[str]) -> bytes:
+        if self.execute is None:
+            raise NoAnswer("no command can be run on it")
         try:
-            return await run_command(["docker", "exec", self.container, *command])
+            return await self.execute(command)
         except OperationError as error:
             raise NoAnswer(str(error)) from None
 
     def _last_lines(self) -> list[str]:
-        return list(self.tail)
+        return list(self._tail)

@@ -1,4 +1,4 @@
-"""Follow a real Serf agent by streaming its log over RPC; see `log_events`.
+"""A source for a Serf agent, which streams its log over RPC.
 
 Serf's event stream is batched and seconds late, whereas its log is immediate and more detailed. The
 log stream starts with buffered lines; the entry for our own connection marks where new ones start.
@@ -11,30 +11,33 @@ from collections.abc import AsyncIterator, Mapping
 from contextlib import asynccontextmanager, suppress
 from typing import Any, Final, cast
 
-import trio  # noqa: TID251 - real agents run in real time
+import trio
 
 from swimnomad.base.names import Address, host_of_ip
-from swimnomad.clusters.observing.log_events import read_line, stamped
-from swimnomad.clusters.observing.observer import AgentEvent
+from swimnomad.clusters.observing.log_events import event_in_line, stamped
+from swimnomad.clusters.observing.source import (
+    HEARTBEAT_INTERVAL,
+    AgentEvent,
+    ListedMember,
+    Snapshot,
+    Unavailable,
+)
 from swimnomad.errors import MalformedMessage
 from swimnomad.live.ipc.codec import pack
 from swimnomad.live.runtime.nurseries import plain_nursery
 from swimnomad.protocol.wire.dialect import load_untrusted
 from swimnomad.protocol.wire.objects import ObjectSplitter
-from swimnomad.tools.report.following import ListedMember, Look, NotThere
 
 PORT: Final = 7373
 ANSWER_TIME: Final = 10.0
-HEARTBEAT: Final = 1.0
-"""Seconds between heartbeat requests."""
 READ_BYTES: Final = 65_536
 _CONNECTED: Final = "agent.ipc: Accepted client: "
-_QUESTION, _MONITOR, _SIGN = 0, 1, 2
+_REQUEST, _MONITOR, _HEARTBEAT = 0, 1, 2
 """RPC sequence numbers for one-off requests, the log stream and heartbeats."""
 
 
 class _Connection:
-    """An RPC connection to a Serf agent. All failures raise `NotThere`."""
+    """An RPC connection to a Serf agent. All failures raise `Unavailable`."""
 
     def __init__(self, stream: trio.SocketStream) -> None:
         self._stream = stream
@@ -43,7 +46,7 @@ class _Connection:
         self._lock = trio.Lock()
 
     @property
-    def own_address(self) -> str:
+    def local_address(self) -> str:
         """The local address of the connection, as it appears in the agent's log."""
         host, port = self._stream.socket.getsockname()[:2]
         return str(Address(host, port))
@@ -55,7 +58,7 @@ class _Connection:
             async with self._lock:
                 await self._stream.send_all(data)
         except (trio.BrokenResourceError, trio.ClosedResourceError):
-            raise NotThere("the agent closed the connection") from None
+            raise Unavailable("the agent closed the connection") from None
 
     async def read(self) -> Any:  # noqa: ANN401 - untrusted input
         """Read the next MessagePack object."""
@@ -63,26 +66,25 @@ class _Connection:
             try:
                 data = await self._stream.receive_some(READ_BYTES)
                 if not data:
-                    raise NotThere("the agent closed the connection")
-                found = self._splitter.receive(bytes(data))
-                self._objects += map(load_untrusted, found)
+                    raise Unavailable("the agent closed the connection")
+                self._objects += map(load_untrusted, self._splitter.receive(bytes(data)))
             except (trio.BrokenResourceError, trio.ClosedResourceError):
-                raise NotThere("the agent closed the connection") from None
+                raise Unavailable("the agent closed the connection") from None
             except MalformedMessage as error:
-                raise NotThere(f"the response is not valid Serf RPC ({error})") from None
+                raise Unavailable(f"the response is not valid Serf RPC ({error})") from None
         return self._objects.popleft()
 
     async def read_header(self) -> int:
         """Read a response header and return its sequence number."""
         header = await self.read()
         if not isinstance(header, dict) or not isinstance(header.get(b"Seq"), int):
-            raise NotThere("the response is not valid Serf RPC")
+            raise Unavailable("the response is not valid Serf RPC")
         if error := _text(header.get(b"Error")):
-            raise NotThere(error)
+            raise Unavailable(error)
         return cast("int", header[b"Seq"])
 
     async def ask(
-        self, command: str, seq: int = _QUESTION, *, has_body: bool = True, **body: object
+        self, command: str, seq: int = _REQUEST, *, has_body: bool = True, **body: object
     ) -> Any:  # noqa: ANN401 - as `read`
         """Send a request and return its response; no other response may be outstanding."""
         with trio.move_on_after(ANSWER_TIME):
@@ -91,36 +93,34 @@ class _Connection:
             return await self.read() if has_body else None
         # An HTTP server accepts the connection, then waits for the end of a request line.
         hint = f"; is this Serf's RPC port ({PORT} by default)?" if command == "handshake" else ""
-        raise NotThere(f"no response to Serf's {command} request in {ANSWER_TIME:g} s{hint}")
+        raise Unavailable(f"no response to Serf's {command} request in {ANSWER_TIME:g} s{hint}")
 
 
 class SerfSource:
     """A `Source` for a real Serf agent.
 
     Args:
-        place: The agent's RPC address, `host:port`.
+        rpc_address: The agent's RPC address, `host:port`.
         key: The RPC auth token (`-rpc-auth`), or empty.
     """
 
-    reports_everything = False
+    reads_log = True
 
-    def __init__(self, place: Address, key: str = "") -> None:
-        self.address = f"serf at {place}"
-        self._place = place
+    def __init__(self, rpc_address: Address, key: str = "") -> None:
+        self.address = f"serf at {rpc_address}"
+        self._rpc_address = rpc_address
         self._key = key
         self._name = ""
 
     @asynccontextmanager
     async def events(self) -> AsyncIterator[AsyncIterator[AgentEvent | None]]:
-        """Open a stream of the events in the agent's log, starting now."""
         async with self._connected() as connection, plain_nursery() as nursery:
             await connection.ask("monitor", _MONITOR, has_body=False, LogLevel="DEBUG")
-            nursery.start_soon(_keep_asking, connection)
+            nursery.start_soon(_request_heartbeats, connection)
             yield self._events_in(connection)
             nursery.cancel_scope.cancel()
 
-    async def look(self) -> Look:
-        """Fetch the agent's member list and statistics."""
+    async def snapshot(self) -> Snapshot:
         async with self._connected() as connection:
             listed = await connection.ask("members")
             stats = await connection.ask("stats")
@@ -128,26 +128,24 @@ class SerfSource:
             members = tuple(map(_read_member, listed[b"Members"] or ()))
             self._name = _text(stats[b"agent"][b"name"])
         except (TypeError, KeyError, AttributeError):
-            raise NotThere("the response is not valid Serf RPC") from None
-        return Look(self._name, members, health=_health_in(stats))
+            raise Unavailable("the response is not valid Serf RPC") from None
+        return Snapshot(self._name, members, health=_health_in(stats))
 
     async def counters(self) -> Mapping[str, int]:
-        """Return empty counters, because Serf does not report its traffic."""
         return {}
 
     def at(self, host: str) -> SerfSource:
-        """Return a source for the agent on the same port of another host."""
-        return SerfSource(Address(host, self._place.port), self._key)
+        return SerfSource(Address(host, self._rpc_address.port), self._key)
 
     @asynccontextmanager
     async def _connected(self) -> AsyncIterator[_Connection]:
         try:
             with trio.fail_after(ANSWER_TIME):
-                stream = await trio.open_tcp_stream(*self._place)
+                stream = await trio.open_tcp_stream(*self._rpc_address)
         except OSError as error:
-            raise NotThere(f"cannot connect ({error})", is_gone=True) from None
+            raise Unavailable(f"cannot connect ({error})", is_gone=True) from None
         except trio.TooSlowError:
-            raise NotThere("connection timed out") from None
+            raise Unavailable("connection timed out") from None
         async with stream:
             connection = _Connection(stream)
             await connection.ask("handshake", has_body=False, Version=1)
@@ -157,34 +155,34 @@ class SerfSource:
 
     async def _events_in(self, connection: _Connection) -> AsyncIterator[AgentEvent | None]:
         """Yield events and a heartbeat every second, after skipping the buffered log lines."""
-        arrival, is_new, signs = _CONNECTED + connection.own_address, False, 0
+        arrival, is_new, heartbeats = _CONNECTED + connection.local_address, False, 0
         health = 0
         while True:
             number, record = await connection.read_header(), await connection.read()
             if number == _MONITOR:
                 line = _text(record.get(b"Log")) if isinstance(record, dict) else ""
                 if is_new:
-                    if event := read_line(line, self._name):
+                    if event := event_in_line(line, self._name):
                         yield stamped(event)
                 elif arrival in line:
                     is_new = True
                     yield None
                 continue
-            signs += 1
+            heartbeats += 1
             # The log may omit our connection. The buffered lines arrive within a second.
-            is_new = is_new or signs > 1
+            is_new = is_new or heartbeats > 1
             if is_new:
                 yield None
                 if (score := _health_in(record)) != health:
                     health = score
-                    yield stamped(AgentEvent("health-changed", node=self._name, score=score))
+                    yield stamped(AgentEvent("health-changed", score=score))
 
 
-async def _keep_asking(connection: _Connection) -> None:
-    with suppress(NotThere):  # the reader sees the failure too
+async def _request_heartbeats(connection: _Connection) -> None:
+    with suppress(Unavailable):  # the reader sees the failure too
         while True:
-            await connection.send("stats", _SIGN)
-            await trio.sleep(HEARTBEAT)
+            await connection.send("stats", _HEARTBEAT)
+            await trio.sleep(HEARTBEAT_INTERVAL)
 
 
 def _read_member(record: Any) -> ListedMember:  # noqa: ANN401 - untrusted input

@@ -15,12 +15,11 @@ import msgspec
 
 from swimnomad.base.faults import LinkFault
 from swimnomad.base.names import Value
-from swimnomad.clusters.events import FaultEnded, IsolationChanged, RunEvent, StepDone
+from swimnomad.clusters.events import StepDone
 from swimnomad.errors import OperationError, UsageError, error_text
 from swimnomad.live.cluster.registry import ClusterRefusal
 from swimnomad.live.cluster.state import state_lock
 from swimnomad.live.runtime.whole_file import write_whole
-from swimnomad.scenario.steps import STEPS
 
 
 class KilledNode(Value, frozen=True):
@@ -48,7 +47,12 @@ class InjectedFaults(msgspec.Struct):
 
 
 class Ledger:
-    """The faults of one cluster, in a directory or, with None, only in memory."""
+    """The faults of one cluster.
+
+    Args:
+        directory: Where they are stored, or None to keep them only in memory.
+        processes: Marks of the cluster's current processes; see `InjectedFaults.processes`.
+    """
 
     def __init__(self, directory: Path | None, processes: list[str]) -> None:
         self.processes = processes
@@ -84,18 +88,6 @@ class Ledger:
                 text = f"cannot write the list of faults in {self._directory}: {error_text(error)}"
                 raise OperationError(text, may_have_happened=False) from None
 
-    def note(self, event: RunEvent) -> None:
-        """Keep the description of each fault that lasts until it is healed."""
-        if isinstance(event, StepDone) and STEPS[event.word].ENDED_BY == "heal":
-            with self.edit() as faults:
-                faults.steps[event.step] = event
-        elif isinstance(event, FaultEnded):
-            with self.edit() as faults:
-                faults.steps.pop(event.step, None)
-        elif isinstance(event, IsolationChanged) and set(event.nodes) != set(self.read().isolated):
-            with self.edit() as faults:
-                faults.isolated = list(event.nodes)
-
     @contextmanager
     def locked(self, title: str, *, is_exclusive: bool) -> Iterator[None]:
         """Hold the cluster's lock, which a run needs for itself and other commands share.
@@ -106,11 +98,10 @@ class Ledger:
         assert self._directory is not None
         with state_lock(self._directory):
             file = (self._directory / "run.lock").open("w")
+        mode = fcntl.LOCK_EX if is_exclusive else fcntl.LOCK_SH
         with file:
             try:
-                fcntl.flock(
-                    file, (fcntl.LOCK_EX if is_exclusive else fcntl.LOCK_SH) | fcntl.LOCK_NB
-                )
+                fcntl.flock(file, mode | fcntl.LOCK_NB)
             except BlockingIOError:
                 raise in_use(title) from None
             yield

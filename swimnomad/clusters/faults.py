@@ -1,0 +1,259 @@
+"""Injects faults into a running cluster, keeps them in its ledger, and undoes them."""
+
+from __future__ import annotations
+
+import secrets
+import shlex
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping, Sequence
+from contextlib import asynccontextmanager, nullcontext
+
+import trio
+
+from swimnomad.base.faults import LinkFault, partition_faults
+from swimnomad.base.prose import abbreviated, some_names
+from swimnomad.clusters.attached_node import AttachedNode
+from swimnomad.clusters.events import StepDone
+from swimnomad.clusters.ledger import KilledNode
+from swimnomad.clusters.places.place import ControlledPlace, LinkFaults, running
+from swimnomad.clusters.written_data import remove_written
+from swimnomad.errors import OperationError, SwimnomadError
+from swimnomad.live.cluster.registry import ClusterRefusal
+
+
+class Faults:
+    """The faults of the cluster in a place. Methods raise `OperationError` if they fail.
+
+    Args:
+        place: The place.
+        is_temporary: Whether the cluster is removed after the run, and so is never restored.
+    """
+
+    def __init__(self, place: ControlledPlace, *, is_temporary: bool = False) -> None:
+        self.place, self.ledger = place, place.ledger
+        self._nodes, self._members = place.roster.nodes, place.roster.members
+        self._is_temporary = is_temporary
+        self._is_in_run = False
+        self._clients: dict[str, AttachedNode] = {}
+        """The Nomad clients that take part in the run, or that have faults from an earlier one."""
+        self._change_lock = trio.Lock()
+        self._firewall_lock = trio.Lock()
+
+    def start_run(self, clients: Iterable[str]) -> None:
+        """Note that a scenario starts, whose faults reach only the members and these clients."""
+        self._is_in_run = True
+        self._clients = {name: self._nodes[name] for name in clients}
+
+    def end_run(self) -> None:
+        self._is_in_run = False
+
+    # --- processes --------------------------------------------------------------------------------
+
+    async def kill(self, name: str) -> None:
+        await self._stop(self._nodes[name], self.place.kill, is_shielded=True)
+
+    async def leave(self, name: str) -> None:
+        await self._stop(self._nodes[name], self.place.leave, is_shielded=not self._is_temporary)
+
+    async def _stop(
+        self,
+        node: AttachedNode,
+        stop: Callable[[AttachedNode], Awaitable[None]],
+        *,
+        is_shielded: bool,
+    ) -> None:
+        async with self._changing(is_shielded=is_shielded):
+            with self.ledger.edit() as faults:
+                faults.killed[node.name] = KilledNode(node.networks, node.command)
+                if self._is_in_run:  # The runner installs them again after a restart.
+                    faults.links.pop(node.name, None)
+            await stop(node)
+            node.condition = "stopped"
+            with self.ledger.edit() as faults:
+                faults.paused.discard(node.name)
+
+    async def pause(self, name: str) -> None:
+        node = self._nodes[name]
+        async with self._changing():
+            with self.ledger.edit() as faults:
+                faults.paused.add(name)
+            await self.place.pause(node)
+            node.condition = "paused"
+
+    async def resume(self, name: str) -> None:
+        node = self._nodes[name]
+        async with self._changing():
+            await self.place.resume(node)
+            node.condition = "running"
+            with self.ledger.edit() as faults:
+                faults.paused.discard(name)
+
+    async def start(self, name: str) -> None:
+        """Restart a stopped node with its data and its link faults, and wait until it responds."""
+        node = self._nodes[name]
+        async with self._changing():
+            await self.place.start(node)
+            node.condition = "running"
+            with self.ledger.edit() as faults:
+                faults.paused.discard(name)
+                faults.killed.pop(name, None)
+            await self._update_firewalls()
+        await self.place.wait_ready(node)
+        await self._set_shim_faults(name, self.ledger.read().links.get(name, {}))
+
+    @asynccontextmanager
+    async def _changing(self, *, is_shielded: bool = True) -> AsyncIterator[None]:
+        """Change a process without interruption. `restore` waits for a change in progress."""
+        async with nullcontext() if self._is_temporary else self._change_lock:
+            with trio.CancelScope(shield=is_shielded):
+                yield
+
+    # --- links ------------------------------------------------------------------------------------
+
+    async def set_fault(self, name: str, fault_name: str, fault: LinkFault) -> None:
+        """Add a fault to a node's links. If the node is stopped, it applies after its restart."""
+        with self.ledger.edit() as faults:
+            faults.links.setdefault(name, {})[fault_name] = fault
+        await self._update_firewalls()
+        await self._set_shim_faults(name, {fault_name: fault})
+
+    async def clear_fault(self, name: str, fault_name: str) -> None:
+        await self._clear_shim_fault(name, fault_name)
+        with self.ledger.edit() as faults:
+            faults.links.get(name, {}).pop(fault_name, None)
+        await self._update_firewalls()
+
+    async def partition(self, side: Sequence[str], others: Sequence[str]) -> None:
+        """Partition nodes from all others outside a scenario, or raise `ClusterRefusal`."""
+        if why := (await self.place.limits()).links:
+            raise ClusterRefusal(f"cannot partition {self.place.title}: {why}")
+        step = f"partition-{secrets.token_hex(2)}"
+        text = f"partition {abbreviated(side)} from the other nodes"
+        side_members = [name for name in side if name in self._members]
+        other_members = [name for name in others if name in self._members]
+        with self.ledger.edit() as faults:
+            faults.steps[step] = StepDone(0.0, step, "partition", text, side_members, None)
+            minority = min(side_members, other_members, key=len)
+            faults.isolated = sorted({*faults.isolated, *minority})
+        side_hosts, other_hosts = self._hosts_of(side), self._hosts_of(others)
+        if side_hosts and other_hosts:
+            for name, fault in partition_faults(side_hosts, other_hosts).items():
+                await self.set_fault(name, step, fault)
+
+    def _hosts_of(self, names: Sequence[str]) -> dict[str, str]:
+        """Return the addresses of some nodes. That of a stopped container may be unknown."""
+        return {name: self._nodes[name].host for name in names if self._nodes[name].host}
+
+    async def _update_firewalls(self, *, is_forced: bool = False) -> None:
+        nodes = self._members | self._clients if self._is_in_run else self._nodes
+        async with self._firewall_lock:
+            links = self.ledger.read().links
+            await self.place.set_firewalls(nodes.values(), links, is_forced=is_forced)
+
+    async def _set_shim_faults(self, name: str, faults: Mapping[str, LinkFault]) -> None:
+        for fault_name, fault in faults.items():
+            if (part := self.place.shim_part(fault)) and self._can_ask_agent(name):
+                await self._nodes[name].set_shim_fault(fault_name, part)
+
+    async def _clear_shim_fault(self, name: str, fault_name: str) -> None:
+        fault = self.ledger.read().links.get(name, {}).get(fault_name)
+        if fault and self.place.shim_part(fault) and self._can_ask_agent(name):
+            await self._nodes[name].clear_shim_fault(fault_name)
+
+    def _can_ask_agent(self, name: str) -> bool:
+        """Return whether an agent can take a request. During a run, a paused one is starved."""
+        usable = ("running", "paused") if self._is_in_run else ("running",)
+        node = self._members.get(name) or self._clients.get(name)
+        return node is not None and node.condition in usable
+
+    # --- listing and undoing ----------------------------------------------------------------------
+
+    def describe(self) -> list[str]:
+        """Describe the faults that we have injected and not undone."""
+        faults = self.ledger.read()
+        texts = [step.text for step in faults.steps.values()]
+        degraded = [name for name, links in faults.links.items() if links]
+        if degraded and not texts:
+            texts.append(f"degrade the links of {some_names(degraded)}")
+        for name, node in self._nodes.items():
+            if name in faults.killed and node.condition == "stopped":
+                texts.append(f"kill {name}")
+            elif name in faults.paused and node.condition == "paused":
+                texts.append(f"pause {name}")
+        return texts + [f"write data with the prefix {prefix}" for prefix in sorted(faults.written)]
+
+    async def unrecorded(self) -> LinkFaults:
+        """Return the faults that were set through the agents' own API, and are in no ledger."""
+        recorded, unrecorded = self.ledger.read().links, {}
+        for name, node in self._members.items():
+            faults = await node.shim_faults() or {}
+            for fault_name in recorded.get(name, ()):
+                faults.pop(fault_name, None)
+            if faults:
+                unrecorded[name] = faults
+        return unrecorded
+
+    @property
+    def remedy(self) -> str:
+        """The advice for faults that are left."""
+        return f"run `swimnomad cluster heal --attach {shlex.quote(self.place.target)}`"
+
+    def check_none_active(self) -> None:
+        """Raise `ClusterRefusal` if an earlier command has left faults."""
+        if texts := self.describe():
+            raise ClusterRefusal(
+                f"{self.place.title} has active faults ({', '.join(texts)}); {self.remedy}"
+            )
+
+    async def restore(self, *, is_thorough: bool = False) -> None:
+        """Undo everything in the ledger. A failure, which is raised at the end, stops nothing else.
+
+        Args:
+            is_thorough: Whether to also remove link faults that are not in the ledger.
+        """
+        errors: list[str] = []
+
+        async def attempt(work: Awaitable[object]) -> None:
+            try:
+                await work
+            except SwimnomadError as error:
+                errors.append(str(error))
+
+        async with self._change_lock:
+            await attempt(self.place.refresh())
+        faults = self.ledger.read()
+        had_faults = bool(faults.killed or faults.paused or any(faults.links.values()))
+        for name, node in self._nodes.items():
+            if name in faults.paused and node.condition == "paused":
+                await attempt(self.resume(name))
+            fault_names = list(faults.links.get(name, ()))
+            if node.is_client and fault_names and await node.shim_faults():
+                self._clients[name] = node
+            for fault_name in fault_names:
+                await attempt(self._clear_shim_fault(name, fault_name))
+        if is_thorough:
+            for name, unrecorded in (await self.unrecorded()).items():
+                for fault_name in unrecorded:
+                    await attempt(self._nodes[name].clear_shim_fault(fault_name))
+        with self.ledger.edit() as remaining:  # If anything fails, `steps` still lists the faults.
+            remaining.links = {}
+        await attempt(self._update_firewalls(is_forced=is_thorough))
+        for name, node in self._nodes.items():
+            if name in faults.killed and node.condition == "stopped":
+                await attempt(self.start(name))
+        if errors:
+            text = f"could not undo all faults: {errors[0]}; {self.remedy}"
+            raise OperationError(text, may_have_happened=True)
+        with self.ledger.edit() as remaining:
+            remaining.killed, remaining.paused = {}, set()
+            remaining.steps, remaining.isolated = {}, []
+        await self.remove_written(after_faults=had_faults)
+
+    async def remove_written(self, *, after_faults: bool = False) -> None:
+        """Remove the data of `write` steps."""
+        for prefix in sorted(self.ledger.read().written):
+            try:
+                await remove_written(running(self._members), prefix, after_faults=after_faults)
+            except OperationError as error:
+                raise OperationError(f"{error}; {self.remedy}", may_have_happened=True) from None
+            with self.ledger.edit() as faults:
+                faults.written.discard(prefix)

@@ -1,0 +1,29 @@
+"""The targets that `--attach` accepts. Every command imports this, so it must stay light."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+
+class PlaceKind(NamedTuple):
+    """A kind of place.
+
+    Attributes:
+        opener: The module in this package and the name of its `OpenPlace` function.
+        targets: The targets that select it, as the help of `--attach` describes them.
+    """
+
+    opener: str
+    targets: str
+
+
+PLACES = {
+    "local": PlaceKind("local:open_local", "local for that of `cluster up`"),
+    "": PlaceKind("compose:open_compose", "a Compose directory, file or project name"),
+}
+"""The kinds by the part of a target before any colon. The empty key stands for all others."""
+
+
+def kind_of(target: str) -> PlaceKind:
+    """Return the kind of place that a target selects."""
+    return PLACES.get(target.partition(":")[0], PLACES[""])

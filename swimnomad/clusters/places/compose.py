@@ -1,0 +1,151 @@
+"""Finds a Compose project by the labels of its containers, and the product that they run."""
+
+from __future__ import annotations
+
+import hashlib
+import os
+from collections import Counter
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
+from functools import partial
+from pathlib import Path, PurePosixPath
+
+from swimnomad.base.prose import listed, natural_order
+from swimnomad.base.suggestions import choices
+from swimnomad.clusters.attached_node import AttachedNode
+from swimnomad.clusters.docker import engine
+from swimnomad.clusters.docker.container import Container
+from swimnomad.clusters.ledger import Ledger
+from swimnomad.clusters.places.containers import ContainerPlace
+from swimnomad.clusters.places.place import AttachOptions, Use
+from swimnomad.errors import OperationError, UsageError
+from swimnomad.live.cluster.registry import ClusterRefusal
+from swimnomad.live.cluster.state import state_home
+from swimnomad.live.runtime.nurseries import run_for_each
+from swimnomad.products.configuration.command_line import product_in, read_settings, runs_program
+from swimnomad.products.configuration.values import given_keys
+from swimnomad.products.program import Program
+
+_LABEL = "com.docker.compose"
+_TARGET_WORDS = ("leader", "random")
+"""Names that no node may have, because they select nodes in scenarios."""
+_WRAPPER_WORDS_MAX = 10
+"""How many words of an entrypoint, such as `tini -- sh -c`, may precede the program."""
+
+
+async def open_compose(
+    options: AttachOptions, use: Use, find_program: Callable[[], Program | None]
+) -> ContainerPlace:
+    """Find the project for a directory, a file or a project name; see `OpenPlace`."""
+    program = find_program()
+    keys = given_keys(options.key_file)
+    address = engine.engine_address(allow_remote=options.allow_remote_engine)
+    engine.check_engine()
+    project, containers = await find_project(options.target)
+    digest = hashlib.sha256(f"{address} {project}".encode()).hexdigest()[:16]
+    processes = [container.process for container in containers]
+    ledger = Ledger(state_home() / "attached" / digest, processes)
+    by_name, killed = _by_node_name(containers), ledger.read().killed
+    lines: dict[str, list[str]] = {}
+
+    async def read_command_lines(name: str) -> None:
+        if name in killed and by_name[name].condition == "stopped":
+            lines[name] = [killed[name].command]
+        else:
+            lines[name] = await _command_lines(by_name[name])
+
+    await run_for_each(read_command_lines, by_name)
+    program = program or _main_program(project, lines)
+    nodes, notes = [], list[str]()
+    for name, container in by_name.items():
+        if command := next(filter(partial(runs_program, program), lines[name]), None):
+            node = AttachedNode(name, "", program)
+            node.container, node.command = container.name, command
+            node.networks = killed[name].addresses if name in killed else {}
+            nodes.append(node)
+    if not nodes:
+        raise ClusterRefusal(f"no container of the Compose project {project} runs {program.title}")
+
+    async def configure(node: AttachedNode) -> None:
+        container = by_name[node.name]
+        read = partial(engine.read_files, container)
+        documents = await read_settings(node.command, program, read, container.environment, notes)
+        node.configure(documents, keys)
+
+    await run_for_each(configure, nodes)
+    place = ContainerPlace(project, nodes, containers, ledger, use)
+    place.notes = notes
+    return place
+
+
+async def find_project(target: str) -> tuple[str, list[Container]]:
+    """Return the name and the containers of the project in a directory or file, or with a name.
+
+    Raises:
+        ClusterRefusal: If there is none.
+        UsageError: If there are several.
+    """
+    labels = [f"{_LABEL}.project{suffix}" for suffix in ("", ".working_dir", ".config_files")]
+    ids_by_project: dict[str, list[str]] = {}
+    at_target = set()
+    rows = await engine.labels_of_containers(f"{_LABEL}.oneoff=False", labels)
+    for container_id, (project, directory, files) in rows.items():
+        ids_by_project.setdefault(project, []).append(container_id)
+        paths = [Path(directory, file) for file in ("", *files.split(","))]
+        if directory and os.path.realpath(target) in map(os.path.realpath, paths):  # noqa: ASYNC240
+            at_target.add(project)
+    if len(at_target) > 1:
+        names = ", ".join(sorted(at_target))
+        raise UsageError(f"{target} has the projects {names}; pass one of these names")
+    project = at_target.pop() if at_target else target
+    if project in ids_by_project:
+        return project, await engine.inspect(*ids_by_project[project])
+    known = choices(target, sorted(ids_by_project), "none")
+    raise ClusterRefusal(
+        f"no Compose project is up for {target!r}: start it with `docker compose up -d`, "
+        f"or pass local for the cluster of `cluster up`; projects on this engine: {known}"
+    )
+
+
+def _by_node_name(containers: Sequence[Container]) -> dict[str, Container]:
+    """Name containers after their services, in natural order. Replicas get their number."""
+    services = [container.labels.get(f"{_LABEL}.service", "") for container in containers]
+    replicas = Counter(services)
+    by_name: dict[str, Container] = {}
+    for service, container in zip(services, containers, strict=True):
+        name = service.replace(".", "-")
+        if replicas[service] > 1 or name in _TARGET_WORDS or name in by_name:
+            name += "-" + container.labels.get(f"{_LABEL}.container-number", "")
+        by_name[name] = container
+    return {name: by_name[name] for name in sorted(by_name, key=natural_order)}
+
+
+async def _command_lines(container: Container) -> list[str]:
+    """Return the command lines of its processes, children first, or else the likely ones."""
+    if container.condition != "stopped":
+        with suppress(OperationError):  # The engine may have no `ps`.
+            return list(reversed(await engine.command_lines(container)))
+    words = container.start_command.split()
+    starts = reversed(range(min(len(words), _WRAPPER_WORDS_MAX)))
+    # An entrypoint script usually runs the program that the image is named after.
+    image = PurePosixPath(container.image).name.partition(":")[0]
+    return [*(" ".join(words[start:]) for start in starts), " ".join([image, *container.arguments])]
+
+
+def _main_program(project: str, lines: Mapping[str, Sequence[str]]) -> Program:
+    """Return the product that the containers run. One in a single container ranks below others."""
+    counts: Counter[str] = Counter()
+    for command_lines in lines.values():
+        if product := next(filter(None, map(product_in, command_lines)), None):
+            counts[product.name] += 1
+    names = [name for name, count in counts.items() if count > 1] or list(counts)
+    if len(names) > 1:
+        raise UsageError(
+            f"the Compose project {project} runs {listed(sorted(names))}; select one with --program"
+        )
+    if not names:
+        raise ClusterRefusal(
+            f"no container of the Compose project {project} runs a known product; "
+            "describe your program with --program FILE"
+        )
+    return Program(product=names[0])

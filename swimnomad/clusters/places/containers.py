@@ -1,0 +1,283 @@
+"""The containers of a Compose project, reached and firewalled through helper containers."""
+
+from __future__ import annotations
+
+import logging
+import time
+from collections import Counter
+from collections.abc import Collection, Sequence
+from contextlib import suppress
+from functools import partial
+from pathlib import Path
+
+import trio
+
+from swimnomad.base.faults import LinkFault
+from swimnomad.clusters.attached_node import AttachedNode
+from swimnomad.clusters.docker import engine
+from swimnomad.clusters.docker.container import Container
+from swimnomad.clusters.docker.firewall import node_rules
+from swimnomad.clusters.docker.helper import Helper, relay_sockets
+from swimnomad.clusters.docker.helper_pool import HELPER_LABEL, HelperPool
+from swimnomad.clusters.ledger import Ledger, in_use
+from swimnomad.clusters.places.place import ControlledPlace, FaultLimits, LinkFaults, Use, running
+from swimnomad.errors import OperationError
+from swimnomad.live.hosts.filter import carriers_part
+from swimnomad.live.runtime.nurseries import run_for_each
+from swimnomad.products.configuration.values import last_value
+from swimnomad.products.logs.messages import host_of
+
+START_TIME = 60.0
+"""Seconds to wait for a restarted node to respond."""
+LEAVE_TIME = 30.0
+EXIT_TIME = 5.0
+"""Seconds that the helpers of a killed run may take to exit."""
+_LOOPBACK = "127.0.0.1"
+
+logger = logging.getLogger(__name__)
+
+
+class ContainerPlace(ControlledPlace):
+    """The members of a Compose project.
+
+    Args:
+        project: The project's name.
+        nodes: The nodes, each with the name of its container.
+        containers: All containers of the project, since any of them may own a node's network.
+        ledger: The project's faults.
+        use: What the command does, which other commands can read from its helpers.
+    """
+
+    def __init__(
+        self,
+        project: str,
+        nodes: Sequence[AttachedNode],
+        containers: Sequence[Container],
+        ledger: Ledger,
+        use: Use,
+    ) -> None:
+        super().__init__(f"the Compose project {project}", project, nodes)
+        self.ledger = ledger
+        self._attached_at = time.time()
+        self._helpers = HelperPool(f"{project}/{use}")
+        self._containers: dict[str, Container] = {}
+        """The last known state of each container, by name."""
+        for node in nodes:
+            node.execute = partial(engine.execute, node.container)
+        self._update(containers)
+
+    # --- containers and addresses -----------------------------------------------------------------
+
+    async def refresh(self) -> None:
+        nodes = self.roster.nodes.values()
+        names = {node.container for node in nodes} | {self._owner(node).name for node in nodes}
+        self._update(await engine.inspect(*names))
+
+    def _update(self, containers: Sequence[Container]) -> None:
+        """Take over the current state of some containers."""
+        self._containers |= {container.name: container for container in containers}
+        members = self.roster.members.values()
+        identities = [(node.hosts, node.aliases) for node in members]
+        for node in self.roster.nodes.values():
+            self._update_node(node)
+        if identities != [(node.hosts, node.aliases) for node in members]:
+            self.roster.index_addresses()
+        self.ledger.processes = [container.process for container in self._containers.values()]
+        self._helpers.stop_outdated(self._containers.values())
+
+    def _update_node(self, node: AttachedNode) -> None:
+        container, owner = self._containers[node.container], self._owner(node)
+        node.condition = container.condition
+        node.is_on_host_network = owner.is_on_host_network
+        names = (container.hostname, container.name, node.name)
+        node.aliases = [alias for name in names for alias in (name, f"{name}.global")]
+        node.networks = owner.addresses or node.networks
+        if node.networks and node.host not in node.networks.values():
+            node.host = next(iter(node.networks.values()))
+        elif not node.host and node.is_on_host_network:
+            bind = host_of(last_value(node.documents, node.joining.bind_at))
+            is_specific = bind[:1].isdecimal() and bind != "0.0.0.0"
+            node.host = bind if is_specific else _LOOPBACK
+        published = owner.published.get(f"{node.addresses.ports.http}/tcp")
+        node.public_url = f"http://{published.replace('0.0.0.0', _LOOPBACK)}" if published else ""
+
+    def _owner(self, node: AttachedNode) -> Container:
+        """Return the container that owns a node's network namespace."""
+        container = self._containers[node.container]
+        by_id = {other.id: other for other in self._containers.values()}
+        return by_id.get(container.network_owner_id, container)
+
+    def generated_names(self) -> dict[str, str]:
+        """Return the node behind each host name that is only a container ID."""
+        hostnames = {container.hostname for container in self._containers.values()}
+        nodes = self.roster.nodes.values()
+        by_id = {self._containers[node.container].short_id: node.name for node in nodes}
+        return {short_id: name for short_id, name in by_id.items() if short_id in hostnames}
+
+    # --- connections ------------------------------------------------------------------------------
+
+    def bind(self, nursery: trio.Nursery) -> None:
+        self._nursery = nursery
+        relay_sockets(self._route)
+
+    def _route(self, host: str, port: int) -> tuple[Helper, Sequence[str]]:
+        node = self.roster.members.get(self.roster.node_named(f"{host}:{port}") or "")
+        if node is None or node.condition == "stopped":
+            raise ConnectionRefusedError(f"no container is running at {host}")
+        return self._helper_of(node), list(dict.fromkeys([host, _LOOPBACK]))
+
+    def _helper_of(self, node: AttachedNode) -> Helper:
+        return self._helpers.inside(self._owner(node))
+
+    async def connect(self) -> None:
+        """Start the helper of every running member, and read the member lists that are logged."""
+        members = running(self.roster.members)
+        await self._helpers.find_image()
+        await run_for_each(lambda node: self._helper_of(node).wait_started(), members)
+        await run_for_each(self._replay_log, [node for node in members if node.logs_members])
+
+    async def join_network(self) -> None:
+        """Open this event loop's sockets at a new address in the network with the most members."""
+        sizes = Counter(name for node in self.roster.members.values() for name in node.networks)
+        await self._helpers.find_image()
+        helper = self._helpers.on_network(max(sizes, key=sizes.__getitem__, default="host"))
+        await helper.wait_started()
+        relay_sockets(lambda host, _: (helper, [host]))
+
+    def close(self) -> None:
+        self._helpers.close()
+
+    # --- logs -------------------------------------------------------------------------------------
+
+    async def _replay_log(self, node: AttachedNode) -> None:
+        """Read the log of the current process, from which its member list follows."""
+        since = self._containers[node.container].started_at
+        await engine.read_log(node.container, node.note_line, since)
+
+    def follow_log(self, node: AttachedNode, since: float) -> None:
+        if not node.is_own:  # Its event stream says more.
+            follow = partial(engine.read_log, follow=True)
+            self._nursery.start_soon(follow, node.container, node.note_line, f"{since:.3f}")
+
+    async def save_logs(self, directory: Path, *, is_whole: bool) -> None:
+        since = "" if is_whole else f"{self._attached_at:.3f}"
+        for name, node in self.roster.nodes.items():
+            path = directory / f"{name}.log"
+            await engine.save_log(node.container, path, since, self.generated_names())
+
+    # --- processes --------------------------------------------------------------------------------
+
+    async def check_unused(self) -> None:
+        """Look for the helpers of a run, which another user may have started."""
+        with trio.move_on_after(EXIT_TIME):
+            while await engine.is_any_running(f"{HELPER_LABEL}={self.target}/run"):  # noqa: ASYNC110
+                await trio.sleep(0.2)
+            return
+        raise in_use(self.title)
+
+    def describe_process(self, node: AttachedNode) -> str:
+        return f"container {node.container}"
+
+    async def kill(self, node: AttachedNode) -> None:
+        await engine.kill(node.container)
+        self._update(await engine.inspect(node.container))
+
+    async def leave(self, node: AttachedNode) -> None:
+        launcher = node.program.launcher
+        if launcher and "leave" in launcher.requests:
+            with suppress(OperationError):  # Its exit may cut the request short.
+                await node.request("leave")
+        elif node.program.leave_signal == "TERM":
+            await engine.stop([node.container], LEAVE_TIME)
+        else:
+            await engine.send_signal(node.container, node.program.leave_signal)
+        await engine.wait(node.container, LEAVE_TIME)
+        self._update(await engine.inspect(node.container))
+
+    async def pause(self, node: AttachedNode) -> None:
+        await engine.pause(node.container)
+
+    async def resume(self, node: AttachedNode) -> None:
+        if node.condition == "paused":  # Starvation may end between two pauses.
+            await engine.unpause(node.container)
+
+    def check_startable(self, names: Collection[str]) -> None:
+        """Do nothing: only an attempt can tell."""
+
+    async def start(self, node: AttachedNode) -> None:
+        """Start a container at its previous addresses, which Raft may identify it by."""
+        previous, started_at = node.networks, time.time()
+        is_network_up = bool(self._owner(node).addresses)
+        async with self._helpers.reserving({} if is_network_up else previous):
+            await engine.start(node.container)
+        self._update(await engine.inspect(node.container))
+        if previous and previous != node.networks:
+            logger.warning("note: Docker restarted %s at a new address, %s", node.name, node.host)
+        if node.name in self.roster.members:
+            node.logged.clear()
+            self.follow_log(node, started_at)
+
+    async def wait_ready(self, node: AttachedNode) -> None:
+        if not node.is_client and not node.problem:
+            await node.wait_ready(START_TIME)
+
+    # --- links ------------------------------------------------------------------------------------
+
+    def shim_part(self, fault: LinkFault) -> LinkFault | None:
+        return carriers_part(fault)
+
+    async def set_firewalls(
+        self, nodes: Collection[AttachedNode], faults: LinkFaults, *, is_forced: bool
+    ) -> None:
+        addresses = {node.name: list(node.networks.values()) for node in nodes}
+
+        async def install(node: AttachedNode) -> None:
+            owner = self._owner(node)
+            if owner.condition != "stopped" and not self._why_no_firewall(node):
+                rules = node_rules(node.name, addresses, faults)
+                await self._helpers.set_rules(owner, rules, is_forced=is_forced)
+
+        await run_for_each(install, nodes)
+
+    def _why_no_firewall(self, node: AttachedNode) -> str:
+        """Return why a node's network cannot have rules of its own, or an empty string."""
+        if node.is_on_host_network:
+            return f"{node.name} shares the host's network, whose firewall is never changed"
+        owner = self._owner(node)
+        peers = self.roster.nodes if node.is_client else self.roster.members
+        is_shared = any(peer is not node and self._owner(peer) is owner for peer in peers.values())
+        if is_shared or owner.network_owner_id:
+            return f"{node.name} shares its network with another member, or with another project"
+        return ""
+
+    async def limits(self) -> FaultLimits:
+        limits = FaultLimits(flood="junk packets cannot be sent into the containers' network")
+        members = running(self.roster.members)
+        for node in members:
+            limits.links = self._why_no_firewall(node) or limits.links
+            limits.leave = self._why_no_leave(node) or limits.leave
+            if not limits.delays and await node.shim_faults() is None:
+                limits.delays = (
+                    "only partitions, blocks and random loss can be injected into containers, "
+                    "unless all run swimnomad's agent with --allow-faults"
+                )
+        for node in running(self.roster.nodes):
+            if node.is_client:
+                limits.client_links = self._why_no_firewall(node) or limits.client_links
+                if await node.shim_faults() is None:
+                    limits.client_delays = f"{node.name} cannot inject such a fault itself"
+        if members and not limits.links:
+            try:
+                await self._helper_of(members[0]).run_nft("list tables\n")
+            except OperationError as error:  # The kernel may have no nftables.
+                limits.links = str(error)
+        return limits
+
+    def _why_no_leave(self, node: AttachedNode) -> str:
+        launcher = node.program.launcher
+        if launcher and launcher.leave_setting:
+            return f"{node.program.title} cannot be told to leave"
+        is_restarted = self._containers[node.container].restarts_after_exit
+        if launcher and "leave" in launcher.requests and is_restarted:
+            return f"Docker would restart {node.name} at once, by its restart policy"
+        return ""

@@ -1,0 +1,172 @@
+"""Where a cluster runs.
+
+A `Place` lists the nodes, connects to their ports and reads their logs. Only a `ControlledPlace`
+has methods that change anything.
+"""
+
+from __future__ import annotations
+
+from abc import ABC, abstractmethod
+from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Literal
+
+import trio
+
+from swimnomad.base.faults import LinkFault
+from swimnomad.base.names import Value
+from swimnomad.clusters.attached_node import AttachedNode
+from swimnomad.clusters.ledger import Ledger
+from swimnomad.clusters.roster import Roster
+from swimnomad.products.program import Program
+
+Use = Literal["run", "change", "read"]
+"""What a command does. A `run` has the cluster to itself, so a `change` is refused meanwhile."""
+LinkFaults = Mapping[str, Mapping[str, LinkFault]]
+"""The link faults of each node, by name."""
+
+
+class AttachOptions(Value, frozen=True):
+    """The values of `--attach` and of the options that go with it."""
+
+    target: str
+    program: str = ""
+    key_file: Path | None = None
+    allow_commands: bool = False
+    allow_remote_engine: bool = False
+    keep_faults: bool = False
+
+
+class Place(ABC):
+    """The nodes of a running cluster. Methods raise `OperationError` if they fail.
+
+    Args:
+        title: The cluster's name in messages, such as `the Compose project demo`.
+        target: The value of `--attach` that selects it.
+        nodes: The nodes, in natural order.
+
+    Attributes:
+        notes: Sentences about what was assumed.
+    """
+
+    def __init__(self, title: str, target: str, nodes: Sequence[AttachedNode]) -> None:
+        self.title, self.target = title, target
+        self.roster = Roster(nodes)
+        self.notes: list[str] = []
+
+    @abstractmethod
+    async def refresh(self) -> None:
+        """Read the condition and address of every node, which other commands may have changed."""
+
+    @abstractmethod
+    async def save_logs(self, directory: Path, *, is_whole: bool) -> None:
+        """Write `NAME.log` for every node: its whole log, or the part since it was attached."""
+
+    # The defaults below suit a place whose nodes can be reached from this machine.
+
+    def bind(self, nursery: trio.Nursery) -> None:
+        """Route the sockets of the current event loop to the nodes, and run tasks in `nursery`."""
+        return
+
+    async def connect(self) -> None:
+        """Prepare for requests to the running members."""
+        return
+
+    async def join_network(self) -> None:
+        """Open this event loop's sockets at an address that the members can reach."""
+        return
+
+    def follow_log(self, node: AttachedNode, since: float) -> None:
+        """Start passing a node's log lines from a Unix time on to its `note_line`."""
+        return
+
+    def generated_names(self) -> dict[str, str]:
+        """Return the node behind each host name that means nothing to the user."""
+        return {}
+
+    def close(self) -> None:
+        """Release what was needed to reach the nodes."""
+        return
+
+
+OpenPlace = Callable[[AttachOptions, Use, Callable[[], Program | None]], Awaitable[Place]]
+"""Finds the place of a target. The last argument returns the user's program, or None to detect it.
+
+It raises `UsageError` for invalid options, and `ClusterRefusal` if there is no such cluster.
+"""
+
+
+@dataclass
+class FaultLimits:
+    """Why a place cannot take each kind of fault; empty if it can.
+
+    `delays` stands for the link faults that a firewall cannot inject. The fields for clients apply
+    only if Nomad's clients take part.
+    """
+
+    links: str = ""
+    delays: str = ""
+    tcp_loss: str = ""
+    flood: str = ""
+    leave: str = ""
+    client_links: str = ""
+    client_delays: str = ""
+
+
+class ControlledPlace(Place):
+    """A place that can take faults. Only `Faults` changes it, and so keeps the ledger complete."""
+
+    ledger: Ledger
+
+    @abstractmethod
+    async def limits(self) -> FaultLimits:
+        """Return the faults that cannot be injected. Call `Survey.examine` first."""
+
+    @abstractmethod
+    async def check_unused(self) -> None:
+        """Raise `ClusterRefusal` if a run is active that does not share our ledger."""
+
+    @abstractmethod
+    def describe_process(self, node: AttachedNode) -> str:
+        """Describe a node's process, as in `process 4711` or `container demo-s1-1`."""
+
+    @abstractmethod
+    async def kill(self, node: AttachedNode) -> None: ...
+
+    @abstractmethod
+    async def leave(self, node: AttachedNode) -> None:
+        """Make a node leave the cluster, and wait until it has stopped."""
+
+    @abstractmethod
+    async def pause(self, node: AttachedNode) -> None: ...
+
+    @abstractmethod
+    async def resume(self, node: AttachedNode) -> None: ...
+
+    @abstractmethod
+    def check_startable(self, names: Collection[str]) -> None:
+        """Raise `UsageError` if it is certain that these stopped nodes cannot be started."""
+
+    @abstractmethod
+    async def start(self, node: AttachedNode) -> None:
+        """Start a stopped node with its data, at its previous address if possible."""
+
+    @abstractmethod
+    async def wait_ready(self, node: AttachedNode) -> None:
+        """Wait until a started node has taken up its role."""
+
+    @abstractmethod
+    def shim_part(self, fault: LinkFault) -> LinkFault | None:
+        """Return the part of a fault that no firewall injects, and that is left to the agent."""
+
+    @abstractmethod
+    async def set_firewalls(
+        self, nodes: Collection[AttachedNode], faults: LinkFaults, *, is_forced: bool
+    ) -> None:
+        """Apply the faults between these nodes; if `is_forced`, also rules that seem current."""
+
+
+def running(nodes: Mapping[str, AttachedNode]) -> list[AttachedNode]:
+    """Return the nodes that are neither paused nor stopped."""
+    return [node for node in nodes.values() if node.condition == "running"]

@@ -1,0 +1,158 @@
+"""Asks the members of a running cluster, as their product allows, who is who and who leads."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+
+import trio
+
+from swimnomad.base.prose import some_names
+from swimnomad.base.texts import printable
+from swimnomad.clusters.attached_node import AttachedNode
+from swimnomad.clusters.places.place import Place, running
+from swimnomad.clusters.views import MemberEntry
+from swimnomad.errors import OperationError
+from swimnomad.live.cluster.http_probe import NoAnswer
+from swimnomad.live.cluster.registry import ClusterRefusal
+from swimnomad.live.cluster.starting import wait_until_ready
+from swimnomad.live.runtime.nurseries import run_for_each
+from swimnomad.products.configuration.values import KEY_VARIABLE
+from swimnomad.products.logs.messages import host_of
+
+CONVERGE_TIME = 60.0
+"""Seconds to wait for all members to list each other as alive, before and after a run."""
+RETRY_INTERVAL = 0.2
+
+
+class Survey:
+    """Reads the member lists and leaders of the nodes in a place."""
+
+    def __init__(self, place: Place) -> None:
+        self._place = place
+        self._roster = place.roster
+
+    async def examine(self) -> dict[str, list[str]]:
+        """Find out how each member can be observed, and its name, address and role.
+
+        Returns:
+            For each running member that responded, the nodes that it lists as alive.
+        """
+        await self._place.connect()
+        members = self._roster.members
+        alive_by_node: dict[str, list[str]] = {}
+
+        async def examine(node: AttachedNode) -> None:
+            problems = []
+            for has_api in _ways_to_ask(node):
+                node.has_api = has_api
+                try:
+                    alive_by_node[node.name] = await self._identify(node)
+                    return
+                except (NoAnswer, OperationError) as error:
+                    problems.append(str(error))
+            node.has_api, node.problem = True, "; ".join(problems)
+
+        await run_for_each(examine, running(members))
+        # Assume that the other members can be observed like the first that responded.
+        model = next((members[name] for name in alive_by_node), None)
+        problem = "no member can be observed" if model is None and running(members) else ""
+        for node in members.values():
+            if node.condition != "running":
+                node.has_api, node.problem = model is None or model.has_api, problem
+        return alive_by_node
+
+    async def _identify(self, node: AttachedNode) -> list[str]:
+        entries = await node.members()
+        for entry in entries:
+            if name := self._roster.node_of(entry):
+                _learn_from(entry, self._roster.nodes[name])
+        alive = self._roster.alive_in(entries)
+        if node.name not in alive and not node.program.command:
+            raise NoAnswer("it lists no member at its own address")  # ACLs also hide members.
+        if "raft" in node.program.features:
+            node.is_server = False
+            with suppress(NoAnswer):
+                view = await node.leader()
+                node.is_server = bool(view.term or view.leader or view.peers)
+        return alive
+
+    async def drop_non_members(self) -> None:
+        """Examine the members, and leave out the running ones that are in no member list.
+
+        Raises:
+            ClusterRefusal: If a member's list cannot be read.
+        """
+        alive_by_node = await self.examine()
+        listed = set(alive_by_node).union(*alive_by_node.values())
+        for name, node in list(self._roster.members.items()):
+            if node.problem and (name in listed or not listed):
+                raise ClusterRefusal(
+                    printable(f"cannot read the member list of {name}: {node.problem}. ")
+                    + f"If gossip is encrypted, pass the key with --key-file or in {KEY_VARIABLE}"
+                )
+            if node.problem:
+                del self._roster.members[name]
+
+    async def leaders(self) -> list[str]:
+        """Return the leader of each region that has one, as the running servers report it."""
+        claims: dict[str, list[tuple[int, str]]] = {}
+
+        async def ask(node: AttachedNode) -> None:
+            with suppress(NoAnswer):
+                view = await node.leader()
+                if view.leader and self._roster.node_named(view.leader) == node.name:
+                    claims.setdefault(node.region, []).append((view.term, node.name))
+
+        await run_for_each(ask, self._running_servers())
+        # A deposed leader has a lower term.
+        return [max(claims[region])[1] for region in sorted(claims)]
+
+    async def wait_converged(self, *, is_recovering: bool) -> None:
+        """Wait until all running members list each other as alive, or raise `OperationError`.
+
+        Args:
+            is_recovering: Whether to join members that miss each other, and to wait for a leader.
+        """
+
+        async def find_problems() -> dict[str, str]:
+            members, problems = running(self._roster.members), {}
+            for node in members:
+                try:
+                    alive = {node.name, *self._roster.alive_in(await node.members())}
+                except NoAnswer as error:
+                    problems[node.name] = str(error)
+                    continue
+                if missing := [peer.name for peer in members if peer.name not in alive]:
+                    problems[node.name] = f"does not list {some_names(missing)} as alive"
+                    if is_recovering:
+                        await self._roster.introduce(node.name, missing[0])
+            if is_recovering and self._running_servers() and not await self.leaders():
+                problems["Raft"] = "there is no leader"
+            if problems:
+                await trio.sleep(RETRY_INTERVAL)
+            return problems
+
+        problem = f"{self._place.title} had not converged"
+        await wait_until_ready(find_problems, problem, CONVERGE_TIME)
+
+    def _running_servers(self) -> list[AttachedNode]:
+        return [node for node in running(self._roster.members) if node.is_server]
+
+
+def _ways_to_ask(node: AttachedNode) -> tuple[bool, ...]:
+    """Return the values of `has_api` to try, in order."""
+    if not node.program.launcher:
+        return (True,)
+    # A push/pull costs less than a command, but an HTTP API says more.
+    return (False, True) if node.source.command else (True, False)
+
+
+def _learn_from(entry: MemberEntry, node: AttachedNode) -> None:
+    """Take a node's member name, and the address that it advertises, from a peer's list."""
+    if entry.status == "alive":
+        node.member = entry.name
+        host = host_of(entry.address or entry.name)
+        if host in node.hosts or (entry.address and node.is_on_host_network):
+            node.host = host
+    elif node.condition != "running":
+        node.member = entry.name

@@ -1,0 +1,197 @@
+"""Attaches to a running cluster, and describes it in the terms of a scenario file."""
+
+from __future__ import annotations
+
+import re
+import shlex
+from collections.abc import Sequence
+from contextlib import AbstractContextManager, suppress
+from dataclasses import asdict
+from functools import partial
+from pathlib import Path, PurePosixPath
+
+from msgspec.structs import replace
+
+from swimnomad.base.prose import abbreviated, listed
+from swimnomad.base.texts import printable
+from swimnomad.clusters.attached_node import AttachedNode
+from swimnomad.clusters.cluster import RunningCluster, open_cluster
+from swimnomad.clusters.places.place import AttachOptions, FaultLimits, Use
+from swimnomad.clusters.roster import Roster
+from swimnomad.clusters.written_data import why_unwritable
+from swimnomad.errors import UsageError
+from swimnomad.live.cluster.registry import ClusterRefusal
+from swimnomad.products.catalog import BY_NAME
+from swimnomad.products.configuration.command_line import ATTACHABLE
+from swimnomad.products.configuration.documents import ConfigDocument
+from swimnomad.products.configuration.settings import configuration_in
+from swimnomad.products.configuration.values import last_value
+from swimnomad.products.dskit import DSKIT
+from swimnomad.products.nomad import NOMAD
+from swimnomad.products.program import OWN_AGENT, Program
+from swimnomad.scenario.expect import CHECKS
+from swimnomad.scenario.files.loader import load_tree, read_tree
+from swimnomad.scenario.files.program_file import find_program
+from swimnomad.scenario.spec.cluster import AttachedCluster, ScenarioCluster
+from swimnomad.scenario.steps import STEPS
+
+
+def attach(
+    options: AttachOptions, use: Use, scenario: Path | None = None
+) -> AbstractContextManager[RunningCluster]:
+    """Open a cluster, whose program the options or a scenario file may name; see `open_cluster`."""
+    return open_cluster(options, use, partial(_program, options, scenario))
+
+
+def _program(options: AttachOptions, scenario: Path | None) -> Program | None:
+    """Return the program that the members run, or None to detect it."""
+    if product := BY_NAME.get(options.program):
+        if product not in ATTACHABLE.values():
+            raise UsageError(f"cannot attach to {product.title}; describe it in a program file")
+        return Program(product=product.name)
+    cluster = ScenarioCluster()
+    if scenario is not None:
+        cluster = load_tree(read_tree(scenario), scenario, None).cluster
+    if options.program:
+        cluster = replace(cluster, program=find_program(options.program, cluster))
+    program = cluster.main_program
+    if not program.command:
+        product = program.definition
+        return Program(product=product.name) if cluster.program and product else None
+    sources = filter(None, (program.members, program.leader))
+    commands = [shlex.join(source.command) for source in sources if source.command]
+    if commands and not options.allow_commands:
+        raise UsageError(
+            printable(f"the program would run {listed(commands)} in the containers; ")
+            + "if you trust that, add --allow-commands"
+        )
+    return program
+
+
+def describe(running: RunningCluster) -> AttachedCluster:
+    """Describe a cluster for a scenario, in which only the running members take part.
+
+    Raises:
+        ClusterRefusal: If it has faults, or cannot be observed.
+    """
+    return running.run(partial(_describe, running))
+
+
+async def _describe(running: RunningCluster) -> AttachedCluster:
+    await _keep_running_members(running)
+    members, notes = running.roster.members, list(running.place.notes)
+    cluster = await cluster_of(running.roster, notes)
+    refusals = _refusals(await running.faults.place.limits())
+    first = next(iter(members.values()))
+    product = first.program.definition
+    if first.is_own and (why := await why_unwritable(first)):
+        refusals["write"] = why
+    elif product is NOMAD:
+        refusals["write"] = "would create namespaces, and is not supported on an attached Nomad"
+    if product is DSKIT and PurePosixPath(first.command.split()[0]).name not in ATTACHABLE:
+        notes.append(f"Assumed {DSKIT.title}'s defaults, since the nodes have -memberlist flags.")
+    if closed := next(filter(_lacks_api, members.values()), None):
+        why = f"needs the HTTP API, which {closed.name} does not offer without TLS or a token"
+        refusals |= {word: why for word, kind in STEPS.items() if not kind.IS_UNIVERSAL}
+        refusals |= {word: why for word, kind in CHECKS.items() if not kind.IS_UNIVERSAL}
+        if "leave" in closed.program.features:
+            refusals["leave"] = why
+        notes.append(f"The HTTP API of {closed.name} could not be used, so Raft was not observed.")
+        cluster = replace(cluster, raft=False, servers=())
+    return AttachedCluster(
+        running.place.title,
+        cluster,
+        tuple(members),
+        refusals,
+        tuple(dict.fromkeys(notes)),
+        tuple(_running_clients(running.roster)),
+    )
+
+
+async def _keep_running_members(running: RunningCluster) -> None:
+    running.faults.check_none_active()
+    members = running.roster.members
+    for name, node in members.items():
+        if node.condition == "paused":
+            raise ClusterRefusal(f"{name} is paused; resume it with `swimnomad cluster resume`")
+    await running.survey.drop_non_members()
+    for name in [name for name, node in members.items() if node.condition != "running"]:
+        del members[name]
+    if not members:
+        raise ClusterRefusal(f"no member of {running.place.title} is running")
+
+
+def _refusals(limits: FaultLimits) -> dict[str, str]:
+    """Return the limits under the keys of `AttachedCluster.refusals`."""
+    return {name.replace("_", "-"): why for name, why in asdict(limits).items() if why}
+
+
+def _lacks_api(node: AttachedNode) -> bool:
+    """Return whether a product whose steps use HTTP could be observed only with a push/pull."""
+    launcher = node.program.launcher
+    return bool(launcher and launcher.leader and node.source.url != launcher.members.url)
+
+
+def _running_clients(roster: Roster[AttachedNode]) -> list[str]:
+    nodes = roster.nodes.values()
+    return [node.name for node in nodes if node.is_client and node.condition == "running"]
+
+
+async def cluster_of(roster: Roster[AttachedNode], notes: list[str]) -> ScenarioCluster:
+    """Return the members and their settings as a `cluster` section; add what was assumed."""
+    members = list(roster.members.values())
+    first, size = members[0], len(members)
+    cluster, *others = (timings_of(node.documents, node.program, notes) for node in members)
+    if any(other.bound(size) != cluster.bound(size) for other in others):
+        notes.append(
+            f"The nodes' gossip settings differ; time limits follow those of {first.name}."
+        )
+    taking_part = {*roster.members, *_running_clients(roster)}
+    if left_alone := [name for name in roster.nodes if name not in taking_part]:
+        notes.append(f"Left alone, because stopped or not gossiping: {abbreviated(left_alone, 8)}.")
+    regions: dict[str, tuple[str, ...]] = {}
+    for node in members:
+        regions[node.region] = (*regions.get(node.region, ()), node.name)
+    servers = tuple(node.name for node in members if node.is_server)
+    return replace(
+        cluster,
+        nodes=tuple(roster.members),
+        regions=dict(regions) if len(regions) > 1 else {},
+        raft=bool(servers),
+        servers=servers if len(servers) < size else (),
+        program=None if first.program == OWN_AGENT else first.program,
+        start="converged",
+        version=await first.version(),
+    )
+
+
+def timings_of(
+    documents: Sequence[ConfigDocument], program: Program, notes: list[str]
+) -> ScenarioCluster:
+    """Return a cluster with the profile and the settings of a node."""
+    product = program.definition
+    if product is None:
+        notes.append(f"Assumed that {program.title} has memberlist's LAN timings.")
+        return ScenarioCluster(profile="lan")
+    is_own = product is OWN_AGENT.definition
+    profile, settings, scale = product.profile, {}, 1.0
+    try:
+        config = configuration_in(documents, documents[0].path, product)
+        profile, settings = config.profile, config.settings
+        notes += [note for note in config.notes if "; assumed " in note]
+    except UsageError:
+        notes.append(
+            f"Could not read the gossip settings, so those of {product.title} were assumed."
+        )
+    flag = last_value(documents, ("-profile",))
+    if protocol := re.fullmatch("[23]", last_value(documents, ("-raft-protocol",))):
+        settings["raft_protocol"] = int(protocol[0])
+    if is_own:
+        with suppress(ValueError):
+            scale = float(last_value(documents, ("gossip.scale",)))
+    return ScenarioCluster(
+        product="" if is_own else product.name,
+        profile=next((name for name in product.profiles if name == flag), profile),
+        scale=scale,
+        overrides=settings,
+    )

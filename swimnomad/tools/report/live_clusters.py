@@ -1,0 +1,87 @@
+"""Records a running cluster like a run without steps, with the faults of other commands."""
+
+from __future__ import annotations
+
+import time  # noqa: TID251 - real agents run in real time
+from collections.abc import Callable, Mapping
+from contextlib import suppress
+
+import trio  # noqa: TID251 - real agents run in real time
+from msgspec.structs import replace
+
+from swimnomad.clusters.cluster import RunningCluster
+from swimnomad.clusters.events import FaultEnded, IsolationChanged, Life, RunObserver, StepDone
+from swimnomad.clusters.ledger import Ledger
+from swimnomad.errors import OperationError
+from swimnomad.live.cluster.local import Condition
+from swimnomad.scenario.backends.agents.watch import AgentsWatch
+from swimnomad.scenario.backends.attach.describe import cluster_of
+from swimnomad.scenario.runtime.facts import Facts
+from swimnomad.tools.report.recorder import Recorder, describe_recording
+
+INTERVAL = 0.25
+"""Seconds between two reads of the ledger, and of the state of the nodes' processes."""
+_LIVES: Mapping[Condition, Life] = {"running": "running", "paused": "paused", "stopped": "killed"}
+
+
+async def follow_faults(
+    ledger: Ledger, observer: RunObserver, now: Callable[[], float], suffix: str = ""
+) -> None:
+    """Report the start and end of each fault in a ledger, with `suffix` after each node's name."""
+    known: dict[str, StepDone] = {}
+    while True:
+        await trio.sleep(INTERVAL)
+        faults = ledger.read()
+        observer(IsolationChanged(now(), [f"{node}{suffix}" for node in faults.isolated]))
+        for name in known.keys() - faults.steps.keys():
+            observer(FaultEnded(now(), name))
+        for name, step in faults.steps.items():
+            if step != known.get(name):
+                nodes = [f"{node}{suffix}" for node in step.nodes]
+                observer(replace(step, time=now(), nodes=nodes, until=None))
+        known = faults.steps
+
+
+async def record_attached(running: RunningCluster, recorder: Recorder) -> None:
+    """Record the members of a cluster until cancelled, and then complete the record."""
+    facts, members = Facts(0.0), running.roster.members
+    facts.observer = recorder
+    async with running.bound() as nursery:
+        cluster = await cluster_of(running.roster, [])
+        recorder.start(describe_recording(running.place.title, len(members)))
+        watch = AgentsWatch(facts, nursery)
+        try:
+            facts.regions.update(cluster.node_regions)
+            facts.places = cluster.node_places
+            facts.set_lives(0.0, {name: _LIVES[node.condition] for name, node in members.items()})
+            for node in members.values():
+                running.place.follow_log(node, time.time())
+            await watch.start(running.roster, cluster)
+            if not running.is_read_only:
+                ledger = running.faults.ledger
+                nursery.start_soon(follow_faults, ledger, recorder, lambda: watch.now)
+            await _follow_processes(running, facts, watch)
+        finally:
+            recorder.stop(watch.now)
+
+
+async def _follow_processes(running: RunningCluster, facts: Facts, watch: AgentsWatch) -> None:
+    """Note the nodes that other commands stop, pause or start."""
+    followed = set(facts.running)
+    while True:
+        await running.place.refresh()
+        for name, node in running.roster.members.items():
+            before, life = facts.lives[name], _LIVES[node.condition]
+            if life != before:
+                facts.set_lives(watch.now, {name: life})
+                if before == "killed":
+                    running.place.follow_log(node, time.time())
+                if life != "running":
+                    watch.stopped(name)
+            if life == "killed":
+                followed.discard(name)
+            elif life == "running" and name not in followed:
+                with suppress(OperationError):  # It may still be starting.
+                    await watch.follow(name)
+                    followed.add(name)
+        await trio.sleep(INTERVAL)

@@ -2,22 +2,31 @@
 
 from __future__ import annotations
 
+import re
+import tomllib
 from collections import defaultdict
 from collections.abc import Iterable
+from pathlib import Path
 from statistics import median_low
 from typing import Final
 
+import msgspec
 from msgspec.structs import replace
 
-from swimnomad.base.names import Address
-from swimnomad.base.prose import abbreviated, plural, times
+from swimnomad.base.names import Address, Value
+from swimnomad.base.prose import abbreviated, natural_order, plural, times
 from swimnomad.protocol.wire.messages import NodeState
 from swimnomad.tools.diagnose.checks import check_nodes
 from swimnomad.tools.diagnose.descriptions import period
 from swimnomad.tools.diagnose.facts.record import FactSheet, tag_facts
-from swimnomad.tools.diagnose.findings import Finding, InferredFault, Observation
+from swimnomad.tools.diagnose.findings import (
+    Alternative,
+    Confidence,
+    Finding,
+    InferredFault,
+    Observation,
+)
 from swimnomad.tools.probe import losses
-from swimnomad.tools.probe.cases import CASES, EVIDENCE_MAX, Seen, make_finding, ordered, reply_text
 from swimnomad.tools.probe.request import ProbeRequest
 from swimnomad.tools.probe.survey import (
     KEY_ERRORS,
@@ -40,6 +49,61 @@ _LATE_RATIO: Final = 3
 """Multiple of the median number of late acks above which a member stands out."""
 _TCP_LOSS: Final = 0.1
 """The rate of failed round trips above which two failed connections may be chance."""
+_EVIDENCE_MAX: Final = 6
+_Seen = list[tuple[str, str]]
+"""Evidence: the node that made each test, and the result."""
+
+
+class _Case(Value, frozen=True, forbid_unknown_fields=True):
+    """One way in which a cause shows."""
+
+    cause: str
+    advice: str
+    """Keys of the table `advice`, separated by spaces."""
+    summary: str = "{problem}."
+    others: tuple[str, ...] = ()
+    decide: str = ""
+    confidence: Confidence | None = None
+
+
+_TEXTS: Final = tomllib.loads(Path(__file__).with_name("cases.toml").read_text(encoding="utf-8"))
+_CASES: Final = msgspec.convert(_TEXTS["cases"], dict[str, _Case])
+
+
+def _reply_text(reply: Reply) -> str:
+    """Describe a reply as a predicate, such as `refuses TCP connections`."""
+    return f"{_TEXTS['replies'][reply.kind]}{f' ({reply.detail})' if reply.detail else ''}"
+
+
+def _ordered(names: Iterable[str]) -> tuple[str, ...]:
+    """Return names in their natural order."""
+    return tuple(sorted(names, key=natural_order))
+
+
+def _make_finding(
+    survey: ClusterSurvey, key: str, nodes: Iterable[str], seen: _Seen, **values: object
+) -> Finding:
+    """Return the finding for a case; `values` fill in its summary."""
+    case, names = _CASES[key], _ordered(nodes)
+    hints = survey.product.hints._asdict()
+    hints["protocols"] = "TCP" if survey.product.packets == "tcp" else "TCP and UDP"
+    ports = {node.address.port for node in survey.members.values() if node.name in names}
+    if len(ports) == 1 and case.cause != "join-failed":
+        hints["port"] = f"port {ports.pop()}"
+    texts = [_TEXTS["advice"][one] for one in case.advice.split()]
+    usable = [text for text in texts if all(map(hints.get, re.findall(r"\{(\w+)", text)))]
+    return Finding(
+        case.cause,
+        names,
+        case.confidence or ("medium" if case.others else "high"),
+        survey.start,
+        survey.end,
+        case.summary.format(nodes=abbreviated(names) if names else "", **values),
+        alternatives=tuple(Alternative(other, names) for other in case.others),
+        decide=case.decide,
+        advice=tuple(text.format_map(hints) for text in usable),
+        observations=tuple(Observation(survey.end, *one) for one in seen[:_EVIDENCE_MAX]),
+    )
 
 
 class Analysis:
@@ -100,20 +164,20 @@ class Analysis:
         self._check_stalls_and_loss()
         self._note_coverage()
 
-    def _add(self, case: str, nodes: Iterable[str], seen: Seen, **values: object) -> None:
-        self.findings.append(make_finding(self.survey, case, nodes, seen, **values))
+    def _add(self, case: str, nodes: Iterable[str], seen: _Seen, **values: object) -> None:
+        self.findings.append(_make_finding(self.survey, case, nodes, seen, **values))
         self._blamed.update(self.findings[-1].nodes)
 
-    def _seen_of(self, node: SurveyedNode) -> Seen:
+    def _seen_of(self, node: SurveyedNode) -> _Seen:
         """Return our own results for a node, and those of its peers."""
-        seen = [(_US, f"{node.address} {reply_text(node.reply)}")] if node.reply else []
+        seen = [(_US, f"{node.address} {_reply_text(node.reply)}")] if node.reply else []
         if pings := node.pings:
             seen.append((_US, f"ping {node.label}: {count(pings, 'ack')} of {len(pings)} answered"))
         return seen + self._seen_on(pair for pair in self.survey.links if pair[1] == node.name)
 
-    def _seen_on(self, pairs: Iterable[Pair]) -> Seen:
+    def _seen_on(self, pairs: Iterable[Pair]) -> _Seen:
         seen = []
-        for pair in list(pairs)[:EVIDENCE_MAX]:
+        for pair in list(pairs)[:_EVIDENCE_MAX]:
             attempts = self.survey.links.get(pair, ())
             acks, nacks = count(attempts, "ack"), count(attempts, "nack")
             if acks or nacks:
@@ -139,7 +203,7 @@ class Analysis:
         survey, names, reply, seen = self.survey, [node.label], node.reply, self._seen_of(node)
         members = survey.members.values()
         if node.name in self._reached and reply:
-            problem = "answers no ping" if reply.kind == "ok" else reply_text(reply)
+            problem = "answers no ping" if reply.kind == "ok" else _reply_text(reply)
             self._noted[problem, "Its peers reach it"].append(node.title)
         elif problem := self._advertise_problem(node):
             seen += [(str(one), f"lists {node.title}") for one in sorted(node.listed_by)]
@@ -154,7 +218,7 @@ class Analysis:
                     f"{node.name} is still listed, but another member has its address."
                 )
             else:
-                seen = [(str(node.address), f"lists only {abbreviated(ordered(node.view), 4)}")]
+                seen = [(str(node.address), f"lists only {abbreviated(_ordered(node.view), 4)}")]
                 self._add("reused-address", names, seen, address=node.address)
         elif reply.kind != "ok":
             self._check_failure(node, reply, seen)
@@ -183,11 +247,11 @@ class Analysis:
         owner = next(filter(self.survey.answers, twins), None)
         return f"where {owner.name} answers" if owner and not node.is_replaced else ""
 
-    def _check_failure(self, node: SurveyedNode, reply: Reply, seen: Seen) -> None:
+    def _check_failure(self, node: SurveyedNode, reply: Reply, seen: _Seen) -> None:
         """Explain a node that rejects us or is silent, and that no peer is known to reach."""
-        kind, names, problem = reply.kind, [node.label], f"{node.title} {reply_text(reply)}"
+        kind, names, problem = reply.kind, [node.label], f"{node.title} {_reply_text(reply)}"
         problem += ", and its peers cannot reach it" * (node.name in self.cut)
-        case: str = kind if kind in CASES else "wrong-port"
+        case: str = kind if kind in _CASES else "wrong-port"
         namesakes = (one for one in self.survey.seeds if one.view and one.given == node.given)
         if kind in KEY_ERRORS:
             case = "key-or-label" if kind == "wrong-key" and self._request.label else "wrong-key"
@@ -195,14 +259,14 @@ class Analysis:
             if node.entry and node.entry.state != NodeState.ALIVE:
                 problem += "; it is suspected or marked failed"
             elif node.name not in self.cut and not node.given:
-                self._noted[reply_text(reply), _UNASKED].append(node.title)
+                self._noted[_reply_text(reply), _UNASKED].append(node.title)
                 return
             if kind in ("timeout", "unreachable"):
                 self._gone.append((node, problem))
                 return
             case = "stopped" if kind == "refused" else "paused"
         elif kind == "unresolved":
-            names, problem = [node.given], f"{node.given} {reply_text(reply)}"
+            names, problem = [node.given], f"{node.given} {_reply_text(reply)}"
             seen = [(_US, f"DNS lookup of {node.given}: {reply.detail}")]
         elif any(one.is_ipv6 != node.is_ipv6 for one in namesakes):
             self.notes.append(f"{problem}, but the name works with the other IP version.")
@@ -210,7 +274,7 @@ class Analysis:
         elif use := self.survey.product.hints.other_ports.get(node.address.port):
             problem += f"; {node.address.port} is the {use} port of {self.survey.product.title}"
             case = "wrong-port"
-        if self._has_lists and CASES[case].cause == "join-failed":
+        if self._has_lists and _CASES[case].cause == "join-failed":
             problem += ". Another given address works, and one is enough to join"
         self._add(case, names, seen, problem=problem)
 
@@ -227,7 +291,7 @@ class Analysis:
         known = {entry.wire_name for node in nodes for entry in node.view.values()} | self._blamed
         lists = {one.label: set(one.reply.forgotten) - known for one in nodes if one.reply}
         seen = [
-            (by, f"lists as failed: {abbreviated(ordered(own))}")
+            (by, f"lists as failed: {abbreviated(_ordered(own))}")
             for by, own in lists.items()
             if own
         ]
@@ -251,7 +315,7 @@ class Analysis:
     def _check_replies(self) -> None:
         """Report that no ping at all was answered, which leaves the links untested."""
         survey = self.survey
-        seen = [one for node in survey.nodes[:EVIDENCE_MAX] for one in self._seen_of(node)]
+        seen = [one for node in survey.nodes[:_EVIDENCE_MAX] for one in self._seen_of(node)]
         if survey.is_out_of_reach and self._has_lists:
             self._add("out-of-reach", (), seen)
         elif self._has_lists and not self._has_replies:
@@ -262,7 +326,7 @@ class Analysis:
         """Explain the broken links as a partition, an isolated node or single links."""
         states = {pair: ok for pair, ok in self.states.items() if self._blamed.isdisjoint(pair)}
         broken = {pair for pair, works in states.items() if not works}
-        for cluster in components(ordered({name for pair in states for name in pair}), states):
+        for cluster in components(_ordered({name for pair in states for name in pair}), states):
             sides = components(cluster, states.keys() - broken)
             side_of = {name: number for number, side in enumerate(sides) for name in side}
             across = {(a, b) for a, b in broken if side_of.get(a) != side_of.get(b)}
@@ -291,9 +355,9 @@ class Analysis:
         case = "partition" if is_doubted else "new-partition" if sides[1][1:] else "no-udp-to-peers"
         # If no link works, there is no majority to compare the others with.
         apart = [name for side in sides[bool(sides[0][1:]) :] for name in side]
-        groups = "; ".join(abbreviated(ordered(side), 6) for side in sides[:EVIDENCE_MAX])
+        groups = "; ".join(abbreviated(_ordered(side), 6) for side in sides[:_EVIDENCE_MAX])
         self._add(case, apart, self._seen_on(across), groups=groups)
-        fault = InferredFault(sides=tuple(map(ordered, reversed(sides))))
+        fault = InferredFault(sides=tuple(map(_ordered, reversed(sides))))
         self.findings[-1] = replace(self.findings[-1], fault=fault)
 
     def _check_mtu(self) -> None:
@@ -339,10 +403,10 @@ class Analysis:
             return
         for node, reply in failed.items():
             if reply.kind == "unsupported":
-                self.notes.append(f"{node.title} {reply_text(reply)}.")
+                self.notes.append(f"{node.title} {_reply_text(reply)}.")
                 continue
             case = "no-tcp" if reply.kind in _BLOCKED else "no-reply"
-            self._add(case, [node.label], self._seen_of(node), problem=reply_text(reply))
+            self._add(case, [node.label], self._seen_of(node), problem=_reply_text(reply))
 
     def _check_views(self) -> None:
         """Report lists that differ in both of two readings, unless a node's fault explains it."""
@@ -367,7 +431,7 @@ class Analysis:
         seen = [
             (
                 groups[missing][0].label,
-                f"lacks {abbreviated(ordered(one[0] for one in missing), 6)}",
+                f"lacks {abbreviated(_ordered(one[0] for one in missing), 6)}",
             )
             for missing in (*others, best)
             if missing
@@ -382,11 +446,11 @@ class Analysis:
         late = {name: rtts(own) for name, own in self._late.items() if name not in self.stalls}
         counts = [len(self._late_acks.get(name, ())) for name in members]
         usual = median_low(counts) if is_tcp and late else 0
-        alike = ordered(name for name in late if len(late[name]) <= _LATE_RATIO * usual)
+        alike = _ordered(name for name in late if len(late[name]) <= _LATE_RATIO * usual)
         if alike:
             seen = [(_US, f"ping {name}: {len(late[name])} late acks") for name in alike]
             self._add("late-everywhere", (), seen)
-        for name in ordered(late.keys() - alike):
+        for name in _ordered(late.keys() - alike):
             own, pings = late[name], members[name].pings
             seen = [(_US, f"ping {name}: answered after {rtt:.2f} s") for rtt in own]
             case = "late-tcp" if is_tcp else "late"
@@ -420,16 +484,16 @@ class Analysis:
             self.notes.append(f"From this machine, {subject} {problem}. {peers}.")
         if self.survey.is_interrupted:
             self.notes.append(f"Interrupted after {self.survey.end - self.survey.start:.0f} s.")
-        if absent := ordered(self._absent - self._blamed):
+        if absent := _ordered(self._absent - self._blamed):
             self.notes.append(f"{abbreviated(absent)} briefly answered no ping, as in a restart.")
         if self._congested:
             self.notes.append(
-                f"Packet loss was not measured at {abbreviated(ordered(self._congested))}: "
+                f"Packet loss was not measured at {abbreviated(_ordered(self._congested))}: "
                 "a member drops packets to all peers while it waits for an unreachable one."
             )
         if self._own_stalls:
             self.notes.append(
-                f"Pings to {abbreviated(ordered(self._own_stalls))} went unanswered for a while, "
+                f"Pings to {abbreviated(_ordered(self._own_stalls))} went unanswered for a while, "
                 "but so did those to the other members, or peers still got answers. That suggests "
                 "this machine's own network or CPU."
             )
@@ -441,7 +505,7 @@ class Analysis:
                 if name not in members:
                     skipped["not listed by a given address"].add(name)
         for reason, names in skipped.items():
-            self.notes.append(f"Not contacted ({reason}): {abbreviated(ordered(names))}.")
+            self.notes.append(f"Not contacted ({reason}): {abbreviated(_ordered(names))}.")
         if undecided := len(set(map(link_of, self.survey.links)) - self.states.keys()):
             self.notes.append(f"{plural(undecided, 'link')} got too few replies to be judged.")
         if len(members) == 1:

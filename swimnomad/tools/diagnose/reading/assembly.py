@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections import Counter, defaultdict
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from itertools import pairwise
 from typing import Final
 
@@ -23,11 +23,11 @@ from swimnomad.tools.diagnose.reading.lives import (
     split_concatenated,
     split_lives,
 )
-from swimnomad.tools.diagnose.reading.pools import separate_pools
 from swimnomad.tools.diagnose.reading.records import LogStream
 from swimnomad.tools.diagnose.reading.streams import Collector
 
 _HOSTS_MAX: Final = 10
+_WAN_PORT: Final = ":8302"
 _CUT: Final = re.compile(r"(?<!<nil)>$|…|\w\.\.\.\w")
 _WITH_OWN_ADDRESS: Final = frozenset(
     {
@@ -49,7 +49,7 @@ def assemble(product: str, streams: Sequence[LogStream], collector: Collector) -
         notes.append(f"The lines of {files_text(doubled)} are duplicated; the copies were ignored.")
     streams = [part for stream in streams for part in split_concatenated(stream)]
     if product in ("consul", "serf", "memberlist"):
-        separate_pools(streams)
+        _separate_pools(streams)
     members = _members(streams, collector.members)
     log_format = BY_NAME[product].logs
     stable_names = log_format is None or not log_format.random_names
@@ -108,6 +108,58 @@ def _time_untimed(streams: Sequence[LogStream], others_are_timed: bool) -> list[
             record.time = (start if others_are_timed else 0.0) + index
     files = dict.fromkeys(stream.file for stream in untimed if stream.has_messages)
     return [f"{file} has no timestamps, so durations in it are unknown." for file in files]
+
+
+def _separate_pools(streams: Sequence[LogStream]) -> None:
+    """Set the pool where the lines do not name it, and remove `.DATACENTER` from WAN names.
+
+    A name that is used in several datacenters keeps its suffix, and gets it in the LAN pool too.
+    """
+    events = [event for stream in streams for event in _stream_events(stream)]
+    names = {name for event in events for name in (event.subject, event.other)}
+    # Before 1.7, Consul did not log the pool. A server is then known as `NAME` and `NAME.DC`.
+    suffixes = {
+        name.rpartition(".")[2] for name in names if name.rpartition(".")[0] in names - {""}
+    }
+    for stream in streams:
+        for event in _stream_events(stream) if not stream.names_pools else ():
+            _, dot, suffix = (event.subject or event.other).rpartition(".")
+            if (dot and suffix in suffixes) or event.address.endswith(_WAN_PORT):
+                event.pool = "wan"
+    datacenters = defaultdict(set)
+    for name in {
+        n for event in events if event.pool == "wan" for n in (event.subject, event.other)
+    }:
+        base, _, datacenter = name.rpartition(".")
+        datacenters[base].add(datacenter)
+    reused = {base for base, found in datacenters.items() if base and len(found) > 1}
+    for stream in streams:
+        own = _own_datacenter(stream) if reused else ""
+        for event in _stream_events(stream):
+            event.subject = _renamed(event.subject, event.pool, reused, own)
+            event.other = _renamed(event.other, event.pool, reused, own)
+
+
+def _stream_events(stream: LogStream) -> Iterator[LogEvent]:
+    return (record.event for record in stream.records if record.event is not None)
+
+
+def _own_datacenter(stream: LogStream) -> str:
+    """Return the datacenter of a server that the stream shows at one address in both pools."""
+    joins = [event for event in _stream_events(stream) if event.kind is MessageKind.JOINED]
+    local = {(event.subject, event.address) for event in joins if event.pool == "lan"}
+    for event in joins:
+        base, _, datacenter = event.subject.rpartition(".")
+        if event.pool == "wan" and (base, event.address) in local:
+            return datacenter
+    return ""
+
+
+def _renamed(name: str, pool: str, reused: set[str], datacenter: str) -> str:
+    if pool == "lan":
+        return f"{name}.{datacenter}" if datacenter and name in reused else name
+    base = name.rpartition(".")[0]
+    return name if not base or base in reused else base
 
 
 def _members(

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from swimnomad.products.joining import Joining
+from swimnomad.products.joining import Fact, Joining
 from swimnomad.products.launch import Launch, Launcher, MemberSource, NodeSetup
 from swimnomad.products.log_format import LogFormat
 from swimnomad.products.product import ConfigLayout, Product, ProductHints, Profile
@@ -98,7 +98,10 @@ ALERTMANAGER = Product(
         other_ports_at={9093: ("-web.listen-address",)},
         bind_at=("-cluster.listen-address",),
         label_at=("-cluster.label", "clusterlabel"),
-        facts_at={"name": ("-cluster.peer-name",), "advertise": ("-cluster.advertise-address",)},
+        facts_at={
+            Fact.NODE_NAME: ("-cluster.peer-name",),
+            Fact.ADVERTISE: ("-cluster.advertise-address",),
+        },
     ),
     syntax=_syntax,
     launcher=_LAUNCHER,

@@ -16,7 +16,7 @@ from swimnomad.products.agent_settings import (
     HEARTBEAT_TYPES,
     AgentDefaults,
 )
-from swimnomad.products.joining import Joining
+from swimnomad.products.joining import Fact, Joining
 from swimnomad.products.launch import (
     BOLT_SYNCS,
     Launch,
@@ -138,12 +138,12 @@ _JOINING = Joining(
     keyring_at=("data_dir", "-data-dir"),
     keyring_file="serf/local.keyring",
     facts_at={
-        "name": ("node_name", "-node"),
-        "id": ("node_id", "-node-id"),
-        "role": ("server", "-server"),
-        "bootstrap": ("bootstrap", "-bootstrap"),
-        "expect": ("bootstrap_expect", "-bootstrap-expect", "server.bootstrapexpect"),
-        "advertise": ("advertise_addr", "-advertise"),
+        Fact.NODE_NAME: ("node_name", "-node"),
+        Fact.NODE_ID: ("node_id", "-node-id"),
+        Fact.ROLE: ("server", "-server"),
+        Fact.BOOTSTRAP: ("bootstrap", "-bootstrap"),
+        Fact.BOOTSTRAP_EXPECT: ("bootstrap_expect", "-bootstrap-expect", "server.bootstrapexpect"),
+        Fact.ADVERTISE: ("advertise_addr", "-advertise"),
     },
 )
 
@@ -155,14 +155,13 @@ _LOGS = LogFormat(
     stopping=f"{SIGNALLED}|Graceful shutdown disabled",
     name="Node name: '(?P<name>.+)'",
     facts=(
-        *(
-            "Node name: '(?P<name>.+)'",
-            "Node ID: '(?P<id>.+)'",
-            r"Version: '?v?(?P<version>[\d.]+)",
-        ),
-        *("Datacenter: '(?P<datacenter>[^']+)'", r"Cluster Addr: (?P<advertise>\S+)"),
+        "Node name: '(?P<node_name>.+)'",
+        "Node ID: '(?P<node_id>.+)'",
+        r"Version: '?v?(?P<version>[\d.]+)",
+        "Datacenter: '(?P<datacenter>[^']+)'",
+        r"Cluster Addr: (?P<advertise>\S+)",
         r"Server: (?P<role>\w+) \([Bb]ootstrap: (?P<bootstrap>\w+)",
-        r"bootstrap_expect > 0: expecting (?P<expect>\d+)",
+        r"bootstrap_expect > 0: expecting (?P<bootstrap_expect>\d+)",
         r"\(LAN\) joining: [^\[]*\[(?P<join>.+)\]",
     ),
 )

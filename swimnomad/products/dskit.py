@@ -13,7 +13,7 @@ from collections.abc import Mapping
 
 import msgspec
 
-from swimnomad.products.joining import Joining
+from swimnomad.products.joining import Fact, Joining
 from swimnomad.products.log_format import LogFormat
 from swimnomad.products.product import (
     WITHOUT_RECONNECT,
@@ -67,7 +67,7 @@ _LOGS = LogFormat(
     stopping="received SIGINT/SIGTERM|leaving memberlist cluster",
     name=r"Using memberlist cluster (?:label and )?node name n(?:am|od)e=(?P<name>\S+)",
     facts=(
-        r"cluster_label=(?P<label>\S*) node=(?P<name>\S+)-[0-9a-f]{8}\b",
+        r"cluster_label=(?P<label>\S*) node=(?P<node_name>\S+)-[0-9a-f]{8}\b",
         r"FinalAdvertiseAddr advertiseAddr=(?P<advertise>\S+)",
         r"join_members=(?P<join>\S+)",
     ),
@@ -117,11 +117,11 @@ DSKIT = Product(
         config_at=("-config.file",),
         label_at=("cluster_label", "-memberlist.cluster-label"),
         facts_at={
-            "name": ("memberlist.node_name", "-memberlist.nodename"),
-            "advertise": ("memberlist.advertise_addr", "-memberlist.advertise-addr"),
-            "ring": ("instance_addr",),
-            "factor": ("commonconfig.replication_factor", "ring.replication_factor"),
-            "replicas": (
+            Fact.NODE_NAME: ("memberlist.node_name", "-memberlist.nodename"),
+            Fact.ADVERTISE: ("memberlist.advertise_addr", "-memberlist.advertise-addr"),
+            Fact.RING_ADDRESS: ("instance_addr",),
+            Fact.REPLICATION_FACTOR: ("commonconfig.replication_factor", "ring.replication_factor"),
+            Fact.REPLICAS: (
                 "write.replicas",
                 "backend.replicas",
                 "ingester.replicas",

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import enum
 from collections.abc import Mapping
 
 import msgspec
@@ -10,6 +11,33 @@ from swimnomad.base.names import Value
 
 Places = tuple[str, ...]
 """Dotted configuration keys, at any depth, and flags, which start with a dash."""
+
+
+class Fact(enum.StrEnum):
+    """What a node may say about itself. The values name the fields of `diagnose`'s record."""
+
+    NODE_NAME = enum.auto()
+    NODE_ID = enum.auto()
+    VERSION = enum.auto()
+    REGION = enum.auto()
+    DATACENTER = enum.auto()
+    LABEL = enum.auto()
+    STATUS = enum.auto()
+    BIND = enum.auto()
+    ADVERTISE = enum.auto()
+    PORT = enum.auto()
+    JOIN = enum.auto()
+    ROLE = enum.auto()
+    BOOTSTRAP = enum.auto()
+    BOOTSTRAP_EXPECT = enum.auto()
+    VOTERS = enum.auto()
+    RAFT_ADDRESS = enum.auto()
+    IS_LEADER = enum.auto()
+    RING_ADDRESS = enum.auto()
+    REPLICATION_FACTOR = enum.auto()
+    REPLICAS = enum.auto()
+    NETWORK_MODE = enum.auto()
+    PUBLISHED_PORTS = enum.auto()
 
 
 class Joining(Value, frozen=True, kw_only=True):
@@ -38,15 +66,13 @@ class Joining(Value, frozen=True, kw_only=True):
     """The path of the keyring file, which takes precedence over the key, or of its directory."""
     keyring_file: str = ""
     """The path of the keyring file within that directory."""
-    facts_at: Mapping[str, Places] = msgspec.field(default_factory=dict)
-    """The places of `name`, `id`, `region`, `role` (whether it is a server), `bootstrap`, `expect`,
-    `advertise`, Weaviate's `voters`, and dskit's `ring` address, `replicas` and `factor`. Other
-    sources give `version`, a member's `status`, a peer's `raft` address and `state`, and a
-    container's `ports`."""
+    facts_at: Mapping[Fact, Places] = msgspec.field(default_factory=dict)
+    """The places of the facts that have no field above."""
     rejoins_since: tuple[int, ...] = ()
     """The first version in which members look for a lost peer again, if not all do."""
 
-    def places(self) -> dict[str, Places]:
+    def places(self) -> dict[Fact, Places]:
         """Return the places of all that a node's configuration says about it."""
-        own = {"join": self.addresses_at, "port": self.port_at, "bind": self.bind_at}
-        return {**own, "label": self.label_at, "datacenter": self.datacenter_at, **self.facts_at}
+        addresses = {Fact.JOIN: self.addresses_at, Fact.PORT: self.port_at, Fact.BIND: self.bind_at}
+        pool = {Fact.LABEL: self.label_at, Fact.DATACENTER: self.datacenter_at}
+        return {**addresses, **pool, **self.facts_at}

@@ -27,7 +27,7 @@ class LogFormat(Value, frozen=True, kw_only=True):
     writer: str = ""
     """Like `name`, but logged at any time."""
     facts: tuple[str, ...] = ()
-    """Complete start-up lines, with groups that are named like the keys of `Joining.places`."""
+    """Complete start-up lines, with groups that are named after the values of `Fact`."""
     random_names: bool = False
     """Whether a member gets a new name at each start."""
     hint: str = ""

@@ -13,7 +13,7 @@ from swimnomad.products.agent_settings import (
     HEARTBEAT_TYPES,
     AgentDefaults,
 )
-from swimnomad.products.joining import Joining
+from swimnomad.products.joining import Fact, Joining
 from swimnomad.products.launch import (
     BOLT_SYNCS,
     Launch,
@@ -114,12 +114,12 @@ _JOINING = Joining(
     bind_at=("bind_addr", "-bind"),
     config_at=("-config",),
     facts_at={
-        "name": ("name", "-node"),
-        "region": ("region", "-region"),
-        "role": ("server.enabled", "-server"),
-        "expect": ("server.bootstrap_expect", "-bootstrap-expect"),
-        "advertise": ("advertise.serf",),
-        "bind": ("bind_addr", "addresses.serf", "-bind"),
+        Fact.NODE_NAME: ("name", "-node"),
+        Fact.REGION: ("region", "-region"),
+        Fact.ROLE: ("server.enabled", "-server"),
+        Fact.BOOTSTRAP_EXPECT: ("server.bootstrap_expect", "-bootstrap-expect"),
+        Fact.ADVERTISE: ("advertise.serf",),
+        Fact.BIND: ("bind_addr", "addresses.serf", "-bind"),
     },
     token=("NOMAD_TOKEN", "X-Nomad-Token"),
     key_at=("server.encrypt", "-encrypt"),

@@ -9,7 +9,7 @@ import json
 from collections.abc import Mapping
 
 from swimnomad.nomad.config.tags import NOMAD_VERSION
-from swimnomad.products.joining import Joining
+from swimnomad.products.joining import Fact, Joining
 from swimnomad.products.launch import Launch, Launcher, MemberSource, NodeRequest, NodeSetup
 from swimnomad.products.log_format import SIGNALLED, LogFormat
 from swimnomad.products.product import ConfigLayout, Product, ProductHints, Profile
@@ -103,7 +103,10 @@ SERF_AGENT = Product(
         config_at=("-config-file", "-config-dir"),
         key_at=("encrypt_key", "-encrypt"),
         keyring_at=("keyring_file", "-keyring-file"),
-        facts_at={"name": ("node_name", "-node"), "advertise": ("advertise", "-advertise")},
+        facts_at={
+            Fact.NODE_NAME: ("node_name", "-node"),
+            Fact.ADVERTISE: ("advertise", "-advertise"),
+        },
     ),
     serf=True,
     syntax=_syntax,

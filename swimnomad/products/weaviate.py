@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from swimnomad.products.joining import Joining
+from swimnomad.products.joining import Fact, Joining
 from swimnomad.products.log_format import LogFormat
 from swimnomad.products.product import Product, ProductHints, Profile
 
@@ -45,10 +45,10 @@ WEAVIATE = Product(
         addresses_at=("cluster_join",),
         port_at=("cluster_gossip_bind_port",),
         facts_at={
-            "name": ("cluster_hostname",),
-            "expect": ("raft_bootstrap_expect",),
-            "voters": ("raft_join",),
-            "advertise": ("cluster_advertise_addr",),
+            Fact.NODE_NAME: ("cluster_hostname",),
+            Fact.BOOTSTRAP_EXPECT: ("raft_bootstrap_expect",),
+            Fact.VOTERS: ("raft_join",),
+            Fact.ADVERTISE: ("cluster_advertise_addr",),
         },
         rejoins_since=(1, 34, 20),
     ),

@@ -158,10 +158,10 @@ def check_targets(json_path: Path | None, scenario: Path | None, report: Path | 
 
 def _protected(inputs: set[Path], paths: tuple[Path, ...], diagnosis: Diagnosis) -> list[Path]:
     """Return the inputs that were used. A directory may also hold the output of an earlier run."""
-    logs = [file for each in diagnosis.clusters for log in each.logs.logs for file in log.files]
-    nodes = (node for each in diagnosis.clusters for node in each.logs.nodes)
-    logs += [fact.file for node in nodes for own in node.facts.values() for fact in own]
-    used = {path for file in logs for path in (Path(file), *Path(file).parents)}
+    clusters = [cluster.logs for cluster in diagnosis.clusters]
+    files = [file for logs in clusters for log in logs.logs for file in log.files]
+    files += [file for logs in clusters for node in logs.nodes for file in node.files]
+    used = {path for file in files for path in (Path(file), *Path(file).parents)}
     return [path for path in inputs if path in paths or path in used]
 
 

@@ -60,6 +60,8 @@ class ProductConfig(Value, frozen=True):
     """The settings that the configuration contains, under swimnomad's names."""
     notes: tuple[str, ...]
     """Sentences for the user about what was assumed or ignored."""
+    assumptions: tuple[str, ...] = ()
+    """Those of the notes that state an assumption."""
 
 
 class _Found(Value, frozen=True):
@@ -96,8 +98,9 @@ def configuration_in(
     documents: Sequence[ConfigDocument], path: Path, product: Product | None
 ) -> ProductConfig:
     """Return the settings in documents that `path` stands for; see `read_configuration`."""
-    notes: list[str] = []
-    product = product or detect_product(path, documents, notes)
+    assumed: list[str] = []
+    product = product or detect_product(path, documents, assumed)
+    notes = list(assumed)
     layout = product.layout
     if layout is None:
         raise ConfigError(f"{path}: the configuration of {product.title} cannot be read")
@@ -109,14 +112,17 @@ def configuration_in(
     settings = {
         name: value for name, value in values.items() if value or name not in layout.zero_is_default
     }
-    settings = {**_chart_defaults(product, layout, documents[0], settings, notes), **settings}
+    from_chart: list[str] = []
+    settings = {**_chart_defaults(product, layout, documents[0], settings, from_chart), **settings}
+    notes += from_chart
     unread = _unread(documents)
     notes += unread
     notes += [note for document in documents for note in _not_simulated(product, document)]
     if not settings and profile == (layout.profile or product.profile):
         notes.insert(0, _defaults_note(path, product, layout, is_certain=not unread))
     selected = next(one for one in product.profiles if one == profile)
-    return ProductConfig(product, selected, settings, tuple(map(printable, dict.fromkeys(notes))))
+    shown = tuple(map(printable, dict.fromkeys(notes)))
+    return ProductConfig(product, selected, settings, shown, (*assumed, *from_chart))
 
 
 def _defaults_note(path: Path, product: Product, layout: ConfigLayout, *, is_certain: bool) -> str:

@@ -10,7 +10,14 @@ from msgspec.structs import replace
 
 from swimnomad.products.logs.messages import MessageKind
 from swimnomad.tools.diagnose.checks import check_nodes
-from swimnomad.tools.diagnose.findings import Alternative, Confidence, Finding, Impact, Unexplained
+from swimnomad.tools.diagnose.findings import (
+    EVIDENCE_MAX,
+    Alternative,
+    Confidence,
+    Finding,
+    Impact,
+    Unexplained,
+)
 from swimnomad.tools.diagnose.model import LogEvent, Logs
 from swimnomad.tools.diagnose.reasoning.attribution import explain_faint, explain_nodes
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
@@ -25,7 +32,6 @@ from swimnomad.tools.diagnose.reasoning.symptoms import SEVERAL
 from swimnomad.tools.diagnose.reasoning.wording import fill_template, sentence
 from swimnomad.tools.diagnose.rules import RULES
 
-EVIDENCE_MAX = 8
 _CONFIDENCE: dict[Fit, Confidence] = {Fit.CERTAIN: "high", Fit.LIKELY: "medium"}
 _ROUTINE = (MessageKind.PING_TIMEOUT, MessageKind.RECONNECT, MessageKind.JOIN_FAILED)
 """Lines that say little, and that may continue long after an incident."""
@@ -66,7 +72,8 @@ def _with_checks(findings: list[Finding], logs: Logs) -> list[Finding]:
                     advice=doubt.advice,
                 )
     # Nodes with two labels that join each other are one cluster.
-    if len({node["label"] for node in logs.nodes for one in stated if node.name in one.nodes}) > 1:
+    labels = {node.label for node in logs.nodes for finding in stated if node.name in finding.nodes}
+    if len(labels) > 1:
         findings = [one for one in findings if one.cause != "foreign-cluster"]
     known = {one.cause for one in findings if one.confidence != "low"}
     return findings + [one for one in stated if one.cause not in known]

@@ -7,6 +7,8 @@ from typing import Literal
 from swimnomad.base.names import Value
 from swimnomad.tools.diagnose.model import LogEvent, Pool
 
+EVIDENCE_MAX = 8
+"""Number of lines that a finding cites."""
 Cause = str
 """The identifier of a cause, such as `crash`. Each has a rule in `rules`."""
 Confidence = Literal["high", "medium", "low"]

@@ -14,7 +14,7 @@ import msgspec
 
 from swimnomad.products.logs.catalog import CatalogEntry
 from swimnomad.products.logs.messages import MessageKind, host_of
-from swimnomad.tools.diagnose.facts.record import FactSheet
+from swimnomad.tools.diagnose.facts.record import NodeFacts
 
 Pool = Literal["lan", "wan"]
 """Consul's gossip pools. The only pool of any other product is `lan`, whatever its profile."""
@@ -139,7 +139,7 @@ class Logs(msgspec.Struct, kw_only=True):
     logs: Sequence[NodeLog]
     members: Mapping[str, Sequence[str]] = {}
     """Every member name that appears, with its IP addresses in order of appearance."""
-    nodes: Sequence[FactSheet] = ()
+    nodes: Sequence[NodeFacts] = ()
     """What the nodes say about themselves. With these, `logs` may be empty."""
     lines: int = 0
     """Number of lines read, gossip or not."""

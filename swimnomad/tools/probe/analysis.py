@@ -18,7 +18,7 @@ from swimnomad.base.prose import abbreviated, natural_order, plural, times
 from swimnomad.protocol.wire.messages import NodeState
 from swimnomad.tools.diagnose.checks import check_nodes
 from swimnomad.tools.diagnose.descriptions import period
-from swimnomad.tools.diagnose.facts.record import FactSheet, tag_facts
+from swimnomad.tools.diagnose.facts.record import NodeFacts, tag_statements
 from swimnomad.tools.diagnose.findings import (
     Alternative,
     Confidence,
@@ -302,7 +302,7 @@ class Analysis:
         """Run the consistency checks of `diagnose` on the live members' tags."""
         survey = self.survey
         records = [
-            FactSheet(name, survey.product.name, tag_facts(node.entry.tags))
+            NodeFacts(name, survey.product.name).read(tag_statements(node.entry.tags))
             for name, node in survey.members.items()
             if node.entry and node.entry.is_live and survey.product.joining.roles
         ]

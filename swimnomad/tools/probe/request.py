@@ -99,7 +99,7 @@ def read_request(
         notes.append(f"Ignored the gossip settings: {error}")  # The tests do not depend on them.
     known = settings.product if settings else known
     joining = known.joining if known else Joining()
-    notes += [note for note in (settings.notes if settings else ()) if note.startswith("Assumed")]
+    notes += settings.assumptions if settings else ()
 
     port = port_in(last_value(documents, joining.port_at)) or joining.port
     given = list(addresses) or _join_addresses(documents, joining, notes)

@@ -10,7 +10,7 @@ import re
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
-from itertools import pairwise
+from itertools import chain, pairwise
 from pathlib import Path
 
 from swimnomad.base.redaction import redact
@@ -18,29 +18,31 @@ from swimnomad.errors import UsageError
 from swimnomad.products.catalog import BY_NAME
 from swimnomad.products.configuration.documents import ConfigDocument, ConfigEntry, parse_document
 from swimnomad.products.configuration.settings import BLOCKS, detect_product
+from swimnomad.products.joining import Fact
 from swimnomad.products.product import Product
-from swimnomad.tools.diagnose.facts.record import Fact, FactSheet
+from swimnomad.tools.diagnose.facts.record import NodeFacts, Statement
 
-_Setting = tuple[str, Fact]
+_Setting = tuple[str, Statement]
 """A dotted key, a flag with one dash or an environment variable, in lower case, with its value."""
 _COMMANDS = ("command", "entrypoint", "args", "extraargs")
 _NAMES = ("hostname", "container_name", "aliases", "ipv4_address")
 _HIDDEN = ("env_file", "extends", "configs", "build", "entrypoint")
 """Keys of a service that may bring settings from elsewhere."""
-_CONTAINER = {"ports": ("ports", "-p"), "network": ("network_mode", "-net", "-network")}
+_CONTAINER = {
+    Fact.PUBLISHED_PORTS: ("ports", "-p"),
+    Fact.NETWORK_MODE: ("network_mode", "-net", "-network"),
+}
 
 
-def configured_nodes(documents: Sequence[ConfigDocument], product: str | None) -> list[FactSheet]:
+def configured_nodes(documents: Sequence[ConfigDocument], product: str | None) -> list[NodeFacts]:
     """Return the nodes that the documents describe. Without `product`, it is detected."""
-    nodes: list[FactSheet] = []
+    nodes: list[NodeFacts] = []
     used: set[Path] = set()
     for document in documents:
-        keys = set(map(_in_service, document.entries))
-        is_chart = any(key[1:] == ("replicas",) or key[:1] == ("global",) for key in keys)
-        if any(key[1:] == ("image",) for key in keys) and not is_chart:
+        if _is_compose(document):
             used.add(document.path)
             nodes += _services(document, documents, used)
-    for document in (one for one in documents if one.path not in used):
+    for document in (document for document in documents if document.path not in used):
         path = document.path
         with suppress(UsageError):
             known = BY_NAME[product] if product else detect_product(path, [document], [])
@@ -52,22 +54,32 @@ def configured_nodes(documents: Sequence[ConfigDocument], product: str | None) -
                 flags = _settings([ConfigEntry(line, ("command",), command)], path)
                 nodes.append(_node(path.stem if line == 1 else f"{path}:{line}", known, flags))
                 line += command.count("\n") + 1
-    return [node for node in nodes if node.facts.keys() - {"name", "network"}]
+    return [node for node in nodes if node.statements.keys() - {Fact.NODE_NAME, Fact.NETWORK_MODE}]
+
+
+def _is_compose(document: ConfigDocument) -> bool:
+    """Return whether a document has services with images, and is not the values of a Helm chart."""
+    keys = set(map(_in_service, document.entries))
+    is_chart = any(key[1:] == ("replicas",) or key[:1] == ("global",) for key in keys)
+    return any(key[1:] == ("image",) for key in keys) and not is_chart
 
 
 def _in_service(entry: ConfigEntry) -> tuple[str, ...]:
     """Return the keys below `services`, which an excerpt or an old Compose file omits."""
-    return entry.path[entry.path[:1] == ("services",) :]
+    return entry.path[1:] if entry.path[:1] == ("services",) else entry.path
 
 
-def _node(name: str, product: Product, settings: Iterable[_Setting]) -> FactSheet:
-    node, all_places = FactSheet(name, product.name, is_running=False), product.joining.places()
-    for key, fact in settings:
-        for field, places in (all_places | _CONTAINER).items():
+def _node(name: str, product: Product, settings: Iterable[_Setting]) -> NodeFacts:
+    all_places = product.joining.places() | _CONTAINER
+    statements: dict[Fact, list[Statement]] = defaultdict(list)
+    for key, statement in settings:
+        for fact, places in all_places.items():
             # A plain word such as `name` has other meanings below the top level.
-            if any(key == one or (key.endswith(f".{one}") and not one.isalpha()) for one in places):
-                node.facts.setdefault(field, []).append(fact)
-    node.name = node["name"] or name
+            is_nested = any(key.endswith(f".{place}") for place in places if not place.isalpha())
+            if key in places or is_nested:
+                statements[fact].append(statement)
+    node = NodeFacts(name, product.name, is_running=False).read(statements)
+    node.name = node.node_name or name
     return node
 
 
@@ -76,7 +88,7 @@ def _settings(entries: Iterable[ConfigEntry], path: Path) -> Iterator[_Setting]:
 
     def setting(key: str, value: str, line: int) -> _Setting:
         value = value.lower() if value.lower() in ("true", "false") else redact(value)[:500]
-        return key.lower(), Fact(value, f"{key} = {value}", str(path), line)
+        return key.lower(), Statement(value, f"{key} = {value}", str(path), line)
 
     words: list[tuple[str, int]] = []
     for entry in entries:
@@ -91,11 +103,14 @@ def _settings(entries: Iterable[ConfigEntry], path: Path) -> Iterator[_Setting]:
         if key.lower().endswith("_local_config"):  # The images of Consul and Nomad read it.
             with suppress(UsageError):
                 inner = parse_document(value, Path("variable.hcl"), BLOCKS).entries
-                yield from (setting(".".join(one.path), one.value, entry.line) for one in inner)
+                yield from (
+                    setting(".".join(nested.path), nested.value, entry.line) for nested in inner
+                )
     for (word, line), (following, _) in pairwise([*words, ("-", 0)]):
         if word.startswith("-"):
             flag, equals, value = word.lstrip("-").partition("=")
-            value = value if equals else "true" if following.startswith("-") else following
+            if not equals:
+                value = "true" if following.startswith("-") else following
             yield setting(f"-{flag}", value, line)
 
 
@@ -103,51 +118,55 @@ def _long_ports(entries: Iterable[ConfigEntry], lines: Sequence[str]) -> Iterato
     """Yield a service's ports that use Compose's long syntax, as `TARGET/PROTOCOL`."""
     ports: list[dict[str, ConfigEntry]] = []
     previous = 0
-    for entry in (one for one in entries if one.path[:-1] == ("ports",)):
+    for entry in (entry for entry in entries if entry.path[:-1] == ("ports",)):
         # Entries have no list positions, so a dash, a brace or a repeated key starts an item.
         has_marker = any(re.match(r"\s*[-{]", line) for line in lines[previous : entry.line])
         if not ports or has_marker or entry.path[-1] in ports[-1]:
             ports.append({})
         ports[-1][entry.path[-1]], previous = entry, entry.line
-    for port in (one for one in ports if "target" in one):
+    for port in (port for port in ports if "target" in port):
         value = "/".join(port[key].value for key in ("target", "protocol") if key in port)
         yield ConfigEntry(port["target"].line, ("ports",), value)
 
 
 def _services(
     compose: ConfigDocument, documents: Sequence[ConfigDocument], used: set[Path]
-) -> Iterator[FactSheet]:
+) -> Iterator[NodeFacts]:
     """Yield the services that run a known product, and add the files they mount to `used`."""
     services: dict[str, list[ConfigEntry]] = defaultdict(list)
-    for one in compose.entries:
-        if (keys := _in_service(one))[1:]:
-            services[keys[0]].append(ConfigEntry(one.line, keys[1:], one.value))
-    aliases = (one.value for own in services.values() for one in own if one.path[-1] in _NAMES)
+    for entry in compose.entries:
+        if len(keys := _in_service(entry)) > 1:
+            services[keys[0]].append(ConfigEntry(entry.line, keys[1:], entry.value))
+    aliases = (entry.value for entry in chain(*services.values()) if entry.path[-1] in _NAMES)
     neighbours = frozenset({*services, *aliases})
     lines = compose.text.split("\n")
     for name, entries in services.items():
-        own = list(_settings([*entries, *_long_ports(entries, lines)], compose.path))
-        image = dict(own).get("image", Fact("", ""))
+        settings = list(_settings([*entries, *_long_ports(entries, lines)], compose.path))
+        image = dict(settings).get("image", Statement("", ""))
         program, _, tag = image.value.rpartition("/")[2].partition(":")
         if program not in BY_NAME or name.startswith("x-"):
             continue
         product = BY_NAME[program]
-        volumes = [fact.value for key, fact in own if key.startswith("volumes")]
-        sources = {Path(os.path.abspath(compose.path.parent / v.split(":")[0])) for v in volumes}
-        given = (Path(fact.value) for key, fact in own if key in product.joining.config_at)
-        named = {path.name for path in given if path.suffix not in ("", ".d")}
+        volumes = [setting.value for key, setting in settings if key.startswith("volumes")]
+        host_paths = (compose.path.parent / volume.partition(":")[0] for volume in volumes)
+        sources = {Path(os.path.abspath(path)) for path in host_paths}
+        config_paths = (
+            Path(setting.value) for key, setting in settings if key in product.joining.config_at
+        )
+        config_names = {path.name for path in config_paths if path.suffix not in ("", ".d")}
         mounted: list[_Setting] = []
         for document in documents:
             path = Path(os.path.abspath(document.path))
-            is_read = path.parent in sources and (path.name in named or not named)
+            is_read = path.parent in sources and (path.name in config_names or not config_names)
             if document is not compose and (path in sources or is_read):
                 used.add(document.path)
                 mounted += _settings(document.entries, document.path)
-        node = _node(name, product, [*mounted, *own])
-        node.facts["version"] = [image._replace(value=tag)]
+        node = _node(name, product, [*mounted, *settings])
+        node.read({Fact.VERSION: [image._replace(value=tag)]})
         node.name, node.project, node.neighbours = name, str(compose.path), neighbours
         has_files = any("data" not in volume for volume in volumes) and product.joining.config_at
         node.is_complete = not has_files and not any(
-            key.partition(".")[0] in _HIDDEN or key in product.joining.config_at for key, _ in own
+            key.partition(".")[0] in _HIDDEN or key in product.joining.config_at
+            for key, _ in settings
         )
         yield node

@@ -6,10 +6,11 @@ import re
 from typing import Final
 
 from swimnomad.products.catalog import LOG_FORMATS
-from swimnomad.tools.diagnose.facts.record import Fact, FactSheet, tag_facts
+from swimnomad.products.joining import Fact
+from swimnomad.tools.diagnose.facts.record import NodeFacts, Statement, tag_statements
 
-_PATTERNS: Final = [re.compile(one) for each in LOG_FORMATS.values() for one in each.facts]
-_ANY: Final = re.compile(re.sub(r"\?P<\w+>", "?:", "|".join(one.pattern for one in _PATTERNS)))
+_PATTERNS: Final = [re.compile(fact) for form in LOG_FORMATS.values() for fact in form.facts]
+_ANY_FACT: Final = re.compile(re.sub(r"\?P<\w+>", "?:", "|".join(p.pattern for p in _PATTERNS)))
 _HEADER: Final = re.compile(r"(?:Node|Name) +(?:ID +)?Addr(?:ess)? +(?:Port +)?Stat(?:us|e)\b")
 _STATUS: Final = r"\s+(?:alive|leaving|left|failed)"
 _ROWS: Final = {
@@ -30,36 +31,39 @@ class OutputFacts:
     """The records in one stream of lines: one for each start, and one for each row of a table."""
 
     def __init__(self) -> None:
-        self.starts: list[FactSheet] = []
-        self.rows: list[FactSheet] = []
+        self.starts: list[NodeFacts] = []
+        self.rows: list[NodeFacts] = []
         self._columns: list[str] = []
 
     def read(self, text: str, file: str, line: int) -> None:
         """Read the next line, whose secrets are masked."""
         if _HEADER.match(text):
-            self._columns = (
-                text.lower().replace("raft version", "raft").replace("address", "addr").split()
-            )
+            header = text.lower().replace("raft version", "raft").replace("address", "addr")
+            self._columns = header.split()
         elif self._columns and self._read_row(self._columns, text, file, line):
             return
         elif (row := _ANY_ROW.match(text)) and row.lastindex:
             self._read_row(list(_ROWS)[row.lastindex - 1].split(), text, file, line)
-        elif _ANY.search(text):
-            matches = filter(None, (pattern.search(text) for pattern in _PATTERNS))
-            found = {
-                key: [Fact(value, text, file, line)]
-                for match in matches
-                for key, value in match.groupdict().items()
-            }
-            if not self.starts or (found.keys() - {"join"}) & self.starts[-1].facts.keys():
-                self.starts.append(FactSheet(""))
-                del self.starts[:-_RECORDS_MAX]
-            self.starts[-1].facts |= found
+        elif _ANY_FACT.search(text):
+            self._read_banner(text, file, line)
 
     def note_join(self, name: str) -> None:
         """Name a start after the first join that follows its banner, which is the node's own."""
-        if self.starts and self.starts[-1]["role"]:
+        if self.starts and self.starts[-1].role is not None:
             self.starts[-1].name = self.starts[-1].name or name
+
+    def _read_banner(self, text: str, file: str, line: int) -> None:
+        matches = filter(None, (pattern.search(text) for pattern in _PATTERNS))
+        statements = {
+            Fact(group): [Statement(value, text, file, line)]
+            for match in matches
+            for group, value in match.groupdict().items()
+        }
+        # A process states each fact once, but may retry its join.
+        if not self.starts or (statements.keys() - {Fact.JOIN}) & self.starts[-1].statements.keys():
+            self.starts.append(NodeFacts(""))
+            del self.starts[:-_RECORDS_MAX]
+        self.starts[-1].read(statements)
 
     def _read_row(self, columns: list[str], text: str, file: str, line: int) -> bool:
         row = dict(zip(columns, text.split(), strict=False))
@@ -71,12 +75,13 @@ class OutputFacts:
         if "member" in row and not address.endswith((":8301", ":8302")):
             product = "serf"
         row |= re.findall(r"(\w+)=([^,]*)", row.get("tags", ""))
-        facts = tag_facts(row, file, line)
-        facts["raft" if "state" in row else "advertise"] = [Fact(address, text, file, line)]
+        name = text.split()[0].replace("(unknown)", address)
+        node = NodeFacts(name, product).read(tag_statements(row, file, line))
+        address_fact = Fact.RAFT_ADDRESS if "state" in row else Fact.ADVERTISE
+        node.read({address_fact: [Statement(address, text, file, line)]})
         if "leader" in columns and row.get("leader") in ("true", "false"):
             state = "leader" if row["leader"] == "true" else "follower"
-            facts["state"] = [Fact(state, text, file, line)]
+            node.read({Fact.IS_LEADER: [Statement(state, text, file, line)]})
         if len(self.rows) < _RECORDS_MAX:
-            name = text.split()[0].replace("(unknown)", address)
-            self.rows.append(FactSheet(name, product, facts))
+            self.rows.append(node)
         return True

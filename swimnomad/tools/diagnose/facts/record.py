@@ -1,21 +1,58 @@
-"""The record of what one node says about itself, with the place of each statement."""
+"""The record of what one node says about itself, with the source of each fact.
+
+A source of text passes its statements to `NodeFacts.read`. One that has typed values builds a
+record with those fields and their `statements`. `merge_by_node` then combines the sources.
+"""
 
 from __future__ import annotations
 
+import enum
 import os
 import re
 from collections import Counter
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import NamedTuple
 
 import msgspec
 
-_TAGS = {"dc": "datacenter", "build": "version", "type": "role"}
-_SAME_TAGS = ("id", "role", "region", "datacenter", "bootstrap", "expect", "status", "state")
+from swimnomad.products.configuration.values import port_in
+from swimnomad.products.joining import Fact
+
+_TAGS = {
+    "id": Fact.NODE_ID, "role": Fact.ROLE, "type": Fact.ROLE, "build": Fact.VERSION,
+    "region": Fact.REGION, "dc": Fact.DATACENTER, "datacenter": Fact.DATACENTER,
+    "bootstrap": Fact.BOOTSTRAP, "expect": Fact.BOOTSTRAP_EXPECT,
+    "status": Fact.STATUS, "state": Fact.IS_LEADER,
+}  # fmt: skip
+_TEMPLATE = re.compile("[${<]")
+_PORT_RANGE = re.compile(r"(\d+)(?:-(\d+))?(?:/(\w+))?$")
 
 
-class Fact(NamedTuple):
-    """A stated value. `text` is shown as evidence, and has its secrets masked."""
+class Role(enum.Enum):
+    """A node's part in Raft."""
+
+    SERVER = enum.auto()
+    CLIENT = enum.auto()
+    """A member list shows it as a client."""
+    SERVER_DISABLED = enum.auto()
+    """Its own settings turn the server off."""
+
+
+class MemberStatus(enum.Enum):
+    """A node's status in a member list."""
+
+    ALIVE = enum.auto()
+    LEFT = enum.auto()
+    FAILED = enum.auto()
+    OTHER = enum.auto()
+
+
+_ROLES = {"": None, "client": Role.CLIENT, "node": Role.CLIENT, "false": Role.SERVER_DISABLED}
+_STATUSES = {"": None, **{status.name.lower(): status for status in MemberStatus}}
+
+
+class Statement(NamedTuple):
+    """A value as it was written. `text` is shown as evidence, and has its secrets masked."""
 
     value: str
     text: str
@@ -23,12 +60,16 @@ class Fact(NamedTuple):
     line: int = 0
 
 
-class FactSheet(msgspec.Struct, eq=False):
-    """A node's statements, by the keys that `Joining.facts_at` lists."""
+Statements = Mapping[Fact, Sequence[Statement]]
+"""The statements of each fact. Unless the fact is a list, the last one takes effect."""
+
+
+class NodeFacts(msgspec.Struct, eq=False):
+    """What is known about a node. There is a field for each `Fact`, which is empty if unknown."""
 
     name: str
+    """The name in findings: that of the member or the Compose service, or else of the file."""
     product: str = ""
-    facts: dict[str, list[Fact]] = {}
     is_running: bool = True
     """False if only a configuration describes the node."""
     project: str = ""
@@ -37,51 +78,138 @@ class FactSheet(msgspec.Struct, eq=False):
     """Whether all of its configuration was read, so that a missing setting is really unset."""
     neighbours: frozenset[str] = frozenset()
     """The names and addresses of the containers in its Compose file."""
+    statements: Statements = {}
+    """The source of each field below that is known."""
 
-    def __getitem__(self, key: str) -> str:
-        """Return the value that takes effect; "" if none is stated, or only a template."""
-        value = self.facts[key][-1].value if key in self.facts else ""
-        return "" if re.search("[${<]", value) else value
+    node_name: str = ""
+    node_id: str = ""
+    version: tuple[int, ...] = ()
+    region: str = ""
+    datacenter: str = ""
+    label: str = ""
+    status: MemberStatus | None = None
+    bind: str = ""
+    advertise: str = ""
+    port: int = 0
+    join: tuple[str, ...] = ()
+    """The join addresses as written, so they may be templates."""
+    role: Role | None = None
+    bootstrap: bool = False
+    bootstrap_expect: int = 0
+    voters: tuple[str, ...] = ()
+    raft_address: str = ""
+    is_leader: bool | None = None
+    ring_address: str = ""
+    replication_factor: int = 0
+    replicas: tuple[tuple[str, int], ...] = ()
+    """The setting and the number of replicas, for each component of a Helm chart."""
+    network_mode: str = ""
+    published_ports: tuple[tuple[range, str], ...] = ()
+    """The container's ports, each range with its protocol."""
 
-    def number(self, key: str) -> int:
-        """Return a value as a count; 0 if it is none."""
-        return int(self[key]) if re.fullmatch(r"\d{1,6}", self[key]) else 0
+    @property
+    def may_be_server(self) -> bool:
+        """Whether it is a server, or does not say."""
+        return self.role in (Role.SERVER, None)
 
-    def every(self, key: str) -> list[str]:
-        """Return all items of a setting that is a list."""
-        return [
-            one for fact in self.facts.get(key, ()) for one in re.findall(r"[^\s,]+", fact.value)
-        ]
+    @property
+    def files(self) -> set[str]:
+        """The files that the facts come from."""
+        return {source.file for sources in self.statements.values() for source in sources}
+
+    def is_template(self, fact: Fact) -> bool:
+        """Return whether a fact is stated, but only as a template, a variable or an empty value."""
+        return fact in self.statements and not _effective(self.statements[fact])
+
+    def read(self, statements: Statements) -> NodeFacts:
+        """Set the fields from statements, which replace earlier ones, and return the record."""
+        for fact, sources in statements.items():
+            setattr(self, fact, _parse(fact, sources))
+        self.statements = {**self.statements, **statements}
+        return self
+
+    def update(self, other: NodeFacts, keep: Collection[Fact] = ()) -> None:
+        """Take the name and the facts of another record of this node, except for those to keep."""
+        newer = {fact: sources for fact, sources in other.statements.items() if fact not in keep}
+        for fact in newer:
+            setattr(self, fact, getattr(other, fact))
+        self.name, self.statements = other.name, {**self.statements, **newer}
 
 
-def tag_facts(tags: Mapping[str, str], file: str = "", line: int = 0) -> dict[str, list[Fact]]:
-    """Return the facts in a member's gossip tags, or in the columns of a table."""
+def list_items(statements: Iterable[Statement]) -> tuple[str, ...]:
+    """Return the items of all statements, which are separated by commas or spaces."""
+    return tuple(item for source in statements for item in re.findall(r"[^\s,]+", source.value))
+
+
+def _effective(statements: Sequence[Statement]) -> str:
+    value = statements[-1].value
+    return "" if _TEMPLATE.search(value) else value
+
+
+def _parse(fact: Fact, statements: Sequence[Statement]) -> object:
+    """Return the value for the field of a fact."""
+    text = _effective(statements)
+    match fact:
+        case Fact.ROLE:
+            return _ROLES.get(text, Role.SERVER)
+        case Fact.STATUS:
+            return _STATUSES.get(text, MemberStatus.OTHER)
+        case Fact.IS_LEADER:
+            return text == "leader" if text else None
+        case Fact.BOOTSTRAP:
+            return text in ("true", "1")
+        case Fact.BOOTSTRAP_EXPECT | Fact.REPLICATION_FACTOR:
+            return int(text) if re.fullmatch(r"\d{1,6}", text) else 0
+        case Fact.PORT:
+            return port_in(text)
+        case Fact.VERSION:
+            return tuple(map(int, re.findall(r"\d+", text)[:3]))
+        case Fact.JOIN | Fact.VOTERS:
+            return list_items(statements)
+        case Fact.REPLICAS:
+            counts = (source for source in statements if source.value.isdecimal())
+            return tuple((source.text, int(source.value)) for source in counts)
+        case Fact.PUBLISHED_PORTS:
+            ranges = filter(None, map(_PORT_RANGE.search, list_items(statements)))
+            return tuple(
+                (range(int(first), int(last or first) + 1), (protocol or "tcp").lower())
+                for first, last, protocol in map(re.Match.groups, ranges)
+            )
+        case _:
+            return text
+
+
+def tag_statements(tags: Mapping[str, str], file: str = "", line: int = 0) -> Statements:
+    """Return the statements in a member's gossip tags, or in the columns of a table."""
     return {
-        _TAGS.get(tag, tag): [Fact(value, f"{tag}={value}", file, line)]
+        _TAGS[tag]: [Statement(value, f"{tag}={value}", file, line)]
         for tag, value in tags.items()
-        if tag in _TAGS or tag in _SAME_TAGS
+        if tag in _TAGS
     }
 
 
-def merge_by_node(records: Iterable[FactSheet]) -> list[FactSheet]:
+def merge_by_node(records: Iterable[NodeFacts]) -> list[NodeFacts]:
     """Return one record for each node. What a running node says outranks its configuration."""
-    nodes: dict[tuple[str, ...], FactSheet] = {}
-    for one in sorted(records, key=lambda one: one.is_running):
-        pool = one["region"] or one["datacenter"]
-        name = one.name.removesuffix(f".{pool}").removesuffix(".global")
-        node = nodes.setdefault((one.product, one.project, name), one)
+    merged: dict[tuple[str, ...], NodeFacts] = {}
+    for record in sorted(records, key=lambda record: record.is_running):
+        pool = record.region or record.datacenter
+        name = record.name.removesuffix(f".{pool}").removesuffix(".global")
+        node = merged.setdefault((record.product, record.project, name), record)
         # Another node's list must not hide a second leader, or a failure.
-        for key, value in (("state", "leader"), ("status", "failed")):
-            if node[key] == value:
-                one.facts[key] = node.facts[key]
-        node.name, node.is_running, node.facts = one.name, one.is_running, node.facts | one.facts
-    short = Counter(os.path.basename(node.name) for node in nodes.values())
-    for node in nodes.values():  # A node without a name is known by its file.
-        node.name = base if short[base := os.path.basename(node.name)] == 1 else node.name
-    match list(nodes.values()):
+        keep = [Fact.IS_LEADER] if node.is_leader else []
+        if node.status is MemberStatus.FAILED:
+            keep.append(Fact.STATUS)
+        node.update(record, keep)
+        node.is_running = record.is_running
+    nodes = list(merged.values())
+    base_names = Counter(os.path.basename(node.name) for node in nodes)
+    for node in nodes:  # A node without a name is known by its file.
+        if base_names[os.path.basename(node.name)] == 1:
+            node.name = os.path.basename(node.name)
+    match nodes:
         # One log and one configuration without a node name are taken to belong together.
-        case [config, log] if log.is_running > config.is_running and not config["name"]:
+        case [config, log] if log.is_running and not config.is_running and not config.node_name:
             if config.product == log.product:
-                config.name, config.facts = log.name, config.facts | log.facts
+                config.update(log)
                 return [config]
-    return list(nodes.values())
+    return nodes

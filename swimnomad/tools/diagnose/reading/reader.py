@@ -17,7 +17,7 @@ from swimnomad.errors import UsageError
 from swimnomad.products.catalog import BY_NAME, LOG_FORMATS
 from swimnomad.products.logs.timestamps import rfc3339
 from swimnomad.tools.diagnose.facts.configs import configured_nodes
-from swimnomad.tools.diagnose.facts.record import FactSheet, merge_by_node
+from swimnomad.tools.diagnose.facts.record import NodeFacts, merge_by_node
 from swimnomad.tools.diagnose.model import Logs
 from swimnomad.tools.diagnose.reading.assembly import assemble, files_text
 from swimnomad.tools.diagnose.reading.records import LogStream
@@ -113,7 +113,7 @@ def _listed(problems: Sequence[str]) -> str:
 
 def _clusters(collector: Collector, product: str | None, inputs: str) -> list[Logs]:
     nodes = configured_nodes(collector.documents, product)
-    configs = {fact.file for node in nodes for own in node.facts.values() for fact in own}
+    configs = {file for node in nodes for file in node.files}
     collector.streams = [stream for stream in collector.streams if stream.file not in configs]
     nodes += [row for stream in collector.streams for row in stream.output_facts.rows]
     collector.window.trim(collector.streams)
@@ -165,12 +165,12 @@ def _is_alike(product: str, other: str) -> bool:
     return BY_NAME[product].logs is BY_NAME[other].logs
 
 
-def _starts(streams: Iterable[LogStream]) -> Iterator[FactSheet]:
+def _starts(streams: Iterable[LogStream]) -> Iterator[NodeFacts]:
     """Yield what nodes said as they started, older files first."""
     for stream in sorted(streams, key=lambda one: one.records[-1].time if one.records else 0):
         name = stream.source or stream.file
         for start in stream.output_facts.starts:
-            name = start["name"] or start.name or name
+            name = start.node_name or start.name or name
             yield replace(start, name=name)
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import enum
 from bisect import bisect_right
 from collections import defaultdict
 from collections.abc import Sequence
@@ -26,23 +27,38 @@ _NAMING = frozenset(
 """The messages in which `address` belongs to `subject`."""
 SHARED_HOST_NAMES = 3
 """With this many names, an IP address runs several agents, and only the port identifies one."""
+
+
+class AddressKind(enum.StrEnum):
+    """Whether other hosts can reach an IP address, or else why not."""
+
+    ROUTED = "routed"
+    UNSPECIFIED = "unspecified"
+    LOOPBACK = "loopback"
+    LINK_LOCAL = "link-local"
+    CONTAINER_BRIDGE = "container bridge"
+    VIRTUALBOX_NAT = "VirtualBox NAT"
+
+
 _UNROUTED = {
-    "unspecified": ("0.0.0.0/32", "::/128"),
-    "loopback": ("127.0.0.0/8", "::1/128"),
-    "link-local": ("169.254.0.0/16", "fe80::/10"),
-    "container bridge": ("172.17.0.0/16", "10.88.0.0/16"),
-    "VirtualBox NAT": ("10.0.2.15/32",),
+    AddressKind.UNSPECIFIED: ("0.0.0.0/32", "::/128"),
+    AddressKind.LOOPBACK: ("127.0.0.0/8", "::1/128"),
+    AddressKind.LINK_LOCAL: ("169.254.0.0/16", "fe80::/10"),
+    AddressKind.CONTAINER_BRIDGE: ("172.17.0.0/16", "10.88.0.0/16"),
+    AddressKind.VIRTUALBOX_NAT: ("10.0.2.15/32",),
 }
 
 
-def address_kind(host: str) -> str:
-    """Return why other hosts cannot reach an IP address, or `routed`; "" if it is no address."""
+def address_kind(host: str) -> AddressKind | None:
+    """Return the kind of an IP address, or None if `host` is not one."""
     try:
         address = ip_address(host)
     except ValueError:
-        return ""
-    kinds = (kind for kind, own in _UNROUTED.items() for one in own if address in ip_network(one))
-    return next(kinds, "routed")
+        return None
+    for kind, networks in _UNROUTED.items():
+        if any(address in ip_network(network) for network in networks):
+            return kind
+    return AddressKind.ROUTED
 
 
 def network_of(host: str) -> tuple[str, ...]:
@@ -101,6 +117,7 @@ def _by_elimination(events: Sequence[LogEvent], logs: Sequence[NodeLog]) -> dict
     hosts = set().union(*named.values())
     if len(hosts) != len(logs) or any(log.mixed for log in logs):
         return {}
-    absent = [(hosts - own, logs[index]) for index, own in named.items()]
-    claims = [(host, log) for own, log in absent if len(own) == 1 for host in own]
-    return dict(claims) if len(dict(claims)) == len(claims) else {}
+    absent = [(hosts - mentioned, logs[index]) for index, mentioned in named.items()]
+    claims = [(missing.pop(), log) for missing, log in absent if len(missing) == 1]
+    writers = dict(claims)
+    return writers if len(writers) == len(claims) else {}  # Two logs may claim one host.

@@ -7,12 +7,11 @@ kind that is not routed, or in another network than all others.
 from __future__ import annotations
 
 from collections.abc import Iterator
-from itertools import islice
 
 from swimnomad.products.logs.messages import MessageKind, host_of
 from swimnomad.tools.diagnose.findings import Alternative, InferredFault
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
-from swimnomad.tools.diagnose.reasoning.directory import address_kind, network_of
+from swimnomad.tools.diagnose.reasoning.directory import AddressKind, address_kind, network_of
 from swimnomad.tools.diagnose.reasoning.events import between, grouped
 from swimnomad.tools.diagnose.reasoning.explanation import Assessment, Explanation, Fit
 from swimnomad.tools.diagnose.reasoning.rule import Rule, SearchStage
@@ -28,22 +27,21 @@ from swimnomad.tools.diagnose.reasoning.symptoms import (
 from swimnomad.tools.diagnose.reasoning.trouble import Trouble
 from swimnomad.tools.diagnose.reasoning.wording import node_text, nodes_text
 
-_OWN_HOST = ("unspecified", "loopback")
+_OWN_HOST = (AddressKind.UNSPECIFIED, AddressKind.LOOPBACK)
 
 
 def search(case: PoolCase) -> Iterator[Explanation]:
     """Yield each node that says so, or whose pings come back to their senders."""
     yield from explain_stated(case, "bad-advertise-address", "There is no usable address on {node}")
     pings = case.open(MessageKind.UNEXPECTED_PING)
-    echoes = grouped(
-        (e for e in pings if _kind(host_of(e.address)) == "loopback"), lambda e: e.subject
-    )
-    for node, events in echoes.items():
-        if "loopback" in map(_kind, _hosts_of_others(case, node)):
+    echoes = (ping for ping in pings if address_kind(host_of(ping.address)) is AddressKind.LOOPBACK)
+    for node, events in grouped(echoes, lambda ping: ping.subject).items():
+        if AddressKind.LOOPBACK in map(address_kind, _hosts_of_others(case, node)):
             continue  # The whole cluster runs on one host.
         start, end = events[0].time, events[-1].time
         events += [one.event for one in case.explain_node(node, start - case.gap, end + case.gap)]
-        hosts = [host for host in case.logs.members.get(node, ()) if _kind(host) in _OWN_HOST]
+        known_hosts = case.logs.members.get(node, ())
+        hosts = [host for host in known_hosts if address_kind(host) in _OWN_HOST]
         summary = (
             f"{node} advertises {hosts[0] if hosts else 'a loopback address'}, so its peers'"
             " pings never leave their own hosts"
@@ -59,8 +57,9 @@ def search_unrouted(case: PoolCase) -> Iterator[Explanation]:
     Otherwise that writer would be blamed, because it is what their symptoms have in common.
     """
 
-    def kind_of(node: str) -> str:
-        return next(map(_kind, reversed(case.logs.members.get(node, ()))), "")
+    def kind_of(node: str) -> AddressKind | None:
+        hosts = case.logs.members.get(node)
+        return _unrouted_kind(hosts[-1]) if hosts else None
 
     suspicions = having(case.unexplained(), Sign.SUSPECT)
     writers, nodes = accusers(suspicions), targets(suspicions)
@@ -69,8 +68,8 @@ def search_unrouted(case: PoolCase) -> Iterator[Explanation]:
     kind, *others = set(map(kind_of, nodes))
     if kind and not others:
         start, end = suspicions[0].time, suspicions[-1].time
-        own = (case.explain_node(node, start - case.reach, end + case.reach) for node in nodes)
-        events = [one.event for symptoms in own for one in symptoms]
+        period = start - case.reach, end + case.reach
+        events = [symptom.event for node in nodes for symptom in case.explain_node(node, *period)]
         summary = (
             f"{node_text(case, writers[0])} got no acks from {nodes_text(case, nodes)}, which"
             f" advertise {kind} addresses; other hosts cannot reach those"
@@ -93,22 +92,22 @@ def judge(trouble: Trouble) -> Assessment | None:
     if not hosts or trouble.is_hung or len(trouble.inbound(Sign.TCP_ONLY)) > 1:
         return None
     host, others = hosts[-1], _hosts_of_others(case, node)
-    kind = _kind(host)
-    at_host = (one for one in case.about(node, MessageKind.JOINED) if host_of(one.address) == host)
-    joins = list(islice(at_host, 1))
+    kind = _unrouted_kind(host)
+    is_unspecified = kind is AddressKind.UNSPECIFIED
+    joins = [join for join in case.about(node, MessageKind.JOINED) if host_of(join.address) == host]
+    joins = joins[:1]
     # With a working address, the node would have passed some probes first.
-    if joins and joins[0].time < trouble.start - trouble.first_probe_wait and kind != "unspecified":
+    if joins and joins[0].time < trouble.start - trouble.first_probe_wait and not is_unspecified:
         return None
     is_immediate = bool(joins) and joins[0].time <= trouble.start + case.slack
     fault = InferredFault(((trouble.start, None),), addresses=(host,))
-    if kind == "unspecified" or (
-        kind and list(map(_kind, others)).count(kind) < MOST * len(others)
-    ):
-        article = "an" if kind == "unspecified" else "a"
+    is_unusual = list(map(address_kind, others)).count(kind) < MOST * len(others)
+    if is_unspecified or (kind and is_unusual):
+        article = "an" if is_unspecified else "a"
         summary = (
             f"{trouble.name} advertises {host}, {article} {kind} address that peers cannot reach"
         )
-        fit = Fit.CERTAIN if is_immediate or kind == "unspecified" else Fit.LIKELY
+        fit = Fit.CERTAIN if is_immediate or is_unspecified else Fit.LIKELY
         return Assessment(fit, summary, fault, joins)
     if not is_immediate:
         return None
@@ -127,16 +126,17 @@ def _hears_only_by_asking(trouble: Trouble) -> bool:
     if not refutations or not trouble.outbound(Sign.SUSPECT):
         return False
     syncs = trouble.case.of_kind(MessageKind.PUSH_PULL)
-    before = (between(syncs, one.time - SAME_PROBE, one.time) for one in refutations)
-    return all(any(one.writer == trouble.node for one in own) for own in before)
+    recent = (between(syncs, claim.time - SAME_PROBE, claim.time) for claim in refutations)
+    return all(any(sync.writer == trouble.node for sync in window) for window in recent)
 
 
 def _hosts_of_others(case: PoolCase, node: str) -> list[str]:
     return [hosts[-1] for name, hosts in case.logs.members.items() if name != node and hosts]
 
 
-def _kind(host: str) -> str:
-    return address_kind(host).removeprefix("routed")
+def _unrouted_kind(host: str) -> AddressKind | None:
+    kind = address_kind(host)
+    return None if kind is AddressKind.ROUTED else kind
 
 
 RULE = Rule(

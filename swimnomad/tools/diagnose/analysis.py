@@ -39,10 +39,10 @@ _ROUTINE = (MessageKind.PING_TIMEOUT, MessageKind.RECONNECT, MessageKind.JOIN_FA
 
 def analyse(logs: Logs) -> list[Finding]:
     """Return the incidents in the logs, most important first."""
-    return examine(logs)[0]
+    return list(examine(logs)[0])
 
 
-def examine(logs: Logs) -> tuple[list[Finding], list[Unexplained]]:
+def examine(logs: Logs) -> tuple[tuple[Finding, ...], tuple[Unexplained, ...]]:
     """Return the incidents, most important first, and the warnings that support none of them."""
     cases = [PoolCase(logs, pool) for pool in sorted({event.pool for event in logs.events})]
     ranked: list[tuple[Finding, int]] = []
@@ -53,30 +53,31 @@ def examine(logs: Logs) -> tuple[list[Finding], list[Unexplained]]:
             ranked.append((finding, len(explanation.events)))
     ranked.sort(key=lambda entry: (importance(entry[0]), -entry[1]))
     findings = _with_checks([finding for finding, _ in ranked], logs)
-    return sorted(findings, key=importance), _unexplained(cases)
+    unexplained = _unexplained(cases, is_timed=logs.timed)
+    return tuple(sorted(findings, key=importance)), tuple(unexplained)
 
 
 def _with_checks(findings: list[Finding], logs: Logs) -> list[Finding]:
     """Add what the nodes' own statements show, and let that decide between causes."""
     stated, doubts = check_nodes(logs.nodes)
     for doubt in doubts:
-        for at, one in enumerate(findings):
-            is_possible = Alternative(doubt.cause, doubt.nodes) in one.alternatives
-            if one.cause == "inbound-blocked" and is_possible:
-                findings[at] = replace(
-                    one,
+        for index, finding in enumerate(findings):
+            is_possible = Alternative(doubt.cause, doubt.nodes) in finding.alternatives
+            if finding.cause == "inbound-blocked" and is_possible:
+                findings[index] = replace(
+                    finding,
                     cause=doubt.cause,
                     summary=f"{doubt.summary} Its peers have not reached it there since it joined.",
-                    evidence=(*doubt.evidence, *one.evidence)[:EVIDENCE_MAX],
-                    alternatives=(Alternative(one.cause, one.nodes),),
+                    evidence=(*doubt.evidence, *finding.evidence)[:EVIDENCE_MAX],
+                    alternatives=(Alternative(finding.cause, finding.nodes),),
                     advice=doubt.advice,
                 )
     # Nodes with two labels that join each other are one cluster.
     labels = {node.label for node in logs.nodes for finding in stated if node.name in finding.nodes}
     if len(labels) > 1:
-        findings = [one for one in findings if one.cause != "foreign-cluster"]
-    known = {one.cause for one in findings if one.confidence != "low"}
-    return findings + [one for one in stated if one.cause not in known]
+        findings = [finding for finding in findings if finding.cause != "foreign-cluster"]
+    confident_causes = {finding.cause for finding in findings if finding.confidence != "low"}
+    return findings + [finding for finding in stated if finding.cause not in confident_causes]
 
 
 def importance(finding: Finding) -> tuple[bool, ...]:
@@ -97,7 +98,8 @@ def _search(case: PoolCase, lan: PoolCase) -> Costs:
     mark_starts_and_stops(case)
     if case is not lan:
         _set_aside_wan_duplicates(case, lan)
-    rules, costs, settled = list(RULES.values()), Costs(case), 0
+    rules, costs = list(RULES.values()), Costs(case)
+    settled = 0  # The number of explanations whose consequences have been taken.
     for stage in SearchStage:
         searches = [search for rule in rules for when, search in rule.searches if when is stage]
         if stage is SearchStage.NODES:
@@ -131,7 +133,8 @@ def _set_aside_wan_duplicates(wan: PoolCase, lan: PoolCase) -> None:
             for event in between(wan.events, start - lan.gap, end + wan.reach):
                 ends = {event.writer, event.other, wan.peer_of(event)}
                 is_shared = (not nodes or bool(incident.fault.sides)) and ends <= local
-                wan.take([event] if is_shared or ends & nodes else [])
+                if is_shared or ends & nodes:
+                    wan.take([event])
 
 
 def _finding(case: PoolCase, explanation: Explanation, impact: Impact | None) -> Finding:
@@ -188,18 +191,16 @@ def _representative(events: Sequence[LogEvent]) -> Iterator[LogEvent]:
     return islice(chosen.values(), EVIDENCE_MAX)
 
 
-def _unexplained(cases: Sequence[PoolCase]) -> list[Unexplained]:
+def _unexplained(cases: Sequence[PoolCase], *, is_timed: bool) -> list[Unexplained]:
     """Return the groups of remaining lines: harmless ones last, otherwise the largest first."""
     groups: dict[tuple[str, str, bool], list[LogEvent]] = defaultdict(list)
     peers: dict[int, str] = {}
-    is_timed = True
     for case in cases:
-        is_timed = case.logs.timed
         for event, is_transient in case.remaining():
             groups[event.topic, event.meaning, is_transient and not event.harmless].append(event)
             is_other = event.kind is MessageKind.OTHER  # Its address need not be a node's.
             peers[id(event)] = event.subject if is_other else case.peer_of(event)
-    found = [
+    unexplained = [
         Unexplained(
             message=topic,
             count=sum(event.count for event in events),
@@ -215,4 +216,4 @@ def _unexplained(cases: Sequence[PoolCase]) -> list[Unexplained]:
         )
         for (topic, meaning, is_transient), events in groups.items()
     ]
-    return sorted(found, key=lambda group: (group.is_harmless, -group.count))
+    return sorted(unexplained, key=lambda group: (group.is_harmless, -group.count))

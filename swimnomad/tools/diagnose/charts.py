@@ -66,7 +66,7 @@ def timeline(logs: Logs, findings: Sequence[Finding], pool: str) -> Element:
     def x(time: float) -> float:
         return left + (_WIDTH - 30 - left) * min(max((time - start) / (end - start), 0), 1)
 
-    parts = list(_axis(start, end, x, height, timed=logs.timed))
+    parts = list(_axis(start, end, x, height)) if logs.timed else []
     by_lane = defaultdict(list)
     for event in logs.events:
         is_shown = event.kind in _CLASSES and event.pool == pool and not event.startup
@@ -79,7 +79,9 @@ def timeline(logs: Logs, findings: Sequence[Finding], pool: str) -> Element:
         for log in logs.logs_of(name):
             title = f"log of {name}: {period(log.first, log.last)}"
             parts.append(_box("has-log", x(log.first), x(log.last), top + 26, 3, title))
-        for finding in (one for one in findings if name in one.nodes or not one.nodes):
+        for finding in findings:
+            if finding.nodes and name not in finding.nodes:
+                continue
             for since, until in finding.fault.intervals[:200]:
                 title = f"inferred: {finding.cause}, {period(since, until or end)}"
                 parts.append(_box("inferred", x(since), x(until or end), top + 1, 30, title))
@@ -90,21 +92,20 @@ def timeline(logs: Logs, findings: Sequence[Finding], pool: str) -> Element:
 
 def _window(logs: Logs, findings: Sequence[Finding]) -> tuple[float, float]:
     """Return the period to draw: the findings with a margin, or else all logs."""
-    first, last = min(log.first for log in logs.logs), max(log.last for log in logs.logs)
-    times = [time for one in findings for time in (one.start, one.end) if time is not None]
-    starts = [start for one in findings for start, _ in one.fault.intervals]
+    first, last = min(log.first for log in logs.logs), logs.end
+    ends = (time for finding in findings for time in (finding.start, finding.end))
+    times = [time for time in ends if time is not None]
+    starts = [start for finding in findings for start, _ in finding.fault.intervals]
     if times:
         margin = max(60.0, (max(times) - min(times)) / 5)
         first, last = max(first, min(times) - margin), min(last, max(times) + margin)
     return min([first, *starts]) - 1, last + 1
 
 
-def _axis(
-    start: float, end: float, x: Callable[[float], float], height: int, *, timed: bool
-) -> Iterator[Element]:
+def _axis(start: float, end: float, x: Callable[[float], float], height: int) -> Iterator[Element]:
     wanted = (end - start) / 10
     step = next((step for step in _STEPS if step >= wanted), 86400 * (int(wanted / 86400) + 1))
-    for time in range(int(start // step + 1) * step, int(end) + 1, step) if timed else ():
+    for time in range(int(start // step + 1) * step, int(end) + 1, step):
         stamp = rfc3339(time)
         text = stamp[11:19] if end - start < 86400 else f"{stamp[5:10]} {stamp[11:16]}"
         yield tag("line", x1=x(time), x2=x(time), y1=_TOP - 4, y2=height, class_="grid")
@@ -152,24 +153,27 @@ def matrix(logs: Logs, findings: Sequence[Finding], pool: str) -> Element | None
     rows = [
         tag(
             "tr",
-            heading(by, "row"),
-            *(_cell(by, of, logged.get((by, of)), reported[by, of]) for of in nodes),
+            heading(accuser, "row"),
+            *(
+                _cell(accuser, target, logged.get((accuser, target)), reported[accuser, target])
+                for target in nodes
+            ),
         )
-        for by in nodes
+        for accuser in nodes
     ]
     return tag("table", tag("thead", head), tag("tbody", *rows), class_="matrix")
 
 
-def _cell(by: str, of: str, counts: Counter[MessageKind] | None, refuted: int) -> Element:
+def _cell(accuser: str, target: str, counts: Counter[MessageKind] | None, refuted: int) -> Element:
     if not counts:
         if not refuted:
-            return tag("td", class_="seen-self" if by == of else None)
-        title = f"inferred from {plural(refuted, 'refutation')} by {of} that name {by}"
+            return tag("td", class_="seen-self" if accuser == target else None)
+        title = f"inferred from {plural(refuted, 'refutation')} by {target} that name {accuser}"
         return tag("td", str(refuted), class_="inferred", title=title)
     failed, tcp_only, expired = (counts[kind] for kind in _ACCUSATIONS)
     kind = "seen-failed" if expired else "seen-suspect" if failed else "is-paused"
     title = (
-        f"{by} about {of}: {plural(failed, 'failed probe')}, {tcp_only} answered only over TCP, "
-        f"{plural(expired, 'expired suspicion')}"
+        f"{accuser} about {target}: {plural(failed, 'failed probe')}, "
+        f"{tcp_only} answered only over TCP, {plural(expired, 'expired suspicion')}"
     )
     return tag("td", str(failed + tcp_only or expired), class_=kind, title=title)

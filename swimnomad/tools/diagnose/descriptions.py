@@ -30,8 +30,7 @@ def coverage(diagnosis: Diagnosis) -> list[str]:
     """Return sentences that say what was understood, from which nodes, and what was assumed."""
     lines = plural(diagnosis.lines, "line")
     sentences = [f"Read {lines} and understood {diagnosis.gossip_lines:,} as gossip messages."]
-    for each in diagnosis.clusters:
-        logs, title = each.logs, product_named(each.logs.product).title
+    for logs in (cluster.logs for cluster in diagnosis.clusters):
         if titles := checked_titles(logs.nodes):
             products = sorted({product_named(node.product).title for node in logs.nodes})
             sentences.append(f"Checked the stated {listed(titles)} of {listed(products)}.")
@@ -43,8 +42,9 @@ def coverage(diagnosis: Diagnosis) -> list[str]:
             writers.append(plural(unnamed, "unidentified node"))
         if any(log.mixed for log in logs.logs):
             writers.append("several unidentified nodes")
-        span = min(log.first for log in logs.logs), max(log.last for log in logs.logs)
-        when = f", {period(*span)}" if logs.timed else ""
+        start = min(log.first for log in logs.logs)
+        when = f", {period(start, logs.end)}" if logs.timed else ""
+        title = product_named(logs.product).title
         sentences.append(f"Logs of {title} from {listed(writers)}{when}.")
         missing = sorted(logs.members.keys() - set(names), key=natural_order)
         if missing and all(log.named for log in logs.logs):
@@ -55,7 +55,7 @@ def coverage(diagnosis: Diagnosis) -> list[str]:
 def doubts(diagnosis: Diagnosis) -> list[str]:
     """Return the first few doubts, as sentences."""
     sentences = [f"To check: {doubt}" for doubt in diagnosis.doubts]
-    more = ["--json lists more to check."] if sentences[_DOUBTS_MAX:] else []
+    more = ["--json lists more to check."] if len(sentences) > _DOUBTS_MAX else []
     return sentences[:_DOUBTS_MAX] + more
 
 
@@ -66,7 +66,7 @@ def without_findings(diagnosis: Diagnosis) -> str:
         return f"No cause was identified, but the logs have {lines}."
     if count := len(diagnosis.doubts):
         return f"No cause was identified, but the input has {plural(count, 'item')} to check."
-    clusters = [each.logs for each in diagnosis.clusters]
+    clusters = [cluster.logs for cluster in diagnosis.clusters]
     if not any(logs.logs or checked_titles(logs.nodes) for logs in clusters):
         return "Nothing could be checked: the settings are missing or variables. Add the logs."
     if not all(logs.logs for logs in clusters):
@@ -85,22 +85,25 @@ def outages(findings: Sequence[Finding]) -> list[str]:
     causes: dict[str, list[str]] = {}
     for finding in findings:
         if finding.impact is not None and finding.impact.outage:
-            own = causes.setdefault(finding.impact.summary, [])
-            own += [blame(finding.cause, finding.nodes)] * (finding.confidence != "low")
+            blamed = causes.setdefault(finding.impact.summary, [])
+            if finding.confidence != "low":
+                blamed.append(blame(finding.cause, finding.nodes))
     return [
-        f"Outage: {text}. Cause: {abbreviated(own or ['not established'])}."
-        for text, own in causes.items()
+        f"Outage: {text}. Cause: {abbreviated(blamed or ['not established'])}."
+        for text, blamed in causes.items()
     ]
 
 
 def headline(finding: Finding) -> str:
     """Return the summary of a finding, marked as a guess if its confidence is low."""
-    return f"{'Unconfirmed: ' * (finding.confidence == 'low')}{finding.summary}"
+    return f"Unconfirmed: {finding.summary}" if finding.confidence == "low" else finding.summary
 
 
 def advice_title(finding: Finding) -> str:
     """Return the heading of a finding's advice, which for a guess is conditional."""
-    return f"What to do{' once this cause is confirmed' * (finding.confidence == 'low')}"
+    return (
+        "What to do once this cause is confirmed" if finding.confidence == "low" else "What to do"
+    )
 
 
 def meaning_of(finding: Finding) -> str:
@@ -113,7 +116,7 @@ def origin(group: Unexplained) -> str:
     """Say how often and by whom a group of lines was logged, and about whom if that varies."""
     writers = abbreviated(sorted(group.writers, key=natural_order), 4)
     when = " around a start or a planned stop" if group.is_transient else ""
-    about = f" about {abbreviated(group.peers, 4)}" if group.peers[1:] else ""
+    about = f" about {abbreviated(group.peers, 4)}" if len(group.peers) > 1 else ""
     return f"{plural(group.count, 'line')} from {writers}{about}{when}"
 
 
@@ -135,5 +138,5 @@ def blame(cause: str, nodes: Sequence[str]) -> str:
 def message_of(event: LogEvent) -> str:
     """Return the message of a log line, without its prefixes, level and logger."""
     text = parse_line(event.text).text if event.time or event.topic else event.text
-    starts = [at for prefix in ("memberlist: ", "serf: ") if (at := text.rfind(prefix)) >= 0]
-    return text[min(starts, default=0) :]
+    positions = (text.rfind("memberlist: "), text.rfind("serf: "))
+    return text[min((position for position in positions if position >= 0), default=0) :]

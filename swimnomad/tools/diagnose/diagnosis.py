@@ -38,7 +38,7 @@ class Diagnosis(Value, frozen=True):
     @property
     def unexplained(self) -> tuple[Unexplained, ...]:
         """The warnings and errors that support no finding, in groups; harmless ones last."""
-        groups = (group for each in self.clusters for group in each.unexplained)
+        groups = (group for cluster in self.clusters for group in cluster.unexplained)
         return tuple(sorted(groups, key=lambda group: group.is_harmless))
 
     @property
@@ -49,44 +49,46 @@ class Diagnosis(Value, frozen=True):
     @property
     def gossip_lines(self) -> int:
         """Number of lines that were understood."""
-        return sum(log.gossip_lines for each in self.clusters for log in each.logs.logs)
+        return sum(log.gossip_lines for cluster in self.clusters for log in cluster.logs.logs)
 
     @property
     def notes(self) -> tuple[str, ...]:
         """Assumptions made and files skipped."""
-        return tuple(dict.fromkeys(note for each in self.clusters for note in each.logs.notes))
+        notes = (note for cluster in self.clusters for note in cluster.logs.notes)
+        return tuple(dict.fromkeys(notes))
 
     @property
     def doubts(self) -> tuple[str, ...]:
         """What the nodes state that may or may not be a fault, each with its file and line."""
         return tuple(
-            f"{one.evidence[0].file}:{one.evidence[0].line}: {one.summary} {one.advice[0]}"
-            for each in self.clusters
-            for one in check_nodes(each.logs.nodes)[1]
-            if all(one.nodes != finding.nodes for finding in each.findings)
+            f"{doubt.evidence[0].file}:{doubt.evidence[0].line}: {doubt.summary} {doubt.advice[0]}"
+            for cluster in self.clusters
+            for doubt in check_nodes(cluster.logs.nodes)[1]
+            if all(doubt.nodes != finding.nodes for finding in cluster.findings)
         )
 
     def logs_of(self, finding: Finding) -> Logs:
         """Return the logs in which a finding was made."""
-        return next(each.logs for each in self.clusters if finding in each.findings)
+        return next(cluster.logs for cluster in self.clusters if finding in cluster.findings)
 
     def to_json(self) -> bytes:
         """Return the result as `diagnose --json` writes it."""
+        all_logs = [cluster.logs for cluster in self.clusters]
         document = {
-            "findings": [
-                finding_json(one, logs.product, timed=logs.timed)
-                for one in self.findings
-                for logs in [self.logs_of(one)]
-            ],
+            "findings": list(map(self._finding_json, self.findings)),
             "unexplained": list(map(_unexplained_json, self.unexplained)),
             "lines": self.lines,
             "gossip_lines": self.gossip_lines,
-            "logs": [_log_json(log, each.logs) for each in self.clusters for log in each.logs.logs],
+            "logs": [_log_json(log, logs) for logs in all_logs for log in logs.logs],
             "notes": self.notes,
-            "checked": checked_titles([node for each in self.clusters for node in each.logs.nodes]),
+            "checked": checked_titles([node for logs in all_logs for node in logs.nodes]),
             "doubts": self.doubts,
         }
         return msgspec.json.encode(document)
+
+    def _finding_json(self, finding: Finding) -> dict[str, object]:
+        logs = self.logs_of(finding)
+        return finding_json(finding, logs.product, timed=logs.timed)
 
 
 def diagnose(
@@ -112,8 +114,8 @@ def diagnose(
         UsageError: If the product or a time is invalid, a path does not exist, or the input
             has no known message, warning or setting.
     """
-    listed = [Path(paths)] if isinstance(paths, str | os.PathLike) else list(map(Path, paths))
-    if not listed:
+    files = [Path(paths)] if isinstance(paths, str | os.PathLike) else list(map(Path, paths))
+    if not files:
         raise UsageError("expected at least one log file, directory or archive")
     name = None if product is None else product_named(product).name
     # Both of Consul's pools are in one log.
@@ -125,27 +127,34 @@ def diagnose(
     if isinstance(paths, Mapping):
         if since or until:
             raise UsageError("since and until apply only to files")
-        found = [read_texts(paths, product=name)]
+        all_logs = [read_texts(paths, product=name)]
     else:
-        found = read_logs(listed, product=name, progress=progress, since=start, until=end)
-    clusters = [
-        DiagnosedLogs(logs, tuple(findings), tuple(unexplained))
-        for logs in found
-        for findings, unexplained in [examine(logs)]
-    ]
-    clusters.sort(key=lambda each: (not each.findings, *map(importance, each.findings[:1])))
-    findings = sorted((finding for each in clusters for finding in each.findings), key=importance)
-    return Diagnosis(tuple(findings), tuple(clusters))
+        all_logs = read_logs(files, product=name, progress=progress, since=start, until=end)
+    clusters = [DiagnosedLogs(logs, *examine(logs)) for logs in all_logs]
+    clusters.sort(key=_rank)
+    findings = [finding for cluster in clusters for finding in cluster.findings]
+    return Diagnosis(tuple(sorted(findings, key=importance)), tuple(clusters))
+
+
+def _rank(cluster: DiagnosedLogs) -> tuple[bool, ...]:
+    """Return a sort key that orders clusters by their first finding, and puts the others last."""
+    return (False, *importance(cluster.findings[0])) if cluster.findings else (True,)
 
 
 def _time(seconds: float | None, timed: bool) -> str | None:
     return rfc3339(seconds) if seconds is not None and timed else None
 
 
-def _evidence_json(one: LogEvent | Observation, timed: bool) -> dict[str, object]:
-    file, line = (one.file, one.line) if isinstance(one, LogEvent) else (None, None)
-    time = _time(one.time or None, timed)
-    return {"file": file, "line": line, "time": time, "writer": one.writer, "text": one.text}
+def _evidence_json(evidence: LogEvent | Observation, timed: bool) -> dict[str, object]:
+    file, line = (evidence.file, evidence.line) if isinstance(evidence, LogEvent) else (None, None)
+    time = _time(evidence.time or None, timed)
+    return {
+        "file": file,
+        "line": line,
+        "time": time,
+        "writer": evidence.writer,
+        "text": evidence.text,
+    }
 
 
 def finding_json(finding: Finding, product: str, timed: bool = True) -> dict[str, object]:
@@ -158,7 +167,7 @@ def finding_json(finding: Finding, product: str, timed: bool = True) -> dict[str
         "from": _time(finding.start, timed),
         "to": _time(finding.end, timed),
         "alternatives": finding.alternatives,
-        "evidence": [_evidence_json(one, timed) for one in evidence],
+        "evidence": [_evidence_json(item, timed) for item in evidence],
         "impact": finding.impact,
         "harmless": finding.is_harmless,
         "summary": finding.summary,

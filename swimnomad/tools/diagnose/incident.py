@@ -83,26 +83,32 @@ def incident_of(logs: Logs, findings: Sequence[Finding], members: int | None = N
     duration = max(math.ceil(sum(end - start for start, end in spans)), 2 * _LEAD)
     servers = _servers(logs, chosen, product, names)
     lead = _ELECTION_SECONDS if servers else 0.0
-    timed = [step for finding in chosen for step in _steps(finding, names, spans, duration)]
-    chosen = [one for one in chosen if _elapsed(_intervals(one)[0][0], spans) < duration]
+    steps = [step for finding in chosen for step in _steps(finding, names, spans, duration)]
+    chosen = [
+        finding for finding in chosen if _elapsed(_intervals(finding)[0][0], spans) < duration
+    ]
     document = {
         "name": "incident",
         "description": "Inferred from logs: "
-        + ", ".join(blame(one.cause, [names[node] for node in one.nodes]) for one in chosen),
+        + ", ".join(
+            blame(finding.cause, [names[node] for node in finding.nodes]) for finding in chosen
+        ),
         "cluster": {
             "nodes": list(names.values()),
             "product": product.name,
             "start": "converged",
             **({"servers": servers} if servers else {}),
-            **({"encrypt": True} if any(one.cause == "wrong-key" for one in chosen) else {}),
+            **(
+                {"encrypt": True} if any(finding.cause == "wrong-key" for finding in chosen) else {}
+            ),
         },
         "duration": f"{duration + lead:g}s",
         "steps": [
             {"at": f"{max(at + lead, 0):.1f}s", **step}
-            for at, step in sorted(timed, key=lambda one: one[0])
+            for at, step in sorted(steps, key=lambda pair: pair[0])
         ],
     }
-    notes = [_FOREIGN for one in chosen if one.cause == "foreign-cluster"]
+    notes = [_FOREIGN] if any(finding.cause == "foreign-cluster" for finding in chosen) else []
     if servers:
         notes.append("Which server leads depends on the seed.")
     if is_cut:
@@ -112,12 +118,12 @@ def incident_of(logs: Logs, findings: Sequence[Finding], members: int | None = N
     if members is None and not any(log.starts for log in logs.logs):
         notes.append("The logs may not name every member; set the cluster size with --members.")
     scenario = load_text(json.dumps(document), source="the inferred scenario")
-    return Incident(scenario, tuple(chosen), names, tuple(spans), tuple(dict.fromkeys(notes)))
+    return Incident(scenario, tuple(chosen), names, tuple(spans), tuple(notes))
 
 
 def is_reproducible(finding: Finding) -> bool:
     """Return whether scenario steps can inject the cause of a finding."""
-    names = {node: node for side in (finding.nodes, *finding.fault.sides) for node in side}
+    names = {node: node for node in _involved(finding)}
     try:
         return not finding.is_stated and bool(_fault(finding, names, None, _LEAD))
     except UsageError:
@@ -128,7 +134,7 @@ def _servers(
     logs: Logs, findings: Sequence[Finding], product: Product, names: Mapping[str, str]
 ) -> list[str]:
     """Return the Raft servers, if the incident cost the cluster its leader."""
-    is_outage = any(one.impact and one.impact.outage for one in findings)
+    is_outage = any(finding.impact and finding.impact.outage for finding in findings)
     if not is_outage or "raft_multiplier" not in product.agent_settings:
         return []
     added = {event.subject for event in logs.events if event.kind is MessageKind.SERVER_ADDED}
@@ -141,18 +147,19 @@ def _independent(findings: Sequence[Finding]) -> list[Finding]:
     chosen = [findings[0]]
     for finding in findings[1:]:
         taken = {node for other in chosen for node in other.nodes}
-        if (
-            finding.pool == chosen[0].pool
-            and finding.confidence != "low"
-            and is_reproducible(finding)
-        ):
-            chosen += [finding] if taken.isdisjoint(finding.nodes) else []
+        is_separate = finding.pool == chosen[0].pool and taken.isdisjoint(finding.nodes)
+        if is_separate and finding.confidence != "low" and is_reproducible(finding):
+            chosen.append(finding)
     return chosen
+
+
+def _involved(finding: Finding) -> list[str]:
+    return [node for side in (finding.nodes, *finding.fault.sides) for node in side]
 
 
 def _intervals(finding: Finding) -> Sequence[tuple[float, float | None]]:
     times = [event.time for event in finding.evidence] or [0.0]
-    return sorted(finding.fault.intervals, key=lambda one: one[0]) or [(min(times), max(times))]
+    return sorted(finding.fault.intervals, key=lambda span: span[0]) or [(min(times), max(times))]
 
 
 def _members(logs: Logs, findings: Sequence[Finding], size: int | None) -> list[str]:
@@ -165,7 +172,7 @@ def _members(logs: Logs, findings: Sequence[Finding], size: int | None) -> list[
             present.discard(event.subject)
         elif event.subject and (event.kind is MessageKind.JOINED or pool == "wan"):
             present.add(event.subject)
-    needed = [name for one in findings for side in (one.nodes, *one.fault.sides) for name in side]
+    needed = [name for finding in findings for name in _involved(finding)]
     writers = [log.name for log in logs.logs if log.name in present]
     others = sorted(present, key=natural_order)
     names = list(dict.fromkeys([*needed, *writers, *others]))
@@ -199,11 +206,11 @@ def _spans(
     logs: Logs, findings: Sequence[Finding], tail: float, longest: float
 ) -> tuple[list[Span], bool]:
     """Return the periods around the faults, and whether they were cut to `longest` seconds."""
-    last = max(log.last for log in logs.logs)
     first = _intervals(findings[0])[0][0]
     merged: list[Span] = []
-    for start, end in sorted((s, e or last) for one in findings for s, e in _intervals(one)):
-        until = max(min(end + tail, last + 1), start + _LEAD)
+    intervals = [interval for finding in findings for interval in _intervals(finding)]
+    for start, end in sorted((start, end or logs.end) for start, end in intervals):
+        until = max(min(end + tail, logs.end + 1), start + _LEAD)
         if merged and start - _LEAD <= merged[-1][1]:
             merged[-1] = merged[-1][0], max(merged[-1][1], until)
         else:
@@ -211,11 +218,11 @@ def _spans(
     total = sum(end - start for start, end in merged)
     if total > longest:  # The most important finding must be among those kept.
         merged = [(max(start, first - _LEAD), end) for start, end in merged if end > first]
-    spans, left = [], longest
+    spans, remaining = [], longest
     for start, end in merged:
-        if left > 2 * _LEAD:
-            spans.append((start, min(end, start + left)))
-            left -= end - start
+        if remaining > 2 * _LEAD:
+            spans.append((start, min(end, start + remaining)))
+            remaining -= end - start
     return spans, total > longest
 
 
@@ -229,57 +236,57 @@ def _elapsed(time: float, spans: Sequence[Span]) -> float:
 def _steps(
     finding: Finding, names: Mapping[str, str], spans: Sequence[Span], duration: float
 ) -> Iterator[tuple[float, Step]]:
-    free = 0.0
+    earliest = 0.0
     for start, end in _intervals(finding):
-        at = max(_elapsed(start, spans), free)
+        at = max(_elapsed(start, spans), earliest)
         until = math.inf if end is None else max(_elapsed(end, spans), at + 1)
         if at >= duration - 1 or (end is not None and end < spans[0][0]):
             continue
         seconds = until - at if until < duration else None
         for delay, step in _fault(finding, names, seconds, duration - at):
             yield at + delay, step
-        free = until + 0.1
+        earliest = until + 0.1
 
 
 def _fault(
-    finding: Finding, names: Mapping[str, str], seconds: float | None, left: float
+    finding: Finding, names: Mapping[str, str], seconds: float | None, remaining: float
 ) -> list[tuple[float, Step]]:
     """Return the steps of one occurrence, each with its delay. `seconds` is None if it lasts."""
     fault = finding.fault
     nodes = [names[node] for node in finding.nodes]
     sides = [[names[node] for node in side] for side in fault.sides]
     target = {"target": nodes} if nodes else {}
+    paths = {"target": sides[0], "peers": sides[1]} if len(sides) > 1 else target
     lasting = {} if seconds is None else {"for": f"{seconds:.1f}s"}
     step: Step
     match finding.cause:
         case "crash" | "pause" if nodes:
             step = {"kill" if finding.cause == "crash" else "pause": {**target, **lasting}}
         case "udp-blocked":
-            paths = {"target": sides[0], "peers": sides[1]} if len(sides) > 1 else target
             step = {"block": {**paths, "transport": "udp", **lasting}}
         case "inbound-blocked" if nodes:
             step = {"block": {**target, "direction": "in", **lasting}}
         case "partition" if nodes or sides:
             step = {"partition": {"side": sides[0] if sides else nodes, **lasting}}
         case "cluster-wide" if fault.loss in (None, 1.0):
-            step = {"stall": {"for": f"{seconds or left:.1f}s"}}
+            step = {"stall": {"for": f"{seconds or remaining:.1f}s"}}
         case "packet-loss" | "cluster-wide":
             rate = f"{min(max(round(100 * (fault.loss or _DEFAULT_LOSS)), 1), 99)}%"
             transport = "udp" if fault.is_udp_only else "both"
-            paths = {"target": sides[0], "peers": sides[1]} if len(sides) > 1 else target
             step = {"loss": {"rate": rate, "transport": transport, **paths, **lasting}}
         case "name-conflict" if nodes:
             step = {"conflict": {"target": nodes[0], **lasting}}
         case "address-change" if nodes:
             restart: Step = {"restart": {**target, "address": "new"}}
-            return [(0.0, {"kill": target}), (min(seconds or 1.0, left - 1), restart)]
+            return [(0.0, {"kill": target}), (min(seconds or 1.0, remaining - 1), restart)]
         case "wrong-key" | "bad-advertise-address" if nodes:
             host = next(filter(_IPV4.fullmatch, fault.addresses), _UNREACHABLE)
             is_key = finding.cause == "wrong-key"
             overrides = {"encrypt": _OTHER_KEY} if is_key else {"advertise_addr": host}
             restart = {"restart": {**target, "data": "empty", "overrides": overrides}}
-            has_failed = is_key and any(one.kind is MessageKind.FAILED for one in finding.evidence)
-            return [(-_LEAVE_SECONDS, {"kill" if has_failed else "leave": target}), (0.0, restart)]
+            has_failed = any(event.kind is MessageKind.FAILED for event in finding.evidence)
+            stop: Step = {"kill" if is_key and has_failed else "leave": target}
+            return [(-_LEAVE_SECONDS, stop), (0.0, restart)]
         case "foreign-cluster" if nodes:
             restart = {"restart": {**target, "label": "other", "join": False}}
             return [(0.0, {"kill": target}), (0.5, restart)]

@@ -58,15 +58,15 @@ class LogEvent(msgspec.Struct, kw_only=True, gc=False):
     """Whether the process failed right after the line."""
 
     @property
-    def _known(self) -> list[CatalogEntry]:
+    def _entries(self) -> list[CatalogEntry]:
         """The entries, with a specific error first: it says more than the message around it."""
-        known = [each for each in (self.entry, self.error) if each is not None]
-        return known[::-1] if self.error and not self.error.generic else known
+        entries = [entry for entry in (self.entry, self.error) if entry is not None]
+        return entries[::-1] if self.error and not self.error.generic else entries
 
     @property
     def cause(self) -> str:
         """The cause that the line suggests, or ""."""
-        cause = next((each.cause for each in self._known if each.cause), "")
+        cause = next((entry.cause for entry in self._entries if entry.cause), "")
         if cause in ("resource-exhausted", "stalled-leader"):
             return "" if "rpc error" in self.text else cause  # That is another node's error.
         # Other errors in an unknown message may concern anything that the process connects to.
@@ -86,12 +86,12 @@ class LogEvent(msgspec.Struct, kw_only=True, gc=False):
         """What the message and its error mean, as far as the catalog knows."""
         if self.error and self.other_address:
             return f"The connection went to {self.other_address}. {self.error.meaning}"
-        return " ".join(each.meaning for each in self._known)
+        return " ".join(entry.meaning for entry in self._entries)
 
     @property
     def check(self) -> str:
         """What to check."""
-        return next((each.check for each in self._known if each.check), "")
+        return next((entry.check for entry in self._entries if entry.check), "")
 
 
 class NodeLog(msgspec.Struct, kw_only=True):
@@ -149,6 +149,11 @@ class Logs(msgspec.Struct, kw_only=True):
     """Whether effects precede their causes, because some clock skew could not be measured."""
     notes: Sequence[str] = ()
     """Assumptions made and files skipped, as sentences for the user."""
+
+    @property
+    def end(self) -> float:
+        """The time of the last line in any log."""
+        return max(log.last for log in self.logs)
 
     def names_at(self, address: str) -> list[str]:
         """Return the members that had this IP address, which may include a port."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from itertools import chain
 from pathlib import Path
 from xml.etree.ElementTree import Element
 
@@ -28,7 +29,7 @@ def diagnosis_page(diagnosis: Diagnosis, reproduction: Reproduction | None = Non
         diagnosis.findings,
         descriptions.without_findings(diagnosis),
         *_unexplained(diagnosis.unexplained),
-        *(part for each in diagnosis.clusters for part in _charts(each, len(diagnosis.clusters))),
+        *chain(*(_charts(cluster, len(diagnosis.clusters)) for cluster in diagnosis.clusters)),
         *(_reproduction(reproduction) if reproduction else ()),
         tag("h2", "Logs"),
         _logs(diagnosis),
@@ -80,13 +81,13 @@ def _finding(finding: Finding) -> Element:
 def _evidence(finding: Finding) -> Iterator[Element]:
     if finding.observations:
         yield tag("h4", "Evidence")
-        results = [(rfc3339(one.time)[11:23], one.writer, one.text) for one in finding.observations]
+        results = [(_clock(test.time), test.writer, test.text) for test in finding.observations]
         yield table(("Time (UTC)", "Tested by", "Result"), results)
     if finding.evidence:
         yield tag("h4", "Logged evidence")
         lines = [
             (
-                "" if finding.start is None or not event.time else rfc3339(event.time)[11:23],
+                "" if finding.start is None or not event.time else _clock(event.time),
                 event.writer,
                 tag("span", f"{Path(event.file).name}:{event.line}", title=event.file),
                 tag("code", descriptions.message_of(event), title=event.text),
@@ -94,6 +95,10 @@ def _evidence(finding: Finding) -> Iterator[Element]:
             for event in finding.evidence
         ]
         yield table(("Time (UTC)", "Writer", "Line", "Message"), lines)
+
+
+def _clock(time: float) -> str:
+    return rfc3339(time)[11:23]
 
 
 def _unexplained(groups: Sequence[Unexplained]) -> Iterator[Element]:
@@ -125,19 +130,16 @@ def _key(heading: str, *entries: tuple[str, str]) -> Element:
     return tag("p", tag("b", heading), *marks, class_="key")
 
 
-def _charts(cluster: DiagnosedLogs, clusters: int) -> Iterator[Element]:
+def _charts(cluster: DiagnosedLogs, cluster_count: int) -> Iterator[Element]:
     logs = cluster.logs
-    for pool in sorted(
-        {"lan", *(finding.pool for finding in cluster.findings)} if logs.logs else ()
-    ):
-        findings = [
-            finding
-            for finding in cluster.findings
-            if finding.pool == pool and not finding.is_stated
-        ]
+    if not logs.logs:
+        return
+    inferred = [finding for finding in cluster.findings if not finding.is_stated]
+    for pool in sorted({"lan", *(finding.pool for finding in inferred)}):
+        findings = [finding for finding in inferred if finding.pool == pool]
         product = product_named("consul-wan" if pool == "wan" else logs.product)
-        of = f": {product.title}" if clusters > 1 or pool == "wan" else ""
-        yield tag("h2", f"Timeline{of}")
+        suffix = f": {product.title}" if cluster_count > 1 or pool == "wan" else ""
+        yield tag("h2", f"Timeline{suffix}")
         hint = "A lane shows what any log says about its node. Times are UTC."
         if len(logs.members) > charts.NODES_MAX:
             hint += f" Only the {charts.NODES_MAX} most affected nodes are shown."
@@ -147,7 +149,7 @@ def _charts(cluster: DiagnosedLogs, clusters: int) -> Iterator[Element]:
         yield _key("Inferred:", ("inferred", "duration of the fault"))
         yield tag("div", charts.timeline(logs, findings, pool), class_="wide")
         if (matrix := charts.matrix(logs, findings, pool)) is not None:
-            yield tag("h2", f"Who suspects whom{of}")
+            yield tag("h2", f"Who suspects whom{suffix}")
             hint = (
                 "Each row counts one node's failed probes of the node in each column. A full "
                 "column is a node that its peers cannot reach; a full row is one that reaches none."
@@ -159,7 +161,7 @@ def _charts(cluster: DiagnosedLogs, clusters: int) -> Iterator[Element]:
 
 
 def _reproduction(reproduction: Reproduction) -> Iterator[Element]:
-    rows = [(one.name, f"{one.logged:,}", one.simulated_range) for one in reproduction.symptoms]
+    rows = [(row.name, f"{row.logged:,}", row.simulated_range) for row in reproduction.symptoms]
     yield tag("h2", "Reproduction")
     yield table(("Symptom", "Logged", f"Simulated ({plural(reproduction.runs, 'run')})"), rows)
     yield tag("pre", reproduction.yaml)
@@ -173,12 +175,12 @@ def _logs(diagnosis: Diagnosis) -> Element:
         (
             log.name if log.named else "unidentified",
             log.address or "–",
-            descriptions.period(log.first, log.last) if each.logs.timed else "–",
+            descriptions.period(log.first, log.last) if cluster.logs.timed else "–",
             f"{log.gossip_lines:,}",
             f"{log.skew:+g} s" if log.skew else "–",
             abbreviated(log.files),
         )
-        for each in diagnosis.clusters
-        for log in each.logs.logs[:_LOGS_MAX]
+        for cluster in diagnosis.clusters
+        for log in cluster.logs.logs[:_LOGS_MAX]
     ]
     return table(("Node", "Address", "Period", "Gossip lines", "Inferred skew", "Files"), rows)

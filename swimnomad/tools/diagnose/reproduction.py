@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import shlex
 from collections import Counter
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from pathlib import Path
 from typing import Final
 
@@ -83,32 +83,30 @@ def reproduce(
     scenario = incident.scenario
     cost = len(incident.names) * scenario.duration
     runs = max(1, min(RUNS_MAX, int(_NODE_SECONDS / cost)))
-    writers = _writers(logs, incident)
-    observed = set(incident.names.values() if None in writers.values() else writers.values())
-    logged = _count(_logged(logs, incident, writers), incident)
-    simulated = [
-        _count((one for one in _simulated(incident, seed) if one[1] in observed), incident)
-        for seed in range(1, runs + 1)
-    ]
-    # Without Serf, most products log a failure only on the node whose own timer expired.
-    has_failures = incident.product.serf or any(event.kind is _K.GONE for event in logs.events)
-    faulty = abbreviated(names) if (names := _faulty(incident)) else ""
-    symptoms = [
-        SymptomCount(
-            text.format(faulty if is_faulty else "other nodes" if faulty else "any node"),
-            logged[kind, is_faulty],
-            tuple(run[kind, is_faulty] for run in simulated),
-        )
-        for is_faulty in (True, False)
-        for kind, text in _SYMPTOMS.items()
-        if kind is not (_K.MARKED_FAILED if has_failures else _K.FAILED)
-        and any(counts[kind, is_faulty] for counts in (logged, *simulated))
-    ]
+    symptoms = _compare(logs, incident, runs)
     when = f" of {period(incident.spans[0][0], incident.spans[-1][1])}" if logs.timed else ""
     comment = [f"Written by `swimnomad diagnose` from the logs{when}."]
     comment += ["The faults and their times are estimates. The gossip settings are the defaults."]
     yaml = to_yaml(scenario, "\n".join([*comment, *incident.notes]))
     return Reproduction(incident, yaml, runs, tuple(symptoms), *_remedy(incident, path))
+
+
+def _compare(logs: Logs, incident: Incident, runs: int) -> Iterator[SymptomCount]:
+    """Yield the count of each symptom in the logs and in the runs, nodes at fault first."""
+    writers = _writers(logs, incident)
+    observed = set(incident.names.values() if None in writers.values() else writers.values())
+    logged = _count(_logged(logs, incident, writers), incident)
+    simulated = [_count(_simulated(incident, run + 1, observed), incident) for run in range(runs)]
+    # Without Serf, most products log a failure only on the node whose own timer expired.
+    has_failures = incident.product.serf or any(event.kind is _K.GONE for event in logs.events)
+    skipped = _K.MARKED_FAILED if has_failures else _K.FAILED
+    faulty = _faulty(incident)
+    subjects = {True: abbreviated(faulty), False: "other nodes"} if faulty else {False: "any node"}
+    for is_faulty, subject in subjects.items():
+        for kind, text in _SYMPTOMS.items():
+            counts = tuple(run[kind, is_faulty] for run in simulated)
+            if kind is not skipped and (logged[kind, is_faulty] or any(counts)):
+                yield SymptomCount(text.format(subject), logged[kind, is_faulty], counts)
 
 
 def _faulty(incident: Incident) -> list[str]:
@@ -137,14 +135,15 @@ def _logged(logs: Logs, incident: Incident, writers: dict[str, str | None]) -> I
             yield event.kind, writers[event.writer] or "", incident.names.get(event.subject, "")
 
 
-def _simulated(incident: Incident, seed: int) -> list[Sighting]:
+def _simulated(incident: Incident, seed: int, observed: Collection[str | None]) -> list[Sighting]:
     sightings = []
 
     def note(node: str, line: str) -> None:
         if message := parse_line(line).message():
             # The second node of a `conflict` step is called NAME+N.
             writer, subject = (name.partition(".")[0] for name in (node, message.subject))
-            sightings.append((message.kind, writer.partition("+")[0], subject))
+            if (writer := writer.partition("+")[0]) in observed:
+                sightings.append((message.kind, writer, subject))
 
     run_scenario(incident.scenario, seed, has_journal=False, logs=NodeLogs(note))
     return sightings
@@ -163,18 +162,20 @@ def _count(sightings: Iterable[Sighting], incident: Incident) -> Counter[tuple[M
 def _remedy(incident: Incident, path: Path) -> tuple[str, str]:
     """Return a sentence on whether settings can help, and the `tune` command if they can."""
     product = incident.product
-    tunable = [finding for finding in incident.findings if finding.is_tunable]
-    fixed = list(dict.fromkeys(one.cause for one in incident.findings if not one.is_tunable))
-    cannot = f"No gossip setting can fix this ({listed(fixed)}). " if fixed else ""
-    if not tunable:
-        return cannot.strip(), ""
+    causes = [finding.cause for finding in incident.findings if not finding.is_tunable]
+    untunable = list(dict.fromkeys(causes))
+    caveat = f"No gossip setting can fix this ({listed(untunable)}). " if untunable else ""
+    if len(causes) == len(incident.findings):
+        return caveat.strip(), ""
     has_raft = incident.scenario.cluster.raft and "raft_multiplier" in product.agent_settings
     if not has_raft and not product.settings.keys() & {"probe_interval", "suspicion_mult"}:
         title = product.title[0].upper() + product.title[1:]
-        slower = "wan" in product.profiles[1:]
-        choice = ": fix the cause, or use its wan profile." if slower else ", so fix the cause."
-        return f"{cannot}{title} has no settings for failure detection{choice}", ""
+        has_wan_profile = "wan" in product.profiles[1:]
+        choice = (
+            ": fix the cause, or use its wan profile." if has_wan_profile else ", so fix the cause."
+        )
+        return f"{caveat}{title} has no settings for failure detection{choice}", ""
     return (
-        f"{cannot}Other settings may tolerate this, but detect real crashes later. To find them:",
+        f"{caveat}Other settings may tolerate this, but detect real crashes later. To find them:",
         shlex.join(["swimnomad", "tune", "--scenario", str(path)]),
     )

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import re
 from collections import Counter, defaultdict
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from itertools import pairwise
+from operator import attrgetter
 from typing import Final
 
 from swimnomad.base.durations import duration_text
@@ -27,23 +28,21 @@ from swimnomad.tools.diagnose.reading.records import LogStream
 from swimnomad.tools.diagnose.reading.streams import Collector
 
 _HOSTS_MAX: Final = 10
+_IDENTITY: Final = attrgetter("time", "kind", "pool", "subject", "other", "address", "topic")
 _WAN_PORT: Final = ":8302"
 _CUT: Final = re.compile(r"(?<!<nil)>$|…|\w\.\.\.\w")
-_WITH_OWN_ADDRESS: Final = frozenset(
-    {
-        *(MessageKind.JOINED, MessageKind.FAILED, MessageKind.GONE, MessageKind.LEFT),
-        *(MessageKind.RECONNECT, MessageKind.REJOIN, MessageKind.PUSH_PULL),
-        *(MessageKind.ADDRESS_CONFLICT, MessageKind.ADDRESS_UPDATED, MessageKind.NAME_CONFLICT),
-        MessageKind.PUSH_PULL_FAILED,
-    }
-)
+_WITH_OWN_ADDRESS: Final = frozenset({
+    MessageKind.JOINED, MessageKind.FAILED, MessageKind.GONE, MessageKind.LEFT,
+    MessageKind.RECONNECT, MessageKind.REJOIN, MessageKind.PUSH_PULL, MessageKind.PUSH_PULL_FAILED,
+    MessageKind.ADDRESS_CONFLICT, MessageKind.ADDRESS_UPDATED, MessageKind.NAME_CONFLICT,
+})  # fmt: skip
 """Messages whose addresses are those of their subject."""
 
 
 def assemble(product: str, streams: Sequence[LogStream], collector: Collector) -> Logs:
     """Return the logs of one cluster."""
     notes = complete_times(streams)
-    timed = any(r.precision is not None for s in streams if s.has_messages for r in s.records)
+    timed = any(_is_timed(stream) for stream in streams if stream.has_messages)
     notes += _time_untimed(streams, timed)
     if doubled := [stream.file for stream in streams if drop_duplicates(stream)]:
         notes.append(f"The lines of {files_text(doubled)} are duplicated; the copies were ignored.")
@@ -51,29 +50,14 @@ def assemble(product: str, streams: Sequence[LogStream], collector: Collector) -
     if product in ("consul", "serf", "memberlist"):
         _separate_pools(streams)
     members = _members(streams, collector.members)
-    log_format = BY_NAME[product].logs
-    stable_names = log_format is None or not log_format.random_names
-    by_stream = [split_lives(stream) for stream in streams if stream.records]
-    clues = writers.Clues(streams, members, collector.owners)
-    for lives in by_stream:
-        clues.name(lives, stable_names=stable_names)
-    # A log without gossip lines still shows when its node ran, if the node is known.
-    lives = [life for lives in by_stream for life in lives if life.stream.has_messages or life.name]
-    writers.name_by_rotation(lives)
-    if timed:
-        for life in lives:
-            if not life.name and not life.stream.source and life.has_several_writers():
-                life.mixed = True
-        remove_skew(_by_node(lives))
-        writers.name_by_peers(lives, members)
-    writers.guess_names(lives, members)
+    lives = _named_lives(product, streams, members, collector.owners, timed=timed)
 
     groups = _by_node(lives)
     logs, events = [], []
     for index, (group, name) in enumerate(zip(groups, _labels(groups), strict=True)):
-        own = _events(group, name, index)
-        logs.append(_node_log(group, name, own, members))
-        events += own
+        node_events = _events(group, name, index)
+        logs.append(_node_log(group, name, node_events, members))
+        events += node_events
         if logs[-1].named:
             members.setdefault(name, [])
     events.sort(key=lambda event: event.time)
@@ -94,6 +78,38 @@ def assemble(product: str, streams: Sequence[LogStream], collector: Collector) -
     )
 
 
+def _named_lives(
+    product: str,
+    streams: Sequence[LogStream],
+    members: writers.Members,
+    owners: Mapping[str, str],
+    *,
+    timed: bool,
+) -> list[Life]:
+    """Split the streams at each start, find out who wrote each part, and align their clocks."""
+    log_format = BY_NAME[product].logs
+    stable_names = log_format is None or not log_format.random_names
+    by_stream = [split_lives(stream) for stream in streams if stream.records]
+    clues = writers.Clues(streams, members, owners)
+    for lives in by_stream:
+        clues.name(lives, stable_names=stable_names)
+    # A log without gossip lines still shows when its node ran, if the node is known.
+    lives = [life for lives in by_stream for life in lives if life.stream.has_messages or life.name]
+    writers.name_by_rotation(lives)
+    if timed:
+        for life in lives:
+            if not life.name and not life.stream.source and life.has_several_writers():
+                life.mixed = True
+        remove_skew(_by_node(lives))
+        writers.name_by_peers(lives, members)
+    writers.guess_names(lives, members)
+    return lives
+
+
+def _is_timed(stream: LogStream) -> bool:
+    return any(record.precision is not None for record in stream.records)
+
+
 def files_text(files: Sequence[str]) -> str:
     """Return the name of a single file, or else the number of files."""
     return files[0] if len(set(files)) == 1 else f"{len(set(files)):,} files"
@@ -101,8 +117,10 @@ def files_text(files: Sequence[str]) -> str:
 
 def _time_untimed(streams: Sequence[LogStream], others_are_timed: bool) -> list[str]:
     """Space the lines of streams without timestamps one second apart."""
-    untimed = [s for s in streams if all(record.precision is None for record in s.records)]
-    start = min((s.records[0].time for s in streams if s.records and s.records[0].time), default=0)
+    untimed = [stream for stream in streams if not _is_timed(stream)]
+    start = min(
+        filter(None, (stream.records[0].time for stream in streams if stream.records)), default=0
+    )
     for stream in untimed:
         for index, record in enumerate(stream.records):
             record.time = (start if others_are_timed else 0.0) + index
@@ -115,38 +133,35 @@ def _separate_pools(streams: Sequence[LogStream]) -> None:
 
     A name that is used in several datacenters keeps its suffix, and gets it in the LAN pool too.
     """
-    events = [event for stream in streams for event in _stream_events(stream)]
-    names = {name for event in events for name in (event.subject, event.other)}
+    events = [event for stream in streams for event in stream.events]
+    names = _names_in(events)
     # Before 1.7, Consul did not log the pool. A server is then known as `NAME` and `NAME.DC`.
-    suffixes = {
-        name.rpartition(".")[2] for name in names if name.rpartition(".")[0] in names - {""}
-    }
-    for stream in streams:
-        for event in _stream_events(stream) if not stream.names_pools else ():
+    splits = (name.rpartition(".") for name in names)
+    suffixes = {suffix for base, _, suffix in splits if base and base in names}
+    for stream in (stream for stream in streams if not stream.names_pools):
+        for event in stream.events:
             _, dot, suffix = (event.subject or event.other).rpartition(".")
             if (dot and suffix in suffixes) or event.address.endswith(_WAN_PORT):
                 event.pool = "wan"
     datacenters = defaultdict(set)
-    for name in {
-        n for event in events if event.pool == "wan" for n in (event.subject, event.other)
-    }:
+    for name in _names_in(event for event in events if event.pool == "wan"):
         base, _, datacenter = name.rpartition(".")
         datacenters[base].add(datacenter)
-    reused = {base for base, found in datacenters.items() if base and len(found) > 1}
+    reused = {base for base in datacenters if base and len(datacenters[base]) > 1}
     for stream in streams:
-        own = _own_datacenter(stream) if reused else ""
-        for event in _stream_events(stream):
-            event.subject = _renamed(event.subject, event.pool, reused, own)
-            event.other = _renamed(event.other, event.pool, reused, own)
+        datacenter = _own_datacenter(stream) if reused else ""
+        for event in stream.events:
+            event.subject = _renamed(event.subject, event.pool, reused, datacenter)
+            event.other = _renamed(event.other, event.pool, reused, datacenter)
 
 
-def _stream_events(stream: LogStream) -> Iterator[LogEvent]:
-    return (record.event for record in stream.records if record.event is not None)
+def _names_in(events: Iterable[LogEvent]) -> set[str]:
+    return {name for event in events for name in (event.subject, event.other)}
 
 
 def _own_datacenter(stream: LogStream) -> str:
     """Return the datacenter of a server that the stream shows at one address in both pools."""
-    joins = [event for event in _stream_events(stream) if event.kind is MessageKind.JOINED]
+    joins = [event for event in stream.events if event.kind is MessageKind.JOINED]
     local = {(event.subject, event.address) for event in joins if event.pool == "lan"}
     for event in joins:
         base, _, datacenter = event.subject.rpartition(".")
@@ -181,8 +196,9 @@ def _members(
                     hosts.append(host)
     files = {stream.file.replace("\\", "/") for stream in streams}
     for directory, addresses in listed.items():
-        is_ours = not directory or any(file.startswith(f"{directory}/") for file in files)
-        for name, host in addresses.items() if is_ours else ():
+        if directory and not any(file.startswith(f"{directory}/") for file in files):
+            continue
+        for name, host in addresses.items():
             if host not in members.setdefault(name, []):
                 members[name].append(host)
     return members
@@ -225,19 +241,11 @@ def _events(group: Sequence[Life], name: str, index: int) -> list[LogEvent]:
     for life in group:
         for event in life.events:
             event.writer, event.log = name, index
-            if len(group) > 1:
-                key = (
-                    event.time,
-                    event.kind,
-                    event.pool,
-                    event.subject,
-                    event.other,
-                    event.address,
-                    event.topic,
-                )
-                if first_seen.setdefault(key, life.stream) is not life.stream:
-                    continue
-            events.append(event)
+            if (
+                len(group) == 1
+                or first_seen.setdefault(_IDENTITY(event), life.stream) is life.stream
+            ):
+                events.append(event)
     return events
 
 
@@ -259,6 +267,7 @@ def _node_log(
     ]
     stops.sort()
     skew = group[0].skew
+    has_fractions = any(round(time + skew, 3) % 1 for time in times[:100])
     return NodeLog(
         name=name,
         named=named,
@@ -271,7 +280,7 @@ def _node_log(
         starts=sorted(event.time for event in events if event.kind is MessageKind.STARTED),
         stops=stops[:1] + [later for earlier, later in pairwise(stops) if later - earlier > 5],
         debug=any(stream.debug for stream in streams),
-        resolution=0.001 if any(round(time + skew, 3) % 1 for time in times[:100]) else 1.0,
+        resolution=0.001 if has_fractions else 1.0,
         skew=skew,
         gossip_lines=sum(
             life.stream.gossip_lines

@@ -10,7 +10,7 @@ from typing import Final
 
 from swimnomad.products.logs.kinds import GOSSIP_KINDS
 from swimnomad.products.logs.messages import MessageKind
-from swimnomad.products.logs.timestamps import Precision, with_year
+from swimnomad.products.logs.timestamps import Precision
 from swimnomad.tools.diagnose.model import LogEvent
 from swimnomad.tools.diagnose.reading.lives import PREAMBLE, Life
 from swimnomad.tools.diagnose.reading.records import KeptLine, LogStream
@@ -40,17 +40,17 @@ def complete_times(streams: Sequence[LogStream]) -> list[str]:
         _adopt_zone(stream.records)
         reference = _first_dated(stream) or dated
         for record in stream.records:
-            if record.precision is Precision.NO_YEAR:
-                latest = reference + 183 * 86400 if reference else stream.modified + 2 * 86400
-                record.time = with_year(record.time, latest)
-            if record.precision in (Precision.NO_YEAR, Precision.NO_ZONE):
-                record.time -= stream.utc_offset or 0.0
+            record.time = stream.utc_time(record, reference)
         _fill_in(stream.records)
-    gossip = [(s, r.precision) for s in streams for r in s.records if r.event and not r.marker]
-    if dated is None and any(precision is Precision.NO_YEAR for _, precision in gossip):
+    precisions = {
+        (record.precision, stream.utc_offset)
+        for stream in streams
+        for record in stream.records
+        if record.event and not record.marker
+    }
+    if dated is None and any(precision is Precision.NO_YEAR for precision, _ in precisions):
         notes.append("The timestamps have no year; it was taken from the age of the files.")
-    local = (Precision.NO_YEAR, Precision.NO_ZONE)
-    if any(precision in local and stream.utc_offset is None for stream, precision in gossip):
+    if precisions & {(Precision.NO_YEAR, None), (Precision.NO_ZONE, None)}:
         notes.append("Timestamps without a time zone were read as UTC.")
     return notes
 
@@ -62,12 +62,11 @@ def _adopt_zone(records: Sequence[KeptLine]) -> None:
     if not zoned or any(record.event and record.event.kind in GOSSIP_KINDS for record in local):
         return
     for record in local:
-        index = bisect_left(zoned, record.line, key=lambda each: each.line)
-        earliest, latest = sorted(
-            zoned[at].time for at in (max(index - 1, 0), min(index, len(zoned) - 1))
-        )
-        is_between = earliest <= record.time <= latest
-        record.time, record.precision = record.time if is_between else earliest, Precision.FULL
+        index = bisect_left(zoned, record.line, key=lambda neighbour: neighbour.line)
+        neighbours = [neighbour.time for neighbour in zoned[max(index - 1, 0) : index + 1]]
+        if not min(neighbours) <= record.time <= max(neighbours):
+            record.time = min(neighbours)
+        record.precision = Precision.FULL
 
 
 def _first_dated(stream: LogStream) -> float | None:
@@ -96,16 +95,7 @@ def remove_skew(groups: Sequence[Sequence[Life]]) -> None:
     waiting = [index for index in waiting if anchors[index]]
     while waiting:
         # Logs that share no event, as on the two sides of a partition, are aligned separately.
-        skews = {waiting.pop(0): 0.0}
-        reference: Anchors = {}
-        _merge(reference, anchors[next(iter(skews))], 0.0)
-        # Logs that agree with the reference go first, so that it is complete for the others.
-        for limit in (_SPREAD, _SPREAD, *[_SKEW_MAX if all(is_zoned) else _ZONE_MAX] * 2):
-            for index in (index for index in waiting if index not in skews):
-                skew = _skew(anchors[index], reference, _SKEW_MAX if limit == _SPREAD else limit)
-                if skew is not None and abs(skew) <= limit:
-                    skews[index] = skew
-                    _merge(reference, anchors[index], skew)
+        skews = _skews(anchors, waiting, _SKEW_MAX if all(is_zoned) else _ZONE_MAX)
         waiting = [index for index in waiting if index not in skews]
         trusted = [skew for index, skew in skews.items() if is_zoned[index]] or skews.values()
         centre = statistics.median_low(trusted)
@@ -116,6 +106,21 @@ def remove_skew(groups: Sequence[Sequence[Life]]) -> None:
         components.append([life for index in skews for life in groups[index]])
     if components and not all(is_zoned):
         _match_zones(components)
+
+
+def _skews(anchors: Sequence[Anchors], groups: Sequence[int], limit: float) -> dict[int, float]:
+    """Return the skew against the first group, for each group that can be aligned with it."""
+    skews = {groups[0]: 0.0}
+    reference: Anchors = {}
+    _merge(reference, anchors[groups[0]], 0.0)
+    # Logs that agree with the reference go first, so that it is complete for the others.
+    for searched, accepted in [(_SKEW_MAX, _SPREAD)] * 2 + [(limit, limit)] * 2:
+        for index in (index for index in groups if index not in skews):
+            skew = _skew(anchors[index], reference, searched)
+            if skew is not None and abs(skew) <= accepted:
+                skews[index] = skew
+                _merge(reference, anchors[index], skew)
+    return skews
 
 
 def clocks_disagree(events: Sequence[LogEvent]) -> bool:
@@ -142,12 +147,12 @@ def _match_zones(components: Sequence[Sequence[Life]]) -> None:
         for lives in components
     ]
 
-    def overlap(one: tuple[float, float], other: tuple[float, float], shift: float = 0) -> float:
-        return min(one[1] - shift, other[1]) - max(one[0] - shift, other[0])
+    def overlap(span: tuple[float, float], other: tuple[float, float], shift: float = 0) -> float:
+        return min(span[1] - shift, other[1]) - max(span[0] - shift, other[0])
 
     def trust(index: int) -> tuple[bool, int]:
-        agreeing = (its for its, span in enumerate(spans) if overlap(span, spans[index]) >= 0)
-        return components[index][0].is_zoned, sum(len(components[its]) for its in agreeing)
+        agreeing = (other for other, span in enumerate(spans) if overlap(span, spans[index]) >= 0)
+        return components[index][0].is_zoned, sum(len(components[other]) for other in agreeing)
 
     largest = sorted(range(len(spans)), key=lambda index: -len(components[index]))
     main = spans[max(largest[:_CANDIDATES_MAX], key=trust)]
@@ -249,15 +254,15 @@ def _skew(anchors: Anchors, reference: Anchors, limit: float) -> float | None:
     differences: list[float] = []
     shared = 0
     for key in anchors.keys() & reference.keys():
-        found = [
+        offsets = [
             time - other
             for time, is_own in anchors[key]
             for other, is_others_own in reference[key]
             # Two timers expire independently, so their difference says nothing about the clocks.
             if not (is_own and is_others_own) and abs(time - other) <= limit
         ]
-        differences += found
-        shared += min(len(anchors[key]), len(reference[key]), len(found))
+        differences += offsets
+        shared += min(len(anchors[key]), len(reference[key]), len(offsets))
     if not differences:
         return None
     differences.sort()

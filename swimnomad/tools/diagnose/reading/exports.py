@@ -20,13 +20,20 @@ _TEXT: Final = ("_raw", "line", "log", "message", "@message", "content", "textpa
 _STRUCTURED: Final = ("msg", "memberlist", "@level")
 """Fields that show that the entry is itself a structured log line."""
 _HOST: Final = (
-    *("pod", "pod_name", "pod.name", "podname", "host.name", "hostname", "_hostname", "host"),
-    *("instance", "node_name", "logstreamname", "@logstream", "logstream", "container_name"),
-)
+    "pod", "pod_name", "pod.name", "podname", "host.name", "hostname", "_hostname", "host",
+    "instance", "node_name", "logstreamname", "@logstream", "logstream", "container_name",
+)  # fmt: skip
 """The fields that name the writer, the most specific first."""
 _PROGRAM: Final = ("syslog_identifier", "container", "container_name", "service", "unit")
 _TIME: Final = (
-    *("@timestamp", "_time", "tsns", "timestamp", "__realtime_timestamp", "date", "time", "ts"),
+    "@timestamp",
+    "_time",
+    "tsns",
+    "timestamp",
+    "__realtime_timestamp",
+    "date",
+    "time",
+    "ts",
 )
 _DEPTH_MAX: Final = 8
 _BATCH: Final = 4096
@@ -60,10 +67,10 @@ def as_log_lines(chunks: Iterator[bytes]) -> Iterator[bytes]:
         return map(_from_json_lines, chunks) if _EXPORTED.search(first) else chunks
     for number, line in enumerate(start.split(b"\n", _TITLE_LINES_MAX)[:-1], 1):
         header = decoded(line[:_HEADER_BYTES_MAX]).strip("\ufeff\r")
-        if found := _HEADER.fullmatch(header):
-            columns = [name.strip(' "').lower() for name in header.split(found[1])]
+        if match := _HEADER.fullmatch(header):
+            columns = [name.strip(' "').lower() for name in header.split(match[1])]
             if set(columns) & {*_TEXT, "msg"}:
-                return _in_chunks(_from_csv(chunks, number, columns, found[1]))
+                return _in_chunks(_from_csv(chunks, number, columns, match[1]))
     return chunks
 
 
@@ -152,24 +159,27 @@ def _entries(value: object, depth: int) -> Iterator[Fields]:
 
 
 def _flattened(value: object, path: str = "", depth: int = 0) -> Fields:
-    items: Iterable[tuple[str, object]]
     if depth > _DEPTH_MAX or value in (None, "", "-"):  # Kibana writes a dash for no value.
         return {}
+    if isinstance(value, list) and not path.endswith("tags"):
+        return _flattened(value[0], path, depth + 1) if value else {}
+    fields: Fields = {}
     if isinstance(value, dict):
-        items = ((f"{path}.{key.lower()}".removeprefix("."), each) for key, each in value.items())
-    elif path.endswith("tags") and isinstance(value, list):  # Datadog's are `key:value`.
-        items = ((f"{path}.{tag[0]}", tag[2]) for tag in (str(t).partition(":") for t in value))
-    elif isinstance(value, list):
-        items = ((path, each) for each in value[:1])
+        for key, inner in value.items():
+            fields |= _flattened(inner, f"{path}.{key.lower()}".removeprefix("."), depth + 1)
+    elif isinstance(value, list):  # Datadog's tags are `key:value`.
+        for key, _, inner in (str(tag).partition(":") for tag in value):
+            fields |= _flattened(inner, f"{path}.{key}", depth + 1)
     else:
-        return {path: str(value)}
-    return {k: v for key, each in items for k, v in _flattened(each, key, depth + 1).items()}
+        fields[path] = str(value)
+    return fields
 
 
 def _find(fields: Fields, names: Iterable[str]) -> str:
     for name in names:
         suffix = f".{name}"
-        if value := fields.get(name) or next((fields[k] for k in fields if k.endswith(suffix)), ""):
+        nested = (fields[path] for path in fields if path.endswith(suffix))
+        if value := fields.get(name) or next(nested, ""):
             return value
     return ""
 

@@ -29,8 +29,6 @@ class Topics:
 
     def of(self, message: LogMessage, text: str) -> str:
         """Return the catalog's wording, or else the text without its fields and numbers."""
-        if message.entry is not None and message.error is None:
-            return message.entry.title
         if message.entry is not None:
             topic = message.entry.title
         else:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 import re
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from itertools import pairwise, takewhile
 from operator import attrgetter
 from typing import Final
@@ -31,13 +31,10 @@ _DOUBLED_FRACTION: Final = 0.9
 PREAMBLE: Final = (MessageKind.OTHER, MessageKind.EXPECTING)
 """Kinds that a process may log before its start-up message."""
 _CONTENT: Final = attrgetter("kind", "pool", "subject", "other", "address", "detail", "topic")
-_ABOUT_PEERS: Final = frozenset(
-    {
-        *(MessageKind.SUSPECT, MessageKind.MARKED_FAILED, MessageKind.PING_TIMEOUT),
-        *(MessageKind.TCP_ONLY, MessageKind.PUSH_PULL_FAILED, MessageKind.FAILED),
-        MessageKind.RECONNECT,
-    }
-)
+_ABOUT_PEERS: Final = frozenset({
+    MessageKind.SUSPECT, MessageKind.MARKED_FAILED, MessageKind.PING_TIMEOUT, MessageKind.TCP_ONLY,
+    MessageKind.PUSH_PULL_FAILED, MessageKind.FAILED, MessageKind.RECONNECT,
+})  # fmt: skip
 """Messages that a node never logs about itself."""
 _PROBE_RESULTS: Final = (MessageKind.SUSPECT, MessageKind.TCP_ONLY)
 _LOCAL_ADDRESS: Final = re.compile(r"(?:read|write) (?:tcp|udp)[46]? (\S+)->")
@@ -68,19 +65,19 @@ class Life(msgspec.Struct):
         # Without Serf, a node logs its own leave like a peer's failure, but as its last event.
         changes = [event for event in self.events if event.kind in _MEMBERSHIP]
         is_stopping = any(event.kind is MessageKind.STOPPING for event in self.events)
-        gone = () if is_stopping else changes[:-1]
-        return {event.subject for event in self.events if event.kind in _ABOUT_PEERS} | {
-            event.subject for event in gone if event.kind is MessageKind.GONE
-        }
+        earlier = () if is_stopping else changes[:-1]
+        gone = {event.subject for event in earlier if event.kind is MessageKind.GONE}
+        return gone | {event.subject for event in self.events if event.kind in _ABOUT_PEERS}
 
     def local_hosts(self) -> set[str]:
         """Return the writer's IP addresses, as far as connection errors show them."""
-        found = (_LOCAL_ADDRESS.search(e.detail) for e in self.events if e.pool == "lan")
-        return {host_of(match[1]) for match in found if match}
+        details = (event.detail for event in self.events if event.pool == "lan")
+        return {host_of(match[1]) for match in map(_LOCAL_ADDRESS.search, details) if match}
 
     def has_several_writers(self) -> bool:
         """Return whether there are more local addresses or failed probes than one node has."""
-        times = [e.time for e in self.events if e.kind in _PROBE_RESULTS and e.pool == "lan"]
+        probes = (event for event in self.events if event.kind in _PROBE_RESULTS)
+        times = [probe.time for probe in probes if probe.pool == "lan"]
         close = sum(0 <= later - earlier < _PROBE_SECONDS for earlier, later in pairwise(times))
         return close >= max(2, 0.1 * len(times)) or len(self.local_hosts()) > 1
 
@@ -93,8 +90,8 @@ class Life(msgspec.Struct):
                 record.event.time = record.time
 
 
-def drop_duplicates(stream: LogStream) -> int:
-    """Keep one copy of each line that was collected twice, and return how many were dropped."""
+def drop_duplicates(stream: LogStream) -> bool:
+    """Keep one copy of each line that was collected twice; return whether nearly all were."""
     timed = [record for record in stream.records if record.precision is not None]
     copies = Counter((record.time, record.digest) for record in timed)
     # A process can also log the same text twice within a second, but not all the time.
@@ -111,19 +108,19 @@ def drop_duplicates(stream: LogStream) -> int:
             continue
         if is_doubled or is_exact:
             seen.add(key)
-        if event and stream.source and any(_is_echo(record, one) for one in kept[-_ECHO_LINES:]):
+        if event and stream.source and any(_is_echo(record, last) for last in kept[-_ECHO_LINES:]):
             continue
         kept.append(record)
-    dropped, stream.records = len(stream.records) - len(kept), kept
-    return dropped if is_doubled else 0
+    stream.records = kept
+    return is_doubled
 
 
 def _is_echo(record: KeptLine, earlier: KeptLine) -> bool:
     """Return whether a message reached syslog both directly and through stdout."""
-    one, other = record.event, earlier.event
-    if one is None or other is None or abs(record.time - earlier.time) >= 1:
+    event, other = record.event, earlier.event
+    if event is None or other is None or abs(record.time - earlier.time) >= 1:
         return False
-    return record.precision is not earlier.precision and _CONTENT(one) == _CONTENT(other)
+    return record.precision is not earlier.precision and _CONTENT(event) == _CONTENT(other)
 
 
 def split_concatenated(stream: LogStream) -> list[LogStream]:
@@ -132,17 +129,11 @@ def split_concatenated(stream: LogStream) -> list[LogStream]:
     steps = [later.time - earlier.time for earlier, later in pairwise(records)]
     if sum(step < 0 for step in steps) > 2 * sum(step > 0 for step in steps):
         records.reverse()  # Newest first, as from Grafana or `journalctl -r`.
-    cuts = [0]
-    for index in range(1, len(records)) if not stream.source else ():
-        previous, time = records[index - 1].time, records[index].time
-        if time < previous - _START_SECONDS:
-            # A resumed process may write one stale line; and summer time ends an hour back.
-            is_stale = all(later.time >= previous for later in records[index + 1 : index + 2])
-            is_winter = records[index].precision is not Precision.FULL and previous - time > 3000
-            cuts += [] if is_stale or is_winter else [index]
-    parts = [records[start:end] for start, end in pairwise([*cuts, len(records)])]
+    cuts = [] if stream.source else list(_jumps_back(records))
+    parts = [records[start:end] for start, end in pairwise([0, *cuts, len(records)])]
     spans = sorted((part[0].time, part[-1].time) for part in parts if part)
-    if len(parts) > _PARTS_MAX or all(one[1] <= other[0] for one, other in pairwise(spans)):
+    are_disjoint = all(end <= start for (_, end), (start, _) in pairwise(spans))
+    if len(parts) > _PARTS_MAX or are_disjoint:
         if 1 < len(parts) <= _PARTS_MAX:  # Rotated files of one node, in the wrong order.
             records.sort(key=lambda record: record.time)
         return [stream]
@@ -152,9 +143,21 @@ def split_concatenated(stream: LogStream) -> list[LogStream]:
     ]
 
 
+def _jumps_back(records: Sequence[KeptLine]) -> Iterator[int]:
+    """Yield the index of each record at which the time starts again."""
+    for index in range(1, len(records)):
+        previous, time = records[index - 1].time, records[index].time
+        if time < previous - _START_SECONDS:
+            # A resumed process may write one stale line; and summer time ends an hour back.
+            is_stale = index + 1 == len(records) or records[index + 1].time >= previous
+            is_winter = records[index].precision is not Precision.FULL and previous - time > 3000
+            if not is_stale and not is_winter:
+                yield index
+
+
 def count_gossip(records: Sequence[KeptLine]) -> int:
     """Return how many of the records are known messages."""
-    return sum(r.event.count for r in records if r.event is not None and r.is_known)
+    return sum(record.event.count for record in records if record.event and record.is_known)
 
 
 def split_lives(stream: LogStream) -> list[Life]:
@@ -163,13 +166,14 @@ def split_lives(stream: LogStream) -> list[Life]:
     for record in records:
         if record.event is not None:
             record.event.time = record.time
-    if _is_mixed(stream):
+    if not stream.source and _is_mixed(stream):
         events = [record.event for record in records if record.event and not record.marker]
         return [Life(stream, records, events, mixed=True)]
     starts = _starts(records)
-    if starts and not any(record.event for record in records[: starts[0]]):
-        is_same = records[starts[0]].time - records[0].time <= _START_SECONDS
-        starts = starts[is_same:]  # A process logs other lines before its name.
+    # A process logs other lines before its name.
+    is_early = starts and records[starts[0]].time - records[0].time <= _START_SECONDS
+    if is_early and not any(record.event for record in records[: starts[0]]):
+        del starts[0]
     cuts = [0, *starts, len(records)]
     return [_life(stream, records[start:end]) for start, end in pairwise(cuts) if start < end]
 
@@ -178,8 +182,8 @@ def _is_mixed(stream: LogStream) -> bool:
     """Return whether several nodes wrote the stream, which shows as repeated membership events."""
     latest: dict[tuple[str, str], LogEvent] = {}
     repeats = total = 0
-    for record in stream.records if not stream.source else ():
-        if (event := record.event) is not None and event.kind in _MEMBERSHIP:
+    for event in stream.events:
+        if event.kind in _MEMBERSHIP:
             previous = latest.get((event.subject, event.pool))
             if previous and previous.kind is event.kind and 0 <= event.time - previous.time < 1.5:
                 repeats += 1
@@ -252,19 +256,18 @@ def _life(stream: LogStream, records: list[KeptLine]) -> Life:
 
 def _read_start(life: Life, start: float) -> None:
     """Take the name and address from the node's own join, and flag start-up noise."""
-    joins = [event for event in life.events if event.kind is MessageKind.JOINED]
-    early = [event for event in joins if event.time - start < _JOIN_SECONDS]
-    own = next((event for event in early if event.pool == "lan"), None)
+    joins = (event for event in life.events if event.kind is MessageKind.JOINED)
+    early = (join for join in joins if join.pool == "lan" and join.time - start < _JOIN_SECONDS)
     # In a filtered or partial log the first join may be a peer's, which can fail later.
-    own = None if own is None or own.subject in life.peers() else own
-    if own is not None and life.name in ("", own.subject, own.subject.rpartition(".")[0]):
-        life.name, life.address = own.subject, host_of(own.address)
+    first = next(early, None)
+    is_own = first is not None and first.subject not in life.peers()
+    if first and is_own and life.name in ("", first.subject, first.subject.rpartition(".")[0]):
+        life.name, life.address = first.subject, host_of(first.address)
     # A join after a failed probe is a peer's return.
-    first = takewhile(lambda event: event.kind not in _ABOUT_PEERS, life.events)
-    joined = next(
-        (e.time for e in first if e.kind is MessageKind.JOINED and e.subject != life.name), None
-    )
-    settled = (start if joined is None else min(joined, start + _JOIN_SECONDS)) + _SETTLE_SECONDS
+    healthy = takewhile(lambda event: event.kind not in _ABOUT_PEERS, life.events)
+    joins = (event for event in healthy if event.kind is MessageKind.JOINED)
+    joined = next((join.time for join in joins if join.subject != life.name), start)
+    settled = min(joined, start + _JOIN_SECONDS) + _SETTLE_SECONDS
     noise = (MessageKind.JOINED, MessageKind.JOIN_FAILED, MessageKind.REFUTED, MessageKind.REJOIN)
     for event in life.events:
         event.startup = event.kind in noise and event.time <= settled

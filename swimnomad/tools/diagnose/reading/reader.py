@@ -8,6 +8,7 @@ import time  # noqa: TID251 - timestamps without a year are dated by the wall cl
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
+from itertools import chain
 from pathlib import Path
 
 from msgspec.structs import replace
@@ -76,8 +77,9 @@ def read_logs(
             del collector.streams[streams:]
             collector.lines = lines
             problems.append(f"{'stdin' if file == STDIN else file}: {error}")
-    for stream in collector.streams if until is not None else ():
-        stream.output_facts.starts.clear()  # Banners are undated, and may be from a later start.
+    if until is not None:
+        for stream in collector.streams:  # Banners are undated, and may be from a later start.
+            stream.output_facts.starts.clear()
     if len(problems) >= len(files) and not collector.streams:
         raise UsageError(_listed(problems))
     return _clusters(collector, product, ", ".join(map(str, paths[:_LISTED_MAX])))
@@ -120,23 +122,7 @@ def _clusters(collector: Collector, product: str | None, inputs: str) -> list[Lo
     gossip, foreign = _relevant(collector.streams)
     if not gossip and (not nodes or collector.window.outside):
         raise UsageError(_listed([_no_gossip(collector, inputs), *collector.problems]))
-    votes = sum((stream.votes for stream in gossip), Counter[str]())
-    has_serf = any(
-        record.event and "serf: " in record.event.text for s in gossip for record in s.records
-    )
-    default = product or _winner(votes) or (nodes[0].product if nodes else "")
-    default = default or ("serf" if has_serf else "memberlist")
-    found = {_winner(stream.votes) for stream in gossip}
-    by_product: dict[str, list[LogStream]] = defaultdict(list)
-    for stream in gossip:
-        # A product that was asked for but not recognised replaces the guess.
-        own = _winner(stream.votes) if product is None or product in found else ""
-        by_product[own or default].append(stream)
-    programs = {stream.program for stream in gossip}
-    for stream in collector.streams:
-        own = _winner(stream.votes)
-        if not stream.has_messages and own in by_product and stream.program in programs:
-            by_product[own].append(stream)
+    by_product = _by_product(collector.streams, gossip, nodes, product)
     clusters = [
         assemble(product or _refined(name, streams), streams, collector)
         for name, streams in by_product.items()
@@ -149,16 +135,40 @@ def _clusters(collector: Collector, product: str | None, inputs: str) -> list[Lo
     if not clusters:
         raise UsageError(f"{inputs}: found nothing about {product}")
     for logs in clusters:
-        own_streams = (
-            s for n, own in by_product.items() if _is_alike(n, logs.product) for s in own
-        )
-        records = [*_starts(own_streams), *(n for n in nodes if _is_alike(n.product, logs.product))]
+        alike = (by_product[name] for name in by_product if _is_alike(name, logs.product))
+        records = list(_starts(chain(*alike)))
+        records += (node for node in nodes if _is_alike(node.product, logs.product))
         if logs.logs:
-            records = [replace(one, product=logs.product) for one in records]
+            records = [replace(record, product=logs.product) for record in records]
         logs.nodes = merge_by_node(records)
-    used = [stream for streams in by_product.values() for stream in streams]
+    used = list(chain(*by_product.values()))
     clusters[0].notes = [*_notes(collector, used, foreign), *clusters[0].notes]
     return clusters
+
+
+def _by_product(
+    streams: Sequence[LogStream],
+    gossip: Sequence[LogStream],
+    nodes: Sequence[NodeFacts],
+    wanted: str | None,
+) -> dict[str, list[LogStream]]:
+    """Return the gossip streams of each product, with the quiet streams of the same programs."""
+    default = wanted or _product_of(*gossip) or (nodes[0].product if nodes else "")
+    if not default:
+        has_serf = any("serf: " in event.text for stream in gossip for event in stream.events)
+        default = "serf" if has_serf else "memberlist"
+    # A product that was asked for but not recognised replaces the guess.
+    trusts_votes = wanted is None or wanted in map(_product_of, gossip)
+    by_product: dict[str, list[LogStream]] = defaultdict(list)
+    for stream in gossip:
+        product = _product_of(stream) if trusts_votes else ""
+        by_product[product or default].append(stream)
+    programs = {stream.program for stream in gossip}
+    for stream in streams:
+        product = _product_of(stream)
+        if not stream.has_messages and product in by_product and stream.program in programs:
+            by_product[product].append(stream)
+    return by_product
 
 
 def _is_alike(product: str, other: str) -> bool:
@@ -167,7 +177,7 @@ def _is_alike(product: str, other: str) -> bool:
 
 def _starts(streams: Iterable[LogStream]) -> Iterator[NodeFacts]:
     """Yield what nodes said as they started, older files first."""
-    for stream in sorted(streams, key=lambda one: one.records[-1].time if one.records else 0):
+    for stream in sorted(streams, key=lambda log: log.records[-1].time if log.records else 0):
         name = stream.source or stream.file
         for start in stream.output_facts.starts:
             name = start.node_name or start.name or name
@@ -177,7 +187,7 @@ def _starts(streams: Iterable[LogStream]) -> Iterator[NodeFacts]:
 def _relevant(streams: Sequence[LogStream]) -> tuple[list[LogStream], list[LogStream]]:
     """Separate the streams to diagnose from those of other programs, and from documents."""
     known = [stream for stream in streams if stream.gossip_lines]
-    origins = {(s.file, s.program) for s in known if not _is_document(s)}
+    origins = {(stream.file, stream.program) for stream in known if not _is_document(stream)}
     relevant, foreign = [], []
     for stream in (stream for stream in streams if stream.has_messages):
         is_ours = (stream.file, stream.program) in origins or stream.votes
@@ -192,7 +202,9 @@ def _is_document(stream: LogStream) -> bool:
     """Return whether a stream only quotes messages, like notes that lie next to the logs."""
     if stream.file.lower().endswith(_DOCUMENTS):
         return True
-    return all(r.precision is None and not (r.event and r.event.entry) for r in stream.records)
+    return all(
+        line.precision is None and not (line.event and line.event.entry) for line in stream.records
+    )
 
 
 def _notes(
@@ -206,7 +218,7 @@ def _notes(
     if collector.wrapped:
         notes.append(f"Joined the wrapped lines of {files_text(collector.wrapped)}.")
     if foreign:
-        count = plural(sum(s.gossip_lines + s.unknown_lines for s in foreign), "message")
+        count = plural(sum(log.gossip_lines + log.unknown_lines for log in foreign), "message")
         names = abbreviated(sorted({stream.program or stream.file for stream in foreign}))
         notes.append(f"Ignored {count} of other programs or documents ({names}).")
     tables = (stream for stream in collector.streams if stream.output_facts.rows)
@@ -228,12 +240,14 @@ def _refined(product: str, streams: Sequence[LogStream]) -> str:
     if product != "dskit":
         return product
     texts = [f"{stream.file} {stream.source} {stream.program}" for stream in streams]
-    texts += [r.event.text for stream in streams for r in stream.records[:200] if r.event]
+    texts += [line.event.text for stream in streams for line in stream.records[:200] if line.event]
     names = Counter(re.findall("tempo(?![a-z])|loki|mimir", " ".join(texts).lower()))
     return next((name for name in ("tempo", "mimir") if 2 * names[name] > names.total()), product)
 
 
-def _winner(votes: Counter[str]) -> str:
+def _product_of(*streams: LogStream) -> str:
+    """Return the product that most lines look like, or ""."""
+    votes = sum((stream.votes for stream in streams), Counter[str]())
     return max(votes, key=votes.__getitem__, default="")
 
 
@@ -246,11 +260,11 @@ def _no_gossip(collector: Collector, inputs: str) -> str:
     if outside := collector.window.outside:
         first, last = map(rfc3339, outside)
         return f"{inputs}: no gossip messages in this period; there are some from {first} to {last}"
-    product = _winner(sum((stream.votes for stream in collector.streams), Counter[str]()))
+    product = _product_of(*collector.streams)
     hint = 'expected lines such as "memberlist: Suspect NAME has failed"'
     if product:
         quiet = "either no node was suspected in this period, or the log level is above info"
         hint = LOG_FORMATS[product].hint or quiet
-    if any(entry.path for one in collector.documents for entry in one.entries):
+    if any(entry.path for document in collector.documents for entry in document.entries):
         hint += "; nor is there a setting that can be checked"
     return f"{inputs}: no gossip messages in {plural(collector.lines, 'line')}; {hint}"

@@ -7,7 +7,7 @@ from typing import Literal
 
 import msgspec
 
-from swimnomad.products.logs.timestamps import Precision
+from swimnomad.products.logs.timestamps import Precision, with_year
 from swimnomad.tools.diagnose.facts.outputs import OutputFacts
 from swimnomad.tools.diagnose.model import LogEvent
 from swimnomad.tools.diagnose.reading.floods import Floods
@@ -64,6 +64,21 @@ class LogStream(msgspec.Struct):
     """Whether no other stream of the file has gossip lines."""
     part: int = 0
     """The position, from 1, among logs that were concatenated without prefixes."""
+
+    def utc_time(self, record: KeptLine, reference: float | None) -> float:
+        """Return a record's time in UTC. Without a year, it lies near `reference`, if given."""
+        time = record.time
+        if record.precision is Precision.NO_YEAR:
+            latest = reference + 183 * 86400 if reference else self.modified + 2 * 86400
+            time = with_year(time, latest)
+        if record.precision in (Precision.NO_YEAR, Precision.NO_ZONE):
+            time -= self.utc_offset or 0.0
+        return time
+
+    @property
+    def events(self) -> list[LogEvent]:
+        """The events of its records."""
+        return [record.event for record in self.records if record.event is not None]
 
     @property
     def has_messages(self) -> bool:

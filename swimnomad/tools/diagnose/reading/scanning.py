@@ -34,9 +34,9 @@ Visitor = Callable[[str, int], None]
 @cache
 def _keywords() -> Callable[[bytes], Iterator[re.Match[bytes]]]:
     patterns = [keyword_pattern(), WARNING_PATTERN, " <=="]
-    for each in LOG_FORMATS.values():
-        patterns += [each.starting, each.started, each.stopping, each.writer, *each.facts]
-        patterns.append(without_fields(each.name))
+    for form in LOG_FORMATS.values():
+        patterns += [form.starting, form.started, form.stopping, form.writer, *form.facts]
+        patterns.append(without_fields(form.name))
     pattern = re.sub(r"\(\?P<\w+>", "(?:", "|".join(filter(None, patterns)))
     options = re2.Options()
     options.encoding = re2.Options.Encoding.LATIN1
@@ -52,8 +52,8 @@ class Scanner:
 
     def __init__(self, total_bytes: int) -> None:
         """Create a scanner for inputs of this size on disk, or 0 if it is unknown."""
-        self._complete = COMPLETE_BYTES if total_bytes <= COMPLETE_BYTES else 0
-        self._context = _CONTEXT_BUDGET
+        self._complete_budget = COMPLETE_BYTES if total_bytes <= COMPLETE_BYTES else 0
+        self._context_budget = _CONTEXT_BUDGET
         self.cut = 0
         """The last line of the last file whose truncated part had gossip messages, or 0."""
 
@@ -61,10 +61,11 @@ class Scanner:
         """Visit the lines of one file, and return how many it has."""
         number = self.cut = 0
         for chunk in chunks:
-            is_complete = len(chunk) <= self._complete
-            self._complete = self._complete - len(chunk) if is_complete else 0
+            is_complete = len(chunk) <= self._complete_budget
+            self._complete_budget = self._complete_budget - len(chunk) if is_complete else 0
             position = 0
-            for start, end in [(0, len(chunk))] if is_complete else self._select(chunk, number):
+            ranges = [(0, len(chunk))] if is_complete else self._select(chunk, number)
+            for start, end in ranges:
                 number += chunk.count(b"\n", position, start)
                 for line in chunk[start : end - 1].split(b"\n"):
                     number += 1
@@ -80,14 +81,14 @@ class Scanner:
         wanted = [(last // 2, last // 2), (last, last)]  # The sample.
         if lines_before == 0:
             wanted.append((0, min(_HEAD_BYTES, last)))
-        for found in _keywords()(chunk):
-            start, end = found.span()
+        for match in _keywords()(chunk):
+            start, end = match.span()
             first = start
             if chunk.find(b"Refuting", start, end) >= 0:
                 # Past the budget, the previous line is still enough to show most pauses.
-                self._context -= _CONTEXT_BYTES
+                self._context_budget -= _CONTEXT_BYTES
                 previous = chunk.rfind(b"\n", 0, start)
-                first = max(0, start - _CONTEXT_BYTES if self._context > 0 else previous)
+                first = max(0, start - _CONTEXT_BYTES if self._context_budget > 0 else previous)
             wanted.append((first, start))
         position = 0
         for first, final in sorted(wanted):

@@ -16,7 +16,7 @@ import tarfile
 import zipfile
 import zlib
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import IO, Any, Final, cast
 
@@ -100,29 +100,26 @@ def list_files(paths: Sequence[Path]) -> list[Path]:
     """
     files: dict[object, Path] = {}
     for path in paths:
-        if path == STDIN:
-            found = [path]
-        elif os.path.isdir(path):  # Unlike Path.is_dir, this never raises.
-            found = _files_below(path)
-            if not found:
+        contents = [path]
+        if path != STDIN and os.path.isdir(path):  # Unlike Path.is_dir, this never raises.
+            contents = _files_below(path)
+            if not contents:
                 raise UsageError(f"{path}: the directory has no readable files")
-        elif os.path.exists(path):
-            found = [path]
-        else:
+        elif path != STDIN and not os.path.exists(path):
             raise UsageError(f"{path}: no such file or directory")
-        for file in found:
+        for file in contents:
             files.setdefault(os.path.realpath(file), file)
     return list(files.values())
 
 
 def _files_below(directory: Path) -> list[Path]:
-    found = []
+    files = []
     for parent, directories, names in os.walk(directory):
         directories[:] = sorted(name for name in directories if not name.startswith("."))
         paths = (Path(parent, name) for name in sorted(names) if not name.startswith("."))
         # Pipes and devices in a directory could block forever.
-        found += [path for path in paths if os.path.isfile(path)]
-    return found
+        files += [path for path in paths if os.path.isfile(path)]
+    return files
 
 
 def read_source(path: Path, consume: Consumer, advance: Callable[[int], None]) -> None:
@@ -207,10 +204,8 @@ class _Unpacker:
         stream = self._inner(file, depth)
         # Debug archives also hold profiles and traces, most of them gzipped.
         if stream.head and not name.endswith((".prof", ".pprof")):
-            try:
+            with suppress(_BinaryFile):
                 self.read(name, stream, depth + 1)
-            except _BinaryFile:
-                return
 
     def _inner(self, file: IO[bytes], depth: int) -> _Stream:
         def count(size: int) -> None:

@@ -58,13 +58,13 @@ _MARKER_FIELDS: Final[tuple[Marker, ...]] = ("name", "starting", "started", "sto
 _MARKERS: Final = [
     (marker, re.compile(pattern))
     for marker in _MARKER_FIELDS
-    for each in LOG_FORMATS.values()
-    if (pattern := getattr(each, marker))
+    for log_format in LOG_FORMATS.values()
+    if (pattern := getattr(log_format, marker))
 ]
 _ANY_MARKER: Final = re.compile(
     "|".join(pattern.pattern.replace("?P<name>", "?:") for _, pattern in _MARKERS)
 )
-_MARKS: Final = {name: re.compile(each.marks) for name, each in LOG_FORMATS.items()}
+_MARKS: Final = {name: re.compile(form.marks) for name, form in LOG_FORMATS.items()}
 _SIMULATED: Final = "Simulated product: "
 """The header of a simulated log, whose names and ports are Nomad's whatever the product."""
 _SECTION: Final = re.compile(r"==> (.+) <==\s*$")
@@ -87,12 +87,20 @@ class _Metadata(msgspec.Struct, rename="pascal"):
 
 
 def _writer_in(text: str) -> str:
-    found = (pattern.search(text) for marker, pattern in _MARKERS if marker == "writer")
-    return next((match["name"] for match in found if match), "")
+    matches = (pattern.search(text) for marker, pattern in _MARKERS if marker == "writer")
+    return next((match["name"] for match in matches if match), "")
 
 
 def _is_gossip(message: LogMessage, line: ParsedLine) -> bool:
     return message.kind in GOSSIP_KINDS or "memberlist: " in line.text or "serf: " in line.text
+
+
+def _vote(stream: LogStream, record: KeptLine, raw: str) -> None:
+    """Count a line for each product that it looks like."""
+    if record.event:
+        stream.voted += 1
+    weight = 10 if record.is_known or record.marker else 1
+    stream.votes.update({name: weight for name, mark in _MARKS.items() if mark.search(raw)})
 
 
 class Collector:
@@ -129,11 +137,11 @@ class Collector:
     def read(self, name: str, chunks: Iterator[bytes]) -> None:
         """Read one text file."""
         directory, _, base = name.replace("\\", "/").rpartition("/")
-        is_metadata = base in _METADATA_FILES
         start = list(islice(chunks, 2))
-        start += islice(chunks, DOCUMENT_BYTES_MAX // CHUNK_BYTES if is_metadata else 0)
-        if is_metadata and self._read_metadata(directory, b"".join(start)):
-            return
+        if base in _METADATA_FILES:
+            start += islice(chunks, DOCUMENT_BYTES_MAX // CHUNK_BYTES)
+            if self._read_metadata(directory, b"".join(start)):
+                return
         if not start or _OWN_OUTPUT.match(start[0]):
             return
         if _OWN_TEXT.search(start[0]):
@@ -148,12 +156,13 @@ class Collector:
         self._file, self._section, self._open, self._latest = name, "", {}, None
         self._setting_line = 0
         self.lines += self._scanner.scan(chunks, self._visit)
-        self.cut += [f"{name}:{self._scanner.cut}"] if self._scanner.cut else []
+        if self._scanner.cut:
+            self.cut.append(f"{name}:{self._scanner.cut}")
         gossip = [stream for stream in self._open.values() if stream.gossip_lines]
         if len(gossip) == 1:
             gossip[0].is_whole_file = True
         is_config = name.lower().endswith((".yaml", ".yml", ".hcl"))
-        is_output = any(one.records or one.output_facts.rows for one in self._open.values())
+        is_output = any(log.records or log.output_facts.rows for log in self._open.values())
         if is_config or (not is_output and _SETTING.search(start[0])):
             self._read_config(name, b"".join(start), is_config=is_config)
         elif is_output and self._setting_line:
@@ -162,8 +171,9 @@ class Collector:
 
     def _read_config(self, name: str, data: bytes, *, is_config: bool) -> None:
         if len(data) > CHUNK_BYTES or len(self.documents) >= FILES_MAX:
-            limit = f"{FILES_MAX:,} files of {CHUNK_BYTES >> 10} KiB"
-            self.problems += [f"{name}: configuration is limited to {limit}"] * is_config
+            if is_config:
+                limit = f"{FILES_MAX:,} files of {CHUNK_BYTES >> 10} KiB"
+                self.problems.append(f"{name}: configuration is limited to {limit}")
             return
         text = decoded(data).removeprefix("\ufeff").replace("\r\n", "\n")
         try:
@@ -174,12 +184,12 @@ class Collector:
 
     def _read_metadata(self, directory: str, data: bytes) -> bool:
         try:
-            found = msgspec.json.decode(data, type=_Metadata | list[_Member])
+            metadata = msgspec.json.decode(data, type=_Metadata | list[_Member])
         except (msgspec.DecodeError, UnicodeError, RecursionError):
             return False
-        if isinstance(found, _Metadata) and found.config:
-            self.owners[directory] = found.config.node_name
-        for member in found if isinstance(found, list) else found.members:
+        if isinstance(metadata, _Metadata) and metadata.config:
+            self.owners[directory] = metadata.config.node_name
+        for member in metadata if isinstance(metadata, list) else metadata.members:
             # `consul debug` lists the WAN pool, whose names end in the datacenter.
             name = member.name.rpartition(".")[0] if member.port == 8302 else member.name
             listed = self.members.setdefault(directory.removesuffix("/cluster"), {})
@@ -204,9 +214,24 @@ class Collector:
             stream.utc_offset = line.utc_offset
         time, precision = (line.time.seconds, line.time.precision) if line.time else (0.0, None)
         record = KeptLine(time, precision, number, hash((line.module, line.text)))
+        self._classify(stream, record, line, raw)
+        if stream.voted < _VOTES_MAX and (record.event or len(stream.records) < 20):
+            _vote(stream, record, raw)
+        if record.event is None and not record.writer:
+            if precision is None:
+                return
+            self._plain += 1
+            if self._plain > _PLAIN_MAX and stream.records and not stream.records[-1].event:
+                stream.records.pop()
+        stream.records.append(record)
+        if self._events > EVENTS_MAX:
+            self._drop_oldest(number)
+
+    def _classify(self, stream: LogStream, record: KeptLine, line: ParsedLine, raw: str) -> None:
+        """Read the facts in a line, and give its record the event or marker that it holds."""
         message = line.message()
         if message is None or message.kind not in GOSSIP_KINDS:
-            stream.output_facts.read(raw[:_TEXT_MAX], self._file, number)
+            stream.output_facts.read(raw[:_TEXT_MAX], self._file, record.line)
         elif message.kind is MessageKind.JOINED:
             stream.output_facts.note_join(message.subject)
         if message:
@@ -222,23 +247,11 @@ class Collector:
             stream.simulated = product.name
         elif _ANY_MARKER.search(line.text):
             self._mark(record, line.text, raw)
-            stream.first_joins = 0 if record.marker else stream.first_joins
+            if record.marker:
+                stream.first_joins = 0
         elif line.is_warning:
             stream.unknown_lines += 1
             self._add_message(stream, record, line, unknown_message(line.text), raw)
-        if stream.voted < _VOTES_MAX and (record.event or len(stream.records) < 20):
-            stream.voted += record.event is not None
-            weight = 10 if record.is_known or record.marker else 1
-            stream.votes.update({name: weight for name, mark in _MARKS.items() if mark.search(raw)})
-        if record.event is None and not record.writer:
-            if precision is None:
-                return
-            self._plain += 1
-            if self._plain > _PLAIN_MAX and stream.records and not stream.records[-1].event:
-                stream.records.pop()
-        stream.records.append(record)
-        if self._events > EVENTS_MAX:
-            self._drop_oldest(number)
 
     def _drop_oldest(self, number: int) -> None:
         """Drop the oldest third of the events, or fail if their timestamps show no order."""
@@ -253,7 +266,8 @@ class Collector:
         self, stream: LogStream, record: KeptLine, line: ParsedLine, message: LogMessage, raw: str
     ) -> None:
         known = message.entry or message.error
-        is_warning = line.is_warning if line.level else known is None or not known.harmless
+        is_harmless = known is not None and known.harmless
+        is_warning = line.is_warning if line.level else not is_harmless
         if self._is_routine(stream, message) and not is_warning and self._events >= _ROUTINE_MAX:
             return
         topic = self._topics.of(message, line.text)
@@ -300,10 +314,10 @@ class Collector:
     def _mark(self, record: KeptLine, text: str, raw: str) -> None:
         record.writer = _writer_in(text)
         for marker, pattern in _MARKERS:
-            if marker != "writer" and (found := pattern.search(text)):
+            if marker != "writer" and (match := pattern.search(text)):
                 kind = MessageKind.STOPPING if marker == "stopping" else MessageKind.STARTED
                 record.marker, record.event = marker, self._event(kind, raw, record.line)
-                record.event.subject = found["name"] if marker == "name" else ""
+                record.event.subject = match["name"] if marker == "name" else ""
                 return
 
     def _event(self, kind: MessageKind, raw: str, number: int) -> LogEvent:

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 
 from swimnomad.base.prose import plural
 from swimnomad.products.logs.messages import MessageKind
-from swimnomad.products.logs.timestamps import Precision, rfc3339, with_year
+from swimnomad.products.logs.timestamps import rfc3339
 from swimnomad.tools.diagnose.reading.floods import Floods
 from swimnomad.tools.diagnose.reading.records import KeptLine, LogStream
 
@@ -42,7 +42,7 @@ class Window:
         if len(times) > events:
             self._since = max(self._since, times[-events])
         self.trim(streams)
-        return sum(record.event is not None for stream in streams for record in stream.records)
+        return sum(len(stream.events) for stream in streams)
 
     def notes(self) -> list[str]:
         """Return sentences on what was left out."""
@@ -56,25 +56,21 @@ class Window:
 
     def _times(self, stream: LogStream) -> list[float]:
         """Return the time of each record, or none if the stream has no timestamps."""
-        latest = self._reference + 183 * 86400 if self._reference else stream.modified + 2 * 86400
         times: list[float] = []
         for index, record in enumerate(stream.records):
             if record.precision is None:
                 if times and len(times) == index and not record.marker:
                     times.append(times[-1])  # It continues the previous line.
                 continue
-            time = record.time
-            if record.precision is Precision.NO_YEAR:
-                time = with_year(time, latest)
-            if record.precision is not Precision.FULL:
-                time -= stream.utc_offset or 0.0
+            time = stream.utc_time(record, self._reference)
             times += [time] * (index + 1 - len(times))  # A banner belongs to the next line.
         return times + times[-1:] * (len(stream.records) - len(times))
 
     def _trim(self, stream: LogStream) -> None:
         times = self._times(stream)
         if not times:
-            self._untimed.update([stream.file] if stream.records else [])
+            if stream.records:
+                self._untimed.add(stream.file)
             return
         kept: list[KeptLine] = []
         for time, record in zip(times, stream.records, strict=True):
@@ -86,8 +82,10 @@ class Window:
             if time < self._since:
                 _remember_writer(stream, record)
             if (event := record.event) is not None and not record.marker:
-                stream.gossip_lines -= event.count if record.is_known else 0
-                stream.unknown_lines -= 0 if record.is_known else event.count
+                if record.is_known:
+                    stream.gossip_lines -= event.count
+                else:
+                    stream.unknown_lines -= event.count
                 if event.is_warning and self._selected <= time < self._since:
                     self._lost += event.count
                 first, last = self.outside or (time, time)

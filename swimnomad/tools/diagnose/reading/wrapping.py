@@ -36,12 +36,13 @@ def wrap_of(start: bytes) -> Wrap | None:
     is_plain = all(map(_are_alike, lines, lines[1:]))
     if is_plain or width not in _WIDTHS or not any(map(_starts_message, lines)):
         return None
-    full = [_continues(one, other) for one, other in pairwise(lines) if len(one) == width]
+    continued = [
+        _continues(line, following) for line, following in pairwise(lines) if len(line) == width
+    ]
     by_words = Wrap(width, at_spaces=True)
-    wrapped = sum(_is_wrapped(one, other, by_words) for one, other in pairwise(lines))
-    if sum(full) >= (1 if width in _USUAL_WIDTHS else 2) and 2 * sum(full) > max(
-        len(full), wrapped
-    ):
+    wrapped = sum(_is_wrapped(line, following, by_words) for line, following in pairwise(lines))
+    needed = 1 if width in _USUAL_WIDTHS else 2
+    if sum(continued) >= needed and 2 * sum(continued) > max(len(continued), wrapped):
         return Wrap(width, at_spaces=False)
     return by_words if wrapped >= max(3, _WORD_WRAPPED_FRACTION * len(lines)) else None
 

@@ -88,7 +88,8 @@ class Clues:
         names = {life.name for life in lives} - {""}
         path = "/".join(_parts(stream.file))
         known = [name for place, name in self._owners.items() if path.startswith(f"{place}/")]
-        known += names if stable_names and len(names) == 1 else ()
+        if stable_names and len(names) == 1:
+            known += names
         for life in (life for life in lives if not life.name and not life.mixed):
             others = life.peers()
             # With random names, the other lives had another name.
@@ -96,10 +97,9 @@ class Clues:
             candidates = [name for name in self._members if name not in excluded]
             hosts = life.local_hosts()
             clues = chain(self._texts(stream), hosts if len(hosts) == 1 else ())
-            found = (_member_in(clue, candidates, self._members) for clue in clues)
-            life.name = next(
-                (name for name in chain(known, found) if name not in {"", *others}), ""
-            )
+            hinted = (_member_in(clue, candidates, self._members) for clue in clues)
+            possible = (name for name in chain(known, hinted) if name and name not in others)
+            life.name = next(possible, "")
 
     def _texts(self, stream: LogStream) -> Iterator[str]:
         if stream.source:
@@ -108,7 +108,8 @@ class Clues:
             yield stream.source.rpartition("@")[2]  # service.1.task@host
         if not stream.part and (stream.is_whole_file or not stream.source):
             yield _stem(stream.file)
-            yield from (name for name in _parts(stream.file)[-2:-5:-1] if name not in self._shared)
+            parents = reversed(_parts(stream.file)[-4:-1])
+            yield from (name for name in parents if name not in self._shared)
 
 
 def _member_in(clue: str, candidates: Sequence[str], members: Members) -> str:
@@ -116,7 +117,7 @@ def _member_in(clue: str, candidates: Sequence[str], members: Members) -> str:
     if clue in candidates:
         return clue
     lower = clue.lower()
-    hosts = {re.sub("[_-]", ".", found) for found in _IP.findall(clue)}
+    hosts = {re.sub("[_-]", ".", address) for address in _IP.findall(clue)}
     words = _words(lower)
     within = [name for name in candidates if _words(_short(name)) in words]
     longest = max((len(_short(name)) for name in within), default=0)
@@ -158,16 +159,16 @@ def name_by_peers(lives: Sequence[Life], members: Members) -> None:
     # Each name that is found leaves fewer candidates for the other logs.
     for life in (life for life in unnamed * 2 if not life.name):
         others = life.peers()
-        candidates = members.keys() - others - {each.name for each in lives}
+        candidates = members.keys() - others - {other.name for other in lives}
         votes: Counter[str] = Counter()
         refutations = [event for event in life.events if event.kind is MessageKind.REFUTED][:50]
         for event in refutations:
             start = bisect_left(suspicions, (event.time - _REFUTED_WITHIN,))
             recent = suspicions[start : bisect_right(suspicions, (event.time + 2.0,))]
             votes.update({name for _, name, by in recent if by in ("", event.other)} & candidates)
-        ranked = [*votes.most_common(2), ("", 0), ("", 0)]
-        if ranked[0][1] > 2 * ranked[1][1] and 2 * ranked[0][1] >= len(refutations):
-            life.name = ranked[0][0]
+        (best, count), (_, runner_up), *_ = [*votes.most_common(2), ("", 0), ("", 0)]
+        if count > 2 * runner_up and 2 * count >= len(refutations):
+            life.name = best
         elif len(candidates) == 1 and len(others) >= max(2, len(members) - len(lives)):
             life.name = candidates.pop()  # The writer is the only member that is left over.
 
@@ -191,13 +192,13 @@ def guess_names(lives: Sequence[Life], members: Members) -> None:
 
 def _service_of(source: str, sources: Collection[str]) -> str:
     """Return the service in Compose's prefix, `c1-1` or `demo_c1_1`, if all prefixes are such."""
-    services = [_REPLICA.sub("", one) for one in sources]
+    services = [_REPLICA.sub("", other) for other in sources]
     if not source or not all(map(_REPLICA.search, sources)):
         return ""
     if services.count(service := _REPLICA.sub("", source)) > 1:
         service = source
-    prefixes = (service[: found.end()] for found in re.finditer("[-_]", service))
-    shared = [one for one in prefixes if all(other.startswith(one) for other in services)]
+    prefixes = (service[: separator.end()] for separator in re.finditer("[-_]", service))
+    shared = [prefix for prefix in prefixes if all(other.startswith(prefix) for other in services)]
     return service.removeprefix(shared[-1] if shared else "")
 
 

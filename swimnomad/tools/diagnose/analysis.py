@@ -22,14 +22,14 @@ from swimnomad.tools.diagnose.model import LogEvent, Logs
 from swimnomad.tools.diagnose.reasoning.attribution import explain_faint, explain_nodes
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
 from swimnomad.tools.diagnose.reasoning.consequences import take_consequences
-from swimnomad.tools.diagnose.reasoning.events import between, by_writer, last_time
+from swimnomad.tools.diagnose.reasoning.events import BY_TIME, between, by_writer, last_time
 from swimnomad.tools.diagnose.reasoning.explanation import Explanation, Fit
 from swimnomad.tools.diagnose.reasoning.impact import Costs
 from swimnomad.tools.diagnose.reasoning.leadership import leaderless_periods
 from swimnomad.tools.diagnose.reasoning.planned import mark_starts_and_stops
 from swimnomad.tools.diagnose.reasoning.rule import SearchStage
 from swimnomad.tools.diagnose.reasoning.symptoms import SEVERAL
-from swimnomad.tools.diagnose.reasoning.wording import fill_template, sentence
+from swimnomad.tools.diagnose.reasoning.wording import capitalised, fill_template
 from swimnomad.tools.diagnose.rules import RULES
 
 _CONFIDENCE: dict[Fit, Confidence] = {Fit.CERTAIN: "high", Fit.LIKELY: "medium"}
@@ -48,7 +48,7 @@ def examine(logs: Logs) -> tuple[tuple[Finding, ...], tuple[Unexplained, ...]]:
     ranked: list[tuple[Finding, int]] = []
     for case in cases:
         costs = _search(case, cases[0])
-        for explanation in case.found:
+        for explanation in case.explanations:
             finding = _finding(case, explanation, costs.impact_of(explanation))
             ranked.append((finding, len(explanation.events)))
     ranked.sort(key=lambda entry: (importance(entry[0]), -entry[1]))
@@ -93,7 +93,7 @@ def importance(finding: Finding) -> tuple[bool, ...]:
 
 
 def _search(case: PoolCase, lan: PoolCase) -> Costs:
-    """Run the rules, collect their explanations in `case.found`, and return what they cost."""
+    """Run the rules, collect their results in `case.explanations`, and return what those cost."""
     case.leaderless = leaderless_periods(case)
     mark_starts_and_stops(case)
     if case is not lan:
@@ -108,14 +108,14 @@ def _search(case: PoolCase, lan: PoolCase) -> Costs:
             searches.append(lambda case: explain_faint(case, rules))
         for search in searches:
             if stage >= SearchStage.SERVERS:
-                take_consequences(case, case.found[settled:])
-                settled = len(case.found)
+                take_consequences(case, case.explanations[settled:])
+                settled = len(case.explanations)
             if stage is SearchStage.OUTAGES:
                 costs.assign()
             for explanation in search(case):
                 case.take(explanation.events)
-                case.found.append(explanation)
-    take_consequences(case, case.found[settled:])
+                case.explanations.append(explanation)
+    take_consequences(case, case.explanations[settled:])
     costs.assign()
     return costs
 
@@ -127,7 +127,7 @@ def _set_aside_wan_duplicates(wan: PoolCase, lan: PoolCase) -> None:
     datacenter is never part of such an incident, unless a node at fault is the other end.
     """
     local = {"", *lan.members, *lan.writers, *lan.nodes}
-    for incident in lan.found:
+    for incident in lan.explanations:
         if not RULES[incident.cause].is_harmless:
             (start, end), nodes = incident.span, set(incident.nodes)
             for event in between(wan.events, start - lan.gap, end + wan.reach):
@@ -139,7 +139,7 @@ def _set_aside_wan_duplicates(wan: PoolCase, lan: PoolCase) -> None:
 
 def _finding(case: PoolCase, explanation: Explanation, impact: Impact | None) -> Finding:
     rule = RULES[explanation.cause]
-    events = sorted(explanation.events, key=lambda event: event.time)
+    events = sorted(explanation.events, key=BY_TIME)
     significant = [event for event in events if event.kind not in _ROUTINE] or events
     fit = explanation.fit
     if explanation.alternatives or case.logs.clocks_disagree:
@@ -165,8 +165,8 @@ def _finding(case: PoolCase, explanation: Explanation, impact: Impact | None) ->
         confidence=_CONFIDENCE.get(fit, "low"),
         start=significant[0].time if case.logs.timed else None,
         end=last_time(significant) if case.logs.timed else None,
-        summary=sentence(explanation.summary),
-        evidence=tuple(sorted(_representative(events), key=lambda event: event.time)),
+        summary=f"{capitalised(explanation.summary)}.",
+        evidence=tuple(sorted(_representative(events), key=BY_TIME)),
         alternatives=tuple(explanation.alternatives),
         decide="" if fit is Fit.CERTAIN else " ".join(checks),
         advice=tuple(filter(None, advice)),

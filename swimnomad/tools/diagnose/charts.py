@@ -19,27 +19,37 @@ NODES_MAX: Final = 40
 """Nodes in a chart; those at fault and those with the most symptoms are shown."""
 _WIDTH, _LANE, _TOP, _NAME_CHARS = 1100, 34, 22, 30
 _STEPS: Final = (1, 2, 5, 10, 15, 30, 60, 120, 300, 600, 1800, 3600, 10800, 21600, 86400)
-_K: Final = MessageKind
 MARKS: Final = {
-    "seen-suspect": ("suspected", (_K.SUSPECT,)),
-    "seen-failed": ("marked failed", (_K.MARKED_FAILED, _K.FAILED, _K.GONE)),
-    "is-paused": ("reached only over TCP", (_K.TCP_ONLY,)),
-    "is-running": ("joined", (_K.JOINED,)),
-    "seen-left": ("left or stopped", (_K.LEFT, _K.STOPPING)),
-    "refutation": ("refuted a claim", (_K.REFUTED,)),
+    "seen-suspect": ("suspected", (MessageKind.SUSPECT,)),
+    "seen-failed": (
+        "marked failed",
+        (MessageKind.MARKED_FAILED, MessageKind.FAILED, MessageKind.GONE),
+    ),
+    "is-paused": ("reached only over TCP", (MessageKind.TCP_ONLY,)),
+    "is-running": ("joined", (MessageKind.JOINED,)),
+    "seen-left": ("left or stopped", (MessageKind.LEFT, MessageKind.STOPPING)),
+    "refutation": ("refuted a claim", (MessageKind.REFUTED,)),
     "is-cut": (
         "conflict or rejected packet",
-        (_K.ADDRESS_CONFLICT, _K.NAME_CONFLICT, _K.WRONG_KEY, _K.WRONG_LABEL, _K.UNEXPECTED_PING),
+        (
+            MessageKind.ADDRESS_CONFLICT,
+            MessageKind.NAME_CONFLICT,
+            MessageKind.WRONG_KEY,
+            MessageKind.WRONG_LABEL,
+            MessageKind.UNEXPECTED_PING,
+        ),
     ),
 }
 """The CSS class of each timeline mark, with its legend and its messages."""
 _CLASSES: Final = {kind: name for name, (_, kinds) in MARKS.items() for kind in kinds}
 _ROWS: Final = {"seen-suspect": 0, "is-paused": 0, "seen-failed": 1, "is-cut": 1, "refutation": 1}
-_ACCUSATIONS: Final = (_K.SUSPECT, _K.TCP_ONLY, _K.MARKED_FAILED)
+_ACCUSATIONS: Final = (MessageKind.SUSPECT, MessageKind.TCP_ONLY, MessageKind.MARKED_FAILED)
 
 
 def _lane_of(event: LogEvent) -> str:
-    return event.writer if event.kind is _K.UNEXPECTED_PING else event.subject or event.writer
+    return (
+        event.writer if event.kind is MessageKind.UNEXPECTED_PING else event.subject or event.writer
+    )
 
 
 def shown_nodes(logs: Logs, findings: Sequence[Finding]) -> list[str]:
@@ -136,7 +146,7 @@ def matrix(logs: Logs, findings: Sequence[Finding], pool: str) -> Element | None
     for event in (event for event in logs.events if event.pool == pool and not event.startup):
         if event.kind in _ACCUSATIONS:
             logged[event.writer, event.subject][event.kind] += 1
-        elif event.kind is _K.REFUTED and event.other not in ("", event.writer):
+        elif event.kind is MessageKind.REFUTED and event.other not in ("", event.writer):
             reported[event.other, event.writer] += 1
     if not logged and not reported:
         return None

@@ -23,19 +23,22 @@ from swimnomad.tools.diagnose.model import Logs
 RUNS_MAX: Final = 5
 _NODE_SECONDS: Final = 20_000
 """Simulated node-seconds for all runs together; there is always one run."""
-_K: Final = MessageKind
 _SYMPTOMS: Final = {
-    _K.SUSPECT: "failed probes of {}",
-    _K.TCP_ONLY: "probes that reached {} only over TCP",
-    _K.FAILED: "failure events for {}",
-    _K.MARKED_FAILED: "expired suspicions of {}",
-    _K.REFUTED: "refutations by {}",
-    _K.ADDRESS_CONFLICT: "address conflicts for {}",
-    _K.ADDRESS_UPDATED: "address updates for {}",
-    _K.WRONG_LABEL: "messages rejected by {}",
+    MessageKind.SUSPECT: "failed probes of {}",
+    MessageKind.TCP_ONLY: "probes that reached {} only over TCP",
+    MessageKind.FAILED: "failure events for {}",
+    MessageKind.MARKED_FAILED: "expired suspicions of {}",
+    MessageKind.REFUTED: "refutations by {}",
+    MessageKind.ADDRESS_CONFLICT: "address conflicts for {}",
+    MessageKind.ADDRESS_UPDATED: "address updates for {}",
+    MessageKind.WRONG_LABEL: "messages rejected by {}",
 }
-_SAME: Final = {_K.GONE: _K.FAILED, _K.WRONG_KEY: _K.WRONG_LABEL, _K.MERGE_REFUSED: _K.WRONG_LABEL}
-_ABOUT_WRITER: Final = (_K.REFUTED, _K.WRONG_LABEL)
+_SAME: Final = {
+    MessageKind.GONE: MessageKind.FAILED,
+    MessageKind.WRONG_KEY: MessageKind.WRONG_LABEL,
+    MessageKind.MERGE_REFUSED: MessageKind.WRONG_LABEL,
+}
+_ABOUT_WRITER: Final = (MessageKind.REFUTED, MessageKind.WRONG_LABEL)
 
 Sighting = tuple[MessageKind, str, str]
 """A message's kind, writer and subject, in the scenario's names."""
@@ -98,8 +101,10 @@ def _compare(logs: Logs, incident: Incident, runs: int) -> Iterator[SymptomCount
     logged = _count(_logged(logs, incident, writers), incident)
     simulated = [_count(_simulated(incident, run + 1, observed), incident) for run in range(runs)]
     # Without Serf, most products log a failure only on the node whose own timer expired.
-    has_failures = incident.product.serf or any(event.kind is _K.GONE for event in logs.events)
-    skipped = _K.MARKED_FAILED if has_failures else _K.FAILED
+    has_failures = incident.product.serf or any(
+        event.kind is MessageKind.GONE for event in logs.events
+    )
+    skipped = MessageKind.MARKED_FAILED if has_failures else MessageKind.FAILED
     faulty = _faulty(incident)
     subjects = {True: abbreviated(faulty), False: "other nodes"} if faulty else {False: "any node"}
     for is_faulty, subject in subjects.items():

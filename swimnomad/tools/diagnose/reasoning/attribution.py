@@ -11,9 +11,11 @@ from bisect import bisect_left
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
+from typing import NamedTuple
 
 from swimnomad.tools.diagnose.findings import Alternative, Cause
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
+from swimnomad.tools.diagnose.reasoning.events import BY_TIME, bursts
 from swimnomad.tools.diagnose.reasoning.explanation import Assessment, Explanation, Fit
 from swimnomad.tools.diagnose.reasoning.rule import Rule
 from swimnomad.tools.diagnose.reasoning.symptoms import (
@@ -25,8 +27,9 @@ from swimnomad.tools.diagnose.reasoning.symptoms import (
     WARNINGS,
     Sign,
     Symptom,
+    about,
     accusers,
-    bursts,
+    events_of,
     having,
     targets,
 )
@@ -48,12 +51,19 @@ TARGET_BONUS, REBUTTAL_BONUS = 0.5, 0.4
 """Tie-breakers below one peer: between two nodes, the accused is at fault more often."""
 
 
+class _ClearBurst(NamedTuple):
+    cause: Cause
+    start: float
+    end: float
+
+
 def explain_nodes(case: PoolCase, rules: Sequence[Rule]) -> Iterator[Explanation]:
     """Yield an explanation for each node and cause, leaving only scattered symptoms unexplained."""
     _set_congestion_aside(case)
-    for node, found in _attribute(case).items():
-        parts = [part for burst in found for part in _split_off_end(Trouble(case, node, burst))]
-        for trouble in _merged(case, node, sorted(parts, key=lambda one: one[0].time), rules):
+    for node, node_bursts in _attribute(case).items():
+        troubles = (Trouble(case, node, burst) for burst in node_bursts)
+        parts = [part for trouble in troubles for part in _split_off_end(trouble)]
+        for trouble in _merged(case, node, sorted(parts, key=lambda part: part[0].time), rules):
             if explanation := explain_trouble(trouble, rules):
                 yield explanation
             else:
@@ -71,10 +81,10 @@ def _set_congestion_aside(case: PoolCase) -> None:
     failures = having(case.unexplained(), Sign.FAILED)
     failed = set(targets(failures))
     for burst in bursts(failures, case.gap):
-        nearby = case.unexplained(burst[0].time - case.gap, burst[-1].time + case.gap)
+        nearby = case.around(burst)
         if len(having(nearby, Sign.UNREACHABLE)) >= PLENTY:
             claims = having(nearby, Sign.SUSPECT, Sign.REFUTED)
-            case.explain([one for one in claims if failed.isdisjoint((one.accuser, one.target))])
+            case.explain(claim for claim in claims if failed.isdisjoint(claim.pair))
 
 
 def explain_trouble(trouble: Trouble, rules: Sequence[Rule]) -> Explanation | None:
@@ -87,7 +97,8 @@ def explain_trouble(trouble: Trouble, rules: Sequence[Rule]) -> Explanation | No
     if fit is Fit.POSSIBLE:  # Nothing speaks for any cause, so the lines are only listed.
         return None
     rival = _rival(trouble)
-    if len({one.event.log for one in trouble.symptoms}) == 1 and len(trouble.case.writers) <= 1:
+    events = events_of(trouble.symptoms)
+    if len({event.log for event in events}) == 1 and len(trouble.case.writers) <= 1:
         fit = min(fit, Fit.LIKELY)
     if rival:
         fit = min(fit, Fit.PLAUSIBLE)
@@ -99,10 +110,10 @@ def explain_trouble(trouble: Trouble, rules: Sequence[Rule]) -> Explanation | No
     if rival:
         alternatives.append(Alternative("inbound-blocked", (rival,)))
     # A node whose peers all fail in its own log may just as well be the only healthy one.
-    is_self_accused = {one.event.writer for one in trouble.symptoms} == {node}
+    is_self_accused = {event.writer for event in events} == {node}
     if not best.is_shown or (is_self_accused and rule.cause != "udp-blocked"):
         fit = min(fit, Fit.PLAUSIBLE)
-    events = [*(one.event for one in trouble.symptoms), *best.events]
+    events += best.events
     return Explanation(rule.cause, (node,), fit, best.summary, events, best.fault, alternatives)
 
 
@@ -113,12 +124,13 @@ def _rival(trouble: Trouble) -> str:
         return ""
     if trouble.is_refused or trouble.inbound(Sign.UNANSWERED, Sign.TCP_ONLY):
         return ""
-    return "" if any(one.is_confirmed for one in trouble.symptoms) else names[0]
+    return "" if trouble.is_confirmed else names[0]
 
 
 def _opinions(trouble: Trouble, rules: Sequence[Rule]) -> _Opinions:
-    found = [(rule, rule.judge(trouble)) for rule in rules if rule.judge]
-    return sorted(((rule, one) for rule, one in found if one), key=lambda pair: -pair[1].fit)
+    judged = [(rule, rule.judge(trouble)) for rule in rules if rule.judge]
+    fitting = [(rule, assessment) for rule, assessment in judged if assessment]
+    return sorted(fitting, key=lambda opinion: -opinion[1].fit)
 
 
 def _attribute(case: PoolCase) -> dict[str, list[list[Symptom]]]:
@@ -128,53 +140,52 @@ def _attribute(case: PoolCase) -> dict[str, list[list[Symptom]]]:
         for node in case.nodes
         for burst in _node_bursts(case, node, case.own_symptoms(node))
     )
-    found: dict[str, list[list[Symptom]]] = defaultdict(list)
+    attributed: dict[str, list[list[Symptom]]] = defaultdict(list)
     for _, node, start, end in ranked:
         burst = case.own_symptoms(node, start, end)
         if burst and _stands_out(case, node, burst):
             case.explain_with_aftermath(burst, node)
             _explain_side_effects(case, burst)
-            found[node].append(burst)
-    return found
+            attributed[node].append(burst)
+    return attributed
 
 
 def _node_bursts(case: PoolCase, node: str, symptoms: list[Symptom]) -> list[list[Symptom]]:
     """Split a node's symptoms at quiet periods, but not while it is marked failed."""
-    found: list[list[Symptom]] = []
+    joined: list[list[Symptom]] = []
     back = -math.inf
     for burst in bursts(symptoms, case.gap):
         # With few logs, the warnings about a lasting fault are far apart.
-        is_near = bool(found) and burst[0].time - found[-1][-1].time <= NEARBY_GAPS * case.gap
-        is_soft = is_near and not having((*found[-1][-RECENT:], *burst), Sign.SUSPECT, Sign.FAILED)
+        is_near = joined and burst[0].time - joined[-1][-1].time <= NEARBY_GAPS * case.gap
+        is_soft = is_near and not having((*joined[-1][-RECENT:], *burst), Sign.SUSPECT, Sign.FAILED)
         if burst[0].time <= back + case.gap or is_soft:
-            found[-1] += burst
+            joined[-1] += burst
         else:
-            found.append(burst)
-        if failures := [one for one in having(burst, Sign.FAILED) if one.target == node]:
-            join = case.next_join(node, failures[-1].time - case.slack)
-            back = join.time if join else math.inf
-    return found
+            joined.append(burst)
+        if failures := about(burst, node, Sign.FAILED):
+            back = case.rejoin_time(node, failures[-1].time - case.slack)
+    return joined
 
 
 def _score(case: PoolCase, node: str, burst: Sequence[Symptom]) -> float:
     """Return how strongly a burst points at `node`: roughly the number of peers involved."""
     warnings = having(burst, *WARNINGS)
-    inbound = [one for one in warnings if one.target == node]
-    outbound = [one for one in warnings if one.target != node]
+    inbound = about(warnings, node, *WARNINGS)
+    outbound = [warning for warning in warnings if warning.target != node]
     weights: Counter[tuple[str, str]] = Counter()
-    for one in warnings:
-        if one.accuser:
-            weights[one.accuser, one.target] += 1 if one.sign is Sign.TCP_ONLY else FULL_FAILURE
+    for warning in warnings:
+        if warning.accuser:
+            weights[warning.pair] += 1 if warning.sign is Sign.TCP_ONLY else FULL_FAILURE
     # Peers are probed in turn, so a fault shows about equally often with each of them.
     full = max(max(weights.values(), default=0) / SEVERAL, FULL_FAILURE)
     score = sum(min(weight / full, 1) for weight in weights.values())
     score += TARGET_BONUS if inbound else 0.0
     # Merged logs do not say who wrote a line, but each line has a writer.
-    score += sum(not one.accuser for one in having(inbound, *PROBE_FAILURES)) / FULL_FAILURE
+    score += sum(not probe.accuser for probe in having(inbound, *PROBE_FAILURES)) / FULL_FAILURE
     if having(inbound, Sign.FAILED):
         # A healthy node would have refuted, or at least not refused connections.
         is_mute = node in case.writers and not outbound and not having(inbound, Sign.REFUTED)
-        score += is_mute or any(one.target == node for one in having(burst, Sign.REFUSED))
+        score += 1.0 if is_mute or about(burst, node, Sign.REFUSED) else 0.0
     # A peer that refutes can receive, and only a lasting fault renews a suspicion so often.
     if rebuttals := having(outbound, Sign.REFUTED):
         score += 1.0 if len(rebuttals) >= SEVERAL else REBUTTAL_BONUS
@@ -183,13 +194,11 @@ def _score(case: PoolCase, node: str, burst: Sequence[Symptom]) -> float:
 
 def _stands_out(case: PoolCase, node: str, burst: Sequence[Symptom]) -> bool:
     """Return whether a burst is more than the node's share of occasional loss everywhere."""
-    if any(one.target == node for one in having(burst, Sign.FAILED, Sign.UNANSWERED)):
+    if about(burst, node, Sign.FAILED, Sign.UNANSWERED):
         return True
     count = len(having(burst, *PROBE_FAILURES, Sign.REFUTED))
-    nearby = case.unexplained(burst[0].time - case.gap, burst[-1].time + case.gap)
-    others = [
-        one for one in having(nearby, *PROBE_FAILURES) if node not in (one.accuser, one.target)
-    ]
+    nearby = having(case.around(burst), *PROBE_FAILURES)
+    others = [failure for failure in nearby if node not in failure.pair]
     # Counting nodes instead of lines keeps a second faulty node from hiding this one.
     spread = len(targets(others))
     background = 2 * spread / max(len(case.members), 2)  # A failure has two ends.
@@ -198,13 +207,13 @@ def _stands_out(case: PoolCase, node: str, burst: Sequence[Symptom]) -> bool:
 
 def _explain_side_effects(case: PoolCase, burst: Sequence[Symptom]) -> None:
     """Explain the minor symptoms elsewhere that a node's trouble accounts for."""
-    nearby = case.unexplained(burst[0].time - case.gap, burst[-1].time + case.gap)
+    nearby = case.around(burst)
     failures = len(having(burst, *PROBE_FAILURES))
     # In merged logs, the blamed node probably wrote the accusations that no peer confirms.
-    unknown = [one for one in nearby if case.log_of(one.event).mixed]
-    counts = Counter(one.target for one in having(unknown, *PROBE_FAILURES))
-    rare = [one for one in unknown if counts[one.target] <= max(MOST * failures, 1)]
-    case.explain([one for one in rare if not (one.sign is Sign.FAILED and one.is_confirmed)])
+    unsigned = [symptom for symptom in nearby if case.log_of(symptom.event).mixed]
+    counts = Counter(failure.target for failure in having(unsigned, *PROBE_FAILURES))
+    rare = (symptom for symptom in unsigned if counts[symptom.target] <= max(MOST * failures, 1))
+    case.explain(claim for claim in rare if not (claim.sign is Sign.FAILED and claim.is_confirmed))
     # A small cluster has lost one of its few helpers for indirect pings.
     if len(tcp_only := having(nearby, Sign.TCP_ONLY)) <= STRAY * failures:
         case.explain(tcp_only)
@@ -216,14 +225,14 @@ def _split_off_end(trouble: Trouble) -> list[list[Symptom]]:
     if len(trouble.outages) <= 1 or not trouble.is_gone or not has_worked:
         return [list(trouble.symptoms)]
     start = trouble.outages[-1].start
-    last = [one for one in trouble.symptoms if one.time >= start]
-    if any(one.accuser == trouble.node for one in last):
+    last = [symptom for symptom in trouble.symptoms if symptom.time >= start]
+    if trouble.node in accusers(last):
         return [list(trouble.symptoms)]
-    return [[one for one in trouble.symptoms if one.time < start], last]
+    return [[symptom for symptom in trouble.symptoms if symptom.time < start], last]
 
 
 def _merged(
-    case: PoolCase, node: str, found: Sequence[list[Symptom]], rules: Sequence[Rule]
+    case: PoolCase, node: str, parts: Sequence[list[Symptom]], rules: Sequence[Rule]
 ) -> Iterator[Trouble]:
     """Join the bursts that have the same cause, and inconclusive ones with their neighbours."""
 
@@ -232,40 +241,40 @@ def _merged(
         return (opinions[0][0].cause, opinions[0][1].fit) if opinions else ("", Fit.POSSIBLE)
 
     by_cause: dict[Cause, list[Symptom]] = defaultdict(list)
-    clear: list[tuple[Cause, Fit, list[Symptom]]] = []
+    clear: list[_ClearBurst] = []
     weak: list[Symptom] = []
-    for burst in found:
+    for burst in parts:
         cause, fit = best(burst)
-        if fit is Fit.CERTAIN or any(one.target == node for one in having(burst, Sign.FAILED)):
-            clear.append((cause, fit, burst))
+        if fit is Fit.CERTAIN or about(burst, node, Sign.FAILED):
+            clear.append(_ClearBurst(cause, burst[0].time, burst[-1].time))
             by_cause[cause] += burst
         else:
             weak += burst
     reach = NEARBY_GAPS * case.gap
     for burst in bursts(weak, reach):
-        index = bisect_left(clear, burst[0].time - reach, key=lambda one: one[2][-1].time)
-        if index == len(clear) or clear[index][2][0].time > burst[-1].time + reach:
+        index = bisect_left(clear, burst[0].time - reach, key=lambda other: other.end)
+        if index == len(clear) or clear[index].start > burst[-1].time + reach:
             by_cause[best(burst)[0]] += burst
         # A stray warning must not weaken a clear finding next to it.
         elif len(burst) > STRAY_MAX:
-            by_cause[clear[index][0]] += burst
+            by_cause[clear[index].cause] += burst
     for symptoms in by_cause.values():
-        yield Trouble(case, node, sorted(symptoms, key=lambda one: one.time))
+        yield Trouble(case, node, sorted(symptoms, key=BY_TIME))
 
 
 def explain_faint(case: PoolCase, rules: Sequence[Rule]) -> Iterator[Explanation]:
     """Yield a tentative explanation of the strongest leftover, for logs that show nothing else."""
-    if case.found or case.open_periods():
+    if case.explanations or case.open_periods():
         return
-    candidates = [(node, own) for node in case.nodes if (own := case.own_symptoms(node))]
-    # A healthy cluster loses a ping or a connection now and then.
-    candidates = [
-        (node, own)
-        for node, own in candidates
-        if having(own, *WARNINGS) or len(having(own, Sign.REFUSED, Sign.UNREACHABLE)) >= SEVERAL
-    ]
-    candidates.sort(key=lambda pair: (-_score(case, *pair), pair[0] in case.writers))
-    for node, own in candidates:
-        if explanation := explain_trouble(Trouble(case, node, own), rules):
+    candidates = {}
+    for node in case.nodes:
+        symptoms = case.own_symptoms(node)
+        # A healthy cluster loses a ping or a connection now and then.
+        errors = having(symptoms, Sign.REFUSED, Sign.UNREACHABLE)
+        if having(symptoms, *WARNINGS) or len(errors) >= SEVERAL:
+            candidates[node] = symptoms
+    scores = {node: _score(case, node, symptoms) for node, symptoms in candidates.items()}
+    for node in sorted(candidates, key=lambda node: (-scores[node], node in case.writers)):
+        if explanation := explain_trouble(Trouble(case, node, candidates[node]), rules):
             yield replace(explanation, fit=min(explanation.fit, Fit.PLAUSIBLE))
             return

@@ -62,7 +62,9 @@ def probe_interval(events: Sequence[LogEvent], logs: Sequence[NodeLog], default:
     for interval in INTERVALS:
         aligned = ticks(interval, is_strict=True)
         # Equal gaps are no coincidence: a node in trouble probes on every eighth tick.
-        coincidences = len(set(aligned)) + (len(aligned) > PLENTY and interval > SHORT_INTERVAL)
+        coincidences = len(set(aligned))
+        if len(aligned) > PLENTY and interval > SHORT_INTERVAL:
+            coincidences += 1
         odds = (interval / (1.0 if is_refuted else default)) ** coincidences
         if len(aligned) >= ALIGNED_MIN * len(gaps) and odds > ODDS_MIN:
             return interval

@@ -6,10 +6,10 @@ import math
 import re
 from bisect import bisect_left, bisect_right
 from collections import Counter, defaultdict
-from collections.abc import Collection, Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from functools import cached_property
 from itertools import pairwise
-from operator import attrgetter
+from operator import attrgetter, itemgetter
 from typing import cast
 
 from swimnomad.products.catalog import BY_NAME
@@ -17,7 +17,14 @@ from swimnomad.products.logs.messages import MessageKind
 from swimnomad.tools.diagnose.model import LogEvent, Logs, NodeLog, Pool
 from swimnomad.tools.diagnose.reasoning.cadence import probe_interval
 from swimnomad.tools.diagnose.reasoning.directory import AddressDirectory
-from swimnomad.tools.diagnose.reasoning.events import Leaderless, grouped, has_id
+from swimnomad.tools.diagnose.reasoning.events import (
+    BY_TIME,
+    Leaderless,
+    between,
+    by_writer,
+    grouped,
+    has_id,
+)
 from swimnomad.tools.diagnose.reasoning.explanation import Explanation
 from swimnomad.tools.diagnose.reasoning.symptoms import (
     HEARSAY,
@@ -25,6 +32,8 @@ from swimnomad.tools.diagnose.reasoning.symptoms import (
     WARNINGS,
     Sign,
     Symptom,
+    about,
+    accusers,
     having,
     symptoms_of,
 )
@@ -37,7 +46,6 @@ DETECTION_GAPS = 4
 """Gaps within which even a suspicion without confirmations has expired and spread."""
 LATE_PROBES = 2
 """Probe intervals by which a line may lag its cause, including some clock skew."""
-_TIME = attrgetter("time")
 _DIALLED = re.compile(r"(?:dial|read|write) tcp[46]? (?:\S*->)?(\S+:\d+): ")
 _MEMBERSHIP = frozenset(
     {
@@ -60,9 +68,9 @@ _NOTABLE = (
 )
 """Kinds that prevent an all-clear at any log level, unless they are harmless."""
 _OF_SERVERS = (
-    *(MessageKind.ELECTION, MessageKind.NO_PEERS, MessageKind.RAFT_FAILED),
-    *(MessageKind.LEADER_WON, MessageKind.STEPPED_DOWN),
-)
+    MessageKind.ELECTION, MessageKind.NO_PEERS, MessageKind.RAFT_FAILED, MessageKind.LEADER_WON,
+    MessageKind.STEPPED_DOWN,
+)  # fmt: skip
 """Messages that only Raft servers write."""
 
 
@@ -87,18 +95,17 @@ class PoolCase:
         self.reach = DETECTION_GAPS * self.gap
         self.slack = LATE_PROBES * self.interval
         in_pool = {event.log for event in self.events}
-        self.writers: dict[str, list[NodeLog]] = defaultdict(list)
+        self.writers: dict[str, list[NodeLog]] = {}
         """The logs of each node, without those that mix several nodes."""
         for index, log in enumerate(logs.logs):
             if not log.mixed and (pool == "lan" or index in in_pool):
-                self.writers[log.name].append(log)
-        self.writers = dict(self.writers)
+                self.writers.setdefault(log.name, []).append(log)
         self.directory = AddressDirectory(self.events, logs.logs)
         self.symptoms = symptoms_of(self.events, logs.logs, self.directory, self.gap)
         self._positions = {id(event): position for position, event in enumerate(self.events)}
         self._by_kind = grouped(self.events, attrgetter("kind"))
         self._about = grouped(self.events, attrgetter("kind", "subject"))
-        stating = (one for one in self.events if one.error or (one.entry and one.entry.cause))
+        stating = (event for event in self.events if event.error or event.cause)
         self._by_cause = grouped(stating, attrgetter("cause"))
         self._touching: dict[str, list[Symptom]] = defaultdict(list)
         for symptom in self.symptoms:
@@ -106,9 +113,9 @@ class PoolCase:
                 self._touching[node].append(symptom)
         self.members = {event.subject for event in self.events if event.kind in _MEMBERSHIP}
         """The members that the logs name. There may be more."""
-        self.members |= {name for name, own in self.writers.items() if own[0].named}
-        self.found: list[Explanation] = []
-        """The incidents that earlier searches found."""
+        self.members |= {name for name, parts in self.writers.items() if parts[0].named}
+        self.explanations: list[Explanation] = []
+        """The incidents that earlier searches explanations."""
         self.leaderless: list[Leaderless] = []
         """The periods without a Raft leader, which `analysis` sets."""
         self._symptom_of = {id(symptom.event): symptom for symptom in self.symptoms}
@@ -123,13 +130,13 @@ class PoolCase:
     def knows_members(self) -> bool:
         """Whether some log includes a start, after which it lists every member."""
         joins = Counter(event.log for event in self.of_kind(MessageKind.JOINED))
-        return any(log.starts and joins[n] > 1 for n, log in enumerate(self.logs.logs))
+        return any(log.starts and joins[index] > 1 for index, log in enumerate(self.logs.logs))
 
     @cached_property
     def servers(self) -> set[str]:
         """The Raft servers that the logs name. There may be more."""
         named = self.of_kind(MessageKind.SERVER_ADDED, MessageKind.RAFT_FAILED)
-        return {*map(self.peer_of, named), *(one.writer for one in self.of_kind(*_OF_SERVERS))}
+        return {*map(self.peer_of, named), *by_writer(self.of_kind(*_OF_SERVERS))}
 
     @cached_property
     def deaths(self) -> dict[str, list[tuple[float, float]]]:
@@ -138,15 +145,15 @@ class PoolCase:
         for log in self.logs.logs:
             if not log.mixed:
                 lives[self._slot(log)] += [(time, log) for time in {log.first, *log.starts}]
-        found: dict[str, list[tuple[float, float]]] = defaultdict(list)
-        for own in lives.values():
-            for (born, log), (start, successor) in pairwise(sorted(own, key=lambda one: one[0])):
+        deaths: dict[str, list[tuple[float, float]]] = {}
+        for starts in lives.values():
+            for (born, log), (start, successor) in pairwise(sorted(starts, key=itemgetter(0))):
                 has_stopped = any(born <= stop <= start for stop in log.stops)
                 is_replaced = successor is log or log.last <= start
                 before = bisect_left(log.times, start)
                 if start in successor.starts and is_replaced and not has_stopped and before:
-                    found[log.name].append((log.times[before - 1], start))
-        return dict(found)
+                    deaths.setdefault(log.name, []).append((log.times[before - 1], start))
+        return deaths
 
     @cached_property
     def has_one_view(self) -> bool:
@@ -156,8 +163,9 @@ class PoolCase:
 
     def _slot(self, log: NodeLog) -> str:
         """Return what the logs of a node have in common across its restarts."""
-        is_random = self.is_renamed and log.named
-        return (is_random and (log.name.rpartition("-")[0] or log.address)) or log.name
+        if self.is_renamed and log.named:
+            return log.name.rpartition("-")[0] or log.address or log.name
+        return log.name
 
     @cached_property
     def refusals(self) -> dict[str, list[LogEvent]]:
@@ -167,19 +175,21 @@ class PoolCase:
 
     def stopped(self, failures: Sequence[Symptom]) -> set[str]:
         """Return the targets whose logs end before peers confirm their failure, for good."""
-        first = {one.target: one.time for one in reversed(failures)}
-        found = set()
-        # Without Serf, the log of a node that was cut off ends with its last failed probe.
-        accusing = () if self.product.serf else [one.accuser for one in failures]
-        for node in (first.keys() & self.writers.keys()).difference(accusing):
-            marks = (
-                one.time for one in self.about(node, MessageKind.MARKED_FAILED) if one.confirmations
-            )
-            if (marked := next(marks, None)) is not None and not self.next_join(node, marked):
+        first = {failure.target: failure.time for failure in reversed(failures)}
+        candidates = first.keys() & self.writers.keys()
+        if not self.product.serf:
+            # Without Serf, the log of a node that was cut off ends with its last failed probe.
+            candidates -= {failure.accuser for failure in failures}
+        stopped = set()
+        for node in candidates:
+            marks = self.about(node, MessageKind.MARKED_FAILED)
+            marked = next((mark.time for mark in marks if mark.confirmations), None)
+            if marked is not None and not self.next_join(node, marked):
                 # With Serf, a running node logs every failure. Without, it may be quiet for long.
                 limit = max(first[node], marked - self.slack) if self.product.serf else first[node]
-                found |= {node} if all(log.last < limit for log in self.writers[node]) else set()
-        return found
+                if all(log.last < limit for log in self.writers[node]):
+                    stopped.add(node)
+        return stopped
 
     def was_dead(self, node: str, time: float) -> bool:
         """Return whether a node's log shows that its process had died at about this time."""
@@ -193,8 +203,10 @@ class PoolCase:
         if event.kind is MessageKind.RPC_FAILED:
             # The line may also name an HTTP client, or a server that passed the request on.
             is_indirect = "making call" in event.detail or f"from={address}" in event.text
-            dialled = _DIALLED.search(event.detail)
-            address = dialled[1] if dialled else "" if is_indirect else address
+            if dialled := _DIALLED.search(event.detail):
+                address = dialled[1]
+            elif is_indirect:
+                address = ""
         return self.directory.name_at(address, event.time)
 
     def uptime(self, event: LogEvent) -> float:
@@ -224,7 +236,7 @@ class PoolCase:
             if symptom := self._symptom_of.get(key):
                 symptom.is_explained = True
 
-    def mark_transient(self, events: Collection[LogEvent]) -> None:
+    def mark_transient(self, events: Iterable[LogEvent]) -> None:
         """Record that lines are normal for a start or a planned stop."""
         events = [event for event in events if not event.is_fatal]
         self.take(events)
@@ -236,22 +248,18 @@ class PoolCase:
 
     def remaining(self) -> Iterator[tuple[LogEvent, bool]]:
         """Yield the warnings that support no finding, each with whether it is transient."""
+        is_pasted = self.logs.lines == 1  # A line on its own is always explained.
         for event in self.events:
             symptom = self._symptom_of.get(id(event))
-            # memberlist logs failed probes at level INFO. A line on its own is always explained.
-            is_pasted = self.logs.lines == 1
+            is_failure = symptom and symptom.sign in WARNINGS  # memberlist logs some as INFO.
             is_notable = event.kind in _NOTABLE and event.entry and not event.harmless
-            if (
-                event.is_warning
-                or is_pasted
-                or is_notable
-                or (symptom and symptom.sign in WARNINGS)
-            ):
-                if self.is_transient(event):
-                    yield event, True
-                # A rule may have set symptoms aside for an incident that came to nothing.
-                elif self.is_open(event) or not (self.found or id(event) in self._taken):
-                    yield event, False
+            if not (event.is_warning or is_pasted or is_notable or is_failure):
+                continue
+            if self.is_transient(event):
+                yield event, True
+            # A rule may have set symptoms aside for an incident that came to nothing.
+            elif self.is_open(event) or not (self.explanations or id(event) in self._taken):
+                yield event, False
 
     @property
     def nodes(self) -> list[str]:
@@ -274,29 +282,35 @@ class PoolCase:
         """Return the log that holds an event."""
         return self.logs.logs[event.log]
 
-    def symptoms_between(self, start: float, end: float, node: str = "") -> list[Symptom]:
+    def symptoms_between(self, start: float, end: float, node: str = "") -> Sequence[Symptom]:
         """Return the symptoms in a period, explained or not; with `node`, only its own."""
-        among = self._touching.get(node, []) if node else self.symptoms
-        return among[bisect_left(among, start, key=_TIME) : bisect_right(among, end, key=_TIME)]
+        return between(self._touching.get(node, []) if node else self.symptoms, start, end)
 
     def unexplained(
         self, start: float = -math.inf, end: float = math.inf, node: str = ""
     ) -> list[Symptom]:
         """Like `symptoms_between`, but only those that no finding explains yet."""
-        return [one for one in self.symptoms_between(start, end, node) if not one.is_explained]
+        symptoms = self.symptoms_between(start, end, node)
+        return [symptom for symptom in symptoms if not symptom.is_explained]
+
+    def around(self, burst: Sequence[Symptom]) -> list[Symptom]:
+        """Return the unexplained symptoms from one gap before a burst to one gap after it."""
+        return self.unexplained(burst[0].time - self.gap, burst[-1].time + self.gap)
 
     def next_join(self, node: str, after: float) -> LogEvent | None:
         """Return the first line, from `after` on, in which a peer sees `node` join."""
-        return next(self.joins(node, after), None)
-
-    def joins(self, node: str, after: float = -math.inf) -> Iterator[LogEvent]:
-        """Yield the lines, from `after` on, in which a peer sees `node` join."""
         joins = self.about(node, MessageKind.JOINED)
-        for index in range(bisect_left(joins, after, key=_TIME), len(joins)):
+        for index in range(bisect_left(joins, after, key=BY_TIME), len(joins)):
             join = joins[index]
             # A starting node logs a join for every member in the list that it receives.
             if join.writer != node and self.uptime(join) > self.slack:
-                yield join
+                return join
+        return None
+
+    def rejoin_time(self, node: str, after: float) -> float:
+        """Return the time of `next_join`, or infinity if there is none."""
+        join = self.next_join(node, after)
+        return join.time if join else math.inf
 
     def observers(self, time: float) -> list[str]:
         """Return the nodes whose logs could show a symptom at this time.
@@ -309,7 +323,7 @@ class PoolCase:
             if any(log.first <= time + self.gap for log in logs)
         ]
 
-    def explain(self, symptoms: Collection[Symptom]) -> None:
+    def explain(self, symptoms: Iterable[Symptom]) -> None:
         """Mark symptoms as explained, so that later rules ignore them."""
         for symptom in symptoms:
             symptom.is_explained = True
@@ -318,25 +332,22 @@ class PoolCase:
         self, node: str, start: float = -math.inf, end: float = math.inf
     ) -> list[Symptom]:
         """Return the unexplained symptoms in a period that may be the fault of `node`."""
-        found = self.unexplained(start, end, node)
-        return [one for one in found if one.target == node or not one.is_confirmed]
+        nearby = self.unexplained(start, end, node)
+        return [symptom for symptom in nearby if symptom.target == node or not symptom.is_confirmed]
 
     def explain_node(self, node: str, start: float, end: float) -> list[Symptom]:
         """Explain and return `own_symptoms`."""
-        own = self.own_symptoms(node, start, end)
-        self.explain_with_aftermath(own, node)
-        return own
+        symptoms = self.own_symptoms(node, start, end)
+        self.explain_with_aftermath(symptoms, node)
+        return symptoms
 
     def explain_writer(self, node: str, start: float, end: float) -> list[Symptom]:
         """Like `explain_node`, with the failures that only the node itself declared."""
-        own = self.explain_node(node, start, end)
-        declared = [
-            one
-            for one in having(self.unexplained(start, end), Sign.FAILED)
-            if one.event.writer == node
-        ]
+        symptoms = self.explain_node(node, start, end)
+        failures = having(self.unexplained(start, end), Sign.FAILED)
+        declared = [failure for failure in failures if failure.event.writer == node]
         self.explain(declared)
-        return own + declared
+        return symptoms + declared
 
     def explain_with_aftermath(self, symptoms: Sequence[Symptom], node: str = "") -> None:
         """Explain sorted symptoms, and the false claims about other nodes that they led to.
@@ -348,24 +359,23 @@ class PoolCase:
         if not symptoms:
             return
         start, end = symptoms[0].time, symptoms[-1].time
-        accused = {one.target for one in symptoms if one.sign is Sign.SUSPECT}
-        if node and not any(one.accuser == node for one in symptoms) and node in self.writers:
+        if node and node in self.writers and node not in accusers(symptoms):
             return
-        last_failures = {
-            (one.event.writer, one.target): one.time for one in symptoms if one.sign is Sign.FAILED
-        }
-        for (_, target), time in last_failures.items():
-            if join := self.next_join(target, time):
+        accused = {suspicion.target for suspicion in having(symptoms, Sign.SUSPECT)}
+        failures = having(symptoms, Sign.FAILED)
+        latest = {(failure.event.writer, failure.target): failure for failure in failures}
+        for failure in latest.values():
+            if join := self.next_join(failure.target, failure.time):
                 end = max(end, join.time)
-        for one in self.unexplained(start, end + self.linger):
-            is_own_view = one.target in accused and (not node or one.event.writer == node)
-            is_stale = is_own_view and one.sign not in PROBE_FAILURES
-            if is_stale or (one.sign in HEARSAY and self._is_rumour(one)):
-                one.is_explained = True
+        for symptom in self.unexplained(start, end + self.linger):
+            is_own_view = symptom.target in accused and (not node or symptom.event.writer == node)
+            is_stale = is_own_view and symptom.sign not in PROBE_FAILURES
+            if is_stale or (symptom.sign in HEARSAY and self._is_rumour(symptom)):
+                symptom.is_explained = True
 
     def _is_rumour(self, claim: Symptom) -> bool:
         nearby = self.unexplained(claim.time - self.linger, claim.time, claim.target)
-        if any(one.sign is Sign.SUSPECT and one.target == claim.target for one in nearby):
+        if about(nearby, claim.target, Sign.SUSPECT):
             return False
         if claim.sign is Sign.REFUTED:
             return True

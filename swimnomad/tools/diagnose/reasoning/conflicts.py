@@ -4,11 +4,12 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Sequence
-from operator import attrgetter
+from itertools import chain
 
 from swimnomad.products.logs.messages import MessageKind, host_of
 from swimnomad.tools.diagnose.model import LogEvent
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
+from swimnomad.tools.diagnose.reasoning.events import BY_TIME
 from swimnomad.tools.diagnose.reasoning.symptoms import Sign, having
 
 _CONFLICTS = (MessageKind.ADDRESS_CONFLICT, MessageKind.NAME_CONFLICT)
@@ -16,15 +17,15 @@ _CONFLICTS = (MessageKind.ADDRESS_CONFLICT, MessageKind.NAME_CONFLICT)
 
 def conflicts_by_name(case: PoolCase) -> dict[str, list[LogEvent]]:
     """Return the conflict lines about each name."""
-    found: dict[str, list[LogEvent]] = defaultdict(list)
+    conflicts: dict[str, list[LogEvent]] = defaultdict(list)
     last_subject: dict[int, str] = {}
     for event in case.events:
         if event.kind in _CONFLICTS and case.is_open(event):
             # Serf omits the writer's own name, but memberlist has just logged it.
             name = event.subject or last_subject.get(event.log, event.writer)
             last_subject[event.log] = name
-            found[name].append(event)
-    return found
+            conflicts[name].append(event)
+    return conflicts
 
 
 def claimed_addresses(case: PoolCase, events: Sequence[LogEvent]) -> tuple[str, str]:
@@ -39,9 +40,7 @@ def claimed_addresses(case: PoolCase, events: Sequence[LogEvent]) -> tuple[str, 
 def vacated_host(case: PoolCase, node: str, events: Sequence[LogEvent]) -> str:
     """Return the host of a conflict that the node had left gracefully and for good, if any."""
     changes = (MessageKind.JOINED, MessageKind.FAILED, MessageKind.LEFT)
-    history = sorted(
-        (one for kind in changes for one in case.about(node, kind)), key=attrgetter("time")
-    )
+    history = sorted(chain(*(case.about(node, kind) for kind in changes)), key=BY_TIME)
     claimed = {host_of(address) for address in claimed_addresses(case, events)}
     latest: dict[int, MessageKind] = {}
     vacated = ""
@@ -64,6 +63,5 @@ def is_old_address_dead(case: PoolCase, node: str, events: Sequence[LogEvent]) -
     nearby = case.symptoms_between(first.time - case.reach, first.time + case.linger, node)
     # A peer may learn the second address first, and suspect it once it has lost the vote.
     known, _ = claimed_addresses(case, events)
-    return any(
-        one.event.address and one.event.address in known for one in having(nearby, Sign.FAILED)
-    )
+    addresses = (failure.event.address for failure in having(nearby, Sign.FAILED))
+    return any(address and address in known for address in addresses)

@@ -15,17 +15,19 @@ from swimnomad.tools.diagnose.reasoning.symptoms import Sign
 
 TIMEOUT_MAX = 45.0
 """Seconds by which an error may lag its cause: yamux's keepalive takes up to 40 s to fail."""
-_K = MessageKind
 _CONNECTION_ERRORS = (
-    *(_K.RAFT_FAILED, _K.RAFT_SLOW, _K.RPC_FAILED, _K.RPC_REJECTED, _K.NO_SERVERS),
-    *(_K.SEND_FAILED, _K.RECEIVE_FAILED, _K.PUSH_PULL_FAILED, _K.FALLBACK_FAILED, _K.JOIN_FAILED),
-)
+    MessageKind.RAFT_FAILED, MessageKind.RAFT_SLOW, MessageKind.RPC_FAILED, MessageKind.NO_SERVERS,
+    MessageKind.RPC_REJECTED, MessageKind.SEND_FAILED, MessageKind.RECEIVE_FAILED,
+    MessageKind.PUSH_PULL_FAILED, MessageKind.FALLBACK_FAILED, MessageKind.JOIN_FAILED,
+)  # fmt: skip
+_EVERY_LINE, _UNNAMED_PEER = None, ""
+"""Keys besides node names. A line that names no peer may concern any server."""
 NETWORK_ERRORS = ("timeout", "refused", "no-route", "closed")
 """The catalog's errors that say no more than that a connection failed."""
 _SIDE_EFFECTS = (
-    *("consul-member-failed", "leader-changed", "raft-newer-term"),
-    *("rejoin-failed", "server-health", "yamux-closed"),
-)
+    "consul-member-failed", "leader-changed", "raft-newer-term", "rejoin-failed", "server-health",
+    "yamux-closed",
+)  # fmt: skip
 """Entries for what else goes wrong while a node is out of reach."""
 
 
@@ -37,36 +39,45 @@ class Disruption(NamedTuple):
     end: float
 
 
-def take_consequences(case: PoolCase, found: Sequence[Explanation]) -> None:
+def take_consequences(case: PoolCase, incidents: Sequence[Explanation]) -> None:
     """Record that the connection errors during these incidents support them."""
-    disruptions = [Disruption(one.nodes, *one.span) for one in found if one.breaks_connections]
-    case.take(list(consequences(case, disruptions)))
-    for one in found:
-        if one.cause == "cluster-wide":  # Its first and last failures are too few to stand out.
-            strays = case.unexplained(one.span[0] - case.gap, one.span[1] + case.gap)
-            case.explain([symptom for symptom in strays if symptom.sign is not Sign.FAILED])
+    breaking = (incident for incident in incidents if incident.breaks_connections)
+    case.take(
+        list(consequences(case, (Disruption(fault.nodes, *fault.span) for fault in breaking)))
+    )
+    for start, end in (incident.span for incident in incidents if incident.cause == "cluster-wide"):
+        # Its first and last failures are too few to stand out.
+        strays = case.unexplained(start - case.gap, end + case.gap)
+        case.explain(symptom for symptom in strays if symptom.sign is not Sign.FAILED)
 
 
 def consequences(case: PoolCase, disruptions: Iterable[Disruption]) -> Iterator[LogEvent]:
     """Yield the open connection errors that involve a disrupted node, or may do so."""
     periods: dict[str | None, list[tuple[float, float]]] = defaultdict(list)
     for nodes, start, end in disruptions:
-        # The key "" is for lines that name no peer, and None for every line.
-        is_server = not case.servers or not case.servers.isdisjoint(nodes)
-        for key in (*nodes, *([""] if is_server else [])) if nodes else (None,):
+        affected: list[str | None] = [*nodes] or [_EVERY_LINE]
+        if nodes and (not case.servers or not case.servers.isdisjoint(nodes)):
+            affected.append(_UNNAMED_PEER)
+        for key in affected:
             periods[key].append((start - case.slack, end + TIMEOUT_MAX))
     if not periods:
         return
     has_unknown_address = not all(map(case.directory.has_address, filter(None, periods)))
-    for event in case.open(*_CONNECTION_ERRORS, _K.OTHER):
+    for event in case.open(*_CONNECTION_ERRORS, MessageKind.OTHER):
         # A request may also fail because it is invalid.
         is_broken = has_id(event, *NETWORK_ERRORS, *_SIDE_EFFECTS)
-        if event.cause or (event.kind in (_K.OTHER, _K.RPC_FAILED) and not is_broken):
+        if event.cause or (
+            event.kind in (MessageKind.OTHER, MessageKind.RPC_FAILED) and not is_broken
+        ):
             continue
         peer = case.peer_of(event)
         if has_unknown_address and peer not in case.members and peer not in periods:
-            peer = ""
-        keys = periods if event.kind is _K.OTHER and not peer else (None, event.writer, peer)
+            peer = _UNNAMED_PEER
+        keys = (
+            periods
+            if event.kind is MessageKind.OTHER and not peer
+            else (_EVERY_LINE, event.writer, peer)
+        )
         spans = (span for key in keys for span in periods.get(key, ()))
         if any(start <= event.time <= end for start, end in spans):
             yield event

@@ -6,14 +6,20 @@ from bisect import bisect_left, bisect_right
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Sequence
 from operator import attrgetter
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple, Protocol, TypeVar
 
 from swimnomad.products.logs.messages import MessageKind
 from swimnomad.tools.diagnose.model import LogEvent
 
-_TIME = attrgetter("time")
+
+class _HasTime(Protocol):
+    time: float
+
+
+BY_TIME = attrgetter("time")
 _T = TypeVar("_T")
 _Key = TypeVar("_Key")
+_Timed = TypeVar("_Timed", bound=_HasTime)
 
 
 def grouped(items: Iterable[_T], key: Callable[[_T], _Key]) -> dict[_Key, list[_T]]:
@@ -29,9 +35,20 @@ def by_writer(events: Iterable[LogEvent]) -> dict[str, list[LogEvent]]:
     return grouped(events, lambda event: event.writer)
 
 
-def between(events: Sequence[LogEvent], start: float, end: float) -> Sequence[LogEvent]:
-    """Return the part of sorted events that lies in a period."""
-    return events[bisect_left(events, start, key=_TIME) : bisect_right(events, end, key=_TIME)]
+def between(items: Sequence[_Timed], start: float, end: float) -> Sequence[_Timed]:
+    """Return the part of sorted events or symptoms that lies in a period."""
+    return items[bisect_left(items, start, key=BY_TIME) : bisect_right(items, end, key=BY_TIME)]
+
+
+def bursts(items: Iterable[_Timed], gap: float) -> list[list[_Timed]]:
+    """Split items that are sorted by time wherever more than `gap` seconds pass."""
+    groups: list[list[_Timed]] = []
+    for item in items:
+        if groups and item.time - groups[-1][-1].time <= gap:
+            groups[-1].append(item)
+        else:
+            groups.append([item])
+    return groups
 
 
 def last_time(events: Iterable[LogEvent]) -> float:
@@ -66,6 +83,11 @@ class Leaderless(NamedTuple):
     def end(self) -> float:
         """The time of the election, or else of its last line."""
         return (self.elected or self.events[-1]).time
+
+    @property
+    def duration(self) -> float:
+        """Its length in seconds."""
+        return self.end - self.start
 
     @property
     def writers(self) -> list[str]:

@@ -7,6 +7,7 @@ import math
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
+from itertools import chain
 from typing import NamedTuple
 
 from swimnomad.tools.diagnose.findings import Alternative, Cause, InferredFault
@@ -59,7 +60,7 @@ class Explanation:
     def span(self) -> tuple[float, float]:
         """Its start and end. The end is infinite if the fault outlasts the logs."""
         times = [min(event.time for event in self.events), last_time(self.events)]
-        times += [math.inf if t is None else t for pair in self.fault.intervals for t in pair]
+        times += (math.inf if time is None else time for time in chain(*self.fault.intervals))
         return min(times), max(times)
 
     @property

@@ -12,10 +12,9 @@ from swimnomad.tools.diagnose.findings import Impact
 from swimnomad.tools.diagnose.model import LogEvent
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
 from swimnomad.tools.diagnose.reasoning.consequences import TIMEOUT_MAX
-from swimnomad.tools.diagnose.reasoning.events import Leaderless, last_time
+from swimnomad.tools.diagnose.reasoning.events import Leaderless, bursts, last_time
 from swimnomad.tools.diagnose.reasoning.explanation import Explanation, Fit
-from swimnomad.tools.diagnose.reasoning.symptoms import bursts
-from swimnomad.tools.diagnose.reasoning.wording import lasting, nodes_text, sentence
+from swimnomad.tools.diagnose.reasoning.wording import capitalised, lasting, nodes_text
 
 NOTICED_WITHIN = 20.0
 """Seconds in which followers miss their leader: twice the heartbeat timeout, 10 s at most."""
@@ -30,22 +29,25 @@ class Costs:
         self._case = case
         self._periods: dict[Explanation, list[Leaderless]] = defaultdict(list)
         self._ring_errors: dict[Explanation, list[LogEvent]] = defaultdict(list)
-        periods = [one for one in case.leaderless if not case.is_transient(one.events[0])]
-        self._pending = periods, bursts(case.open(MessageKind.RING_FAILED), RING_LAG)
+        self._open_periods = [
+            period for period in case.leaderless if not case.is_transient(period.events[0])
+        ]
+        self._open_errors = bursts(case.open(MessageKind.RING_FAILED), RING_LAG)
 
     def assign(self) -> None:
         """Give each cost that has no cause yet to the incidents that explain it, if any."""
         case = self._case
-        (periods, failures), self._pending = self._pending, ([], [])
+        periods, self._open_periods = self._open_periods, []
+        failures, self._open_errors = self._open_errors, []
         for period in periods:
             if not (causes := _causes_of_period(case, period)):
-                self._pending[0].append(period)
+                self._open_periods.append(period)
             for cause in causes:
                 self._periods[cause].append(period)
                 case.take(period.events)
         for errors in failures:
             if not (causes := _causes_of_ring_errors(case, errors)):
-                self._pending[1].append(errors)
+                self._open_errors.append(errors)
             for cause in causes:
                 self._ring_errors[cause] += errors
                 case.take(errors)
@@ -56,36 +58,32 @@ class Costs:
         return _impact(self._case, periods, self._ring_errors[explanation])
 
 
+def _incidents_during(case: PoolCase, start: float, end: float, lag: float) -> list[Explanation]:
+    """Return the incidents that broke connections in a period, or up to `lag` seconds before."""
+    breaking = (incident for incident in case.explanations if incident.breaks_connections)
+    started = (incident for incident in breaking if incident.span[0] - case.slack <= end)
+    return [incident for incident in started if start <= incident.span[1] + lag]
+
+
 def _causes_of_period(case: PoolCase, period: Leaderless) -> list[Explanation]:
     """Return the incidents found so far that explain a period without a leader."""
-    current = [
-        one
-        for one in case.found
-        if one.breaks_connections
-        and one.span[0] - case.slack <= period.end
-        and period.start <= one.span[1] + TIMEOUT_MAX
-    ]
+    current = _incidents_during(case, period.start, period.end, TIMEOUT_MAX)
     suspects = {*period.writers} if period.is_local else {period.former}
     # One missing server costs an election. A cluster that stays leaderless misses several.
     if period.is_ongoing and not period.is_local:
         suspects |= case.servers
-    direct = [one for one in current if not suspects.isdisjoint(one.nodes)]
+    direct = [incident for incident in current if not suspects.isdisjoint(incident.nodes)]
     if not direct and not period.is_local:
         # A server that comes back from isolation has a higher term, and deposes the leader.
-        among = [one for one in current if one.cause != "crash" or not period.former]
-        direct = [one for one in among if not case.servers.isdisjoint(one.nodes)]
-    return direct or [one for one in current if not one.nodes]
+        among = (incident for incident in current if incident.cause != "crash" or not period.former)
+        direct = [incident for incident in among if not case.servers.isdisjoint(incident.nodes)]
+    return direct or [incident for incident in current if not incident.nodes]
 
 
 def _causes_of_ring_errors(case: PoolCase, errors: Sequence[LogEvent]) -> list[Explanation]:
     """Return the incidents found so far that explain a burst of failed ring requests."""
-    start = errors[0].time
-    current = [
-        one
-        for one in case.found
-        if one.breaks_connections and one.span[0] - case.slack <= start <= one.span[1] + RING_LAG
-    ]
-    return [one for one in current if one.fit >= Fit.LIKELY] or current
+    current = _incidents_during(case, errors[0].time, errors[0].time, RING_LAG)
+    return [incident for incident in current if incident.fit >= Fit.LIKELY] or current
 
 
 def _impact(
@@ -93,37 +91,37 @@ def _impact(
 ) -> Impact | None:
     sentences = []
     outages = [period for period in periods if not period.is_local]
-    elections = sum(not one.is_ongoing and bool(one.elected or one.former) for one in outages)
-    seconds = sum(one.end - _start(case, one) for one in outages)
-    is_ongoing = any(period.is_ongoing for period in outages)
+    ended = [outage for outage in outages if not outage.is_ongoing]
+    elections = len([outage for outage in ended if outage.elected or outage.former])
+    seconds = sum(outage.end - _start(case, outage) for outage in outages)
+    is_ongoing = len(ended) < len(outages)
     if outages:
-        writers = list(dict.fromkeys(writer for one in outages for writer in one.writers))
-        is_partial = len(writers) == 1 and not any(one.elected for one in outages)
+        writers = list(dict.fromkeys(writer for outage in outages for writer in outage.writers))
+        is_partial = len(writers) == 1 and not any(outage.elected for outage in outages)
         text = f"{nodes_text(case, writers) if is_partial else 'The cluster'} had no leader"
         text += lasting(case, seconds)
         text += f" ({plural(elections, 'election')})" if elections else ""
         sentences.append(text + (", and still has none when the logs end" if is_ongoing else ""))
-    if cut_off := [writer for one in periods if one.is_local for writer in one.writers]:
+    if cut_off := [writer for period in periods if period.is_local for writer in period.writers]:
         names = nodes_text(case, list(dict.fromkeys(cut_off)))
         sentences.append(f"{names} had no contact with the leader")
     count = sum(event.count for event in ring_errors)
     if count:
         end = last_time(ring_errors)
-        is_ongoing |= max(log.last for log in case.logs.logs) - end <= case.slack
+        is_ongoing |= case.logs.end - end <= case.slack
         sentences.append(
             f"Ring reads or writes failed{lasting(case, end - ring_errors[0].time)}"
             f" ({plural(count, 'error')})"
         )
     if not sentences:
         return None
-    known = round(seconds, 1) if case.logs.timed else None
     return Impact(
-        " ".join(map(sentence, sentences)).removesuffix("."),
-        elections,
-        known,
-        count,
-        bool(outages or count),
-        is_ongoing,
+        summary=". ".join(map(capitalised, sentences)),
+        elections=elections,
+        leaderless_s=round(seconds, 1) if case.logs.timed else None,
+        ring_errors=count,
+        outage=bool(outages or count),
+        ongoing=is_ongoing,
     )
 
 
@@ -131,10 +129,11 @@ def _start(case: PoolCase, period: Leaderless) -> float:
     """Return when the leader was lost, which followers notice only after a timeout."""
     if period.having(MessageKind.STEPPED_DOWN):
         return period.start
-    faults = (one.fault for one in case.found if period.former in one.nodes)
-    starts = (
-        fault.intervals[at - 1][0]
-        for fault in faults
-        if (at := bisect_right(fault.intervals, period.start, key=lambda one: one[0]))
-    )
-    return max((t for t in starts if 0 <= period.start - t <= NOTICED_WITHIN), default=period.start)
+    starts = []
+    for incident in case.explanations:
+        if period.former in incident.nodes:
+            intervals = incident.fault.intervals
+            index = bisect_right(intervals, period.start, key=lambda interval: interval[0])
+            if index and 0 <= period.start - intervals[index - 1][0] <= NOTICED_WITHIN:
+                starts.append(intervals[index - 1][0])
+    return max(starts, default=period.start)

@@ -10,95 +10,133 @@ from collections.abc import Sequence
 from swimnomad.products.logs.messages import MessageKind
 from swimnomad.tools.diagnose.model import LogEvent
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
-from swimnomad.tools.diagnose.reasoning.events import Leaderless, between, has_id
-from swimnomad.tools.diagnose.reasoning.symptoms import bursts
+from swimnomad.tools.diagnose.reasoning.events import (
+    BY_TIME,
+    Leaderless,
+    between,
+    bursts,
+    by_writer,
+    has_id,
+)
 
 RETRY_WITHIN = 60.0
 """Seconds within which an agent without a leader complains again; Consul waits up to 30 s."""
 IN_FLIGHT = 2.0
 """Seconds around a change of leader in which lines may still describe the previous state."""
-_K = MessageKind
-ELECTED = (_K.LEADER_WON, _K.LEADER_SEEN)
-_RESIGNED = (_K.STEPPED_DOWN, _K.LEADER_LOST)
-_WAITING = (_K.ELECTION_FAILED, _K.NO_LEADER, _K.NO_PEERS)
+ELECTED = (MessageKind.LEADER_WON, MessageKind.LEADER_SEEN)
+_RESIGNED = (MessageKind.STEPPED_DOWN, MessageKind.LEADER_LOST)
+_WAITING = (MessageKind.ELECTION_FAILED, MessageKind.NO_LEADER, MessageKind.NO_PEERS)
 """Lines that show that a first election did not restore the leader."""
 
 
 def leaderless_periods(case: PoolCase) -> list[Leaderless]:
     """Return the periods without a leader, sorted by their start."""
-    last = max(log.last for log in case.logs.logs)
-    resignations: dict[str, list[float]] = defaultdict(list)
-    for event in case.of_kind(*_RESIGNED, _K.STOPPING, _K.STARTED):
-        resignations[event.writer].append(event.time)
-    found: list[Leaderless] = []
-    local: dict[str, list[LogEvent]] = defaultdict(list)
-    pending: list[LogEvent] = []
-    latest: list[LogEvent] | None = None
-    leader, since = "", -math.inf
+    history = _History(case)
+    for event in case.of_kind(
+        *ELECTED, *_RESIGNED, *_WAITING, MessageKind.ELECTION, MessageKind.OTHER
+    ):
+        history.read(event)
+    return history.finish()
 
-    def close(
-        events: list[LogEvent], elected: LogEvent | None, *, is_local: bool, is_over: bool = False
+
+class _History:
+    """Follows who leads, and turns the complaints about a missing leader into periods."""
+
+    def __init__(self, case: PoolCase) -> None:
+        self._case = case
+        self._resignations = by_writer(
+            case.of_kind(*_RESIGNED, MessageKind.STOPPING, MessageKind.STARTED)
+        )
+        self._leader, self._elected_at = "", -math.inf
+        self._periods: list[Leaderless] = []
+        self._pending: list[LogEvent] = []
+        """The complaints since the last election."""
+        self._local: dict[str, list[LogEvent]] = defaultdict(list)
+        """The complaints of each node while the others had a leader."""
+        self._answered: list[LogEvent] = []
+        """The lines of the period that the last election ended."""
+
+    def read(self, event: LogEvent) -> None:
+        # Nomad's followers do not log a new leader, but later lines show that they had one.
+        is_following = has_id(event, "raft-vote-has-leader")
+        is_following |= event.kind is MessageKind.ELECTION and bool(event.address)
+        if is_following and all(complaint.writer == event.writer for complaint in self._pending):
+            self._close(self._pending, is_over=True)
+            self._pending = []
+        if event.kind in ELECTED:
+            self._on_election(event)
+        elif event.kind is not MessageKind.OTHER:
+            self._on_complaint(event)
+
+    def finish(self) -> list[Leaderless]:
+        if pending := self._pending:
+            # A server that rejects the last candidates because it has a leader shows there is one.
+            later = between(
+                self._case.of_kind(MessageKind.OTHER),
+                pending[-1].time - IN_FLIGHT,
+                self._case.logs.end,
+            )
+            led = {event.writer for event in later if has_id(event, "raft-vote-has-leader")}
+            self._close(pending, is_local=not led.issubset(by_writer(pending)))
+        for complaints in self._local.values():
+            self._close(complaints, is_local=True)
+        return sorted(self._periods, key=lambda period: period.start)
+
+    def _on_election(self, event: LogEvent) -> None:
+        has_won = event.kind is MessageKind.LEADER_WON
+        if not has_won and self._case.uptime(event) <= IN_FLIGHT:
+            return  # A starting agent replays the announcements of earlier leaders.
+        if self._pending:
+            self._answered, self._pending = self._close(self._pending, event), []
+        if has_won or event.subject != self._leader:
+            self._leader, self._elected_at = event.writer if has_won else event.subject, event.time
+
+    def _on_complaint(self, event: LogEvent) -> None:
+        # A node that was already alone in lacking a leader says nothing new about it.
+        earlier = self._local[event.writer]
+        recent = max(self._elected_at, event.time - RETRY_WITHIN)
+        is_alone = not self._pending and earlier and earlier[-1].time > recent
+        is_stale = event.time - self._elected_at <= IN_FLIGHT and event.writer != self._leader
+        if is_stale and self._answered:
+            self._answered.append(event)
+        elif is_alone or self._is_in_office(event):
+            earlier.append(event)
+        else:
+            self._pending.append(event)
+
+    def _is_in_office(self, complaint: LogEvent) -> bool:
+        """Return whether the leader's own log shows that it still led after a peer's complaint."""
+        resignations = self._resignations[self._leader]
+        index = bisect_right(resignations, self._elected_at, key=BY_TIME)
+        until = resignations[index].time - IN_FLIGHT if index < len(resignations) else math.inf
+        logs = self._case.writers.get(self._leader, ()) if self._leader != complaint.writer else ()
+        return any(log.wrote_between(complaint.time, until) for log in logs)
+
+    def _close(
+        self,
+        complaints: list[LogEvent],
+        elected: LogEvent | None = None,
+        *,
+        is_local: bool = False,
+        is_over: bool = False,
     ) -> list[LogEvent]:
+        """Add a period for each burst of complaints, and return the last burst."""
         burst: list[LogEvent] = []
-        for burst in bursts(events, RETRY_WITHIN):
+        for burst in bursts(complaints, RETRY_WITHIN):
             ending = elected if elected and elected.time - burst[-1].time <= RETRY_WITHIN else None
             is_waiting = not (elected or is_over) and any(event.kind in _WAITING for event in burst)
             # A brief complaint that stops well before the logs do was probably answered.
             patience = min(max(burst[-1].time - burst[0].time, IN_FLIGHT), RETRY_WITHIN)
-            is_ongoing = is_waiting and last - burst[-1].time <= patience
-            former = "" if is_local else _former(case, burst) or leader
-            found.append(Leaderless(burst, ending, former, is_local, is_ongoing))
+            is_ongoing = is_waiting and self._case.logs.end - burst[-1].time <= patience
+            former = "" if is_local else _former(self._case, burst) or self._leader
+            self._periods.append(Leaderless(burst, ending, former, is_local, is_ongoing))
         return burst
-
-    for event in case.of_kind(*ELECTED, *_RESIGNED, *_WAITING, _K.ELECTION, _K.OTHER):
-        # Nomad's followers do not log a new leader, but later lines show that they had one.
-        is_following = has_id(event, "raft-vote-has-leader")
-        is_following |= event.kind is _K.ELECTION and bool(event.address)
-        if is_following and pending and all(one.writer == event.writer for one in pending):
-            close(pending, None, is_local=False, is_over=True)
-            pending = []
-        if event.kind is _K.OTHER:
-            continue
-        if event.kind not in ELECTED:
-            # A node that was already alone in lacking a leader says nothing new about it.
-            own, recent = local[event.writer], max(since, event.time - RETRY_WITHIN)
-            is_alone = not pending and bool(own) and own[-1].time > recent
-            if event.time - since <= IN_FLIGHT and event.writer != leader and latest is not None:
-                latest.append(event)
-            elif is_alone or _is_in_office(case, leader, since, resignations[leader], event):
-                local[event.writer].append(event)
-            else:
-                pending.append(event)
-        # A starting agent replays the announcements of earlier leaders.
-        elif event.kind is _K.LEADER_WON or case.uptime(event) > IN_FLIGHT:
-            if pending:
-                latest, pending = close(pending, event, is_local=False), []
-            name = event.writer if event.kind is _K.LEADER_WON else event.subject
-            if name != leader or event.kind is _K.LEADER_WON:
-                leader, since = name, event.time
-    # A server that rejects the last candidates because it has a leader shows that there is one.
-    later = between(case.of_kind(_K.OTHER), pending[-1].time - IN_FLIGHT, last) if pending else ()
-    led = {one.writer for one in later if has_id(one, "raft-vote-has-leader")}
-    close(pending, None, is_local=bool(led - {one.writer for one in pending}))
-    for events in local.values():
-        close(events, None, is_local=True)
-    return sorted(found, key=lambda period: period.start)
 
 
 def _former(case: PoolCase, events: Sequence[LogEvent]) -> str:
     for event in events:
         if event.kind in _RESIGNED:
             return event.writer
-        if event.kind is _K.ELECTION and event.address:
+        if event.kind is MessageKind.ELECTION and event.address:
             return case.peer_of(event)
     return ""
-
-
-def _is_in_office(
-    case: PoolCase, leader: str, since: float, resignations: Sequence[float], event: LogEvent
-) -> bool:
-    """Return whether the leader's own log shows that it still led after a peer's complaint."""
-    index = bisect_right(resignations, since)
-    until = resignations[index] - IN_FLIGHT if index < len(resignations) else math.inf
-    logs = case.writers.get(leader, ()) if leader != event.writer else ()
-    return any(log.wrote_between(event.time, until) for log in logs)

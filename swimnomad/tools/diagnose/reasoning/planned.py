@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import math
-from bisect import bisect_left
 from collections.abc import Iterator, Sequence
 
 from swimnomad.products.logs.messages import MessageKind
@@ -11,7 +10,7 @@ from swimnomad.tools.diagnose.model import LogEvent
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
 from swimnomad.tools.diagnose.reasoning.consequences import Disruption, consequences
 from swimnomad.tools.diagnose.reasoning.events import Leaderless, between, by_writer, has_id
-from swimnomad.tools.diagnose.reasoning.symptoms import Sign, having
+from swimnomad.tools.diagnose.reasoning.symptoms import Sign, having, targets
 
 REORDERED_WITHIN = 0.5
 """Seconds between the two messages of a graceful leave."""
@@ -19,9 +18,13 @@ SETTLED_WITHIN = 60.0
 """Seconds in which a starting node should join and find a leader: two of Consul's retries."""
 QUIET_ENOUGH = 15.0
 """Seconds without a further complaint which show that a leader was found, if no line does."""
-_K = MessageKind
-_ACCUSATIONS = (_K.SUSPECT, _K.MARKED_FAILED)
-_PROGRESS = (_K.JOIN_OK, _K.JOINED, _K.SERVER_ADDED, _K.LEADER_SEEN)
+_ACCUSATIONS = (MessageKind.SUSPECT, MessageKind.MARKED_FAILED)
+_PROGRESS = (
+    MessageKind.JOIN_OK,
+    MessageKind.JOINED,
+    MessageKind.SERVER_ADDED,
+    MessageKind.LEADER_SEEN,
+)
 
 
 def mark_starts_and_stops(case: PoolCase) -> None:
@@ -29,17 +32,17 @@ def mark_starts_and_stops(case: PoolCase) -> None:
 
     Consul and Nomad servers do not leave when they are stopped, so their peers mark them failed.
     """
-    case.mark_transient(list(_start_up_noise(case)))
+    case.mark_transient(_start_up_noise(case))
     stops = []
     for stop in _planned_stops(case):
         (node,), start, end = stop
         nearby = case.unexplained(start - case.slack, min(end, start + case.reach) + case.reach)
-        own = case.explain_node(node, start - case.slack, end + case.slack)
-        case.mark_transient([one.event for one in (*own, *nearby) if one.is_explained])
+        symptoms = case.explain_node(node, start - case.slack, end + case.slack) + nearby
+        case.mark_transient(symptom.event for symptom in symptoms if symptom.is_explained)
         stops.append(stop if end < math.inf else stop._replace(end=start))
     # A member that fails after it has come back has a new problem.
-    failed, errors = case.open(_K.FAILED), consequences(case, stops)
-    case.mark_transient([one for one in errors if not between(failed, one.time - 1, one.time)])
+    failed, errors = case.open(MessageKind.FAILED), consequences(case, stops)
+    case.mark_transient(line for line in errors if not between(failed, line.time - 1, line.time))
     for period in case.leaderless:
         if _is_first_election(case, period) or _is_handover(case, period, stops):
             case.mark_transient(period.events)
@@ -52,34 +55,30 @@ def contacts(case: PoolCase) -> dict[str, list[LogEvent]]:
 
 def _start_up_noise(case: PoolCase) -> Iterator[LogEvent]:
     """Yield the complaints of starting nodes that found their peers soon after."""
-    times = contacts(case)
+    by_node = contacts(case)
     for event in case.events:
-        is_waiting = event.kind in (_K.JOIN_FAILED, _K.NO_SERVERS)
-        is_waiting |= event.kind is _K.OTHER and has_id(event, "rejoin-failed")
-        if is_waiting and (uptime := case.uptime(event)) <= SETTLED_WITHIN and not event.cause:
-            own, start = times[event.writer], event.time - uptime
-            index = bisect_left(own, start, key=lambda one: one.time)
-            if (
-                index < len(own)
-                and event.time - case.slack <= own[index].time <= start + SETTLED_WITHIN
-            ):
-                yield event
-                continue
-        if event.startup and event.kind is not _K.JOIN_FAILED:
+        is_waiting = event.kind in (MessageKind.JOIN_FAILED, MessageKind.NO_SERVERS)
+        is_waiting |= event.kind is MessageKind.OTHER and has_id(event, "rejoin-failed")
+        if event.startup and event.kind is not MessageKind.JOIN_FAILED:
             yield event
+        elif is_waiting and (uptime := case.uptime(event)) <= SETTLED_WITHIN and not event.cause:
+            start = event.time - uptime
+            early = between(by_node[event.writer], start, start + SETTLED_WITHIN)
+            if early and early[0].time >= event.time - case.slack:
+                yield event
 
 
 def _is_first_election(case: PoolCase, period: Leaderless) -> bool:
     is_starting = all(case.uptime(event) <= SETTLED_WITHIN for event in period.events)
-    is_quiet = max(log.last for log in case.logs.logs) - period.end >= QUIET_ENOUGH
-    is_over = period.elected is not None or (is_quiet and period.end - period.start < QUIET_ENOUGH)
+    is_quiet = case.logs.end - period.end >= QUIET_ENOUGH
+    is_over = period.elected is not None or (is_quiet and period.duration < QUIET_ENOUGH)
     return is_starting and not period.former and is_over and not period.is_local
 
 
 def _is_handover(case: PoolCase, period: Leaderless, stops: Sequence[Disruption]) -> bool:
     """Return whether a planned stop led to a period, and a leader was found again in due time."""
     concerned = period.writers if period.is_local else [period.former]
-    is_brief = period.end - period.start <= (QUIET_ENOUGH if period.is_ongoing else SETTLED_WITHIN)
+    is_brief = period.duration <= (QUIET_ENOUGH if period.is_ongoing else SETTLED_WITHIN)
     return is_brief and any(
         start - case.slack <= period.start <= end + QUIET_ENOUGH and concerned in (nodes, [""])
         for nodes, start, end in stops
@@ -88,27 +87,25 @@ def _is_handover(case: PoolCase, period: Leaderless, stops: Sequence[Disruption]
 
 def _planned_stops(case: PoolCase) -> Iterator[Disruption]:
     for node, time in _leaves(case):
-        join = case.next_join(node, time + case.slack)
-        yield Disruption([node], time, join.time if join else math.inf)
+        yield Disruption([node], time, case.rejoin_time(node, time + case.slack))
     for node, logs in case.writers.items():
         successors = case.logs.logs if case.is_renamed else logs
         starts = sorted(start for log in successors for start in log.starts)
         for stop in (stop for log in logs for stop in log.stops):
             start = next((start for start in starts if start >= stop), math.inf)
-            join = case.next_join(node, stop + case.slack)
-            back = min(join.time if join else math.inf, start + case.gap)
+            back = min(case.rejoin_time(node, stop + case.slack), start + case.gap)
             # If probes were failing before, the restart was an attempt to fix that.
             earlier = case.unexplained(stop - case.gap, stop - case.slack, node)
             # Without Serf, no line tells a leave from a failure, except that no peer declares it.
             later = having(case.unexplained(stop, node=node), Sign.FAILED)
             has_left = not case.product.serf and not later
-            if (back < math.inf or has_left) and not any(one.target == node for one in earlier):
+            if (back < math.inf or has_left) and node not in targets(earlier):
                 yield Disruption([node], stop, back)
 
 
 def _leaves(case: PoolCase) -> list[tuple[str, float]]:
     """Return each graceful leave once, with the time at which it was first logged."""
-    found: list[tuple[str, float]] = []
+    leaves: list[tuple[str, float]] = []
     latest: dict[str, float] = {}
     failed: dict[tuple[int, str], float] = {}
     for event in case.of_kind(MessageKind.JOINED, MessageKind.FAILED, MessageKind.LEFT):
@@ -120,8 +117,8 @@ def _leaves(case: PoolCase) -> list[tuple[str, float]]:
             failed[view] = event.time
         elif node not in latest and _is_graceful(case, event, failed.get(view)):
             latest[node] = event.time
-            found.append((node, event.time))
-    return found
+            leaves.append((node, event.time))
+    return leaves
 
 
 def _is_graceful(case: PoolCase, leave: LogEvent, failed_at: float | None) -> bool:
@@ -129,7 +126,6 @@ def _is_graceful(case: PoolCase, leave: LogEvent, failed_at: float | None) -> bo
         return leave.detail != "forced"
     # A leave is two messages. If they arrive out of order, it is logged as a forced one.
     earlier = case.symptoms_between(failed_at - case.linger, leave.time, leave.subject)
-    is_accused = any(
-        one.event.kind in _ACCUSATIONS and one.target == leave.subject for one in earlier
-    )
+    accusations = (symptom for symptom in earlier if symptom.event.kind in _ACCUSATIONS)
+    is_accused = leave.subject in targets(accusations)
     return leave.time - failed_at <= REORDERED_WITHIN and not is_accused

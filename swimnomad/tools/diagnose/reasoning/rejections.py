@@ -10,6 +10,7 @@ from typing import NamedTuple
 from swimnomad.products.logs.messages import MessageKind
 from swimnomad.tools.diagnose.model import LogEvent
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
+from swimnomad.tools.diagnose.reasoning.events import BY_TIME
 
 OUTSIDERS_MAX = 20
 """Further senders are not reported one by one."""
@@ -45,12 +46,14 @@ def outsiders(
         if not any(edges.values()):
             return
         node = max(edges, key=lambda name: _oddness(case, name, edges[name], in_pool))
-        own = edges.pop(node)
-        for peer in own:
+        by_peer = edges.pop(node)
+        for peer in by_peer:
             edges.get(peer, {}).pop(node, None)
-        unnamed = (one for peer, one in pairs if not peer and one.writer == node and "" not in own)
-        lines = sorted(chain(*own.values(), unnamed), key=lambda one: one.time)
-        peers = [peer for peer in own if peer]
+        lines = list(chain(*by_peer.values()))
+        if "" not in by_peer:
+            lines += (event for peer, event in pairs if not peer and event.writer == node)
+        lines.sort(key=BY_TIME)
+        peers = [peer for peer in by_peer if peer]
         case.explain_node(node, lines[0].time - case.reach, lines[-1].time + case.reach)
         is_corroborated = len(peers) > 1 and len(case.writers) > 1
         yield Outsider(node, peers, lines, is_corroborated)
@@ -75,8 +78,8 @@ def _oddness(
     if not peers:
         return -1, False, False, 0
     # A seed node rejects every misconfigured newcomer, and is not at fault for that.
-    members = [peer for peer in peers if peer in case.members]
-    is_seed = node in in_pool and all(one in case.writers and one not in in_pool for one in members)
+    members = peers.keys() & case.members
+    is_seed = node in in_pool and in_pool.isdisjoint(members) and members <= case.writers.keys()
     first = min(events[0].time for events in peers.values())
     starts = [start for log in case.writers.get(node, ()) for start in log.starts]
     is_new = any(abs(first - start) <= case.gap for start in starts)

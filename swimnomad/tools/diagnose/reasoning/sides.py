@@ -28,6 +28,10 @@ class Split(NamedTuple):
     is_certain: bool
     """Whether enough pairs agree to need no other evidence."""
 
+    def separates(self, node: str, other: str) -> bool:
+        """Return whether exactly one of two nodes is on the small side."""
+        return (node in self.small) != (other in self.small)
+
 
 def split_of(pairs: Sequence[Pair], hints: Sequence[Pair] = ()) -> Split | None:
     """Return the sides between which nearly all `pairs` lie. `hints` are less reliable pairs."""
@@ -57,9 +61,9 @@ def _is_group(side: Sequence[str], pairs: set[Pair]) -> bool:
 def _two_sides(pairs: Sequence[Pair]) -> tuple[dict[str, bool], int]:
     """Assign sides so that most pairs are split; also return the number of connected groups."""
     peers: dict[str, list[str]] = defaultdict(list)
-    for one, other in pairs:
-        peers[one].append(other)
-        peers[other].append(one)
+    for node, other in pairs:
+        peers[node].append(other)
+        peers[other].append(node)
     sides: dict[str, bool] = {}
     components = 0
     for root in sorted(peers, key=lambda node: -len(peers[node])):
@@ -74,7 +78,7 @@ def _two_sides(pairs: Sequence[Pair]) -> tuple[dict[str, bool], int]:
                     sides[peer] = not sides[node]
                     queue.append(peer)
     # An unrelated failure may have put a node on the wrong side.
-    for node, own in peers.items():
-        if 2 * sum(sides[peer] == sides[node] for peer in own) > len(own):
+    for node, opposite in peers.items():
+        if 2 * sum(sides[peer] == sides[node] for peer in opposite) > len(opposite):
             sides[node] = not sides[node]
     return sides, components

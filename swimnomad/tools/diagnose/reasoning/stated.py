@@ -39,6 +39,5 @@ def from_catalog(
 
 def stating_entries(events: Sequence[LogEvent]) -> Counter[CatalogEntry]:
     """Count the catalog's entries that give these lines their cause."""
-    return Counter(
-        entry for one in events for entry in (one.error, one.entry) if entry and entry.cause
-    )
+    entries = (entry for event in events for entry in (event.error, event.entry))
+    return Counter(entry for entry in entries if entry and entry.cause)

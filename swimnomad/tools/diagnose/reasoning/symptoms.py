@@ -8,14 +8,13 @@ from __future__ import annotations
 import enum
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Sequence
-from typing import TypeVar
 
 import msgspec
 
 from swimnomad.products.logs.messages import MessageKind
 from swimnomad.tools.diagnose.model import LogEvent, NodeLog
 from swimnomad.tools.diagnose.reasoning.directory import AddressDirectory
-from swimnomad.tools.diagnose.reasoning.events import grouped
+from swimnomad.tools.diagnose.reasoning.events import bursts, grouped
 
 
 class Sign(enum.Enum):
@@ -57,8 +56,12 @@ class Symptom(msgspec.Struct, eq=False, gc=False):
     """Whether other nodes could not reach the target either, which clears the accuser."""
     is_explained: bool = False
 
+    @property
+    def pair(self) -> tuple[str, str]:
+        """The accuser and the target."""
+        return self.accuser, self.target
 
-_T = TypeVar("_T", bound=Symptom | LogEvent)
+
 _DIRECT = {
     MessageKind.SUSPECT: Sign.SUSPECT,
     MessageKind.TCP_ONLY: Sign.TCP_ONLY,
@@ -87,20 +90,24 @@ SAME_PROBE = 1.0
 """Seconds within which two lines belong to one probe, given timestamps without fractions."""
 
 
-def bursts(items: Iterable[_T], gap: float) -> list[list[_T]]:
-    """Split items that are sorted by time wherever more than `gap` seconds pass."""
-    found: list[list[_T]] = []
-    for item in items:
-        if found and item.time - found[-1][-1].time <= gap:
-            found[-1].append(item)
-        else:
-            found.append([item])
-    return found
-
-
 def having(symptoms: Iterable[Symptom], *signs: Sign) -> list[Symptom]:
     """Return the symptoms with one of these signs."""
     return [symptom for symptom in symptoms if symptom.sign in signs]
+
+
+def about(symptoms: Iterable[Symptom], node: str, *signs: Sign) -> list[Symptom]:
+    """Return the symptoms with one of these signs whose target is `node`."""
+    return [symptom for symptom in symptoms if symptom.target == node and symptom.sign in signs]
+
+
+def events_of(symptoms: Iterable[Symptom]) -> list[LogEvent]:
+    """Return the log lines of symptoms."""
+    return [symptom.event for symptom in symptoms]
+
+
+def involvement(symptoms: Iterable[Symptom]) -> Counter[str]:
+    """Count the symptoms in which each known node is the accuser or the target."""
+    return Counter(node for symptom in symptoms for node in symptom.pair if node)
 
 
 def accusers(symptoms: Iterable[Symptom]) -> list[str]:
@@ -117,14 +124,14 @@ def symptoms_of(
     events: Sequence[LogEvent], logs: Sequence[NodeLog], directory: AddressDirectory, gap: float
 ) -> list[Symptom]:
     """Return the symptoms in sorted events. Those within `gap` seconds can confirm each other."""
-    found: list[Symptom] = []
+    symptoms: list[Symptom] = []
     last_fallback: dict[int, Symptom] = {}
     for event in events:
         writer = "" if logs[event.log].mixed else event.writer
         symptom = None if event.startup else _symptom(event, writer, directory)
         if symptom is None:
             continue
-        found.append(symptom)
+        symptoms.append(symptom)
         if event.kind is MessageKind.FALLBACK_FAILED:
             last_fallback[event.log] = symptom
         elif event.kind is MessageKind.SUSPECT:
@@ -133,9 +140,9 @@ def symptoms_of(
             is_unnamed = fallback is not None and fallback.target in fallback.event.address
             if fallback and is_unnamed and event.time - fallback.time <= SAME_PROBE:
                 fallback.target = event.subject
-    _name_by_refutations(found, logs, gap)
-    _confirm(found, gap)
-    return found
+    _name_by_refutations(symptoms, logs, gap)
+    _confirm(symptoms, gap)
+    return symptoms
 
 
 def _symptom(event: LogEvent, writer: str, directory: AddressDirectory) -> Symptom | None:
@@ -172,21 +179,24 @@ def _name_by_refutations(symptoms: Sequence[Symptom], logs: Sequence[NodeLog], g
     """
     votes: dict[str, Counter[str]] = defaultdict(Counter)
     pending: dict[str, float] = {}
-    for one in symptoms:
-        if one.sign is Sign.UNANSWERED and one.target in one.event.address:
-            pending[one.target] = one.time
-        elif one.sign is Sign.REFUTED and one.target and not logs[one.event.log].address:
-            pending = {host: time for host, time in pending.items() if one.time - time <= gap}
+    for symptom in symptoms:
+        if symptom.sign is Sign.UNANSWERED and symptom.target in symptom.event.address:
+            pending[symptom.target] = symptom.time
+        elif (
+            symptom.sign is Sign.REFUTED and symptom.target and not logs[symptom.event.log].address
+        ):
+            now = symptom.time
+            pending = {host: time for host, time in pending.items() if now - time <= gap}
             for host in pending:
-                votes[host][one.target] += 1
+                votes[host][symptom.target] += 1
     names = {}
     for host, counts in votes.items():
         (name, count), *others = counts.most_common(2)
         if not others or count > others[0][1]:
             names[host] = name
-    for one in symptoms:
-        if (name := names.get(one.target, one.accuser)) != one.accuser:
-            one.target = name
+    for symptom in symptoms:
+        if symptom.target in names and names[symptom.target] != symptom.accuser:
+            symptom.target = names[symptom.target]
 
 
 def _confirm(symptoms: Iterable[Symptom], gap: float) -> None:
@@ -209,5 +219,6 @@ def _confirm_burst(burst: Sequence[Symptom]) -> None:
             # Any node may log one now and then, so it takes two others that log as many.
             symptom.is_confirmed = len(lossy) >= SEVERAL and total > DOMINANT * lossy[accuser]
         else:
-            others = len(witnesses) - (accuser in witnesses or not accuser)
-            symptom.is_confirmed = has_confirmations or others > 0
+            # An unknown accuser may be one of the witnesses.
+            has_others = bool(witnesses - {accuser}) if accuser else len(witnesses) > 1
+            symptom.is_confirmed = has_confirmations or has_others

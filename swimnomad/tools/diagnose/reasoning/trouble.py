@@ -7,14 +7,14 @@ import re
 from bisect import bisect_left, bisect_right
 from collections.abc import Sequence
 from functools import cached_property
-from itertools import groupby
+from itertools import chain, groupby
 from typing import NamedTuple
 
 from swimnomad.products.logs.messages import MessageKind
 from swimnomad.tools.diagnose.model import NodeLog
 from swimnomad.tools.diagnose.reasoning.cadence import failure_rate_from_gaps, is_regular
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
-from swimnomad.tools.diagnose.reasoning.events import between
+from swimnomad.tools.diagnose.reasoning.events import BY_TIME, between, bursts
 from swimnomad.tools.diagnose.reasoning.symptoms import (
     HEARSAY,
     MOST,
@@ -24,7 +24,7 @@ from swimnomad.tools.diagnose.reasoning.symptoms import (
     WARNINGS,
     Sign,
     Symptom,
-    bursts,
+    accusers,
     having,
 )
 from swimnomad.tools.diagnose.reasoning.wording import node_text
@@ -59,8 +59,8 @@ class Trouble:
         self.symptoms = symptoms
         warnings = having(symptoms, *WARNINGS) or symptoms
         self.start, self.end = warnings[0].time, warnings[-1].time
-        self._inbound = [one for one in symptoms if one.target == node]
-        self._outbound = [one for one in symptoms if one.target != node]
+        self._inbound = [symptom for symptom in symptoms if symptom.target == node]
+        self._outbound = [symptom for symptom in symptoms if symptom.target != node]
         self._selections: dict[tuple[str, tuple[Sign, ...]], list[Symptom]] = {}
 
     def inbound(self, *signs: Sign) -> list[Symptom]:
@@ -78,9 +78,14 @@ class Trouble:
     def _selected(
         self, direction: str, among: Sequence[Symptom], signs: tuple[Sign, ...]
     ) -> list[Symptom]:
-        if (found := self._selections.get((direction, signs))) is None:
-            found = self._selections[direction, signs] = having(among, *signs)
-        return found
+        if (direction, signs) not in self._selections:
+            self._selections[direction, signs] = having(among, *signs)
+        return self._selections[direction, signs]
+
+    @property
+    def is_confirmed(self) -> bool:
+        """Whether further nodes vouch for any of the symptoms."""
+        return any(symptom.is_confirmed for symptom in self.symptoms)
 
     @cached_property
     def log(self) -> NodeLog | None:
@@ -98,55 +103,54 @@ class Trouble:
     def restarts(self) -> list[float]:
         """The times at which the node's process started during an outage."""
         case, slack = self.case, self.case.slack
-        own = (
+        logged = (
             start
             for log in case.writers.get(self.node, ())
             for start in log.starts
             # The first start of a node precedes the suspicions about it.
             if start > self.start or log.first < start - slack
         )
-        starts = sorted({*own, *(start for _, start in case.deaths.get(self.node, ()))})
-        found: list[float] = []
+        starts = sorted({*logged, *(start for _, start in case.deaths.get(self.node, ()))})
+        restarts: list[float] = []
         for start, end in self.outages:
             # A successor with another name does not refute, so it may have started earlier.
             first = bisect_left(starts, start - (case.gap if case.is_renamed else slack / 2))
-            found += starts[first : bisect_right(starts, (end or math.inf) + slack)]
-        return sorted(set(found))
+            restarts += starts[first : bisect_right(starts, (end or math.inf) + slack)]
+        return sorted(set(restarts))
 
     @cached_property
     def outages(self) -> list[Downtime]:
         """The periods from a first failed probe to the node's next sign of life."""
         case = self.case
-        found: list[Downtime] = []
+        outages: list[Downtime] = []
         for burst in self._absences():
             start = burst[0].time - case.interval
             end = self._return_after(burst[0].time)
             if having(burst, Sign.FAILED) or (end is not None and end < burst[-1].time + case.gap):
-                found.append(Downtime(start, end))
+                outages.append(Downtime(start, end))
             else:  # The suspicion was refuted, which only the node itself logs.
-                found.append(Downtime(start, burst[-1].time + case.interval))
-        return found
+                outages.append(Downtime(start, burst[-1].time + case.interval))
+        return outages
 
     def _absences(self) -> list[list[Symptom]]:
+        """Group the failed probes and failure events by the outage that they belong to."""
         case = self.case
-        found: list[list[Symptom]] = []
+        absences: list[list[Symptom]] = []
         back: float | None = None
         has_failed = False
-        for one in self.inbound(Sign.SUSPECT, Sign.UNANSWERED, Sign.FAILED):
-            is_back = back is not None and one.time > back + case.slack
-            if (
-                not found
-                or is_back
-                or (not has_failed and one.time > found[-1][-1].time + case.gap)
-            ):
+        for symptom in self.inbound(Sign.SUSPECT, Sign.UNANSWERED, Sign.FAILED):
+            is_failure = symptom.sign is Sign.FAILED
+            is_back = back is not None and symptom.time > back + case.slack
+            is_later = absences and symptom.time > absences[-1][-1].time + case.gap
+            if not absences or is_back or (is_later and not has_failed):
                 # A failure that reaches a peer late belongs to the outage before.
-                if found and one.sign is Sign.FAILED and one.time < (back or 0) + 2 * case.slack:
+                if absences and is_failure and symptom.time < (back or 0) + 2 * case.slack:
                     continue
-                found.append([])
-                back, has_failed = self._return_after(one.time), False
-            found[-1].append(one)
-            has_failed |= one.sign is Sign.FAILED
-        return found
+                absences.append([])
+                back, has_failed = self._return_after(symptom.time), False
+            absences[-1].append(symptom)
+            has_failed |= is_failure
+        return absences
 
     def _return_after(self, time: float) -> float | None:
         """Return when the node next refuted a claim or rejoined."""
@@ -154,17 +158,17 @@ class Trouble:
         join = case.next_join(self.node, time)
         times = [join.time] if join else []
         refutations = self.inbound(Sign.REFUTED)
-        index = bisect_left(refutations, time - case.interval / 2, key=lambda one: one.time)
-        times += [one.time for one in refutations[index : index + 1]]
+        index = bisect_left(refutations, time - case.interval / 2, key=BY_TIME)
+        if index < len(refutations):
+            times.append(refutations[index].time)
         return min(times, default=None)
 
     @property
     def first_probe_wait(self) -> float:
         """The seconds within which some log should show the failed probe of an unreachable node."""
         case = self.case
-        return 2 * case.slack + PASSES_MAX * case.interval * len(case.members) / max(
-            len(case.writers), 1
-        )
+        passes = PASSES_MAX * case.interval * len(case.members) / max(len(case.writers), 1)
+        return 2 * case.slack + passes
 
     @property
     def is_newcomer(self) -> bool:
@@ -180,8 +184,8 @@ class Trouble:
     @cached_property
     def has_accused(self) -> bool:
         """Whether the node's own probes failed too, even if another finding explains that."""
-        own = self.case.symptoms_between(self.start - self.case.gap, self.end, self.node)
-        return any(one.accuser == self.node for one in having(own, *PROBE_FAILURES))
+        nearby = self.case.symptoms_between(self.start - self.case.gap, self.end, self.node)
+        return self.node in accusers(having(nearby, *PROBE_FAILURES))
 
     @cached_property
     def unanswered_rate(self) -> float:
@@ -209,7 +213,7 @@ class Trouble:
             return False
         start, end = suspicions[0].time + slack, suspicions[-1].time - slack
         connected = self.inbound(Sign.UNANSWERED, Sign.TCP_ONLY)
-        return sum(start < one.time < end for one in connected) > 1
+        return sum(start < ping.time < end for ping in connected) > 1
 
     @property
     def cannot_send(self) -> bool:
@@ -220,12 +224,10 @@ class Trouble:
     def refutes_throughout(self) -> bool:
         """Whether the node keeps hearing of suspicions while its probes still fail."""
         slack = self.case.slack
-        times = [one.time for one in self.inbound(Sign.SUSPECT)]
+        times = [suspicion.time for suspicion in self.inbound(Sign.SUSPECT)]
         # After an outage, the probes that were under way fail within `slack`.
-        renewed = (
-            _is_near(times, one.time + 2 * slack, slack) for one in self.inbound(Sign.REFUTED)
-        )
-        return sum(renewed) >= SEVERAL
+        later = (refutation.time + 2 * slack for refutation in self.inbound(Sign.REFUTED))
+        return sum(_is_near(times, time, slack) for time in later) >= SEVERAL
 
     @cached_property
     def heard_accusations(self) -> list[Symptom]:
@@ -237,26 +239,25 @@ class Trouble:
         ends = self._returns
         rebuttals = self.outbound(Sign.REFUTED)
         if ends and not self.is_gone:
-            rebuttals = [one for one in rebuttals if one.time < ends[-1]]
-        rebuttals = [one for one in rebuttals if not _is_near(ends, one.time, slack)]
-        first = {one.target: one.time for one in reversed(self.outbound(Sign.SUSPECT))}
+            rebuttals = [reply for reply in rebuttals if reply.time < ends[-1]]
+        rebuttals = [reply for reply in rebuttals if not _is_near(ends, reply.time, slack)]
+        first = {probe.target: probe.time for probe in reversed(self.outbound(Sign.SUSPECT))}
         if not first:
             return rebuttals
         # The node's clock may be off, so the start of the outage is a second reference.
         early = self.outages[0].start + self.case.gap / 2 if self.outages else -math.inf
         return [
-            one
-            for one in rebuttals
-            if one.time <= early or abs(one.time - first.get(one.target, -math.inf)) <= slack
+            reply
+            for reply in rebuttals
+            if reply.time <= early or abs(reply.time - first.get(reply.target, -math.inf)) <= slack
         ]
 
     @cached_property
     def was_fetched(self) -> bool:
         """Whether it took a peer's reconnect to bring the node back. A restart joins by itself."""
         attempts = self.case.about(self.node, MessageKind.RECONNECT)
-        return any(
-            between(attempts, t - RECONNECT_WITHIN, t + RECONNECT_WITHIN) for t in self._returns
-        )
+        margin = RECONNECT_WITHIN
+        return any(between(attempts, end - margin, end + margin) for end in self._returns)
 
     @cached_property
     def _returns(self) -> list[float]:
@@ -266,12 +267,9 @@ class Trouble:
     def backlash(self) -> list[Symptom]:
         """Peers' refutations as the node came back, which show that it had given up on them."""
         slack = self.case.slack
-        return [
-            one
-            for end in self._returns
-            for one in having(self.case.symptoms_between(end - slack, end + slack), Sign.REFUTED)
-            if one.target != self.node
-        ]
+        nearby = (self.case.symptoms_between(end - slack, end + slack) for end in self._returns)
+        refutations = having(chain(*nearby), Sign.REFUTED)
+        return [refutation for refutation in refutations if refutation.target != self.node]
 
     @cached_property
     def udp_failure_rate(self) -> float | None:
@@ -280,22 +278,22 @@ class Trouble:
         Successful probes are not logged, so their number is estimated. None if it cannot be.
         """
         case = self.case
-        own, inbound = self.outbound(*PROBE_FAILURES), self.inbound(*PROBE_FAILURES)
-        if self.log is not None and is_regular([one.time for one in own]):
+        outbound, inbound = self.outbound(*PROBE_FAILURES), self.inbound(*PROBE_FAILURES)
+        if self.log is not None and is_regular([probe.time for probe in outbound]):
             return 1.0
         # Each node sends one probe per interval, and is the target of one on average.
-        peers = len(case.observers(self.start)) - (self.log is not None)
-        share = min(peers / max(len(case.members) - 1, 1), 1.0)
+        peers = len(case.observers(self.start)) - self._own_logs
+        observed = min(peers / max(len(case.members) - 1, 1), 1.0)
         if case.knows_members and case.writers:
             # A node whose own probes fail for another reason slows down, but its peers do not.
-            if len(inbound) >= max(PLENTY, (1 + MOST) * len(own)):
-                return self._rate(inbound, share)
-            return self._rate(self.both(*PROBE_FAILURES), share + (self.log is not None))
-        if self.log is not None and len(own) >= SEVERAL:
-            return self._rate(own, 1.0)
+            if len(inbound) >= max(PLENTY, (1 + MOST) * len(outbound)):
+                return self._rate(inbound, observed)
+            return self._rate(self.both(*PROBE_FAILURES), observed + self._own_logs)
+        if self.log is not None and len(outbound) >= SEVERAL:
+            return self._rate(outbound, 1.0)
         # There may be more members than the logs name, so counting gives only a lower bound.
-        known = [(one.accuser, one.time) for one in inbound if one.accuser]
-        counted = self._rate(inbound, share) if peers >= SEVERAL else None
+        known = [(probe.accuser, probe.time) for probe in inbound if probe.accuser]
+        counted = self._rate(inbound, observed) if peers >= SEVERAL else None
         rates = (failure_rate_from_gaps(known), counted)
         return max((rate for rate in rates if rate is not None), default=None)
 
@@ -304,31 +302,28 @@ class Trouble:
         """Whether the node is part of clearly more failed probes than any node is by chance."""
         everywhere = having(self.case.symptoms_between(self.start, self.end), *PROBE_FAILURES)
         observers = max(len(self.case.observers(self.start)), 1)
-        by_chance = (self.log is not None) / observers + 1 / max(len(self.case.members), SEVERAL)
-        return len(self.both(*PROBE_FAILURES)) >= min(by_chance + CHANCE_MARGIN, NEARLY_ALL) * len(
-            everywhere
-        )
+        by_chance = self._own_logs / observers + 1 / max(len(self.case.members), SEVERAL)
+        needed = min(by_chance + CHANCE_MARGIN, NEARLY_ALL) * len(everywhere)
+        return len(self.both(*PROBE_FAILURES)) >= needed
+
+    @property
+    def _own_logs(self) -> int:
+        return 0 if self.log is None else 1
 
     def _rate(self, failures: Sequence[Symptom], probes_per_interval: float) -> float | None:
         if not probes_per_interval:
             return None
         # Peers do not probe a node that is marked failed, so those periods do not count.
-        marks = [one.time for one in self.inbound(Sign.FAILED)]
-        spans = [(start, end or math.inf) for start, end in self.outages]
-        limits = [
-            time
-            for start, end in spans
-            if bisect_left(marks, start) < bisect_right(marks, end)
-            for time in (marks[bisect_left(marks, start)], end)
-        ]
-        periods = [
-            period
-            for index, group in groupby(failures, lambda one: bisect_right(limits, one.time))
-            if index % 2 == 0
-            for period in bursts(group, self.case.linger / min(probes_per_interval, 1.0))
-        ]
+        limits: list[float] = []  # The start and the end of each such period, in turn.
+        for start, end in self.outages:
+            if marks := between(self.inbound(Sign.FAILED), start, end or math.inf):
+                limits += [marks[0].time, end or math.inf]
+        periods = []
+        for passed, group in groupby(failures, lambda probe: bisect_right(limits, probe.time)):
+            if passed % 2 == 0:
+                periods += bursts(group, self.case.linger / min(probes_per_interval, 1.0))
         seconds = sum(period[-1].time - period[0].time for period in periods)
-        count = sum(_repeats(one) for period in periods for one in period) - len(periods)
+        count = sum(map(_repeats, chain(*periods))) - len(periods)
         probes = probes_per_interval * seconds / self.case.interval
         return min(count / probes, 1.0) if count and probes else None
 
@@ -337,8 +332,8 @@ class Trouble:
         """Start and end of each burst of failed probes, for faults that cause no outage."""
         case = self.case
         signs = (*PROBE_FAILURES, Sign.PING_TIMEOUT, Sign.UNANSWERED)
-        found = bursts(self.both(*signs) or self.both(*HEARSAY) or self.symptoms, case.reach)
-        return tuple((burst[0].time - case.interval, burst[-1].time) for burst in found)
+        spells = bursts(self.both(*signs) or self.both(*HEARSAY) or self.symptoms, case.reach)
+        return tuple((burst[0].time - case.interval, burst[-1].time) for burst in spells)
 
 
 def _is_near(times: Sequence[float], time: float, tolerance: float) -> bool:

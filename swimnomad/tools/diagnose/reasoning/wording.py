@@ -5,23 +5,23 @@ from __future__ import annotations
 from collections.abc import Sequence
 from string import Formatter
 
-from swimnomad.base.prose import listed
+from swimnomad.base.prose import NAMES_SHOWN_MAX, listed
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
 
-NAMES_SHOWN = 4
+_UNNAMED = "the writer of "
 
 
 def node_text(case: PoolCase, node: str) -> str:
     """Return a node's name, or a description if only its log is known."""
     logs = case.writers.get(node)
-    return f"the writer of {node}" if logs and not logs[0].named else node
+    return _UNNAMED + node if logs and not logs[0].named else node
 
 
 def nodes_text(case: PoolCase, nodes: Sequence[str]) -> str:
     """Return `a, b and c`, or `a, b, c and 9 others`."""
-    names = [node_text(case, node) for node in nodes[:NAMES_SHOWN]]
-    if len(nodes) > NAMES_SHOWN:
-        names[-1] = f"{len(nodes) - NAMES_SHOWN + 1:,} others"
+    names = [node_text(case, node) for node in nodes[:NAMES_SHOWN_MAX]]
+    if len(nodes) > NAMES_SHOWN_MAX:
+        names[-1] = f"{len(nodes) - NAMES_SHOWN_MAX + 1:,} others"
     return listed(names) if names else "its peers"
 
 
@@ -50,6 +50,6 @@ def lasting(case: PoolCase, seconds: float) -> str:
     return f" for about {seconds:.0f} s"
 
 
-def sentence(text: str) -> str:
-    """Add the full stop. Capitalise the start unless it is a name, whose case matters."""
-    return f"T{text[1:]}." if text.startswith("the writer of ") else f"{text}."
+def capitalised(text: str) -> str:
+    """Capitalise the start of a sentence unless it is a name, whose case matters."""
+    return text[0].upper() + text[1:] if text.startswith(_UNNAMED) else text

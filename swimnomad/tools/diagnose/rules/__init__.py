@@ -10,6 +10,7 @@ from swimnomad.tools.diagnose.findings import Cause
 from swimnomad.tools.diagnose.reasoning.rule import Rule
 
 _MODULES = [import_module(f"{__name__}.{module.name}") for module in iter_modules(__path__)]
-_FOUND = [one for module in _MODULES for one in vars(module).values() if isinstance(one, Rule)]
-RULES: Mapping[Cause, Rule] = {rule.cause: rule for rule in sorted(_FOUND, key=lambda r: r.order)}
+_RULES = [item for module in _MODULES for item in vars(module).values() if isinstance(item, Rule)]
+_RULES.sort(key=lambda rule: rule.order)
+RULES: Mapping[Cause, Rule] = {rule.cause: rule for rule in _RULES}
 """The rules by cause, in their order."""

@@ -16,8 +16,10 @@ from swimnomad.tools.diagnose.reasoning.conflicts import (
     conflicts_by_name,
     vacated_host,
 )
+from swimnomad.tools.diagnose.reasoning.events import BY_TIME
 from swimnomad.tools.diagnose.reasoning.explanation import Explanation, Fit
 from swimnomad.tools.diagnose.reasoning.rule import Rule, SearchStage
+from swimnomad.tools.diagnose.reasoning.symptoms import events_of
 
 
 def search(case: PoolCase) -> Iterator[Explanation]:
@@ -28,7 +30,7 @@ def search(case: PoolCase) -> Iterator[Explanation]:
         moves = _moves(case, node)
         if not rejections and not moves:
             continue
-        events = sorted([*rejections, *(join for _, join in moves)], key=lambda one: one.time)
+        events = sorted([*rejections, *(join for _, join in moves)], key=BY_TIME)
         if rejections:
             old, new = claimed_addresses(case, rejections)
         else:
@@ -53,19 +55,19 @@ def search(case: PoolCase) -> Iterator[Explanation]:
             summary += ", and they marked it failed in between"
         down = symptoms[0].time - case.interval if symptoms else start
         fault = InferredFault(((min(down, start), events[0].time),), addresses=(old, new))
-        events += [one.event for one in symptoms]
+        events += events_of(symptoms)
         yield Explanation("address-change", (node,), fit, summary, events, fault)
 
 
 def _moves(case: PoolCase, node: str) -> list[tuple[LogEvent, LogEvent]]:
     """Return the failures of a node that were soon followed by a join at another address."""
-    found = []
+    moves = []
     for symptom in case.unexplained(node=node):
         failure = symptom.event
         join = case.next_join(node, failure.time) if failure.kind is MessageKind.FAILED else None
         if join and join.address and failure.address not in ("", join.address):
-            found.append((failure, join))
-    return found
+            moves.append((failure, join))
+    return moves
 
 
 RULE = Rule(

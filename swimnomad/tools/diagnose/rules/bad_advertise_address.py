@@ -21,6 +21,7 @@ from swimnomad.tools.diagnose.reasoning.symptoms import (
     SAME_PROBE,
     Sign,
     accusers,
+    events_of,
     having,
     targets,
 )
@@ -39,7 +40,7 @@ def search(case: PoolCase) -> Iterator[Explanation]:
         if AddressKind.LOOPBACK in map(address_kind, _hosts_of_others(case, node)):
             continue  # The whole cluster runs on one host.
         start, end = events[0].time, events[-1].time
-        events += [one.event for one in case.explain_node(node, start - case.gap, end + case.gap)]
+        events += events_of(case.explain_node(node, start - case.gap, end + case.gap))
         known_hosts = case.logs.members.get(node, ())
         hosts = [host for host in known_hosts if address_kind(host) in _OWN_HOST]
         summary = (

@@ -14,7 +14,7 @@ from swimnomad.base.prose import plural
 from swimnomad.tools.diagnose.findings import InferredFault
 from swimnomad.tools.diagnose.reasoning.cadence import is_regular
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
-from swimnomad.tools.diagnose.reasoning.events import grouped
+from swimnomad.tools.diagnose.reasoning.events import bursts, grouped
 from swimnomad.tools.diagnose.reasoning.explanation import Assessment, Explanation, Fit
 from swimnomad.tools.diagnose.reasoning.rule import Rule, SearchStage
 from swimnomad.tools.diagnose.reasoning.symptoms import (
@@ -28,8 +28,9 @@ from swimnomad.tools.diagnose.reasoning.symptoms import (
     Sign,
     Symptom,
     accusers,
-    bursts,
+    events_of,
     having,
+    involvement,
     targets,
 )
 from swimnomad.tools.diagnose.reasoning.trouble import Trouble
@@ -47,29 +48,29 @@ INDIRECT_PINGS, INDIRECT_PACKETS = 3, 4
 
 def search(case: PoolCase) -> Iterator[Explanation]:
     """Yield the bursts in which most nodes both accuse and are accused."""
-    found: list[list[Symptom]] = []
-    failures = [one for one in _of_live_nodes(case) if one.sign in PROBE_FAILURES]
+    windows: list[list[Symptom]] = []
+    failures = having(_of_live_nodes(case), *PROBE_FAILURES)
     for burst in bursts(failures, case.gap):
         for part in bursts(_without_hubs(case, burst), case.gap):
             start, end = part[0].time, part[-1].time
-            nearby = having(case.unexplained(start - case.gap, end + case.gap), *PROBE_FAILURES)
+            nearby = having(case.around(part), *PROBE_FAILURES)
             if nearby and _is_widespread(case, part, nearby):
                 window = case.unexplained(start - case.slack, end + case.gap)
                 case.explain_with_aftermath(window)
-                found.append(window)
-    by_kind = grouped(
-        filter(None, found),
-        lambda one: len(having(one, Sign.SUSPECT)) > len(having(one, Sign.TCP_ONLY)),
-    )
-    for windows in by_kind.values():
-        yield _explanation(case, windows)
+                windows.append(window)
+    for alike in grouped(filter(None, windows), _is_mostly_suspicions).values():
+        yield _explanation(case, alike)
+
+
+def _is_mostly_suspicions(window: Sequence[Symptom]) -> bool:
+    return len(having(window, Sign.SUSPECT)) > len(having(window, Sign.TCP_ONLY))
 
 
 def search_leftovers(case: PoolCase) -> Iterator[Explanation]:
     """Yield one explanation for occasional failures between unrelated nodes."""
     leftovers = having(_of_live_nodes(case), *PROBE_FAILURES, Sign.REFUTED)
-    pairs = {(one.accuser, one.target) for one in leftovers}
-    has_hub = any(all(node in pair for pair in pairs) for node in _involvement(leftovers))
+    pairs = {symptom.pair for symptom in leftovers}
+    has_hub = any(all(node in pair for pair in pairs) for node in involvement(leftovers))
     if len(targets(leftovers)) >= SEVERAL and len(accusers(leftovers)) != 1 and not has_hub:
         explanation = _explanation(case, bursts(leftovers, SCATTERED_GAPS * case.gap))
         yield replace(explanation, fit=Fit.PLAUSIBLE)
@@ -77,11 +78,8 @@ def search_leftovers(case: PoolCase) -> Iterator[Explanation]:
 
 def _of_live_nodes(case: PoolCase) -> list[Symptom]:
     """Return the unexplained symptoms, except those about a process that is known to have died."""
-    return [one for one in case.unexplained() if not case.was_dead(one.target, one.time)]
-
-
-def _involvement(symptoms: Sequence[Symptom]) -> Counter[str]:
-    return Counter(node for one in symptoms for node in (one.accuser, one.target) if node)
+    symptoms = case.unexplained()
+    return [symptom for symptom in symptoms if not case.was_dead(symptom.target, symptom.time)]
 
 
 def _hubs_max(case: PoolCase) -> int:
@@ -91,9 +89,9 @@ def _hubs_max(case: PoolCase) -> int:
 def _without_hubs(case: PoolCase, burst: list[Symptom]) -> list[Symptom]:
     """Remove the few nodes with the most failures, which may have faults of their own."""
     for _ in range(_hubs_max(case)):
-        if counts := _involvement(burst):
+        if counts := involvement(burst):
             ((hub, _),) = counts.most_common(1)
-            burst = [one for one in burst if hub not in (one.accuser, one.target)]
+            burst = [failure for failure in burst if hub not in failure.pair]
     return burst
 
 
@@ -101,7 +99,7 @@ def _is_widespread(case: PoolCase, part: list[Symptom], nearby: list[Symptom]) -
     """Return whether `part`, the failures without the hubs, is a fair part of all `nearby`."""
     start, end = part[0].time, part[-1].time
     if not accusers(part):  # The logs are merged, so only the targets are known.
-        counts = Counter(one.target for one in nearby)
+        counts = Counter(probe.target for probe in nearby)
         is_even = max(counts.values()) <= SEVERAL * median(counts.values())
         return is_even and len(counts) >= SEVERAL and len(nearby) >= DOMINANT * len(counts)
     if len(having(nearby, Sign.SUSPECT)) > MOST * len(nearby):
@@ -110,11 +108,11 @@ def _is_widespread(case: PoolCase, part: list[Symptom], nearby: list[Symptom]) -
     running = {*accusers(nearby), *accusers(refutations), *targets(refutations)}
     # Nodes that only others accuse may simply be down, also if they went down one after another.
     running -= case.stopped(nearby)
-    mutual = [one for one in part if one.target in running or one.sign is Sign.TCP_ONLY]
+    mutual = [probe for probe in part if probe.target in running or probe.sign is Sign.TCP_ONLY]
     observers = len(case.observers(start))
     needed = max(2, MOST * (observers - _hubs_max(case)))
     # With few logs, little is left without the hub, but every log accuses several peers.
-    accused = Counter(accuser for accuser, _ in {(one.accuser, one.target) for one in nearby})
+    accused = Counter(accuser for accuser, _ in {probe.pair for probe in nearby})
     if observers == 2:
         is_mutual = set(accused) <= set(targets(nearby))
         return len(accused) == 2 and min(accused.values()) > (1 if is_mutual else COINCIDENCES)
@@ -122,7 +120,7 @@ def _is_widespread(case: PoolCase, part: list[Symptom], nearby: list[Symptom]) -
 
 
 def _explanation(case: PoolCase, windows: Sequence[list[Symptom]]) -> Explanation:
-    symptoms = [one for window in windows for one in window]
+    symptoms = [symptom for window in windows for symptom in window]
     failures = having(symptoms, *PROBE_FAILURES) or symptoms
     spans = [having(window, *PROBE_FAILURES) or window for window in windows]
     intervals = tuple((span[0].time - case.interval, span[-1].time) for span in spans)
@@ -134,24 +132,23 @@ def _explanation(case: PoolCase, windows: Sequence[list[Symptom]]) -> Explanatio
     what = "probe" if having(failures, *PROBE_FAILURES) else "message"
     happened = f"{plural(len(failures), what)} among {nodes} failed"
     happened += lasting(case, failures[-1].time - failures[0].time + case.interval)
-    events = [one.event for one in symptoms]
+    events = events_of(symptoms)
     is_clear = len(accusers(failures)) >= SEVERAL and len(failures) > SOME
     fit = Fit.CERTAIN if is_clear else Fit.PLAUSIBLE
-    beat = [one.time for one in failures if one.accuser == failures[0].accuser]
+    beat = [probe.time for probe in failures if probe.accuser == failures[0].accuser]
     is_total = rate > BLOCKED_RATE and is_regular(beat)
     if is_total and len(suspicions) < STRAY * len(failures):
         summary = f"{happened} over UDP but succeeded over TCP, so UDP is blocked everywhere"
         return Explanation("udp-blocked", (), fit, summary, events, InferredFault(intervals))
     is_outage = len(suspicions) >= MOST * len(failures)
     # Nothing is refuted while the network is down.
-    during = [
-        one for one in having(symptoms, Sign.REFUTED) if one.time < failures[-1].time - case.gap
-    ]
+    refutations = having(symptoms, Sign.REFUTED)
+    during = [reply for reply in refutations if reply.time < failures[-1].time - case.gap]
     is_outage &= len(windows) > 1 or len(during) < STRAY * len(suspicions)
     is_udp_only = not suspicions and case.product.packets == "udp"
     fault = InferredFault(intervals, 1.0 if is_outage else _loss_for(rate), is_udp_only)
-    trouble = "failed" if is_outage else "loses packets"
-    summary = f"{happened}, and no node stands out, so the network {trouble} everywhere"
+    verb = "failed" if is_outage else "loses packets"
+    summary = f"{happened}, and no node stands out, so the network {verb} everywhere"
     return Explanation("cluster-wide", (), fit, summary, events, fault)
 
 

@@ -13,31 +13,36 @@ from swimnomad.base.prose import times
 from swimnomad.products.logs.messages import MessageKind
 from swimnomad.tools.diagnose.findings import InferredFault
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
+from swimnomad.tools.diagnose.reasoning.events import between
 from swimnomad.tools.diagnose.reasoning.explanation import Assessment, Explanation, Fit
 from swimnomad.tools.diagnose.reasoning.rule import Rule, SearchStage
 from swimnomad.tools.diagnose.reasoning.symptoms import SEVERAL, Sign, having
 from swimnomad.tools.diagnose.reasoning.trouble import Trouble
 from swimnomad.tools.diagnose.reasoning.wording import lasting
 
-_K = MessageKind
-
 
 def search(case: PoolCase) -> Iterator[Explanation]:
     """Yield the nodes that restarted before gossip noticed, but not before their peers did."""
-    errors = case.open(_K.RAFT_FAILED, _K.RPC_FAILED, _K.SEND_FAILED, _K.ELECTION)
-    known = {node for one in case.found if one.cause == "crash" for node in one.nodes}
+    errors = case.open(
+        MessageKind.RAFT_FAILED,
+        MessageKind.RPC_FAILED,
+        MessageKind.SEND_FAILED,
+        MessageKind.ELECTION,
+    )
+    crashes = (incident for incident in case.explanations if incident.cause == "crash")
+    known = {node for crash in crashes for node in crash.nodes}
     for node in sorted(case.deaths.keys() - known):
-        deaths = case.deaths[node]
-        own = [one for one in errors if case.peer_of(one) == node and case.was_dead(node, one.time)]
+        about_node = (error for error in errors if case.peer_of(error) == node)
+        while_dead = [error for error in about_node if case.was_dead(node, error.time)]
         intervals = [
-            (min(during), start)
-            for last, start in deaths
-            if (during := [one.time for one in own if last <= one.time <= start])
+            (during[0].time, start)
+            for last, start in case.deaths[node]
+            if (during := between(while_dead, last, start))
         ]
         if intervals:
             summary = _restarted(node, len(intervals))
             fault = InferredFault(tuple(intervals))
-            yield Explanation("crash", (node,), Fit.CERTAIN, summary, own, fault)
+            yield Explanation("crash", (node,), Fit.CERTAIN, summary, while_dead, fault)
 
 
 def _restarted(name: str, count: int) -> str:
@@ -49,7 +54,7 @@ def _restarted(name: str, count: int) -> str:
 
 def judge(trouble: Trouble) -> Assessment | None:
     """Rate whether the node's process died."""
-    case, name, log = trouble.case, trouble.name, trouble.log
+    case, name = trouble.case, trouble.name
     fault = InferredFault(intervals=tuple(trouble.outages))
     accusations = trouble.outbound(Sign.SUSPECT)
     if trouble.restarts and trouble.outages:
@@ -69,21 +74,29 @@ def judge(trouble: Trouble) -> Assessment | None:
             return None
         fault = InferredFault(intervals=((trouble.start, None),))
         return Assessment(Fit.PLAUSIBLE, f"{name} refuses connections, so it may be down", fault)
+    return _judge_outage(trouble, fault)
+
+
+def _judge_outage(trouble: Trouble, fault: InferredFault) -> Assessment:
+    """Rate an outage that neither a restart nor a refutation ended."""
+    case, name, log = trouble.case, trouble.name, trouble.log
     start, end = trouble.outages[0]
-    happened = f"{name} stopped responding" + (
-        " and was not back when the logs end"
-        if trouble.is_gone
-        else lasting(case, (end or start) - start)
-    )
+    happened = f"{name} stopped responding"
+    if trouble.is_gone:
+        happened += " and was not back when the logs end"
+    else:
+        happened += lasting(case, (end or start) - start)
     if log and any(abs(stop - trouble.start) <= case.gap for stop in log.stops):
         summary = f"{name} was shut down without leaving the cluster, so its peers marked it failed"
         return Assessment(Fit.PLAUSIBLE, summary, fault)
-    kills = [one for one in case.of_kind(_K.OOM_KILL) if one.writer == trouble.node]
-    if kills := [one for one in kills if abs(one.time - trouble.start) <= case.gap]:
+    kills = between(
+        case.of_kind(MessageKind.OOM_KILL), trouble.start - case.gap, trouble.start + case.gap
+    )
+    if kills := [kill for kill in kills if kill.writer == trouble.node]:
         return Assessment(Fit.CERTAIN, f"{happened}; its host ran out of memory", fault, kills)
     if log and log.last <= trouble.outages[-1].start + case.slack and trouble.is_gone:
         # A healthy node's log may be quiet too, so one peer's word is not enough.
-        witnesses = {one.event.log for one in trouble.inbound(Sign.SUSPECT, Sign.FAILED)}
+        witnesses = {symptom.event.log for symptom in trouble.inbound(Sign.SUSPECT, Sign.FAILED)}
         # Without Serf, a node that is cut off may log nothing after its last failed probe.
         is_shown = len(witnesses) > 1 and not trouble.has_accused
         fit = Fit.CERTAIN if is_shown or trouble.is_refused else Fit.PLAUSIBLE
@@ -97,7 +110,7 @@ def judge(trouble: Trouble) -> Assessment | None:
     summary = f"{happened}; it was stopped or crashed, or it was cut off: no line shows which"
     has_run = trouble.backlash or trouble.outbound(Sign.REFUTED, Sign.SUSPECT)
     # One node's word says as much about that node, or the path, as about this one.
-    is_confirmed = any(one.is_confirmed for one in trouble.inbound(Sign.FAILED))
+    is_confirmed = any(failure.is_confirmed for failure in trouble.inbound(Sign.FAILED))
     if has_run or (log and not trouble.is_gone) or not is_confirmed:
         return Assessment(Fit.POSSIBLE, summary, fault)
     fit = Fit.LIKELY if trouble.is_gone else Fit.PLAUSIBLE

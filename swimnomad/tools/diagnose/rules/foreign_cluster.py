@@ -37,9 +37,9 @@ def search(case: PoolCase) -> Iterator[Explanation]:
         if decided[key]:
             events.append(event)
     # A damaged packet may hold any name, but another cluster keeps asking for the same few.
-    pings = [one for one in events if one.kind is MessageKind.UNEXPECTED_PING]
-    if len({one.subject for one in pings}) > max(MOST * len(pings), 1):
-        events = [one for one in events if one.kind is not MessageKind.UNEXPECTED_PING]
+    pings = [event for event in events if event.kind is MessageKind.UNEXPECTED_PING]
+    if len({ping.subject for ping in pings}) > max(MOST * len(pings), 1):
+        events = [event for event in events if event.kind is not MessageKind.UNEXPECTED_PING]
     for node, peers, lines, is_corroborated in outsiders(case, events):
         first = {event.kind: event for event in reversed(lines)}
         alternatives = []
@@ -59,21 +59,17 @@ def search(case: PoolCase) -> Iterator[Explanation]:
         fit = Fit.PLAUSIBLE if lines == pings[:1] else fit  # One ping may be damaged.
         fault = InferredFault(((lines[0].time, lines[-1].time),))
         yield Explanation("foreign-cluster", (node,), fit, summary, lines, fault, alternatives)
-    rejections = case.stating("foreign-cluster")
-    for node in dict.fromkeys(map(case.peer_of, rejections)):
-        own = [event for event in rejections if case.peer_of(event) == node]
-        explanation = from_catalog(
-            "foreign-cluster", [node], f"{node} is not accepted as a member", own
-        )
-        yield replace(explanation, fit=Fit.LIKELY)
+    for node, rejections in grouped(case.stating("foreign-cluster"), case.peer_of).items():
+        headline = f"{node} is not accepted as a member"
+        yield replace(from_catalog("foreign-cluster", [node], headline, rejections), fit=Fit.LIKELY)
 
 
 def _without_probes(case: PoolCase, events: list[LogEvent]) -> Iterator[LogEvent]:
     """Omit a stranger's one attempt without a label, as `probe` makes. A cluster keeps trying."""
-    for host, own in grouped(events, lambda event: host_of(event.address)).items():
-        is_bare = any(one.kind is MessageKind.WRONG_LABEL and not one.detail for one in own)
-        if not is_bare or case.logs.names_at(host) or own[-1].time - own[0].time > case.gap:
-            yield from own
+    for host, lines in grouped(events, lambda event: host_of(event.address)).items():
+        is_bare = any(line.kind is MessageKind.WRONG_LABEL and not line.detail for line in lines)
+        if not is_bare or case.logs.names_at(host) or lines[-1].time - lines[0].time > case.gap:
+            yield from lines
 
 
 def _is_foreign(case: PoolCase, event: LogEvent) -> bool:
@@ -86,16 +82,13 @@ def _is_foreign(case: PoolCase, event: LogEvent) -> bool:
     # Within one cluster, such pings are for the previous process at this address. Loki and its
     # relatives restart under the same name with a new random suffix.
     stem, _, suffix = event.subject.rpartition("-")
-    if (
-        len(suffix) == SUFFIX_LENGTH
-        and stem
-        and stem in (event.writer, event.writer.rpartition("-")[0])
-    ):
+    own_stems = event.writer, event.writer.rpartition("-")[0]
+    if stem and stem in own_stems and len(suffix) == SUFFIX_LENGTH:
         return False
     sender = case.directory.name_at(event.address, event.time)
     # A member that joins later came with a merge.
     joins = (case.about(name, MessageKind.JOINED) for name in (event.subject, sender))
-    if any(own and own[0].time < event.time for own in joins):
+    if any(seen and seen[0].time < event.time for seen in joins):
         return False
     # Without Serf, most products do not log joins.
     return case.knows_members or not {event.subject, sender} & case.members

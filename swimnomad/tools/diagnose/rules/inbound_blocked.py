@@ -30,7 +30,7 @@ def judge(trouble: Trouble) -> Assessment | None:
         summary = f"{name} reaches its peers over TCP, but they cannot reach it at all"
         fit = Fit.LIKELY if suspicions else Fit.PLAUSIBLE
         return Assessment(fit, f"{summary}, so inbound traffic is blocked", fault)
-    if heard and trouble.symptoms[1:]:
+    if heard and len(trouble.symptoms) > 1:
         victims = nodes_text(case, accused or targets(heard))
         summary = (
             f"{name} accused {victims}, which refuted the suspicion; it can send but receives"
@@ -54,8 +54,8 @@ def judge(trouble: Trouble) -> Assessment | None:
             f"{name} got no acks from {nodes_text(case, accused)}, and no other log confirms that"
         )
         return Assessment(Fit.LIKELY, f"{summary}, so it probably receives nothing", fault)
-    syncs = trouble.inbound(Sign.UNREACHABLE)
-    syncs = [one for one in syncs if one.event.kind is MessageKind.PUSH_PULL_FAILED]
+    errors = trouble.inbound(Sign.UNREACHABLE)
+    syncs = [error for error in errors if error.event.kind is MessageKind.PUSH_PULL_FAILED]
     if len(syncs) >= SEVERAL and not trouble.outages and case.product.packets == "udp":
         summary = f"TCP connections to {name} fail, but no probe does, so TCP may be blocked"
         return Assessment(Fit.PLAUSIBLE, summary, fault)

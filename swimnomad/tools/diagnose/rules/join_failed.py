@@ -14,15 +14,22 @@ from swimnomad.products.logs.messages import MessageKind
 from swimnomad.tools.diagnose.findings import InferredFault
 from swimnomad.tools.diagnose.model import LogEvent
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
-from swimnomad.tools.diagnose.reasoning.events import by_writer, has_id, last_time
+from swimnomad.tools.diagnose.reasoning.events import BY_TIME, between, by_writer, has_id, last_time
 from swimnomad.tools.diagnose.reasoning.explanation import Explanation, Fit
 from swimnomad.tools.diagnose.reasoning.planned import QUIET_ENOUGH, contacts
 from swimnomad.tools.diagnose.reasoning.rule import Rule, SearchStage
 from swimnomad.tools.diagnose.reasoning.symptoms import SEVERAL
 from swimnomad.tools.diagnose.reasoning.wording import fill_template, lasting, nodes_text
 
-_K = MessageKind
-_OF_MEMBERS = (_K.SUSPECT, _K.TCP_ONLY, _K.REFUTED, _K.FAILED, _K.LEFT, _K.GONE, _K.RECONNECT)
+_OF_MEMBERS = (
+    MessageKind.SUSPECT,
+    MessageKind.TCP_ONLY,
+    MessageKind.REFUTED,
+    MessageKind.FAILED,
+    MessageKind.LEFT,
+    MessageKind.GONE,
+    MessageKind.RECONNECT,
+)
 """Messages that only a node with peers writes."""
 _PROBE = "On that node, `swimnomad probe --config FILE` tests each step of the join."
 _REASONS = {
@@ -60,23 +67,23 @@ _REASONS = {
 
 def search(case: PoolCase) -> Iterator[Explanation]:
     """Yield the nodes that failed to join, grouped by the reason."""
-    fast = by_writer(one for one in case.open(_K.OTHER) if has_id(one, "dskit-fast-join-failed"))
-    fatal = (one for own in fast.values() if own[-1].is_fatal for one in own)
-    attempts = sorted([*case.open(_K.JOIN_FAILED), *fatal], key=lambda one: one.time)
-    blamed = {node for one in case.found if one.breaks_connections for node in one.nodes}
-    times = contacts(case)
-    gossiping = by_writer(case.of_kind(*_OF_MEMBERS))
+    fast = (line for line in case.open(MessageKind.OTHER) if has_id(line, "dskit-fast-join-failed"))
+    fatal = (line for lines in by_writer(fast).values() if lines[-1].is_fatal for line in lines)
+    all_attempts = sorted([*case.open(MessageKind.JOIN_FAILED), *fatal], key=BY_TIME)
+    breaking = (incident for incident in case.explanations if incident.breaks_connections)
+    blamed = {node for incident in breaking for node in incident.nodes}
+    in_contact, gossiping = contacts(case), by_writer(case.of_kind(*_OF_MEMBERS))
     groups: dict[tuple[str, bool], list[LogEvent]] = defaultdict(list)
-    for writer, own in by_writer(attempts).items():
-        start = own[0].time - case.uptime(own[0])
-        contact = next((one.time for one in times[writer] if one.time >= start), None)
-        failures = [one for one in own if contact is None or one.time < contact]
+    for writer, attempts in by_writer(all_attempts).items():
+        start = attempts[0].time - case.uptime(attempts[0])
+        contact = next((line.time for line in in_contact[writer] if line.time >= start), None)
+        failures = [attempt for attempt in attempts if contact is None or attempt.time < contact]
         reasons = {_reason(case, event) for event in failures}
-        is_member = any(start <= one.time <= own[-1].time for one in gossiping[writer])
-        if failures and writer not in blamed and not (is_member and "dns" not in reasons):
+        is_member = between(gossiping[writer], start, attempts[-1].time)
+        if failures and writer not in blamed and (not is_member or "dns" in reasons):
             groups[next(key for key in _REASONS if key in reasons), contact is None] += failures
     for (reason, is_lasting), events in groups.items():
-        yield _explanation(case, reason, sorted(events, key=lambda one: one.time), is_lasting)
+        yield _explanation(case, reason, sorted(events, key=BY_TIME), is_lasting)
 
 
 def _purpose(case: PoolCase, event: LogEvent) -> str:
@@ -97,25 +104,29 @@ def _reason(case: PoolCase, event: LogEvent) -> str:
     if has_id(event, "resolve-failed"):
         return "dns"
     error = event.error.id if event.error else ""
-    return (
-        "port" if _purpose(case, event) and error != "dns" else error if error in _REASONS else ""
-    )
+    if _purpose(case, event) and error != "dns":
+        return "port"
+    return error if error in _REASONS else ""
 
 
 def _explanation(
     case: PoolCase, reason: str, events: Sequence[LogEvent], is_lasting: bool
 ) -> Explanation:
-    telling = [event for event in events if _reason(case, event) == reason]
-    seeds = abbreviated(sorted({_seed(event) for event in telling} - {""}) or ["the seed"], SEVERAL)
+    matching = [event for event in events if _reason(case, event) == reason]
+    seeds = abbreviated(
+        sorted({_seed(event) for event in matching} - {""}) or ["the seed"], SEVERAL
+    )
     writers = list(by_writer(events))
     text, advice = _REASONS[reason]
     seconds = last_time(events) - events[0].time
     summary = f"{nodes_text(case, writers)} could not join{lasting(case, seconds)}"
     summary += ": " if is_lasting else ", but did so later: "
-    summary += text.format(seeds=seeds, purpose=_purpose(case, telling[0]))
+    summary += text.format(seeds=seeds, purpose=_purpose(case, matching[0]))
     # One refusal is normal while a cluster starts, but a wrong port never starts to work.
     is_repeated = seconds >= QUIET_ENOUGH or reason == "port"
-    fit = Fit.PLAUSIBLE if not reason else Fit.CERTAIN if is_repeated and is_lasting else Fit.LIKELY
+    fit = Fit.CERTAIN if is_repeated and is_lasting else Fit.LIKELY
+    if not reason:
+        fit = Fit.PLAUSIBLE
     fault = InferredFault(((events[0].time, None if is_lasting else events[-1].time),))
     nodes = [] if len(writers) >= len(case.writers) else writers
     steps = [fill_template(case, advice), _PROBE]

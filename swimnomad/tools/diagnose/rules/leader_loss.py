@@ -14,15 +14,14 @@ from swimnomad.tools.diagnose.reasoning.rule import Rule, SearchStage
 from swimnomad.tools.diagnose.reasoning.symptoms import SEVERAL
 from swimnomad.tools.diagnose.reasoning.wording import node_text
 
-_K = MessageKind
-
 
 def search(case: PoolCase) -> Iterator[Explanation]:
     """Yield one explanation for all remaining elections."""
     periods = [
         period
         for period in case.open_periods()
-        if not period.is_local and period.having(_K.ELECTION, _K.STEPPED_DOWN, _K.LEADER_LOST)
+        if not period.is_local
+        and period.having(MessageKind.ELECTION, MessageKind.STEPPED_DOWN, MessageKind.LEADER_LOST)
     ]
     # A single line says no more than its meaning, with which it is listed.
     events = [event for period in periods for event in period.events]
@@ -31,10 +30,12 @@ def search(case: PoolCase) -> Iterator[Explanation]:
         return
     events += [
         event
-        for event in case.open(_K.RAFT_SLOW)
-        if any(one.start - QUIET_ENOUGH <= event.time <= one.end for one in periods)
+        for event in case.open(MessageKind.RAFT_SLOW)
+        if any(period.start - QUIET_ENOUGH <= event.time <= period.end for period in periods)
     ]
-    resigned = {one.writer for period in periods for one in period.having(_K.STEPPED_DOWN)}
+    resigned = {
+        event.writer for period in periods for event in period.having(MessageKind.STEPPED_DOWN)
+    }
     nodes = list(resigned) if len({period.former for period in periods}) == 1 else []
     count = times(len(periods))
     if len(nodes) == 1:

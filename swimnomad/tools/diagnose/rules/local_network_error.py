@@ -9,18 +9,17 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
-from swimnomad.tools.diagnose.reasoning.events import by_writer, last_time
+from swimnomad.tools.diagnose.reasoning.events import bursts, by_writer, last_time
 from swimnomad.tools.diagnose.reasoning.explanation import Explanation, Fit
 from swimnomad.tools.diagnose.reasoning.rule import Rule, SearchStage
 from swimnomad.tools.diagnose.reasoning.stated import explain_stated
-from swimnomad.tools.diagnose.reasoning.symptoms import bursts
+from swimnomad.tools.diagnose.reasoning.symptoms import events_of
 
 
 def search(case: PoolCase) -> Iterator[Explanation]:
     """Yield the nodes whose hosts report an error, with the symptoms that this led to."""
-    for explanation in explain_stated(
-        case, "local-network-error", "There is a network error on {node}"
-    ):
+    headline = "There is a network error on {node}"
+    for explanation in explain_stated(case, "local-network-error", headline):
         # Sending fails for one address only if that address is wrong, or a rule singles it out.
         peers = {case.peer_of(event) for event in explanation.events}
         if len(peers) == 1 and all(peers):
@@ -28,15 +27,12 @@ def search(case: PoolCase) -> Iterator[Explanation]:
                 summary = f"{explanation.summary}. It concerns only {peers.pop()}"
                 yield replace(explanation, fit=Fit.PLAUSIBLE, summary=summary)
             continue
-        symptoms = [
-            one.event
-            for writer, own in by_writer(explanation.events).items()
-            for burst in bursts(own, case.gap)
-            for one in case.explain_writer(
-                writer, burst[0].time - case.slack, last_time(burst) + case.gap
-            )
-        ]
-        yield replace(explanation, events=[*explanation.events, *symptoms])
+        events = list(explanation.events)
+        for writer, errors in by_writer(explanation.events).items():
+            for burst in bursts(errors, case.gap):
+                start, end = burst[0].time - case.slack, last_time(burst) + case.gap
+                events += events_of(case.explain_writer(writer, start, end))
+        yield replace(explanation, events=events)
 
 
 RULE = Rule(

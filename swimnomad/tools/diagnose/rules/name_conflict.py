@@ -21,6 +21,7 @@ from swimnomad.tools.diagnose.reasoning.conflicts import (
 from swimnomad.tools.diagnose.reasoning.events import has_id
 from swimnomad.tools.diagnose.reasoning.explanation import Explanation, Fit
 from swimnomad.tools.diagnose.reasoning.rule import Rule, SearchStage
+from swimnomad.tools.diagnose.reasoning.symptoms import events_of
 from swimnomad.tools.diagnose.reasoning.wording import fill_template, node_text
 
 _NODE_ID = re.compile(r"conflicting node ID '([^']*)'")
@@ -46,7 +47,7 @@ def search(case: PoolCase) -> Iterator[Explanation]:
             (node,),
             Fit.CERTAIN if is_clear else Fit.LIKELY,
             summary,
-            [*events, *(one.event for one in symptoms)],
+            [*events, *events_of(symptoms)],
             InferredFault(((start, end),), addresses=(first, second)),
             () if is_clear else (Alternative("address-change", (node,)),),
         )
@@ -58,14 +59,15 @@ def _duplicate_ids(case: PoolCase) -> Iterator[Explanation]:
     by_id: dict[str, list[LogEvent]] = defaultdict(list)
     for event in case.open(MessageKind.MERGE_REFUSED):
         if has_id(event, "duplicate-node-id") and event.subject:
-            found = _NODE_ID.search(event.detail)
-            by_id[found[1] if found else event.subject].append(event)
+            node_id = _NODE_ID.search(event.detail)
+            by_id[node_id[1] if node_id else event.subject].append(event)
     for events in by_id.values():
         # A member names the newcomer that it refuses, and the newcomer names that member.
         refusals = [event for event in events if "this agent" not in event.detail]
-        node = refusals[0].subject if refusals else events[0].writer
-        owner = _OWNER.search(refusals[0].detail) if refusals else None
-        other = owner[1] if owner else "another member" if refusals else events[0].subject
+        node, other = events[0].writer, events[0].subject
+        if refusals:
+            owner = _OWNER.search(refusals[0].detail)
+            node, other = refusals[0].subject, owner[1] if owner else "another member"
         summary = f"{node_text(case, node)} has the same node ID as {other}, so it is refused"
         fault = InferredFault(((events[0].time, events[-1].time),))
         advice = [fill_template(case, "{new_id}.") or events[0].check]

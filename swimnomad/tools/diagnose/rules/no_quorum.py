@@ -19,7 +19,6 @@ from swimnomad.tools.diagnose.reasoning.rule import Rule, SearchStage
 from swimnomad.tools.diagnose.reasoning.stated import explain_stated
 from swimnomad.tools.diagnose.reasoning.wording import fill_template
 
-_K = MessageKind
 _COMPARE = (
     "Compare {peers} with the servers that are running. A leader needs a majority of the voters,"
     " reachable on {rpc}."
@@ -36,7 +35,7 @@ def search_old_addresses(case: PoolCase) -> Iterator[Explanation]:
     current = {hosts[-1] for hosts in case.logs.members.values() if hosts}
     votes = [
         event
-        for event in case.of_kind(_K.RAFT_FAILED)
+        for event in case.of_kind(MessageKind.RAFT_FAILED)
         if event.time > settled and has_id(event, "raft-vote-failed")
         if case.is_open(event) or case.is_transient(event)
         if has_id(event, *NETWORK_ERRORS) and host_of(event.address) not in current
@@ -67,18 +66,20 @@ def search(case: PoolCase) -> Iterator[Explanation]:
     for explanation in explain_stated(case, "no-quorum", "{node} cannot bootstrap Raft"):
         yield replace(explanation, nodes=(), fault=InferredFault(((explanation.span[0], None),)))
         return
-    periods = [one for one in case.open_periods() if not one.is_local and _is_stuck(one)]
+    periods = list(filter(_is_stuck, case.open_periods()))
     events = [event for period in periods for event in period.events]
     if len(events) < 2:
         return
     start, last = periods[0].start, periods[-1]
     fault = InferredFault(((start, None if last.is_ongoing else last.end),))
-    is_lasting = any(period.end - period.start >= QUIET_ENOUGH for period in periods)
+    is_lasting = any(period.duration >= QUIET_ENOUGH for period in periods)
     fit = Fit.LIKELY if is_lasting and case.servers & set(last.writers) else Fit.PLAUSIBLE
-    expected = {one.detail for one in case.of_kind(_K.EXPECTING) if one.detail.isdecimal()}
-    count = len({event.subject for event in case.of_kind(_K.SERVER_ADDED)})
+    expected = {
+        line.detail for line in case.of_kind(MessageKind.EXPECTING) if line.detail.isdecimal()
+    }
+    count = len({event.subject for event in case.of_kind(MessageKind.SERVER_ADDED)})
     advice: list[str] = []
-    if any(period.having(_K.NO_PEERS) for period in periods):
+    if any(period.having(MessageKind.NO_PEERS) for period in periods):
         summary = "Raft was not bootstrapped, or its peers have left"
         if len(expected) > 1:
             summary += f": the servers wait for different numbers, {listed(sorted(expected))}"
@@ -89,9 +90,9 @@ def search(case: PoolCase) -> Iterator[Explanation]:
             "Give every server the same `bootstrap_expect`, and start that many.",
             fill_template(case, "Check that {members} lists all servers. If not, correct {join}."),
         ]
-    elif any(period.having(_K.ELECTION_FAILED) for period in periods):
+    elif any(period.having(MessageKind.ELECTION_FAILED) for period in periods):
         summary = "Elections fail again and again, so too few voters are running or reachable"
-        if len(lost := set(map(case.peer_of, case.of_kind(_K.RAFT_FAILED)))) == 1:
+        if len(lost := set(map(case.peer_of, case.of_kind(MessageKind.RAFT_FAILED)))) == 1:
             fit, advice = Fit.PLAUSIBLE, [fill_template(case, _COMPARE)]
             summary = (
                 f"Elections fail again and again. Only {lost.pop()} is unreachable, which does not"
@@ -105,11 +106,17 @@ def search(case: PoolCase) -> Iterator[Explanation]:
 
 def _is_stuck(period: Leaderless) -> bool:
     """Return whether a period is more than an ordinary election."""
-    is_waiting = period.having(_K.NO_LEADER, _K.NO_PEERS, _K.ELECTION_FAILED)
-    if period.is_ongoing and period.having(_K.STEPPED_DOWN, _K.LEADER_LOST):
-        return period.end - period.start >= QUIET_ENOUGH
-    is_unseen = not period.elected and not period.having(_K.ELECTION, _K.STEPPED_DOWN)
-    is_long = period.end - period.start > RETRY_WITHIN
+    if period.is_local:
+        return False
+    is_waiting = period.having(
+        MessageKind.NO_LEADER, MessageKind.NO_PEERS, MessageKind.ELECTION_FAILED
+    )
+    if period.is_ongoing and period.having(MessageKind.STEPPED_DOWN, MessageKind.LEADER_LOST):
+        return period.duration >= QUIET_ENOUGH
+    is_unseen = not period.elected and not period.having(
+        MessageKind.ELECTION, MessageKind.STEPPED_DOWN
+    )
+    is_long = period.duration > RETRY_WITHIN
     return bool(is_waiting) and (period.is_ongoing or is_unseen or is_long)
 
 
@@ -117,9 +124,6 @@ RULE = Rule(
     cause="no-quorum",
     order=90,
     searches=((SearchStage.SERVERS, search_old_addresses), (SearchStage.OUTAGES, search)),
-    advice=(
-        _COMPARE,
-        _RECOVER,
-    ),
+    advice=(_COMPARE, _RECOVER),
     check="read the logs of all servers, and {peers}",
 )

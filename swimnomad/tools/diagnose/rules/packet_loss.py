@@ -7,13 +7,13 @@ A probe needs both directions, so loss in one direction looks the same.
 from __future__ import annotations
 
 import math
-from collections import Counter
 from collections.abc import Iterator
 
 from swimnomad.base.prose import plural
 from swimnomad.products.logs.messages import MessageKind
 from swimnomad.tools.diagnose.findings import InferredFault
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
+from swimnomad.tools.diagnose.reasoning.events import bursts
 from swimnomad.tools.diagnose.reasoning.explanation import Assessment, Explanation, Fit
 from swimnomad.tools.diagnose.reasoning.rule import Rule, SearchStage
 from swimnomad.tools.diagnose.reasoning.sides import CROSSING_MIN, split_of
@@ -27,8 +27,9 @@ from swimnomad.tools.diagnose.reasoning.symptoms import (
     STRAY,
     Sign,
     accusers,
-    bursts,
+    events_of,
     having,
+    involvement,
     targets,
 )
 from swimnomad.tools.diagnose.reasoning.trouble import BLOCKED_RATE, Trouble
@@ -47,20 +48,18 @@ PATHS = 4
 def search_groups(case: PoolCase) -> Iterator[Explanation]:
     """Yield the lossy paths between two groups, across which suspicions are still refuted."""
     for burst in bursts(having(case.unexplained(), *PROBE_FAILURES), case.gap):
-        split = split_of([(one.accuser, one.target) for one in burst if one.accuser])
+        split = split_of([probe.pair for probe in burst if probe.accuser])
         if not split or not split.is_proven:
             continue
-        start, end, small = burst[0].time, burst[-1].time, set(split.small)
+        start, end = burst[0].time, burst[-1].time
         during = having(case.unexplained(start, end - case.gap), Sign.REFUTED)
-        heard = [
-            one for one in during if one.accuser and (one.accuser in small) != (one.target in small)
-        ]
-        is_two_way = {one.target in small for one in heard} == {True, False}
+        heard = [reply for reply in during if reply.accuser and split.separates(*reply.pair)]
+        is_two_way = {reply.target in split.small for reply in heard} == {True, False}
         if not is_two_way or len(heard) < MOST * len(having(burst, Sign.SUSPECT)):
             continue
         window = case.unexplained(start - case.slack, end + case.gap)
-        own = [one for one in window if one.sign is not Sign.FAILED]
-        case.explain_with_aftermath(own)
+        symptoms = [symptom for symptom in window if symptom.sign is not Sign.FAILED]
+        case.explain_with_aftermath(symptoms)
         summary = (
             f"{plural(len(burst), 'probe')} between {nodes_text(case, split.small)} and the other"
             f" nodes failed{lasting(case, end - start)}, while other messages got through; the path"
@@ -69,35 +68,34 @@ def search_groups(case: PoolCase) -> Iterator[Explanation]:
         sides = tuple(split.small), tuple(split.large)
         fault = InferredFault(((start - case.interval, end),), sides=sides)
         fit = Fit.CERTAIN if split.is_certain else Fit.LIKELY
-        yield Explanation("packet-loss", sides[0], fit, summary, [one.event for one in own], fault)
+        yield Explanation("packet-loss", sides[0], fit, summary, events_of(symptoms), fault)
 
 
 def search_sends(case: PoolCase) -> Iterator[Explanation]:
     """Yield the nodes to and from which packets over TCP time out, while most probes succeed."""
-    lost = having(case.unexplained(), Sign.UNREACHABLE) if case.product.packets == "tcp" else []
-    for burst in bursts(
-        (one for one in lost if one.event.kind is MessageKind.SEND_FAILED), case.gap
-    ):
-        ends = Counter(node for one in burst for node in (one.accuser, one.target) if node)
-        ((node, count),) = ends.most_common(1)
+    if case.product.packets != "tcp":
+        return
+    errors = having(case.unexplained(), Sign.UNREACHABLE)
+    lost = (error for error in errors if error.event.kind is MessageKind.SEND_FAILED)
+    for burst in bursts(lost, case.gap):
+        ((node, count),) = involvement(burst).most_common(1)
         start, end = burst[0].time, burst[-1].time
-        own = case.own_symptoms(node, start - case.slack, end + case.gap)
+        symptoms = case.own_symptoms(node, start - case.slack, end + case.gap)
         is_hub = count >= max(PLENTY, CROSSING_MIN * len(burst))
         # A node that is cut off for this long is marked failed.
-        is_alive = end - start >= case.gap and not having(own, Sign.FAILED)
-        if not is_hub or not is_alive or len(having(own, Sign.SUSPECT)) > STRAY * count:
+        is_alive = end - start >= case.gap and not having(symptoms, Sign.FAILED)
+        if not is_hub or not is_alive or len(having(symptoms, Sign.SUSPECT)) > STRAY * count:
             continue
-        case.explain_with_aftermath(own, node)
+        case.explain_with_aftermath(symptoms, node)
         summary = (
             f"{plural(count, 'packet')} to or from {node_text(case, node)} timed out"
             f"{lasting(case, end - start)} while most probes succeeded, so its link loses packets"
         )
-        is_mutual = min(len(accusers(burst)), len(targets(burst))) >= SEVERAL
-        fit = (
-            Fit.CERTAIN if is_mutual else Fit.LIKELY if len(accusers(burst)) > 1 else Fit.PLAUSIBLE
-        )
+        fit = Fit.LIKELY if len(accusers(burst)) > 1 else Fit.PLAUSIBLE
+        if min(len(accusers(burst)), len(targets(burst))) >= SEVERAL:
+            fit = Fit.CERTAIN
         fault = InferredFault(((start, end),))
-        yield Explanation("packet-loss", (node,), fit, summary, [one.event for one in own], fault)
+        yield Explanation("packet-loss", (node,), fit, summary, events_of(symptoms), fault)
 
 
 def judge(trouble: Trouble) -> Assessment | None:

@@ -17,7 +17,7 @@ from swimnomad.base.prose import plural, times
 from swimnomad.products.logs.messages import MessageKind
 from swimnomad.tools.diagnose.findings import Alternative, InferredFault
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
-from swimnomad.tools.diagnose.reasoning.events import between
+from swimnomad.tools.diagnose.reasoning.events import between, bursts
 from swimnomad.tools.diagnose.reasoning.explanation import Assessment, Explanation, Fit
 from swimnomad.tools.diagnose.reasoning.rule import Rule, SearchStage
 from swimnomad.tools.diagnose.reasoning.sides import Split, split_of
@@ -26,7 +26,7 @@ from swimnomad.tools.diagnose.reasoning.symptoms import (
     Sign,
     Symptom,
     accusers,
-    bursts,
+    events_of,
     having,
     targets,
 )
@@ -42,9 +42,8 @@ def search(case: PoolCase) -> Iterator[Explanation]:
     for burst in bursts(having(case.unexplained(), Sign.SUSPECT), case.gap):
         # Both sides suspect a node that crashed, so it belongs to neither.
         down = case.stopped(burst)
-        probes = [
-            one for one in burst if one.accuser and not one.is_explained and one.target not in down
-        ]
+        remaining = (probe for probe in burst if not probe.is_explained)
+        probes = [probe for probe in remaining if probe.accuser and probe.target not in down]
         if probes and (explanation := _explain(case, probes, down)):
             yield explanation
 
@@ -52,17 +51,10 @@ def search(case: PoolCase) -> Iterator[Explanation]:
 def _explain(case: PoolCase, probes: list[Symptom], down: set[str]) -> Explanation | None:
     start, end = probes[0].time, probes[-1].time
     window = case.unexplained(start - case.slack, end + case.linger)
-    # Where probes are too sparse to connect a side, the members that it marked failed do.
-    suspected = set(targets(probes))
-    healed = _healed(case, window, suspected)
-    failures = [
-        (one.event.writer, one.target)
-        for one in having(window, Sign.FAILED)
-        if one.target in suspected and one.time < (healed or math.inf) - case.slack
-    ]
+    healed = _healed(case, window, set(targets(probes)))
     split = _split_by_connections(case, window, probes)
     is_congested = split is not None
-    split = split or split_of([(one.accuser, one.target) for one in probes], failures)
+    split = split or _split_by_probes(case, window, probes, healed)
     if split is None:
         return None
     complaining = set(accusers(probes))
@@ -86,35 +78,47 @@ def _explain(case: PoolCase, probes: list[Symptom], down: set[str]) -> Explanati
         )
     large = sorted({*large, *case.members} - set(small))
     side = set(small)
-    window = [one for one in window if one.target not in down]
-    own = [
-        one for one in window if is_congested or (one.event.writer in side) != (one.target in side)
-    ]
+    window = [symptom for symptom in window if symptom.target not in down]
+    symptoms = window if is_congested else _crossing(window, side)
     if is_congested:
-        healed = _last_failed_connection(case, own)
+        healed = _last_failed_connection(case, symptoms)
     # Each side continues to mark the other's nodes failed, one by one.
     later = case.unexplained(window[-1].time, (healed or math.inf) + case.gap)
-    own += [
-        one
-        for one in later[1:]
-        if one.target not in down and (one.event.writer in side) != (one.target in side)
-    ]
-    case.explain_with_aftermath(own)
+    symptoms += (symptom for symptom in _crossing(later[1:], side) if symptom.target not in down)
+    case.explain_with_aftermath(symptoms)
     summary = (
         f"The network split{lasting(case, (healed or start) - start)}, separating"
-        f" {nodes_text(case, small)} from the other {plural(len(large), 'node')}; {reason}"
+        f" {nodes_text(case, small)} from the other {plural(len(large), 'node')}; {reason}."
+        f" {_outcome(case, side, healed)}"
     )
-    if healed is None:
-        summary += ". It had not healed when the logs end"
-    elif _has_merged(case, side, healed):
-        summary += ". It has healed"
-    else:
-        summary += (
-            ". The network has recovered, but the logs do not show that the sides merged again"
-        )
     fault = InferredFault(((start - case.interval, healed),), sides=(tuple(small), tuple(large)))
-    events = [one.event for one in own]
-    return Explanation("partition", small, fit, summary, events, fault, alternatives)
+    return Explanation("partition", small, fit, summary, events_of(symptoms), fault, alternatives)
+
+
+def _crossing(symptoms: Sequence[Symptom], side: set[str]) -> list[Symptom]:
+    """Return the symptoms that a node of one side logged about one of the other."""
+    return [line for line in symptoms if (line.event.writer in side) != (line.target in side)]
+
+
+def _outcome(case: PoolCase, side: set[str], healed: float | None) -> str:
+    if healed is None:
+        return "It had not healed when the logs end"
+    if _has_merged(case, side, healed):
+        return "It has healed"
+    return "The network has recovered, but the logs do not show that the sides merged again"
+
+
+def _split_by_probes(
+    case: PoolCase, window: Sequence[Symptom], probes: Sequence[Symptom], healed: float | None
+) -> Split | None:
+    # Where probes are too sparse to connect a side, the members that it marked failed do.
+    suspected = set(targets(probes))
+    failures = [
+        (failure.event.writer, failure.target)
+        for failure in having(window, Sign.FAILED)
+        if failure.target in suspected and failure.time < (healed or math.inf) - case.slack
+    ]
+    return split_of([probe.pair for probe in probes], failures)
 
 
 def _split_by_connections(
@@ -124,21 +128,21 @@ def _split_by_connections(
     if case.product.packets != "tcp":
         return None
     pairs = [
-        (one.event.writer, one.target)
-        for one in having(window, Sign.UNREACHABLE, Sign.FAILED)
-        if one.target in case.members and not case.log_of(one.event).mixed
+        (error.event.writer, error.target)
+        for error in having(window, Sign.UNREACHABLE, Sign.FAILED)
+        if error.target in case.members and not case.log_of(error.event).mixed
     ]
     split = split_of(pairs)
     if split is None or not split.is_proven:
         return None
-    crossing = sum((one.accuser in split.small) != (one.target in split.small) for one in probes)
+    crossing = sum(split.separates(*probe.pair) for probe in probes)
     return split if crossing >= CROSSING_CONGESTED * len(probes) else None
 
 
 def _last_failed_connection(case: PoolCase, symptoms: Sequence[Symptom]) -> float | None:
     """Return when packets stopped failing, unless the logs end then too."""
-    last = max(one.time for one in having(symptoms, Sign.UNREACHABLE) or symptoms)
-    return last if max(log.last for log in case.logs.logs) > last + case.slack else None
+    last = max(error.time for error in having(symptoms, Sign.UNREACHABLE) or symptoms)
+    return last if case.logs.end > last + case.slack else None
 
 
 def _has_merged(case: PoolCase, side: set[str], healed: float) -> bool:
@@ -154,31 +158,31 @@ def _has_merged(case: PoolCase, side: set[str], healed: float) -> bool:
 def _healed(case: PoolCase, window: Sequence[Symptom], suspected: set[str]) -> float | None:
     """Return when the suspected nodes first refuted or rejoined."""
     # A refutation within one side does not end a split in which probes still fail.
-    first = {(one.accuser, one.target): one.time for one in reversed(having(window, Sign.SUSPECT))}
+    first = {probe.pair: probe.time for probe in reversed(having(window, Sign.SUSPECT))}
     since = median(first.values())
     joins = [case.next_join(node, max(since, window[0].time + case.slack)) for node in suspected]
-    refuted = having(window, Sign.REFUTED)
-    refutations = [one.time for one in refuted if one.target in suspected and one.time >= since]
-    return min([*(join.time for join in joins if join), *refutations], default=None)
+    refutations = having(between(window, since, math.inf), Sign.REFUTED)
+    refuted = [refutation.time for refutation in refutations if refutation.target in suspected]
+    return min([*(join.time for join in joins if join), *refuted], default=None)
 
 
 def _has_confirmations(case: PoolCase, start: float, end: float) -> bool:
     """Return whether peers confirmed a suspicion, which a total outage would prevent."""
     marks = case.of_kind(MessageKind.MARKED_FAILED)
-    return any(one.confirmations for one in between(marks, start, end - case.slack))
+    return any(mark.confirmations for mark in between(marks, start, end - case.slack))
 
 
 def _failed_together(case: PoolCase, probes: Sequence[Symptom], window: Sequence[Symptom]) -> bool:
     """Return whether several nodes without logs failed at once, in the view of several peers."""
     lost = targets(probes)
-    confirmed = targets(one for one in probes if one.is_confirmed)
-    if len(confirmed) < 2 or any(node in case.writers for node in lost):
+    confirmed = [probe for probe in probes if probe.is_confirmed]
+    if len(targets(confirmed)) < 2 or any(node in case.writers for node in lost):
         return False
     # Logs that do not name their writers may be those of the lost nodes.
-    unnamed = {one.accuser for one in probes if not case.log_of(one.event).named}
+    unnamed = {probe.accuser for probe in probes if not case.log_of(probe.event).named}
     if having(window, Sign.REFUSED) or len(unnamed) > max(MOST * len(lost), 1):
         return False
-    first = sorted({one.target: one.time for one in reversed(probes) if one.is_confirmed}.values())
+    first = sorted({probe.target: probe.time for probe in reversed(confirmed)}.values())
     # The fewer logs there are, the longer it takes until one of them probes a given node.
     wait = case.interval * len(case.members) / len(accusers(probes))
     return first[1] - first[0] <= case.slack + PASSES_MAX * wait
@@ -187,12 +191,12 @@ def _failed_together(case: PoolCase, probes: Sequence[Symptom], window: Sequence
 def _spells(trouble: Trouble) -> Iterator[float]:
     """Yield the length of each outage. Any refutation ends one, long before the node rejoins."""
     start = None
-    for one in trouble.both(Sign.SUSPECT, Sign.REFUTED):
-        if one.sign is Sign.SUSPECT:
-            start = start or one.time
+    for symptom in trouble.both(Sign.SUSPECT, Sign.REFUTED):
+        if symptom.sign is Sign.SUSPECT:
+            start = start or symptom.time
         elif start:
-            if one.time - start > trouble.case.slack:  # Otherwise it was a probe in flight.
-                yield one.time - start + trouble.case.interval
+            if symptom.time - start > trouble.case.slack:  # Otherwise it was a probe in flight.
+                yield symptom.time - start + trouble.case.interval
             start = None
 
 

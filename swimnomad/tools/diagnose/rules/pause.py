@@ -16,7 +16,7 @@ from swimnomad.base.prose import plural, times
 from swimnomad.products.logs.messages import MessageKind
 from swimnomad.tools.diagnose.findings import InferredFault
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
-from swimnomad.tools.diagnose.reasoning.events import by_writer
+from swimnomad.tools.diagnose.reasoning.events import bursts, by_writer
 from swimnomad.tools.diagnose.reasoning.explanation import Assessment, Explanation, Fit
 from swimnomad.tools.diagnose.reasoning.rule import Rule, SearchStage
 from swimnomad.tools.diagnose.reasoning.symptoms import (
@@ -24,7 +24,7 @@ from swimnomad.tools.diagnose.reasoning.symptoms import (
     SEVERAL,
     Sign,
     accusers,
-    bursts,
+    events_of,
 )
 from swimnomad.tools.diagnose.reasoning.trouble import Trouble
 from swimnomad.tools.diagnose.reasoning.wording import lasting, node_text
@@ -40,13 +40,13 @@ def search(case: PoolCase) -> Iterator[Explanation]:
         for burst in bursts(stalls, case.reach):
             # The kernel reports a stall only after it has lasted for 20 s or more.
             start, end = burst[0].time - case.linger, burst[-1].time + case.gap
-            if own := case.explain_writer(node, start, end):
+            if symptoms := case.explain_writer(node, start, end):
                 summary = (
                     f"{node_text(case, node)} lost contact with its peers while its kernel reported"
                     " a stall, so the fault is on its own host"
                 )
-                events = [*burst, *(one.event for one in own)]
-                fault = InferredFault(((min(one.time for one in events), burst[-1].time),))
+                events = [*burst, *events_of(symptoms)]
+                fault = InferredFault(((min(event.time for event in events), burst[-1].time),))
                 yield Explanation("pause", (node,), Fit.LIKELY, summary, events, fault)
 
 
@@ -56,7 +56,7 @@ def judge(trouble: Trouble) -> Assessment | None:
     refutations = trouble.inbound(Sign.REFUTED)
     if not outages and not refutations:
         return None
-    guessed = tuple((one.time - case.slack - case.interval, one.time) for one in refutations)
+    guessed = tuple((reply.time - case.slack - case.interval, reply.time) for reply in refutations)
     # On average, a pause begins one interval before the first probe that it fails.
     pauses = tuple((start - case.interval, end) for start, end in outages)
     fault = InferredFault(intervals=pauses or guessed)
@@ -67,27 +67,8 @@ def judge(trouble: Trouble) -> Assessment | None:
     unanswered = trouble.inbound(Sign.UNANSWERED)
     # A probe that was under way when the pause began fails when it ends.
     is_quiet = len(trouble.outbound(*PROBE_FAILURES)) <= count
-    tcp_only = trouble.both(Sign.TCP_ONLY)
     if trouble.unanswered_rate >= UNANSWERED_LIKELY:
-        is_clear = len(unanswered) > 1 + SEVERAL * len(tcp_only)
-        is_clear &= len(unanswered) >= SEVERAL or bool(trouble.inbound(Sign.FAILED))
-        fit = Fit.CERTAIN if is_clear else Fit.LIKELY
-        # One peer's timeouts may be lost packets, and a node that accuses it was running.
-        is_mutual = trouble.outbound(Sign.REFUTED) and len(accusers(unanswered)) == 1
-        is_witnessed = any(one.is_confirmed for one in trouble.symptoms) or trouble.log is not None
-        if is_mutual or not (is_witnessed or case.log_of(unanswered[0].event).mixed):
-            summary = f"{happened}, although its host accepted connections; {_UNDECIDED}"
-            return Assessment(
-                fit if len(unanswered) > 1 else Fit.POSSIBLE, summary, fault, is_shown=False
-            )
-        is_brief = count > SEVERAL and not trouble.inbound(Sign.FAILED)
-        if is_brief or not is_quiet:
-            reason = "it accepts connections but answers late, so the process is starved of CPU"
-        elif refutations and _is_silent(trouble):
-            reason = "its host accepted connections and its own log is silent, so it was paused"
-        else:
-            reason = "its host still accepted connections, so the process was paused or starved"
-        return Assessment(fit, f"{happened}; {reason}", fault)
+        return _judge_unanswered(trouble, happened, fault, is_quiet=is_quiet)
     # Where packets travel over TCP, those to a paused process are accepted, and none fails.
     is_lossy = case.product.packets == "tcp" and len(trouble.both(Sign.UNREACHABLE)) > count
     if trouble.restarts or is_lossy:
@@ -113,6 +94,30 @@ def judge(trouble: Trouble) -> Assessment | None:
     else:
         fit = Fit.PLAUSIBLE if len(trouble.symptoms) > 1 else Fit.POSSIBLE
     return Assessment(fit, f"{summary}; {_UNDECIDED}", fault, is_shown=False)
+
+
+def _judge_unanswered(
+    trouble: Trouble, happened: str, fault: InferredFault, *, is_quiet: bool
+) -> Assessment:
+    """Rate a node whose host accepted most TCP pings, although they got no answer."""
+    unanswered, has_failed = trouble.inbound(Sign.UNANSWERED), bool(trouble.inbound(Sign.FAILED))
+    is_clear = len(unanswered) > 1 + SEVERAL * len(trouble.both(Sign.TCP_ONLY))
+    fit = Fit.CERTAIN if is_clear and (len(unanswered) >= SEVERAL or has_failed) else Fit.LIKELY
+    # One peer's timeouts may be lost packets, and a node that accuses it was running.
+    is_mutual = trouble.outbound(Sign.REFUTED) and len(accusers(unanswered)) == 1
+    is_witnessed = trouble.is_confirmed or trouble.log is not None
+    if is_mutual or not (is_witnessed or trouble.case.log_of(unanswered[0].event).mixed):
+        summary = f"{happened}, although its host accepted connections; {_UNDECIDED}"
+        fit = fit if len(unanswered) > 1 else Fit.POSSIBLE
+        return Assessment(fit, summary, fault, is_shown=False)
+    is_brief = len(fault.intervals) > SEVERAL and not has_failed
+    if is_brief or not is_quiet:
+        reason = "it accepts connections but answers late, so the process is starved of CPU"
+    elif trouble.inbound(Sign.REFUTED) and _is_silent(trouble):
+        reason = "its host accepted connections and its own log is silent, so it was paused"
+    else:
+        reason = "its host still accepted connections, so the process was paused or starved"
+    return Assessment(fit, f"{happened}; {reason}", fault)
 
 
 def _is_silent(trouble: Trouble) -> bool:

@@ -16,25 +16,24 @@ from swimnomad.tools.diagnose.model import LogEvent
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
 from swimnomad.tools.diagnose.reasoning.consequences import NETWORK_ERRORS
 from swimnomad.tools.diagnose.reasoning.directory import network_of
-from swimnomad.tools.diagnose.reasoning.events import has_id, last_time
+from swimnomad.tools.diagnose.reasoning.events import bursts, has_id, last_time
 from swimnomad.tools.diagnose.reasoning.explanation import Explanation, Fit
 from swimnomad.tools.diagnose.reasoning.leadership import RETRY_WITHIN
 from swimnomad.tools.diagnose.reasoning.planned import QUIET_ENOUGH, SETTLED_WITHIN
 from swimnomad.tools.diagnose.reasoning.rejections import OUTSIDERS_MAX
 from swimnomad.tools.diagnose.reasoning.rule import Rule, SearchStage
-from swimnomad.tools.diagnose.reasoning.symptoms import MOST, PLENTY, SEVERAL, bursts
+from swimnomad.tools.diagnose.reasoning.symptoms import MOST, PLENTY, SEVERAL
 from swimnomad.tools.diagnose.reasoning.wording import lasting, node_text, nodes_text
 
 EXCERPT_LINES = 50
 """Number of lines up to which the input was probably selected because it shows the problem."""
-_K = MessageKind
 
 
 def search(case: PoolCase) -> Iterator[Explanation]:
     """Yield each node whose Raft or RPC connections fail."""
-    errors = (e for e in case.open(_K.RAFT_FAILED, _K.RPC_FAILED) if has_id(e, *NETWORK_ERRORS))
-    links = [(event, server) for event in errors if (server := case.peer_of(event))]
-    links = [(event, server) for event, server in links if server != event.writer]
+    errors = case.open(MessageKind.RAFT_FAILED, MessageKind.RPC_FAILED)
+    links = [(event, case.peer_of(event)) for event in errors if has_id(event, *NETWORK_ERRORS)]
+    links = [(event, server) for event, server in links if server not in ("", event.writer)]
     unnamed = {
         server for event, server in links if server in (event.address, host_of(event.address))
     }
@@ -54,9 +53,9 @@ def search(case: PoolCase) -> Iterator[Explanation]:
             return
         accused = Counter(server for _, server in links)
         node = max(peers, key=lambda name: (count_nodes(peers[name]), accused[name]))
-        own = [event for event, server in links if node in (event.writer, server)]
+        events = [event for event, server in links if node in (event.writer, server)]
         links = [(event, server) for event, server in links if node not in (event.writer, server)]
-        if explanation := _explain(case, node, sorted(peers[node]), own):
+        if explanation := _explain(case, node, sorted(peers[node]), events):
             yield explanation
 
 
@@ -66,7 +65,7 @@ def _explain(
     start, end = events[0].time, last_time(events)
     fault = InferredFault(((start, end),))
     name, inbound = node_text(case, node), [event for event in events if event.writer != node]
-    if inbound and not case.found and (seeds := _joined_elsewhere(case, inbound[0])):
+    if inbound and not case.explanations and (seeds := _joined_elsewhere(case, inbound[0])):
         summary = (
             f"{nodes_text(case, peers)} joined through {seeds}, but cannot reach"
             f" {host_of(inbound[0].address)}, the address that {name} advertises"
@@ -80,12 +79,12 @@ def _explain(
     # A long log has the odd broken connection. It is listed with the other warnings.
     is_candidate = all(has_id(event, "raft-vote-failed") for event in events)
     if not is_lasting and (
-        is_candidate or case.found or case.logs.lines > EXCERPT_LINES or count < SEVERAL
+        is_candidate or case.explanations or case.logs.lines > EXCERPT_LINES or count < SEVERAL
     ):
         return None
     refusals = sum(has_id(event, "refused") for event in events)
     is_refused = refusals >= MOST * len(events)
-    is_watched = bool(inbound) and case.knows_members and not case.about(node, _K.FAILED)
+    is_watched = bool(inbound) and case.knows_members and not case.about(node, MessageKind.FAILED)
     summary = (
         f"{plural(count, 'Raft or RPC request')} to or from {name} failed"
         f"{lasting(case, end - start)}"
@@ -93,8 +92,12 @@ def _explain(
     summary += ", although gossip did not mark it failed" if is_watched else ""
     summary += "; connections were refused, so nothing listens on that port" if is_refused else ""
     # A leader that stays in office reaches a majority, so the fault is not on its side.
-    leaders = {event.writer for event in case.of_kind(_K.LEADER_WON) if event.time <= start}
-    leaders -= {event.writer for event in case.of_kind(_K.LEADER_LOST) if event.time >= start}
+    leaders = {
+        event.writer for event in case.of_kind(MessageKind.LEADER_WON) if event.time <= start
+    }
+    leaders -= {
+        event.writer for event in case.of_kind(MessageKind.LEADER_LOST) if event.time >= start
+    }
     witnesses = {event.writer for event in inbound}
     alternatives = []
     if len(witnesses) > 1 or witnesses & leaders:
@@ -117,7 +120,7 @@ def _is_lasting(case: PoolCase, burst: Sequence[LogEvent]) -> bool:
 
 def _joined_elsewhere(case: PoolCase, failure: LogEvent) -> str:
     """Return the seeds of a writer that just joined through another network than the server's."""
-    for event in case.of_kind(_K.JOINING):
+    for event in case.of_kind(MessageKind.JOINING):
         if event.writer == failure.writer and 0 <= failure.time - event.time <= SETTLED_WITHIN:
             hosts = re.findall(r"\d+(?:\.\d+){3}", event.detail)
             is_elsewhere = network_of(host_of(failure.address)) not in map(network_of, hosts)

@@ -15,7 +15,6 @@ from swimnomad.tools.diagnose.reasoning.events import has_id, last_time
 from swimnomad.tools.diagnose.reasoning.explanation import Explanation, Fit
 from swimnomad.tools.diagnose.reasoning.rule import Rule, SearchStage
 
-_K = MessageKind
 _INSTANCES = re.compile(r"instance (\S+) past heartbeat|unhealthy instances: ([\w.:,\[\]-]+)")
 
 
@@ -23,11 +22,13 @@ def search(case: PoolCase) -> Iterator[Explanation]:
     """Yield one explanation for the unhealthy instances that no other fault accounts for."""
     events = [
         event
-        for event in case.open(_K.RING_STALE, _K.RING_FAILED)
+        for event in case.open(MessageKind.RING_STALE, MessageKind.RING_FAILED)
         if not event.harmless and not has_id(event, "ring-empty")
     ]
-    named = (found[1] or found[2] for one in events for found in _INSTANCES.finditer(one.text))
-    nodes = sorted({node for names in named for node in names.split(",") if node})
+    matches = (match for event in events for match in _INSTANCES.finditer(event.text))
+    nodes = sorted(
+        {node for match in matches for node in (match[1] or match[2]).split(",") if node}
+    )
     # Unless an instance is named, there may just be fewer than the replication factor needs.
     if not nodes:
         return
@@ -35,7 +36,7 @@ def search(case: PoolCase) -> Iterator[Explanation]:
     summary += " still lists " + ("it" if len(nodes) == 1 else "them")
     # A writer that was paused finds every entry expired for a moment.
     is_lasting = last_time(events) - events[0].time > case.slack
-    is_stated = any(event.kind is _K.RING_STALE for event in events)
+    is_stated = any(event.kind is MessageKind.RING_STALE for event in events)
     fit = Fit.LIKELY if is_stated or is_lasting else Fit.PLAUSIBLE
     yield Explanation("stale-ring-entry", nodes, fit, summary, events)
 

@@ -16,23 +16,22 @@ from swimnomad.tools.diagnose.reasoning.rule import Rule, SearchStage
 from swimnomad.tools.diagnose.reasoning.symptoms import SEVERAL
 from swimnomad.tools.diagnose.reasoning.wording import nodes_text
 
-_K = MessageKind
-
 
 def search(case: PoolCase) -> Iterator[Explanation]:
     """Yield one explanation for all such clients."""
     requests = case.stating("stray-client")
-    errors = case.open(_K.RECEIVE_FAILED, _K.RPC_REJECTED, _K.WRONG_KEY)
+    errors = case.open(MessageKind.RECEIVE_FAILED, MessageKind.RPC_REJECTED, MessageKind.WRONG_KEY)
     speaks_http = {host_of(event.address) for event in requests}
     events = list(requests)
-    for host, own in grouped(errors, lambda event: host_of(event.address)).items():
+    for host, lines in grouped(errors, lambda event: host_of(event.address)).items():
         is_stranger = bool(host) and not case.logs.names_at(host)
+        is_silent = all(has_id(line, "closed") for line in lines)
         # With encryption on, any request looks like a member without a key.
-        if host in speaks_http and is_stranger:
-            events += [one for one in own if not one.cause and has_id(one, "not-encrypted")]
+        if is_stranger and host in speaks_http:
+            events += [line for line in lines if not line.cause and has_id(line, "not-encrypted")]
         # Unless the members are known, the connections may be those of a failing peer.
-        elif is_stranger and case.knows_members and len(own) >= SEVERAL:
-            events += own if all(has_id(one, "closed") for one in own) else []
+        elif is_stranger and case.knows_members and is_silent and len(lines) >= SEVERAL:
+            events += lines
     if not events:
         return
     hosts = list(dict.fromkeys(filter(None, (host_of(event.address) for event in events))))
@@ -42,9 +41,8 @@ def search(case: PoolCase) -> Iterator[Explanation]:
         f"{abbreviated(hosts or ['A client'])} {sent} to the gossip or RPC port of {writers}, as a"
         " scraper or health check does; this is harmless"
     )
-    yield Explanation(
-        "stray-client", hosts, Fit.CERTAIN if requests else Fit.LIKELY, summary, events
-    )
+    fit = Fit.CERTAIN if requests else Fit.LIKELY
+    yield Explanation("stray-client", hosts, fit, summary, events)
 
 
 RULE = Rule(

@@ -21,17 +21,19 @@ from swimnomad.tools.diagnose.reasoning.wording import fill_template, node_text,
 def search(case: PoolCase) -> Iterator[Explanation]:
     """Yield each node whose TLS connections fail."""
     # Errors of the HTTP API concern its clients, not the cluster.
-    errors = [one for one in case.stating("tls-mismatch") if one.kind is not MessageKind.OTHER]
+    errors = [line for line in case.stating("tls-mismatch") if line.kind is not MessageKind.OTHER]
     for node, peers, events, is_corroborated in outsiders(case, errors):
-        ((known, _),) = stating_entries(events).most_common(1)
+        ((entry, _),) = stating_entries(events).most_common(1)
         summary = (
             f"{node_text(case, node)} has no working TLS connection with {nodes_text(case, peers)}."
-            f" {known.meaning.removesuffix('.')}"
+            f" {entry.meaning.removesuffix('.')}"
         )
         # With one pair, either end may have the wrong settings.
-        fit = Fit.CERTAIN if is_corroborated else Fit.LIKELY if len(peers) > 1 else Fit.PLAUSIBLE
-        alternatives = [Alternative("tls-mismatch", (peer,)) for peer in peers if len(peers) == 1]
-        advice = [fill_template(case, _COMPARE, [node]), known.check]
+        fit = Fit.LIKELY if len(peers) > 1 else Fit.PLAUSIBLE
+        if is_corroborated:
+            fit = Fit.CERTAIN
+        alternatives = [Alternative("tls-mismatch", (peers[0],))] if len(peers) == 1 else []
+        advice = [fill_template(case, _COMPARE, [node]), entry.check]
         fault = InferredFault(((events[0].time, last_time(events)),))
         yield Explanation("tls-mismatch", [node], fit, summary, events, fault, alternatives, advice)
 

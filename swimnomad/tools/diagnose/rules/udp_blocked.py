@@ -11,6 +11,7 @@ from collections.abc import Iterator, Sequence
 from swimnomad.base.prose import plural
 from swimnomad.tools.diagnose.findings import Alternative, InferredFault
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
+from swimnomad.tools.diagnose.reasoning.events import bursts
 from swimnomad.tools.diagnose.reasoning.explanation import Assessment, Explanation, Fit
 from swimnomad.tools.diagnose.reasoning.rule import Rule, SearchStage
 from swimnomad.tools.diagnose.reasoning.sides import Split, split_of
@@ -22,7 +23,7 @@ from swimnomad.tools.diagnose.reasoning.symptoms import (
     Sign,
     Symptom,
     accusers,
-    bursts,
+    events_of,
     having,
     targets,
 )
@@ -38,12 +39,12 @@ TIMEOUTS_PER_FAILURE = 1.3
 def search(case: PoolCase) -> Iterator[Explanation]:
     """Yield the blocks between two groups of nodes, such as subnets or datacenters."""
     for burst in bursts(having(case.unexplained(), Sign.TCP_ONLY), case.gap):
-        split = split_of([(one.accuser, one.target) for one in burst if one.accuser])
+        split = split_of([probe.pair for probe in burst if probe.accuser])
         # If only one side logs, it may just be two nodes with faults of their own.
         if not split or not split.is_proven or not set(split.small) & set(accusers(burst)):
             continue
         small = set(split.small)
-        if sum(one.accuser in small and one.target in small for one in burst) > len(small):
+        if sum(small.issuperset(probe.pair) for probe in burst) > len(small):
             continue
         start, end = burst[0].time, burst[-1].time
         # If TCP pings fail too, the path loses packets of every kind.
@@ -59,7 +60,7 @@ def search(case: PoolCase) -> Iterator[Explanation]:
         sides = tuple(split.small), tuple(split.large)
         fault = InferredFault(((start - case.interval, end),), sides=sides)
         fit = Fit.CERTAIN if set(split.large) & set(accusers(burst)) else Fit.LIKELY
-        events = [one.event for one in burst]
+        events = events_of(burst)
         lossy = [Alternative("packet-loss", sides[0])] if _is_partial(case, split, burst) else []
         yield Explanation("udp-blocked", split.small, fit, summary, events, fault, lossy)
 
@@ -68,8 +69,8 @@ def _is_partial(case: PoolCase, split: Split, burst: Sequence[Symptom]) -> bool:
     """Return whether too few probes across the split failed to rule out packet loss."""
     crossing = len(split.large) / (len(split.small) + len(split.large) - 1)
     for node in set(split.small) & set(accusers(burst)):
-        own = [one for one in burst if node in (one.accuser, one.target)]
-        if (Trouble(case, node, own).udp_failure_rate or 0) >= BLOCKED_RATE * crossing:
+        failures = [probe for probe in burst if node in probe.pair]
+        if (Trouble(case, node, failures).udp_failure_rate or 0) >= BLOCKED_RATE * crossing:
             return False
     return True
 
@@ -84,11 +85,8 @@ def judge(trouble: Trouble) -> Assessment | None:
         return None
     name, rate = trouble.name, trouble.udp_failure_rate
     peers = accusers(trouble.inbound(Sign.TCP_ONLY)) + targets(trouble.outbound(Sign.TCP_ONLY))
-    others = (
-        plural(len(set(peers)), "peer")
-        if len(set(peers)) > 1
-        else nodes_text(trouble.case, peers[:1])
-    )
+    count = len(set(peers))
+    others = plural(count, "peer") if count > 1 else nodes_text(trouble.case, peers[:1])
     duration = lasting(trouble.case, trouble.end - trouble.start)
     summary = (
         f"{plural(len(tcp_only), 'probe')} between {name} and {others}"
@@ -96,7 +94,7 @@ def judge(trouble: Trouble) -> Assessment | None:
     )
     fault = InferredFault(intervals=trouble.periods)
     # At debug level, lost pings that indirect probes made up for show that some UDP passes.
-    in_debug = [one for one in tcp_only if trouble.case.log_of(one.event).debug]
+    in_debug = [probe for probe in tcp_only if trouble.case.log_of(probe.event).debug]
     if len(trouble.both(Sign.PING_TIMEOUT)) > TIMEOUTS_PER_FAILURE * len(in_debug) + COINCIDENCES:
         return None
     if len(tcp_only) == 1 or (rate is not None and rate < BLOCKED_RATE):

@@ -32,7 +32,8 @@ def search(case: PoolCase) -> Iterator[Explanation]:
             alternatives.append(Alternative("wrong-key", (peers[0],)))
         if node not in case.members and node not in case.writers:
             alternatives.append(Alternative("foreign-cluster", (node,)))
-            alternatives += [Alternative("stray-client", (node,))] if is_plain else []
+            if is_plain:
+                alternatives.append(Alternative("stray-client", (node,)))
         fit = Fit.CERTAIN if is_corroborated else Fit.LIKELY
         fault = InferredFault(((events[0].time, events[-1].time),))
         yield Explanation("wrong-key", (node,), fit, summary, events, fault, alternatives)

@@ -93,7 +93,7 @@ def main() -> None:
     elif given.command == "recorded":
         _print([diagnose(incident) for incident in _stored()])
     else:
-        _print([diagnose(one) for whole in _stored() for one in single_logs(whole)])
+        _print([diagnose(part) for whole in _stored() for part in single_logs(whole)])
 
 
 if __name__ == "__main__":

@@ -63,11 +63,11 @@ class Diagnosed(NamedTuple):
         return [finding for finding in self.findings if finding.confidence == "high"]
 
     def __str__(self) -> str:
-        found = [
-            f"{one.cause} {' '.join(one.nodes[:3])} ({one.confidence})" for one in self.findings
+        causes = [
+            f"{top.cause} {' '.join(top.nodes[:3])} ({top.confidence})" for top in self.findings
         ]
         truth = f"{self.cause} {' '.join(self.nodes[:3])}"
-        return f"{self.title}: {truth} -> {', '.join(found[:4]) or 'no finding'}"
+        return f"{self.title}: {truth} -> {', '.join(causes[:4]) or 'no finding'}"
 
 
 def diagnose(incident: Incident) -> Diagnosed:
@@ -82,10 +82,10 @@ def diagnose(incident: Incident) -> Diagnosed:
 
 def summary(results: Sequence[Diagnosed]) -> str:
     """Return the totals and the confusion matrix as Markdown."""
-    faults = [one for one in results if one.cause != HEALTHY]
-    warned = [one for one in faults if one.has_warning]
-    right = sum(one.is_top_right for one in warned)
-    confident = [one.is_right(finding) for one in results for finding in one.confident]
+    faults = [result for result in results if result.cause != HEALTHY]
+    warned = [result for result in faults if result.has_warning]
+    right = sum(result.is_top_right for result in warned)
+    confident = [result.is_right(finding) for result in results for finding in result.confident]
     wrong = confident.count(False)
     lines = [
         f"{len(faults)} incidents with a fault, of which {len(warned)} left a warning;"
@@ -94,7 +94,7 @@ def summary(results: Sequence[Diagnosed]) -> str:
         f"high-confidence findings wrong: {wrong} of {len(confident)}"
         f" ({wrong / max(len(confident), 1):.1%})",
         "",
-        *_matrix([one for one in results if one.has_warning or one.cause == HEALTHY]),
+        *_matrix([result for result in results if result.has_warning or result.cause == HEALTHY]),
     ]
     return "\n".join(lines)
 
@@ -108,17 +108,22 @@ def calibration(results: Sequence[Diagnosed]) -> tuple[str, bool]:
                 marks[row][finding.confidence].append(result.is_right(finding))
     lines = [f"| Right findings | {' | '.join(TARGETS)} |", "|---|--:|--:|--:|"]
     for row in sorted(marks):
-        own = (marks[row][level] for level in TARGETS)
-        cells = (f"{sum(one)} of {len(one)} ({fmean(one):.1%})" if one else "" for one in own)
+        by_level = (marks[row][level] for level in TARGETS)
+        cells = (
+            f"{sum(rights)} of {len(rights)} ({fmean(rights):.1%})" if rights else ""
+            for rights in by_level
+        )
         lines.append(f"| {row} | {' | '.join(cells)} |")
-    is_met = all(sum(one) >= TARGETS[level] * len(one) for level, one in marks["all"].items())
+    is_met = all(
+        sum(rights) >= TARGETS[level] * len(rights) for level, rights in marks["all"].items()
+    )
     return "\n".join(lines), is_met
 
 
 def _matrix(results: Sequence[Diagnosed]) -> list[str]:
     """Return a row for each true cause, with a column for the cause of the top finding."""
-    cells = Counter((one.cause, _column(one)) for one in results)
-    rows = sorted({one.cause for one in results}, key=lambda cause: (cause == HEALTHY, cause))
+    cells = Counter((result.cause, _column(result)) for result in results)
+    rows = sorted({result.cause for result in results}, key=lambda cause: (cause == HEALTHY, cause))
     causes = sorted({cause for cell in cells for cause in cell} - {HEALTHY, "wrong node"})
     columns = [*causes, HEALTHY, "wrong node"]
     numbers = {cause: str(number) for number, cause in enumerate(causes, 1)}

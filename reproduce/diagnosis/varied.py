@@ -40,7 +40,7 @@ def logs_of(scenario: str, seed: int) -> dict[str, str]:
     lines = defaultdict(list)
     logs = NodeLogs(lambda node, line: lines[f"{node}.log"].append(line))
     run_scenario(load_text(scenario, source="incident"), seed, has_journal=False, logs=logs)
-    return {path: "\n".join(own) for path, own in lines.items()}
+    return {path: "\n".join(logged) for path, logged in lines.items()}
 
 
 def varied(seed: int) -> Incident:
@@ -62,10 +62,10 @@ def varied(seed: int) -> Incident:
         seed,
     )
     has_debug = rng.random() < 0.3
-    kept = {
-        path: "\n".join(one for one in texts[path].split("\n") if has_debug or "[DEBUG]" not in one)
-        for path in sorted(rng.sample(sorted(texts), rng.choice((size, rng.randint(1, size)))))
-    }
+    kept = {}
+    for path in sorted(rng.sample(sorted(texts), rng.choice((size, rng.randint(1, size))))):
+        lines = texts[path].split("\n")
+        kept[path] = "\n".join(line for line in lines if has_debug or "[DEBUG]" not in line)
     nodes = tuple(f"{name}.global" for name in ("node-2", "node-3") if name in arguments)
     title = f"seed {seed}, {len(kept)} of {size} logs, {product.name}, {step} {arguments}"
     return Incident(f"{title} for {length} s", cause, nodes, kept)

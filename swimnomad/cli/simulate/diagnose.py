@@ -108,9 +108,7 @@ def command(
         diagnosis = diagnose(
             saved or paths or "-", product=product, progress=progress, since=since, until=until
         )
-    outputs = {"--json": json_path, "--scenario": scenario}
-    if report is not None:
-        outputs |= {"--report": report / PAGE_NAME, f"--report ({JSON_NAME})": report / JSON_NAME}
+    outputs = output_paths(json_path, scenario, report, JSON_NAME)
     check_outputs(_protected(inputs, paths, diagnosis), outputs)
 
     unwritten, is_quiet = Unwritten(), json_path == STDOUT
@@ -156,6 +154,16 @@ def check_targets(json_path: Path | None, scenario: Path | None, report: Path | 
         raise click.BadParameter(f"{report} is not a directory", param_hint="--report")
 
 
+def output_paths(
+    json_path: Path | None, scenario: Path | None, report: Path | None, json_name: str
+) -> dict[str, Path | None]:
+    """Return the files that will be written, by the option that names them."""
+    outputs = {"--json": json_path, "--scenario": scenario}
+    if report is not None:
+        outputs |= {"--report": report / PAGE_NAME, f"--report ({json_name})": report / json_name}
+    return outputs
+
+
 def _protected(inputs: set[Path], paths: tuple[Path, ...], diagnosis: Diagnosis) -> list[Path]:
     """Return the inputs that were used. A directory may also hold the output of an earlier run."""
     clusters = [cluster.logs for cluster in diagnosis.clusters]
@@ -178,7 +186,7 @@ def _reproduce(diagnosis: Diagnosis, members: int | None, path: Path) -> Reprodu
     from swimnomad.tools.diagnose.reproduction import reproduce
 
     cluster, problem = diagnosis.clusters[0], "there is no finding to reproduce"
-    if findings := [one for one in cluster.findings if not one.is_stated]:
+    if findings := [finding for finding in cluster.findings if not finding.is_stated]:
         try:
             with run_progress(1) as progress:
                 progress.set_status("simulating the incident")

@@ -41,7 +41,7 @@ def echo_diagnosis(diagnosis: Diagnosis, *, suggests_scenario: bool) -> None:
         click.echo()
     groups = diagnosis.unexplained
     # In a short excerpt, explain the harmless lines too.
-    shown = [one for one in groups if not one.is_harmless or diagnosis.lines <= GROUPS_MAX]
+    shown = [group for group in groups if not group.is_harmless or diagnosis.lines <= GROUPS_MAX]
     if shown and diagnosis.findings:
         click.echo("Other warnings and errors:\n")
     for group in shown[:GROUPS_MAX]:
@@ -112,9 +112,9 @@ def _echo_finding(finding: Finding, number: str) -> None:
     for place, event in zip(places, finding.evidence, strict=True):
         writer = "" if event.writer in place else f"[{event.writer}] "
         echo_line(f"    {place.ljust(max(map(len, places)))}  {writer}{_message(event)}")
-    width = max((len(one.writer) for one in finding.observations), default=0)
-    for one in finding.observations:
-        echo_line(f"    {one.writer.ljust(width)}  {one.text}")
+    width = max((len(test.writer) for test in finding.observations), default=0)
+    for test in finding.observations:
+        echo_line(f"    {test.writer.ljust(width)}  {test.text}")
     if meaning := descriptions.meaning_of(finding):
         echo_wrapped(f"Meaning: {meaning}", indent="  ")
     click.echo(f"  {descriptions.advice_title(finding)}:")
@@ -140,7 +140,7 @@ def echo_reproduction(reproduction: Reproduction, path: Path) -> None:
     for note in incident.notes:
         echo_wrapped(f"Note: {note}")
     click.echo()
-    rows = [(one.name, f"{one.logged:,}", one.simulated_range) for one in reproduction.symptoms]
+    rows = [(row.name, f"{row.logged:,}", row.simulated_range) for row in reproduction.symptoms]
     if rows:
         echo_table(("Symptom", "Logged", f"Simulated ({plural(reproduction.runs, 'run')})"), rows)
         click.echo()

@@ -15,7 +15,7 @@ from swimnomad.cli.common.attaching import attach_options, attached, refuse_with
 from swimnomad.cli.common.failures import STDOUT, Unwritten, write_json
 from swimnomad.cli.common.options import option, positive_seconds
 from swimnomad.cli.common.output import echo_line, echo_table, echo_wrapped, escape_json
-from swimnomad.cli.simulate.diagnose import PAGE_NAME, check_targets
+from swimnomad.cli.simulate.diagnose import PAGE_NAME, check_targets, output_paths
 
 if TYPE_CHECKING:
     from swimnomad.clusters.places.place import AttachOptions
@@ -124,13 +124,7 @@ def command(
     with attached(attach, "read") as running:
         with files_read() as inputs:
             request = attached_request(running, arguments) if running else read_request(**arguments)
-        outputs = {"--json": json_path, "--scenario": scenario}
-        if report is not None:
-            outputs |= {
-                "--report": report / PAGE_NAME,
-                f"--report ({JSON_NAME})": report / JSON_NAME,
-            }
-        check_outputs(inputs, outputs)
+        check_outputs(inputs, output_paths(json_path, scenario, report, JSON_NAME))
 
         async def run_tests() -> ClusterSurvey:
             if running is not None:
@@ -161,8 +155,9 @@ def command(
             (report / PAGE_NAME).write_text(page, encoding="utf-8", newline="\n")
             write_json(document, report / JSON_NAME)
             written.append(report / PAGE_NAME)
-    for path in written if json_path != STDOUT else ():
-        echo_line(f"written: {path}")
+    if json_path != STDOUT:
+        for path in written:
+            echo_line(f"written: {path}")
     unwritten.raise_any()
     if result.findings:
         raise click.exceptions.Exit(1)
@@ -181,10 +176,10 @@ def _echo_result(result: ProbeResult, survey: ClusterSurvey) -> None:
         click.echo()
     if rows := presentation.matrix(result):
         width = max(map(len, rows))
-        echo_line(" " * (width + 3) + "".join(f"{at:3}" for at in range(1, len(rows) + 1)))
-        for at, (name, links) in enumerate(rows.items(), 1):
+        echo_line(" " * (width + 3) + "".join(f"{column:3}" for column in range(1, len(rows) + 1)))
+        for row, (name, links) in enumerate(rows.items(), 1):
             marks = (presentation.MARKS[link.status] if link else " " for link in links)
-            echo_line(f"{at:2} {name.ljust(width)}  {'  '.join(marks)}".rstrip())
+            echo_line(f"{row:2} {name.ljust(width)}  {'  '.join(marks)}".rstrip())
         echo_wrapped(presentation.MATRIX_HINT)
         click.echo()
     for sentence in presentation.coverage(result, survey):

@@ -9,7 +9,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import chain, groupby, pairwise
 from typing import Final, NamedTuple
 
-from swimnomad.tools.probe.survey import Attempt, ClusterSurvey, Pair, count, rtts
+from swimnomad.tools.probe.survey import Attempt, ClusterSurvey, Pair, count, link_of, rtts
 
 STALL_MIN: Final = 2.0
 """The shortest stall that is reported, in seconds."""
@@ -34,17 +34,20 @@ class Loss(NamedTuple):
 
 def find_stalls(survey: ClusterSurvey) -> tuple[dict[str, list[Span]], set[str]]:
     """Return the stalls of each member, and the members that only this machine lost for a while."""
+    if not survey.is_watched:
+        return {}, set()
     watched = [node for node in survey.members.values() if count(node.pings, "ack")]
     total = sum(len(node.pings) for node in watched)
     stalls, ours = defaultdict(list), set()
-    for node in filter(survey.answers, watched if survey.is_watched else ()):
+    for node in filter(survey.answers, watched):
         for start, end in _gaps(node.pings, total, survey.end):
-            direct = (one for other in watched if other is not node for one in other.pings)
+            direct = chain(*(other.pings for other in watched if other is not node))
             times = sorted([start, end, *_acked(direct, start, end)])
             # If the other members were silent for most of that time too, this machine was away.
-            is_shared = max(b - a for a, b in pairwise(times)) > (end - start) / 2
-            links = (its for pair, its in survey.links.items() if pair[1] == node.name)
-            if (is_shared and watched[1:]) or _acked(chain(*links), start, end - STALL_MIN):
+            silence = max(later - earlier for earlier, later in pairwise(times))
+            is_shared = len(watched) > 1 and silence > (end - start) / 2
+            indirect = chain(*(survey.links[pair] for pair in survey.links if pair[1] == node.name))
+            if is_shared or _acked(indirect, start, end - STALL_MIN):
                 ours.add(node.name)
             else:
                 stalls[node.name].append((start, end))
@@ -56,15 +59,17 @@ def late_acks(survey: ClusterSurvey) -> dict[str, list[Attempt]]:
     late, prompt = defaultdict(list), []
     for name, node in survey.members.items():
         limit = _LATE + min([*rtts(node.pings), _LATE])
-        for one in (one for one in node.pings if one.outcome == "ack"):
-            if one.rtt > limit:
-                late[name].append(one)
+        for ping in (ping for ping in node.pings if ping.outcome == "ack"):
+            if ping.rtt > limit:
+                late[name].append(ping)
             else:
-                prompt.append(one.time + one.rtt)
+                prompt.append(ping.time + ping.rtt)
     prompt.sort()
-    for own in late.values():
-        ends = ((one, one.time + one.rtt - _LATE / 2) for one in own)
-        own[:] = [one for one, end in ends if bisect(prompt, one.time) < bisect(prompt, end)]
+    for pings in late.values():
+        overdue = ((ping, ping.time + ping.rtt - _LATE / 2) for ping in pings)
+        pings[:] = [
+            ping for ping, end in overdue if bisect(prompt, ping.time) < bisect(prompt, end)
+        ]
     return late
 
 
@@ -74,17 +79,17 @@ def absences(survey: ClusterSurvey) -> dict[str, list[Span]]:
         name: list(node.pings) for name, node in survey.members.items() if survey.answers(node)
     }
     for (source, target), attempts in survey.links.items():
-        replies = [one for one in attempts if one.outcome != "silent"]
+        replies = [attempt for attempt in attempts if attempt.outcome != "silent"]
         pings.get(target, []).extend(replies)
         # Even a nack proves that its sender was running.
-        pings.get(source, []).extend(Attempt(one.time, "ack") for one in replies)
-    found = defaultdict(list)
-    for name, own in pings.items():
-        own.sort(key=lambda one: one.time)
-        for _, group in groupby(own, lambda one: one.outcome == "ack"):
+        pings.get(source, []).extend(Attempt(reply.time, "ack") for reply in replies)
+    periods = defaultdict(list)
+    for name, history in pings.items():
+        history.sort(key=lambda ping: ping.time)
+        for _, group in groupby(history, lambda ping: ping.outcome == "ack"):
             if count(run := list(group), "nack") >= _NACKS_MIN and count(run, "silent") > 1:
-                found[name].append((run[0].time, run[-1].time))
-    return found
+                periods[name].append((run[0].time, run[-1].time))
+    return periods
 
 
 def congested_members(survey: ClusterSurvey) -> set[str]:
@@ -93,7 +98,7 @@ def congested_members(survey: ClusterSurvey) -> set[str]:
     dskit has three writers, and drops a packet if all of them are waiting for a connection. A
     stopped or paused peer blocks no writer, because its kernel still answers.
     """
-    if survey.product.packets != "tcp":
+    if not survey.is_tcp:
         return set()
     halted = {name for name, node in survey.members.items() if node.tcp in ("refused", "silent")}
     broken = (pair for pair, works in survey.link_states().items() if not works)
@@ -102,22 +107,22 @@ def congested_members(survey: ClusterSurvey) -> set[str]:
 
 def _acked(attempts: Iterable[Attempt], start: float, end: float) -> list[float]:
     """Return the times of the attempts that were sent and acknowledged within a period."""
-    acks = (one for one in attempts if one.outcome == "ack")
-    return [one.time for one in acks if start < one.time < end - one.rtt]
+    acks = (attempt for attempt in attempts if attempt.outcome == "ack")
+    return [ack.time for ack in acks if start < ack.time < end - ack.rtt]
 
 
 def _gaps(pings: Sequence[Attempt], total: int, last: float) -> Iterator[Span]:
     """Yield the periods with more missed pings in a row than loss explains among `total` pings."""
     late = _LATE + min(rtts(pings))
-    missed = [one.outcome != "ack" or one.rtt > late for one in pings]
-    at, misses = 0, sum(missed)
+    missed = [ping.outcome != "ack" or ping.rtt > late for ping in pings]
+    stop, misses = 0, sum(missed)
     for is_missed, run in groupby(missed):
-        first, length = at, len(list(run))
-        at += length
+        first, length = stop, len(list(run))
+        stop += length
         loss = (misses - length + 1) / (len(pings) - length + 1)
         if is_missed and length > 1 and total * loss**length < _CHANCE:
-            acks = (one.time + one.rtt for one in pings[first : at + 1] if one.outcome == "ack")
-            start, end = pings[first].time, min(acks, default=last)
+            acks = (ping for ping in pings[first : stop + 1] if ping.outcome == "ack")
+            start, end = pings[first].time, min((ack.time + ack.rtt for ack in acks), default=last)
             if end - start >= STALL_MIN:
                 yield start, end
 
@@ -130,47 +135,50 @@ def relevant_links(
     A stall is one fault, and must not also count as loss. Nor does it matter that a link worked
     before one of its members stopped answering.
     """
-    ignored, away, absent, late = {}, {}, absences(survey), late_acks(survey)
+    absent, late = absences(survey), late_acks(survey)
+    ignored: dict[str, list[Span]] = {}
+    excused: dict[str, list[Span]] = {}  # A nack while a member was slow or restarting is no loss.
     for name, node in survey.members.items():
         # A stall starts before it is noticed.
         ignored[name] = [(start - STALL_MIN, end) for start, end in stalls.get(name, ())]
-        # A nack while a member was slow or restarting is no loss.
-        away[name] = [(one.time - STALL_MIN, one.time + one.rtt) for one in late.get(name, ())]
-        away[name] += absent[name]
-        acks = [one.time for one in node.pings if one.outcome == "ack"]
+        slow = [(ping.time - STALL_MIN, ping.time + ping.rtt) for ping in late.get(name, ())]
+        excused[name] = slow + absent[name]
+        acks = [ping.time for ping in node.pings if ping.outcome == "ack"]
         if acks and not survey.answers(node):
-            ignored[name].append((0.0, acks[-1] + STALL_MIN * survey.is_watched))
+            ignored[name].append((0.0, acks[-1] + (STALL_MIN if survey.is_watched else 0.0)))
+
+    def is_relevant(attempt: Attempt, source: str, target: str) -> bool:
+        spans = ignored[source] + ignored[target]
+        if attempt.outcome != "ack":
+            spans += excused[source] + excused[target]
+        return not any(start <= attempt.time <= end for start, end in spans)
+
     return {
-        (one, other): [
-            attempt
-            for attempt in attempts
-            if not any(start <= attempt.time <= end for start, end in ignored[one] + ignored[other])
-            if attempt.outcome == "ack"
-            or not any(start <= attempt.time <= end for start, end in away[one] + away[other])
-        ]
-        for (one, other), attempts in survey.links.items()
-        if one in ignored and other in ignored
+        pair: [attempt for attempt in attempts if is_relevant(attempt, *pair)]
+        for pair, attempts in survey.links.items()
+        if set(pair) <= survey.members.keys()
     }
 
 
 def find_losses(links: Mapping[Pair, Sequence[Attempt]]) -> list[Loss]:
     """Return the members and links that lose more than the others, then the rest of the loss."""
-    counts = {pair: Counter(one.outcome for one in attempts) for pair, attempts in links.items()}
-    found: list[Loss] = []
+    counts = {pair: Counter(ping.outcome for ping in pings) for pair, pings in links.items()}
+    losses: list[Loss] = []
     while True:
-        sums: dict[tuple[str, ...], Counter[str]] = defaultdict(Counter)
-        for pair, outcomes in counts.items():
-            for nodes in ((), tuple(sorted(pair)), pair[:1], pair[1:]):
-                sums[nodes].update(outcomes)
+        # The outcomes of all links, of each link, and of each member's links.
+        totals: dict[tuple[str, ...], Counter[str]] = defaultdict(Counter, {(): Counter()})
+        for (source, target), outcomes in counts.items():
+            for nodes in ((), link_of((source, target)), (source,), (target,)):
+                totals[nodes].update(outcomes)
         whole, *parts = (
-            Loss(nodes, its["nack"], its["nack"] + its["ack"])
-            for nodes, its in {(): sums[()], **sums}.items()
+            Loss(nodes, total["nack"], total["nack"] + total["ack"])
+            for nodes, total in totals.items()
         )
         worst = max(parts, key=lambda part: _evidence(part, whole), default=whole)
         if not parts or _evidence(worst, whole) < math.log(len(parts) / _CHANCE):
-            return [*found, whole]
-        found.append(worst)
-        counts = {pair: one for pair, one in counts.items() if not set(worst.nodes) <= set(pair)}
+            return [*losses, whole]
+        losses.append(worst)
+        counts = {pair: counts[pair] for pair in counts if not set(worst.nodes) <= set(pair)}
 
 
 def is_significant(loss: Loss) -> bool:
@@ -188,4 +196,4 @@ def _evidence(part: Loss, whole: Loss) -> float:
 
 def _likelihood(loss: Loss) -> float:
     counts = (loss.nacks, loss.answered - loss.nacks)
-    return sum(one * math.log(one / loss.answered) for one in counts if one)
+    return sum(number * math.log(number / loss.answered) for number in counts if number)

@@ -37,7 +37,7 @@ _DSKIT_PACKET: Final = b"\x01"
 _DIGEST_BYTES: Final = 16
 
 
-class Path(NamedTuple):
+class PingPath(NamedTuple):
     """What a ping tests, and where its results go."""
 
     node: SurveyedNode
@@ -86,7 +86,7 @@ class Pinger:
         Raises:
             UsageError: If the port cannot be used.
         """
-        is_tcp = self._survey.product.packets == "tcp"
+        is_tcp = self._survey.is_tcp
         with ExitStack() as stack:
             for is_v6 in (False, True):
                 is_needed = is_v6 == (":" in seed.host)
@@ -119,9 +119,8 @@ class Pinger:
             self._next[address] = trio.current_time() + 1 / self._survey.pace.rate
         self._survey.requests += 1
 
-    async def test(self, paths: Sequence[Path], first: int, tries: int = 0) -> None:
+    async def test(self, paths: Sequence[PingPath], first: int, tries: int = 0) -> None:
         """Ping each path `first` times, and `tries` times in all unless each ping got an ack."""
-        is_tcp = self._survey.product.packets == "tcp"
         async with trio.open_nursery() as waiting:
             sent = [await self._send(waiting, path) for _ in range(first) for path in paths]
             with trio.move_on_after(_PATIENCE):
@@ -130,15 +129,15 @@ class Pinger:
             if any(attempt.outcome != "ack" for attempt, _ in sent):
                 for path in [*paths] * (tries - first):
                     # Over TCP there is no loss rate to measure, so one ack is enough.
-                    if not (is_tcp and any(attempt.outcome == "ack" for attempt, _ in sent)):
-                        sent.append(await self._send(waiting, path))
+                    if self._survey.is_tcp and any(attempt.outcome == "ack" for attempt, _ in sent):
+                        break
+                    sent.append(await self._send(waiting, path))
 
-    async def _send(self, waiting: trio.Nursery, path: Path) -> tuple[Attempt, trio.Event]:
+    async def _send(self, waiting: trio.Nursery, path: PingPath) -> tuple[Attempt, trio.Event]:
         """Send a ping. Over UDP, its reply is awaited in the nursery; over TCP, here."""
         survey, address = self._survey, path.node.address
-        is_tcp = survey.product.packets == "tcp"
         async with AsyncExitStack() as stack:
-            if is_tcp:
+            if survey.is_tcp:
                 # A ping in flight may block a writer at both ends, so allow one per member.
                 ends = [path.target.address] if path.target and survey.answers(path.target) else []
                 for end in sorted({address, *ends}):
@@ -150,16 +149,16 @@ class Pinger:
             path.attempts.append(attempt)
             wait = self.nack_wait if path.target else survey.pace.wait
             try:
-                await (self._write if is_tcp else self._send_udp)(packet, address)
+                await (self._write if survey.is_tcp else self._send_udp)(packet, address)
             except (OSError, trio.BrokenResourceError):
                 wait = 0
-            if is_tcp:
+            if survey.is_tcp:
                 await self._wait(answered, wait)
             else:
                 waiting.start_soon(self._wait, answered, wait)
         return attempt, answered
 
-    def _packet(self, sequence: int, path: Path) -> bytes:
+    def _packet(self, sequence: int, path: PingPath) -> bytes:
         node = path.target or path.node
         name = node.entry.wire_name if node.entry else ""
         # Behind mesh gateways, Consul replies directly only to `NAME.DC` of its own datacenter.
@@ -186,10 +185,10 @@ class Pinger:
     async def _write(self, packet: bytes, address: Address) -> None:
         if self._survey.reply_address is None:
             raise OSError
-        own = str(self._survey.reply_address).encode()
+        sender = str(self._survey.reply_address).encode()
         digest = hashlib.md5(packet, usedforsecurity=False).digest()
         async with await connect(address) as stream:
-            await stream.send_all(_DSKIT_PACKET + bytes([len(own)]) + own + packet + digest)
+            await stream.send_all(_DSKIT_PACKET + bytes([len(sender)]) + sender + packet + digest)
 
     async def _receive(self, sock: trio.socket.SocketType) -> None:
         while True:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import ipaddress
 import random
 from collections.abc import Sequence
-from itertools import combinations
+from itertools import combinations, product
 from typing import Final
 
 from swimnomad.base.names import Address
@@ -18,6 +18,7 @@ from swimnomad.tools.probe.survey import (
     SurveyedNode,
     components,
     link_of,
+    members_on,
 )
 
 ALL_PAIRS_MAX: Final = 20
@@ -78,14 +79,14 @@ def update_members(survey: ClusterSurvey, request: ProbeRequest) -> None:
 def _seed_of(survey: ClusterSurvey, name: str, entry: ListEntry) -> SurveyedNode | None:
     """Return the given address of a member, unless its list shows that another node has it."""
     for seed in survey.seeds:
-        own = seed.view.get(name) if seed.view else entry
-        if seed.address == entry.address and not seed.name and own and own.is_live:
+        listed = seed.view.get(name) if seed.view else entry
+        if seed.address == entry.address and not seed.name and listed and listed.is_live:
             return seed
     return None
 
 
 def _restrict(node: SurveyedNode, request: ProbeRequest) -> None:
-    is_local = any(ipaddress.ip_address(one.host).is_loopback for one in node.listed_by)
+    is_local = any(ipaddress.ip_address(seed.host).is_loopback for seed in node.listed_by)
     kind = why_forbidden(node.address, allows_loopback=is_local)
     node.is_forbidden, node.excluded = bool(kind), kind
     if kind:
@@ -107,9 +108,8 @@ def first_pairs(survey: ClusterSurvey, rng: random.Random) -> list[Pair]:
         group = [node for node in nodes if min(node.listed_by) == seed]
         ring = [node for node in group if survey.answers(node)]
         rng.shuffle(ring)
-        pairs += [
-            (ring[at - step % len(ring)], ring[at]) for at in range(len(ring)) for step in (1, 2)
-        ]
+        for index, node in enumerate(ring):
+            pairs += [(ring[(index - step) % len(ring)], node) for step in (1, 2)]
         for node in group:
             if not survey.answers(node):
                 pairs += [(peer, node) for peer in rng.sample(ring, min(_PEERS, len(ring)))]
@@ -119,14 +119,14 @@ def first_pairs(survey: ClusterSurvey, rng: random.Random) -> list[Pair]:
 def follow_up_pairs(survey: ClusterSurvey, rng: random.Random) -> list[Pair]:
     """Return untested pairs that tell a broken link from a broken node or a partition."""
     states = survey.link_states()
-    broken = sorted({name for pair, works in states.items() if not works for name in pair})
+    broken = sorted(members_on(states, working=False))
     nodes = {node.name: node for node in _testable(survey) if survey.answers(node)}
     groups = components(nodes, [pair for pair, works in states.items() if works])
     pairs = [(group[0], large[0]) for group in groups for large in groups[:_PEERS]]
     if len(broken) <= ALL_PAIRS_MAX:
         others = rng.sample(list(nodes), min(_PEERS, len(nodes)))
-        pairs += [*combinations(broken, 2), *((one, other) for one in broken for other in others)]
-    known = [(nodes[one], nodes[other]) for one, other in pairs if {one, other} <= nodes.keys()]
+        pairs += [*combinations(broken, 2), *product(broken, others)]
+    known = [(nodes[pair[0]], nodes[pair[1]]) for pair in pairs if set(pair) <= nodes.keys()]
     tested = set(map(link_of, survey.links))
     return [pair for pair in _allowed(survey, known) if pair not in tested]
 
@@ -144,9 +144,9 @@ def _allowed(
     """
     return sorted(
         {
-            link_of((one.name, other.name))
-            for one, other in pairs
-            if one is not other and one.listed_by & other.listed_by
-            if survey.answers(one) or survey.answers(other)
+            link_of((node.name, other.name))
+            for node, other in pairs
+            if node is not other and node.listed_by & other.listed_by
+            if survey.answers(node) or survey.answers(other)
         }
     )

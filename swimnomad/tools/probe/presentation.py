@@ -26,7 +26,7 @@ HEADINGS: Final = ("Member", "Address", "Status", "TCP", "Pings", "RTT", "Larges
 
 def coverage(result: ProbeResult, survey: ClusterSurvey) -> list[str]:
     """Return sentences that say what was tested."""
-    joinable = [one.address for one in result.addresses if one.tcp == "ok" and one.acks]
+    joinable = [seed.address for seed in result.addresses if seed.tcp == "ok" and seed.acks]
     sentences = []
     if joinable:
         sentences.append(
@@ -34,9 +34,9 @@ def coverage(result: ProbeResult, survey: ClusterSurvey) -> list[str]:
             "the key and label, if any, match."
         )
     if members := len(result.members):
-        links = len({frozenset((one.source, one.target)) for one in result.links})
+        links = len({frozenset((link.source, link.target)) for link in result.links})
         possible = plural(members * (members - 1) // 2, "link")
-        rounds = f", in {survey.rounds} rounds" * (survey.rounds > 1)
+        rounds = f", in {survey.rounds} rounds" if survey.rounds > 1 else ""
         sentences.append(
             f"Found {plural(members, 'member')} of {survey.product.title}, and tested {links:,} of "
             f"{possible} in {survey.end - survey.start:,.1f} s{rounds}."
@@ -61,7 +61,7 @@ def shown_members(result: ProbeResult) -> list[ProbedNode]:
     if len(result.members) <= ALL_PAIRS_MAX:
         return list(result.members)
     names = {name for finding in result.findings for name in finding.nodes}
-    return [one for one in result.members if one.name in names][:ALL_PAIRS_MAX]
+    return [member for member in result.members if member.name in names][:ALL_PAIRS_MAX]
 
 
 def member_row(node: ProbedNode) -> tuple[str, ...]:
@@ -79,15 +79,15 @@ def member_row(node: ProbedNode) -> tuple[str, ...]:
 
 def matrix(result: ProbeResult) -> dict[str, list[ProbedLink | None]]:
     """Return the links from each shown member to each, or nothing if none was tested."""
-    names = [one.name or "" for one in shown_members(result)]
-    links = {(one.source, one.target): one for one in result.links}
-    rows = {one: [links.get((one, other)) for other in names] for one in names}
+    names = [member.name or "" for member in shown_members(result)]
+    links = {(link.source, link.target): link for link in result.links}
+    rows = {source: [links.get((source, target)) for target in names] for source in names}
     return rows if any(map(any, rows.values())) else {}
 
 
 def probe_page(result: ProbeResult, survey: ClusterSurvey) -> str:
     """Return the report. All text from members is escaped."""
-    members = table(HEADINGS, [member_row(one) for one in result.members])
+    members = table(HEADINGS, [member_row(member) for member in result.members])
     sections = [tag("h2", "Members, from this machine"), members]
     about, links = coverage(result, survey), list(_matrix(result))
     return findings_page("Probe", about, result.findings, all_clear(result), *sections, aside=links)

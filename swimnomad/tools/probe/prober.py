@@ -19,7 +19,7 @@ from swimnomad.protocol.swim.pushpull import push_pull_interval
 from swimnomad.protocol.wire.keyring import Keyring
 from swimnomad.protocol.wire.messages import Ping, PushPull
 from swimnomad.tools.probe import losses, planning, streams
-from swimnomad.tools.probe.pinger import RATE, Path, Pinger
+from swimnomad.tools.probe.pinger import RATE, Pinger, PingPath
 from swimnomad.tools.probe.request import ADDRESSES_MAX, ProbeRequest
 from swimnomad.tools.probe.survey import (
     KEY_ERRORS,
@@ -33,6 +33,7 @@ from swimnomad.tools.probe.survey import (
     View,
     count,
     live_members,
+    members_on,
 )
 
 _PACKET_BYTES_MIN: Final = 500
@@ -50,7 +51,7 @@ _LOSS_PINGS: Final = 300
 """Further indirect pings in a round with a lost packet, to find where the loss is."""
 _ROUND_MIN, _ROUND_MAX = 5.0, 30.0
 """Seconds between rounds. Members exchange their lists every 30 s themselves."""
-_BEAT: Final = 0.5
+_WATCH_INTERVAL: Final = 0.5
 """Seconds between the pings that watch a member for stalls."""
 
 T = TypeVar("T")
@@ -63,7 +64,7 @@ async def survey_cluster(request: ProbeRequest, progress: Progress) -> ClusterSu
         return await _Prober(request, progress).run()
 
 
-async def _each(test: Callable[[T], Awaitable[object]], items: Iterable[T]) -> None:
+async def _for_each(test: Callable[[T], Awaitable[object]], items: Iterable[T]) -> None:
     async with trio.open_nursery() as nursery:
         for item in items:
             nursery.start_soon(test, item)
@@ -71,12 +72,32 @@ async def _each(test: Callable[[T], Awaitable[object]], items: Iterable[T]) -> N
 
 def guess_product(port: int, role: str = "") -> Product:
     """Return the product with this Serf role, or else with this port, or else plain memberlist."""
-    fitting = [one for one in PRODUCTS if role in one.joining.roles]
+    with_role = [product for product in PRODUCTS if role in product.joining.roles]
+    if with_role:
+        at_port = (product for product in with_role if product.joining.port == port)
+        return next(at_port, with_role[0])
     library = product_named("memberlist")
-    if fitting:
-        return next((one for one in fitting if one.joining.port == port), fitting[0])
-    owners = (one for one in PRODUCTS if port == one.joining.port or port in one.hints.other_ports)
-    return library if port == library.joining.port else next(owners, library)
+    if port != library.joining.port:
+        for product in PRODUCTS:
+            if port == product.joining.port or port in product.hints.other_ports:
+                return product
+    return library
+
+
+async def _resolve(given: Address) -> list[SurveyedNode]:
+    """Return a node for each IP address of a host, or a single excluded one if it has none."""
+    problem, hosts = f"no reply within {_DNS_TIME:g} s", []
+    try:
+        with trio.move_on_after(_DNS_TIME):
+            rows = await trio.socket.getaddrinfo(*given, type=socket.SOCK_STREAM)
+            hosts = [str(row[4][0]).partition("%")[0] for row in rows]
+    except OSError as error:
+        problem = error.strerror or str(error)
+    nodes = [SurveyedNode(address_at(ip_of_host(host), given.port)) for host in hosts]
+    for node in nodes:
+        if kind := planning.why_forbidden(node.address, allows_loopback=True):
+            node.excluded, node.reply = kind, Reply("forbidden", kind)
+    return nodes or [SurveyedNode(given, excluded=problem, reply=Reply("unresolved", problem))]
 
 
 def _renamed(view: View, names: Mapping[str, str]) -> View:
@@ -98,6 +119,7 @@ class _Prober:
         self._connections = trio.CapacityLimiter(_CONNECTIONS)
         self._rng = random.Random()
         self._listed_at = 0.0
+        self._is_done = False
 
     async def run(self) -> ClusterSurvey:
         survey, request, pinger = self._survey, self._request, self._pinger
@@ -105,13 +127,13 @@ class _Prober:
         self._progress("contacting the given addresses")
         await self._resolve_all()
         seeds = [seed for seed in survey.seeds if not seed.excluded]
-        await _each(self._greet, seeds)
+        await _for_each(self._greet, seeds)
         seeds.sort(key=lambda seed: not seed.view)
         for seed in seeds:
             if seed.reply and seed.tcp == "unsupported" and not seeds[0].view:
                 raise UsageError(f"cannot read the list of {seed.address}: {seed.reply.detail}")
         if seeds:
-            if request.product is None and seeds[0].reply and survey.product.packets == "udp":
+            if request.product is None and seeds[0].reply and not survey.is_tcp:
                 survey.product = guess_product(seeds[0].address.port, seeds[0].reply.role)
             values = survey.product.values(request.settings, request.profile)
             pinger.nack_wait = max(float(str(values["probe_timeout"])), _NACK_WAIT_MIN) + 1
@@ -126,31 +148,15 @@ class _Prober:
         return survey
 
     async def _resolve_all(self) -> None:
-        found: dict[Address, list[SurveyedNode]] = {given: [] for given in self._request.addresses}
+        resolved: dict[Address, list[SurveyedNode]] = {}
 
         async def resolve(given: Address) -> None:
-            problem = f"no reply within {_DNS_TIME:g} s"
-            try:
-                with trio.move_on_after(_DNS_TIME):
-                    rows = await trio.socket.getaddrinfo(*given, type=socket.SOCK_STREAM)
-                    hosts = [str(row[4][0]).partition("%")[0] for row in rows]
-                    found[given] = [
-                        SurveyedNode(address_at(ip_of_host(one), given.port)) for one in hosts
-                    ]
-            except OSError as error:
-                problem = error.strerror or str(error)
-            for node in found[given]:
-                if kind := planning.why_forbidden(node.address, allows_loopback=True):
-                    node.excluded, node.reply = kind, Reply("forbidden", kind)
-            if not found[given]:
-                found[given] = [
-                    SurveyedNode(given, excluded=problem, reply=Reply("unresolved", problem))
-                ]
+            resolved[given] = await _resolve(given)
 
-        await _each(resolve, found)
+        await _for_each(resolve, self._request.addresses)
         seeds: dict[Address, SurveyedNode] = {}
-        for given, nodes in found.items():
-            for node in nodes[:ADDRESSES_MAX]:
+        for given in self._request.addresses:
+            for node in resolved[given][:ADDRESSES_MAX]:
                 node.given = given.host
                 seeds.setdefault(node.address, node)
         self._survey.seeds = list(seeds.values())
@@ -164,7 +170,7 @@ class _Prober:
         tries_dskit: bool = False,
     ) -> Reply:
         label = self._request.label if label is None else label
-        is_dskit = tries_dskit or self._survey.product.packets == "tcp"
+        is_dskit = tries_dskit or self._survey.is_tcp
         async with self._connections:
             await self._pinger.wait_turn(address)
             reply = await streams.ask(address, message, self._keyring, label, is_dskit=is_dskit)
@@ -198,13 +204,13 @@ class _Prober:
 
     async def _find_port(self, seed: SurveyedNode) -> None:
         """If the default port is closed, take that of the first product whose port is open."""
-        first = seed.address, seed.reply
+        default, default_reply = seed.address, seed.reply
         for port in dict.fromkeys(product.joining.port for product in PRODUCTS):
-            if seed.tcp == "refused" and port != first[0].port:
+            if seed.tcp == "refused" and port != default.port:
                 seed.address = Address(seed.address.host, port)
                 await self._read(seed)
         if seed.tcp in NO_ANSWER:
-            seed.address, seed.reply = first
+            seed.address, seed.reply = default, default_reply
         self._survey.guessed_ports.add(seed.address.port)
 
     def _contacted(self) -> list[SurveyedNode]:
@@ -221,47 +227,47 @@ class _Prober:
         survey = self._survey
         # To send its list, a member encodes its state, so spare those of a large cluster.
         size = len(survey.members)
-        interval = push_pull_interval(_ROUND_MAX, size) * (size > planning.ALL_PAIRS_MAX)
+        interval = push_pull_interval(_ROUND_MAX, size) if size > planning.ALL_PAIRS_MAX else 0.0
         if is_due := self._pinger.now() >= self._listed_at + interval:
             self._listed_at = self._pinger.now()
         if survey.rounds and is_due:
-            await _each(self._read, [node for node in self._contacted() if node.given])
+            await _for_each(self._read, [node for node in self._contacted() if node.given])
         survey.rounds += 1
         planning.update_members(survey, self._request)
         self._progress("reading member lists")
         peers = [node for node in self._contacted() if not node.given]
         listing = set(self._rng.sample(peers, min(len(peers), _ENTRIES_MAX // (len(peers) + 1))))
         if is_due:
-            await _each(lambda node: self._read(node, wants_list=node in listing), peers)
+            await _for_each(lambda node: self._read(node, wants_list=node in listing), peers)
         self._progress("pinging members")
         # If no reply can get back, each ping blocks a dskit writer. So try a few members first.
         nodes = sorted(self._contacted(), key=lambda node: node.tcp != "ok")
-        few = nodes[:_FOLLOW_UPS] if survey.product.packets == "tcp" else nodes
-        await _each(self._ping, few)
+        few = nodes[:_FOLLOW_UPS] if survey.is_tcp else nodes
+        await _for_each(self._ping, few)
         if any(map(survey.answers, few)):
-            await _each(self._ping, nodes[len(few) :])
+            await _for_each(self._ping, nodes[len(few) :])
         self._progress("testing links")
         async with trio.open_nursery() as nursery:
             nursery.start_soon(self._test_links)
-            if survey.rounds == 1 and survey.product.packets == "udp":
-                await _each(self._find_largest, filter(survey.answers, self._contacted()))
+            if survey.rounds == 1 and not survey.is_tcp:
+                await _for_each(self._find_largest, filter(survey.answers, self._contacted()))
         self._progress("confirming")
-        await self._look_again(listing, is_due=is_due)
+        await self._confirm(listing, is_due=is_due)
         if survey.rounds == 1:
             await self._find_misplaced()
 
     async def _ping(self, node: SurveyedNode) -> None:
         # A member logs an error for each packet that it rejects.
         is_futile = node.is_replaced or node.tcp in (*KEY_ERRORS, "unlabelled")
-        if self._survey.product.packets == "tcp":
+        if self._survey.is_tcp:
             is_futile |= node.tcp not in ("ok", "silent")
         if not is_futile:
             pace = self._survey.pace
-            await self._pinger.test([Path(node, node.pings)], pace.first, pace.tries)
+            await self._pinger.test([PingPath(node, node.pings)], pace.first, pace.tries)
 
     async def _find_largest(self, node: SurveyedNode) -> None:
         """Find the largest packet that reaches a node, up to the size of a full gossip packet."""
-        full = Path(node, [], size=PACKET_BYTES)
+        full = PingPath(node, [], size=PACKET_BYTES)
         await self._pinger.test([full], 1, self._survey.pace.tries)
         if count(full.attempts, "ack"):
             node.largest = PACKET_BYTES
@@ -269,9 +275,9 @@ class _Prober:
         # A lost packet costs a timeout, so try many sizes at once instead of bisecting.
         low, high = _PACKET_BYTES_MIN, PACKET_BYTES
         for step in (100, 10, 1):
-            paths = [Path(node, [], size=size) for size in range(low, high + 1, step)]
+            paths = [PingPath(node, [], size=size) for size in range(low, high + 1, step)]
             await self._pinger.test(paths, 2)
-            passed = [one.size for one in paths if count(one.attempts, "ack")]
+            passed = [path.size for path in paths if count(path.attempts, "ack")]
             if not passed:
                 return
             low, high = max(passed), min(max(passed) + step, PACKET_BYTES)
@@ -283,13 +289,13 @@ class _Prober:
         first = pace.first if len(survey.members) <= planning.ALL_PAIRS_MAX else min(pace.first, 2)
         await self._test_pairs(pairs, first, pace.tries)
         for _ in range(_FOLLOW_UPS):
-            again = self._undecided(pairs) if survey.product.packets == "tcp" else []
+            again = self._undecided(pairs) if survey.is_tcp else []
             new = planning.follow_up_pairs(survey, self._rng)
             await self._test_pairs([*again, *new], 1, pace.tries)
         states = survey.link_states()
         working = [pair for pair in pairs if states.get(pair)]
         tested = (survey.links.get(way, ()) for pair in working for way in (pair, pair[::-1]))
-        if any(one.outcome == "nack" and one.time >= start for its in tested for one in its):
+        if any(ping.outcome == "nack" and ping.time >= start for pings in tested for ping in pings):
             more = min(_LOSS_PINGS // (2 * len(working)), pace.tries - 1)
             await self._test_pairs(working, more, 0)
 
@@ -304,24 +310,23 @@ class _Prober:
 
         async def test(pair: Pair) -> None:
             paths = [
-                Path(members[one], links.setdefault((one, other), []), members[other])
-                for one, other in (pair, pair[::-1])
-                if self._survey.answers(members[one])
+                PingPath(members[source], links.setdefault((source, target), []), members[target])
+                for source, target in (pair, pair[::-1])
+                if self._survey.answers(members[source])
             ]
             await self._pinger.test(paths, first, tries)
 
-        await _each(test, pairs)
+        await _for_each(test, pairs)
 
-    async def _look_again(self, listing: set[SurveyedNode], *, is_due: bool) -> None:
+    async def _confirm(self, listing: set[SurveyedNode], *, is_due: bool) -> None:
         """Repeat what failed, and read lists that differ again, to rule out passing effects."""
         survey, nodes = self._survey, self._contacted()
-        cut = {name for pair, works in survey.link_states().items() if not works for name in pair}
+        cut = members_on(survey.link_states(), working=False)
         lists = {frozenset(live_members(node.view)) for node in nodes if node.view}
 
         async def read(node: SurveyedNode) -> None:
-            is_failed = node.tcp in NO_ANSWER or bool(
-                node.name and node.tcp in ("closed", "unknown")
-            )
+            is_garbled = node.name and node.tcp in ("closed", "unknown")
+            is_failed = node.tcp in NO_ANSWER or is_garbled
             if node.view and len(lists) > 1:
                 await trio.sleep(_SETTLE)
             if is_failed or (node.view and (len(lists) > 1 or node.name in cut)):
@@ -331,16 +336,17 @@ class _Prober:
                     node.earlier, node.reply = {}, before  # One lost connection proves nothing.
 
         async with trio.open_nursery() as nursery:
-            nursery.start_soon(_each, read, [one for one in nodes if is_due or one.name in cut])
+            due = [node for node in nodes if is_due or node.name in cut]
+            nursery.start_soon(_for_each, read, due)
             if survey.links:
-                doubted = (one for one in nodes if one.name in cut or not survey.answers(one))
-                await _each(self._ping, [one for one in doubted if one.name])
+                doubted = (node for node in nodes if node.name in cut or not survey.answers(node))
+                await _for_each(self._ping, [node for node in doubted if node.name])
 
     async def _find_misplaced(self) -> None:
         """Check whether a given address belongs to a member that advertises another one."""
         survey = self._survey
-        working = {name for pair, works in survey.link_states().items() if works for name in pair}
-        for seed in (one for one in survey.seeds if one.is_alias and not survey.is_out_of_reach):
+        working = members_on(survey.link_states(), working=True)
+        for seed in (seed for seed in survey.seeds if seed.is_alias and not survey.is_out_of_reach):
             lost = [
                 node
                 for node in survey.members.values()
@@ -361,33 +367,33 @@ class _Prober:
         end = survey.start + self._request.duration
         interval = min(max(self._request.duration / 10, _ROUND_MIN), _ROUND_MAX)
 
-        async def watch(nursery: trio.Nursery) -> None:
-            is_tcp, busy = survey.product.packets == "tcp", set[SurveyedNode]()
-
-            async def beat(node: SurveyedNode) -> None:
-                busy.add(node)
-                await pinger.test([Path(node, node.pings)], 1)
-                busy.discard(node)
-
-            while is_testing:
-                nodes = [one for one in self._contacted() if one.pings and not one.is_replaced]
-                if not survey.is_watched and (is_tcp or len(nodes) > planning.ALL_PAIRS_MAX):
-                    missed = {pair[1] for pair, its in survey.links.items() if count(its, "nack")}
-                    nodes = [one for one in nodes if one.name in missed]
-                for node in nodes:
-                    was_up = count(node.pings, "ack")
-                    if was_up and not (is_tcp and node in busy):
-                        nursery.start_soon(beat, node)
-                # Leave half of the rate to the rounds.
-                await trio.sleep(max(_BEAT * (1 + is_tcp), 2 * len(nodes) / RATE))
-
-        is_testing = True
         async with trio.open_nursery() as nursery:
-            nursery.start_soon(watch, nursery)
+            nursery.start_soon(self._watch, nursery)
             await self._round()
             survey.is_watched = end > survey.start and any(map(survey.answers, survey.nodes))
             while survey.is_watched and (left := end - pinger.now()) > 0:
                 self._progress(f"round {survey.rounds}, watching for stalls")
                 await trio.sleep(min(interval, left))
                 await self._round()
-            is_testing = False
+            self._is_done = True
+
+    async def _watch(self, nursery: trio.Nursery) -> None:
+        """Ping the members that have answered, until the last round is done."""
+        survey, busy = self._survey, set[SurveyedNode]()
+        interval = 2 * _WATCH_INTERVAL if survey.is_tcp else _WATCH_INTERVAL
+
+        async def ping(node: SurveyedNode) -> None:
+            busy.add(node)
+            await self._pinger.test([PingPath(node, node.pings)], 1)
+            busy.discard(node)
+
+        while not self._is_done:
+            nodes = [node for node in self._contacted() if node.pings and not node.is_replaced]
+            if not survey.is_watched and (survey.is_tcp or len(nodes) > planning.ALL_PAIRS_MAX):
+                missed = {pair[1] for pair, pings in survey.links.items() if count(pings, "nack")}
+                nodes = [node for node in nodes if node.name in missed]
+            for node in nodes:
+                if count(node.pings, "ack") and not (survey.is_tcp and node in busy):
+                    nursery.start_soon(ping, node)
+            # Leave half of the rate to the rounds.
+            await trio.sleep(max(interval, 2 * len(nodes) / RATE))

@@ -111,23 +111,26 @@ def read_request(
     if not 0 <= duration <= DURATION_MAX:
         raise UsageError(f"the duration must be at most 1h, got {duration:g}s")
     guessed = [_address(text, port, []) for text in given if known is None and ":" not in text]
-    if label is None and "{{" in (label := last_value(documents, joining.label_at)):
-        raise UsageError(f"{config}: the label is a template; pass its rendered value with --label")
+    if label is None:
+        label = last_value(documents, joining.label_at)
+        if "{{" in label:
+            problem = "the label is a template; pass its rendered value with --label"
+            raise UsageError(f"{config}: {problem}")
     label_bytes(label)
     return ProbeRequest(
-        tuple(dict.fromkeys(_address(text, port, notes) for text in given)),
-        known,
-        settings.profile if settings else None,
-        _gossip_only(settings) if settings else {},
-        _keys(key_file, documents, joining, notes),
-        label,
-        last_value(documents, joining.datacenter_at).lower(),
-        tuple(map(_network, only)),
-        peers,
-        duration,
-        reply_port,
-        tuple(map(printable, dict.fromkeys(notes))),
-        frozenset(guessed),
+        addresses=tuple(dict.fromkeys(_address(text, port, notes) for text in given)),
+        product=known,
+        profile=settings.profile if settings else None,
+        settings=_gossip_only(settings) if settings else {},
+        keys=_keys(key_file, documents, joining, notes),
+        label=label,
+        datacenter=last_value(documents, joining.datacenter_at).lower(),
+        only=tuple(map(_network, only)),
+        peers=peers,
+        duration=duration,
+        reply_port=reply_port,
+        notes=tuple(map(printable, dict.fromkeys(notes))),
+        without_port=frozenset(guessed),
     )
 
 
@@ -165,7 +168,8 @@ def attached_request(running: RunningCluster, arguments: Mapping[str, Any]) -> P
 
 def _gossip_only(config: ProductConfig) -> dict[str, object]:
     """Return the settings that a scenario may hold. The others could include the key."""
-    return {name: one for name, one in config.settings.items() if name in config.product.settings}
+    gossip = config.product.settings
+    return {name: value for name, value in config.settings.items() if name in gossip}
 
 
 def _address(text: str, port: int, notes: list[str]) -> Address:
@@ -194,13 +198,13 @@ def _network(text: str) -> Network:
 def _join_addresses(
     documents: Sequence[ConfigDocument], joining: Joining, notes: list[str]
 ) -> list[str]:
-    found = []
+    addresses = []
     for value in values_at(documents, joining.addresses_at):
         if re.search(r"=|\{|\$", value):  # Never show it: cloud auto-join may hold credentials.
             notes.append("Skipped a join address with cloud auto-join, a template or a variable.")
         else:
-            found += [part.strip() for part in value.split(",") if part.strip()]
-    return list(dict.fromkeys(found))
+            addresses += [part.strip() for part in value.split(",") if part.strip()]
+    return list(dict.fromkeys(addresses))
 
 
 def _keys(
@@ -208,9 +212,11 @@ def _keys(
 ) -> tuple[bytes, ...]:
     """Return the keys of the first source that has any, the primary key first."""
     if keys := given_keys(key_file):
-        notes += [] if key_file else [f"Used the key in {KEY_VARIABLE}."]
+        if key_file is None:
+            notes.append(f"Used the key in {KEY_VARIABLE}.")
         return keys
-    if directory := ["", *values_at(documents, joining.keyring_at)][-1]:
+    directories = list(values_at(documents, joining.keyring_at))
+    if directories and (directory := directories[-1]):
         keyring = Path(directory, joining.keyring_file)
         if os.access(keyring, os.R_OK):
             notes.append(

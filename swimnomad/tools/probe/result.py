@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 from statistics import median
 from typing import Literal
@@ -27,11 +27,8 @@ from swimnomad.tools.scripting.arguments import Duration, seconds_of
 
 _STATES = dict(enumerate(("alive", "suspect", "failed", "left")))
 """The names of the values of `NodeState`."""
-_LINK_STATES: dict[bool | None, Literal["ok", "lossy", "broken", "unknown"]] = {
-    True: "ok",
-    False: "broken",
-    None: "unknown",
-}
+_LinkStatus = Literal["ok", "lossy", "broken", "unknown"]
+_LINK_STATES: dict[bool | None, _LinkStatus] = {True: "ok", False: "broken", None: "unknown"}
 
 
 class ProbedNode(Value, frozen=True):
@@ -102,40 +99,39 @@ class ProbeResult:
         return f"<ProbeResult of {len(self.members)} members, findings: {causes}>"
 
     def _node(self, node: SurveyedNode) -> ProbedNode:
-        trips = rtts(node.pings)
+        trips, stalls = rtts(node.pings), self._analysis.stalls.get(node.name, ())
         return ProbedNode(
-            node.name or None,
-            str(node.address),
-            node.given or None,
-            _STATES.get(node.entry.state, "unknown") if node.entry else None,
-            node.entry.incarnation if node.entry else None,
-            node.excluded or None,
-            node.tcp,
-            sum(one.is_live for one in node.view.values()) if node.view else None,
-            len(node.pings),
-            len(trips),
-            _milliseconds(trips),
-            node.largest,
-            tuple(rounded(end - start) for start, end in self._analysis.stalls.get(node.name, ())),
+            name=node.name or None,
+            address=str(node.address),
+            given=node.given or None,
+            status=_STATES.get(node.entry.state, "unknown") if node.entry else None,
+            incarnation=node.entry.incarnation if node.entry else None,
+            excluded=node.excluded or None,
+            tcp=node.tcp,
+            listed=sum(entry.is_live for entry in node.view.values()) if node.view else None,
+            pings=len(node.pings),
+            acks=len(trips),
+            rtt_ms=_milliseconds(trips),
+            largest_packet=node.largest,
+            stalls_s=tuple(rounded(end - start) for start, end in stalls),
         )
 
-    def _links(self) -> list[ProbedLink]:
-        analysis, found = self._analysis, []
+    def _links(self) -> Iterator[ProbedLink]:
+        analysis = self._analysis
         links, trips = analysis.survey.links, round_trips(analysis.survey)
-        lossy = [set(one.nodes) for one in self.findings if one.cause == "packet-loss"]
+        lossy = [set(finding.nodes) for finding in self.findings if finding.cause == "packet-loss"]
         for pair in sorted(links, key=lambda pair: [*map(natural_order, pair)]):
             acks, nacks = count(links[pair], "ack"), count(links[pair], "nack")
             status = _LINK_STATES[analysis.states.get(link_of(pair))]
             if status == "ok" and nacks and any(nodes <= set(pair) for nodes in lossy):
                 status = "lossy"
-            found.append(ProbedLink(*pair, status, acks, nacks, _milliseconds(trips.get(pair, ()))))
-        return found
+            yield ProbedLink(*pair, status, acks, nacks, _milliseconds(trips.get(pair, ())))
 
     def to_json(self) -> bytes:
         """Return the result as `probe --json` writes it."""
         survey = self._analysis.survey
         document = {
-            "findings": [finding_json(one, self.product) for one in self.findings],
+            "findings": [finding_json(finding, self.product) for finding in self.findings],
             "product": self.product,
             "from": rfc3339(survey.start),
             "to": rfc3339(survey.end),

@@ -37,9 +37,9 @@ _TRIP_MIN: Final = 0.0001
 
 def round_trips(survey: ClusterSurvey) -> dict[Pair, list[float]]:
     """Return the round-trip times between members, without our own to the member that pings."""
-    own = {name: median(rtts(node.pings) or [0]) for name, node in survey.members.items()}
+    ours = {name: median(rtts(node.pings) or [0]) for name, node in survey.members.items()}
     return {
-        pair: [max(trip - own[pair[0]], _TRIP_MIN) for trip in trips]
+        pair: [max(trip - ours[pair[0]], _TRIP_MIN) for trip in trips]
         for pair, attempts in survey.links.items()
         if (trips := rtts(attempts))
     }
@@ -56,27 +56,10 @@ def scenario_yaml(analysis: Analysis, request: ProbeRequest) -> str:
     if not samples:
         raise UsageError("no link between two members could be measured")
     names = scenario_names(sorted(survey.members, key=natural_order))
-    trips = {link_of(pair): median(its) for pair, its in samples.items()}
+    trips = {link_of(pair): median(seconds) for pair, seconds in samples.items()}
     groups = group_nodes(list(dict.fromkeys(name for pair in trips for name in pair)), trips)
-    zone_of = {name: f"zone-{at}" for at, group in enumerate(groups, 1) for name in group}
-    delays: dict[tuple[str, ...], Counter[float]] = defaultdict(Counter)
-    for pair, its in samples.items():
-        ends = tuple(sorted({zone_of[name] for name in pair}))
-        delays[ends if ends[1:] else ()].update(trip / 2 for trip in its)
-    links = [LinkSpec(between=ends, latency=distribution(delays[ends])) for ends in delays if ends]
-    links += _faulty_links(analysis, names)
-    rest, watched = analysis.losses[-1], round(survey.end - survey.start) * survey.is_watched
-    lengths = [end - start for spans in analysis.stalls.values() for start, end in spans]
-    bound = one_way(loss_bound(rest.nacks, rest.nacks, rest.answered or 1))
-    network = NetworkSpec(
-        latency=distribution(delays[()]) if () in delays else None,
-        loss=one_way(rest.nacks / (rest.answered or 1)),
-        links=tuple(links),
-        stalls=(StallSpec(rounded(watched / len(lengths)), distribution(Counter(lengths)), "one"),)
-        if lengths
-        else (),
-        observed=Observed(watched, STALL_MIN * survey.is_watched, rounded(watched / 3), bound),
-    )
+    zone_of = {name: f"zone-{number}" for number, group in enumerate(groups, 1) for name in group}
+    network = _network(analysis, names, zone_of, samples)
     zones: dict[str, int | tuple[str, ...]] = {
         zone: tuple(new for old, new in names.items() if zone_of.get(old, "zone-1") == zone)
         for zone in dict.fromkeys(zone_of.values())
@@ -87,18 +70,19 @@ def scenario_yaml(analysis: Analysis, request: ProbeRequest) -> str:
         overrides=dict(request.settings),
         start="converged",
     )
-    cluster = (
-        replace(cluster, zones=zones) if groups[1:] else replace(cluster, nodes=zones["zone-1"])
-    )
+    if len(groups) > 1:
+        cluster = replace(cluster, zones=zones)
+    else:
+        cluster = replace(cluster, nodes=zones["zone-1"])
     comment = [
         f"Measured by `swimnomad probe`, {period(survey.start, survey.end)}.",
         "Latency is half the round-trip time. Loss is assumed to be equal in both directions.",
         "The gossip settings are " + ("as configured." if request.profile else "the defaults."),
         "Servers and Raft are not included.",
     ]
-    if survey.product.packets == "tcp":
+    if survey.is_tcp:
         comment.append("TCP retransmits lost packets, so most loss appears as latency.")
-    if any(one.cause in ("broken-link", "mtu") for one in analysis.findings):
+    if any(finding.cause in ("broken-link", "mtu") for finding in analysis.findings):
         comment.append("A broken link is assumed to pass TCP, and an MTU to apply to all peers.")
     if not survey.is_watched:
         comment.append("One round shows no stalls and little loss; use --for 10m.")
@@ -106,10 +90,42 @@ def scenario_yaml(analysis: Analysis, request: ProbeRequest) -> str:
     return to_yaml(scenario, "\n".join(comment))
 
 
+def _network(
+    analysis: Analysis,
+    names: Mapping[str, str],
+    zone_of: Mapping[str, str],
+    samples: Mapping[Pair, list[float]],
+) -> NetworkSpec:
+    survey = analysis.survey
+    within: Counter[float] = Counter()
+    across: dict[Pair, Counter[float]] = defaultdict(Counter)
+    for (source, target), trips in samples.items():
+        zones = link_of((zone_of[source], zone_of[target]))
+        delays = within if zones[0] == zones[1] else across[zones]
+        delays.update(trip / 2 for trip in trips)
+    links = [LinkSpec(between=zones, latency=distribution(across[zones])) for zones in across]
+    watched, stall_min = (
+        (round(survey.end - survey.start), STALL_MIN) if survey.is_watched else (0, 0.0)
+    )
+    stalls: tuple[StallSpec, ...] = ()
+    if lengths := [end - start for spans in analysis.stalls.values() for start, end in spans]:
+        stalls = (
+            StallSpec(rounded(watched / len(lengths)), distribution(Counter(lengths)), "one"),
+        )
+    _, nacks, answered = analysis.losses[-1]
+    bound = one_way(loss_bound(nacks, nacks, answered or 1))
+    return NetworkSpec(
+        latency=distribution(within) if within else None,
+        loss=one_way(nacks / (answered or 1)),
+        links=(*links, *_faulty_links(analysis, names)),
+        stalls=stalls,
+        observed=Observed(watched, stall_min, rounded(watched / 3), bound),
+    )
+
+
 def _faulty_links(analysis: Analysis, names: Mapping[str, str]) -> Iterator[LinkSpec]:
     """Yield the rules for broken and lossy links, and for MTUs. No two of them conflict."""
     survey = analysis.survey
-    is_udp = survey.product.packets == "udp"
     faults: dict[Pair, LinkSpec] = defaultdict(LinkSpec)
 
     def apply(nodes: Sequence[str], others: Iterable[str], **fields: object) -> None:
@@ -125,18 +141,18 @@ def _faulty_links(analysis: Analysis, names: Mapping[str, str]) -> Iterator[Link
         apply(loss.nodes[:1], loss.nodes[1:] or names, loss=one_way(loss.nacks / loss.answered))
     for finding in analysis.findings:
         nodes = finding.nodes
-        is_udp_only = is_udp and finding.cause in ("broken-link", "udp-blocked")
+        is_udp_only = not survey.is_tcp and finding.cause in ("broken-link", "udp-blocked")
         blocked = {"loss": 1.0, "transport": "udp" if is_udp_only else "both"}
         if finding.cause == "broken-link":
             apply(nodes[:1], nodes[1:], **blocked)
-        for side in finding.fault.sides or [[one] for one in nodes if one in analysis.cut]:
+        for side in finding.fault.sides or [[node] for node in nodes if node in analysis.cut]:
             apply(side, names.keys() - set(side), **blocked)
     peers = defaultdict(list)
-    for (one, other), rule in sorted(faults.items()):
-        peers[names[one], rule].append(names[other])
-    for (one, rule), others in peers.items():
-        if others[1:]:
-            yield replace(rule, source=(one,), target=tuple(others))
-            yield replace(rule, source=tuple(others), target=(one,))
+    for (source, target), rule in sorted(faults.items()):
+        peers[names[source], rule].append(names[target])
+    for (source, rule), others in peers.items():
+        if len(others) > 1:
+            yield replace(rule, source=(source,), target=tuple(others))
+            yield replace(rule, source=tuple(others), target=(source,))
         else:
-            yield replace(rule, between=(one, *others))
+            yield replace(rule, between=(source, *others))

@@ -91,7 +91,9 @@ async def ask(
     reader, first = codec.reader(dialer=True), b""
     try:
         with stream.socket, trio.fail_after(REPLY_TIME) as limit:
-            await stream.send_all(DSKIT_STREAM * is_dskit + codec.pack(message, dialer=True))
+            await stream.send_all(
+                (DSKIT_STREAM if is_dskit else b"") + codec.pack(message, dialer=True)
+            )
             while True:
                 with trio.fail_after(TIMEOUT):
                     chunk = bytes(await stream.receive_some())
@@ -101,10 +103,10 @@ async def ask(
                 # Decompressing a large state takes seconds, in which pings would time out.
                 # That time is ours, and the size limits bound it.
                 left, limit.deadline = limit.deadline - trio.current_time(), math.inf
-                found = await trio.to_thread.run_sync(reader.feed, chunk, abandon_on_cancel=True)
+                reply = await trio.to_thread.run_sync(reader.feed, chunk, abandon_on_cancel=True)
                 limit.deadline = trio.current_time() + left
-                if found is not None:
-                    return reply_of(found)
+                if reply is not None:
+                    return reply_of(reply)
     except trio.TooSlowError:
         return Reply("slow" if limit.cancelled_caught else "silent")
     except trio.BrokenResourceError:
@@ -161,6 +163,9 @@ async def identify(address: Address, rpc_byte: bytes) -> ReplyKind | None:
     )
     with suppress(ssl.SSLWantReadError):
         client.do_handshake()
+    greetings = [_HTTP2_PREFACE, hello.read()]
+    if rpc_byte:
+        greetings.append(rpc_byte + _RPC_PING)
     replies: dict[bytes, bytes] = {}
 
     async def send(greeting: bytes) -> None:
@@ -170,16 +175,12 @@ async def identify(address: Address, rpc_byte: bytes) -> ReplyKind | None:
                 replies[greeting] = bytes(await stream.receive_some(64))
 
     async with trio.open_nursery() as nursery:
-        for greeting in (
-            _HTTP2_PREFACE,
-            hello.read(),
-            *([rpc_byte + _RPC_PING] if rpc_byte else ()),
-        ):
+        for greeting in greetings:
             nursery.start_soon(send, greeting)
-    found: dict[ReplyKind, bool] = {
-        "RPC": any(b"ServiceMethod" in one for one in replies.values()),
-        "TLS": any(one.startswith((b"\x15\x03", b"\x16\x03")) for one in replies.values()),
-        "HTTP": any(one.startswith(b"HTTP/") for one in replies.values()),
+    matches: dict[ReplyKind, bool] = {
+        "RPC": any(b"ServiceMethod" in reply for reply in replies.values()),
+        "TLS": any(reply.startswith((b"\x15\x03", b"\x16\x03")) for reply in replies.values()),
+        "HTTP": any(reply.startswith(b"HTTP/") for reply in replies.values()),
         "gRPC": replies.get(_HTTP2_PREFACE, b"")[3:4] == b"\x04",  # a SETTINGS frame
     }
-    return next((kind for kind, is_found in found.items() if is_found), None)
+    return next((kind for kind, is_match in matches.items() if is_match), None)

@@ -64,12 +64,12 @@ class Attempt(msgspec.Struct, gc=False):
 
 def count(attempts: Iterable[Attempt], outcome: Outcome) -> int:
     """Return the number of attempts with this outcome."""
-    return sum(one.outcome == outcome for one in attempts)
+    return sum(attempt.outcome == outcome for attempt in attempts)
 
 
 def rtts(attempts: Iterable[Attempt]) -> list[float]:
     """Return the round-trip times of the attempts that got an ack."""
-    return [one.rtt for one in attempts if one.outcome == "ack"]
+    return [attempt.rtt for attempt in attempts if attempt.outcome == "ack"]
 
 
 def link_of(pair: Pair) -> Pair:
@@ -213,6 +213,11 @@ class ClusterSurvey(msgspec.Struct):
     """Where members connect to deliver replies, if packets travel over TCP."""
 
     @property
+    def is_tcp(self) -> bool:
+        """Whether pings and their replies travel over TCP."""
+        return self.product.packets == "tcp"
+
+    @property
     def pace(self) -> Pace:
         """The pace for the product's transport."""
         return PACES[self.product.packets]
@@ -226,9 +231,8 @@ class ClusterSurvey(msgspec.Struct):
     def is_out_of_reach(self) -> bool:
         """Whether there are several members, and none answers us at its advertised address."""
         tried = [node for node in self.members.values() if not node.excluded]
-        return len(tried) > 1 and all(
-            one.tcp in NO_ANSWER and not self.answers(one) for one in tried
-        )
+        silent = [node for node in tried if node.tcp in NO_ANSWER and not self.answers(node)]
+        return len(tried) > 1 and silent == tried
 
     def answers(self, node: SurveyedNode) -> bool:
         """Return whether a node acknowledged one of our latest pings."""
@@ -243,8 +247,9 @@ class ClusterSurvey(msgspec.Struct):
         recent: dict[Pair, list[Outcome]] = {}
         for pair, attempts in self.links.items():
             outcomes = recent.setdefault(link_of(pair), [])
-            failed = list(takewhile(lambda one: one.outcome != "ack", reversed(attempts)))
-            outcomes += [one.outcome for one in attempts[-max(self.pace.tries, len(failed)) :]]
+            history = [attempt.outcome for attempt in attempts]
+            since_ack = list(takewhile(lambda outcome: outcome != "ack", reversed(history)))
+            outcomes += history[-max(self.pace.tries, len(since_ack)) :]
         return {
             pair: "ack" in outcomes
             for pair, outcomes in recent.items()
@@ -252,12 +257,17 @@ class ClusterSurvey(msgspec.Struct):
         }
 
 
+def members_on(states: Mapping[Pair, bool], *, working: bool) -> set[str]:
+    """Return the members that have a working link, or those that have a broken one."""
+    return {name for pair, works in states.items() if works == working for name in pair}
+
+
 def components(names: Iterable[str], pairs: Iterable[Pair]) -> list[list[str]]:
     """Return the groups of `names` that the pairs connect, largest first."""
     groups = {name: [name] for name in names}
-    for one, other in pairs:
-        if one in groups and other in groups and groups[one] is not groups[other]:
-            small, large = sorted((groups[one], groups[other]), key=len)
+    for source, target in pairs:
+        if source in groups and target in groups and groups[source] is not groups[target]:
+            small, large = sorted((groups[source], groups[target]), key=len)
             large += small
             groups.update(dict.fromkeys(small, large))
     return sorted({id(group): group for group in groups.values()}.values(), key=len, reverse=True)

@@ -14,6 +14,7 @@ import click
 from swimnomad.cli.common.attaching import attach_options, attached, refuse_with_attach
 from swimnomad.cli.common.failures import STDOUT, Unwritten, write_json
 from swimnomad.cli.common.options import option
+from swimnomad.cli.common.output import echo_line, escape_json
 
 if TYPE_CHECKING:
     from swimnomad.clusters.places.place import AttachOptions
@@ -124,8 +125,13 @@ def command(
         if not is_quiet:
             echo_reproduction(reproduction, scenario)
     if report is not None:
+        from swimnomad.tools.diagnose.page import diagnosis_page
+
         with unwritten.deferred(report):
-            _write_report(report, diagnosis, reproduction, is_quiet=is_quiet)
+            page = diagnosis_page(diagnosis, reproduction)
+            write_report(report, page, JSON_NAME, _json(diagnosis))
+            if not is_quiet:
+                echo_line(f"written: {report / PAGE_NAME}")
     unwritten.raise_any()
 
 
@@ -174,13 +180,11 @@ def _protected(inputs: set[Path], paths: tuple[Path, ...], diagnosis: Diagnosis)
 
 
 def _json(diagnosis: Diagnosis) -> bytes:
-    from swimnomad.cli.common.output import escape_json
 
     return escape_json(diagnosis.to_json().decode()).encode()
 
 
 def _reproduce(diagnosis: Diagnosis, members: int | None, path: Path) -> Reproduction | None:
-    from swimnomad.cli.common.output import echo_line
     from swimnomad.cli.common.progress import run_progress
     from swimnomad.errors import UsageError
     from swimnomad.tools.diagnose.reproduction import reproduce
@@ -197,18 +201,11 @@ def _reproduce(diagnosis: Diagnosis, members: int | None, path: Path) -> Reprodu
     return None
 
 
-def _write_report(
-    directory: Path, diagnosis: Diagnosis, reproduction: Reproduction | None, *, is_quiet: bool
-) -> None:
-    from swimnomad.cli.common.output import echo_line
-    from swimnomad.tools.diagnose.page import diagnosis_page
-
+def write_report(directory: Path, page: str, json_name: str, document: bytes) -> None:
+    """Write a page and its JSON document to a directory, which is created if necessary."""
     directory.mkdir(parents=True, exist_ok=True)
-    page = diagnosis_page(diagnosis, reproduction)
     (directory / PAGE_NAME).write_text(page, encoding="utf-8", newline="\n")
-    write_json(_json(diagnosis), directory / JSON_NAME)
-    if not is_quiet:
-        echo_line(f"written: {directory / PAGE_NAME}")
+    write_json(document, directory / json_name)
 
 
 @contextmanager

@@ -15,7 +15,7 @@ from swimnomad.cli.common.attaching import attach_options, attached, refuse_with
 from swimnomad.cli.common.failures import STDOUT, Unwritten, write_json
 from swimnomad.cli.common.options import option, positive_seconds
 from swimnomad.cli.common.output import echo_line, echo_table, echo_wrapped, escape_json
-from swimnomad.cli.simulate.diagnose import PAGE_NAME, check_targets, output_paths
+from swimnomad.cli.simulate.diagnose import PAGE_NAME, check_targets, output_paths, write_report
 
 if TYPE_CHECKING:
     from swimnomad.clusters.places.place import AttachOptions
@@ -150,10 +150,7 @@ def command(
             written.append(scenario)
     if report is not None:
         with unwritten.deferred(report):
-            report.mkdir(parents=True, exist_ok=True)
-            page = probe_page(result, survey)
-            (report / PAGE_NAME).write_text(page, encoding="utf-8", newline="\n")
-            write_json(document, report / JSON_NAME)
+            write_report(report, probe_page(result, survey), JSON_NAME, document)
             written.append(report / PAGE_NAME)
     if json_path != STDOUT:
         for path in written:

@@ -12,44 +12,33 @@ from swimnomad.products.logs.messages import MessageKind
 from swimnomad.products.logs.timestamps import rfc3339
 from swimnomad.tools.diagnose.descriptions import message_of, period
 from swimnomad.tools.diagnose.findings import Finding
-from swimnomad.tools.diagnose.model import LogEvent, Logs
+from swimnomad.tools.diagnose.model import ACCUSATIONS, LogEvent, Logs
 from swimnomad.tools.report.markup import tag
 
 NODES_MAX: Final = 40
 """Nodes in a chart; those at fault and those with the most symptoms are shown."""
 _WIDTH, _LANE, _TOP, _NAME_CHARS = 1100, 34, 22, 30
 _STEPS: Final = (1, 2, 5, 10, 15, 30, 60, 120, 300, 600, 1800, 3600, 10800, 21600, 86400)
+_FAILURES = (MessageKind.MARKED_FAILED, MessageKind.FAILED, MessageKind.GONE)
+_CONFLICTS = (MessageKind.ADDRESS_CONFLICT, MessageKind.NAME_CONFLICT)
+_REJECTIONS = (MessageKind.WRONG_KEY, MessageKind.WRONG_LABEL, MessageKind.UNEXPECTED_PING)
 MARKS: Final = {
     "seen-suspect": ("suspected", (MessageKind.SUSPECT,)),
-    "seen-failed": (
-        "marked failed",
-        (MessageKind.MARKED_FAILED, MessageKind.FAILED, MessageKind.GONE),
-    ),
+    "seen-failed": ("marked failed", _FAILURES),
     "is-paused": ("reached only over TCP", (MessageKind.TCP_ONLY,)),
     "is-running": ("joined", (MessageKind.JOINED,)),
     "seen-left": ("left or stopped", (MessageKind.LEFT, MessageKind.STOPPING)),
     "refutation": ("refuted a claim", (MessageKind.REFUTED,)),
-    "is-cut": (
-        "conflict or rejected packet",
-        (
-            MessageKind.ADDRESS_CONFLICT,
-            MessageKind.NAME_CONFLICT,
-            MessageKind.WRONG_KEY,
-            MessageKind.WRONG_LABEL,
-            MessageKind.UNEXPECTED_PING,
-        ),
-    ),
+    "is-cut": ("conflict or rejected packet", (*_CONFLICTS, *_REJECTIONS)),
 }
 """The CSS class of each timeline mark, with its legend and its messages."""
 _CLASSES: Final = {kind: name for name, (_, kinds) in MARKS.items() for kind in kinds}
 _ROWS: Final = {"seen-suspect": 0, "is-paused": 0, "seen-failed": 1, "is-cut": 1, "refutation": 1}
-_ACCUSATIONS: Final = (MessageKind.SUSPECT, MessageKind.TCP_ONLY, MessageKind.MARKED_FAILED)
 
 
 def _lane_of(event: LogEvent) -> str:
-    return (
-        event.writer if event.kind is MessageKind.UNEXPECTED_PING else event.subject or event.writer
-    )
+    is_about_subject = event.subject and event.kind is not MessageKind.UNEXPECTED_PING
+    return event.subject if is_about_subject else event.writer
 
 
 def shown_nodes(logs: Logs, findings: Sequence[Finding]) -> list[str]:
@@ -144,7 +133,7 @@ def matrix(logs: Logs, findings: Sequence[Finding], pool: str) -> Element | None
     logged: dict[tuple[str, str], Counter[MessageKind]] = defaultdict(Counter)
     reported: Counter[tuple[str, str]] = Counter()
     for event in (event for event in logs.events if event.pool == pool and not event.startup):
-        if event.kind in _ACCUSATIONS:
+        if event.kind in ACCUSATIONS:
             logged[event.writer, event.subject][event.kind] += 1
         elif event.kind is MessageKind.REFUTED and event.other not in ("", event.writer):
             reported[event.other, event.writer] += 1
@@ -159,19 +148,13 @@ def matrix(logs: Logs, findings: Sequence[Finding], pool: str) -> Element | None
         text = tag("span", _label(name) + note, class_="bad" if name in faulty else None)
         return tag("th", text, scope=scope, title=name)
 
+    def row(accuser: str) -> Element:
+        pairs = ((accuser, target) for target in nodes)
+        cells = (_cell(*pair, logged.get(pair), reported[pair]) for pair in pairs)
+        return tag("tr", heading(accuser, "row"), *cells)
+
     head = tag("tr", tag("td"), *(heading(name, "col") for name in nodes))
-    rows = [
-        tag(
-            "tr",
-            heading(accuser, "row"),
-            *(
-                _cell(accuser, target, logged.get((accuser, target)), reported[accuser, target])
-                for target in nodes
-            ),
-        )
-        for accuser in nodes
-    ]
-    return tag("table", tag("thead", head), tag("tbody", *rows), class_="matrix")
+    return tag("table", tag("thead", head), tag("tbody", *map(row, nodes)), class_="matrix")
 
 
 def _cell(accuser: str, target: str, counts: Counter[MessageKind] | None, refuted: int) -> Element:
@@ -180,7 +163,7 @@ def _cell(accuser: str, target: str, counts: Counter[MessageKind] | None, refute
             return tag("td", class_="seen-self" if accuser == target else None)
         title = f"inferred from {plural(refuted, 'refutation')} by {target} that name {accuser}"
         return tag("td", str(refuted), class_="inferred", title=title)
-    failed, tcp_only, expired = (counts[kind] for kind in _ACCUSATIONS)
+    failed, tcp_only, expired = (counts[kind] for kind in ACCUSATIONS)
     kind = "seen-failed" if expired else "seen-suspect" if failed else "is-paused"
     title = (
         f"{accuser} about {target}: {plural(failed, 'failed probe')}, "

@@ -18,6 +18,15 @@ from swimnomad.tools.diagnose.facts.record import NodeFacts
 
 Pool = Literal["lan", "wan"]
 """Consul's gossip pools. The only pool of any other product is `lan`, whatever its profile."""
+DEPARTURES = (MessageKind.FAILED, MessageKind.GONE, MessageKind.LEFT)
+MEMBER_CHANGES = (MessageKind.JOINED, *DEPARTURES)
+FAILED_PROBES = (MessageKind.SUSPECT, MessageKind.TCP_ONLY)
+ACCUSATIONS = (*FAILED_PROBES, MessageKind.MARKED_FAILED)
+ABOUT_PEERS = (*ACCUSATIONS, MessageKind.PING_TIMEOUT, MessageKind.RECONNECT)
+"""Messages about a peer that the writer could not reach."""
+_SYNCS = (MessageKind.PUSH_PULL, MessageKind.PUSH_PULL_FAILED)
+WITH_ADDRESS = (*MEMBER_CHANGES, *_SYNCS, MessageKind.RECONNECT, MessageKind.REJOIN)
+"""Messages in which `address` belongs to `subject`."""
 
 
 class LogEvent(msgspec.Struct, kw_only=True, gc=False):

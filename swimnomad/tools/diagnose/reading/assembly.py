@@ -14,7 +14,7 @@ from swimnomad.base.prose import abbreviated
 from swimnomad.products.catalog import BY_NAME
 from swimnomad.products.logs.kinds import GOSSIP_KINDS
 from swimnomad.products.logs.messages import MessageKind, host_of
-from swimnomad.tools.diagnose.model import LogEvent, Logs, NodeLog
+from swimnomad.tools.diagnose.model import WITH_ADDRESS, LogEvent, Logs, NodeLog
 from swimnomad.tools.diagnose.reading import writers
 from swimnomad.tools.diagnose.reading.clocks import clocks_disagree, complete_times, remove_skew
 from swimnomad.tools.diagnose.reading.lives import (
@@ -31,11 +31,8 @@ _HOSTS_MAX: Final = 10
 _IDENTITY: Final = attrgetter("time", "kind", "pool", "subject", "other", "address", "topic")
 _WAN_PORT: Final = ":8302"
 _CUT: Final = re.compile(r"(?<!<nil)>$|…|\w\.\.\.\w")
-_WITH_OWN_ADDRESS: Final = frozenset({
-    MessageKind.JOINED, MessageKind.FAILED, MessageKind.GONE, MessageKind.LEFT,
-    MessageKind.RECONNECT, MessageKind.REJOIN, MessageKind.PUSH_PULL, MessageKind.PUSH_PULL_FAILED,
-    MessageKind.ADDRESS_CONFLICT, MessageKind.ADDRESS_UPDATED, MessageKind.NAME_CONFLICT,
-})  # fmt: skip
+_CLAIMS = (MessageKind.ADDRESS_CONFLICT, MessageKind.ADDRESS_UPDATED, MessageKind.NAME_CONFLICT)
+_WITH_OWN_ADDRESS: Final = frozenset({*WITH_ADDRESS, *_CLAIMS})
 """Messages whose addresses are those of their subject."""
 
 

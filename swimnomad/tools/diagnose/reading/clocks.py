@@ -11,7 +11,7 @@ from typing import Final
 from swimnomad.products.logs.kinds import GOSSIP_KINDS
 from swimnomad.products.logs.messages import MessageKind
 from swimnomad.products.logs.timestamps import Precision
-from swimnomad.tools.diagnose.model import LogEvent
+from swimnomad.tools.diagnose.model import MEMBER_CHANGES, LogEvent
 from swimnomad.tools.diagnose.reading.lives import PREAMBLE, Life
 from swimnomad.tools.diagnose.reading.records import KeptLine, LogStream
 
@@ -25,7 +25,6 @@ _CANDIDATES_MAX: Final = 100
 _PAIRS_MAX: Final = 20
 _ANSWERS_MIN: Final = 2
 """Refuted suspicions that establish a time zone; one could match by accident."""
-_SHARED: Final = (MessageKind.JOINED, MessageKind.FAILED, MessageKind.GONE, MessageKind.LEFT)
 _KNOWN_BEFORE: Final = (MessageKind.REJOIN, MessageKind.NAME_CONFLICT)
 
 Anchors = dict[tuple[MessageKind, str, str], list[tuple[float, bool]]]
@@ -219,7 +218,11 @@ def _shared_events(life: Life) -> Iterator[tuple[MessageKind, str, LogEvent, boo
             timers[member] = event.time
         if event.kind is MessageKind.REFUTED and life.name and not event.startup:
             yield MessageKind.JOINED, life.name, event, True  # If it had failed, it is back now.
-        if event.kind not in _SHARED or event.subject == life.name or event.detail == "forced":
+        if (
+            event.kind not in MEMBER_CHANGES
+            or event.subject == life.name
+            or event.detail == "forced"
+        ):
             continue
         if event.kind is not MessageKind.JOINED or member in seen:
             is_own = event.kind is not MessageKind.JOINED and event.time < timers.get(member, 0) + 2

@@ -15,7 +15,7 @@ import msgspec
 from swimnomad.products.logs.kinds import GOSSIP_KINDS
 from swimnomad.products.logs.messages import MessageKind, host_of
 from swimnomad.products.logs.timestamps import Precision
-from swimnomad.tools.diagnose.model import LogEvent
+from swimnomad.tools.diagnose.model import ABOUT_PEERS, FAILED_PROBES, MEMBER_CHANGES, LogEvent
 from swimnomad.tools.diagnose.reading.records import KeptLine, LogStream
 
 _START_SECONDS: Final = 2.0
@@ -31,14 +31,9 @@ _DOUBLED_FRACTION: Final = 0.9
 PREAMBLE: Final = (MessageKind.OTHER, MessageKind.EXPECTING)
 """Kinds that a process may log before its start-up message."""
 _CONTENT: Final = attrgetter("kind", "pool", "subject", "other", "address", "detail", "topic")
-_ABOUT_PEERS: Final = frozenset({
-    MessageKind.SUSPECT, MessageKind.MARKED_FAILED, MessageKind.PING_TIMEOUT, MessageKind.TCP_ONLY,
-    MessageKind.PUSH_PULL_FAILED, MessageKind.FAILED, MessageKind.RECONNECT,
-})  # fmt: skip
+_ABOUT_PEERS: Final = frozenset({*ABOUT_PEERS, MessageKind.PUSH_PULL_FAILED, MessageKind.FAILED})
 """Messages that a node never logs about itself."""
-_PROBE_RESULTS: Final = (MessageKind.SUSPECT, MessageKind.TCP_ONLY)
 _LOCAL_ADDRESS: Final = re.compile(r"(?:read|write) (?:tcp|udp)[46]? (\S+)->")
-_MEMBERSHIP: Final = (MessageKind.JOINED, MessageKind.FAILED, MessageKind.GONE, MessageKind.LEFT)
 
 
 class Life(msgspec.Struct):
@@ -63,7 +58,7 @@ class Life(msgspec.Struct):
     def peers(self) -> set[str]:
         """Return the members that cannot be the writer."""
         # Without Serf, a node logs its own leave like a peer's failure, but as its last event.
-        changes = [event for event in self.events if event.kind in _MEMBERSHIP]
+        changes = [event for event in self.events if event.kind in MEMBER_CHANGES]
         is_stopping = any(event.kind is MessageKind.STOPPING for event in self.events)
         earlier = () if is_stopping else changes[:-1]
         gone = {event.subject for event in earlier if event.kind is MessageKind.GONE}
@@ -76,7 +71,7 @@ class Life(msgspec.Struct):
 
     def has_several_writers(self) -> bool:
         """Return whether there are more local addresses or failed probes than one node has."""
-        probes = (event for event in self.events if event.kind in _PROBE_RESULTS)
+        probes = (event for event in self.events if event.kind in FAILED_PROBES)
         times = [probe.time for probe in probes if probe.pool == "lan"]
         close = sum(0 <= later - earlier < _PROBE_SECONDS for earlier, later in pairwise(times))
         return close >= max(2, 0.1 * len(times)) or len(self.local_hosts()) > 1
@@ -183,7 +178,7 @@ def _is_mixed(stream: LogStream) -> bool:
     latest: dict[tuple[str, str], LogEvent] = {}
     repeats = total = 0
     for event in stream.events:
-        if event.kind in _MEMBERSHIP:
+        if event.kind in MEMBER_CHANGES:
             previous = latest.get((event.subject, event.pool))
             if previous and previous.kind is event.kind and 0 <= event.time - previous.time < 1.5:
                 repeats += 1

@@ -18,7 +18,7 @@ from swimnomad.products.configuration.settings import BLOCKS, FILES_MAX
 from swimnomad.products.logs.kinds import GOSSIP_KINDS
 from swimnomad.products.logs.lines import ParsedLine, parse_line, without_colours
 from swimnomad.products.logs.messages import LogMessage, MessageKind, unknown_message
-from swimnomad.tools.diagnose.model import LogEvent
+from swimnomad.tools.diagnose.model import DEPARTURES, LogEvent
 from swimnomad.tools.diagnose.reading.exports import as_log_lines
 from swimnomad.tools.diagnose.reading.floods import Topics
 from swimnomad.tools.diagnose.reading.records import KeptLine, LogStream, Marker
@@ -33,7 +33,6 @@ _ROUTINE_MAX: Final = 50_000
 """Number of events from which routine messages are only counted."""
 _FIRST_JOINS: Final = 20
 """Joins after a start that are always kept, because they show the writer's name and clock."""
-_DEPARTURES: Final = frozenset({MessageKind.FAILED, MessageKind.GONE, MessageKind.LEFT})
 _ROUTINE: Final = frozenset(
     {MessageKind.STREAM, MessageKind.PUSH_PULL, MessageKind.UPDATED, MessageKind.OTHER}
 )
@@ -288,7 +287,7 @@ class Collector:
 
     def _is_routine(self, stream: LogStream, message: LogMessage) -> bool:
         """Return whether a message adds little, such as a first join that other logs show too."""
-        if message.kind in _DEPARTURES:
+        if message.kind in DEPARTURES:
             stream.first_joins = None
         if message.kind is not MessageKind.JOINED or stream.first_joins is None:
             return message.kind in _ROUTINE

@@ -7,8 +7,7 @@ from collections.abc import Sequence
 from itertools import pairwise
 from statistics import fmean, median, variance
 
-from swimnomad.products.logs.messages import MessageKind
-from swimnomad.tools.diagnose.model import LogEvent, NodeLog
+from swimnomad.tools.diagnose.model import FAILED_PROBES, LogEvent, NodeLog
 from swimnomad.tools.diagnose.reasoning.symptoms import PLENTY
 
 INTERVALS = (10.0, 5.0, 3.0, 2.0, 1.0)
@@ -33,7 +32,6 @@ ALL_FAILED_VARIANCE = 1 / 6
 """Relative variance of the time between two random positions in consecutive passes."""
 RATE_MIN = 0.01
 """The lowest estimate, because some probes did fail."""
-_ROUND_ENDS = (MessageKind.SUSPECT, MessageKind.TCP_ONLY)
 
 
 def probe_interval(events: Sequence[LogEvent], logs: Sequence[NodeLog], default: float) -> float:
@@ -44,7 +42,7 @@ def probe_interval(events: Sequence[LogEvent], logs: Sequence[NodeLog], default:
     gaps: list[tuple[float, float]] = []
     previous: dict[int, float] = {}
     for event in events:
-        if event.kind in _ROUND_ENDS and not logs[event.log].mixed:
+        if event.kind in FAILED_PROBES and not logs[event.log].mixed:
             gap = event.time - previous.get(event.log, -math.inf)
             previous[event.log] = event.time
             if gap < DRIFT_FREE:

@@ -14,7 +14,14 @@ from typing import cast
 
 from swimnomad.products.catalog import BY_NAME
 from swimnomad.products.logs.messages import MessageKind
-from swimnomad.tools.diagnose.model import LogEvent, Logs, NodeLog, Pool
+from swimnomad.tools.diagnose.model import (
+    ABOUT_PEERS,
+    MEMBER_CHANGES,
+    LogEvent,
+    Logs,
+    NodeLog,
+    Pool,
+)
 from swimnomad.tools.diagnose.reasoning.cadence import probe_interval
 from swimnomad.tools.diagnose.reasoning.directory import AddressDirectory
 from swimnomad.tools.diagnose.reasoning.events import (
@@ -47,19 +54,7 @@ DETECTION_GAPS = 4
 LATE_PROBES = 2
 """Probe intervals by which a line may lag its cause, including some clock skew."""
 _DIALLED = re.compile(r"(?:dial|read|write) tcp[46]? (?:\S*->)?(\S+:\d+): ")
-_MEMBERSHIP = frozenset(
-    {
-        MessageKind.JOINED,
-        MessageKind.FAILED,
-        MessageKind.LEFT,
-        MessageKind.GONE,
-        MessageKind.SUSPECT,
-        MessageKind.MARKED_FAILED,
-        MessageKind.TCP_ONLY,
-        MessageKind.PING_TIMEOUT,
-        MessageKind.RECONNECT,
-    }
-)
+_MEMBERSHIP = frozenset({*MEMBER_CHANGES, *ABOUT_PEERS})
 _NOTABLE = (
     MessageKind.OTHER,
     MessageKind.JOIN_FAILED,

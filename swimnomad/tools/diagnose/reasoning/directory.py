@@ -9,22 +9,9 @@ from collections.abc import Sequence
 from ipaddress import ip_address, ip_network
 
 from swimnomad.products.logs.messages import MessageKind, host_of
-from swimnomad.tools.diagnose.model import LogEvent, NodeLog
+from swimnomad.tools.diagnose.model import WITH_ADDRESS, LogEvent, NodeLog
 
-_NAMING = frozenset(
-    {
-        MessageKind.JOINED,
-        MessageKind.FAILED,
-        MessageKind.LEFT,
-        MessageKind.GONE,
-        MessageKind.RECONNECT,
-        MessageKind.REJOIN,
-        MessageKind.PUSH_PULL,
-        MessageKind.PUSH_PULL_FAILED,
-        MessageKind.SERVER_ADDED,
-    }
-)
-"""The messages in which `address` belongs to `subject`."""
+_NAMING = frozenset({*WITH_ADDRESS, MessageKind.SERVER_ADDED})
 SHARED_HOST_NAMES = 3
 """With this many names, an IP address runs several agents, and only the port identifies one."""
 

@@ -13,7 +13,7 @@ from swimnomad.base.prose import times
 from swimnomad.products.logs.messages import MessageKind
 from swimnomad.tools.diagnose.findings import InferredFault
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
-from swimnomad.tools.diagnose.reasoning.events import between
+from swimnomad.tools.diagnose.reasoning.events import between, by_writer
 from swimnomad.tools.diagnose.reasoning.explanation import Assessment, Explanation, Fit
 from swimnomad.tools.diagnose.reasoning.rule import Rule, SearchStage
 from swimnomad.tools.diagnose.reasoning.symptoms import SEVERAL, Sign, having
@@ -23,12 +23,8 @@ from swimnomad.tools.diagnose.reasoning.wording import lasting
 
 def search(case: PoolCase) -> Iterator[Explanation]:
     """Yield the nodes that restarted before gossip noticed, but not before their peers did."""
-    errors = case.open(
-        MessageKind.RAFT_FAILED,
-        MessageKind.RPC_FAILED,
-        MessageKind.SEND_FAILED,
-        MessageKind.ELECTION,
-    )
+    requests = MessageKind.RAFT_FAILED, MessageKind.RPC_FAILED, MessageKind.SEND_FAILED
+    errors = case.open(*requests, MessageKind.ELECTION)
     crashes = (incident for incident in case.explanations if incident.cause == "crash")
     known = {node for crash in crashes for node in crash.nodes}
     for node in sorted(case.deaths.keys() - known):
@@ -89,10 +85,8 @@ def _judge_outage(trouble: Trouble, fault: InferredFault) -> Assessment:
     if log and any(abs(stop - trouble.start) <= case.gap for stop in log.stops):
         summary = f"{name} was shut down without leaving the cluster, so its peers marked it failed"
         return Assessment(Fit.PLAUSIBLE, summary, fault)
-    kills = between(
-        case.of_kind(MessageKind.OOM_KILL), trouble.start - case.gap, trouble.start + case.gap
-    )
-    if kills := [kill for kill in kills if kill.writer == trouble.node]:
+    kills = by_writer(case.of_kind(MessageKind.OOM_KILL))[trouble.node]
+    if kills := [kill for kill in kills if abs(kill.time - trouble.start) <= case.gap]:
         return Assessment(Fit.CERTAIN, f"{happened}; its host ran out of memory", fault, kills)
     if log and log.last <= trouble.outages[-1].start + case.slack and trouble.is_gone:
         # A healthy node's log may be quiet too, so one peer's word is not enough.

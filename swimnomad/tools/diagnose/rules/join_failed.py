@@ -12,7 +12,7 @@ from collections.abc import Iterator, Sequence
 from swimnomad.base.prose import abbreviated
 from swimnomad.products.logs.messages import MessageKind
 from swimnomad.tools.diagnose.findings import InferredFault
-from swimnomad.tools.diagnose.model import LogEvent
+from swimnomad.tools.diagnose.model import DEPARTURES, FAILED_PROBES, LogEvent
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
 from swimnomad.tools.diagnose.reasoning.events import BY_TIME, between, by_writer, has_id, last_time
 from swimnomad.tools.diagnose.reasoning.explanation import Explanation, Fit
@@ -21,15 +21,7 @@ from swimnomad.tools.diagnose.reasoning.rule import Rule, SearchStage
 from swimnomad.tools.diagnose.reasoning.symptoms import SEVERAL
 from swimnomad.tools.diagnose.reasoning.wording import fill_template, lasting, nodes_text
 
-_OF_MEMBERS = (
-    MessageKind.SUSPECT,
-    MessageKind.TCP_ONLY,
-    MessageKind.REFUTED,
-    MessageKind.FAILED,
-    MessageKind.LEFT,
-    MessageKind.GONE,
-    MessageKind.RECONNECT,
-)
+_OF_MEMBERS = (*FAILED_PROBES, *DEPARTURES, MessageKind.REFUTED, MessageKind.RECONNECT)
 """Messages that only a node with peers writes."""
 _PROBE = "On that node, `swimnomad probe --config FILE` tests each step of the join."
 _REASONS = {
@@ -113,9 +105,7 @@ def _explanation(
     case: PoolCase, reason: str, events: Sequence[LogEvent], is_lasting: bool
 ) -> Explanation:
     matching = [event for event in events if _reason(case, event) == reason]
-    seeds = abbreviated(
-        sorted({_seed(event) for event in matching} - {""}) or ["the seed"], SEVERAL
-    )
+    seeds = abbreviated(sorted(set(map(_seed, matching)) - {""}) or ["the seed"], SEVERAL)
     writers = list(by_writer(events))
     text, advice = _REASONS[reason]
     seconds = last_time(events) - events[0].time

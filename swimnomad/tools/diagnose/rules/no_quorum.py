@@ -74,9 +74,8 @@ def search(case: PoolCase) -> Iterator[Explanation]:
     fault = InferredFault(((start, None if last.is_ongoing else last.end),))
     is_lasting = any(period.duration >= QUIET_ENOUGH for period in periods)
     fit = Fit.LIKELY if is_lasting and case.servers & set(last.writers) else Fit.PLAUSIBLE
-    expected = {
-        line.detail for line in case.of_kind(MessageKind.EXPECTING) if line.detail.isdecimal()
-    }
+    waiting = case.of_kind(MessageKind.EXPECTING)
+    expected = {event.detail for event in waiting if event.detail.isdecimal()}
     count = len({event.subject for event in case.of_kind(MessageKind.SERVER_ADDED)})
     advice: list[str] = []
     if any(period.having(MessageKind.NO_PEERS) for period in periods):

@@ -7,7 +7,7 @@ from typing import ClassVar, Literal
 
 from swimnomad.base.prose import all_of, plural, some_names
 from swimnomad.scenario.expect.views import one_node
-from swimnomad.scenario.results.flap_text import describe_flaps
+from swimnomad.scenario.flap_text import describe_flaps
 from swimnomad.scenario.runtime.check_context import (
     Judgement,
     Scene,

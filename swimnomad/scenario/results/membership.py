@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from swimnomad.base.prose import all_of, listed, plural, some_names
+from swimnomad.scenario.flap_text import FAULT_NOUNS, flap_clauses
 from swimnomad.scenario.results.executed import Clauses, ObservedRun
-from swimnomad.scenario.results.flap_text import FAULT_NOUNS, flap_clauses
 from swimnomad.scenario.runtime.agent_warnings import WARNING_TEXTS
 from swimnomad.scenario.runtime.check_context import wrong_views
 from swimnomad.scenario.runtime.fault_log import ENDS_PROCESS, NETWORK_LOSS, Fault

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from swimnomad.base.prose import plural
 from swimnomad.base.texts import printable
-from swimnomad.scenario.results.flap_text import flap_rows
+from swimnomad.scenario.flap_text import flap_rows
 from swimnomad.scenario.runtime.agent_warnings import WARNING_TEXTS
 from swimnomad.scenario.runtime.result import CheckResult, Result
 from swimnomad.scenario.spec.capabilities import ATTACHED, capabilities

@@ -6,8 +6,8 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING
 
 from swimnomad.base.prose import plural
+from swimnomad.scenario.flap_text import describe_flaps
 from swimnomad.scenario.results.availability import was_unavailable
-from swimnomad.scenario.results.flap_text import describe_flaps
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.tools.batch.statistics import Estimate, percentile
 

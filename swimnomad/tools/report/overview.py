@@ -14,7 +14,7 @@ from urllib.parse import quote
 from xml.etree.ElementTree import Element
 
 from swimnomad.base.prose import plural
-from swimnomad.scenario.results.flap_text import flap_rows
+from swimnomad.scenario.flap_text import flap_rows
 from swimnomad.scenario.runtime.result import Result
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.tools.batch.runs_summary import show_interval, summarize_runs

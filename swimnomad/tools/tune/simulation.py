@@ -22,7 +22,7 @@ from swimnomad.protocol.swim.suspicion import Suspicion
 from swimnomad.protocol.wire.codec import encode
 from swimnomad.protocol.wire.messages import Suspect
 from swimnomad.scenario.backends.sim.backend import SimBackend
-from swimnomad.scenario.results.flap_text import FAULT_NOUNS
+from swimnomad.scenario.flap_text import FAULT_NOUNS
 from swimnomad.scenario.run import excuse_grace, run_scenario
 from swimnomad.scenario.runner import Runner
 from swimnomad.scenario.runtime.backend import run_to_end

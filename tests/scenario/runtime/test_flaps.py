@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from swimnomad.scenario.files.loader import load_text
-from swimnomad.scenario.results.flap_text import describe_flaps
+from swimnomad.scenario.flap_text import describe_flaps
 from swimnomad.scenario.results.terminal import report_lines
 from swimnomad.scenario.run import run_scenario
 from swimnomad.scenario.runtime.facts import Facts

@@ -8,23 +8,23 @@ from copy import copy
 
 import msgspec
 
+from swimnomad.scenario.expect.nodes import LoadCheck
 from swimnomad.scenario.runtime.agenda import Action, Agenda
 from swimnomad.scenario.runtime.backend import Backend
 from swimnomad.scenario.runtime.check_context import Scene
 from swimnomad.scenario.runtime.facts import Facts
-from swimnomad.scenario.runtime.fault_log import NETWORK_STALL, Fault
+from swimnomad.scenario.runtime.fault_log import CRASH, LEAVE, NETWORK_STALL, Fault
 from swimnomad.scenario.runtime.kinds import CheckKind, Expectation, Scenario, TimedStep
 from swimnomad.scenario.runtime.observer import CheckDecided
 from swimnomad.scenario.runtime.pending import Pending
 from swimnomad.scenario.runtime.result import CheckResult
 from swimnomad.scenario.spec.units import show_seconds
+from swimnomad.scenario.steps.boots import RestartStep, StartStep
 from swimnomad.scenario.steps.links import HealStep
 from swimnomad.scenario.steps.loops import LoopStep
 
 COSTLY_POLL = 1.0
 """Polling interval in seconds for checks that query every node."""
-STARTING = ("start", "restart")
-"""Steps that take time on real processes but are instantaneous in a simulation."""
 EPSILON = 1e-9
 """Tolerance for deadlines, in seconds, since the clock is a float."""
 
@@ -100,7 +100,7 @@ class Checker:
         # Start them first: a leave takes seconds, and what is seen meanwhile must count.
         for pending in checks:
             if not _waits_for_end(pending.expectation, step):
-                await self._begin(pending, self.scene(self._backend.now, step.word, place))
+                await self._begin(pending, self._scene_of(step, place))
         return checks
 
     async def after_step(
@@ -113,7 +113,8 @@ class Checker:
                 await self._begin_later(pending, step, place, end)
                 continue
             pending.step_done, pending.follows_disturbance = now, step.args.DISTURBS
-            if step.word in STARTING:
+            # Starting a real process takes time, whereas a simulated one starts at once.
+            if isinstance(step.args, StartStep | RestartStep):
                 pending.acted = now
         if isinstance(step.args, HealStep):
             await self._begin_healed(step.args.step)
@@ -185,10 +186,10 @@ class Checker:
     def _may_still_act(self, fault: Fault, pending: Pending) -> bool:
         """Return whether a fault could still make a currently passing check fail."""
         # A leave has taken effect when its step returns.
-        if fault.start > pending.step_done or fault.word in ("leave", NETWORK_STALL):
+        if fault.start > pending.step_done or fault.kind in (LEAVE, NETWORK_STALL):
             return False
         has_ended = fault.end <= self._backend.now
-        if fault.word == "kill" and self._converged_since() is not None:
+        if fault.kind == CRASH and self._converged_since() is not None:
             # Peers have detected the crash, or the node has rejoined.
             return not (pending.has_changed or has_ended)
         return not (pending.has_changed and has_ended)
@@ -212,7 +213,7 @@ class Checker:
     async def _begin(self, pending: Pending, scene: Scene) -> None:
         """Start a check. Its time limit is measured from the start of its context."""
         expectation, start = pending.expectation, scene.start
-        if expectation.word == "load":
+        if isinstance(expectation.args, LoadCheck):
             usage = await self._backend.usage()
             scene = msgspec.structs.replace(scene, usage=usage)
         pending.check = expectation.args.begun(scene)
@@ -227,14 +228,14 @@ class Checker:
 
         async def begin() -> None:
             if pending.check is None:  # in a repeat, the first round to end counts
-                await self._begin(pending, self.scene(self._backend.now, step.word, place))
+                await self._begin(pending, self._scene_of(step, place))
                 pending.step_done, pending.follows_disturbance = self._backend.now, True
 
         if isinstance(step.args, LoopStep):
             await begin()
             return
         self._agenda.add(end, f"{place} ({step.word})", begin)
-        if step.args.ENDED_BY == "heal":
+        if step.args.is_ended_by(HealStep):
             self._late.append((step.id, begin))
 
     async def _begin_healed(self, steps: Sequence[str]) -> None:
@@ -291,10 +292,14 @@ class Checker:
             ways = f"`within: {within}` next to {word}, or {duration}"
         return f"the run ended {show_seconds(passed)} after {since}, too soon; add {ways}"
 
-    def scene(self, start: float, word: str = "", place: str = "") -> Scene:
-        """Return the context for a check with this start time and step."""
-        cluster = self._scenario.cluster
-        return Scene(self._facts, self._backend, cluster, start, word=word, place=place)
+    def scene(self, start: float) -> Scene:
+        """Return the context for a check with this start time."""
+        return Scene(self._facts, self._backend, self._scenario.cluster, start)
+
+    def _scene_of(self, step: TimedStep, place: str) -> Scene:
+        """Return the context for a check that starts now, and is tied to a step."""
+        scene = self.scene(self._backend.now)
+        return msgspec.structs.replace(scene, detected_nodes=step.args.DETECTED_NODES, place=place)
 
 
 def _waits_for_end(expectation: Expectation, step: TimedStep) -> bool:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 
 from swimnomad.base.prose import all_of, plural, some_names, times
 from swimnomad.scenario.runtime.fault_log import NETWORK_LOSS, NETWORK_STALL
@@ -14,30 +14,33 @@ from swimnomad.scenario.steps import STEPS
 CAUSES_MAX = 2
 FAULT_NOUNS: Mapping[str, str] = {
     **{word: kind.NOUN for word, kind in STEPS.items() if kind.NOUN},
-    NETWORK_LOSS: "packet loss",
-    NETWORK_STALL: "a network stall",
+    NETWORK_LOSS.word: "packet loss",
+    NETWORK_STALL.word: "a network stall",
 }
 """The display name of each fault, by step keyword."""
+NO_OTHER_FLAPS = "no other node flapped"
 NameNodes = Callable[[Sequence[str]], str]
 
 
 def describe_flaps(flaps: Sequence[Flap]) -> str:
     """Return a sentence that says who was marked failed, how often, why, and for how long."""
-    return "; ".join(text for _, text in flap_clauses(flaps, some_names))
+    clauses = flap_clauses(flaps, some_names)
+    return "; ".join([*clauses, NO_OTHER_FLAPS] if only_faulty_nodes_flapped(flaps) else clauses)
 
 
-def flap_clauses(flaps: Sequence[Flap], name_nodes: NameNodes) -> Iterator[tuple[str, str]]:
-    """Yield the summary's clauses on flaps, starting with the most common cause."""
-    groups: dict[str, list[Flap]] = {}
-    for flap in flaps:
-        groups.setdefault(_cause(flap, has_ended=False), []).append(flap)
-    ranked = sorted(groups.values(), key=len, reverse=True)
-    for rank, group in enumerate(ranked[:CAUSES_MAX]):
-        yield "more flaps" if rank else "flaps", _clause(group, name_nodes)
-    if rest := sum(map(len, ranked[CAUSES_MAX:])):
-        yield "more flaps", f"{plural(rest, 'more flap')} had other causes"
-    elif all(flap.fault_node == flap.node for flap in flaps):
-        yield "no other flaps", "no other node flapped"
+def flap_clauses(flaps: Sequence[Flap], name_nodes: NameNodes) -> list[str]:
+    """Return a clause for each of the most common causes, and one that counts the other flaps."""
+    groups = _by_cause(flaps)
+    clauses = [_clause(group, name_nodes) for group in groups[:CAUSES_MAX]]
+    if others := sum(len(group) for group in groups[CAUSES_MAX:]):
+        clauses.append(f"{plural(others, 'more flap')} had other causes")
+    return clauses
+
+
+def only_faulty_nodes_flapped(flaps: Sequence[Flap]) -> bool:
+    """Return whether the clauses name all nodes that flapped, and each had a fault of its own."""
+    are_all_named = len(_by_cause(flaps)) <= CAUSES_MAX
+    return are_all_named and all(flap.fault_node == flap.node for flap in flaps)
 
 
 def flap_rows(flaps: Sequence[Flap]) -> list[tuple[str, int, str, str]]:
@@ -54,6 +57,14 @@ def flap_rows(flaps: Sequence[Flap]) -> list[tuple[str, int, str, str]]:
         longest = "until the end" if _is_ongoing(group) else show_seconds(_longest(group))
         rows.append((node, len(group), longest, causes.most_common(1)[0][0]))
     return rows
+
+
+def _by_cause(flaps: Sequence[Flap]) -> list[list[Flap]]:
+    """Group flaps by their cause, starting with the most common."""
+    groups: dict[str, list[Flap]] = {}
+    for flap in flaps:
+        groups.setdefault(_cause(flap, has_ended=False), []).append(flap)
+    return sorted(groups.values(), key=len, reverse=True)
 
 
 def _clause(group: Sequence[Flap], name_nodes: NameNodes) -> str:
@@ -73,7 +84,8 @@ def _clause(group: Sequence[Flap], name_nodes: NameNodes) -> str:
 
 
 def _observers(group: Sequence[Flap]) -> str:
-    least, most = (pick(flap.observers for flap in group) for pick in (min, max))
+    counts = [flap.observers for flap in group]
+    least, most = min(counts), max(counts)
     if most == 1:
         names = list(dict.fromkeys(flap.first_observer for flap in group))
         return names[0] if len(names) == 1 else "one peer each time"
@@ -85,14 +97,12 @@ def _observers(group: Sequence[Flap]) -> str:
 def _cause(flap: Flap, *, has_ended: bool) -> str:
     if flap.fault is None:
         return "with no fault active"
-    noun = f"{'just after' if has_ended else 'during'} {FAULT_NOUNS[flap.fault]}"
+    cause = f"{'just after' if has_ended else 'during'} {FAULT_NOUNS[flap.fault]}"
     if flap.fault_node not in (None, flap.node):
-        return f"{noun} on {flap.fault_node}"
-    if flap.fault == "pause" and not has_ended:
-        return "while paused"
-    return {"leave": "despite a graceful leave", "kill": "just after a restart"}.get(
-        flap.fault, noun
-    )
+        return f"{cause} on {flap.fault_node}"
+    if step := STEPS.get(flap.fault):
+        return (step.FLAP_AFTER if has_ended else step.FLAP_DURING) or cause
+    return cause
 
 
 def _is_ongoing(group: Sequence[Flap]) -> bool:

@@ -24,6 +24,7 @@ from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.steps.boots import RestartStep
 from swimnomad.scenario.steps.loops import all_steps, map_steps
 from swimnomad.scenario.steps.machines import DiskStep
+from swimnomad.scenario.steps.nodes import ChurnStep, GracefulLeaveStep, ReplaceStep
 
 
 def programs_of(scenario: Scenario) -> list[Program]:
@@ -141,8 +142,13 @@ def _profile_changes(cluster: ScenarioCluster) -> dict[str, object]:
 
 def may_leave(scenario: Scenario) -> bool:
     """Return whether a step of the scenario makes a node leave gracefully."""
-    steps = all_steps(scenario.steps)
-    return any("leave" in (one.word, getattr(one.args, "how", "")) for one in steps)
+    for step in all_steps(scenario.steps):
+        match step.args:
+            case GracefulLeaveStep() | ReplaceStep(how="leave") | ChurnStep(how="leave"):
+                return True
+            case _:
+                pass
+    return False
 
 
 def disk_steps(scenario: Scenario) -> list[DiskStep]:

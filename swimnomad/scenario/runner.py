@@ -291,7 +291,7 @@ class Runner:
     def _stop_recurring(self, ids: Sequence[str]) -> None:
         """Stop the recurring faults of these steps, or of all steps."""
         for place, step in list(self._recurring.items()):
-            if step.args.ENDED_BY == "heal" and (not ids or step.id in ids):
+            if step.args.is_ended_by(HealStep) and (not ids or step.id in ids):
                 del self._recurring[place]
 
     async def _execute(self, step: TimedStep, place: str) -> tuple[str, ...]:
@@ -315,7 +315,7 @@ class Runner:
         context.acting = step.id
         context.lasting.step = step.id or f"step-{place}"
         context.lasting.title = f"{place} ({step.word})"
-        context.lasting.word = step.word
+        context.lasting.kind = args.fault_kind
         try:
             hit = await args.do(context, place)
             context.note_hit(hit)
@@ -330,7 +330,7 @@ class Runner:
         length = step.args.length
         end = start + length if length else None
         name = step.id or f"step-{place}"
-        if step.args.ENDED_BY == "heal" and name not in self._context.lasting.steps_in_force():
+        if step.args.is_ended_by(HealStep) and name not in self._context.lasting.steps_in_force():
             end = start  # It left nothing to heal, as a clock jump does.
         members = tuple(one for one in hit if one not in self._facts.clients.lives)
         self._observer(StepDone(start, name, step.word, step.text(hit), members, end))

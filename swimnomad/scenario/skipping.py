@@ -11,7 +11,9 @@ from swimnomad.scenario.runtime.kinds import Scenario, TimedStep
 from swimnomad.scenario.runtime.result import Result, SkippedTime
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.scenario.spec.wiring import default_link, links_of
+from swimnomad.scenario.steps.links import HealStep
 from swimnomad.scenario.steps.loops import LoopStep, RepeatStep
+from swimnomad.scenario.steps.nodes import KillStep, ResumeStep
 from swimnomad.sim.idle import IdleSkipper, link_obstacle, longest_delay
 
 LONG_NODE_SECONDS = 200_000.0
@@ -79,9 +81,9 @@ def _busy_seconds(steps: Sequence[TimedStep], seconds: float, recovery: float, n
         if isinstance(args, LoopStep):
             rounds = args.times if isinstance(args, RepeatStep) else nodes
             busy += rounds * _busy_seconds(args.steps, seconds, recovery, nodes)
-        elif args.ENDED_BY in ("heal", "resume") and not args.length:
+        elif args.is_ended_by(HealStep, ResumeStep) and not args.length:
             since.setdefault(args.ENDED_BY, now)
         else:  # A cluster is idle while a node stays dead.
-            lasting = min(args.span, recovery) if step.word == "kill" else args.span
+            lasting = min(args.span, recovery) if isinstance(args, KillStep) else args.span
             busy += args.injections(seconds) * (lasting + recovery)
     return busy + seconds - min(since.values(), default=seconds)

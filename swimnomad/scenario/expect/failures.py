@@ -17,7 +17,6 @@ from swimnomad.scenario.runtime.check_context import (
     some,
 )
 from swimnomad.scenario.runtime.facts import Report
-from swimnomad.scenario.runtime.fault_log import ENDS_PROCESS
 from swimnomad.scenario.runtime.kinds import CheckKind, Expectation, Survey, TimedStep
 from swimnomad.scenario.runtime.nomad_clients import clients_in
 from swimnomad.scenario.runtime.outages import Outage
@@ -27,8 +26,6 @@ from swimnomad.scenario.spec.quantities import Duration
 from swimnomad.scenario.spec.targets import is_late
 from swimnomad.scenario.spec.units import show_seconds
 
-FAILED_NODES = {"pause": "the paused nodes", "partition": "the other side"}
-"""The term used in results for the affected nodes, by step type."""
 ALREADY_FAILED = "all peers had already marked it failed"
 NO_OBSERVER = "no peer was running to notice it"
 NO_FALSE_POSITIVES = "no false positives"
@@ -55,7 +52,7 @@ class DetectedCheck(CheckKind, tag="detected"):
         elif step is None:
             text = "requires an earlier kill, pause or partition step"
             yield Problem(f"{key}.within", text)
-        elif not step.args.IS_DETECTED:
+        elif not step.args.DETECTED_NODES:
             place = next(name for name, one in survey.steps.items() if one is step)
             allowed = "a kill, a pause or a partition; for other steps use `status`"
             yield Problem(key, f"counts from {place} ({step.word}), but needs {allowed}")
@@ -73,8 +70,8 @@ class DetectedCheck(CheckKind, tag="detected"):
 
     def expected(self) -> str:
         """Describe which nodes must be marked failed."""
-        nodes = FAILED_NODES.get(self.scene.word, "the killed nodes")
-        return f"all peers mark {named(self.of, self.scene.facts) if self.of else nodes} failed"
+        nodes = named(self.of, self.scene.facts) if self.of else self.scene.detected_nodes
+        return f"all peers mark {nodes} failed"
 
     def begin(self, scene: Scene) -> None:
         """Track the outages caused by this check's step."""
@@ -104,7 +101,7 @@ class DetectedCheck(CheckKind, tag="detected"):
         exits = {
             name: fault.start
             for fault in facts.faults.all
-            if fault.word in ENDS_PROCESS
+            if fault.kind.ends_process
             for name in fault.nodes or ()
         }
         return [
@@ -156,6 +153,7 @@ class FlapsCheck(CheckKind, tag="flaps"):
 
     IS_UNIVERSAL: ClassVar[bool] = True
     KIND: ClassVar = "count"
+    COUNTS_EFFECTS: ClassVar[bool] = True
     SHORT: ClassVar[str] = "max"
     NEEDS_TWO: ClassVar[bool] = True
     max: int = 0
@@ -222,6 +220,7 @@ class ClientsDownCheck(CheckKind, tag="clients-down"):
 
     NEEDS_RAFT: ClassVar[bool] = True
     KIND: ClassVar = "count"
+    COUNTS_EFFECTS: ClassVar[bool] = True
     SHORT: ClassVar[str] = "max"
     max: int = 0
 

@@ -12,10 +12,11 @@ from swimnomad.nomad.config.gossip_settings import gossip_settings
 from swimnomad.scenario.runtime.backend import Inspection, Usage, ability
 from swimnomad.scenario.runtime.check_context import Judgement, Scene, TargetNodes, named, some
 from swimnomad.scenario.runtime.facts import Facts
-from swimnomad.scenario.runtime.kinds import CheckKind, Expectation, Survey, TimedStep
+from swimnomad.scenario.runtime.kinds import CheckKind, Expectation, Survey, TimedStep, word_of
 from swimnomad.scenario.spec.cluster import Targets
 from swimnomad.scenario.spec.problem import Problem, Problems
 from swimnomad.scenario.spec.units import show_seconds
+from swimnomad.scenario.steps.requests import EventStep, QueryStep
 
 _NOTHING = Usage(0, 0)
 
@@ -101,7 +102,7 @@ class ArrivalCheck(CheckKind):
     NEEDS_SERF: ClassVar[bool] = True
     KIND: ClassVar = "news"
     SHORT: ClassVar[str] = "name"
-    WORD: ClassVar[str] = ""
+    SENT_BY: ClassVar[type[EventStep]]
     """The type of step that sends the event or query."""
     VERB: ClassVar[tuple[str, str]] = ("reach", "reached")
     name: str
@@ -112,16 +113,16 @@ class ArrivalCheck(CheckKind):
 
     def problems(self, survey: Survey, key: str) -> Problems:
         """Require a name that an earlier step has sent."""
-        steps = survey.steps.values()
-        known = {getattr(one.args, "name", ""): None for one in steps if one.word == self.WORD}
+        steps = (step.args for step in survey.steps.values())
+        known = {step.name: None for step in steps if type(step) is self.SENT_BY}
         if self.name not in known:
-            sent = choices(self.name, known)
-            text = f"no earlier step sends the {self.WORD} {self.name!r}; sent so far: {sent}"
+            word, sent = word_of(self.SENT_BY), choices(self.name, known)
+            text = f"no earlier step sends the {word} {self.name!r}; sent so far: {sent}"
             yield Problem(f"{key}.name", text)
 
     def waits_from(self, facts: Facts, now: float) -> float:
         """Return the send time, so that deliveries before the wait are also counted."""
-        return facts.asked.get((self.WORD, self.name), now)
+        return facts.asked.get((self.SENT_BY, self.name), now)
 
     def begin(self, scene: Scene) -> None:
         super().begin(scene)
@@ -143,7 +144,7 @@ class ArrivalCheck(CheckKind):
 
     def measured(self) -> str:
         """Return the time of the last arrival, or the nodes that are missing."""
-        firsts, what = self._firsts(), f"{self.WORD} {self.name}"
+        firsts, what = self._firsts(), f"{word_of(self.SENT_BY)} {self.name}"
         missing = [name for name, time in firsts.items() if time == math.inf]
         if missing or not firsts:
             return f"{what} did not {self.VERB[0]} {some(missing) or 'any node'}"
@@ -154,7 +155,7 @@ class ArrivalCheck(CheckKind):
 class EventDeliveredCheck(ArrivalCheck, tag="event-delivered"):
     """The user event `name` has reached every running node of `to`."""
 
-    WORD: ClassVar[str] = "event"
+    SENT_BY: ClassVar = EventStep
     to: Targets = ("*",)
 
     def arrivals(self) -> tuple[Targets, Mapping[str, Mapping[str, Sequence[float]]]]:
@@ -167,7 +168,7 @@ class EventDeliveredCheck(ArrivalCheck, tag="event-delivered"):
 class QueryAnsweredCheck(ArrivalCheck, tag="query-answered", rename={"by": "by"}):
     """Every running node of `by` has answered or acknowledged the query `name`."""
 
-    WORD: ClassVar[str] = "query"
+    SENT_BY: ClassVar = QueryStep
     VERB: ClassVar[tuple[str, str]] = ("get replies from", "got replies from")
     by: Targets = ("*",)
 

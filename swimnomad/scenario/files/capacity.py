@@ -18,6 +18,7 @@ from typing import NamedTuple
 import psutil
 
 from swimnomad.errors import OperationError
+from swimnomad.scenario.expect.nodes import InvariantsCheck
 from swimnomad.scenario.runtime.kinds import Scenario
 from swimnomad.scenario.spec.problem import Problem, Problems
 from swimnomad.sim.world import World
@@ -52,7 +53,7 @@ def estimate(scenario: Scenario) -> RunCost:
     is_converged = scenario.cluster.start == "converged"
     node, pair = (_NODE, _PAIR) if is_converged else (_JOINING_NODE, _JOINING_PAIR)
     parts = [(nodes, node), (nodes**2, pair)]
-    if any(one.word == "invariants" for one in scenario.expect):
+    if any(isinstance(one.args, InvariantsCheck) for one in scenario.expect):
         parts.append((nodes**2, _WATCHED_PAIR))
     return RunCost(
         sum(count * cost.memory_bytes for count, cost in parts),

@@ -10,6 +10,7 @@ from swimnomad.base.faults import Latency
 from swimnomad.errors import UsageError
 from swimnomad.nomad.config.gossip_settings import gossip_settings
 from swimnomad.products.agent_settings import RAFT_TYPES
+from swimnomad.scenario.expect.views import AgreeCheck, ConvergedCheck
 from swimnomad.scenario.runtime.kinds import Condition, Scenario, TimedStep
 from swimnomad.scenario.spec.cluster import LinkSpec, NetworkSpec, ScenarioCluster
 from swimnomad.scenario.spec.problem import Problem, Problems, fields_of
@@ -67,7 +68,7 @@ def model_problems(scenario: Scenario) -> Problems:
         yield from _word(expectation.word, f"expect[{place}]", CHECK_WORDS)
     # Joins are not modelled, which makes no difference to a file that first waits for them.
     first = scenario.steps[0].after if scenario.steps else None
-    waits = isinstance(first, Condition) and first.word in ("converged", "agree")
+    waits = isinstance(first, Condition) and isinstance(first.args, ConvergedCheck | AgreeCheck)
     if cluster.start == "empty" and not waits:
         allowed = "write `start: converged`, or `after: converged` in the first step"
         yield Problem("cluster.start", f"joins are {NOT_POSSIBLE}; {allowed}")

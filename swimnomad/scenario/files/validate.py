@@ -66,6 +66,7 @@ from swimnomad.scenario.steps.loops import (
     RollingStep,
     all_steps,
 )
+from swimnomad.scenario.steps.nodes import ReplaceStep
 
 STEPS_MAX = 100_000
 """Maximum number of executed steps; a few nested repeats would otherwise never end."""
@@ -348,7 +349,7 @@ class _Validator(Survey):
 
     def _may_match(self, target: str, names: Collection[str]) -> bool:
         """Return whether a target matches a known node, or one that may have replaced it."""
-        has_replaced = any(step.word == "replace" for step in self.steps.values())
+        has_replaced = any(isinstance(step.args, ReplaceStep) for step in self.steps.values())
         forms = (target, _REPLACEMENT.sub("", target)) if has_replaced else (target,)
         return any(matching(form, names, self.places) for form in forms)
 

@@ -6,11 +6,15 @@ from collections import Counter
 from collections.abc import Sequence
 
 from swimnomad.base.prose import listed, plural, some_names, times
-from swimnomad.scenario.results.executed import Clauses, ObservedRun
+from swimnomad.scenario.expect.servers import NoLostWritesCheck
+from swimnomad.scenario.results.executed import ObservedRun
+from swimnomad.scenario.results.topics import Clauses, Topic
 from swimnomad.scenario.runtime.leadership import RegionLeadership
 from swimnomad.scenario.runtime.linearizability import AccessOutcome
 from swimnomad.scenario.runtime.result import MtuTraffic, Result, WriteOutage
 from swimnomad.scenario.spec.units import show_seconds
+from swimnomad.scenario.steps.machines import DiskStep
+from swimnomad.scenario.steps.requests import QueryStep
 
 ITEMS_MAX = 3
 """Maximum number of regions, MTUs, or events and queries that are described."""
@@ -20,8 +24,7 @@ NOTABLE_OUTAGE = 1.0
 
 def was_unavailable(result: Result) -> bool:
     """Return whether a run lost its leader, or had a notable write outage."""
-    has_outage = (result.write_outage_s or 0.0) >= NOTABLE_OUTAGE
-    return has_outage or bool(result.leader_changes or result.leaderless_s)
+    return _has_notable_outage(result) or bool(result.leader_changes or result.leaderless_s)
 
 
 def leaders(run: ObservedRun) -> Clauses:
@@ -29,55 +32,74 @@ def leaders(run: ObservedRun) -> Clauses:
     regions = run.facts.leadership.regions
     because = {name: f", because {cause}" for name, cause in run.leaderless_causes.items()}
     if run.scenario.cluster.raft and not regions:
-        yield "no leader", "no leader was elected" + next(iter(because.values()), "")
+        first_cause = next(iter(because.values()), "")
+        yield Topic.NO_LEADER, f"no leader was elected{first_cause}"
     for name, region in list(regions.items())[:ITEMS_MAX]:
         text = _describe_leader(region, run.now, because.get(name, ""))
-        kind = "leader change" if region.gaps or region.leaders[1:] else "same leader"
+        has_changed = bool(region.gaps) or len(region.leaders) > 1
         if region.leaderless_since is not None:
-            kind = "no leader"
-        elif (run.result.write_outage_s or 0.0) >= NOTABLE_OUTAGE:
-            frozen = (one.nodes for one in run.steps if getattr(one.args, "frozen", False))
-            if kind == "same leader" and any(region.leaders[0] in nodes for nodes in frozen):
+            topic = Topic.NO_LEADER
+        elif _has_notable_outage(run.result):
+            topic = Topic.OUTAGE_LEADER
+            if not has_changed and _had_frozen_disk(run, region.leaders[0]):
                 text += " while its disk hung"
-            kind = "outage leader"
-        yield kind, f"in {name}, {text}" if len(regions) > 1 else text
+        else:
+            topic = Topic.LEADER_CHANGE if has_changed else Topic.SAME_LEADER
+        yield topic, f"in {name}, {text}" if len(regions) > 1 else text
 
 
 def writes(run: ObservedRun) -> Clauses:
     """Describe the write outages, and count the outcomes of client requests."""
     if outages := run.result.write_outages:
-        lengths = listed([_describe_outage(one, outages) for one in outages])
-        kept = " no acknowledged write was lost" if run.has_passed("no-lost-writes") else ""
-        if max(one.outage_s for one in outages) >= NOTABLE_OUTAGE:
-            yield "write outage", f"no write succeeded for {lengths}{kept and ', but'}{kept}"
+        lengths = listed([_describe_outage(outage, outages) for outage in outages])
+        if max(outage.outage_s for outage in outages) >= NOTABLE_OUTAGE:
+            topic, text, conjunction = Topic.WRITE_OUTAGE, "no write succeeded for", "but"
         else:
-            yield "writes", f"the longest write outage was {lengths}{kept and ', and'}{kept}"
-    accesses = (*run.facts.history.registers, *run.facts.history.kept)
-    counts = Counter(one.outcome for one in accesses if run.is_over or one.returned is not None)
+            topic, text, conjunction = Topic.WRITES, "the longest write outage was", "and"
+        text += f" {lengths}"
+        if run.has_passed(NoLostWritesCheck):
+            text += f", {conjunction} no acknowledged write was lost"
+        yield topic, text
+    requests = (*run.facts.history.registers, *run.facts.history.kept)
+    counts = Counter(
+        request.outcome for request in requests if run.is_over or request.returned is not None
+    )
     if counts:
-        ok, failed, unknown = (counts[outcome] for outcome in AccessOutcome)
+        ok, failed = counts[AccessOutcome.DONE], counts[AccessOutcome.NOT_DONE]
+        unknown = counts[AccessOutcome.UNKNOWN]
         text = f"client requests: {ok:,} ok, {failed:,} failed, {unknown:,} indeterminate"
-        yield "requests", text
+        yield Topic.REQUESTS, text
 
 
 def deliveries(run: ObservedRun) -> Clauses:
     """Describe which nodes user events and queries reached, and what each MTU dropped."""
     facts = run.facts
-    shown = {step.word for step in run.shown_steps()}
-    asked = [(word, name, time) for (word, name), time in facts.asked.items() if word in shown]
-    for word, name, time in asked[:ITEMS_MAX]:
-        arrivals = (facts.deliveries if word == "event" else facts.replies).get(name, {})
+    shown = {type(step.args) for step in run.shown_steps()}
+    sent = [(kind, name, time) for (kind, name), time in facts.asked.items() if kind in shown]
+    for kind, name, sent_at in sent[:ITEMS_MAX]:
+        arrivals = (facts.replies if kind is QueryStep else facts.deliveries).get(name, {})
         missing = [node for node in facts.running if node not in arrivals]
-        nodes = plural(len(arrivals), "node")
-        nodes = f"{nodes} but not {some_names(missing)}" if missing else f"all {nodes}"
-        if word == "query":
-            yield "delivery", f"query {name} got replies from {nodes}"
+        count = plural(len(arrivals), "node")
+        nodes = f"{count} but not {some_names(missing)}" if missing else f"all {count}"
+        if kind is QueryStep:
+            yield Topic.DELIVERY, f"query {name} got replies from {nodes}"
         else:
-            last = max((its[-1] for its in arrivals.values()), default=time)
-            within = "" if missing else f" within {show_seconds(last - time)}"
-            yield "delivery", f"event {name} reached {nodes}{within}"
+            last = max((node_times[-1] for node_times in arrivals.values()), default=sent_at)
+            within = "" if missing else f" within {show_seconds(last - sent_at)}"
+            yield Topic.DELIVERY, f"event {name} reached {nodes}{within}"
     for traffic in run.result.mtu[:ITEMS_MAX]:
-        yield "delivery", _describe_mtu(traffic)
+        yield Topic.DELIVERY, _describe_mtu(traffic)
+
+
+def _has_notable_outage(result: Result) -> bool:
+    return (result.write_outage_s or 0.0) >= NOTABLE_OUTAGE
+
+
+def _had_frozen_disk(run: ObservedRun, node: str) -> bool:
+    return any(
+        isinstance(step.args, DiskStep) and step.args.frozen and node in step.nodes
+        for step in run.steps
+    )
 
 
 def _describe_leader(region: RegionLeadership, now: float, because: str) -> str:
@@ -108,11 +130,15 @@ def _describe_leader(region: RegionLeadership, now: float, because: str) -> str:
 
 
 def _describe_outage(outage: WriteOutage, outages: Sequence[WriteOutage]) -> str:
-    """Return an outage's length, and what tells its `write` step from the others."""
-    source, sources = outage.source, [one.source for one in outages]
-    text = f"{'at least ' if outage.is_lower_bound else ''}{show_seconds(outage.outage_s)}"
-    text += f" from {source}" if source else ""
-    is_ambiguous = len(sources) > 1 and (not source or sources.count(source) > 1)
+    """Return an outage's length, and what distinguishes its `write` step from the others."""
+    text = show_seconds(outage.outage_s)
+    if outage.is_lower_bound:
+        text = f"at least {text}"
+    if outage.source:
+        text += f" from {outage.source}"
+        is_ambiguous = sum(other.source == outage.source for other in outages) > 1
+    else:
+        is_ambiguous = len(outages) > 1
     return f"{text} in step {outage.step}" if is_ambiguous else text
 
 

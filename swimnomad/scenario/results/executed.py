@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
@@ -15,19 +14,24 @@ from swimnomad.base.prose import (
     some_names,
     times,
 )
+from swimnomad.scenario.expect.nodes import EventDeliveredCheck
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.fault_log import Fault
-from swimnomad.scenario.runtime.kinds import Scenario, StepKind, word_of
+from swimnomad.scenario.runtime.kinds import CheckKind, Scenario, StepKind, word_of
 from swimnomad.scenario.runtime.result import CheckResult, Result
 from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster, size_of
 from swimnomad.scenario.spec.units import show_seconds, write_share
-
-Clauses = Iterator[tuple[str, str]]
-"""Clauses of a summary: each one's key in `summary.CLAUSES`, and its text."""
+from swimnomad.scenario.steps.boots import RestartStep
+from swimnomad.scenario.steps.links import HealStep
+from swimnomad.scenario.steps.machines import SkewStep
+from swimnomad.scenario.steps.nodes import ForceLeaveStep, ResumeStep
+from swimnomad.scenario.steps.requests import EventStep
 
 PHRASES_MAX = 5
-ENDINGS = ("heal", "resume")
+ENDINGS = (HealStep, ResumeStep)
 """Steps that are described by the duration of the fault that they end."""
+FOLLOW_UPS = (RestartStep, ForceLeaveStep)
+"""Steps that refer to the nodes of the previous step by a pronoun. Subclasses do not."""
 _PAST_TENSE = {
     "drop": "dropped",
     "stop": "stopped",
@@ -38,6 +42,7 @@ _PAST_TENSE = {
     "freeze": "froze",
 }
 _WHO = "\0"
+"""Placeholder for the nodes in the text of a step."""
 
 
 class ExecutedStep(NamedTuple):
@@ -48,11 +53,6 @@ class ExecutedStep(NamedTuple):
     nodes: tuple[str, ...]
     fault: Fault | None
     """The first fault that the step injected."""
-
-    @property
-    def word(self) -> str:
-        """The step's keyword in scenario files."""
-        return word_of(type(self.args))
 
 
 class ObservedRun(NamedTuple):
@@ -73,13 +73,14 @@ class ObservedRun(NamedTuple):
     leaderless_causes: Mapping[str, str]
     """Why a region has no leader, for those where that is known."""
 
-    def checks(self, name: str) -> list[CheckResult]:
-        """Return the results of the checks with this name."""
-        return [check for check in self.result.checks if check.name == name]
+    def checks(self, kind: type[CheckKind]) -> list[CheckResult]:
+        """Return the results of the checks of this type."""
+        return [check for check in self.result.checks if check.name == word_of(kind)]
 
-    def has_passed(self, name: str) -> bool:
-        """Return whether there are checks with this name, and all of them passed."""
-        return {check.passed for check in self.checks(name)} == {True}
+    def has_passed(self, kind: type[CheckKind]) -> bool:
+        """Return whether there are checks of this type, and all of them passed."""
+        checks = self.checks(kind)
+        return bool(checks) and all(check.passed for check in checks)
 
     def describe(self, nodes: Collection[str]) -> str:
         """Describe some of the run's nodes."""
@@ -87,9 +88,10 @@ class ObservedRun(NamedTuple):
 
     def shown_steps(self) -> list[ExecutedStep]:
         """Return the steps, excluding user events that only serve as markers for checks."""
-        checks = [expectation.word for expectation in self.scenario.expect]
-        has_events = not checks or "event-delivered" in checks
-        return [step for step in self.steps if has_events or step.word != "event"]
+        checks = [expectation.args for expectation in self.scenario.expect]
+        if not checks or any(isinstance(check, EventDeliveredCheck) for check in checks):
+            return list(self.steps)
+        return [step for step in self.steps if type(step.args) is not EventStep]
 
 
 def describe_steps(run: ObservedRun) -> str:
@@ -100,60 +102,70 @@ def describe_steps(run: ObservedRun) -> str:
     if not phrases:
         return f"{ran} for {show_seconds(run.now)}{'' if network else ' without faults'}."
     if len(phrases) > PHRASES_MAX:
-        more = plural(len(phrases) - PHRASES_MAX + 1, "more kind")
-        phrases[PHRASES_MAX - 1 :] = [f"ran {more} of step"]
+        shown = phrases[: PHRASES_MAX - 1]
+        phrases = [*shown, f"ran {plural(len(phrases) - len(shown), 'more kind')} of step"]
     return f"{ran}; {listed(phrases)}."
 
 
 def describe_nodes(nodes: Collection[str], scenario: Scenario, total: int) -> str:
     """Describe a subset of `total` nodes by zone or region if possible, otherwise by name."""
     cluster = scenario.cluster
-    if len(nodes) == total > 1 and cluster.client_places.keys().isdisjoint(nodes):
+    clients = cluster.client_places.keys()
+    if total > 1 and len(nodes) == total and clients.isdisjoint(nodes):
         return all_of(total, "node")
     if len(nodes) > 1 and (cluster.zones or cluster.regions):
         places: Mapping[str, str] = cluster.all_places
-        (place, count), *others = Counter(map(places.get, nodes)).items()
-        if not others and count == sum(one == place for one in places.values()):
+        place, *other_places = {places.get(node) for node in nodes}
+        place_size = sum(other == place for other in places.values())
+        if not other_places and len(nodes) == place_size:
             return f"{'zone' if cluster.zones else 'region'} {place}"
-    text = some_names(sorted(nodes, key=natural_order))
-    are_clients = cluster.client_places.keys() >= set(nodes)
-    return plural(len(nodes), "client") if are_clients and len(nodes) > NAMES_SHOWN_MAX else text
+    if len(nodes) > NAMES_SHOWN_MAX and clients >= set(nodes):
+        return plural(len(nodes), "client")
+    return some_names(sorted(nodes, key=natural_order))
 
 
 def _phrases(run: ObservedRun) -> Iterator[str]:
     """Yield one phrase for each group of steps that differ only in their nodes."""
     groups: dict[str, list[ExecutedStep]] = {}
     for step in run.shown_steps():
-        if step.word not in ENDINGS:
+        if not isinstance(step.args, ENDINGS):
             groups.setdefault(step.args.text(_WHO), []).append(step)
-    previous: Collection[str] = ()
+    previous_nodes: set[str] | None = None
     for text, group in groups.items():
-        nodes = dict.fromkeys(name for step in group for name in step.nodes).keys()
-        verb, _, rest = text.partition(" ")
-        phrase = f"{_PAST_TENSE.get(verb) or verb.removesuffix('e') + 'ed'} {rest}"
-        if nodes == previous and group[0].word in ("restart", "force-leave"):
+        nodes = {name for step in group for name in step.nodes}
+        phrase = _in_past_tense(text)
+        if nodes == previous_nodes and type(group[0].args) in FOLLOW_UPS:
             yield phrase.replace(_WHO, "it" if len(nodes) == 1 else "them")
         else:
-            who, count = _targets(group, run.describe(nodes))
+            who, how_often = _targets(group, run.describe(nodes))
+            duration = _duration(group, run.now)
             if f"{_WHO} with " in phrase:  # Keep "in turn" next to the nodes.
-                who, count = who + count, ""
-            yield phrase.replace(_WHO, who) + _duration(group, run.now) + count
-        previous = nodes
+                yield phrase.replace(_WHO, who + how_often) + duration
+            else:
+                yield phrase.replace(_WHO, who) + duration + how_often
+        previous_nodes = nodes
+
+
+def _in_past_tense(imperative: str) -> str:
+    verb, _, rest = imperative.partition(" ")
+    regular = verb.removesuffix("e") + "ed"
+    return f"{_PAST_TENSE.get(verb, regular)} {rest}"
 
 
 def _duration(group: Sequence[ExecutedStep], now: float) -> str:
+    """Return how long the faults of a group of steps lasted, as a suffix; empty if none ended."""
     args = group[0].args
-    if args.ENDED_BY not in ENDINGS:
+    if not args.is_ended_by(*ENDINGS):
         lengths = [step.args.length for step in group]
         return _lasting(lengths) if all(lengths) else ""
-    faults = [step.fault for step in group if step.fault is not None]
-    # Jumps of a clock, for example, have no duration.
-    lengths = [fault.end - fault.start for fault in faults if fault.start < fault.end <= now]
-    if not lengths or (group[0].word == "skew" and not args.length):
+    if isinstance(args, SkewStep) and not args.length:  # The text of a jump states its length.
         return ""
-    if any(fault.end > now for fault in faults):
-        lengths.append(max(now - fault.start for fault in faults if fault.end > now))
-    return _lasting(lengths)
+    faults = [step.fault for step in group if step.fault is not None]
+    ended = [fault.end - fault.start for fault in faults if fault.start < fault.end <= now]
+    ongoing = [now - fault.start for fault in faults if fault.end > now]
+    if not ended:
+        return ""
+    return _lasting([*ended, max(ongoing)] if ongoing else ended)
 
 
 def _lasting(lengths: Sequence[float]) -> str:
@@ -167,15 +179,19 @@ def _targets(group: Sequence[ExecutedStep], names: str) -> tuple[str, str]:
     `names` describes the nodes of all steps together, which were not necessarily hit at once.
     """
     hits = [frozenset(step.nodes) for step in group]
-    count, sizes = times(len(group)), [len(hit) for hit in hits]
+    sizes = [len(hit) for hit in hits]
+    count = times(len(group))
     if len(set(hits)) == 1:
         return names, f" ({count})" if len(group) > 1 else ""
     if all(getattr(step.args, "target", None) == ("leader",) for step in group):
         return "the leader", f" ({count})"
-    if sum(sizes) == len(frozenset().union(*hits)):
+    are_disjoint = sum(sizes) == len(frozenset().union(*hits))
+    if are_disjoint:
         return names, " in turn" if group[0].time < group[-1].time else ""
     size = "one node" if max(sizes) == 1 else plural(max(sizes), "node")
-    return size if min(sizes) == max(sizes) else f"up to {size}", f" ({count}, across {names})"
+    if min(sizes) < max(sizes):
+        size = f"up to {size}"
+    return size, f" ({count}, across {names})"
 
 
 def _size(cluster: ScenarioCluster) -> str:

@@ -3,15 +3,26 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from typing import NamedTuple
 
 from swimnomad.base.prose import all_of, listed, plural, some_names
-from swimnomad.scenario.flap_text import FAULT_NOUNS, flap_clauses
-from swimnomad.scenario.results.executed import Clauses, ObservedRun
+from swimnomad.scenario.expect.nodes import HealthScoreCheck
+from swimnomad.scenario.expect.servers import PeersCheck
+from swimnomad.scenario.flap_text import (
+    FAULT_NOUNS,
+    NO_OTHER_FLAPS,
+    flap_clauses,
+    only_faulty_nodes_flapped,
+)
+from swimnomad.scenario.results.executed import ObservedRun
+from swimnomad.scenario.results.topics import Clause, Clauses, Topic
 from swimnomad.scenario.runtime.agent_warnings import WARNING_TEXTS
 from swimnomad.scenario.runtime.check_context import wrong_views
-from swimnomad.scenario.runtime.fault_log import ENDS_PROCESS, NETWORK_LOSS, Fault
+from swimnomad.scenario.runtime.fault_log import CRASH, NETWORK_LOSS, Fault, FaultKind
+from swimnomad.scenario.runtime.kinds import word_of
 from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.scenario.spec.units import show_seconds
+from swimnomad.scenario.steps.nodes import ConflictStep, JoinStep, PruneStep
 
 STOPPED_NODES_MAX = 100
 """Maximum number of stopped nodes whose final status is looked up. Each lookup is O(n)."""
@@ -19,46 +30,59 @@ EPSILON = 1e-6
 TOO_SOON = "the run ended before peers could react to the last fault (set a longer `duration`)"
 
 
+class _Change(NamedTuple):
+    """An event that may have changed membership."""
+
+    time: float
+    name: str
+    stopped_by: FaultKind | None = None
+    """The fault, if the event is the crash or leave of a node that was not replaced."""
+
+
 def flaps(run: ObservedRun) -> Clauses:
     """Describe the live nodes that were marked failed."""
     result = run.result
     across = [flap for flap in result.flap_episodes if flap.across_partition]
     live = "live " if result.detection.count else ""
-    if own := [flap for flap in result.flap_episodes if not flap.across_partition]:
-        yield from flap_clauses(own, run.describe)
+    if episodes := [flap for flap in result.flap_episodes if not flap.across_partition]:
+        most_common, *others = flap_clauses(episodes, run.describe)
+        yield Topic.FLAPS, most_common
+        for text in others:
+            yield Topic.MORE_FLAPS, text
+        if only_faulty_nodes_flapped(episodes):
+            yield Topic.NO_OTHER_FLAPS, NO_OTHER_FLAPS
     elif across:
-        yield "no flaps", f"{live}nodes were marked failed only across the partition"
+        yield Topic.NO_FLAPS, f"{live}nodes were marked failed only across the partition"
     else:
-        yield "no flaps", f"no {live}node was marked failed"
+        yield Topic.NO_FLAPS, f"no {live}node was marked failed"
     if across:
         nodes = run.describe(dict.fromkeys(flap.node for flap in across))
         first = show_seconds(min(flap.start_s - (flap.fault_start_s or 0.0) for flap in across))
-        yield "partition", f"the other side marked {nodes} failed, starting after {first}"
+        yield Topic.PARTITION, f"the other side marked {nodes} failed, starting after {first}"
     if result.false_positives:
-        yield "false positives", f"false positives: {result.false_positives:,}"
+        yield Topic.FALSE_POSITIVES, f"false positives: {result.false_positives:,}"
 
 
 def crashes(run: ObservedRun) -> Clauses:
     """Describe how soon peers detected the killed nodes."""
-    killed = [name for one in _faults(run) if one.word == "kill" for name in one.nodes or ()]
+    killed = [name for fault in _faults(run) if fault.kind == CRASH for name in fault.nodes or ()]
     count, detection = len(killed), run.result.detection
     if not killed:
         return
-    kind = "crash" if count == 1 else "crashes"
+    topic = Topic.CRASH if count == 1 else Topic.CRASHES
     if detection.p50_s is None or detection.max_s is None:
         what = f"the crash of {killed[0]}" if count == 1 else f"any of the {count:,} crashes"
-        yield kind, f"no peer {'detected' if run.is_over else 'has detected'} {what}"
+        yield topic, f"no peer {'detected' if run.is_over else 'has detected'} {what}"
         return
     median, longest = show_seconds(detection.p50_s), show_seconds(detection.max_s)
     after = f"after {longest}" if median == longest else f"within {longest} (median {median})"
     if count == 1:
-        is_all = detection.count == run.result.nodes - 1
-        peers = (all_of if is_all else plural)(detection.count, "peer")
-        yield kind, f"{peers} marked {killed[0]} failed {after}"
+        peers = _count_of(detection.count, run.result.nodes - 1, "peer")
+        yield topic, f"{peers} marked {killed[0]} failed {after}"
     else:
         seen = run.facts.kills_detected or count
         which = all_of(count, "crash") if seen == count else f"{seen:,} of {count:,} crashes"
-        yield kind, f"peers detected {which} {after}"
+        yield topic, f"peers detected {which} {after}"
 
 
 def symptoms(run: ObservedRun) -> Clauses:
@@ -70,45 +94,40 @@ def symptoms(run: ObservedRun) -> Clauses:
             who = f"{call.member} refuted a suspicion"
         elif result.close_calls != 1:
             who = f"{result.close_calls:,} suspicions were refuted, the closest by {call.member}"
-        yield "close calls", f"{who} with {show_seconds(call.left_s)} to spare"
-    if run.has_passed("health-score"):
-        yield "health", run.checks("health-score")[-1].measured
-    topics = []
-    for kind in result.warnings or ():
-        if kind != "refutation":  # Flaps and close calls already say that.
-            text, node = WARNING_TEXTS[kind], run.facts.warnings.common_node(kind)
-            topics.append(
-                f"{text.noun}s{f' {text.preposition} {node}' if node else ''}{text.detail}"
-            )
-    if topics:
+        yield Topic.CLOSE_CALLS, f"{who} with {show_seconds(call.left_s)} to spare"
+    if run.has_passed(HealthScoreCheck):
+        yield Topic.HEALTH, run.checks(HealthScoreCheck)[-1].measured
+    # Flaps and close calls already imply refutations.
+    warnings = [_warning(run, kind) for kind in result.warnings or () if kind != "refutation"]
+    if warnings:
         warned = "would warn" if capabilities(result.backend).is_simulated else "warned"
-        yield "warnings", f"agents {warned} of {listed(topics)}"
+        yield Topic.WARNINGS, f"agents {warned} of {listed(warnings)}"
 
 
 def convergence(run: ObservedRun) -> Clauses:
     """Say whether the member lists are right at the end, and since when."""
     since, facts = run.converged_since, run.facts
-    detection = run.scenario.cluster.bound(run.result.nodes).detection
+    detection_bound = run.scenario.cluster.bound(run.result.nodes).detection
     if since is None:
-        last = max((time for time, _ in _changes(run) if time <= run.now), default=0.0)
-        is_early = run.now - last < detection
-        text = "had not converged yet when the run ended" if is_early else "did not converge"
-        text = text if run.is_over else "has not converged yet"
-        yield "diverged", f"membership {text}"
+        past = (change.time for change in _changes(run) if change.time <= run.now)
+        if not run.is_over:
+            yield Topic.DIVERGED, "membership has not converged yet"
+        elif run.now - max(past, default=0.0) < detection_bound:
+            yield Topic.DIVERGED, "membership had not converged yet when the run ended"
+        else:
+            yield Topic.DIVERGED, "membership did not converge"
         if views := wrong_views(facts.converged, facts):
-            yield "wrong views", views
+            yield Topic.WRONG_VIEWS, views
     # A paused node has no correct status, so it does not count against convergence.
     elif paused := [name for name, life in facts.lives.items() if life == "paused"]:
-        yield (
-            "converged",
-            f"membership converged, apart from {some_names(paused)} (still paused)",
-        )
+        exception = f"apart from {some_names(paused)} (still paused)"
+        yield Topic.CONVERGED, f"membership converged, {exception}"
     elif run.is_over and any(
-        since <= step.time and run.now < min(step.fault.end, step.time + detection)
+        since <= step.time and run.now < min(step.fault.end, step.time + detection_bound)
         for step in run.steps
-        if step.fault is not None and step.word not in (*ENDS_PROCESS, "disk")
+        if step.fault is not None and step.args.fault_kind.hinders_live_nodes
     ):
-        yield "too soon", TOO_SOON
+        yield Topic.TOO_SOON, TOO_SOON
     else:
         yield _converged(run, since)
 
@@ -121,96 +140,111 @@ def end_state(run: ObservedRun) -> Clauses:
     is_listed = run.converged_since is None and not set(failed).isdisjoint(facts.running)
     if (count := run.result.failed_members) and not is_listed:
         who = _members(run, failed) if failed else plural(count, "member")
-        kind = "removed" if facts.successors.keys().isdisjoint(failed) else "end state"
+        topic = Topic.REMOVED if facts.successors.keys().isdisjoint(failed) else Topic.END_STATE
         if run.scenario.cluster.definition.serf:
-            yield kind, f"{who} {'is' if count == 1 else 'are'} still listed as failed"
+            yield topic, f"{who} {'is' if count == 1 else 'are'} still listed as failed"
         else:
-            yield kind, f"peers have removed {who} as dead"
+            yield topic, f"peers have removed {who} as dead"
     if run.converged_since is None:
         return
     yield from _final_statuses(run)
     if len(pools := {facts.labels.get(name, "") for name in facts.running}) > 1:
-        yield "end state", f"the {len(pools)} labelled clusters stayed separate"
-    elif any(step.word == "join" for step in run.steps):
-        yield "end state", f"the {plural(len(facts.running), 'running node')} form one cluster"
-    for name in dict.fromkeys(one.nodes[0] for one in run.steps if one.word == "conflict"):
-        yield "end state", f"the original {name} kept its name"
+        yield Topic.END_STATE, f"the {len(pools)} labelled clusters stayed separate"
+    elif any(isinstance(step.args, JoinStep) for step in run.steps):
+        yield Topic.END_STATE, f"the {plural(len(facts.running), 'running node')} form one cluster"
+    conflicts = (step.nodes[0] for step in run.steps if isinstance(step.args, ConflictStep))
+    for name in dict.fromkeys(conflicts):
+        yield Topic.END_STATE, f"the original {name} kept its name"
+
+
+def _warning(run: ObservedRun, kind: str) -> str:
+    """Describe the warnings of one kind, with their node if they all involve the same one."""
+    text, node = WARNING_TEXTS[kind], run.facts.warnings.common_node(kind)
+    where = f" {text.preposition} {node}" if node else ""
+    return f"{text.noun}s{where}{text.detail}"
 
 
 def _final_statuses(run: ObservedRun) -> Clauses:
     """Yield the final status of stopped and pruned nodes, unless all peers list them as failed."""
     facts = run.facts
-    pruned = {name for step in run.steps if step.word == "prune" for name in step.nodes}
-    gone = [one for one, life in facts.lives.items() if life in ("killed", "left") or one in pruned]
-    by_status: dict[str, list[str]] = {}
-    for name in gone if len(gone) <= STOPPED_NODES_MAX else ():
-        views = {view.replace("none", "removed") for view in facts.peer_views(name)}
-        if not run.scenario.cluster.definition.serf and "failed" not in views:
-            views = {view.replace("left", "removed") for view in views}  # Only Serf keeps them.
-        if len(views) > 1 and not pruned:
-            views.discard("removed")  # A peer that has restarted since has never heard of it.
-        if views - {"failed"}:
-            by_status.setdefault(" or ".join(sorted(views)), []).append(name)
+    pruned = {name for step in run.steps if isinstance(step.args, PruneStep) for name in step.nodes}
+    gone = [
+        name for name, life in facts.lives.items() if life in ("killed", "left") or name in pruned
+    ]
+    if len(gone) > STOPPED_NODES_MAX:
+        return
+    by_statuses: dict[tuple[str, ...], list[str]] = {}
+    for name in gone:
+        statuses = {"removed" if view == "none" else view for view in facts.peer_views(name)}
+        if not run.scenario.cluster.definition.serf and "failed" not in statuses:
+            # Only Serf keeps the members that have left.
+            statuses = {"removed" if status == "left" else status for status in statuses}
+        if len(statuses) > 1 and not pruned:
+            statuses.discard("removed")  # A peer that has restarted since has never heard of it.
+        if statuses - {"failed"}:
+            by_statuses.setdefault(tuple(sorted(statuses)), []).append(name)
     agreed = []
-    for status, names in by_status.items():
+    for seen_as, names in by_statuses.items():
         who = _members(run, names)
-        if " or " in status:
-            yield "end state", f"peers disagree on the status of {who}: {status}"
+        if len(seen_as) > 1:
+            yield Topic.END_STATE, f"peers disagree on the status of {who}: {' or '.join(seen_as)}"
+        elif seen_as == ("removed",):
+            agreed.append(f"have removed {who}")
         else:
-            agreed.append(
-                f"have removed {who}" if status == "removed" else f"now list {who} as {status}"
-            )
+            agreed.append(f"now list {who} as {seen_as[0]}")
     if agreed:
-        kind = "removed" if facts.successors.keys() >= set(gone) else "end state"
-        raft = ", and the Raft peers match" if run.has_passed("peers") else ""
-        yield kind, f"all peers {listed(agreed)}{raft}"
+        were_replaced = facts.successors.keys() >= set(gone)
+        topic = Topic.REMOVED if were_replaced else Topic.END_STATE
+        raft = ", and the Raft peers match" if run.has_passed(PeersCheck) else ""
+        yield topic, f"all peers {listed(agreed)}{raft}"
 
 
-def _converged(run: ObservedRun, since: float) -> tuple[str, str]:
+def _converged(run: ObservedRun, since: float) -> Clause:
     """Return the clause for member lists that have been right from `since` on."""
-    changes = sorted(change for change in _changes(run) if change[0] <= since + EPSILON)
+    changes = sorted(change for change in _changes(run) if change.time <= since + EPSILON)
     episodes = run.result.flap_episodes
-    has_flapped = any(one.start_s <= since and not one.across_partition for one in episodes)
+    has_flapped = any(flap.start_s <= since and not flap.across_partition for flap in episodes)
     if not changes and not has_flapped:
         if run.steps:
-            return "converged", "membership stayed converged throughout"
-        return "converged", f"membership was converged from {show_seconds(since)} on"
-    faults = [fault for fault in run.facts.faults.all if fault.start <= since < fault.end]
-    is_faulty = any(fault.word not in (*ENDS_PROCESS, "disk") for fault in faults)
-    if not changes or (is_faulty and has_flapped):
-        return "recovered", f"membership was converged for the last {show_seconds(run.now - since)}"
-    time, change = changes[-1]
-    kind = "converged" if change in ("crash", "leave") else "recovered"
-    delay = show_seconds(since - time)
-    if since - time < EPSILON:
-        kind, text = "converged", "stayed converged"
-    elif change == "crash" and delay == show_seconds(run.result.detection.max_s or 0.0):
-        return kind, "membership converged"  # `crashes` states that time.
-    else:
-        text = f"converged {delay}"
-    last = "last " if any(change == other and when < time for when, other in changes) else ""
-    return kind, f"membership {text} after the {last}{change}"
+            return Topic.CONVERGED, "membership stayed converged throughout"
+        return Topic.CONVERGED, f"membership was converged from {show_seconds(since)} on"
+    active = [fault for fault in run.facts.faults.all if fault.start <= since < fault.end]
+    if not changes or (has_flapped and any(fault.kind.hinders_live_nodes for fault in active)):
+        length = show_seconds(run.now - since)
+        return Topic.RECOVERED, f"membership was converged for the last {length}"
+    last = changes[-1]
+    is_repeated = any(change.name == last.name and change.time < last.time for change in changes)
+    after = f"after the last {last.name}" if is_repeated else f"after the {last.name}"
+    if since - last.time < EPSILON:
+        return Topic.CONVERGED, f"membership stayed converged {after}"
+    delay = show_seconds(since - last.time)
+    if last.stopped_by == CRASH and delay == show_seconds(run.result.detection.max_s or 0.0):
+        return Topic.CONVERGED, "membership converged"  # `crashes` states that time.
+    topic = Topic.CONVERGED if last.stopped_by else Topic.RECOVERED
+    return topic, f"membership converged {delay} {after}"
 
 
-def _changes(run: ObservedRun) -> Iterator[tuple[float, str]]:
-    """Yield the time and name of each event that may have changed membership."""
+def _changes(run: ObservedRun) -> Iterator[_Change]:
     for fault in _faults(run):
-        if fault.word in ENDS_PROCESS and set(fault.nodes or ()) <= run.facts.successors.keys():
-            yield fault.start, "replacement"
-        elif fault.word in ENDS_PROCESS:
-            yield fault.start, "crash" if fault.word == "kill" else "leave"
-            yield fault.end, "restart"
-        elif fault.start < fault.end and fault.word not in (NETWORK_LOSS, "disk"):
-            yield fault.end, f"{FAULT_NOUNS[fault.word].removeprefix('a ')} ended"
+        kind = fault.kind
+        if kind.ends_process and set(fault.nodes or ()) <= run.facts.successors.keys():
+            yield _Change(fault.start, "replacement")
+        elif kind.ends_process:
+            yield _Change(fault.start, "crash" if kind == CRASH else "leave", stopped_by=kind)
+            yield _Change(fault.end, "restart")
+        elif fault.start < fault.end and kind.affects_gossip and kind != NETWORK_LOSS:
+            yield _Change(fault.end, f"{FAULT_NOUNS[kind.word].removeprefix('a ')} ended")
     for step in run.steps:
-        if step.word in ("start", "join", "force-leave", "prune"):
-            yield step.time, step.word
+        if step.args.CHANGES_MEMBERS:
+            yield _Change(step.time, word_of(type(step.args)))
 
 
-def _faults(run: ObservedRun) -> list[Fault]:
-    """Return the faults, except for those that affect only Nomad's clients."""
+def _faults(run: ObservedRun) -> Iterator[Fault]:
+    """Yield the faults, except for those that affect only Nomad's clients."""
     clients = run.facts.clients.lives.keys()
-    return [one for one in run.facts.faults.all if not (one.nodes and clients >= set(one.nodes))]
+    for fault in run.facts.faults.all:
+        if not fault.nodes or not clients >= set(fault.nodes):
+            yield fault
 
 
 def _members(run: ObservedRun, names: Sequence[str]) -> str:
@@ -218,4 +252,9 @@ def _members(run: ObservedRun, names: Sequence[str]) -> str:
     replaced = run.facts.successors
     if len(names) == 1 or not all(name in replaced for name in names):
         return some_names(names)
-    return (all_of if len(names) == len(replaced) else plural)(len(names), "replaced member")
+    return _count_of(len(names), len(replaced), "replaced member")
+
+
+def _count_of(count: int, total: int, noun: str) -> str:
+    """Return `3 peers`, or `all 4 peers` if that is the total."""
+    return all_of(count, noun) if count == total else plural(count, noun)

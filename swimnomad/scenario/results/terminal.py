@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 import textwrap
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
@@ -56,29 +56,29 @@ def report_lines(
 ) -> list[str]:
     """Return the lines that `print_report` prints, wrapped at `width` columns."""
 
-    def wrap(text: str, indent: str = "") -> list[str]:
-        # Keep numbers with their units, and do not break node names at their hyphens.
-        text = _BEFORE_UNIT.sub(_NO_BREAK, text)
-        lines = textwrap.wrap(
-            text, max(width, 20), subsequent_indent=indent, break_on_hyphens=False
-        )
-        return [line.replace(_NO_BREAK, " ") for line in lines]
+    def wrap(texts: Iterable[str], indent: str = "") -> list[str]:
+        return [line for text in texts for line in _wrap(text, width, indent)]
 
     facts = result.facts or {}
-    column = max(map(len, facts), default=0) + len("  ") * 2
+    column = len("  ") + max(map(len, facts), default=0) + len("  ")
     rows = [f"  {label}".ljust(column) + text for label, text in facts.items()]
     blocks = [
-        wrap(result.headline),
-        [line for text in rows for line in wrap(text, " " * column)],
+        wrap([result.headline]),
+        wrap(rows, " " * column),
         # A result that was stored before version 0.4.0 has only `summary`.
-        [line for text in result.notes or result.summary for line in wrap(text)],
-        [line for text in _check_list(result, narrated) for line in wrap(text, INDENT)],
-        [line for error in result.app_errors[:1] for line in error.traceback.splitlines()],
-        [line for text in _flap_table(result) for line in wrap(text, INDENT)],
-        [line for text in _warning_list(result) for line in wrap(text, INDENT + "  ")],
-        [line for text in _figures(result, verbose) for line in wrap(text, "  ")],
+        wrap(result.notes or result.summary),
+        wrap(_check_list(result, narrated), INDENT),
+        result.app_errors[0].traceback.splitlines() if result.app_errors else [],
+        wrap(_flap_table(result), INDENT),
+        wrap(_warning_list(result), INDENT + "  "),
+        wrap(_figures(result, verbose), "  "),
     ]
-    return [line for block in blocks if block for line in (*block, "")][:-1]
+    lines: list[str] = []
+    for block in blocks:
+        if lines and block:
+            lines.append("")
+        lines += block
+    return lines
 
 
 def check_lines(check: CheckResult) -> list[str]:
@@ -89,9 +89,17 @@ def check_lines(check: CheckResult) -> list[str]:
     return [f"PASS  {check.measured}{limit}"]
 
 
+def _wrap(text: str, width: int, indent: str) -> list[str]:
+    """Wrap a paragraph, but not before the unit of a number or at the hyphen in a node's name."""
+    text = _BEFORE_UNIT.sub(_NO_BREAK, text)
+    lines = textwrap.wrap(text, max(width, 20), subsequent_indent=indent, break_on_hyphens=False)
+    return [line.replace(_NO_BREAK, " ") for line in lines]
+
+
 def _check_list(result: Result, narrated: bool) -> Iterator[str]:
     """Yield the lines of the checks, without the times that the summary has stated."""
-    stated = set(_DURATION.findall(" ".join([result.headline, *(result.facts or {}).values()])))
+    summary = " ".join([result.headline, *(result.facts or {}).values()])
+    stated = set(_DURATION.findall(summary))
     for check in result.checks:
         time = show_seconds(check.after_s or 0.0)
         if check.passed and time in stated:
@@ -105,9 +113,10 @@ def _flap_table(result: Result) -> Iterator[str]:
     if len(rows) < 2:  # The summary already says everything about a single node.
         return
     shown = [("Node", "Flaps", "Longest", "Cause"), *rows[:FLAP_ROWS_MAX]]
-    names, times = (max(len(str(row[column])) for row in shown) for column in (0, 2))
+    node_width = max(len(node) for node, _, _, _ in shown)
+    longest_width = max(len(longest) for _, _, longest, _ in shown)
     for node, count, longest, cause in shown:
-        yield printable(f"{node:{names}}  {count:>5}  {longest:>{times}}  {cause}")
+        yield printable(f"{node:{node_width}}  {count:>5}  {longest:>{longest_width}}  {cause}")
     if len(rows) > FLAP_ROWS_MAX:
         yield f"and {plural(len(rows) - FLAP_ROWS_MAX, 'more node')}; --json lists every flap"
 
@@ -126,7 +135,9 @@ def _figures(result: Result, verbose: bool) -> Iterator[str]:
     if result.busy_seconds:
         saturated = show_seconds(result.busy_seconds)
         yield f"warning: the CPU was saturated for {saturated}; timings may be inflated"
-    status = "FAILED" if not result.passed else "passed" if result.checks else "no checks"
+    status = "passed" if result.checks else "no checks"
+    if not result.passed:
+        status = "FAILED"
     length = show_seconds(result.cluster_seconds)
     if capabilities(result.backend).is_simulated:
         length = f"{length} simulated in {show_seconds(result.wall_seconds)}"

@@ -23,7 +23,7 @@ from swimnomad.errors import OperationError
 from swimnomad.scenario.runtime.agenda import Agenda
 from swimnomad.scenario.runtime.backend import Backend, ClockControl, Disks, Starvation, ability
 from swimnomad.scenario.runtime.facts import Facts
-from swimnomad.scenario.runtime.fault_log import Fault
+from swimnomad.scenario.runtime.fault_log import Fault, FaultKind
 from swimnomad.scenario.runtime.links import LinkRule, lossy_links, standing_rules
 from swimnomad.scenario.runtime.observer import NetworkLossSet
 from swimnomad.scenario.spec.capabilities import capabilities
@@ -59,8 +59,8 @@ class LastingFaults:
         """The ID of the current step, or a name derived from its position."""
         self.title = ""
         """The current step as named in error messages."""
-        self.word = ""
-        """The current step's keyword in scenario files."""
+        self.kind = FaultKind("")
+        """The type of fault that the current step injects."""
         self._turns = 0
         self._logged: dict[Cause, Fault] = {}
         """The fault log entry for each active fault."""
@@ -205,7 +205,7 @@ class LastingFaults:
     ) -> None:
         self._log_ends()  # The new fault may have replaced an earlier one.
         faulty = None if nodes is None else frozenset(nodes)
-        fault = Fault(self.word, self.backend.now, faulty, other_side)
+        fault = Fault(self.kind, self.backend.now, faulty, other_side)
         self._logged[cause] = self.facts.faults.add(fault)
 
     def _log_ends(self) -> None:

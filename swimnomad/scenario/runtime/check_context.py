@@ -40,8 +40,8 @@ class Scene(Value, frozen=True):
     """The check's start time: its step's start time, or 0."""
     usage: Mapping[str, Usage] | None = None
     """The traffic of each node at the start of the check."""
-    word: str = ""
-    """The name of the step that the check is tied to; empty if there is none."""
+    detected_nodes: str = ""
+    """The `DETECTED_NODES` of the step that the check is tied to."""
     place: str = ""
     """The position of that step in the scenario file."""
 

@@ -42,7 +42,7 @@ from swimnomad.clusters.views import Seen
 from swimnomad.protocol.swim.remarks import SuspicionEnded
 from swimnomad.scenario.runtime.agent_warnings import AgentWarnings
 from swimnomad.scenario.runtime.close_calls import CloseCall, CloseCalls
-from swimnomad.scenario.runtime.fault_log import Fault, FaultLog
+from swimnomad.scenario.runtime.fault_log import CRASH, LEAVE, PAUSE, Fault, FaultKind, FaultLog
 from swimnomad.scenario.runtime.flaps import FlapLog, FlapTracker
 from swimnomad.scenario.runtime.leadership import Leadership
 from swimnomad.scenario.runtime.nomad_clients import NomadClients
@@ -56,7 +56,7 @@ from swimnomad.sim.traffic import MtuCounts
 
 DEAD: Container[str] = frozenset(("failed", "left", "none"))
 ALIVE: Container[str] = frozenset(("alive",))
-FAULT_OF_LIFE: Mapping[Life, str] = {"paused": "pause", "killed": "kill", "left": "leave"}
+FAULT_OF_LIFE: Mapping[Life, FaultKind] = {"paused": PAUSE, "killed": CRASH, "left": LEAVE}
 ERRORS_KEPT_MAX = 1000
 Begun = TypeVar("Begun")
 
@@ -120,8 +120,8 @@ class Facts:
         """The observer of the run. This class reports lives, errors and ended suspicions to it;
         backends report member statuses, since they have more detail."""
         self.on_progress: OnProgress = ignore
-        self.asked: dict[tuple[str, str], float] = {}
-        """When each event or query was last sent, by step and name."""
+        self.asked: dict[tuple[type, str], float] = {}
+        """When each event or query was last sent, by the class of its step and its name."""
         self.deliveries: dict[str, dict[str, list[float]]] = {}
         """The arrival times of each user event, by node."""
         self.replies: dict[str, dict[str, list[float]]] = {}

@@ -7,18 +7,34 @@ from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
-NETWORK_LOSS = "network-loss"
-NETWORK_STALL = "network-stall"
+
+class FaultKind(NamedTuple):
+    """A type of fault, and its effect on gossip."""
+
+    word: str
+    """Its name in results: the keyword of the step that injects it, if there is one."""
+    ends_process: bool = False
+    affects_gossip: bool = True
+
+    @property
+    def hinders_live_nodes(self) -> bool:
+        """Whether the fault can get a node marked failed although its process exists."""
+        return self.affects_gossip and not self.ends_process
+
+
+CRASH = FaultKind("kill", ends_process=True)
+LEAVE = FaultKind("leave", ends_process=True)
+PAUSE = FaultKind("pause")
+NETWORK_LOSS = FaultKind("network-loss")
+NETWORK_STALL = FaultKind("network-stall")
 """The faults of a scenario's `network` section, which no step injects."""
-ENDS_PROCESS = ("kill", "leave")
 
 
 @dataclass(eq=False)
 class Fault:
     """One injection of a fault."""
 
-    word: str
-    """The step that injected the fault, or `NETWORK_LOSS` or `NETWORK_STALL`."""
+    kind: FaultKind
     start: float
     nodes: Collection[str] | None
     """The faulty nodes; None for the whole network."""
@@ -75,13 +91,13 @@ class FaultLog:
         ranked: list[tuple[tuple[int, float, float], Blame]] = []
         for fault in self.recent(now):
             is_active = now < fault.end
-            if fault.word == "disk":  # Gossip never waits for a disk.
+            if not fault.kind.affects_gossip:
                 continue
             if fault.separates(observer, subject):
                 rank, blame = 0 if is_active else 2, Blame(fault, across_partition=True)
             elif fault.is_on(subject):
                 rank, blame = 1 if is_active else 2, Blame(fault, subject)
-            elif fault.is_on(observer) and fault.word not in ENDS_PROCESS:
+            elif fault.is_on(observer) and not fault.kind.ends_process:
                 # A node that receives nothing accuses its healthy peers.
                 rank, blame = 3, Blame(fault, observer)
             elif fault.nodes is None or fault.other_side is not None:

@@ -16,7 +16,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 
 from swimnomad.base.names import Value
-from swimnomad.scenario.runtime.fault_log import Blame, FaultLog
+from swimnomad.scenario.runtime.fault_log import CRASH, LEAVE, Blame, FaultLog
 
 
 class Flap(Value, frozen=True):
@@ -64,7 +64,7 @@ class FlapEpisode:
             observers=self.observers,
             peers=self.peers,
             first_observer=self.first_observer,
-            fault=None if fault is None else fault.word,
+            fault=None if fault is None else fault.kind.word,
             fault_node=self.blame.node,
             fault_start_s=round(fault.start, 6) if fault and fault.start > -math.inf else None,
             fault_had_ended=fault is not None and fault.end <= self.start,
@@ -161,9 +161,9 @@ class FlapTracker:
         fault = blame.fault
         if fault is None:
             return False
-        if fault.word == "leave" and fault.end <= now:
+        if fault.kind == LEAVE and fault.end <= now:
             return "left" in self._peer_views(subject)
-        return fault.word == "kill" and "failed" in self._peer_views(subject)
+        return fault.kind == CRASH and "failed" in self._peer_views(subject)
 
     def _close(self, now: float, key: tuple[str, bool]) -> None:
         if (tracked := self._open.pop(key, None)) is not None:

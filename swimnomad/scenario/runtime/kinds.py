@@ -18,6 +18,7 @@ from swimnomad.base.prose import some_names
 from swimnomad.clusters.events import Life
 from swimnomad.scenario.runtime.check_context import Judgement, Scene
 from swimnomad.scenario.runtime.facts import Facts
+from swimnomad.scenario.runtime.fault_log import FaultKind
 from swimnomad.scenario.runtime.step_context import StepContext
 from swimnomad.scenario.spec.cluster import AttachedCluster, ScenarioCluster, Setup, Targets
 from swimnomad.scenario.spec.problem import Problems
@@ -60,6 +61,11 @@ class StepKind(Value, frozen=True, rename=_key):
     """Whether its targets include Nomad's clients, which do not gossip."""
     NOUN: ClassVar[str] = ""
     """The step's fault in a sentence, such as `a packet flood`."""
+    FLAP_DURING: ClassVar[str] = ""
+    FLAP_AFTER: ClassVar[str] = ""
+    """The cause of a flap during the fault and just after it, if `NOUN` does not express that."""
+    FAULT: ClassVar[FaultKind | None] = None
+    """The type of its fault, if that needs more than the step's name; see `fault_kind`."""
     LOOK: ClassVar[FaultLook | None] = None
     """How pages show the fault on a node; None if the step changes the state of its process."""
     RANGES: ClassVar[Mapping[str, tuple[int, int]]] = {}
@@ -68,8 +74,10 @@ class StepKind(Value, frozen=True, rename=_key):
     """The step that undoes this step; empty if the effect ends automatically."""
     NEEDS_RAFT: ClassVar[bool] = False
     NEEDS_SERF: ClassVar[bool] = False
-    IS_DETECTED: ClassVar[bool] = False
-    """Whether peers should mark the target nodes failed afterwards."""
+    DETECTED_NODES: ClassVar[str] = ""
+    """The term for the nodes that peers should mark failed afterwards; empty if there are none."""
+    CHANGES_MEMBERS: ClassVar[bool] = False
+    """Whether the step adds or removes members without stopping a process."""
     TAKES_TIME: ClassVar[bool] = False
     """Whether the step has to wait for a node to report completion."""
     DISTURBS: ClassVar[bool] = True
@@ -78,6 +86,16 @@ class StepKind(Value, frozen=True, rename=_key):
     """Whether the step accepts `for`, `every` and `times`."""
     TEXT: ClassVar[str] = ""
     """A description that starts with a verb: `pause {who}`. Arguments are `{step.name}`."""
+
+    @property
+    def fault_kind(self) -> FaultKind:
+        """The type under which the step's fault is logged."""
+        return self.FAULT or FaultKind(word_of(type(self)))
+
+    @classmethod
+    def is_ended_by(cls, *steps: type[StepKind]) -> bool:
+        """Return whether one of these steps undoes this one."""
+        return cls.ENDED_BY in map(word_of, steps)
 
     @property
     def length(self) -> float:
@@ -175,6 +193,8 @@ class CheckKind(msgspec.Struct, dict=True, rename={"seen": "as", "by": "seen-by"
     """Whether the check supports `within: bound`."""
     RECOVERS: ClassVar[bool] = False
     """Whether the check passes until a fault is detected, and again after recovery."""
+    COUNTS_EFFECTS: ClassVar[bool] = False
+    """Whether the check counts the delayed effects of faults, which the run must wait for."""
     EXPECTED: ClassVar[str] = ""
     """A description of the expected outcome. Arguments are `{check.name}`."""
 
@@ -346,10 +366,8 @@ class Scenario(Setup, frozen=True):
 
         Otherwise a scenario with no checks, or one that counts flaps, would end too early.
         """
-        counts_flaps = any(
-            one.word in ("flaps", "clients-down", "leader-changes") for one in self.expect
-        )
-        return not (self.duration or self.exact_timing) and (counts_flaps or not self.expect)
+        counts_effects = any(one.args.COUNTS_EFFECTS for one in self.expect)
+        return not (self.duration or self.exact_timing) and (counts_effects or not self.expect)
 
     @property
     def waits_for_convergence(self) -> bool:

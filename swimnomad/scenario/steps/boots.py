@@ -79,6 +79,7 @@ class StartStep(BootStep, frozen=True, tag="start"):
 
     NEEDS: ClassVar = Growth
     ENDED_BY: ClassVar[str] = "kill or leave"
+    CHANGES_MEMBERS: ClassVar[bool] = True
     region: str = "global"
     join: bool = True
     copy_of: str = ""

@@ -36,7 +36,7 @@ class PartitionStep(StepKind, frozen=True, tag="partition"):
     SHORT: ClassVar[str] = "side"
     LIVE: ClassVar[str] = f"{SHIM}; TCP connections stall"
     ENDED_BY: ClassVar[str] = "heal"
-    IS_DETECTED: ClassVar[bool] = True
+    DETECTED_NODES: ClassVar[str] = "the other side"
     RECURS: ClassVar[bool] = True
     side: Targets
     against: Targets = ALL_NODES
@@ -300,7 +300,7 @@ class HealStep(StepKind, frozen=True, tag="heal"):
 
     def problems(self, survey: Survey, key: str) -> Problems:
         """Require the IDs of earlier steps that can be healed."""
-        known = [name for name, step in survey.ids.items() if step.args.ENDED_BY == "heal"]
+        known = [name for name, step in survey.ids.items() if step.args.is_ended_by(HealStep)]
         for one in self.step:
             if one in known:
                 continue

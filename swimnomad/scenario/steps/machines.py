@@ -10,7 +10,7 @@ from swimnomad.errors import UsageError
 from swimnomad.live.hosts.cpu_groups import SHARE_MIN
 from swimnomad.products.program import OWN_AGENT, Program
 from swimnomad.scenario.runtime.backend import ClockControl, Disks, Starvation, ability
-from swimnomad.scenario.runtime.fault_log import Fault
+from swimnomad.scenario.runtime.fault_log import Fault, FaultKind
 from swimnomad.scenario.runtime.kinds import FaultLook, NodeStep, Survey
 from swimnomad.scenario.runtime.step_context import StepContext
 from swimnomad.scenario.spec.capabilities import capabilities, supports
@@ -130,7 +130,7 @@ class SkewStep(NodeStep, frozen=True, tag="skew"):
             run.lasting.add_node_fault("skew", names, self.lasting)
         else:
             now = run.backend.now
-            run.facts.faults.add(Fault("skew", now, names, end=now + max(-self.jump, 0.0)))
+            run.facts.faults.add(Fault(self.fault_kind, now, names, end=now + max(-self.jump, 0.0)))
         return names
 
     def text(self, who: str) -> str:
@@ -157,6 +157,7 @@ class DiskStep(NodeStep, frozen=True, tag="disk"):
 
     NEEDS: ClassVar = Disks
     IS_UNIVERSAL: ClassVar[bool] = True
+    FAULT: ClassVar = FaultKind("disk", affects_gossip=False)  # Gossip never waits for a disk.
     LOOK: ClassVar = FaultLook("disk fault", "host")
     LIVE: ClassVar[str] = "only on hosts, without `crash`; `slow` and `frozen` need strace"
     ENDED_BY: ClassVar[str] = "heal"

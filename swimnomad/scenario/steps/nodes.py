@@ -13,8 +13,8 @@ from swimnomad.base.prose import some_names
 from swimnomad.clusters.events import Life
 from swimnomad.errors import UsageError
 from swimnomad.scenario.runtime.backend import Growth, SerfRequests, ability
-from swimnomad.scenario.runtime.fault_log import Fault
-from swimnomad.scenario.runtime.kinds import FaultLook, NodeStep, StepKind, Survey, word_of
+from swimnomad.scenario.runtime.fault_log import CRASH, LEAVE, PAUSE, Fault
+from swimnomad.scenario.runtime.kinds import FaultLook, NodeStep, StepKind, Survey
 from swimnomad.scenario.runtime.step_context import StepContext
 from swimnomad.scenario.spec.cluster import Targets
 from swimnomad.scenario.spec.problem import Problem, Problems
@@ -33,6 +33,7 @@ class JoinStep(StepKind, frozen=True, tag="join"):
 
     SHORT: ClassVar[str] = "target"
     LIVE: ClassVar[str] = "`PUT /v1/agent/join`"
+    CHANGES_MEMBERS: ClassVar[bool] = True
     TAKES_TIME: ClassVar[bool] = True
     target: Targets
     to: Targets = ()
@@ -53,6 +54,9 @@ class GracefulLeaveStep(NodeStep, frozen=True, tag="leave"):
 
     IS_UNIVERSAL: ClassVar[bool] = True
     NOUN: ClassVar[str] = "a graceful leave"
+    FLAP_DURING: ClassVar[str] = "despite a graceful leave"
+    FLAP_AFTER: ClassVar[str] = FLAP_DURING
+    FAULT: ClassVar = LEAVE
     LIVE: ClassVar[str] = "the agent's leave endpoint"
     ENDED_BY: ClassVar[str] = "restart"
     TAKES_TIME: ClassVar[bool] = True
@@ -78,6 +82,7 @@ class ForceLeaveStep(NodeStep, frozen=True, tag="force-leave"):
     LIVE: ClassVar[str] = "`PUT /v1/agent/force-leave`"
     NEEDS_SERF: ClassVar[bool] = True
     ENDED_BY: ClassVar[str] = "join, or restart if the node is dead"
+    CHANGES_MEMBERS: ClassVar[bool] = True
     TAKES_TIME: ClassVar[bool] = True
     TEXT: ClassVar[str] = "force {who} to leave"
     by: str = ""
@@ -90,7 +95,7 @@ class ForceLeaveStep(NodeStep, frozen=True, tag="force-leave"):
             raise UsageError(f"{by} is not running, or is the force-leave target itself")
         if run.facts.lives[name] in ("running", "paused"):
             now = run.backend.now
-            run.facts.faults.add(Fault(word_of(type(self)), now, (name,), end=now))
+            run.facts.faults.add(Fault(self.fault_kind, now, (name,), end=now))
         await ability(run.backend, SerfRequests).force_leave(
             by, name, prune=isinstance(self, PruneStep)
         )
@@ -109,7 +114,6 @@ class OutageStep(NodeStep, frozen=True):
     """Base class for `kill` and `pause`, which can expire and recur."""
 
     IS_UNIVERSAL: ClassVar[bool] = True
-    IS_DETECTED: ClassVar[bool] = True
     HITS_CLIENTS: ClassVar[bool] = True
     RECURS: ClassVar[bool] = True
     lasting: Duration | None = None
@@ -126,7 +130,7 @@ class OutageStep(NodeStep, frozen=True):
                 await ending.act(run, name, place)
 
         if self.lasting is not None:
-            run.agenda.add(fault.start + self.lasting, f"{place} ({fault.word})", end)
+            run.agenda.add(fault.start + self.lasting, f"{place} ({fault.kind.word})", end)
 
 
 class KillStep(OutageStep, frozen=True, tag="kill"):
@@ -136,6 +140,10 @@ class KillStep(OutageStep, frozen=True, tag="kill"):
     """
 
     NOUN: ClassVar[str] = "a crash"
+    FLAP_DURING: ClassVar[str] = "just after a restart"
+    FLAP_AFTER: ClassVar[str] = FLAP_DURING
+    FAULT: ClassVar = CRASH
+    DETECTED_NODES: ClassVar[str] = "the killed nodes"
     LIVE: ClassVar[str] = "SIGKILL"
     ENDED_BY: ClassVar[str] = "restart"
     LIVES: ClassVar[tuple[Life, ...]] = ("running", "paused")
@@ -155,6 +163,9 @@ class PauseStep(OutageStep, frozen=True, tag="pause"):
     """
 
     NOUN: ClassVar[str] = "a pause"
+    FLAP_DURING: ClassVar[str] = "while paused"
+    FAULT: ClassVar = PAUSE
+    DETECTED_NODES: ClassVar[str] = "the paused nodes"
     LIVE: ClassVar[str] = "SIGSTOP"
     ENDED_BY: ClassVar[str] = "resume"
     LIVES: ClassVar[tuple[Life, ...]] = ("running",)
@@ -336,7 +347,7 @@ class ConflictStep(NodeStep, frozen=True, tag="conflict"):
         run.facts.excuse((name,))
         run.facts.wrong_addresses.setdefault(name, set())
         end = run.backend.now + (self.lasting or math.inf)
-        run.facts.faults.add(Fault("conflict", run.backend.now, (name,), end=end))
+        run.facts.faults.add(Fault(self.fault_kind, run.backend.now, (name,), end=end))
         await ability(run.backend, Twins).start_twin(name, run.seeds(name))
         if self.lasting is not None:
             run.agenda.add(end, f"{place} (conflict)", partial(self._end, run, name))

@@ -17,7 +17,7 @@ from swimnomad.protocol.serf.sent_queries import RELAY_FACTOR_MAX
 from swimnomad.scenario.runtime.backend import RaftAccess, SerfRequests, ability
 from swimnomad.scenario.runtime.clients import Clients
 from swimnomad.scenario.runtime.fault_log import Fault
-from swimnomad.scenario.runtime.kinds import FaultLook, NodeStep, StepKind, Survey, word_of
+from swimnomad.scenario.runtime.kinds import FaultLook, NodeStep, StepKind, Survey
 from swimnomad.scenario.runtime.step_context import StepContext
 from swimnomad.scenario.runtime.tokens import ANSWER_TIME, Workload
 from swimnomad.scenario.spec.cluster import Targets
@@ -46,7 +46,7 @@ class EventStep(StepKind, frozen=True, tag="event"):
 
     async def do(self, run: StepContext, place: str) -> tuple[str, ...]:
         names = run.choose(self.target, "running")
-        run.facts.asked[word_of(type(self)), self.name] = run.backend.now
+        run.facts.asked[type(self), self.name] = run.backend.now
         for name in names:
             await self.send(run, name)
         return names
@@ -242,7 +242,7 @@ class FloodStep(StepKind, frozen=True, tag="flood"):
                 name, self.rate, self.size, self.lasting, rng
             )
         end = run.backend.now + self.lasting
-        run.facts.faults.add(Fault("flood", run.backend.now, frozenset(names), end=end))
+        run.facts.faults.add(Fault(self.fault_kind, run.backend.now, frozenset(names), end=end))
         run.agenda.add(end, f"{place} (flood)", _nothing)
         return names
 

@@ -376,16 +376,16 @@ def _live_through(lives: Lives, steps: tuple[TimedStep, ...]) -> None:
     Globs and random targets are ignored. If a generated step turns out to be impossible as a
     result, its run ends early and is counted as cut short.
     """
-    becomes: Mapping[str, Literal["running", "paused", "dead"]] = {
-        "kill": "dead",
-        "leave": "dead",
-        "pause": "paused",
-        "resume": "running",
-        "restart": "running",
-        "start": "running",
+    becomes: Mapping[type[StepKind], Life] = {
+        nodes.KillStep: "dead",
+        nodes.GracefulLeaveStep: "dead",
+        nodes.PauseStep: "paused",
+        nodes.ResumeStep: "running",
+        boots.RestartStep: "running",
+        boots.StartStep: "running",
     }
     for step in steps:
-        if step.word in becomes:
+        if life := becomes.get(type(step.args)):
             for name in getattr(step.args, "target", ()):
-                if name in lives or step.word == "start":
-                    lives[name] = becomes[step.word]
+                if name in lives or isinstance(step.args, boots.StartStep):
+                    lives[name] = life

@@ -9,10 +9,11 @@ import msgspec
 from swimnomad.base.names import Value
 from swimnomad.errors import ConfigError, OperationError
 from swimnomad.scenario.backends.sim.backend import SimBackend
+from swimnomad.scenario.expect.views import ConvergedCheck
 from swimnomad.scenario.runner import Runner
 from swimnomad.scenario.runtime.backend import run_to_end
 from swimnomad.scenario.runtime.facts import Facts
-from swimnomad.scenario.runtime.kinds import Scenario
+from swimnomad.scenario.runtime.kinds import Scenario, word_of
 from swimnomad.scenario.runtime.linearizability import KeyAccess, judge_registers
 
 LINEARIZABLE = "linearizable"
@@ -71,7 +72,8 @@ def _run(scenario: Scenario, seed: int) -> tuple[TrialOutcome, float]:
         failure = unexplained(facts.history.registers)
     failed = [check for check in result.checks if not check.passed and check.name[:5] == "step "]
     cut_short = f"{failed[0].name}: {failed[0].measured}" if failed else ""
-    has_agreed = all(check.passed for check in result.checks if check.name == "converged")
+    converged = word_of(ConvergedCheck)
+    has_agreed = all(check.passed for check in result.checks if check.name == converged)
     rest = 0.0 if has_agreed or scenario.cluster.app else backend.patience(result.nodes)
     return TrialOutcome(failure, cut_short, result.cluster_seconds), rest
 

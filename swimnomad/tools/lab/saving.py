@@ -116,7 +116,8 @@ def _proposals(scenario: Scenario, facts: Facts) -> list[Expectation]:
     detections = [
         Expectation(DetectedCheck(), within=round(scenario.duration - step.at, 3), of=step.id)
         for step in scenario.steps
-        if step.args.IS_DETECTED and step.id and step.at is not None and scenario.duration > step.at
+        if step.args.DETECTED_NODES and step.id
+        if step.at is not None and scenario.duration > step.at
     ]
     return [
         Expectation(FalsePositivesCheck(max=len(facts.false_positives))),

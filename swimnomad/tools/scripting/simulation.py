@@ -31,6 +31,7 @@ from swimnomad.clusters.events import Life
 from swimnomad.errors import ConfigError, SwimnomadError, UsageError
 from swimnomad.scenario.backends.sim.node_logs import NodeLogs
 from swimnomad.scenario.checker import EPSILON
+from swimnomad.scenario.expect.failures import DetectedCheck
 from swimnomad.scenario.files.writing import to_yaml
 from swimnomad.scenario.programs import program_notes
 from swimnomad.scenario.results.summary import with_notes
@@ -253,7 +254,7 @@ class Simulation(StepMethods[StepResult]):
         (expectation,) = self._parse(
             "expect", {check.name: given(check.arguments), **timing}
         ).expect
-        needs_step = check.name == "detected"  # Validation says so below.
+        needs_step = isinstance(expectation.args, DetectedCheck)  # Validation says so below.
         if expectation.within is not None and not of and not always and not needs_step:
             # In a scenario, the limit would count from a step that is added later.
             limit = expectation.within

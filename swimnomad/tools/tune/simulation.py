@@ -27,7 +27,6 @@ from swimnomad.scenario.run import excuse_grace, run_scenario
 from swimnomad.scenario.runner import Runner
 from swimnomad.scenario.runtime.backend import run_to_end
 from swimnomad.scenario.runtime.facts import Facts
-from swimnomad.scenario.runtime.fault_log import ENDS_PROCESS
 from swimnomad.scenario.runtime.flaps import Flap
 from swimnomad.scenario.runtime.kinds import Scenario
 from swimnomad.scenario.runtime.leadership import Leadership
@@ -171,7 +170,7 @@ class _Elections(Leadership):
         self._terms[region] = node, now
         faults = [fault for fault in self._log.all if fault.end >= since]
         # A leader that is elected again after other servers stopped had lost its quorum.
-        stops = [one for one in faults if one.word in ENDS_PROCESS]
+        stops = [one for one in faults if one.kind.ends_process]
         if (
             previous is None
             or any(one.other_side is not None for one in faults)
@@ -181,7 +180,7 @@ class _Elections(Leadership):
         others = [one for one in faults if one not in stops]
         fault = max(others, key=lambda one: (one.is_on(previous), one.start), default=None)
         where = "the leader" if fault and fault.is_on(previous) else None
-        self.faults.append(_fault_text(fault.word if fault else None, where))
+        self.faults.append(_fault_text(fault.kind.word if fault else None, where))
 
 
 class _ReportingFacts(Facts):

@@ -16,6 +16,7 @@ from swimnomad.errors import UsageError
 from swimnomad.products.agent_settings import RAFT_TYPES
 from swimnomad.protocol.swim.pushpull import push_pull_interval
 from swimnomad.scenario.expect.failures import DetectedCheck
+from swimnomad.scenario.expect.nodes import InvariantsCheck, LoadCheck
 from swimnomad.scenario.expect.servers import LeaderCheck
 from swimnomad.scenario.files.loader import check_scenario
 from swimnomad.scenario.files.model_vocabulary import model_network_problems
@@ -24,7 +25,7 @@ from swimnomad.scenario.runtime.kinds import Condition, Expectation, Scenario, S
 from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster, StallSpec
 from swimnomad.scenario.spec.quantities import LARGE
 from swimnomad.scenario.spec.wiring import nodes_at, places_of
-from swimnomad.scenario.steps.links import HealStep, StallStep
+from swimnomad.scenario.steps.links import CorruptStep, HealStep, StallStep
 from swimnomad.scenario.steps.loops import all_steps
 from swimnomad.scenario.steps.nodes import KillStep, PauseStep
 from swimnomad.tools.tune.causes import FalsePositiveCause
@@ -139,7 +140,7 @@ class Trials:
         scenario = msgspec.structs.replace(
             given,
             cluster=targets.cluster(self._timings, targets.members),
-            expect=tuple(one for one in given.expect if one.word != "invariants"),
+            expect=tuple(one for one in given.expect if not isinstance(one.args, InvariantsCheck)),
             skip_idle=self._on == "sim",
         )
         if targets.has_servers:
@@ -271,8 +272,9 @@ class Trials:
 def _uncompressed(scenario: Scenario) -> Scenario:
     """Turn compression off to save time, unless the size or content of packets has an effect."""
     cluster, links = scenario.cluster, (scenario.network, *scenario.network.links)
-    words = {one.word for one in all_steps(scenario.steps)} | {one.word for one in scenario.expect}
-    if words & {"corrupt", "load"} or any(one.bandwidth or one.mtu or one.corrupt for one in links):
+    entries: tuple[TimedStep | Expectation, ...] = (*all_steps(scenario.steps), *scenario.expect)
+    needs_real_packets = any(isinstance(entry.args, CorruptStep | LoadCheck) for entry in entries)
+    if needs_real_packets or any(link.bandwidth or link.mtu or link.corrupt for link in links):
         return scenario
     overrides = {**cluster.overrides, "compression": False}  # Packets are filled before that.
     return msgspec.structs.replace(

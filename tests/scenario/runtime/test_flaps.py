@@ -9,7 +9,7 @@ from swimnomad.scenario.flap_text import describe_flaps
 from swimnomad.scenario.results.terminal import report_lines
 from swimnomad.scenario.run import run_scenario
 from swimnomad.scenario.runtime.facts import Facts
-from swimnomad.scenario.runtime.fault_log import Fault
+from swimnomad.scenario.runtime.fault_log import Fault, FaultKind
 
 
 @pytest.fixture
@@ -75,7 +75,7 @@ def test_graceful_leave_seen_as_failure_is_a_flap_but_not_a_false_positive(facts
 
 
 def test_only_cross_partition_failures_are_counted_separately(facts):
-    partition = facts.faults.add(Fault("partition", 1.0, {"a", "b"}, {"c", "d"}))
+    partition = facts.faults.add(Fault(FaultKind("partition"), 1.0, {"a", "b"}, {"c", "d"}))
     see(facts, 5.0, "cd", "a", "failed")
     partition.end = 6.0
     see(facts, 7.0, "c", "b", "failed")
@@ -91,8 +91,8 @@ def test_only_cross_partition_failures_are_counted_separately(facts):
 
 
 def test_flap_is_attributed_to_the_most_specific_fault(facts):
-    facts.faults.add(Fault("loss", 1.0, None))
-    facts.faults.add(Fault("block", 1.0, {"d"}))
+    facts.faults.add(Fault(FaultKind("loss"), 1.0, None))
+    facts.faults.add(Fault(FaultKind("block"), 1.0, {"d"}))
     facts.set_lives(1.0, {"a": "paused"})
     see(facts, 5.0, "d", "a", "failed")
     see(facts, 5.0, "d", "b", "failed")

@@ -31,6 +31,7 @@ from swimnomad.scenario.runtime.tokens import TokenAnswer, TokenRequest
 from swimnomad.scenario.spec.capabilities import ATTACHED
 from swimnomad.scenario.spec.cluster import NodeSettings, ScenarioCluster
 from swimnomad.scenario.steps import STEPS
+from swimnomad.scenario.steps.links import HealStep
 
 logger = logging.getLogger(__name__)
 
@@ -145,7 +146,7 @@ async def _ask_for_prefixed_tokens(
 
 def _note_in_ledger(ledger: Ledger, event: RunEvent) -> None:
     """Keep the description of each fault that lasts until it is healed."""
-    if isinstance(event, StepDone) and STEPS[event.word].ENDED_BY == "heal":
+    if isinstance(event, StepDone) and STEPS[event.word].is_ended_by(HealStep):
         with ledger.edit() as faults:
             faults.steps[event.step] = event
     elif isinstance(event, FaultEnded):

@@ -12,7 +12,7 @@ from swimnomad.scenario.backends.model.nodes import MaskedNames, NodeNumbers
 from swimnomad.scenario.backends.model.reports import ModelOutage, ReportBatch, ViewWatch, Wanted
 from swimnomad.scenario.runtime.close_calls import CloseCall, CloseCalls
 from swimnomad.scenario.runtime.facts import Facts
-from swimnomad.scenario.runtime.fault_log import Fault
+from swimnomad.scenario.runtime.fault_log import CRASH, PAUSE, Fault, FaultKind
 from swimnomad.scenario.runtime.result import Detection, detection_of
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.sim.model.arrays import Mask, select
@@ -64,12 +64,12 @@ class ModelFacts:
         for watch in self._watches:
             watch.recount()
 
-    def log_fault(self, word: str, nodes: Mask, other_side: Mask | None = None) -> Fault:
+    def log_fault(self, kind: FaultKind, nodes: Mask, other_side: Mask | None = None) -> Fault:
         """Log a fault that starts now, and return its entry."""
-        is_everywhere = other_side is None and word not in ("kill", "pause") and nodes.all()
+        is_everywhere = other_side is None and kind not in (CRASH, PAUSE) and nodes.all()
         faulty = None if is_everywhere else MaskedNames(self.nodes, nodes)
         far = None if other_side is None else MaskedNames(self.nodes, other_side)
-        return self._faults.add(Fault(word, self.cluster.now, faulty, far))
+        return self._faults.add(Fault(kind, self.cluster.now, faulty, far))
 
     def begin_outage(self, cause: str, place: str, subjects: Mask, others: Mask) -> None:
         """Record that the running nodes in `others` can no longer reach `subjects`."""

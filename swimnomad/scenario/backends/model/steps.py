@@ -14,7 +14,7 @@ from swimnomad.scenario.backends.model.network import delay_of
 from swimnomad.scenario.backends.model.stalls import stall_fault
 from swimnomad.scenario.runtime.agenda import Agenda
 from swimnomad.scenario.runtime.fault_log import Fault
-from swimnomad.scenario.runtime.kinds import StepKind, word_of
+from swimnomad.scenario.runtime.kinds import StepKind
 from swimnomad.scenario.steps.links import HealStep, LinkStep, PartitionStep, StallStep
 from swimnomad.scenario.steps.nodes import KillStep, PauseStep, ResumeStep
 from swimnomad.sim.model.arrays import Mask, where
@@ -53,7 +53,7 @@ class ModelSteps:
                 hit = self._choose(args.target, running | paused, "running or paused")
                 cluster.kill(where(hit))
                 facts.begin_outage("kill", place, hit, ~hit)
-                facts.log_fault("kill", hit)
+                facts.log_fault(args.fault_kind, hit)
                 facts.flaps.stopped(hit, is_killed=True)
                 self._end_pauses(hit)
             case PauseStep():
@@ -62,7 +62,7 @@ class ModelSteps:
                 facts.begin_outage("pause", place, hit, ~hit)
                 facts.mark_faulty(hit)
                 facts.flaps.stopped(hit, is_killed=False)
-                self._pause(facts.log_fault("pause", hit), hit.copy(), args.lasting, step)
+                self._pause(facts.log_fault(args.fault_kind, hit), hit.copy(), args.lasting, step)
             case ResumeStep():
                 hit = self._choose(args.target, paused, "paused")
                 self._resume(hit)
@@ -74,7 +74,7 @@ class ModelSteps:
                 isolates = fault.is_blocked and not isinstance(args, StallStep)
                 is_total = isolates and fault.is_mutual and fault.transport == "both"
                 far = fault.receivers if is_total or isinstance(args, PartitionStep) else None
-                logged = facts.log_fault(word_of(type(args)), hit, far)
+                logged = facts.log_fault(args.fault_kind, hit, far)
                 self._add(fault, _Cause(step, isolates, logged))
         return hit
 

@@ -1,0 +1,77 @@
+"""The topics of a summary's clauses: how important each one is, and where it appears."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from enum import IntEnum, auto
+
+
+class Topic(IntEnum):
+    """What a clause is about, starting with the most important. The first two form the headline."""
+
+    ERROR = auto()
+    NO_LEADER = auto()
+    CLIENTS_DOWN = auto()
+    WRITE_OUTAGE = auto()
+    OUTAGE_LEADER = auto()
+    FLAPS = auto()
+    DIVERGED = auto()
+    TOO_SOON = auto()
+    CLIENTS = auto()
+    LEADER_CHANGE = auto()
+    WRITES = auto()
+    DELIVERY = auto()
+    END_STATE = auto()
+    HEALTH = auto()
+    MORE_FLAPS = auto()
+    CRASH = auto()
+    NO_OTHER_FLAPS = auto()
+    RECOVERED = auto()
+    NO_FLAPS = auto()
+    CRASHES = auto()
+    CLOSE_CALLS = auto()
+    WARNINGS = auto()
+    CONVERGED = auto()
+    WRONG_VIEWS = auto()
+    REMOVED = auto()
+    PARTITION = auto()
+    SAME_LEADER = auto()
+    REQUESTS = auto()
+    FALSE_POSITIVES = auto()
+
+
+LABELS: Mapping[Topic, str] = {
+    Topic.ERROR: "Errors",
+    Topic.CLIENTS_DOWN: "Clients",
+    Topic.WRITE_OUTAGE: "Writes",
+    Topic.NO_LEADER: "Leader",
+    Topic.OUTAGE_LEADER: "Leader",
+    Topic.FLAPS: "Flaps",
+    Topic.MORE_FLAPS: "Flaps",
+    Topic.NO_OTHER_FLAPS: "Flaps",
+    Topic.DIVERGED: "Membership",
+    Topic.TOO_SOON: "Membership",
+    Topic.LEADER_CHANGE: "Leader",
+    Topic.CLIENTS: "Clients",
+    Topic.WRITES: "Writes",
+    Topic.DELIVERY: "Delivery",
+    Topic.CRASH: "Detection",
+    Topic.CRASHES: "Detection",
+    Topic.END_STATE: "Membership",
+    Topic.HEALTH: "Health",
+    Topic.NO_FLAPS: "Flaps",
+    Topic.WRONG_VIEWS: "Membership",
+    Topic.RECOVERED: "Membership",
+    Topic.CLOSE_CALLS: "Close calls",
+    Topic.CONVERGED: "Membership",
+    Topic.REMOVED: "Membership",
+    Topic.PARTITION: "Partition",
+    Topic.SAME_LEADER: "Leader",
+    Topic.REQUESTS: "Client requests",
+    Topic.FALSE_POSITIVES: "False positives",
+    Topic.WARNINGS: "Logs",
+}
+"""The topics in reading order, each with its label outside the headline."""
+
+Clause = tuple[Topic, str]
+Clauses = Iterator[Clause]

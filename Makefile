@@ -12,6 +12,11 @@ WHOLE := $(VENV)/.whole
 # More than four add little throughput, and starve the tests that run in real time.
 TEST_WORKERS ?= 4
 NEEDED_WORKERS ?= 4
+# What `make test` runs: the protocol, the simulator, convergence, and every command end to end.
+QUICK_TESTS := $(addprefix tests/,protocol vectors nomad journal sim clusters cli \
+  scenario/builtin scenario/runtime) \
+  $(wildcard tests/properties/test_*_cluster.py tests/tools/*/test_*command.py) \
+  tests/properties/test_convergence.py tests/properties/test_serf_pool.py
 # Random seed of `make test-properties`.
 SEED ?= 1
 
@@ -34,7 +39,7 @@ define install  # $(1): the lock, of which $@ is a copy afterwards; $(2): megaby
 @touch $@
 endef
 
-.PHONY: setup demo test test-needed test-oldest test-properties test-containers test-attach test-nomad-api check format docs bench reproduce lock clean
+.PHONY: setup demo test test-integration test-needed test-oldest test-properties test-containers test-attach test-nomad-api check format docs bench reproduce lock clean
 
 setup: $(DEV)
 
@@ -58,17 +63,20 @@ $(DOCS): requirements/docs.txt $(RUNTIME)
 demo: $(CHECKOUT)  ## five agents on loopback: kill, force-leave, leave, return
 	@$(BIN)/swimnomad demo
 
-test: $(DEV)  ## the tests that need only Python; the others are listed as skipped
-	$(BIN)/python -m pytest -n $(TEST_WORKERS) --dist worksteal -q --quick
+test: $(DEV)  ## the quick tests; those that need more than Python are listed as skipped
+	$(BIN)/python -m pytest -n $(TEST_WORKERS) --dist worksteal -q --quick $(QUICK_TESTS)
 
-test-needed: $(DEV)  ## what `make test` skips; a missing program is an error
+test-integration: $(DEV)  ## all other tests that need only Python
+	$(BIN)/python -m pytest -n $(TEST_WORKERS) --dist worksteal -q --quick $(addprefix --ignore=,$(QUICK_TESTS))
+
+test-needed: $(DEV)  ## what those two skip; a missing program is an error
 	$(BIN)/python -m pytest -n $(NEEDED_WORKERS) --dist worksteal -q --needed
 
-test-oldest:  ## `make test` with each dependency at its lower bound
+test-oldest:  ## `make test test-integration` with each dependency at its lower bound
 	$(MAKE) setup VENV=build/oldest
 	sed -n '/^dependencies/,/^]/s/^ *"\([^>]*\)>=\([^,"]*\).*/\1==\2/p' pyproject.toml \
 	  | xargs build/oldest/bin/python -m pip install --quiet --no-warn-conflicts
-	$(MAKE) test VENV=build/oldest
+	$(MAKE) test test-integration VENV=build/oldest
 
 test-properties: $(DEV)  ## convergence of 3 to 30 nodes under random settings and faults; three minutes
 	$(BIN)/python -m pytest tests/properties/test_convergence.py -q --hypothesis-profile deep --hypothesis-seed $(SEED)

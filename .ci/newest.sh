@@ -1,4 +1,4 @@
-# Sourced by `run`: the quick tests on the newest Python.
+# Sourced by `run`: the integration tests, on the newest Python. `bare` runs the quick tests.
 
 NEWEST_PYTHON=3.15
 
@@ -13,10 +13,6 @@ test_on_newest_python() {
   fi
   git clone --quiet . "$work/swimnomad"
   make -C "$work/swimnomad" setup PYTHON="$python"
-  (
-    cd "$work/swimnomad"
-    PYTHONDONTWRITEBYTECODE='' .venv/bin/python -m pytest -n 4 --dist worksteal -q \
-      -m 'not needs and not containers and not nomad_api'
-  )
+  make -C "$work/swimnomad" test-integration PYTHON="$python"
   rm -rf "$work"
 }

@@ -1,8 +1,8 @@
 """Test requirements besides Python, make and git: `@pytest.mark.needs("serf", "namespaces")`.
 
 A test with a missing requirement is skipped, with the reason. `pytest --needed` runs only the tests
-that have requirements, and treats a missing one as an error. A test that is too slow for
-`make test` needs "time", and runs only with `--needed`.
+that have requirements, and treats a missing one as an error. `--quick` skips them all. A test that
+takes seconds, or that measures real time, needs "time", which is never missing.
 """
 
 from __future__ import annotations
@@ -113,8 +113,6 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
 @pytest.hookimpl(tryfirst=True)
 def pytest_runtest_setup(item: pytest.Item) -> None:
     needs = needs_of(item)
-    if "time" in needs and not item.config.option.needed:
-        pytest.skip("too slow for `make test`: run `make test-needed`")
     if needs and item.config.option.quick:
         pytest.skip(f"needs {', '.join(dict.fromkeys(needs))}: run `make test-needed`")
     missing = {need: why for need in needs if need != "time" and (why := why_missing(need))}

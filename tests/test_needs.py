@@ -52,9 +52,10 @@ def test_missing_requirement_fails_with_needed_flag(run) -> None:
     result.stdout.fnmatch_lines("*the program serf is missing: install the Debian package serf")
 
 
-def test_slow_test_runs_only_with_needed_flag(run, pytester) -> None:
+def test_slow_test_runs_unless_quick_is_given(run, pytester) -> None:
     pytester.makepyfile("import pytest\n@pytest.mark.needs('time')\ndef test_slow(): pass")
-    skipped = run("-k", "test_slow")
+    run("-k", "test_slow").assert_outcomes(passed=1)
+    skipped = run("--quick", "-k", "test_slow")
     skipped.assert_outcomes(skipped=1)
-    skipped.stdout.fnmatch_lines("*too slow for `make test`*")
+    skipped.stdout.fnmatch_lines("*needs time: run `make test-needed`")
     run("--needed", "-k", "test_slow").assert_outcomes(passed=1)

@@ -44,9 +44,9 @@ jobs:
       - name: Run real agents
         if: runner.os != 'Windows'
         run: swimnomad demo
-      - name: Run all quick tests
+      - name: Run the tests that need only Python
         if: runner.os == 'Linux'
-        run: make test
+        run: make test test-integration
 
   full:
     runs-on: ubuntu-latest

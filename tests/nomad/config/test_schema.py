@@ -355,7 +355,7 @@ def test_used_keys_are_not_listed_as_ignored() -> None:
         for path in package.rglob("*.py")
         if path.name not in ("self_config.py", "rules.py", "schema.py", "nomad_flags.py")
         # Product descriptions refer to real Nomad keys that our agent does not read.
-        and path.parent != package / "scenario" / "products"
+        and not path.is_relative_to(package / "products")
     ]
     named = {name for text in sources for name in re.findall(r'"([a-z]+\.[a-z_]+)"', text)}
     foreign = {path for path, key in KEYS.items() if not key.ours}

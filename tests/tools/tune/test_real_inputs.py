@@ -20,7 +20,7 @@ from swimnomad.tools.tune.targets import MONTH, PERIODS, read_targets
 from swimnomad.tools.tune.trials import Trials
 
 INPUTS = Path(__file__).parent / "inputs"
-CONFIGURATIONS = Path(__file__).parents[2] / "scenario" / "products" / "inputs"
+CONFIGURATIONS = Path(__file__).parents[2] / "products" / "inputs"
 MONTHLY = {"detect-within": "15s", "false-verdicts": "1/month"}
 SMALL = Effort(candidates=40, crashes=10, first_trials=6, trials=24, survival_trials=4)
 

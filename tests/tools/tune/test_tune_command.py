@@ -16,7 +16,7 @@ from swimnomad.tools.tune.targets import read_targets
 from tests.cli.cli_support import CommandLine
 from tests.tools.tune.formula_engine import FormulaEngine
 
-CONSUL = Path(__file__).parents[2] / "scenario" / "products" / "inputs" / "consul.hcl"
+CONSUL = Path(__file__).parents[2] / "products" / "inputs" / "consul.hcl"
 CRASH = Path(__file__).parent / "inputs" / "crash.yaml"
 ASKED = ("--members", "50", "--stalls", "7s/10m", "--false-verdicts", "1/month")
 

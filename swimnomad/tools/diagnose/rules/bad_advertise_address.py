@@ -7,6 +7,7 @@ kind that is not routed, or in another network than all others.
 from __future__ import annotations
 
 from collections.abc import Iterator
+from itertools import islice
 
 from swimnomad.products.logs.messages import MessageKind, host_of
 from swimnomad.tools.diagnose.findings import Alternative, InferredFault
@@ -95,15 +96,16 @@ def judge(trouble: Trouble) -> Assessment | None:
     host, others = hosts[-1], _hosts_of_others(case, node)
     kind = _unrouted_kind(host)
     is_unspecified = kind is AddressKind.UNSPECIFIED
-    joins = [join for join in case.about(node, MessageKind.JOINED) if host_of(join.address) == host]
-    joins = joins[:1]
+    all_joins = case.about(node, MessageKind.JOINED)
+    # Stop at the first match: a node that flaps for a week has thousands of joins.
+    joins = list(islice((join for join in all_joins if host_of(join.address) == host), 1))
     # With a working address, the node would have passed some probes first.
     if joins and joins[0].time < trouble.start - trouble.first_probe_wait and not is_unspecified:
         return None
     is_immediate = bool(joins) and joins[0].time <= trouble.start + case.slack
     fault = InferredFault(((trouble.start, None),), addresses=(host,))
-    is_unusual = list(map(address_kind, others)).count(kind) < MOST * len(others)
-    if is_unspecified or (kind and is_unusual):
+    is_unusual = kind and list(map(address_kind, others)).count(kind) < MOST * len(others)
+    if is_unspecified or is_unusual:
         article = "an" if is_unspecified else "a"
         summary = (
             f"{trouble.name} advertises {host}, {article} {kind} address that peers cannot reach"

@@ -117,5 +117,6 @@ ALERTMANAGER = Product(
         isolate="Give each cluster its own `--cluster.label`",
         forget="",
         other_ports={9093: "HTTP"},
+        http_port=9093,
     ),
 )

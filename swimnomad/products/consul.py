@@ -202,6 +202,7 @@ CONSUL = Product(
         forget="Run `consul force-leave -prune NAME` to drop the old entry",
         new_id="Remove the file `node-id` from the clone's data directory, or change its `node_id`",
         other_ports={8300: "RPC", 8500: "HTTP", 8501: "HTTPS", 8502: "gRPC", 8600: "DNS"},
+        http_port=8500,
     ),
 )
 

@@ -141,6 +141,7 @@ DSKIT = Product(
         forget="Keep `memberlist.randomize_node_name` on, or set `dead_node_reclaim_time`",
         rejoin="Set `memberlist.rejoin_interval`, for example to 60s",
         other_ports={3100: "HTTP", 3200: "HTTP", 8080: "HTTP", 9095: "gRPC"},
+        http_port=3100,
     ),
 )
 
@@ -167,6 +168,7 @@ MIMIR = msgspec.structs.replace(
             unless=r"\bmimir\.config$",
         ),
     ),
+    hints=DSKIT.hints._replace(http_port=8080),
 )
 
 TEMPO = msgspec.structs.replace(
@@ -192,4 +194,5 @@ TEMPO = msgspec.structs.replace(
             unless=r"^(?:config|replicas)$|^tempo\.(?:retention|receivers|storage)\b",
         ),
     ),
+    hints=DSKIT.hints._replace(http_port=3200),
 )

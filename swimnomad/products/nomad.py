@@ -185,5 +185,6 @@ NOMAD = Product(
         isolate="Give each cluster its own `server.encrypt` key, and check `server_join`",
         forget="Run `nomad server force-leave -prune NAME` to drop the old entry",
         other_ports={4646: "HTTP", 4647: "RPC"},
+        http_port=4646,
     ),
 )

@@ -123,6 +123,8 @@ class ProductHints(NamedTuple):
     """How to make the sides of a partition reconnect, if they do not by default."""
     other_ports: Mapping[int, str] = MappingProxyType({})
     """Default ports that are mistaken for the gossip port, each with its purpose."""
+    http_port: int = 0
+    """The default port of the HTTP API that `diagnose URL` reads; 0 if it reads none."""
 
 
 class Product(Value, frozen=True, kw_only=True, eq=False):

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from swimnomad.errors import UsageError
-from swimnomad.products.catalog import product_named
+from swimnomad.products.catalog import PRODUCTS, product_named
 from swimnomad.products.configuration.settings import read_configuration
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.files.shipped import find_scenario
@@ -150,3 +150,17 @@ def test_chart_defaults_apply_unless_overridden_by_the_file(tmp_path, text, prod
 def test_inapplicable_override_is_rejected_with_a_reason(cluster, message):
     with pytest.raises(UsageError, match=re.escape(message)):
         load_text(f"cluster: {{{cluster}}}\nexpect: [converged]")
+
+
+def test_only_products_with_a_readable_api_have_an_http_port():
+    ports = {one.name: one.hints.http_port for one in PRODUCTS if one.hints.http_port}
+    assert ports == {
+        "consul": 8500,
+        "consul-wan": 8500,
+        "nomad": 4646,
+        "swimnomad": 4646,
+        "dskit": 3100,
+        "mimir": 8080,
+        "tempo": 3200,
+        "alertmanager": 9093,
+    }

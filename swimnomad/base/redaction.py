@@ -30,6 +30,14 @@ _NAMED = re.compile(
     re.VERBOSE | re.IGNORECASE,
 )
 """A value that follows a secret's name, in logfmt, JSON, HCL, YAML, a URL, a header or a flag."""
+_HEADER = re.compile(
+    r"""(?: x-[a-z-]{1,40}?-(?:token|key) (?>\\*+["']|) : [ \t]*+ \[?+ (?>\\*+["']|)
+      | \bbearer [ \t]++ (?!(?-i:token|auth)[a-z]*+(?![\w+/=-]))   # not "no bearer token"
+      | \bauthorization: [ \t]*+ (?:basic|token) [ \t]++
+    ) (?!bearer[ ]) (?P<secret>[\w+/=~-](?:[\w+/=~.-]*[\w+/=~-])?)""",
+    re.VERBOSE | re.IGNORECASE,
+)
+"""A credential in an HTTP header, which is masked however short or plain it is."""
 _USER = re.compile(r'://(?P<secret>(?:[^\s"/:\[]*+:(?!\d++[^\w@])[^\s"@]{1,256}+)?[^\s"/,]*)(?=@)')
 """The credentials in a URL. The password may contain slashes, as those of S3 do."""
 _KEY = re.compile(r"(?<![\w+/])(?P<secret>[A-Za-z\d+/]{22}==|[A-Za-z\d+/]{43}=)(?![\w=])")
@@ -42,7 +50,7 @@ def redact(text: str) -> str:
     text = _USER.sub(_masked, text)
     # The two conditions spare most log lines the slow patterns.
     if any(map(text.lower().__contains__, _WORDS)):
-        text = _NAMED.sub(_masked, text)
+        text = _HEADER.sub(_masked, _NAMED.sub(_masked, text))
     return _KEY.sub(_masked, text) if _PADDING.search(text) else text
 
 

@@ -47,6 +47,12 @@ SECRETS = [
     ('{"log":"{\\"api_key\\":\\"§\\"}"}', "abc"),
     ("Authorization: Bearer §", "eyJhbGciOiJIUzI1NiJ9.e30.abc"),
     ("Authorization: Basic §", "YTpi"),
+    ("header X-Consul-Token: § was refused", "short"),
+    ("header x-nomad-token:§ was refused", "1234"),
+    ("X-Api-Key: §, Accept: */*", "abc"),
+    ("Authorization: Bearer § from=10.0.0.9", "abc"),
+    ("sent bearer § twice", "a.b"),
+    ("Authorization: Token §", "abc"),
     ("consul members -token § -wan", TOKEN),
     ("serf agent -encrypt §", "EXAMPLE+EXAMPLE/EXAMPLE1EXAMPLEA"),
     ('token "§" has expired', TOKEN),
@@ -71,6 +77,7 @@ def test_json_line_stays_valid(form, secret):
     [
         "vault: cannot renew token: connection refused",
         "failed to read token: EOF",
+        "cannot read the bearer token file",
         "cannot create token: 403 (Permission denied)",
         'msg="notify queue full, dropping message" key=collectors/ring',
         "provider=aws tag_key=role tag_value=server",
@@ -118,9 +125,11 @@ def test_recorded_logs_are_unchanged(directory):
         ")",
         "&a",
         "A",
+        "x-",
+        ".",
     ],
 )
-@pytest.mark.parametrize("start", ["token", "token=", 'token="', "key", "@://a:"])
+@pytest.mark.parametrize("start", ["token", "token=", 'token="', "key", "@://a:", "bearer a"])
 def test_time_is_linear_on_hostile_lines(start, piece):
     # This takes milliseconds of CPU time; a quadratic pattern would take minutes.
     before = time.thread_time()

@@ -10,6 +10,7 @@ from contextlib import suppress
 from typing import Final
 
 import trio
+from msgspec.structs import replace
 
 from swimnomad.base.names import Address, address_at
 from swimnomad.base.texts import printable
@@ -19,7 +20,14 @@ from swimnomad.protocol.wire.dialect import pack
 from swimnomad.protocol.wire.encryption import NONCE_BYTES
 from swimnomad.protocol.wire.frames import StreamCodec, StreamSettings, UnwrapFailed
 from swimnomad.protocol.wire.keyring import Keyring
-from swimnomad.protocol.wire.messages import ErrorReply, MessageType, Ping, PushPull, StreamMessage
+from swimnomad.protocol.wire.messages import (
+    ErrorReply,
+    MessageType,
+    NodeState,
+    Ping,
+    PushPull,
+    StreamMessage,
+)
 from swimnomad.protocol.wire.serf_bodies import MemberState
 from swimnomad.protocol.wire.serf_messages import decode_serf_untrusted
 from swimnomad.tools.probe.survey import ListEntry, Reply, ReplyKind
@@ -143,10 +151,15 @@ def reply_of(message: StreamMessage) -> Reply:
         )
         for node in message.nodes
     }
-    tags, failed = next(iter(view.values())).tags, set[str]()
+    tags, failed, left = next(iter(view.values())).tags, set[str](), set[str]()
     with suppress(MalformedMessage):
         if isinstance(state := decode_serf_untrusted(message.user_state), MemberState):
-            failed = set(map(_text, state.status_ltimes.keys() - state.left_members)) - view.keys()
+            left = set(map(_text, state.left_members))
+            failed = set(map(_text, state.status_ltimes)) - left - view.keys()
+    # After a forced leave, as by Autopilot, only Serf knows that the failed member has left.
+    for name in left & view.keys():
+        if not view[name].is_live:
+            view[name] = replace(view[name], state=NodeState.LEFT)
     forgotten = tuple(sorted(failed)[:MEMBERS_MAX])
     return Reply("ok", "", view, tags.get("role", ""), tags.get("dc", ""), forgotten)
 

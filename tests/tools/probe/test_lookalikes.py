@@ -12,7 +12,7 @@ from swimnomad.errors import UsageError
 from swimnomad.protocol.wire.frames import StreamCodec, StreamSettings
 from swimnomad.protocol.wire.keyring import Keyring
 from swimnomad.protocol.wire.labels import label_header
-from swimnomad.protocol.wire.messages import MessageType, NodeRecord, PushPull
+from swimnomad.protocol.wire.messages import MessageType, NodeRecord, NodeState, PushPull
 from swimnomad.protocol.wire.serf_bodies import MemberState
 from swimnomad.protocol.wire.serf_messages import encode_serf
 from swimnomad.tools.probe import streams
@@ -111,6 +111,15 @@ def test_members_that_only_serf_remembers_are_reported_unless_they_left(cluster)
     state = MemberState(1, dict.fromkeys(["n1", "n2", "failed", "left"], 1), ("left",))
     cluster.grow(2).user_state = encode_serf(state)
     assert causes(cluster.probe()) == ["unresponsive failed"]
+
+
+@pytest.mark.parametrize(("left", "expected"), [(("n3",), []), ((), ["unresponsive n3"])])
+def test_failed_member_is_not_blamed_after_a_forced_leave(cluster, left, expected):
+    state = MemberState(1, dict.fromkeys(["n1", "n2", "n3"], 1), left)
+    cluster.grow(3).user_state = encode_serf(state)
+    cluster.states["n3"] = NodeState.DEAD
+    cluster.cut(["n3"], [US, "n1", "n2"])
+    assert causes(cluster.probe()) == expected
 
 
 def test_link_tested_in_one_direction_says_so(cluster):

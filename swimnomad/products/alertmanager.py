@@ -101,6 +101,7 @@ ALERTMANAGER = Product(
         facts_at={
             Fact.NODE_NAME: ("-cluster.peer-name",),
             Fact.ADVERTISE: ("-cluster.advertise-address",),
+            Fact.GOSSIP_TLS: ("-cluster.tls-config",),
         },
     ),
     syntax=_syntax,

@@ -27,7 +27,14 @@ from swimnomad.products.launch import (
     NodeSetup,
 )
 from swimnomad.products.log_format import SIGNALLED, LogFormat
-from swimnomad.products.product import ConfigLayout, Earlier, Product, ProductHints, Profile
+from swimnomad.products.product import (
+    REUNITE_RAFT,
+    ConfigLayout,
+    Earlier,
+    Product,
+    ProductHints,
+    Profile,
+)
 from swimnomad.products.syntax import hcl_blocks
 
 _IN_BLOCK = (
@@ -201,6 +208,7 @@ CONSUL = Product(
         isolate="Give each cluster its own `encrypt` key, and check `retry_join` and `datacenter`",
         forget="Run `consul force-leave -prune NAME` to drop the old entry",
         new_id="Remove the file `node-id` from the clone's data directory, or change its `node_id`",
+        reunite=REUNITE_RAFT,
         other_ports={8300: "RPC", 8500: "HTTP", 8501: "HTTPS", 8502: "gRPC", 8600: "DNS"},
         http_port=8500,
     ),

@@ -121,6 +121,7 @@ DSKIT = Product(
             Fact.ADVERTISE: ("memberlist.advertise_addr", "-memberlist.advertise-addr"),
             Fact.RING_ADDRESS: ("instance_addr",),
             Fact.REPLICATION_FACTOR: ("commonconfig.replication_factor", "ring.replication_factor"),
+            Fact.ZONE_AWARE: ("ingester.zoneawarereplication.enabled",),
             Fact.REPLICAS: (
                 "write.replicas",
                 "backend.replicas",
@@ -166,6 +167,7 @@ MIMIR = msgspec.structs.replace(
             name="mimir-distributed",
             defaults={"reconnect_interval": 60.0, "compression": False},
             unless=r"\bmimir\.config$",
+            is_zone_aware=True,
         ),
     ),
     hints=DSKIT.hints._replace(http_port=8080),

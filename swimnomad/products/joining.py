@@ -38,6 +38,13 @@ class Fact(enum.StrEnum):
     REPLICAS = enum.auto()
     NETWORK_MODE = enum.auto()
     PUBLISHED_PORTS = enum.auto()
+    PROFILES = enum.auto()
+    GOSSIP_TLS = enum.auto()
+    DISCOVERY = enum.auto()
+    ZONE_AWARE = enum.auto()
+    LISTED_IN = enum.auto()
+    CLIENT_STATUS = enum.auto()
+    MEMBER_COUNT = enum.auto()
 
 
 class Joining(Value, frozen=True, kw_only=True):

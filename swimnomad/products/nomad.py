@@ -24,7 +24,14 @@ from swimnomad.products.launch import (
     NodeSetup,
 )
 from swimnomad.products.log_format import SIGNALLED, LogFormat
-from swimnomad.products.product import ConfigLayout, Earlier, Product, ProductHints, Profile
+from swimnomad.products.product import (
+    REUNITE_RAFT,
+    ConfigLayout,
+    Earlier,
+    Product,
+    ProductHints,
+    Profile,
+)
 from swimnomad.products.syntax import hcl_blocks
 
 NOMAD_BLOCKS = {
@@ -120,6 +127,7 @@ _JOINING = Joining(
         Fact.BOOTSTRAP_EXPECT: ("server.bootstrap_expect", "-bootstrap-expect"),
         Fact.ADVERTISE: ("advertise.serf",),
         Fact.BIND: ("bind_addr", "addresses.serf", "-bind"),
+        Fact.DISCOVERY: ("consul.address", "-consul-address", "consul_http_addr"),
     },
     token=("NOMAD_TOKEN", "X-Nomad-Token"),
     key_at=("server.encrypt", "-encrypt"),
@@ -184,6 +192,7 @@ NOMAD = Product(
         peers="`nomad operator raft list-peers -stale`",
         isolate="Give each cluster its own `server.encrypt` key, and check `server_join`",
         forget="Run `nomad server force-leave -prune NAME` to drop the old entry",
+        reunite=REUNITE_RAFT,
         other_ports={4646: "HTTP", 4647: "RPC"},
         http_port=4646,
     ),

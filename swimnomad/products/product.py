@@ -67,6 +67,8 @@ class HelmChart(Value, frozen=True, kw_only=True):
     defaults: Mapping[str, object]
     unless: str
     """A regular expression for dotted keys that replace the defaults or are of another chart."""
+    is_zone_aware: bool = False
+    """Whether by default it starts at least one ingester in each zone."""
 
 
 class ConfigLayout(Value, frozen=True, kw_only=True):
@@ -98,6 +100,15 @@ class ConfigLayout(Value, frozen=True, kw_only=True):
     chart: HelmChart | None = None
 
 
+REUNITE_RAFT = (
+    "Before any join, find out whether each side has data of its own. If only one has, join the"
+    " other to it, and nothing is lost. If both have, do not join them: the join succeeds, but"
+    " silently discards one side's data. Instead, export one side's data, back up and empty its"
+    " data directories, join it, and import the data; whatever the export omits is lost"
+)
+"""`ProductHints.reunite` for the products that store data with Raft."""
+
+
 class ProductHints(NamedTuple):
     """Phrases for the placeholders in advice. The defaults suit any product.
 
@@ -121,6 +132,10 @@ class ProductHints(NamedTuple):
     """How to give a cloned node its own node ID."""
     rejoin: str = ""
     """How to make the sides of a partition reconnect, if they do not by default."""
+    reunite: str = (
+        "If these nodes belong together, correct their join addresses and join them again"
+    )
+    """How to make one cluster of two."""
     other_ports: Mapping[int, str] = MappingProxyType({})
     """Default ports that are mistaken for the gossip port, each with its purpose."""
     http_port: int = 0

@@ -10,7 +10,7 @@ from collections.abc import Mapping
 
 from swimnomad.products.joining import Fact, Joining
 from swimnomad.products.log_format import LogFormat
-from swimnomad.products.product import Product, ProductHints, Profile
+from swimnomad.products.product import REUNITE_RAFT, Product, ProductHints, Profile
 
 
 def _syntax(_product: Product, _changed: Mapping[str, object], profile: Profile) -> str:
@@ -62,6 +62,7 @@ WEAVIATE = Product(
         rpc="the port in `RAFT_PORT`",
         isolate="Check `CLUSTER_JOIN`, and block gossip between clusters with a network policy",
         forget="Restart the peers that still list the old address",
+        reunite=REUNITE_RAFT,
         other_ports={8080: "HTTP", 8300: "Raft"},
     ),
 )

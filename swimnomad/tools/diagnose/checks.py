@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from itertools import filterfalse
 from typing import NamedTuple
 
-from swimnomad.base.prose import abbreviated
+from swimnomad.base.prose import abbreviated, plural
 from swimnomad.products.catalog import BY_NAME
 from swimnomad.products.configuration.values import port_in
 from swimnomad.products.joining import Fact
@@ -21,6 +22,7 @@ Nodes = Sequence[NodeFacts]
 Problems = Iterator[tuple[Nodes, str]]
 """The nodes concerned, and the rest of a sentence that starts with their names."""
 _DOCKER = re.compile(r"172\.(?:1[6-9]|2\d|3[01])\.")
+_DOWN = ("down", "disconnected")
 _DECIDE = "Check that these settings are in effect, and that the nodes are meant to be one cluster."
 
 
@@ -36,6 +38,7 @@ class Check(NamedTuple):
     confidence: Confidence | None = "medium"
     """None if a working cluster may look the same. The result is then a doubt, not a finding."""
     cause: str = "misconfiguration"
+    decide: str = _DECIDE
 
 
 def _seeds(node: NodeFacts) -> list[str]:
@@ -55,7 +58,7 @@ def _live(nodes: Nodes) -> Nodes:
 def _raft_clusters(nodes: Nodes) -> Iterable[Nodes]:
     """Return the servers of each Nomad region or Consul datacenter."""
     servers = [node for node in _live(nodes) if node.may_be_server]
-    if nodes[0].product == "nomad":
+    if any(server.product == "nomad" for server in servers):
         located = (server for server in servers if not server.is_template(Fact.REGION))
         return grouped(located, lambda server: server.region.lower() or "global").values()
     located = (server for server in servers if not server.is_template(Fact.DATACENTER))
@@ -136,7 +139,8 @@ def _published(node: NodeFacts) -> set[str]:
 
 def _tcp_only(nodes: Nodes) -> Problems:
     for node in nodes:
-        if _published(node) == {"tcp"} and BY_NAME[node.product].packets == "udp":
+        uses_udp = BY_NAME[node.product].packets == "udp" and Fact.GOSSIP_TLS not in node.statements
+        if uses_udp and _published(node) == {"tcp"}:
             yield [node], f"publishes its gossip port, {_port(node)}, for TCP but not for UDP"
 
 
@@ -146,10 +150,16 @@ def _container_address(nodes: Nodes) -> Problems:
             yield [node], "joins a peer outside its Compose file, but advertises its container's IP"
 
 
+def _may_discover_peers(node: NodeFacts) -> bool:
+    """Return whether a node may reach a Consul agent, which Nomad asks for peers by default."""
+    is_supported = Fact.DISCOVERY in BY_NAME[node.product].joining.facts_at
+    return is_supported and (Fact.DISCOVERY in node.statements or bool(node.network_mode))
+
+
 def _no_join(nodes: Nodes) -> Problems:
     seeds = {seed for node in nodes for seed in _seeds(node)}
     is_known = seeds <= {node.name for node in nodes} and all(node.is_complete for node in nodes)
-    for node in nodes:
+    for node in filterfalse(_may_discover_peers, nodes):
         if node.is_complete and node.bootstrap_expect > 1 and not node.join and len(nodes) > 1:
             if is_known and node.name not in seeds:
                 yield [node], "has no join address, and no other service joins it"
@@ -165,10 +175,19 @@ def _join_port(nodes: Nodes) -> Problems:
             yield [node], f"joins port {min(ports)}, which by default is for {uses[min(ports)]}"
 
 
+def _is_zone_aware(node: NodeFacts) -> bool:
+    if node.zone_aware is not None:
+        return node.zone_aware
+    layout = BY_NAME[node.product].layout
+    return bool(layout and layout.chart and layout.chart.is_zone_aware)
+
+
 def _replicas(nodes: Nodes) -> Problems:
     for node in nodes:
         factor = node.replication_factor
         for setting, count in node.replicas:
+            if "ingester." in setting and _is_zone_aware(node):
+                continue  # The chart starts at least one pod in each zone.
             if 0 < count <= factor // 2:  # Requests need only a majority of the replicas.
                 yield [node], f"has {setting}, too few for a replication factor of {factor}"
 
@@ -203,8 +222,53 @@ def _absent(nodes: Nodes) -> Problems:
             yield [node], "is a Raft peer, but no live member"
 
 
+def _separate_lists(nodes: Nodes) -> Problems:
+    for servers in _raft_clusters([node for node in nodes if node.region or node.datacenter]):
+        lists: dict[str, list[NodeFacts]] = {}
+        for server in servers:
+            for header in server.listed_in:
+                lists.setdefault(header, []).append(server)
+        largest = set(max(lists.values(), key=len, default=[]))
+        if other := next(filter(largest.isdisjoint, lists.values()), None):
+            names = abbreviated(sorted(server.name for server in other))
+            problem = f"the member list with {names} shares no live server with that of the others"
+            yield [*other, *filter(largest.__contains__, servers)], f"are split: {problem}"
+
+
+def _few_members(nodes: Nodes) -> Problems:
+    for node in nodes:
+        if 0 < node.member_count < len(set(node.join)):
+            peers, members = (
+                plural(len(set(node.join)), "peer"),
+                plural(node.member_count, "member"),
+            )
+            yield [node], f"has {peers} configured, but its cluster has {members}"
+
+
+def _only_member(nodes: Nodes) -> Problems:
+    for node in nodes:
+        if node.member_count == 1:
+            yield [node], "counts itself as the only member of its cluster"
+
+
+def _down_on_live_agent(nodes: Nodes) -> Problems:
+    for node in nodes:
+        if node.client_status in _DOWN and node.status is MemberStatus.ALIVE:
+            yield [node], f"runs as a server, but its client is {node.client_status}"
+
+
+def _down_client(nodes: Nodes) -> Problems:
+    for node in nodes:
+        if node.client_status in _DOWN and node.status is not MemberStatus.ALIVE:
+            yield [node], f"is listed as a client that is {node.client_status}"
+
+
 _ADVERTISE = "Set {advertise} to an address that every peer can reach."
 _EXPECT = "Give all servers the same expected number of servers, and let none bootstrap alone."
+_CLIENT = (
+    "Check that the client reaches a current server on {rpc}. If `nomad node config -servers` lists"
+    " only replaced ones, correct that with `-update-servers`, which leaves its tasks running."
+)
 CHECKS = (
     Check("bootstrap settings", _bootstrap, [Fact.BOOTSTRAP, Fact.BOOTSTRAP_EXPECT, Fact.IS_LEADER],
           _EXPECT),
@@ -224,6 +288,16 @@ CHECKS = (
     Check("join addresses", _join_port, [Fact.JOIN], "In {join}, use {port}.", cause="join-failed"),
     Check("replicas", _replicas, [Fact.REPLICAS, Fact.REPLICATION_FACTOR],
           "Add replicas, or lower the factor."),
+    Check("member lists", _separate_lists, [Fact.LISTED_IN], "{reunite}.", cause="split-view",
+          decide="Check that the lists are complete, and from the same time and installation."),
+    Check("member counts", _few_members, [Fact.MEMBER_COUNT, Fact.JOIN],
+          "Check that the peers in {join} run and resolve, and that {port} is open.",
+          cause="join-failed", decide="Check that the metrics and the settings are of one node."),
+    Check("client states", _down_on_live_agent, [Fact.CLIENT_STATUS, Fact.STATUS], _CLIENT,
+          cause="rpc-failure", decide="Look for failed heartbeats in its log."),
+    Check("client states", _down_client, [Fact.CLIENT_STATUS], _CLIENT, None),
+    Check("member counts", _only_member, [Fact.MEMBER_COUNT],
+          "If it should have peers, check {join}.", None),
     Check("bind addresses", _bind_differs, [Fact.BIND, Fact.ADVERTISE],
           "Unless NAT forwards all gossip, correct {advertise}. `swimnomad probe` tests that.",
           None, "bad-advertise-address"),
@@ -240,11 +314,27 @@ def check_nodes(nodes: Nodes) -> tuple[list[Finding], list[Finding]]:
     """Return the findings about the nodes, and the doubts."""
     findings: list[Finding] = []
     doubts: list[Finding] = []
-    for group in grouped(nodes, lambda node: (node.product, node.project)).values():
+    for group in _clusters(nodes):
         for check in CHECKS:
             results = findings if check.confidence else doubts
             results += (_finding(check, *problem) for problem in check.find(group))
-    return findings, doubts
+    return _distinct(findings), _distinct(doubts)
+
+
+def _clusters(nodes: Nodes) -> Iterator[Nodes]:
+    """Yield the nodes that run together. The profiles of a Compose file may be alternatives."""
+    for group in grouped(nodes, lambda node: (node.product, node.project)).values():
+        profiles = sorted({profile for node in group for profile in node.profiles})
+        for profile in profiles or [""]:
+            yield [node for node in group if not node.profiles or profile in node.profiles]
+
+
+def _distinct(findings: Sequence[Finding]) -> list[Finding]:
+    """Drop the copies of findings about services that run with every profile."""
+    distinct = {}
+    for finding in findings:
+        distinct[finding.summary, frozenset(line.file for line in finding.evidence)] = finding
+    return list(distinct.values())
 
 
 def checked_titles(nodes: Nodes) -> list[str]:
@@ -270,7 +360,7 @@ def _finding(check: Check, nodes: Nodes, problem: str) -> Finding:
         end=None,
         summary=f"{abbreviated(names)} {problem}.",
         evidence=tuple(evidence[:EVIDENCE_MAX]),
-        decide=_DECIDE,
+        decide=check.decide,
         advice=(advice,),
         is_stated=True,
     )

@@ -26,12 +26,19 @@ _Setting = tuple[str, Statement]
 """A dotted key, a flag with one dash or an environment variable, in lower case, with its value."""
 _COMMANDS = ("command", "entrypoint", "args", "extraargs")
 _NAMES = ("hostname", "container_name", "aliases", "ipv4_address")
-_HIDDEN = ("env_file", "extends", "configs", "build", "entrypoint")
+_UNREADABLE = "(unreadable)"
+"""The key that stands for inline configuration that cannot be parsed."""
+_HIDDEN = ("env_file", "extends", "configs", "build", "entrypoint", _UNREADABLE)
 """Keys of a service that may bring settings from elsewhere."""
+_HCL_FLAG = re.compile(r"""(?<!\S)--?hcl[=\s]+(["']?)(.*?)\1(?=\s+--?[a-z]|\s*$)""", re.DOTALL)
+_IMAGE_VARIANT = re.compile(r"(?:-(?:enterprise|fips|ubi|alpine|distroless|linux|amd64|arm64))+$")
 _CONTAINER = {
     Fact.PUBLISHED_PORTS: ("ports", "-p"),
     Fact.NETWORK_MODE: ("network_mode", "-net", "-network"),
+    Fact.PROFILES: ("profiles",),
 }
+_INCIDENTAL = {Fact.NODE_NAME, Fact.NETWORK_MODE, Fact.PROFILES}
+"""Facts that alone leave nothing to check."""
 
 
 def configured_nodes(documents: Sequence[ConfigDocument], product: str | None) -> list[NodeFacts]:
@@ -54,7 +61,7 @@ def configured_nodes(documents: Sequence[ConfigDocument], product: str | None) -
                 flags = _settings([ConfigEntry(line, ("command",), command)], path)
                 nodes.append(_node(path.stem if line == 1 else f"{path}:{line}", known, flags))
                 line += command.count("\n") + 1
-    return [node for node in nodes if node.statements.keys() - {Fact.NODE_NAME, Fact.NETWORK_MODE}]
+    return [node for node in nodes if node.statements.keys() - _INCIDENTAL]
 
 
 def _is_compose(document: ConfigDocument) -> bool:
@@ -90,10 +97,19 @@ def _settings(entries: Iterable[ConfigEntry], path: Path) -> Iterator[_Setting]:
         value = value.lower() if value.lower() in ("true", "false") else redact(value)[:500]
         return key.lower(), Statement(value, f"{key} = {value}", str(path), line)
 
+    def inline(text: str, line: int) -> list[_Setting]:
+        try:
+            inner = parse_document(text, Path("inline.hcl"), BLOCKS).entries
+        except UsageError:
+            return [setting(_UNREADABLE, "", line)]
+        return [setting(".".join(nested.path), nested.value, line) for nested in inner]
+
     words: list[tuple[str, int]] = []
+    arguments: list[ConfigEntry] = []
     for entry in entries:
         key, value = ".".join(entry.path), entry.value
         if key.rpartition(".")[2] in _COMMANDS:
+            arguments.append(entry)
             for line, text in enumerate(value.split("\n"), entry.line):
                 words += [(word, line) for word in re.sub(r"""["'\\]""", "", text).split()]
             continue
@@ -101,11 +117,10 @@ def _settings(entries: Iterable[ConfigEntry], path: Path) -> Iterator[_Setting]:
             key, _, value = value.partition("=")
         yield setting(key.removeprefix("environment."), value, entry.line)
         if key.lower().endswith("_local_config"):  # The images of Consul and Nomad read it.
-            with suppress(UsageError):
-                inner = parse_document(value, Path("variable.hcl"), BLOCKS).entries
-                yield from (
-                    setting(".".join(nested.path), nested.value, entry.line) for nested in inner
-                )
+            yield from inline(value, entry.line)
+    command = " ".join(argument.value for argument in arguments).replace("\\\n", " ")
+    for _quote, text in _HCL_FLAG.findall(command):
+        yield from inline(text.replace('\\"', '"'), arguments[0].line)
     for (word, line), (following, _) in pairwise([*words, ("-", 0)]):
         if word.startswith("-"):
             flag, equals, value = word.lstrip("-").partition("=")
@@ -143,7 +158,9 @@ def _services(
     for name, entries in services.items():
         settings = list(_settings([*entries, *_long_ports(entries, lines)], compose.path))
         image = dict(settings).get("image", Statement("", ""))
-        program, _, tag = image.value.rpartition("/")[2].partition(":")
+        without_digest = image.value.partition("@")[0]
+        repository, _, tag = without_digest.rpartition("/")[2].partition(":")
+        program = _IMAGE_VARIANT.sub("", repository)
         if program not in BY_NAME or name.startswith("x-"):
             continue
         product = BY_NAME[program]

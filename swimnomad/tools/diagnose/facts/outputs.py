@@ -1,4 +1,4 @@
-"""Reads facts from start-up lines, and from the tables that `members` and `list-peers` print."""
+"""Reads facts from start-up lines, metrics, and the tables of `members` and similar commands."""
 
 from __future__ import annotations
 
@@ -12,6 +12,18 @@ from swimnomad.tools.diagnose.facts.record import NodeFacts, Statement, tag_stat
 _PATTERNS: Final = [re.compile(fact) for form in LOG_FORMATS.values() for fact in form.facts]
 _ANY_FACT: Final = re.compile(re.sub(r"\?P<\w+>", "?:", "|".join(p.pattern for p in _PATTERNS)))
 _HEADER: Final = re.compile(r"(?:Node|Name) +(?:ID +)?Addr(?:ess)? +(?:Port +)?Stat(?:us|e)\b")
+_CLIENT_HEADER: Final = re.compile(r"ID +(?:Node Pool +)?DC +Name +Class .*\bStatus\b")
+"""The header of `nomad node status`."""
+_CLIENT_STATUSES: Final = ("initializing", "ready", "down", "disconnected")
+_STATES: Final = ("alive", "leaving", "left", "failed", "leader", "follower")
+_IP_ADDRESS: Final = re.compile(r"\[?[\da-f]*[.:][\da-f.:\]]+")
+_QUOTATION: Final = re.compile(r"^>[> ]*")
+_MEMBER_METRIC: Final = re.compile(
+    r"(?:alertmanager_cluster_members"
+    r"|(?:(?P<prefix>loki|cortex|tempo)_)?(?P<dskit>memberlist_client_cluster_members_count))"
+    r"(?P<labels>\{.*\})? +(?P<count>\d+)\b"
+)
+_METRIC_PREFIXES: Final = {"cortex": "mimir", "tempo": "tempo"}
 _STATUS: Final = r"\s+(?:alive|leaving|left|failed)"
 _ROWS: Final = {
     "node addr status type build protocol dc": rf"\S+:\d+{_STATUS}\s+(?:server|client)\b",
@@ -34,14 +46,20 @@ class OutputFacts:
         self.starts: list[NodeFacts] = []
         self.rows: list[NodeFacts] = []
         self._columns: list[str] = []
+        self._header = ""
+        """The file and line of the header that gave the columns."""
 
     def read(self, text: str, file: str, line: int) -> None:
         """Read the next line, whose secrets are masked."""
-        if _HEADER.match(text):
+        text = _QUOTATION.sub("", text)
+        if _HEADER.match(text) or _CLIENT_HEADER.match(text):
             header = text.lower().replace("raft version", "raft").replace("address", "addr")
-            self._columns = header.split()
+            self._columns = header.replace("node pool", "pool").split()
+            self._header = f"{file}:{line}"
         elif self._columns and self._read_row(self._columns, text, file, line):
             return
+        elif metric := _MEMBER_METRIC.match(text):
+            self._read_metric(metric, file, line)
         elif (row := _ANY_ROW.match(text)) and row.lastindex:
             self._read_row(list(_ROWS)[row.lastindex - 1].split(), text, file, line)
         elif _ANY_FACT.search(text):
@@ -65,9 +83,29 @@ class OutputFacts:
             del self.starts[:-_RECORDS_MAX]
         self.starts[-1].read(statements)
 
+    def _read_metric(self, metric: re.Match[str], file: str, line: int) -> None:
+        is_dskit = metric["dskit"] is not None
+        product = _METRIC_PREFIXES.get(metric["prefix"], "dskit") if is_dskit else "alertmanager"
+        instance = re.search(r'\b(?:pod|instance)="([^"]+)"', metric["labels"] or "")
+        node = NodeFacts(instance[1] if instance else file, product)
+        self._add(
+            node.read({Fact.MEMBER_COUNT: [Statement(metric["count"], metric[0], file, line)]})
+        )
+
+    def _add(self, node: NodeFacts) -> None:
+        if len(self.rows) < _RECORDS_MAX:
+            self.rows.append(node)
+
     def _read_row(self, columns: list[str], text: str, file: str, line: int) -> bool:
         row = dict(zip(columns, text.split(), strict=False))
-        if not re.fullmatch(r"\[?[\da-f]*[.:][\da-f.:\]]+", address := row.get("addr", "")):
+        if "class" in row and row.get("status") in _CLIENT_STATUSES:
+            status = Statement(row["status"], text, file, line)
+            self._add(NodeFacts(row["name"], "nomad").read({Fact.CLIENT_STATUS: [status]}))
+            return True
+        address = row.get("addr", "")
+        # People mask addresses. Without a header, `NAME HOST:PORT failed` may be any message.
+        is_masked_row = "member" not in row and row.get("status", row.get("state")) in _STATES
+        if not (is_masked_row or _IP_ADDRESS.fullmatch(address)):
             self._columns = []
             return False
         is_nomad = "name" in row or address.endswith(":4647")
@@ -82,6 +120,7 @@ class OutputFacts:
         if "leader" in columns and row.get("leader") in ("true", "false"):
             state = "leader" if row["leader"] == "true" else "follower"
             node.read({Fact.IS_LEADER: [Statement(state, text, file, line)]})
-        if len(self.rows) < _RECORDS_MAX:
-            self.rows.append(node)
+        if columns is self._columns and "status" in row:
+            node.read({Fact.LISTED_IN: [Statement(self._header, text, file, line)]})
+        self._add(node)
         return True

@@ -106,6 +106,19 @@ class NodeFacts(msgspec.Struct, eq=False):
     network_mode: str = ""
     published_ports: tuple[tuple[range, str], ...] = ()
     """The container's ports, each range with its protocol."""
+    profiles: tuple[str, ...] = ()
+    """The Compose profiles that start the service. Without any, it always runs."""
+    gossip_tls: str = ""
+    """The TLS configuration, with which all gossip uses TCP."""
+    discovery: str = ""
+    """The address of the Consul agent through which it finds its peers."""
+    zone_aware: bool | None = None
+    listed_in: tuple[str, ...] = ()
+    """The file and line of the header of each member list that has it."""
+    client_status: str = ""
+    """Its status in `nomad node status`, such as `ready` or `down`."""
+    member_count: int = 0
+    """Number of members in its list, including itself, according to its metrics."""
 
     @property
     def may_be_server(self) -> bool:
@@ -158,14 +171,18 @@ def _parse(fact: Fact, statements: Sequence[Statement]) -> object:
             return text == "leader" if text else None
         case Fact.BOOTSTRAP:
             return text in ("true", "1")
-        case Fact.BOOTSTRAP_EXPECT | Fact.REPLICATION_FACTOR:
+        case Fact.ZONE_AWARE:
+            return text != "false"
+        case Fact.BOOTSTRAP_EXPECT | Fact.REPLICATION_FACTOR | Fact.MEMBER_COUNT:
             return int(text) if re.fullmatch(r"\d{1,6}", text) else 0
         case Fact.PORT:
             return port_in(text)
         case Fact.VERSION:
             return tuple(map(int, re.findall(r"\d+", text)[:3]))
-        case Fact.JOIN | Fact.VOTERS:
+        case Fact.JOIN | Fact.VOTERS | Fact.PROFILES:
             return list_items(statements)
+        case Fact.LISTED_IN:
+            return tuple(source.value for source in statements)
         case Fact.REPLICAS:
             counts = (source for source in statements if source.value.isdecimal())
             return tuple((source.text, int(source.value)) for source in counts)
@@ -199,6 +216,12 @@ def merge_by_node(records: Iterable[NodeFacts]) -> list[NodeFacts]:
         keep = [Fact.IS_LEADER] if node.is_leader else []
         if node.status is MemberStatus.FAILED:
             keep.append(Fact.STATUS)
+        if node.client_status == "ready":  # A reinstalled client leaves an entry that is down.
+            keep.append(Fact.CLIENT_STATUS)
+        if node is not record and node.listed_in:
+            rows = [*node.statements[Fact.LISTED_IN], *record.statements.get(Fact.LISTED_IN, ())]
+            node.read({Fact.LISTED_IN: rows})
+            keep.append(Fact.LISTED_IN)
         node.update(record, keep)
         node.is_running = record.is_running
     nodes = list(merged.values())

@@ -206,7 +206,8 @@ CONSUL = Product(
         rpc="TCP port 8300",
         peers="`consul operator raft list-peers -stale`",
         isolate="Give each cluster its own `encrypt` key, and check `retry_join` and `datacenter`",
-        forget="Run `consul force-leave -prune NAME` to drop the old entry",
+        forget="If the old entry stays, run `consul force-leave -prune NAME`. That needs a leader,"
+        " and a server loses its vote until it rejoins",
         new_id="Remove the file `node-id` from the clone's data directory, or change its `node_id`",
         reunite=REUNITE_RAFT,
         other_ports={8300: "RPC", 8500: "HTTP", 8501: "HTTPS", 8502: "gRPC", 8600: "DNS"},

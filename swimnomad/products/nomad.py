@@ -191,7 +191,8 @@ NOMAD = Product(
         rpc="TCP port 4647",
         peers="`nomad operator raft list-peers -stale`",
         isolate="Give each cluster its own `server.encrypt` key, and check `server_join`",
-        forget="Run `nomad server force-leave -prune NAME` to drop the old entry",
+        forget="If the old entry stays, run `nomad server force-leave -prune NAME`. That needs a"
+        " leader, and a server loses its vote until it rejoins",
         reunite=REUNITE_RAFT,
         other_ports={4646: "HTTP", 4647: "RPC"},
         http_port=4646,

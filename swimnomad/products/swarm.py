@@ -29,7 +29,7 @@ SWARM = Product(
         members="`docker node ls`",
         advertise="`--advertise-addr` of `docker swarm join`",
         keys="the swarm that each node belongs to (`docker info`), whose managers send the keys",
-        isolate="Run `docker swarm leave` on hosts that still belong to an old swarm",
-        forget="Remove the old entry with `docker node rm`",
+        isolate="On workers of an old swarm, run `docker swarm leave`, which stops their tasks",
+        forget="If the old entry stays down, remove it with `docker node rm`",
     ),
 )

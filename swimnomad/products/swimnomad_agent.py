@@ -79,6 +79,7 @@ SWIMNOMAD = Product(
         members="`swimnomad members`",
         keys="`server.encrypt` and the output of `swimnomad keyring list`",
         peers="the Raft configuration",
-        forget="Run `swimnomad force-leave NAME` to drop the old entry",
+        forget="If the old entry stays, run `swimnomad force-leave NAME`. That needs a leader, and"
+        " a server loses its vote until it rejoins",
     ),
 )

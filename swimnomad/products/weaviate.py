@@ -61,7 +61,7 @@ WEAVIATE = Product(
         join="`CLUSTER_JOIN`",
         rpc="the port in `RAFT_PORT`",
         isolate="Check `CLUSTER_JOIN`, and block gossip between clusters with a network policy",
-        forget="Restart the peers that still list the old address",
+        forget="Restart the peers that still list the old address, one at a time",
         reunite=REUNITE_RAFT,
         other_ports={8080: "HTTP", 8300: "Raft"},
     ),

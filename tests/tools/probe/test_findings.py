@@ -7,7 +7,9 @@ from swimnomad.cli.simulate.probe import _echo_result
 from swimnomad.protocol.wire.messages import NodeState
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.run import run_scenario
-from tests.tools.probe.fake_cluster import US, causes
+from swimnomad.tools.probe.request import read_request
+from swimnomad.tools.probe.result import ProbeResult
+from tests.tools.probe.fake_cluster import PORT, US, causes
 
 
 @pytest.mark.parametrize("product", ["serf", "dskit"])
@@ -215,3 +217,18 @@ def test_terminal_output_starts_with_the_finding(cluster, capsys):
     text = " ".join(capsys.readouterr().out.split())
     assert text.startswith(result.findings[0].summary)
     assert "Found 5 members" in text
+
+
+@pytest.mark.parametrize(
+    ("product", "is_safe"), [("consul", False), ("nomad", False), ("serf", True)]
+)
+def test_separate_clusters_that_may_have_data_are_not_told_to_join(cluster, product, is_safe):
+    cluster.grow(4)
+    for side in (["n1", "n2"], ["n3", "n4"]):
+        cluster.lists |= dict.fromkeys(side, side)
+    request = read_request(
+        [f"{cluster.hosts[name]}:{PORT}" for name in ("n1", "n3")], product=product
+    )
+    (finding,) = ProbeResult(cluster.survey(request), request).findings
+    assert ("join them again" in finding.advice[0]) == is_safe
+    assert ("If both have, do not join them" in finding.advice[0]) != is_safe

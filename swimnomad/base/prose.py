@@ -54,3 +54,11 @@ def some_names(nodes: Sequence[str]) -> str:
 def natural_order(name: str) -> list[tuple[int, str]]:
     """Return a sort key that puts `node-2` before `node-10`."""
     return [(len(part) if part.isdigit() else 0, part) for part in re.split(r"(\d+)", name)]
+
+
+def shortened(text: str, limit: int) -> str:
+    """Cut the middle out of a long text. The end of an error message usually names the cause."""
+    if len(text) <= limit:
+        return text
+    marker, tail = " [...] ", limit // 2
+    return text[: limit - tail - len(marker)] + marker + text[-tail:]

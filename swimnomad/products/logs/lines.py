@@ -234,7 +234,7 @@ def _read_fields(fields: Mapping[str, object], parsed: ParsedLine) -> str | None
         parsed.program = _first(fields, ("SYSLOG_IDENTIFIER", "_COMM")) or parsed.program
         return without_colours(inner)
     if "memberlist: " not in text and "serf: " not in text:
-        keys = dict.fromkeys((*_NAMING_KEYS, *catalog().field_keys))
+        keys = dict.fromkeys((*_NAMING_KEYS, *catalog().field_keys, "module"))
         text += "".join(f" {key}={_quoted(fields[key])}" for key in keys if key in fields)
     parsed.text = text.strip()
     parsed.level = _level_in(parsed.text) or parsed.level

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
-from itertools import chain, islice, zip_longest
+from itertools import chain, filterfalse, islice, zip_longest
 
 from msgspec.structs import replace
 
@@ -19,10 +19,11 @@ from swimnomad.tools.diagnose.findings import (
     Unexplained,
 )
 from swimnomad.tools.diagnose.model import LogEvent, Logs
+from swimnomad.tools.diagnose.next_step import next_step
 from swimnomad.tools.diagnose.reasoning.attribution import explain_faint, explain_nodes
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
 from swimnomad.tools.diagnose.reasoning.consequences import take_consequences
-from swimnomad.tools.diagnose.reasoning.events import BY_TIME, between, by_writer, last_time
+from swimnomad.tools.diagnose.reasoning.events import BY_TIME, between, by_writer, has_id, last_time
 from swimnomad.tools.diagnose.reasoning.explanation import Explanation, Fit
 from swimnomad.tools.diagnose.reasoning.impact import Costs
 from swimnomad.tools.diagnose.reasoning.leadership import leaderless_periods
@@ -31,6 +32,7 @@ from swimnomad.tools.diagnose.reasoning.rule import SearchStage
 from swimnomad.tools.diagnose.reasoning.symptoms import SEVERAL
 from swimnomad.tools.diagnose.reasoning.wording import capitalised, fill_template
 from swimnomad.tools.diagnose.rules import RULES
+from swimnomad.tools.diagnose.rules.address_change import as_one_restart, rollouts
 
 _CONFIDENCE: dict[Fit, Confidence] = {Fit.CERTAIN: "high", Fit.LIKELY: "medium"}
 _ROUTINE = (MessageKind.PING_TIMEOUT, MessageKind.RECONNECT, MessageKind.JOIN_FAILED)
@@ -46,15 +48,45 @@ def examine(logs: Logs) -> tuple[tuple[Finding, ...], tuple[Unexplained, ...]]:
     """Return the incidents, most important first, and the warnings that support none of them."""
     cases = [PoolCase(logs, pool) for pool in sorted({event.pool for event in logs.events})]
     ranked: list[tuple[Finding, int]] = []
-    for case in cases:
-        costs = _search(case, cases[0])
-        for explanation in case.explanations:
+    all_costs = [_search(case, cases[0]) for case in cases]
+    combined: set[Explanation] = set()
+    for changes in rollouts(_address_changes(cases)):
+        restart = as_one_restart(cases[0], changes)
+        finding = _finding(cases[0], restart, all_costs[0].impact_of(*changes))
+        ranked.append((finding, len(restart.events)))
+        combined.update(changes)
+    for case, costs in zip(cases, all_costs, strict=True):
+        for explanation in filterfalse(combined.__contains__, case.explanations):
             finding = _finding(case, explanation, costs.impact_of(explanation))
             ranked.append((finding, len(explanation.events)))
     ranked.sort(key=lambda entry: (importance(entry[0]), -entry[1]))
-    findings = _with_checks([finding for finding, _ in ranked], logs)
+    findings = _with_next_step(_with_checks([finding for finding, _ in ranked], logs), logs)
     unexplained = _unexplained(cases, is_timed=logs.timed)
     return tuple(sorted(findings, key=importance)), tuple(unexplained)
+
+
+def _address_changes(cases: Sequence[PoolCase]) -> list[Explanation]:
+    """Return the clear address changes of this datacenter's nodes, from all pools."""
+    return [
+        incident
+        for case in cases
+        for incident in case.explanations
+        if incident.cause == "address-change" and incident.fit is Fit.CERTAIN
+        if case is cases[0] or incident.nodes[0] in cases[0].members
+    ]
+
+
+def _with_next_step(findings: list[Finding], logs: Logs) -> list[Finding]:
+    """Add the command that reads the current state, if the cause or the repair is still open."""
+    step = next_step(logs, {node for finding in findings for node in finding.nodes})
+    for index, finding in enumerate(findings):
+        if not step or finding.is_harmless:
+            continue
+        if finding.confidence != "high":
+            findings[index] = replace(finding, decide=f"{step} {finding.decide}".rstrip())
+        elif finding.cause == "no-quorum" or (finding.impact and finding.impact.ongoing):
+            findings[index] = replace(finding, advice=(step, *finding.advice))
+    return findings
 
 
 def _with_checks(findings: list[Finding], logs: Logs) -> list[Finding]:
@@ -159,6 +191,8 @@ def _finding(case: PoolCase, explanation: Explanation, impact: Impact | None) ->
     advice = explanation.advice or [
         fill_template(case, text, explanation.nodes) for text in rule.advice
     ]
+    if rule.may_merge and _has_led(case, explanation):
+        advice = [fill_template(case, "{reunite}."), *advice]
     return Finding(
         cause=rule.cause,
         nodes=tuple(explanation.nodes),
@@ -178,11 +212,18 @@ def _finding(case: PoolCase, explanation: Explanation, impact: Impact | None) ->
     )
 
 
+def _has_led(case: PoolCase, explanation: Explanation) -> bool:
+    """Return whether a node that is kept out has been a leader, and so may have its own data."""
+    outsiders = explanation.nodes or by_writer(explanation.events)
+    return any(event.writer in outsiders for event in case.of_kind(MessageKind.LEADER_WON))
+
+
 def _representative(events: Sequence[LogEvent]) -> Iterator[LogEvent]:
     """Yield the first line of each kind, then the first of each kind from other logs."""
-    by_kind: dict[MessageKind, dict[int, LogEvent]] = defaultdict(dict)
+    by_kind: dict[MessageKind, dict[tuple[int, str], LogEvent]] = defaultdict(dict)
     for event in events:
-        by_kind[event.kind].setdefault(event.log, event)
+        voter = event.address if has_id(event, "raft-vote-failed") else ""
+        by_kind[event.kind].setdefault((event.log, voter), event)
     kinds = sorted(by_kind, key=lambda kind: kind in _ROUTINE)
     rounds = zip_longest(*(islice(by_kind[kind].values(), SEVERAL) for kind in kinds))
     chosen = {id(event): event for event in chain(*rounds) if event is not None}

@@ -271,12 +271,13 @@ _CLIENT = (
 )
 CHECKS = (
     Check("bootstrap settings", _bootstrap, [Fact.BOOTSTRAP, Fact.BOOTSTRAP_EXPECT, Fact.IS_LEADER],
-          _EXPECT),
+          _EXPECT + " {reunite}."),
     Check("bootstrap settings", _expect, [Fact.BOOTSTRAP_EXPECT], _EXPECT, "low"),
-    Check("node IDs", _same_id, [Fact.NODE_ID], "Give each node its own ID.",
+    Check("node IDs", _same_id, [Fact.NODE_ID], "Give the clone a new ID; keep the original's.",
           cause="name-conflict"),
     Check("labels", _labels, [Fact.LABEL],
-          "If they are one cluster, finish the rollout of its label. If not, correct {join}."),
+          "If they are separate clusters, correct {join}: one label would merge them. If they are"
+          " one cluster, finish the rollout of its label."),
     Check("advertised addresses", _unusable_address, [Fact.ADVERTISE, Fact.RING_ADDRESS, Fact.JOIN],
           _ADVERTISE, cause="bad-advertise-address"),
     Check("published ports", _tcp_only, [Fact.PUBLISHED_PORTS],
@@ -284,10 +285,10 @@ CHECKS = (
     Check("published ports", _container_address, [Fact.PUBLISHED_PORTS, Fact.JOIN],
           _ADVERTISE, cause="bad-advertise-address"),
     Check("join addresses", _no_join, [Fact.JOIN, Fact.BOOTSTRAP_EXPECT, Fact.VERSION],
-          "List its peers in {join}.", "low"),
+          "List its peers in {join}, unless it already has a leader and data of its own.", "low"),
     Check("join addresses", _join_port, [Fact.JOIN], "In {join}, use {port}.", cause="join-failed"),
     Check("replicas", _replicas, [Fact.REPLICAS, Fact.REPLICATION_FACTOR],
-          "Add replicas, or lower the factor."),
+          "Add replicas. A lower factor works too, but then one lost disk can lose data."),
     Check("member lists", _separate_lists, [Fact.LISTED_IN], "{reunite}.", cause="split-view",
           decide="Check that the lists are complete, and from the same time and installation."),
     Check("member counts", _few_members, [Fact.MEMBER_COUNT, Fact.JOIN],
@@ -305,8 +306,9 @@ CHECKS = (
           "Unless it is the only instance, set `instance_addr` to an address that peers can reach.",
           None),
     Check("leaders", _no_leader, [Fact.IS_LEADER],
-          "If the list is complete, add their logs.", None),
-    Check("member states", _absent, [Fact.STATUS, Fact.RAFT_ADDRESS], "Add its log.", None),
+          "Check that the list is complete.", None),
+    Check("member states", _absent, [Fact.STATUS, Fact.RAFT_ADDRESS],
+          "Check whether it is running.", None),
 )  # fmt: skip
 
 

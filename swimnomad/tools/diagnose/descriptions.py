@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from itertools import pairwise
 
 from swimnomad.base.prose import abbreviated, listed, natural_order, plural
 from swimnomad.products.catalog import product_named
@@ -12,8 +13,11 @@ from swimnomad.tools.diagnose.checks import checked_titles
 from swimnomad.tools.diagnose.diagnosis import Diagnosis
 from swimnomad.tools.diagnose.findings import Finding, Unexplained
 from swimnomad.tools.diagnose.model import LogEvent
+from swimnomad.tools.diagnose.next_step import next_step
+from swimnomad.tools.diagnose.reasoning.restarts import Restart, restarts_in
 
 _DOUBTS_MAX = 5
+_RESTARTS_MAX = 5
 _QUIET_MIN = 60.0
 """Seconds of logs in which a lasting fault would show, since joins are retried every 30 s."""
 
@@ -42,14 +46,37 @@ def coverage(diagnosis: Diagnosis) -> list[str]:
             writers.append(plural(unnamed, "unidentified node"))
         if any(log.mixed for log in logs.logs):
             writers.append("several unidentified nodes")
-        start = min(log.first for log in logs.logs)
-        when = f", {period(start, logs.end)}" if logs.timed else ""
+        when = f", {period(logs.start, logs.end)}" if logs.timed else ""
         title = product_named(logs.product).title
         sentences.append(f"Logs of {title} from {listed(writers)}{when}.")
         missing = sorted(logs.members.keys() - set(names), key=natural_order)
         if missing and all(log.named for log in logs.logs):
             sentences.append(f"No log from {abbreviated(missing)}.")
+        if logs.timed and (restarts := restarts_in(logs)):
+            sentences.append(_restarts_text(restarts))
     return sentences + [f"Note: {note}" for note in diagnosis.notes]
+
+
+def _restarts_text(restarts: Sequence[Restart]) -> str:
+    """Say when nodes were stopped and came back."""
+    phrases = []
+    for restart in restarts[-_RESTARTS_MAX:]:
+        phrase = f"{restart.stop.writer} was stopped at {_time_of_day(restart.stop)}"
+        if restart.back is not None:
+            phrase += f" and {restart.verb} at {_time_of_day(restart.back)}"
+        phrases.append(phrase)
+    is_rolling = len({restart.stop.writer for restart in restarts}) > 1 and all(
+        earlier.back is not None and earlier.back.time <= later.stop.time
+        for earlier, later in pairwise(restarts)
+    )
+    title = "Rolling restart" if is_rolling else "Stops"
+    if len(restarts) > _RESTARTS_MAX:
+        title += f" (the last {_RESTARTS_MAX} of {len(restarts):,})"
+    return f"{title}: {'; '.join(phrases)}."
+
+
+def _time_of_day(event: LogEvent) -> str:
+    return rfc3339(event.time)[11:19]
 
 
 def doubts(diagnosis: Diagnosis) -> list[str]:
@@ -60,17 +87,25 @@ def doubts(diagnosis: Diagnosis) -> list[str]:
 
 
 def without_findings(diagnosis: Diagnosis) -> str:
-    """Say what the absence of findings means."""
+    """Say what the absence of findings means, and how to find out more."""
+    steps = dict.fromkeys(next_step(cluster.logs) for cluster in diagnosis.clusters)
+    return " ".join([_meaning_of_no_finding(diagnosis), *filter(None, steps)])
+
+
+def _meaning_of_no_finding(diagnosis: Diagnosis) -> str:
     if count := sum(group.count for group in diagnosis.unexplained if not group.is_harmless):
         lines = plural(count, "warning or error", "warnings or errors")
         return f"No cause was identified, but the logs have {lines}."
     if count := len(diagnosis.doubts):
         return f"No cause was identified, but the input has {plural(count, 'item')} to check."
     clusters = [cluster.logs for cluster in diagnosis.clusters]
+    remedy = "Add its logs."
+    if quiet := sorted({file for logs in clusters for file in logs.quiet_files}):
+        remedy = f"Found no gossip messages in {abbreviated(quiet, 4)}; check the log level."
     if not any(logs.logs or checked_titles(logs.nodes) for logs in clusters):
-        return "Nothing could be checked: the settings are missing or variables. Add the logs."
+        return f"Nothing could be checked: the settings are missing or variables. {remedy}"
     if not all(logs.logs for logs in clusters):
-        return "No mistake was found, which does not show that the cluster works. Add its logs."
+        return f"No mistake was found, which does not show that the cluster works. {remedy}"
     advice = "If there was an incident, add the logs of other nodes or of a longer period."
     if diagnosis.unexplained:
         return f"No evidence of a fault. The only warnings in the logs are harmless. {advice}"

@@ -277,13 +277,12 @@ def _fault(
         case "name-conflict" if nodes:
             step = {"conflict": {"target": nodes[0], **lasting}}
         case "address-change" if nodes:
-            restart: Step = {"restart": {**target, "address": "new"}}
-            return [(0.0, {"kill": target}), (min(seconds or 1.0, remaining - 1), restart)]
+            return _moves(nodes, min(seconds or 1.0, remaining - 1))
         case "wrong-key" | "bad-advertise-address" if nodes:
             host = next(filter(_IPV4.fullmatch, fault.addresses), _UNREACHABLE)
             is_key = finding.cause == "wrong-key"
             overrides = {"encrypt": _OTHER_KEY} if is_key else {"advertise_addr": host}
-            restart = {"restart": {**target, "data": "empty", "overrides": overrides}}
+            restart: Step = {"restart": {**target, "data": "empty", "overrides": overrides}}
             has_failed = any(event.kind is MessageKind.FAILED for event in finding.evidence)
             stop: Step = {"kill" if is_key and has_failed else "leave": target}
             return [(-_LEAVE_SECONDS, stop), (0.0, restart)]
@@ -293,3 +292,13 @@ def _fault(
         case _:
             raise UsageError(f"no scenario step can inject {blame(finding.cause, finding.nodes)}")
     return [(0.0, step)]
+
+
+def _moves(nodes: Sequence[str], seconds: float) -> list[tuple[float, Step]]:
+    """Return the steps that restart nodes at new addresses, one after another, within a period."""
+    each = seconds / len(nodes)
+    steps: list[tuple[float, Step]] = []
+    for index, node in enumerate(nodes):
+        steps.append((index * each, {"kill": {"target": [node]}}))
+        steps.append(((index + 1) * each, {"restart": {"target": [node], "address": "new"}}))
+    return steps

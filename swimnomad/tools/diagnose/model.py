@@ -158,6 +158,13 @@ class Logs(msgspec.Struct, kw_only=True):
     """Whether effects precede their causes, because some clock skew could not be measured."""
     notes: Sequence[str] = ()
     """Assumptions made and files skipped, as sentences for the user."""
+    quiet_files: Sequence[str] = ()
+    """If `logs` is empty, the log files that were given but have no gossip messages."""
+
+    @property
+    def start(self) -> float:
+        """The time of the first line in any log."""
+        return min(log.first for log in self.logs)
 
     @property
     def end(self) -> float:

@@ -94,7 +94,7 @@ def test_working_configuration_gives_neither_a_finding_nor_an_all_clear(texts):
 def test_failed_member_in_a_table_is_a_doubt():
     table = "Node  Address  Status  Type\nweb  10.0.0.1:8301  failed  client"
     assert diagnose({"members": table}).doubts == (
-        "members:2: web is listed as failed. Add its log.",
+        "members:2: web is listed as failed. Check whether it is running.",
     )
 
 
@@ -110,7 +110,7 @@ def test_failed_member_in_a_table_is_a_doubt():
 )
 def test_row_without_a_header_is_read_and_not_hidden_by_another_list(row, product):
     diagnosis = diagnose({"a": row, "b": row.replace("failed", "alive")})
-    assert diagnosis.doubts == ("a:1: web is listed as failed. Add its log.",)
+    assert diagnosis.doubts == ("a:1: web is listed as failed. Check whether it is running.",)
     assert [each.logs.product for each in diagnosis.clusters] == [product]
     assert "1 item to check" in without_findings(diagnosis)
 

@@ -71,7 +71,7 @@ def test_leaderless_time_is_close_to_the_measured_value():
 @pytest.mark.parametrize(
     ("name", "pattern", "is_ongoing"),
     [
-        ("consul-quorum-lost", r"no leader for about 5\d s, and still has none", True),
+        ("consul-quorum-lost", r"no leader for at least 5\d s, and still has none", True),
         ("consul-leader-paused", r"no leader .* \(1 election\)", False),
         ("consul-expect-too-high", "no leader", True),
         ("loki-kill-two", "Ring reads or writes failed", True),

@@ -36,8 +36,10 @@ _WITH_OWN_ADDRESS: Final = frozenset({*WITH_ADDRESS, *_CLAIMS})
 """Messages whose addresses are those of their subject."""
 
 
-def assemble(product: str, streams: Sequence[LogStream], collector: Collector) -> Logs:
-    """Return the logs of one cluster."""
+def assemble(
+    product: str, streams: Sequence[LogStream], collector: Collector, stated: Iterable[str]
+) -> Logs:
+    """Return the logs of one cluster. `stated` has the node names in tables and settings."""
     notes = complete_times(streams)
     timed = any(_is_timed(stream) for stream in streams if stream.has_messages)
     notes += _time_untimed(streams, timed)
@@ -48,6 +50,7 @@ def assemble(product: str, streams: Sequence[LogStream], collector: Collector) -
         _separate_pools(streams)
     members = _members(streams, collector.members)
     lives = _named_lives(product, streams, members, collector.owners, timed=timed)
+    writers.name_by_mention(lives, {*stated, *_servers(streams)} - {""}, members)
 
     groups = _by_node(lives)
     logs, events = [], []
@@ -101,6 +104,12 @@ def _named_lives(
         writers.name_by_peers(lives, members)
     writers.guess_names(lives, members)
     return lives
+
+
+def _servers(streams: Sequence[LogStream]) -> set[str]:
+    """Return the names in the messages about Raft servers."""
+    kinds = (MessageKind.LEADER_SEEN, MessageKind.SERVER_ADDED, MessageKind.RPC_FAILED)
+    return {event.subject for stream in streams for event in stream.events if event.kind in kinds}
 
 
 def _is_timed(stream: LogStream) -> bool:

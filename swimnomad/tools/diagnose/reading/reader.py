@@ -124,14 +124,17 @@ def _clusters(collector: Collector, product: str | None, inputs: str) -> list[Lo
         raise UsageError(_listed([_no_gossip(collector, inputs), *collector.problems]))
     by_product = _by_product(collector.streams, gossip, nodes, product)
     clusters = [
-        assemble(product or _refined(name, streams), streams, collector)
+        _cluster(name, streams, collector, nodes, is_given=product is not None)
         for name, streams in by_product.items()
         if product in (None, name)
     ]
     clusters.sort(key=lambda logs: -sum(log.gossip_lines for log in logs.logs))
     for name in dict.fromkeys(node.product for node in nodes if product in (None, node.product)):
         if not any(_is_alike(logs.product, name) for logs in clusters):
-            clusters.append(Logs(product=name, events=(), logs=(), lines=collector.lines))
+            quiet = _quiet_files(collector.streams)
+            clusters.append(
+                Logs(product=name, events=(), logs=(), lines=collector.lines, quiet_files=quiet)
+            )
     if not clusters:
         raise UsageError(f"{inputs}: found nothing about {product}")
     for logs in clusters:
@@ -144,6 +147,32 @@ def _clusters(collector: Collector, product: str | None, inputs: str) -> list[Lo
     used = list(chain(*by_product.values()))
     clusters[0].notes = [*_notes(collector, used, foreign), *clusters[0].notes]
     return clusters
+
+
+def _cluster(
+    product: str,
+    streams: Sequence[LogStream],
+    collector: Collector,
+    nodes: Sequence[NodeFacts],
+    *,
+    is_given: bool,
+) -> Logs:
+    """Return the logs of one product, which is a guess unless it `is_given`."""
+    nodes = [node for node in nodes if _is_alike(node.product, product)]
+    refined = product if is_given or product != "dskit" else _dskit_product(streams, nodes)
+    names = (node.name if node.is_running else node.node_name for node in nodes)
+    logs = assemble(refined or product, streams, collector, names)
+    if not refined:
+        logs.notes = [*logs.notes, "Assumed Loki; specify the product if it is Mimir or Tempo."]
+    return logs
+
+
+def _quiet_files(streams: Sequence[LogStream]) -> list[str]:
+    """Return the files that have timestamps, but neither a known message nor a warning."""
+    timed = (
+        stream for stream in streams if any(line.precision is not None for line in stream.records)
+    )
+    return sorted({stream.file for stream in timed if not stream.has_messages})
 
 
 def _by_product(
@@ -235,14 +264,16 @@ def _cut(collector: Collector) -> str:
     )
 
 
-def _refined(product: str, streams: Sequence[LogStream]) -> str:
-    """Tell Tempo and Mimir from Loki, whose lines look the same, by the names of pods and files."""
-    if product != "dskit":
-        return product
+def _dskit_product(streams: Sequence[LogStream], nodes: Sequence[NodeFacts]) -> str:
+    """Tell Loki, Mimir and Tempo apart by pods, files and settings. Return "" if nothing does."""
     texts = [f"{stream.file} {stream.source} {stream.program}" for stream in streams]
     texts += [line.event.text for stream in streams for line in stream.records[:200] if line.event]
     names = Counter(re.findall("tempo(?![a-z])|loki|mimir", " ".join(texts).lower()))
-    return next((name for name in ("tempo", "mimir") if 2 * names[name] > names.total()), product)
+    names["mimir"] += sum("send data to ingesters" in text for text in texts)
+    if not names.total():
+        names.update(node.product for node in nodes)
+    default = "dskit" if names.total() else ""
+    return next((name for name in ("tempo", "mimir") if 2 * names[name] > names.total()), default)
 
 
 def _product_of(*streams: LogStream) -> str:

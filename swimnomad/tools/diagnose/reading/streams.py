@@ -10,6 +10,7 @@ from typing import Final
 
 import msgspec
 
+from swimnomad.base.prose import shortened
 from swimnomad.base.redaction import redact
 from swimnomad.errors import UsageError
 from swimnomad.products.catalog import BY_NAME, LOG_FORMATS
@@ -321,5 +322,5 @@ class Collector:
 
     def _event(self, kind: MessageKind, raw: str, number: int) -> LogEvent:
         self._events += 1
-        text = raw[:_TEXT_MAX]
+        text = shortened(raw, _TEXT_MAX)
         return LogEvent(time=0.0, writer="", kind=kind, file=self._file, line=number, text=text)

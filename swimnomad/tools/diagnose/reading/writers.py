@@ -190,6 +190,16 @@ def guess_names(lives: Sequence[Life], members: Members) -> None:
                 life.name = "" if _short(service) in taken else service
 
 
+def name_by_mention(lives: Sequence[Life], mentioned: Collection[str], members: Members) -> None:
+    """Name the remaining lives after nodes that only tables, settings or Raft messages mention."""
+    in_gossip = set(map(_short, members))
+    others: Members = {name: () for name in sorted(mentioned) if _short(name) not in in_gossip}
+    for life in lives:
+        if not (life.name or life.mixed or life.stream.part):
+            exact = _member_in(label_of(life.stream), list(others), others)
+            life.name = exact or _guess(life, others, hosts_are_names=False)
+
+
 def _service_of(source: str, sources: Collection[str]) -> str:
     """Return the service in Compose's prefix, `c1-1` or `demo_c1_1`, if all prefixes are such."""
     services = [_REPLICA.sub("", other) for other in sources]

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Sequence
 from itertools import chain
+from operator import itemgetter
 
 from swimnomad.products.logs.messages import MessageKind, host_of
 from swimnomad.tools.diagnose.model import LogEvent
@@ -28,11 +29,19 @@ def conflicts_by_name(case: PoolCase) -> dict[str, list[LogEvent]]:
     return conflicts
 
 
-def claimed_addresses(case: PoolCase, events: Sequence[LogEvent]) -> tuple[str, str]:
+def claimed_addresses(case: PoolCase, node: str, events: Sequence[LogEvent]) -> tuple[str, str]:
     """Return the address that the cluster knew, and the one that it rejected."""
     event = events[0]
-    is_newcomer = any(abs(event.time - start) <= case.gap for start in case.log_of(event).starts)
-    if is_newcomer and event.address:
+    log = case.log_of(event)
+    # The first address is the one that the writer knew: its own, if it is the node itself.
+    claimants = case.writers.get(node, []) if log.named else [log]
+    starts = [(start, claimant) for claimant in claimants for start in claimant.starts]
+    recent = [pair for pair in starts if -case.slack <= event.time - pair[0] <= case.gap]
+    is_reversed = False
+    if recent:
+        _, newcomer = max(recent, key=itemgetter(0))
+        is_reversed = newcomer is log or newcomer.address == host_of(event.address)
+    if is_reversed and event.address:
         return event.other_address, event.address
     return event.address, event.other_address
 
@@ -41,7 +50,7 @@ def vacated_host(case: PoolCase, node: str, events: Sequence[LogEvent]) -> str:
     """Return the host of a conflict that the node had left gracefully and for good, if any."""
     changes = (MessageKind.JOINED, MessageKind.FAILED, MessageKind.LEFT)
     history = sorted(chain(*(case.about(node, kind) for kind in changes)), key=BY_TIME)
-    claimed = {host_of(address) for address in claimed_addresses(case, events)}
+    claimed = {host_of(address) for address in claimed_addresses(case, node, events)}
     latest: dict[int, MessageKind] = {}
     vacated = ""
     for event in history:
@@ -62,6 +71,6 @@ def is_old_address_dead(case: PoolCase, node: str, events: Sequence[LogEvent]) -
         return True
     nearby = case.symptoms_between(first.time - case.reach, first.time + case.linger, node)
     # A peer may learn the second address first, and suspect it once it has lost the vote.
-    known, _ = claimed_addresses(case, events)
+    known, _ = claimed_addresses(case, node, events)
     addresses = (failure.event.address for failure in having(nearby, Sign.FAILED))
     return any(address and address in known for address in addresses)

@@ -6,6 +6,7 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from typing import NamedTuple
 
+from swimnomad.products.configuration.values import port_in
 from swimnomad.products.logs.messages import MessageKind
 from swimnomad.tools.diagnose.model import LogEvent
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
@@ -51,6 +52,12 @@ def take_consequences(case: PoolCase, incidents: Sequence[Explanation]) -> None:
         case.explain(symptom for symptom in strays if symptom.sign is not Sign.FAILED)
 
 
+def is_wrong_port(case: PoolCase, event: LogEvent) -> bool:
+    """Return whether gossip was sent to another service's port, which no restart explains."""
+    is_other_port = port_in(event.address) in case.product.hints.other_ports
+    return has_id(event, "http-reply") or (event.kind is MessageKind.JOIN_FAILED and is_other_port)
+
+
 def consequences(case: PoolCase, disruptions: Iterable[Disruption]) -> Iterator[LogEvent]:
     """Yield the open connection errors that involve a disrupted node, or may do so."""
     periods: dict[str | None, list[tuple[float, float]]] = defaultdict(list)
@@ -66,9 +73,9 @@ def consequences(case: PoolCase, disruptions: Iterable[Disruption]) -> Iterator[
     for event in case.open(*_CONNECTION_ERRORS, MessageKind.OTHER):
         # A request may also fail because it is invalid.
         is_broken = has_id(event, *NETWORK_ERRORS, *_SIDE_EFFECTS)
-        if event.cause or (
-            event.kind in (MessageKind.OTHER, MessageKind.RPC_FAILED) and not is_broken
-        ):
+        if event.cause or is_wrong_port(case, event):
+            continue
+        if event.kind in (MessageKind.OTHER, MessageKind.RPC_FAILED) and not is_broken:
             continue
         peer = case.peer_of(event)
         if has_unknown_address and peer not in case.members and peer not in periods:

@@ -12,9 +12,14 @@ from swimnomad.tools.diagnose.findings import Impact
 from swimnomad.tools.diagnose.model import LogEvent
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
 from swimnomad.tools.diagnose.reasoning.consequences import TIMEOUT_MAX
-from swimnomad.tools.diagnose.reasoning.events import Leaderless, bursts, last_time
+from swimnomad.tools.diagnose.reasoning.events import BY_TIME, Leaderless, bursts, last_time
 from swimnomad.tools.diagnose.reasoning.explanation import Explanation, Fit
-from swimnomad.tools.diagnose.reasoning.wording import capitalised, lasting, nodes_text
+from swimnomad.tools.diagnose.reasoning.wording import (
+    capitalised,
+    lasting,
+    lasting_between,
+    nodes_text,
+)
 
 NOTICED_WITHIN = 20.0
 """Seconds in which followers miss their leader: twice the heartbeat timeout, 10 s at most."""
@@ -52,10 +57,12 @@ class Costs:
                 self._ring_errors[cause] += errors
                 case.take(errors)
 
-    def impact_of(self, explanation: Explanation) -> Impact | None:
-        """Return what an incident cost, or None if the logs show no cost."""
-        periods = sorted(self._periods[explanation], key=lambda period: period.start)
-        return _impact(self._case, periods, self._ring_errors[explanation])
+    def impact_of(self, *parts: Explanation) -> Impact | None:
+        """Return what the parts of an incident cost together, or None if the logs show no cost."""
+        periods = {id(period): period for part in parts for period in self._periods[part]}
+        errors = {id(error): error for part in parts for error in self._ring_errors[part]}
+        by_start = sorted(periods.values(), key=lambda period: period.start)
+        return _impact(self._case, by_start, sorted(errors.values(), key=BY_TIME))
 
 
 def _incidents_during(case: PoolCase, start: float, end: float, lag: float) -> list[Explanation]:
@@ -99,7 +106,8 @@ def _impact(
         writers = list(dict.fromkeys(writer for outage in outages for writer in outage.writers))
         is_partial = len(writers) == 1 and not any(outage.elected for outage in outages)
         text = f"{nodes_text(case, writers) if is_partial else 'The cluster'} had no leader"
-        text += lasting(case, seconds)
+        is_cut = any(_is_partly_logged(case, outage) for outage in outages)
+        text += lasting(case, seconds, is_minimum=is_cut)
         text += f" ({plural(elections, 'election')})" if elections else ""
         sentences.append(text + (", and still has none when the logs end" if is_ongoing else ""))
     if cut_off := [writer for period in periods if period.is_local for writer in period.writers]:
@@ -110,7 +118,7 @@ def _impact(
         end = last_time(ring_errors)
         is_ongoing |= case.logs.end - end <= case.slack
         sentences.append(
-            f"Ring reads or writes failed{lasting(case, end - ring_errors[0].time)}"
+            f"Ring reads or writes failed{lasting_between(case, ring_errors[0].time, end)}"
             f" ({plural(count, 'error')})"
         )
     if not sentences:
@@ -123,6 +131,12 @@ def _impact(
         outage=bool(outages or count),
         ongoing=is_ongoing,
     )
+
+
+def _is_partly_logged(case: PoolCase, period: Leaderless) -> bool:
+    """Return whether the logs lack the start or the end of a period."""
+    is_first_line = not period.former and period.start - case.logs.start <= case.slack
+    return period.is_ongoing or is_first_line
 
 
 def _start(case: PoolCase, period: Leaderless) -> float:

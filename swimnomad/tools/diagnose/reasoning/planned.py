@@ -8,7 +8,7 @@ from collections.abc import Iterator, Sequence
 from swimnomad.products.logs.messages import MessageKind
 from swimnomad.tools.diagnose.model import LogEvent
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
-from swimnomad.tools.diagnose.reasoning.consequences import Disruption, consequences
+from swimnomad.tools.diagnose.reasoning.consequences import Disruption, consequences, is_wrong_port
 from swimnomad.tools.diagnose.reasoning.events import Leaderless, between, by_writer, has_id
 from swimnomad.tools.diagnose.reasoning.symptoms import Sign, having, targets
 
@@ -59,6 +59,7 @@ def _start_up_noise(case: PoolCase) -> Iterator[LogEvent]:
     for event in case.events:
         is_waiting = event.kind in (MessageKind.JOIN_FAILED, MessageKind.NO_SERVERS)
         is_waiting |= event.kind is MessageKind.OTHER and has_id(event, "rejoin-failed")
+        is_waiting = is_waiting and not is_wrong_port(case, event)
         if event.startup and event.kind is not MessageKind.JOIN_FAILED:
             yield event
         elif is_waiting and (uptime := case.uptime(event)) <= SETTLED_WITHIN and not event.cause:

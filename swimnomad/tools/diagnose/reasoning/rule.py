@@ -52,5 +52,7 @@ class Rule(NamedTuple):
     is_harmless: bool = False
     needs_two_views: bool = False
     """Whether one node's log cannot tell this cause from others, so its confidence is low."""
+    may_merge: bool = False
+    """Whether the fix lets a node join, which merges two clusters if it has formed its own."""
     is_probed: bool = False
     """Whether `swimnomad probe` can confirm or rule out this cause while it lasts."""

@@ -14,7 +14,7 @@ import msgspec
 from swimnomad.products.logs.messages import MessageKind
 from swimnomad.tools.diagnose.model import LogEvent, NodeLog
 from swimnomad.tools.diagnose.reasoning.directory import AddressDirectory
-from swimnomad.tools.diagnose.reasoning.events import bursts, grouped
+from swimnomad.tools.diagnose.reasoning.events import bursts, grouped, has_id
 
 
 class Sign(enum.Enum):
@@ -155,6 +155,8 @@ def _symptom(event: LogEvent, writer: str, directory: AddressDirectory) -> Sympt
         # A suspicion learnt in a push/pull is logged as coming from the node itself.
         accuser = "" if event.other == writer else event.other
         return Symptom(event.time, Sign.REFUTED, accuser, writer, event)
+    if has_id(event, "http-reply"):  # The peer answered, but the port is the wrong one.
+        return None
     if kind in _CONNECTION_ERRORS and (event.subject or event.address) and not event.other_address:
         target = event.subject or directory.name_at(event.address, event.time)
         if target != writer:

@@ -40,14 +40,25 @@ def fill_template(case: PoolCase, template: str, nodes: Sequence[str] = ()) -> s
     return template.format(**values) if all(values[name] for name in used) else ""
 
 
-def lasting(case: PoolCase, seconds: float) -> str:
+def lasting(case: PoolCase, seconds: float, *, is_minimum: bool = False) -> str:
     """Return ` for about 10 s`, or nothing if the duration is unknown or negligible."""
     if not case.logs.timed or seconds < 1:
         return ""
+    precision = "at least" if is_minimum else "about"
     for unit, size in (("h", 3600), ("min", 60)):
         if seconds >= 2 * size:
-            return f" for about {seconds / size:.0f} {unit}"
-    return f" for about {seconds:.0f} s"
+            return f" for {precision} {seconds / size:.0f} {unit}"
+    return f" for {precision} {seconds:.0f} s"
+
+
+def reaches_log_ends(case: PoolCase, start: float, end: float) -> bool:
+    """Return whether a period may have started before the logs do, or may outlast them."""
+    return start - case.logs.start <= case.slack or case.logs.end - end <= case.slack
+
+
+def lasting_between(case: PoolCase, start: float, end: float) -> str:
+    """Like `lasting`, for a period of symptoms that the logs may show only in part."""
+    return lasting(case, end - start, is_minimum=reaches_log_ends(case, start, end))
 
 
 def capitalised(text: str) -> str:

@@ -50,16 +50,24 @@ def search(case: PoolCase) -> Iterator[Explanation]:
     """Yield the bursts in which most nodes both accuse and are accused."""
     windows: list[list[Symptom]] = []
     failures = having(_of_live_nodes(case), *PROBE_FAILURES)
+    stopped = case.stopped(failures)
     for burst in bursts(failures, case.gap):
         for part in bursts(_without_hubs(case, burst), case.gap):
             start, end = part[0].time, part[-1].time
             nearby = having(case.around(part), *PROBE_FAILURES)
             if nearby and _is_widespread(case, part, nearby):
                 window = case.unexplained(start - case.slack, end + case.gap)
+                window = [line for line in window if not _is_about_stopped(case, line, stopped)]
                 case.explain_with_aftermath(window)
                 windows.append(window)
     for alike in grouped(filter(None, windows), _is_mostly_suspicions).values():
         yield _explanation(case, alike)
+
+
+def _is_about_stopped(case: PoolCase, symptom: Symptom, stopped: set[str]) -> bool:
+    """Return whether a symptom is about a node that had stopped, which is a fault of its own."""
+    node = symptom.target
+    return node in stopped and all(log.last < symptom.time for log in case.writers[node])
 
 
 def _is_mostly_suspicions(window: Sequence[Symptom]) -> bool:
@@ -177,7 +185,7 @@ RULE = Rule(
     judge=judge,
     advice=(
         "Look at what all nodes share: the network, an overlay or CNI plugin, the hypervisor, or a"
-        " job that loads every host at once. Replacing single nodes will not help.",
+        " job that loads every host at once. Replacing nodes does not fix this cause.",
         "To ride out short stalls, use {patience}. It delays the detection of real failures.",
     ),
     check="see whether other nodes' logs also accuse many peers at that time",

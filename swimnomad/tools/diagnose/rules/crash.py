@@ -119,7 +119,8 @@ RULE = Rule(
     advice=(
         "See whether and why {node} stopped: the end of its log, `journalctl -k` for the OOM"
         " killer, or `kubectl describe pod`.",
-        "If the stop was planned, make the node leave first.",
+        "If it is still down, start it with its data directory; nothing is lost. If it is a server,"
+        " stop no other until it is back, and remove it only if it is gone for good.",
     ),
     check="see whether the log of {node} ends or starts again at that time",
 )

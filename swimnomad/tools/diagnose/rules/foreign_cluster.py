@@ -100,7 +100,9 @@ RULE = Rule(
     searches=((SearchStage.MESSAGES, search),),
     advice=(
         "{isolate}, so that a reused address cannot merge two clusters.",
-        "Look for foreign names in {members}. If the clusters have merged, separate them first.",
+        "Look for foreign names in {members}. If the clusters have merged, separate them first:"
+        " entries that are removed before that come back.",
     ),
+    may_merge=True,
     check="find out which cluster {node} belongs to, and who had its address before",
 )

@@ -10,7 +10,7 @@ from swimnomad.products.logs.messages import MessageKind
 from swimnomad.tools.diagnose.findings import InferredFault
 from swimnomad.tools.diagnose.reasoning.explanation import Assessment, Fit
 from swimnomad.tools.diagnose.reasoning.rule import Rule
-from swimnomad.tools.diagnose.reasoning.symptoms import MOST, SEVERAL, Sign, targets
+from swimnomad.tools.diagnose.reasoning.symptoms import MOST, SEVERAL, Sign, about, targets
 from swimnomad.tools.diagnose.reasoning.trouble import Trouble
 from swimnomad.tools.diagnose.reasoning.wording import nodes_text
 
@@ -30,12 +30,16 @@ def judge(trouble: Trouble) -> Assessment | None:
         summary = f"{name} reaches its peers over TCP, but they cannot reach it at all"
         fit = Fit.LIKELY if suspicions else Fit.PLAUSIBLE
         return Assessment(fit, f"{summary}, so inbound traffic is blocked", fault)
+    # Another incident may have taken the refutations that show that the node receives.
+    nearby = case.symptoms_between(trouble.start, trouble.end + case.gap, trouble.node)
+    has_refuted = bool(about(nearby, trouble.node, Sign.REFUTED))
     if heard and len(trouble.symptoms) > 1:
         victims = nodes_text(case, accused or targets(heard))
-        summary = (
-            f"{name} accused {victims}, which refuted the suspicion; it can send but receives"
-            " nothing, so inbound traffic is blocked"
-        )
+        summary = f"{name} accused {victims}, which refuted the suspicion; "
+        if has_refuted or trouble.is_reached_at_times:
+            summary += "it can send, but inbound traffic was blocked at least for a while"
+        else:
+            summary += "it can send but receives nothing, so inbound traffic is blocked"
         # A node that keeps refuting does receive.
         is_refuting = len(trouble.inbound(Sign.REFUTED)) > max(MOST * len(heard), 1)
         if is_refuting or trouble.is_reached_at_times:
@@ -53,6 +57,9 @@ def judge(trouble: Trouble) -> Assessment | None:
         summary = (
             f"{name} got no acks from {nodes_text(case, accused)}, and no other log confirms that"
         )
+        if has_refuted:
+            summary += "; it also refuted a suspicion, so some inbound traffic does arrive"
+            return Assessment(Fit.LIKELY, summary, fault, is_shown=False)
         return Assessment(Fit.LIKELY, f"{summary}, so it probably receives nothing", fault)
     errors = trouble.inbound(Sign.UNREACHABLE)
     syncs = [error for error in errors if error.event.kind is MessageKind.PUSH_PULL_FAILED]

@@ -109,7 +109,9 @@ def _explanation(
     writers = list(by_writer(events))
     text, advice = _REASONS[reason]
     seconds = last_time(events) - events[0].time
-    summary = f"{nodes_text(case, writers)} could not join{lasting(case, seconds)}"
+    summary = (
+        f"{nodes_text(case, writers)} could not join{lasting(case, seconds, is_minimum=is_lasting)}"
+    )
     summary += ": " if is_lasting else ", but did so later: "
     summary += text.format(seeds=seeds, purpose=_purpose(case, matching[0]))
     # One refusal is normal while a cluster starts, but a wrong port never starts to work.
@@ -128,5 +130,6 @@ RULE = Rule(
     order=9,
     searches=((SearchStage.MESSAGES, search),),
     advice=("Check {join}.",),
+    may_merge=True,
     check="see whether {members} lists other nodes by now",
 )

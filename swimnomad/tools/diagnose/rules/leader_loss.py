@@ -10,6 +10,7 @@ from swimnomad.tools.diagnose.findings import InferredFault
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
 from swimnomad.tools.diagnose.reasoning.explanation import Explanation, Fit
 from swimnomad.tools.diagnose.reasoning.planned import QUIET_ENOUGH
+from swimnomad.tools.diagnose.reasoning.restarts import stop_before
 from swimnomad.tools.diagnose.reasoning.rule import Rule, SearchStage
 from swimnomad.tools.diagnose.reasoning.symptoms import SEVERAL
 from swimnomad.tools.diagnose.reasoning.wording import node_text
@@ -38,11 +39,15 @@ def search(case: PoolCase) -> Iterator[Explanation]:
     }
     nodes = list(resigned) if len({period.former for period in periods}) == 1 else []
     count = times(len(periods))
+    stop, lines = stop_before(case, periods[0])
     if len(nodes) == 1:
         summary = (
             f"{node_text(case, nodes[0])} stepped down {count}, because a majority of its followers"
             " fell silent at once; that points to the leader itself or to its network"
         )
+    elif len(periods) == 1 and stop:
+        nodes, summary = [], f"The leader was lost once. {stop}"
+        events += lines
     else:
         nodes = []
         summary = f"The leader was lost {count}, and these logs show no fault that explains it"

@@ -33,7 +33,7 @@ def search(case: PoolCase) -> Iterator[Explanation]:
     for node, events in conflicts_by_name(case).items():
         if is_old_address_dead(case, node, events):
             continue
-        first, second = claimed_addresses(case, events)
+        first, second = claimed_addresses(case, node, events)
         start, end = events[0].time, events[-1].time
         symptoms = case.explain_node(node, start - case.slack, end + case.linger)
         summary = f"Two nodes claim the name {node}"
@@ -79,8 +79,8 @@ RULE = Rule(
     order=3,
     searches=((SearchStage.MESSAGES, search),),
     advice=(
-        "Stop one of the two, or give it a unique value of {name}. A cloned VM, image or data"
-        " directory is the usual source.",
+        "Give the newer of the two a unique value of {name}, and leave the original running. A"
+        " cloned VM, image or data directory is the usual source.",
     ),
     check="see whether processes run at both addresses of {node}",
 )

@@ -3,29 +3,46 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
 from swimnomad.base.prose import abbreviated, listed, plural
 from swimnomad.products.logs.messages import MessageKind, host_of
+from swimnomad.tools.diagnose.facts.record import MemberStatus, NodeFacts, Role
 from swimnomad.tools.diagnose.findings import InferredFault
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
-from swimnomad.tools.diagnose.reasoning.consequences import NETWORK_ERRORS
-from swimnomad.tools.diagnose.reasoning.events import Leaderless, has_id
+from swimnomad.tools.diagnose.reasoning.consequences import NETWORK_ERRORS, TIMEOUT_MAX
+from swimnomad.tools.diagnose.reasoning.events import Leaderless, between, by_writer, has_id
 from swimnomad.tools.diagnose.reasoning.explanation import Explanation, Fit
 from swimnomad.tools.diagnose.reasoning.leadership import ELECTED, RETRY_WITHIN
 from swimnomad.tools.diagnose.reasoning.planned import QUIET_ENOUGH
+from swimnomad.tools.diagnose.reasoning.restarts import stop_before
 from swimnomad.tools.diagnose.reasoning.rule import Rule, SearchStage
 from swimnomad.tools.diagnose.reasoning.stated import explain_stated
-from swimnomad.tools.diagnose.reasoning.wording import fill_template
+from swimnomad.tools.diagnose.reasoning.wording import fill_template, nodes_text
 
 _COMPARE = (
     "Compare {peers} with the servers that are running. A leader needs a majority of the voters,"
     " reachable on {rpc}."
 )
+_RESTART = "Start the missing voters if they still have their data. Nothing is lost."
 _RECOVER = (
-    "If a majority of the voters cannot come back at their stored addresses, stop the servers and"
-    " recover the peer set with `peers.json`. Back up the data directories first."
+    "Only if a majority is gone for good, stop all servers, back up their data directories, and"
+    " give each the same `peers.json`. It must list every server that still has its data, running"
+    " or not: one that is omitted may have the newest log. Writes that only unlisted servers had"
+    " are lost."
+)
+_USELESS = (
+    "Do not use `force-leave` or `remove-peer`: both need a leader. New servers and"
+    " `bootstrap_expect = 1` do not help, and with ACLs a restarted survivor refuses all tokens."
+)
+_PACE = "In a rolling restart, stop the next server only once the last is a healthy voter again."
+_READDRESS = (
+    "If the servers have moved, wait two minutes, in which Consul may recover by itself, or give"
+    " them their old addresses. Nothing is lost, but a restart alone does not help.",
+    "Otherwise stop all servers, back up their data directories, and give each the same"
+    " `peers.json` with the ID and current address of every server that still has its data, running"
+    " or not. Writes that only unlisted servers had are lost.",
 )
 
 
@@ -54,7 +71,8 @@ def search_old_addresses(case: PoolCase) -> Iterator[Explanation]:
         summary = f"No leader is elected: the voters that Raft has stored at {where} do not answer"
     advice = [
         fill_template(case, "Compare the addresses in {peers} with those of the servers."),
-        _RECOVER,
+        _RESTART,
+        *_READDRESS,
     ]
     fault = InferredFault(((votes[0].time, None),), addresses=tuple(hosts))
     fit = Fit.CERTAIN if moved else Fit.LIKELY
@@ -78,17 +96,23 @@ def search(case: PoolCase) -> Iterator[Explanation]:
     expected = {event.detail for event in waiting if event.detail.isdecimal()}
     count = len({event.subject for event in case.of_kind(MessageKind.SERVER_ADDED)})
     advice: list[str] = []
-    if any(period.having(MessageKind.NO_PEERS) for period in periods):
+    alone = [event for event in events if event.kind is MessageKind.NO_PEERS]
+    if alone and (elections := between(case.of_kind(*ELECTED), -math.inf, alone[-1].time)):
+        summary = (
+            f"Raft had a leader before, but is now without peers on"
+            f" {nodes_text(case, list(by_writer(alone)))}: the servers have left Raft, or lost"
+            " their data"
+        )
+        events.append(elections[-1])
+        advice = [fill_template(case, text) for text in (_COMPARE, _RESTART, _RECOVER, _USELESS)]
+    elif alone:
         summary = "Raft was not bootstrapped, or its peers have left"
         if len(expected) > 1:
             summary += f": the servers wait for different numbers, {listed(sorted(expected))}"
         elif expected and 0 < count < int(wanted := expected.pop()):
             summary += f": {plural(count, 'server')} joined, but `bootstrap_expect` is {wanted}"
             fit = Fit.CERTAIN if is_lasting else fit
-        advice = [
-            "Give every server the same `bootstrap_expect`, and start that many.",
-            fill_template(case, "Check that {members} lists all servers. If not, correct {join}."),
-        ]
+        advice = [fill_template(case, text) for text in _bootstrap_advice(case.logs.nodes)]
     elif any(period.having(MessageKind.ELECTION_FAILED) for period in periods):
         summary = "Elections fail again and again, so too few voters are running or reachable"
         if len(lost := set(map(case.peer_of, case.of_kind(MessageKind.RAFT_FAILED)))) == 1:
@@ -100,7 +124,26 @@ def search(case: PoolCase) -> Iterator[Explanation]:
     else:
         summary = "Requests fail because no leader is known; these lines do not show why"
         advice = [fill_template(case, _COMPARE)]
-    yield Explanation("no-quorum", (), fit, summary, events, fault, advice=advice)
+    stop, lines = stop_before(case, periods[0])
+    if stop:
+        summary += f". {stop}"
+        advice = [*(advice or [fill_template(case, text) for text in RULE.advice]), _PACE]
+    requests = between(case.of_kind(MessageKind.RAFT_FAILED), start, last.end + TIMEOUT_MAX)
+    votes = [event for event in requests if has_id(event, "raft-vote-failed")]
+    yield Explanation("no-quorum", (), fit, summary, events + lines + votes, fault, advice=advice)
+
+
+def _bootstrap_advice(nodes: Sequence[NodeFacts]) -> list[str]:
+    """Return the advice for servers that wait to bootstrap, without what is already satisfied."""
+    expected = {node.bootstrap_expect for node in nodes} - {0}
+    members = sum(node.role is Role.SERVER and node.status is MemberStatus.ALIVE for node in nodes)
+    if len(expected) == 1 and members >= max(expected):
+        return ["Enough servers have joined. Check that they reach each other on {rpc}."]
+    return [
+        "Give every server the same `bootstrap_expect`, and start that many. Do not let one"
+        " bootstrap alone: if others have data, it starts a second cluster.",
+        "Check that {members} lists all servers. If not, correct {join}.",
+    ]
 
 
 def _is_stuck(period: Leaderless) -> bool:
@@ -123,6 +166,6 @@ RULE = Rule(
     cause="no-quorum",
     order=90,
     searches=((SearchStage.SERVERS, search_old_addresses), (SearchStage.OUTAGES, search)),
-    advice=(_COMPARE, _RECOVER),
+    advice=(_COMPARE, _RESTART, _RECOVER, _USELESS),
     check="read the logs of all servers, and {peers}",
 )

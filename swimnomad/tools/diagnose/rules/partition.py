@@ -16,9 +16,11 @@ from statistics import median
 from swimnomad.base.prose import plural, times
 from swimnomad.products.logs.messages import MessageKind
 from swimnomad.tools.diagnose.findings import Alternative, InferredFault
+from swimnomad.tools.diagnose.model import FAILED_PROBES
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
-from swimnomad.tools.diagnose.reasoning.events import between, bursts
+from swimnomad.tools.diagnose.reasoning.events import between, bursts, by_writer, last_time
 from swimnomad.tools.diagnose.reasoning.explanation import Assessment, Explanation, Fit
+from swimnomad.tools.diagnose.reasoning.impact import RING_LAG
 from swimnomad.tools.diagnose.reasoning.rule import Rule, SearchStage
 from swimnomad.tools.diagnose.reasoning.sides import Split, split_of
 from swimnomad.tools.diagnose.reasoning.symptoms import (
@@ -31,10 +33,21 @@ from swimnomad.tools.diagnose.reasoning.symptoms import (
     targets,
 )
 from swimnomad.tools.diagnose.reasoning.trouble import PASSES_MAX, Trouble
-from swimnomad.tools.diagnose.reasoning.wording import lasting, nodes_text
+from swimnomad.tools.diagnose.reasoning.wording import (
+    fill_template,
+    lasting,
+    lasting_between,
+    node_text,
+    nodes_text,
+)
 
 CROSSING_CONGESTED = 0.6
 """The fraction of failed probes that must cross the split, if the others may be due to it too."""
+_ISOLATED = (
+    "Check that {join} resolves to running instances, then restart {node}.",
+    "{rejoin}, so that it rejoins by itself next time.",
+    "Do not forget the other instances on the `/ring` page: that only hides the fault.",
+)
 
 
 def search(case: PoolCase) -> Iterator[Explanation]:
@@ -46,6 +59,31 @@ def search(case: PoolCase) -> Iterator[Explanation]:
         probes = [probe for probe in remaining if probe.accuser and probe.target not in down]
         if probes and (explanation := _explain(case, probes, down)):
             yield explanation
+
+
+def search_isolated(case: PoolCase) -> Iterator[Explanation]:
+    """Yield the writers that marked all peers failed, and whose ring has failed ever since."""
+    errors = by_writer(case.open(MessageKind.RING_FAILED, MessageKind.RING_STALE))
+    contacts = by_writer(case.of_kind(MessageKind.JOIN_OK, MessageKind.REFUTED, *FAILED_PROBES))
+    for node, marks in by_writer(case.open(MessageKind.MARKED_FAILED)).items():
+        lost, last = {mark.subject for mark in marks}, marks[-1]
+        # If a peer's log is there, it shows whether that peer kept running.
+        if len(lost) < 2 or lost != case.members - {node} or not lost.isdisjoint(case.writers):
+            continue
+        later = between(errors[node], last.time, math.inf)
+        has_peers = last.confirmations or between(contacts[node], last.time + case.gap, math.inf)
+        if has_peers or not later or last_time(later) - last.time <= RING_LAG:
+            continue
+        symptoms = case.explain_writer(node, marks[0].time - case.reach, last.time + case.gap)
+        summary = (
+            f"{node_text(case, node)} lost all its peers and never rejoined, so it gets no"
+            " heartbeats, and even healthy instances look unhealthy in its ring"
+        )
+        peers = tuple(sorted(lost))
+        fault = InferredFault(((marks[0].time, None),), sides=((node,), peers))
+        advice = [fill_template(case, text, [node]) for text in _ISOLATED]
+        events, others = [*events_of(symptoms), *later], [Alternative("crash", peers)]
+        yield Explanation("partition", (node,), Fit.LIKELY, summary, events, fault, others, advice)
 
 
 def _explain(case: PoolCase, probes: list[Symptom], down: set[str]) -> Explanation | None:
@@ -208,7 +246,7 @@ def judge(trouble: Trouble) -> Assessment | None:
         return None
     sides = (trouble.node,), tuple(sorted(case.members - {trouble.node}))
     fault = InferredFault(tuple(trouble.outages) or trouble.periods, sides=sides)
-    duration = lasting(case, trouble.end - trouble.start)
+    duration = lasting_between(case, trouble.start, trouble.end)
     if len(lengths := list(_spells(trouble))) > 1:
         duration = f" about {times(len(lengths))}{lasting(case, median(lengths))} each"
     summary = f"{name} was cut off from the network{duration}"
@@ -237,13 +275,15 @@ def judge(trouble: Trouble) -> Assessment | None:
 RULE = Rule(
     cause="partition",
     order=70,
-    searches=((SearchStage.GROUPS, search),),
+    searches=((SearchStage.GROUPS, search_isolated), (SearchStage.GROUPS, search)),
     judge=judge,
     advice=(
         "Find what separated {node} from the rest: a switch, zone, VPN, route or firewall change.",
         "Compare {members} on both sides. Without Serf's reconnects, the sides of a long partition"
         " stay apart until a node joins again.",
         "{rejoin}, so that the sides merge by themselves.",
+        "Do not remove the unreachable nodes, or let each side elect a leader of its own: writes on"
+        " one side would be lost when they meet again.",
     ),
     needs_two_views=True,
     is_probed=True,

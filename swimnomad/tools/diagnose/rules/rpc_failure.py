@@ -23,7 +23,7 @@ from swimnomad.tools.diagnose.reasoning.planned import QUIET_ENOUGH, SETTLED_WIT
 from swimnomad.tools.diagnose.reasoning.rejections import OUTSIDERS_MAX
 from swimnomad.tools.diagnose.reasoning.rule import Rule, SearchStage
 from swimnomad.tools.diagnose.reasoning.symptoms import MOST, PLENTY, SEVERAL
-from swimnomad.tools.diagnose.reasoning.wording import lasting, node_text, nodes_text
+from swimnomad.tools.diagnose.reasoning.wording import lasting_between, node_text, nodes_text
 
 EXCERPT_LINES = 50
 """Number of lines up to which the input was probably selected because it shows the problem."""
@@ -87,7 +87,7 @@ def _explain(
     is_watched = bool(inbound) and case.knows_members and not case.about(node, MessageKind.FAILED)
     summary = (
         f"{plural(count, 'Raft or RPC request')} to or from {name} failed"
-        f"{lasting(case, end - start)}"
+        f"{lasting_between(case, start, end)}"
     )
     summary += ", although gossip did not mark it failed" if is_watched else ""
     summary += "; connections were refused, so nothing listens on that port" if is_refused else ""

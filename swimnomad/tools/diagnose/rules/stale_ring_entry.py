@@ -46,9 +46,10 @@ RULE = Rule(
     order=93,
     searches=((SearchStage.OUTAGES, search),),
     advice=(
-        "If the instance is gone for good, select Forget on the `/ring` page. Stop instances"
-        " gracefully, so that they remove their own entries.",
-        "If it is running, its heartbeats do not arrive: see whether {members} lists it.",
+        "If the instance is running, its heartbeats do not arrive: see whether {members} lists it."
+        " Forgetting it only hides that. If it is stopped, start it again; nothing is lost.",
+        "Only if it is gone for good, select Forget on the `/ring` page. Data that only it had is"
+        " lost. Stop instances gracefully, so that they remove their own entries.",
     ),
     check="look for unhealthy instances on the `/ring` page, and see whether they are running",
 )

@@ -48,5 +48,6 @@ RULE = Rule(
         "A node that was down during a key rotation still has the old key.",
     ),
     is_probed=True,
+    may_merge=True,
     check="compare the gossip key of {node} with that of a third node",
 )

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 
 import click
 
-from swimnomad.base.prose import plural
+from swimnomad.base.prose import plural, shortened
 from swimnomad.cli.common.output import echo_line, echo_table, echo_wrapped
 from swimnomad.tools.diagnose import descriptions
 from swimnomad.tools.diagnose.diagnosis import Diagnosis
@@ -81,8 +81,7 @@ def _echo_harmless(groups: Sequence[Unexplained]) -> None:
 
 
 def _message(event: LogEvent) -> str:
-    message = descriptions.message_of(event)
-    return message if len(message) <= _MESSAGE_MAX else f"{message[:_MESSAGE_MAX]}..."
+    return shortened(descriptions.message_of(event), _MESSAGE_MAX)
 
 
 def echo_findings(findings: Sequence[Finding]) -> None:

@@ -7,8 +7,9 @@ from pathlib import Path
 import pytest
 
 from reproduce.diagnosis.varied import logs_of
+from swimnomad.cli.simulate.diagnose_output import echo_diagnosis
 from swimnomad.errors import UsageError
-from swimnomad.tools.diagnose.descriptions import coverage, message_of, without_findings
+from swimnomad.tools.diagnose.descriptions import coverage, without_findings
 from swimnomad.tools.diagnose.diagnosis import diagnose
 from swimnomad.tools.diagnose.incident import incident_of
 
@@ -273,11 +274,11 @@ def test_node_with_a_leader_of_its_own_is_warned_before_it_joins(has_led):
     assert ("do not join them" in finding.advice[0]) == has_led
 
 
-def test_module_and_the_end_of_a_long_error_are_kept():
+def test_module_and_the_end_of_a_long_error_are_shown(capsys):
     error = "starting: " * 100 + "the last cause"
     line = f'level=error caller=loki.go:1 msg="module failed" module=ring error="{error}"'
-    (group,) = diagnose({"a.log": line}).unexplained
-    assert message_of(group.example).endswith('the last cause" module=ring')
+    echo_diagnosis(diagnose({"a.log": line}), suggests_scenario=False)
+    assert 'the last cause" module=ring\n' in capsys.readouterr().out
 
 
 def test_log_without_gossip_lines_is_not_asked_for_again():

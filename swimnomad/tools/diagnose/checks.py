@@ -228,7 +228,7 @@ def _separate_lists(nodes: Nodes) -> Problems:
         for server in servers:
             for header in server.listed_in:
                 lists.setdefault(header, []).append(server)
-        largest = set(max(lists.values(), key=len, default=[]))
+        largest = max(map(set, lists.values()), key=len, default=set[NodeFacts]())
         if other := next(filter(largest.isdisjoint, lists.values()), None):
             names = abbreviated(sorted(server.name for server in other))
             problem = f"the member list with {names} shares no live server with that of the others"

@@ -1,7 +1,7 @@
-"""Clusters of real programs for `probe`, in network namespaces with no route out.
+"""Clusters of real programs, in network namespaces with no route out.
 
 `run_isolated` calls a function in a new sandbox, where it can create a `Testbed`. That process is
-the router between the hosts, and so is the machine from which `probe` runs.
+the router between the hosts, and so is the machine from which `probe` and `diagnose` run.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ PROGRAMS = {
     "alertmanager": "prometheus-alertmanager",
     "dskit": "dskit-node",
 }
-_START_TIME = 120.0
+_START_TIME = 180.0
 _TABLE = "ip testbed"
 
 
@@ -78,19 +78,22 @@ class Testbed:
         config = Path(data, "config.json").resolve()
         arguments, settings = self._command(name, address, peer, config)
         config.write_text(json.dumps(settings))
+        self._spawn(host, [PROGRAMS[self.product], *arguments, *flags])
+        self.wait(lambda: bool(self.view(host)) or bool(flags))
+
+    def _spawn(self, host: int, command: list[str]) -> None:
         with self.log(host).open("ab") as log:
             self.processes[host] = subprocess.Popen(
-                [*inside(host), PROGRAMS[self.product], *arguments, *flags],
+                [*inside(host), *command],
                 stdin=subprocess.DEVNULL,
                 stdout=log,
                 stderr=log,
                 env={**os.environ, "CHECKPOINT_DISABLE": "1"},
             )
-        self.wait(lambda: bool(self.view(host)) or bool(flags))
 
     def _command(
         self, name: str, address: str, peer: str, config: Path
-    ) -> tuple[list[str], object]:
+    ) -> tuple[list[str], dict[str, Any]]:
         data = str(config.parent / "data")
         common = {"bind_addr": address, "data_dir": data, "disable_update_check": True}
         if self.product == "consul":

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Mapping, Sequence
+from collections.abc import AsyncIterable, AsyncIterator, Mapping, Sequence
 from contextlib import asynccontextmanager
 from typing import Any
 
@@ -10,10 +10,11 @@ import httpx
 import msgspec
 import trio
 
-from swimnomad.errors import OperationError
+from swimnomad.errors import MalformedMessage, OperationError
 from swimnomad.live.runtime.nurseries import plain_nursery
 
 HTTP_TIMEOUT = 10.0
+REPLY_BYTES_MAX = 16_000_000
 Query = Mapping[str, Sequence[str]]
 
 
@@ -50,3 +51,15 @@ async def request_json(
         text = f"{method} {url}: {response.status_code} {response.text[:200]}"
         raise OperationError(text, may_have_happened=False)
     return msgspec.json.decode(response.content) if response.content.strip() else None
+
+
+async def read_all(
+    stream: AsyncIterable[bytes | bytearray], bytes_max: int = REPLY_BYTES_MAX
+) -> bytes:
+    """Return a whole reply, or raise `MalformedMessage` if it is too long."""
+    data = bytearray()
+    async for chunk in stream:
+        data += chunk
+        if len(data) > bytes_max:
+            raise MalformedMessage(f"longer than {bytes_max:,} bytes")
+    return bytes(data)

@@ -11,8 +11,10 @@ import msgspec
 
 from swimnomad.base.fault_json import fault_to_json
 from swimnomad.base.faults import LinkFault
+from swimnomad.base.names import Address
 from swimnomad.clusters.api import request_json
 from swimnomad.clusters.program_node import TAIL_LINES, ProgramNode
+from swimnomad.clusters.views import Listed, MemberEntry, RaftInfo
 from swimnomad.errors import OperationError, UsageError
 from swimnomad.live.cluster.http_probe import NoAnswer
 from swimnomad.live.cluster.local import Condition
@@ -21,10 +23,18 @@ from swimnomad.products.configuration.documents import ConfigDocument
 from swimnomad.products.configuration.values import configured_keys, last_value, port_in
 from swimnomad.products.joining import Joining
 from swimnomad.products.launch import MemberSource
+from swimnomad.products.product import version_in
 from swimnomad.products.program import Program
+from swimnomad.products.state.views import NodeView, Status
 from swimnomad.protocol.wire.keyring import Keyring
 
 _PUSH_PULL = MemberSource()
+_LISTED: dict[Status, Listed] = {
+    "alive": "alive",
+    "leaving": "alive",
+    "left": "left",
+    "failed": "failed",
+}
 
 
 class AttachedNode(ProgramNode):
@@ -41,6 +51,7 @@ class AttachedNode(ProgramNode):
         is_server: Whether it runs Raft.
         has_api: Whether its member list is read through its own API, and not with a push/pull.
         problem: Why its member list could not be read; empty if it could.
+        view: Its latest answers, if its place reads all nodes at once. It is then asked nothing.
     """
 
     def __init__(self, name: str, host: str, program: Program) -> None:
@@ -52,6 +63,7 @@ class AttachedNode(ProgramNode):
         self.documents: Sequence[ConfigDocument] = ()
         self.is_server = False
         self.has_api = True
+        self.view: NodeView | None = None
         self._tail: deque[str] = deque(maxlen=TAIL_LINES)
         self._values = {"name": name, "port": str(self.port)}
 
@@ -92,7 +104,17 @@ class AttachedNode(ProgramNode):
     @property
     def is_own(self) -> bool:
         """Whether it is swimnomad's agent, and its event stream can be read."""
-        return super().is_own and self.has_api
+        return super().is_own and self.has_api and self.view is None
+
+    @property
+    def api_url(self) -> str:
+        """The root of its product's HTTP API, which the product must have."""
+        product = self.program.definition
+        assert product is not None
+        assert product.api is not None
+        default = product.hints.http_port
+        port = port_in(last_value(self.documents, product.api.port_at))
+        return f"http://{Address(self.host, port or self.ports.get(default, default))}"
 
     @property
     def source(self) -> MemberSource:
@@ -103,6 +125,29 @@ class AttachedNode(ProgramNode):
     def logs_members(self) -> bool:
         """Whether the log has the member list. That of a product may be filtered or turned off."""
         return bool(self.program.members.log)
+
+    async def members(self) -> list[MemberEntry]:
+        if self.view is None:
+            return await super().members()
+        if self.view.members is None:
+            raise NoAnswer(self.view.problem or "; ".join(gap.problem for gap in self.view.gaps))
+        return [
+            MemberEntry(member.name, _LISTED[member.status], str(Address(member.host, member.port)))
+            for member in self.view.members
+        ]
+
+    async def leader(self) -> RaftInfo:
+        if self.view is None:
+            return await super().leader()
+        if not self.view.has_answered:
+            raise NoAnswer(self.view.problem)
+        peers, raft = self.view.peers or (), self.view.raft
+        addresses = tuple(peer.address for peer in peers)
+        non_voters = tuple(peer.address for peer in peers if not peer.is_voter)
+        return RaftInfo(self.view.leader or None, raft.term if raft else 0, addresses, non_voters)
+
+    async def version(self) -> str:
+        return await super().version() if self.view is None else version_in(self.view.version)
 
     def note_line(self, line: str) -> None:
         self._tail.append(line)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import secrets
 from abc import ABC, abstractmethod
-from collections.abc import AsyncIterable, Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from functools import partial
 from typing import Any, TypeVar
@@ -17,7 +17,7 @@ from swimnomad.base.names import OPERATION_TIMEOUT
 from swimnomad.base.redaction import redact
 from swimnomad.base.texts import printable
 from swimnomad.clusters import listings
-from swimnomad.clusters.api import Query, request_json
+from swimnomad.clusters.api import Query, read_all, request_json
 from swimnomad.clusters.observing.log_events import user_event_in
 from swimnomad.clusters.views import MemberEntry, RaftInfo
 from swimnomad.errors import MalformedMessage, OperationError
@@ -39,7 +39,6 @@ ANSWER_TIME = 5.0
 """Seconds that a node may take to return its member list or its leader."""
 PARSE_GRACE = 3.0
 """Seconds for which replies may be unparsable, as those of a starting program can be."""
-REPLY_BYTES_MAX = 16_000_000
 MEMBERS_MAX = 10_000
 TAIL_LINES, TAIL_WIDTH = 10, 300
 _POLL = 0.05
@@ -316,16 +315,6 @@ class ProgramNode(ABC):
 def _gossip_message(line: str) -> LogMessage | None:
     parsed = parse_line(line)
     return None if parsed.is_wan else parsed.message()  # Consul's servers log a second pool.
-
-
-async def read_all(stream: AsyncIterable[bytes | bytearray]) -> bytes:
-    """Return a whole reply, or raise `MalformedMessage` if it is too long."""
-    data = bytearray()
-    async for chunk in stream:
-        data += chunk
-        if len(data) > REPLY_BYTES_MAX:
-            raise MalformedMessage(f"longer than {REPLY_BYTES_MAX:,} bytes")
-    return bytes(data)
 
 
 def last_line(output: bytes | bytearray) -> str:

@@ -141,7 +141,7 @@ class Survey:
 
 def _ways_to_ask(node: AttachedNode) -> tuple[bool, ...]:
     """Return the values of `has_api` to try, in order."""
-    if not node.program.launcher:
+    if not node.program.launcher or node.view is not None:
         return (True,)
     # A push/pull costs less than a command, but an HTTP API says more.
     return (False, True) if node.source.command else (True, False)

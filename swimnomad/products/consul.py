@@ -35,6 +35,7 @@ from swimnomad.products.product import (
     ProductHints,
     Profile,
 )
+from swimnomad.products.state.consul import CONSUL_API
 from swimnomad.products.syntax import hcl_blocks
 
 _IN_BLOCK = (
@@ -195,6 +196,7 @@ CONSUL = Product(
     syntax=_syntax,
     launcher=_LAUNCHER,
     logs=_LOGS,
+    api=CONSUL_API,
     hints=ProductHints(
         port="port 8301",
         members="`consul members`",

@@ -23,6 +23,7 @@ from swimnomad.products.product import (
     ProductHints,
     Profile,
 )
+from swimnomad.products.state.dskit import LOKI_API, MIMIR_API, TEMPO_API
 from swimnomad.products.syntax import bare
 from swimnomad.protocol.swim.config import DATAGRAM_BYTES_MAX
 from swimnomad.sim.tcp_packets import TCP_TYPES, TcpSettings
@@ -110,6 +111,7 @@ DSKIT = Product(
     syntax=_syntax,
     layout=_LAYOUT,
     logs=_LOGS,
+    api=LOKI_API,
     joining=Joining(
         addresses_at=("join_members", "-memberlist.join"),
         port_at=("memberlist.bind_port", "-memberlist.bind-port"),
@@ -171,6 +173,7 @@ MIMIR = msgspec.structs.replace(
         ),
     ),
     hints=DSKIT.hints._replace(http_port=8080),
+    api=MIMIR_API,
 )
 
 TEMPO = msgspec.structs.replace(
@@ -197,4 +200,5 @@ TEMPO = msgspec.structs.replace(
         ),
     ),
     hints=DSKIT.hints._replace(http_port=3200),
+    api=TEMPO_API,
 )

@@ -32,6 +32,7 @@ from swimnomad.products.product import (
     ProductHints,
     Profile,
 )
+from swimnomad.products.state.nomad import NOMAD_API
 from swimnomad.products.syntax import hcl_blocks
 
 NOMAD_BLOCKS = {
@@ -180,6 +181,7 @@ NOMAD = Product(
     serf=True,
     launcher=NOMAD_LAUNCHER,
     logs=_LOGS,
+    api=NOMAD_API,
     hints=ProductHints(
         port="port 4648",
         members="`nomad server members`",

@@ -22,6 +22,7 @@ from swimnomad.products.agent_settings import AgentDefaults
 from swimnomad.products.joining import Joining
 from swimnomad.products.launch import Launcher
 from swimnomad.products.log_format import LogFormat
+from swimnomad.products.state.api import StateApi
 from swimnomad.protocol.serf.config import SerfConfig
 from swimnomad.protocol.swim.config import PROFILES
 
@@ -198,6 +199,8 @@ class Product(Value, frozen=True, kw_only=True, eq=False):
     """The ports, settings and commands that advice names."""
     launcher: Launcher | None = None
     """How to run the product on the `hosts` backend; None if that is not supported."""
+    api: StateApi | None = None
+    """How to read the state of its cluster over HTTP; None if that is not supported."""
 
     @property
     def profile(self) -> Profile:

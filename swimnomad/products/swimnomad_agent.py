@@ -19,6 +19,7 @@ from swimnomad.products.nomad import (
     nomad_syntax,
 )
 from swimnomad.products.product import ConfigLayout, Product, Profile
+from swimnomad.products.state.nomad import OWN_API
 from swimnomad.products.syntax import hcl_block
 
 
@@ -75,6 +76,7 @@ SWIMNOMAD = Product(
     compat="safe",
     syntax=_syntax,
     launcher=_LAUNCHER,
+    api=OWN_API,
     hints=NOMAD.hints._replace(
         members="`swimnomad members`",
         keys="`server.encrypt` and the output of `swimnomad keyring list`",

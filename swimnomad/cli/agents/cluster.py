@@ -10,7 +10,13 @@ from swimnomad.base.platforms import require_unix
 from swimnomad.cli.agents import cluster_nodes
 from swimnomad.cli.agents.cluster_nodes import base_option, cluster_options, fault_lines
 from swimnomad.cli.common.failures import OPERATION_FAILED
-from swimnomad.cli.common.options import json_option, option, option_reader
+from swimnomad.cli.common.options import (
+    json_option,
+    option,
+    option_reader,
+    positive_seconds,
+    print_answers,
+)
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -35,6 +41,7 @@ def command() -> None:
 
     Several clusters can run at once. Use --base to select one by the address of its first agent.
     With --attach, the commands that show status and inject faults act on a Compose project instead.
+    `status` also takes the URL of any cluster.
     """
     require_unix("a local cluster")
 
@@ -125,14 +132,46 @@ def up(*, nodes: int, clients: int, base: str, detach: bool, **given: Any) -> in
 
 
 @command.command("status")
-@cluster_options("read")
+@option(
+    "--safe-to-stop",
+    "stopping",
+    metavar="NODE",
+    help="Only check that the cluster keeps its quorum without NODE, a name or an IP address.",
+)
+@option(
+    "--wait",
+    metavar="TIME",
+    callback=positive_seconds,
+    help="With --safe-to-stop, wait this long for it to become safe.",
+)
+@cluster_options("read", "trust_members", shared=("wait",))
 @json_option
-def status(*, cluster: RunningCluster) -> Answers:
+def status(
+    *, cluster: RunningCluster, stopping: str | None, wait: float | None, as_json: bool
+) -> None:
     """Show the status of every agent in a cluster.
 
     Lists each agent's process, state and addresses, the number of members that each server
     considers alive, the status of each client node, the leader and all active faults.
+
+    With --safe-to-stop, every voter is asked, and the exit status is 0 if the node can be stopped
+    and 1 if not. Use it to pace a rolling restart.
     """
+    from swimnomad.cli.agents.cluster_state import address_status, check_safe_to_stop
+    from swimnomad.clusters.places.addresses import AddressPlace
+
+    if stopping is not None:
+        check_safe_to_stop(cluster, stopping, wait or 0.0, as_json=as_json)
+    elif wait is not None:
+        raise click.UsageError("--wait requires --safe-to-stop")
+    elif isinstance(cluster.place, AddressPlace):
+        print_answers(address_status(cluster.place), as_json=as_json)
+    else:
+        print_answers(_process_status(cluster), as_json=as_json)
+
+
+def _process_status(cluster: RunningCluster) -> Answers:
+    """Show the nodes of a place that knows their processes."""
     import trio
 
     from swimnomad.cli.common.output import echo_line, echo_table

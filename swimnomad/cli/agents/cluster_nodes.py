@@ -32,8 +32,13 @@ _names = click.argument("names", metavar="NAME...", nargs=-1, required=True)
 _Command = Callable[..., Any]
 
 
-def cluster_options(use: Literal["change", "read"]) -> Callable[[_Command], _Command]:
-    """Add `--base` and `--attach` to a command, which receives a `RunningCluster`."""
+def cluster_options(
+    use: Literal["change", "read"], *added: str, shared: tuple[str, ...] = ()
+) -> Callable[[_Command], _Command]:
+    """Add `--base` and `--attach` to a command, which receives a `RunningCluster`.
+
+    The other arguments are those of `attach_options`.
+    """
 
     def decorate(command: _Command) -> _Command:
         @functools.wraps(command)
@@ -47,7 +52,8 @@ def cluster_options(use: Literal["change", "read"]) -> Callable[[_Command], _Com
             with endings_as_interrupts(), attached(options, use) as cluster:
                 return command(cluster=cluster, **given)
 
-        return base_option(attach_options("program", "allow_commands", "key_file")(run))
+        names = ("program", "allow_commands", "key_file", *added)
+        return base_option(attach_options(*names, shared=shared)(run))
 
     return decorate
 

@@ -19,7 +19,14 @@ if TYPE_CHECKING:
     from swimnomad.scenario.spec.cluster import AttachedCluster
 
 Command = Callable[..., Any]
+trust_members_option = option(
+    "--trust-members",
+    is_flag=True,
+    help="Send the ACL token to every address that a member announces. [default: only to the given"
+    " URLs, and to members whose certificate verifies]",
+)
 _OPTIONS = {
+    "trust_members": trust_members_option,
     "program": option(
         "--program",
         default="",
@@ -74,7 +81,7 @@ def attach_options(*added: str, shared: tuple[str, ...] = ()) -> Callable[[Comma
 
         for name in reversed(names):
             _OPTIONS[name](run)
-        targets = ", or ".join(kind.targets for kind in PLACES.values())
+        targets = "; ".join(dict.fromkeys(kind.targets for kind in PLACES.values()))
         text = f"Use a running cluster: {targets}."
         return option("--attach", metavar="TARGET", help=text)(run)
 

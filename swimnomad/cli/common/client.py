@@ -12,8 +12,9 @@ import httpx
 import msgspec
 
 from swimnomad.cli.common.failures import ReadFailed
-from swimnomad.cli.common.https import Trust, explain, make_context
+from swimnomad.cli.common.https import explain
 from swimnomad.cli.common.output import escape_json
+from swimnomad.clusters.trust import Trust, make_context
 from swimnomad.errors import OperationError, SwimnomadError
 from swimnomad.live.tls.failures import is_refusal, tls_error_in
 from swimnomad.nomad.api.reading import LogFrames, read_answer

@@ -172,14 +172,19 @@ def json_option(command: Callable[..., Any]) -> Callable[..., object]:
 def _printing(command: Callable[..., Iterator[Any]]) -> Callable[..., None]:
     @functools.wraps(command)
     def run(*, as_json: bool, **given: object) -> None:
-        for answer in command(**given):
-            if as_json:
-                from swimnomad.cli.common.output import json_text
-
-                click.echo(json_text(answer) if isinstance(answer, dict) else answer.text())
-                break
+        print_answers(command(**given), as_json=as_json)
 
     return run
+
+
+def print_answers(answers: Iterator[Any], *, as_json: bool) -> None:
+    """Print the first value of a generator as JSON, or else let it print its text."""
+    for answer in answers:
+        if as_json:
+            from swimnomad.cli.common.output import json_text
+
+            click.echo(json_text(answer) if isinstance(answer, dict) else answer.text())
+            break
 
 
 def agent_options(command: Callable[..., object]) -> Callable[..., object]:
@@ -207,7 +212,7 @@ def agent_options(command: Callable[..., object]) -> Callable[..., object]:
         **rest: object,
     ) -> object:
         from swimnomad.cli.common.client import AgentClient
-        from swimnomad.cli.common.https import Trust
+        from swimnomad.clusters.trust import Trust
 
         trust = Trust(ca_cert, client_cert, client_key, tls_skip_verify, tls_server_name)
         agent: AgentClient

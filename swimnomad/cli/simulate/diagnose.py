@@ -1,38 +1,46 @@
-"""`swimnomad diagnose`: find the cause of gossip trouble in logs."""
+"""`swimnomad diagnose`: find the cause of trouble in a running cluster, or in its logs."""
 
 from __future__ import annotations
 
+import os
 import sys
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import chdir, contextmanager
 from pathlib import Path
 from tempfile import TemporaryDirectory
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, TextIO
 
 import click
 
-from swimnomad.cli.common.attaching import attach_options, attached, refuse_with_attach
+from swimnomad.cli.common.attaching import (
+    attach_options,
+    attached,
+    refuse_with_attach,
+    trust_members_option,
+)
 from swimnomad.cli.common.failures import STDOUT, Unwritten, write_json
 from swimnomad.cli.common.options import option
 from swimnomad.cli.common.output import echo_line, escape_json
 
 if TYPE_CHECKING:
     from swimnomad.clusters.places.place import AttachOptions
+    from swimnomad.clusters.state.saved import ClusterState
     from swimnomad.tools.diagnose.diagnosis import Diagnosis
     from swimnomad.tools.diagnose.reading.reader import Progress
     from swimnomad.tools.diagnose.reproduction import Reproduction
 
-PAGE_NAME, JSON_NAME = "report.html", "diagnosis.json"
+PAGE_NAME, JSON_NAME, STATE_NAME = "report.html", "diagnosis.json", "cluster-state.json"
 _PATH = click.Path(path_type=Path, readable=False)
 
 
 @click.command("diagnose")
-@click.argument("paths", metavar="PATH...", type=_PATH, nargs=-1)
-@attach_options("program")
+@click.argument("paths", metavar="PATH|URL...", nargs=-1, type=click.Path(readable=False))
+@attach_options("program", shared=("trust_members",))
+@trust_members_option
 @option(
     "--product",
     metavar="NAME",
-    help="Product that wrote the logs, such as consul or loki. [default: detected]",
+    help="Product of the logs or addresses, such as consul or loki. [default: detected]",
 )
 @option(
     "--since",
@@ -51,7 +59,8 @@ _PATH = click.Path(path_type=Path, readable=False)
     "--report",
     type=_PATH,
     metavar="DIR",
-    help=f"Write {PAGE_NAME}, with a timeline and who suspects whom, and {JSON_NAME} to DIR.",
+    help=f"Write {PAGE_NAME} and {JSON_NAME} to DIR and, for a running cluster, {STATE_NAME},"
+    " which has no secrets and which `diagnose DIR` reads again.",
 )
 @option(
     "--scenario",
@@ -67,8 +76,9 @@ _PATH = click.Path(path_type=Path, readable=False)
 )
 def command(
     *,
-    paths: tuple[Path, ...],
+    paths: tuple[str, ...],
     attach: AttachOptions | None,
+    trust_members: bool,
     product: str | None,
     since: str | None,
     until: str | None,
@@ -77,40 +87,59 @@ def command(
     scenario: Path | None,
     members: int | None,
 ) -> None:
-    """Find the cause of gossip trouble in logs.
+    """Find out what is wrong with a cluster, and how to repair it.
 
-    Reads the logs of Consul, Nomad, Serf, Loki, Mimir, Tempo, Alertmanager, Weaviate, Docker Swarm,
-    MetalLB or swimnomad, and says which node is at fault, why, what it cost and what to do. Other
-    warnings and errors are listed with their meaning. The more nodes' logs it gets, the more
-    certain the answer. Nothing is sent anywhere.
+    URL is the HTTP API of a node of Consul, Nomad, Loki, Mimir, Tempo, Alertmanager or swimnomad.
+    The command finds the other nodes, compares their views, and prints the steps that repair the
+    cluster. It only reads. Tokens and TLS settings come from the product's own variables, such as
+    CONSUL_HTTP_TOKEN and NOMAD_CACERT. Without arguments or piped input, it reads the cluster in
+    NOMAD_ADDR or CONSUL_HTTP_ADDR.
+
+    It also reads the logs of those products and of Serf, Weaviate, Docker Swarm and MetalLB, and
+    says which node is at fault, why, what it cost and what to do. Other warnings and errors are
+    listed with their meaning. The more nodes' logs it gets, the more certain the answer. The logs
+    are not sent anywhere.
 
     PATH is a log file, a directory, a compressed file, an archive such as those of `consul debug`
     and `nomad operator debug`, or - for standard input. An archive or compressed file may hold up
-    to 4 GiB. With --attach, the logs are those of a running cluster.
+    to 4 GiB. With --attach, both the state and the logs are those of a running cluster.
 
     Configuration files, Compose files, Helm values and the output of `members` and `list-peers` are
     checked for consistency, with or without logs.
 
-    Exit status: 0 if the logs were analysed, with or without findings, 1 if an output file could
-    not be written, 2 for invalid usage or if there is no known message, warning or setting.
+    Exit status: 0 if the input was analysed, with or without findings, 1 if no address could be
+    read or an output file could not be written, 2 for invalid usage or if there is no known
+    message, warning or setting.
     """
     from swimnomad.base.inputs import check_outputs, files_read
+    from swimnomad.base.names import is_url
     from swimnomad.cli.simulate.diagnose_output import echo_diagnosis, echo_reproduction
-    from swimnomad.tools.diagnose.diagnosis import diagnose
+    from swimnomad.tools.diagnose.diagnosis import diagnose, diagnose_logs
 
     if attach is not None:
         refuse_with_attach("paths")
-    elif not paths and sys.stdin.isatty():
-        raise click.UsageError("PATH is missing; pass log files, a directory, or - to paste lines")
+    elif not paths:
+        paths = (_default_input(),)
     if members is not None and scenario is None:
         raise click.UsageError("--members requires --scenario")
     check_targets(json_path, scenario, report)
-    with _logs_of(attach) as saved, files_read() as inputs, _progress(paths) as progress:
-        diagnosis = diagnose(
-            saved or paths or "-", product=product, progress=progress, since=since, until=until
-        )
+    files = [Path(path) for path in paths if not is_url(path)]
+    with files_read() as inputs:
+        if attach is None:
+            with _progress(files) as progress:
+                diagnosis = diagnose(
+                    paths,
+                    product=product,
+                    progress=progress,
+                    since=since,
+                    until=until,
+                    trust_members=trust_members,
+                )
+        else:
+            with _read_attached(attach) as (logs, state), _progress(logs) as progress:
+                diagnosis = diagnose_logs(logs, state, product, progress, since, until)
     outputs = output_paths(json_path, scenario, report, JSON_NAME)
-    check_outputs(_protected(inputs, paths, diagnosis), outputs)
+    check_outputs(_protected(inputs, files, diagnosis), outputs)
 
     unwritten, is_quiet = Unwritten(), json_path == STDOUT
     if not is_quiet:
@@ -130,21 +159,57 @@ def command(
         with unwritten.deferred(report):
             page = diagnosis_page(diagnosis, reproduction)
             write_report(report, page, JSON_NAME, _json(diagnosis))
+            if diagnosis.state is not None:
+                write_json(diagnosis.state.state.to_json(), report / STATE_NAME)
             if not is_quiet:
                 echo_line(f"written: {report / PAGE_NAME}")
     unwritten.raise_any()
 
 
+def _default_input() -> str:
+    """Return `-` if there is piped input, or else the address in the environment."""
+    from swimnomad.clusters.state.credentials import addresses_in_environment
+
+    addresses = addresses_in_environment()
+    if not sys.stdin.isatty() and not (addresses and _is_null(sys.stdin)):
+        return "-"
+    if len(addresses) > 1:
+        raise click.UsageError(f"{' and '.join(addresses)} are both set; pass one as the URL")
+    if not addresses:
+        raise click.UsageError(
+            "PATH is missing; pass a node's URL, log files, a directory, or - to paste lines"
+        )
+    return addresses.popitem()[1]
+
+
+def _is_null(stream: TextIO) -> bool:
+    """Return whether a stream is the null device, as standard input is in most scripts."""
+    try:
+        return os.path.samestat(os.fstat(stream.fileno()), os.stat(os.devnull))
+    except (OSError, ValueError):
+        return False
+
+
 @contextmanager
-def _logs_of(attach: AttachOptions | None) -> Iterator[list[Path]]:
-    """Yield the logs of an attached cluster as `NODE.log`, in a temporary working directory."""
+def _read_attached(attach: AttachOptions) -> Iterator[tuple[list[Path], ClusterState | None]]:
+    """Yield a cluster's logs as `NODE.log`, in a temporary working directory, and its state."""
+    from swimnomad.tools.diagnose.state.assessment import watch_state
+
     with attached(attach, "read") as running:
-        if running is None:
-            yield []
-            return
+        assert running is not None
+        place = running.place
+
+        async def read_state() -> ClusterState | None:
+            if (reader := place.state_reader()) is None:
+                return None
+            await place.connect()
+            return await watch_state(reader)
+
+        state = running.run(read_state)
         with TemporaryDirectory(prefix="swimnomad-") as directory, chdir(directory):
-            running.run(lambda: running.place.save_logs(Path(), is_whole=True))
-            yield [Path(f"{name}.log") for name in running.roster.nodes]
+            running.run(lambda: place.save_logs(Path(), is_whole=True))
+            logs = (Path(f"{name}.log") for name in running.roster.nodes)
+            yield [log for log in logs if log.name in os.listdir()], state
 
 
 def check_targets(json_path: Path | None, scenario: Path | None, report: Path | None) -> None:
@@ -170,7 +235,7 @@ def output_paths(
     return outputs
 
 
-def _protected(inputs: set[Path], paths: tuple[Path, ...], diagnosis: Diagnosis) -> list[Path]:
+def _protected(inputs: set[Path], paths: Sequence[Path], diagnosis: Diagnosis) -> list[Path]:
     """Return the inputs that were used. A directory may also hold the output of an earlier run."""
     clusters = [cluster.logs for cluster in diagnosis.clusters]
     files = [file for logs in clusters for log in logs.logs for file in log.files]
@@ -180,7 +245,6 @@ def _protected(inputs: set[Path], paths: tuple[Path, ...], diagnosis: Diagnosis)
 
 
 def _json(diagnosis: Diagnosis) -> bytes:
-
     return escape_json(diagnosis.to_json().decode()).encode()
 
 
@@ -189,12 +253,13 @@ def _reproduce(diagnosis: Diagnosis, members: int | None, path: Path) -> Reprodu
     from swimnomad.errors import UsageError
     from swimnomad.tools.diagnose.reproduction import reproduce
 
-    cluster, problem = diagnosis.clusters[0], "there is no finding to reproduce"
-    if findings := [finding for finding in cluster.findings if not finding.is_stated]:
+    problem = "there is no finding to reproduce" if diagnosis.clusters else "that needs logs"
+    logged = diagnosis.clusters[0].findings if diagnosis.clusters else ()
+    if findings := [finding for finding in logged if not finding.is_stated]:
         try:
             with run_progress(1) as progress:
                 progress.set_status("simulating the incident")
-                return reproduce(cluster.logs, findings, members, path)
+                return reproduce(diagnosis.clusters[0].logs, findings, members, path)
         except UsageError as error:
             problem = str(error)
     echo_line(f"swimnomad: no scenario was written: {problem}", err=True)
@@ -209,9 +274,9 @@ def write_report(directory: Path, page: str, json_name: str, document: bytes) ->
 
 
 @contextmanager
-def _progress(paths: tuple[Path, ...]) -> Iterator[Progress | None]:
+def _progress(paths: Sequence[Path]) -> Iterator[Progress | None]:
     """Yield a callback that draws a progress bar, or None if it would not be seen or disturb."""
-    if not sys.stderr.isatty() or (STDOUT in paths and sys.stdin.isatty()):
+    if not paths or not sys.stderr.isatty() or (STDOUT in paths and sys.stdin.isatty()):
         yield None
         return
     from rich.progress import BarColumn, DownloadColumn, TextColumn, TimeRemainingColumn

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import os
+import re
+import textwrap
 from collections import Counter
 from collections.abc import Sequence
 from pathlib import Path
@@ -11,10 +13,11 @@ from typing import TYPE_CHECKING
 import click
 
 from swimnomad.base.prose import plural, shortened
-from swimnomad.cli.common.output import echo_line, echo_table, echo_wrapped
+from swimnomad.base.texts import printable
+from swimnomad.cli.common.output import TEXT_WIDTH, echo_line, echo_table, echo_wrapped
 from swimnomad.tools.diagnose import descriptions
 from swimnomad.tools.diagnose.diagnosis import Diagnosis
-from swimnomad.tools.diagnose.findings import Finding, Unexplained
+from swimnomad.tools.diagnose.findings import Finding, Repair, Unexplained
 from swimnomad.tools.diagnose.incident import is_reproducible
 from swimnomad.tools.diagnose.model import LogEvent
 
@@ -23,17 +26,27 @@ if TYPE_CHECKING:
 
 FINDINGS_MAX = 10
 GROUPS_MAX = 10
+STEPS_MAX = 50
 _MESSAGE_MAX = 200
 
 
 def echo_diagnosis(diagnosis: Diagnosis, *, suggests_scenario: bool) -> None:
-    """Print any outage, each finding, the remaining warnings, and then what was read."""
-    if outages := descriptions.outages(diagnosis.findings):
+    """Print the current state, any outage, each finding, other warnings, and what was read."""
+    logged = diagnosis.findings
+    if state := diagnosis.state:
+        logged = logged[len(state.findings) :]
+        echo_findings(state.findings)
+        if not state.findings:
+            echo_wrapped(descriptions.current_state(state))
+            click.echo()
+        if diagnosis.clusters:
+            click.echo("From the logs:\n")
+    if outages := descriptions.outages(logged):
         for sentence in outages[:FINDINGS_MAX]:
             echo_wrapped(sentence)
         click.echo()
-    echo_findings(diagnosis.findings)
-    if not diagnosis.findings:
+    echo_findings(logged)
+    if diagnosis.clusters and not logged:
         echo_wrapped(descriptions.without_findings(diagnosis))
         click.echo()
     for sentence in descriptions.doubts(diagnosis):
@@ -42,7 +55,7 @@ def echo_diagnosis(diagnosis: Diagnosis, *, suggests_scenario: bool) -> None:
     groups = diagnosis.unexplained
     # In a short excerpt, explain the harmless lines too.
     shown = [group for group in groups if not group.is_harmless or diagnosis.lines <= GROUPS_MAX]
-    if shown and diagnosis.findings:
+    if shown and logged:
         click.echo("Other warnings and errors:\n")
     for group in shown[:GROUPS_MAX]:
         _echo_group(group)
@@ -51,7 +64,8 @@ def echo_diagnosis(diagnosis: Diagnosis, *, suggests_scenario: bool) -> None:
     _echo_harmless(groups[len(shown) :])
     for sentence in descriptions.coverage(diagnosis):
         echo_wrapped(sentence)
-    if suggests_scenario and any(map(is_reproducible, diagnosis.clusters[0].findings)):
+    incidents = diagnosis.clusters[0].findings if diagnosis.clusters else ()
+    if suggests_scenario and any(map(is_reproducible, incidents)):
         echo_wrapped("To reproduce the incident in the simulator, add --scenario incident.yaml.")
 
 
@@ -116,9 +130,40 @@ def _echo_finding(finding: Finding, number: str) -> None:
         echo_line(f"    {test.writer.ljust(width)}  {test.text}")
     if meaning := descriptions.meaning_of(finding):
         echo_wrapped(f"Meaning: {meaning}", indent="  ")
-    click.echo(f"  {descriptions.advice_title(finding)}:")
+    for repair in finding.repairs:
+        _echo_repair(repair)
+    if finding.repairs and finding.advice:
+        click.echo()
+    elif not finding.repairs:
+        click.echo(f"  {descriptions.advice_title(finding)}:")
     for advice in finding.advice:
-        echo_wrapped(f"- {advice}", indent="    ")
+        echo_wrapped(f"- {advice}", indent="  " if finding.repairs else "    ")
+
+
+def _echo_repair(repair: Repair) -> None:
+    """Print a repair. Commands and files are never wrapped, so that they can be copied."""
+    click.echo()
+    echo_wrapped(descriptions.repair_title(repair), indent="  ")
+    steps = repair.steps[:STEPS_MAX]
+    width = max(len(step.node) for step in steps)
+    for step in steps:
+        where, text = f"    on {step.node.ljust(width)}  ", descriptions.step_text(step)
+        if step.action == "manual":
+            first, *rest = _wrapped(text, max(TEXT_WIDTH - len(where), 40))
+        else:
+            first, *rest = text, *([step.content] if step.content else [])
+        echo_line(where + first)
+        for line in rest:
+            echo_line(" " * len(where) + line)
+    if (more := len(repair.steps) - STEPS_MAX) > 0:
+        echo_line(f"    {plural(more, 'more step')} not shown; --json lists all.")
+
+
+def _wrapped(text: str, width: int) -> list[str]:
+    """Wrap an instruction, but not its parts in backticks."""
+    joined = re.sub("`[^`]*`", lambda code: code[0].replace(" ", "\0"), printable(text))
+    lines = textwrap.wrap(joined, width, break_long_words=False, break_on_hyphens=False)
+    return [line.replace("\0", " ") for line in lines]
 
 
 def _long_directory(files: list[str]) -> str:

@@ -78,7 +78,7 @@ def _read_place(value: str) -> Address | None:
 @option(
     "--for", "length", metavar="TIME", callback=positive_seconds, help="Stop after this duration."
 )
-@attach_options("program", "allow_commands", "key_file")
+@attach_options("program", "allow_commands", "key_file", "trust_members")
 @agent_options
 def command(
     *,

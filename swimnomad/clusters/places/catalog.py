@@ -19,6 +19,10 @@ class PlaceKind(NamedTuple):
 
 PLACES = {
     "local": PlaceKind("local:open_local", "local for that of `cluster up`"),
+    **dict.fromkeys(
+        ("http", "https"),
+        PlaceKind("addresses:open_addresses", "URLs of HTTP APIs, separated by commas (read-only)"),
+    ),
     "": PlaceKind("compose:open_compose", "a Compose directory, file or project name"),
 }
 """The kinds by the part of a target before any colon. The empty key stands for all others."""

@@ -19,6 +19,7 @@ from swimnomad.base.names import Value
 from swimnomad.clusters.attached_node import AttachedNode
 from swimnomad.clusters.ledger import Ledger
 from swimnomad.clusters.roster import Roster
+from swimnomad.clusters.state.reader import StateReader
 from swimnomad.products.program import Program
 
 Use = Literal["run", "change", "read"]
@@ -36,6 +37,9 @@ class AttachOptions(Value, frozen=True):
     allow_commands: bool = False
     allow_remote_engine: bool = False
     keep_faults: bool = False
+    trust_members: bool = False
+    wait: float | None = None
+    """Seconds for which to retry if no node responds."""
 
 
 class Place(ABC):
@@ -64,6 +68,15 @@ class Place(ABC):
         """Write `NAME.log` for every node: its whole log, or the part since it was attached."""
 
     # The defaults below suit a place whose nodes can be reached from this machine.
+
+    def state_reader(self) -> StateReader | None:
+        """Return a reader for the members' HTTP APIs; None if their product has none."""
+        members = [node for node in self.roster.members.values() if node.host]
+        product = members[0].program.definition if members else None
+        if product is None or product.api is None:
+            return None
+        urls = {node.api_url: node.name for node in members}
+        return StateReader(product, urls, finds_others=False)
 
     def bind(self, nursery: trio.Nursery) -> None:
         """Route the sockets of the current event loop to the nodes, and run tasks in `nursery`."""

@@ -44,8 +44,13 @@ def analyse(logs: Logs) -> list[Finding]:
     return list(examine(logs)[0])
 
 
-def examine(logs: Logs) -> tuple[tuple[Finding, ...], tuple[Unexplained, ...]]:
-    """Return the incidents, most important first, and the warnings that support none of them."""
+def examine(
+    logs: Logs, *, has_state: bool = False
+) -> tuple[tuple[Finding, ...], tuple[Unexplained, ...]]:
+    """Return the incidents, most important first, and the warnings that support none of them.
+
+    Unless the diagnosis `has_state`, an open question gets the command that reads the state.
+    """
     cases = [PoolCase(logs, pool) for pool in sorted({event.pool for event in logs.events})]
     ranked: list[tuple[Finding, int]] = []
     all_costs = [_search(case, cases[0]) for case in cases]
@@ -60,7 +65,9 @@ def examine(logs: Logs) -> tuple[tuple[Finding, ...], tuple[Unexplained, ...]]:
             finding = _finding(case, explanation, costs.impact_of(explanation))
             ranked.append((finding, len(explanation.events)))
     ranked.sort(key=lambda entry: (importance(entry[0]), -entry[1]))
-    findings = _with_next_step(_with_checks([finding for finding, _ in ranked], logs), logs)
+    findings = _with_checks([finding for finding, _ in ranked], logs)
+    if not has_state:
+        findings = _with_next_step(findings, logs)
     unexplained = _unexplained(cases, is_timed=logs.timed)
     return tuple(sorted(findings, key=importance)), tuple(unexplained)
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from itertools import pairwise
+from typing import TYPE_CHECKING
 
 from swimnomad.base.prose import abbreviated, listed, natural_order, plural
 from swimnomad.products.catalog import product_named
@@ -11,10 +12,13 @@ from swimnomad.products.logs.lines import parse_line
 from swimnomad.products.logs.timestamps import rfc3339
 from swimnomad.tools.diagnose.checks import checked_titles
 from swimnomad.tools.diagnose.diagnosis import Diagnosis
-from swimnomad.tools.diagnose.findings import Finding, Unexplained
+from swimnomad.tools.diagnose.findings import Finding, Repair, RepairStep, Unexplained
 from swimnomad.tools.diagnose.model import LogEvent
 from swimnomad.tools.diagnose.next_step import next_step
 from swimnomad.tools.diagnose.reasoning.restarts import Restart, restarts_in
+
+if TYPE_CHECKING:
+    from swimnomad.tools.diagnose.state.assessment import Assessment, Unread
 
 _DOUBTS_MAX = 5
 _RESTARTS_MAX = 5
@@ -32,8 +36,10 @@ def period(start: float, end: float) -> str:
 
 def coverage(diagnosis: Diagnosis) -> list[str]:
     """Return sentences that say what was understood, from which nodes, and what was assumed."""
-    lines = plural(diagnosis.lines, "line")
-    sentences = [f"Read {lines} and understood {diagnosis.gossip_lines:,} as gossip messages."]
+    sentences = _state_coverage(diagnosis.state) if diagnosis.state else []
+    if diagnosis.clusters:
+        lines = plural(diagnosis.lines, "line")
+        sentences += [f"Read {lines} and understood {diagnosis.gossip_lines:,} as gossip messages."]
     for logs in (cluster.logs for cluster in diagnosis.clusters):
         if titles := checked_titles(logs.nodes):
             products = sorted({product_named(node.product).title for node in logs.nodes})
@@ -55,6 +61,61 @@ def coverage(diagnosis: Diagnosis) -> list[str]:
         if logs.timed and (restarts := restarts_in(logs)):
             sentences.append(_restarts_text(restarts))
     return sentences + [f"Note: {note}" for note in diagnosis.notes]
+
+
+def _state_coverage(assessment: Assessment) -> list[str]:
+    readings = assessment.state.readings
+    names = [view.name for view in readings[-1].views if view.has_answered]
+    members = {member.name for view in readings[-1].views for member in view.alive}
+    members |= {client.name for view in readings[-1].views for client in view.clients or ()}
+    when = period(readings[0].time, readings[-1].time)
+    count = plural(len(readings), "reading")
+    sentences = [f"Took {count} of {abbreviated(names or ['no node'])}, {when}."]
+    if skipped := len(members - {view.name for view in readings[-1].views}):
+        sentences.append(f"Did not ask {plural(skipped, 'other member')}.")
+    sentences += map(unread_text, assessment.unread)
+    return sentences + [f"Note: {note}" for note in assessment.notes]
+
+
+def unread_text(unread: Unread) -> str:
+    """Say what could not be read, why, and which permission it needs."""
+    paths = f"{listed(unread.paths)} on " if unread.paths else ""
+    needs = f" This needs {listed(unread.permissions)}." if unread.permissions else ""
+    return f"Could not read {paths}{abbreviated(unread.nodes)}: {unread.problem}.{needs}"
+
+
+def current_state(assessment: Assessment) -> str:
+    """Say what it means that the state of a cluster has no finding."""
+    verdict = "The cluster is healthy now."
+    if not any(view.has_answered for view in assessment.state.readings[-1].views):
+        verdict = "The current state is unknown: no node's API responds."
+    elif assessment.unread:
+        verdict = "No lasting fault was found, but this is no all-clear: not everything was read."
+    elif assessment.doubts:
+        verdict = "No lasting fault was found, but this is no all-clear."
+    return " ".join([verdict, *assessment.overview])
+
+
+def repair_title(repair: Repair) -> str:
+    """Say when a repair applies, and what it can lose."""
+    if ". " in repair.risk:
+        return f"If {repair.condition}. {repair.risk}"
+    return f"If {repair.condition} ({repair.risk[:1].lower()}{repair.risk[1:].rstrip('.')}):"
+
+
+def step_text(step: RepairStep) -> str:
+    """Describe a step of a repair, without the content of a file."""
+    match step.action:
+        case "stop" | "start":
+            return f"{step.action} the process"
+        case "write":
+            return f"write {step.path}:"
+        case "delete":
+            return f"delete {step.path}"
+        case "run":
+            return step.command
+        case "manual":
+            return step.content
 
 
 def _restarts_text(restarts: Sequence[Restart]) -> str:
@@ -81,13 +142,16 @@ def _time_of_day(event: LogEvent) -> str:
 
 def doubts(diagnosis: Diagnosis) -> list[str]:
     """Return the first few doubts, as sentences."""
-    sentences = [f"To check: {doubt}" for doubt in diagnosis.doubts]
+    current = diagnosis.state.doubts if diagnosis.state else ()
+    sentences = [f"To check: {doubt}" for doubt in (*current, *diagnosis.doubts)]
     more = ["--json lists more to check."] if len(sentences) > _DOUBTS_MAX else []
     return sentences[:_DOUBTS_MAX] + more
 
 
 def without_findings(diagnosis: Diagnosis) -> str:
     """Say what the absence of findings means, and how to find out more."""
+    if diagnosis.state is not None:
+        return _meaning_of_no_finding(diagnosis)
     steps = dict.fromkeys(next_step(cluster.logs) for cluster in diagnosis.clusters)
     return " ".join([_meaning_of_no_finding(diagnosis), *filter(None, steps)])
 

@@ -1,14 +1,17 @@
-"""Diagnose logs: the function behind `swimnomad diagnose`, and its result."""
+"""Diagnose logs and running clusters: the function behind `swimnomad diagnose`, and its result."""
 
 from __future__ import annotations
 
 import os
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 import msgspec
+from msgspec.structs import replace
 
-from swimnomad.base.names import Value
+from swimnomad.base.names import Value, is_url
+from swimnomad.clusters.state.saved import FILE_NAME, ClusterState, is_state_file, load_state
 from swimnomad.errors import UsageError
 from swimnomad.products.catalog import product_named
 from swimnomad.products.logs.timestamps import parse_moment, rfc3339
@@ -17,6 +20,11 @@ from swimnomad.tools.diagnose.checks import check_nodes, checked_titles
 from swimnomad.tools.diagnose.findings import Finding, Observation, Unexplained
 from swimnomad.tools.diagnose.model import LogEvent, Logs, NodeLog
 from swimnomad.tools.diagnose.reading.reader import Progress, read_logs, read_texts
+
+if TYPE_CHECKING:
+    from swimnomad.tools.diagnose.state.assessment import Assessment
+
+PAGE_NAME, JSON_NAME = "report.html", "diagnosis.json"
 
 
 class DiagnosedLogs(Value, frozen=True):
@@ -28,12 +36,14 @@ class DiagnosedLogs(Value, frozen=True):
 
 
 class Diagnosis(Value, frozen=True):
-    """What a set of logs shows."""
+    """What a set of logs, the state of a running cluster, or both show."""
 
     findings: tuple[Finding, ...]
-    """The incidents, most important first."""
+    """The faults in the state, and then the incidents in the logs, most important first."""
     clusters: tuple[DiagnosedLogs, ...]
     """One entry for each product in the logs, starting with that of the first finding."""
+    state: Assessment | None = None
+    """What the nodes' HTTP APIs show, if they were read."""
 
     @property
     def unexplained(self) -> tuple[Unexplained, ...]:
@@ -44,7 +54,7 @@ class Diagnosis(Value, frozen=True):
     @property
     def lines(self) -> int:
         """Number of lines read."""
-        return self.clusters[0].logs.lines
+        return self.clusters[0].logs.lines if self.clusters else 0
 
     @property
     def gossip_lines(self) -> int:
@@ -83,10 +93,13 @@ class Diagnosis(Value, frozen=True):
             "notes": self.notes,
             "checked": checked_titles([node for logs in all_logs for node in logs.nodes]),
             "doubts": self.doubts,
+            **({"state": _state_json(self.state)} if self.state else {}),
         }
         return msgspec.json.encode(document)
 
     def _finding_json(self, finding: Finding) -> dict[str, object]:
+        if self.state and finding in self.state.findings:
+            return finding_json(finding, self.state.state.product)
         logs = self.logs_of(finding)
         return finding_json(finding, logs.product, timed=logs.timed)
 
@@ -98,25 +111,68 @@ def diagnose(
     progress: Progress | None = None,
     since: str | None = None,
     until: str | None = None,
+    trust_members: bool = False,
 ) -> Diagnosis:
-    """Find the causes of gossip, Raft and ring trouble in logs.
+    """Find the causes of gossip, Raft and ring trouble in logs, or in a running cluster.
 
     Args:
         paths: Logs, configuration and the output of `members` or `list-peers`, as files,
             directories or archives; `-` is standard input.
+            A URL is a node's HTTP API, through which the state of its cluster is read.
             A mapping gives the text of each log by name, as `Simulation.logs` returns it.
         product: The product that wrote the logs. By default it is recognised from the lines.
         progress: Called with the bytes read so far and the total, which is 0 if unknown.
         since: Ignore lines before this time, such as `2024-03-01 10:00`; UTC unless it has a zone.
         until: Ignore lines after this time. Both apply only to files.
+        trust_members: Send the ACL token to every address that a member announces.
 
     Raises:
         UsageError: If the product or a time is invalid, a path does not exist, or the input
             has no known message, warning or setting.
+        SwimnomadError: If no URL can be read.
     """
-    files = [Path(paths)] if isinstance(paths, str | os.PathLike) else list(map(Path, paths))
-    if not files:
+    sources = [paths] if isinstance(paths, str | os.PathLike) else list(paths)
+    if not sources:
         raise UsageError("expected at least one log file, directory or archive")
+    if isinstance(paths, Mapping):
+        return diagnose_logs(paths, None, product, progress, since, until)
+    urls = [source for source in sources if isinstance(source, str) and is_url(source)]
+    files, state = _split_off_state([Path(source) for source in sources if source not in urls])
+    if urls and state:
+        raise UsageError("pass either addresses or a saved state, not both")
+    if urls:
+        from swimnomad.tools.diagnose.state.assessment import read_state
+
+        state = read_state(urls, product, trusts_members=trust_members)
+    return diagnose_logs(files, state, product, progress, since, until)
+
+
+def _split_off_state(paths: Sequence[Path]) -> tuple[list[Path], ClusterState | None]:
+    """Return the other inputs, and the state that a file or a report's directory holds."""
+    others, saved = [], []
+    for path in paths:
+        if is_state_file(path):
+            saved.append(path)
+        elif is_state_file(path / FILE_NAME):
+            saved.append(path / FILE_NAME)
+            report = (FILE_NAME, PAGE_NAME, JSON_NAME)
+            others += sorted(entry for entry in path.iterdir() if entry.name not in report)
+        else:
+            others.append(path)
+    if len(saved) > 1:
+        raise UsageError(f"expected one saved state, got {saved[0]} and {saved[1]}")
+    return others, load_state(saved[0]) if saved else None
+
+
+def diagnose_logs(
+    logs: Sequence[Path] | Mapping[str, str],
+    state: ClusterState | None,
+    product: str | None = None,
+    progress: Progress | None = None,
+    since: str | None = None,
+    until: str | None = None,
+) -> Diagnosis:
+    """Like `diagnose`, for a state that has been read already, or for none."""
     name = None if product is None else product_named(product).name
     # Both of Consul's pools are in one log.
     name = "consul" if name == "consul-wan" else name
@@ -124,16 +180,29 @@ def diagnose(
         start, end = (None if text is None else parse_moment(text) for text in (since, until))
     except ValueError as error:
         raise UsageError(str(error)) from None
-    if isinstance(paths, Mapping):
-        if since or until:
-            raise UsageError("since and until apply only to files")
-        all_logs = [read_texts(paths, product=name)]
-    else:
-        all_logs = read_logs(files, product=name, progress=progress, since=start, until=end)
-    clusters = [DiagnosedLogs(logs, *examine(logs)) for logs in all_logs]
+    if (since or until) and (isinstance(logs, Mapping) or not logs):
+        raise UsageError("since and until apply only to files")
+    all_logs, problem = [], ""
+    if isinstance(logs, Mapping):
+        all_logs = [read_texts(logs, product=name)]
+    elif logs:
+        try:
+            all_logs = read_logs(logs, product=name, progress=progress, since=start, until=end)
+        except UsageError as error:
+            if state is None or not all(map(os.path.exists, logs)):
+                raise
+            problem = f"The logs were not used: {error}"
+    clusters = [DiagnosedLogs(one, *examine(one, has_state=bool(state))) for one in all_logs]
     clusters.sort(key=_rank)
-    findings = [finding for cluster in clusters for finding in cluster.findings]
-    return Diagnosis(tuple(sorted(findings, key=importance)), tuple(clusters))
+    findings = sorted((found for cluster in clusters for found in cluster.findings), key=importance)
+    if state is None:
+        return Diagnosis(tuple(findings), tuple(clusters))
+    from swimnomad.tools.diagnose.state.assessment import assess
+
+    assessment = assess(state)
+    if problem:
+        assessment = replace(assessment, notes=(*assessment.notes, problem))
+    return Diagnosis((*assessment.findings, *findings), tuple(clusters), assessment)
 
 
 def _rank(cluster: DiagnosedLogs) -> tuple[bool, ...]:
@@ -173,8 +242,27 @@ def finding_json(finding: Finding, product: str, timed: bool = True) -> dict[str
         "summary": finding.summary,
         "decide": finding.decide,
         "advice": finding.advice,
+        "repairs": finding.repairs,
         "product": product,
         "pool": finding.pool,
+    }
+
+
+def _state_json(assessment: Assessment) -> dict[str, object]:
+    readings = assessment.state.readings
+    return {
+        "product": assessment.state.product,
+        "healthy": assessment.is_healthy,
+        "from": rfc3339(readings[0].time),
+        "to": rfc3339(readings[-1].time),
+        "clusters": assessment.clusters,
+        "nodes": [
+            {"name": view.name, "url": view.url, "answered": view.has_answered}
+            for view in readings[-1].views
+        ],
+        "unread": assessment.unread,
+        "doubts": assessment.doubts,
+        "notes": assessment.notes,
     }
 
 

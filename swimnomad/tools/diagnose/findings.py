@@ -22,12 +22,35 @@ class Alternative(Value, frozen=True):
 
 
 class Observation(Value, frozen=True):
-    """Evidence that is not a log line: the result of a test that `probe` made."""
+    """Evidence that is not a log line: a test that `probe` made, or the answer of a node's API."""
 
     time: float
     writer: str
-    """The node that made the test."""
+    """The node that made the test, or that was asked."""
     text: str
+
+
+class RepairStep(Value, frozen=True, omit_defaults=True):
+    """One thing to do on one node. `stop` and `start` refer to the product's process."""
+
+    node: str
+    action: Literal["stop", "start", "run", "write", "delete", "manual"]
+    command: str = ""
+    """For `run`, a command line for a POSIX shell."""
+    path: str = ""
+    """For `write` and `delete`, an absolute path on the node."""
+    content: str = ""
+    """For `write`, the file's text. For `manual`, the instruction."""
+
+
+class Repair(Value, frozen=True):
+    """One way to repair a cluster."""
+
+    condition: str
+    """When it applies: a clause that follows "If"."""
+    risk: str
+    """What it can lose, in sentences."""
+    steps: tuple[RepairStep, ...]
 
 
 class InferredFault(Value, frozen=True):
@@ -96,6 +119,8 @@ class Finding(Value, frozen=True):
     """Whether the cause only fills the logs."""
     is_stated: bool = False
     """Whether it follows from the nodes' settings alone, without any symptom."""
+    repairs: tuple[Repair, ...] = ()
+    """Alternatives, the safest first. Only the state of a running cluster gives any."""
 
 
 class Unexplained(Value, frozen=True):

@@ -12,8 +12,9 @@ from swimnomad.products.catalog import product_named
 from swimnomad.products.logs.timestamps import rfc3339
 from swimnomad.tools.diagnose import charts, descriptions
 from swimnomad.tools.diagnose.diagnosis import DiagnosedLogs, Diagnosis
-from swimnomad.tools.diagnose.findings import Finding, Unexplained
+from swimnomad.tools.diagnose.findings import Finding, Repair, Unexplained
 from swimnomad.tools.diagnose.reproduction import Reproduction
+from swimnomad.tools.diagnose.state.table import who_sees_what
 from swimnomad.tools.report.markup import document, tag
 from swimnomad.tools.report.overview import overview_style, table
 
@@ -23,16 +24,20 @@ _LOGS_MAX = 200
 
 def diagnosis_page(diagnosis: Diagnosis, reproduction: Reproduction | None = None) -> str:
     """Return the report. All text from the logs is escaped."""
+    state = diagnosis.state
+    current = [descriptions.current_state(state)] if state and not state.findings else []
+    logged = [descriptions.without_findings(diagnosis)] if diagnosis.clusters else []
+    about = [*descriptions.doubts(diagnosis), *descriptions.coverage(diagnosis)]
     return findings_page(
         "Diagnosis",
-        [*descriptions.doubts(diagnosis), *descriptions.coverage(diagnosis)],
+        [*current, *about] if diagnosis.findings else about,
         diagnosis.findings,
-        descriptions.without_findings(diagnosis),
+        " ".join([*current, *logged]),
+        *(who_sees_what(state.state.readings[-1]) if state else ()),
         *_unexplained(diagnosis.unexplained),
         *chain(*(_charts(cluster, len(diagnosis.clusters)) for cluster in diagnosis.clusters)),
         *(_reproduction(reproduction) if reproduction else ()),
-        tag("h2", "Logs"),
-        _logs(diagnosis),
+        *((tag("h2", "Logs"), _logs(diagnosis)) if diagnosis.clusters else ()),
     )
 
 
@@ -73,16 +78,28 @@ def _finding(finding: Finding) -> Element:
         tag("p", tag("b", "To decide: "), *_with_code(finding.decide)) if finding.decide else None,
         *_evidence(finding),
         tag("h4", descriptions.advice_title(finding)),
+        *map(_repair, finding.repairs),
         tag("ul", *(tag("li", *_with_code(advice)) for advice in finding.advice)),
         class_=f"finding {finding.confidence}",
     )
+
+
+def _repair(repair: Repair) -> Element:
+    steps = []
+    for step in repair.steps:
+        text = descriptions.step_text(step)
+        what = [tag("code", text)] if step.command else _with_code(text)
+        content = tag("pre", step.content) if step.action == "write" else None
+        steps.append(tag("li", "On ", tag("b", step.node), ": ", *what, content))
+    heading = tag("p", *_with_code(descriptions.repair_title(repair)))
+    return tag("div", heading, tag("ol", *steps), class_="repair")
 
 
 def _evidence(finding: Finding) -> Iterator[Element]:
     if finding.observations:
         yield tag("h4", "Evidence")
         results = [(_clock(test.time), test.writer, test.text) for test in finding.observations]
-        yield table(("Time (UTC)", "Tested by", "Result"), results)
+        yield table(("Time (UTC)", "Node", "Result"), results)
     if finding.evidence:
         yield tag("h4", "Logged evidence")
         lines = [

@@ -16,7 +16,8 @@ import trio  # noqa: TID251 - real programs run in real time
 
 from swimnomad.base.children import module_command
 from swimnomad.base.texts import printable
-from swimnomad.clusters.program_node import TAIL_LINES, TAIL_WIDTH, ProgramNode, last_line, read_all
+from swimnomad.clusters.api import read_all
+from swimnomad.clusters.program_node import TAIL_LINES, TAIL_WIDTH, ProgramNode, last_line
 from swimnomad.errors import OperationError, UsageError, error_text
 from swimnomad.live.cluster.http_probe import NoAnswer
 from swimnomad.live.cluster.local import STOP_TIME

@@ -1,0 +1,63 @@
+"""States in which `diagnose` must find nothing."""
+
+from __future__ import annotations
+
+import ssl
+import subprocess
+from pathlib import Path
+
+from reproduce.repairs.cluster import THREE, Cluster
+from reproduce.repairs.states import form_with_acls, state
+
+
+@state("consul nomad dskit alertmanager")
+def healthy(cluster: Cluster) -> None:
+    """A fourth member has joined, and left again."""
+    cluster.form_three()
+    leaves = {"leave_on_terminate": True} if cluster.product in ("consul", "nomad") else {}
+    cluster.launch("n4", **leaves)
+    cluster.until(cluster.is_healthy)
+    cluster.stop("n4")
+    if leaves:
+        cluster.launch("c7")
+    cluster.until(cluster.is_healthy)
+
+
+@state("consul nomad")
+def healthy_with_acls(cluster: Cluster) -> None:
+    form_with_acls(cluster)
+
+
+@state("consul nomad")
+def healthy_with_tls(cluster: Cluster) -> None:
+    """With ACLs too. The certificate, from the product's own command, has no IP address."""
+    product, prefix = cluster.product, cluster.product.upper()
+    for words in (["ca", "create"], ["cert", "create", "-server"]):
+        subprocess.run([product, "tls", *words], check=True, stdout=subprocess.DEVNULL)
+    (ca,) = map(str, Path.cwd().glob("*-ca.pem"))
+    key, certificate = map(str, sorted(Path.cwd().glob("*-server-*.pem")))
+    files = {"ca_file": ca, "cert_file": certificate, "key_file": key}
+    cluster.scheme, cluster.tls = "https", ssl.create_default_context(cafile=ca)
+    cluster.tls.check_hostname = False
+    cluster.tls.verify_flags &= ~ssl.VERIFY_X509_STRICT
+    name = "server.dc1.consul" if product == "consul" else "server.global.nomad"
+    cluster.environment = {f"{prefix}_CACERT": ca, f"{prefix}_TLS_SERVER_NAME": name}
+    if product == "consul":
+        form_with_acls(cluster, ports={"http": -1, "https": cluster.http_port}, **files)
+    else:
+        form_with_acls(cluster, tls={"http": True, "rpc": True, **files})
+
+
+@state("consul nomad")
+def healthy_with_two_datacenters(cluster: Cluster) -> None:
+    cluster.form_three()
+    cluster.foreign = {"n4"}
+    if cluster.product == "consul":
+        wan = [cluster.ip("n1")]
+        cluster.launch("n4", join=[], datacenter="dc2", bootstrap_expect=1, retry_join_wan=wan)
+        cluster.until(lambda: len(cluster.call("n1", "/v1/catalog/datacenters")) == 2)
+    else:
+        cluster.launch("n4", join=THREE, region="west", server={"bootstrap_expect": 1})
+    cluster.until(lambda: cluster.call("n4", "/v1/operator/autopilot/health"))
+    cluster.until(cluster.is_healthy)
+    cluster.asked = ["n1", "n4"]

@@ -1,0 +1,79 @@
+"""Runs `diagnose` on one state, and follows its repair."""
+
+from __future__ import annotations
+
+import json
+import os
+import subprocess
+import sys
+import time  # noqa: TID251 - real programs
+from pathlib import Path
+from typing import Any
+
+from reproduce.repairs import healthy  # noqa: F401 - registers states
+from reproduce.repairs.cluster import Cluster
+from reproduce.repairs.states import STATES, State
+from swimnomad.clusters.state.saved import FILE_NAME
+
+
+def run_swimnomad(cluster: Cluster, *arguments: str) -> subprocess.CompletedProcess[str]:
+    """Run a command on the router, with the cluster's credentials."""
+    return subprocess.run(
+        [sys.executable, "-m", "swimnomad", *arguments],
+        env={**os.environ, **cluster.environment},
+        stdin=subprocess.DEVNULL,
+        capture_output=True,
+        text=True,
+        check=False,
+    )
+
+
+def diagnose(cluster: Cluster) -> dict[str, Any]:
+    """Return the JSON result of `diagnose`, with its `text`, its `saved` state and `seconds`."""
+    has_acls = any(name.endswith("TOKEN") for name in cluster.environment)
+    flags = ["--trust-members"] if has_acls and cluster.scheme == "http" else []
+    urls = map(cluster.url, cluster.asked or cluster.servers[:1])
+    began = time.monotonic()
+    done = run_swimnomad(cluster, "diagnose", *urls, *flags, "--report", "report")
+    if done.returncode:
+        raise RuntimeError(done.stderr)
+    return {
+        **json.loads(Path("report", "diagnosis.json").read_text()),
+        "seconds": round(time.monotonic() - began, 1),
+        "text": done.stdout,
+        "saved": Path("report", FILE_NAME).read_text(),
+    }
+
+
+def try_state(name: str) -> dict[str, Any]:
+    """Break a cluster and repair it; call this in a sandbox.
+
+    Returns:
+        The first result of `diagnose`, and the `problem` with the repair or an empty string.
+    """
+    state = STATES[name]
+    cluster = Cluster(state.product)
+    state.setup(cluster)
+    result = diagnose(cluster)
+    if not state.cause and not result["state"]["healthy"]:
+        return {**result, "problem": "there is no all-clear"}
+    try:
+        _repair(cluster, state, result["findings"])
+        cluster.until(cluster.is_healthy)
+    except (RuntimeError, TimeoutError) as error:
+        return {**result, "problem": f"{type(error).__name__}: {error}"}
+    return {**result, "problem": ""}
+
+
+def _repair(cluster: Cluster, state: State, findings: list[dict[str, Any]]) -> None:
+    """Execute the repair that applies to the first finding, and the first repair of the others."""
+    causes = [finding["cause"] for finding in findings]
+    if causes[:1] != ([state.cause] if state.cause else []):
+        raise RuntimeError(f"expected the cause {state.cause or 'none'}, got {causes}")
+    for position, finding in enumerate(findings):
+        wanted = state.condition if position == 0 else ""
+        repairs = [repair for repair in finding["repairs"] if wanted in repair["condition"]]
+        if not repairs:
+            raise RuntimeError(f"{finding['cause']} has no repair that applies")
+        for step in repairs[0]["steps"]:
+            cluster.execute(step)

@@ -1,0 +1,78 @@
+"""The parts of `swimnomad cluster status` that read the nodes' HTTP APIs."""
+
+from __future__ import annotations
+
+from functools import partial
+
+import click
+
+from swimnomad.base.names import Address
+from swimnomad.cli.common.client import Answers
+from swimnomad.cli.common.failures import OPERATION_FAILED
+from swimnomad.cli.common.output import echo_line, echo_table, echo_wrapped, json_text
+from swimnomad.clusters.cluster import RunningCluster
+from swimnomad.clusters.places.addresses import AddressPlace
+from swimnomad.clusters.state.saved import ClusterState
+from swimnomad.errors import UsageError
+from swimnomad.products.state.views import NodeView
+from swimnomad.tools.diagnose.descriptions import unread_text
+from swimnomad.tools.diagnose.state.assessment import assess
+from swimnomad.tools.diagnose.state.safety import wait_safe_to_stop
+
+HEADINGS = ("Node", "Role", "State", "HTTP API", "Gossip", "Sees alive")
+_STATES = {"answered": "running", "hung": "hung", "silent": "unreachable", "skipped": "not asked"}
+
+
+def address_status(place: AddressPlace) -> Answers:
+    """Show the nodes that were found through HTTP addresses."""
+    product, reading = place.state_reader().product, place.reading
+    assessment = assess(ClusterState(product.name, (reading,)))
+    voters = {name for cluster in assessment.clusters for name in cluster.voters}
+    rows = [_node_json(view, is_voter=view.name in voters) for view in reading.views]
+    yield {
+        "product": product.name,
+        "nodes": rows,
+        "leaders": [cluster.leader for cluster in assessment.clusters if cluster.leader],
+        "clusters": assessment.clusters,
+        "unread": assessment.unread,
+        "faults": [],
+    }
+    cells = [["-" if cell is None else str(cell) for cell in row.values()] for row in rows]
+    echo_table(HEADINGS, cells)
+    click.echo()
+    for sentence in (*assessment.overview, *map(unread_text, assessment.unread)):
+        echo_wrapped(sentence)
+    if assessment.findings:
+        echo_wrapped(f"{assessment.findings[0].summary} For a repair, run:")
+        echo_line(f"  swimnomad diagnose --attach {place.target}")
+
+
+def _node_json(view: NodeView, *, is_voter: bool) -> dict[str, object]:
+    role = "server" if is_voter or view.raft else "member"
+    return {
+        "name": view.name,
+        "role": role if view.known_servers is None else "client",
+        "state": _STATES[view.contact],
+        "http": view.url,
+        "gossip": str(Address(view.host, view.gossip_port)) if view.gossip_port else None,
+        "alive_seen": None if view.members is None else len(view.alive),
+    }
+
+
+def check_safe_to_stop(cluster: RunningCluster, node: str, wait: float, *, as_json: bool) -> None:
+    """Say whether a node can be stopped, and exit with status 1 if not."""
+    if (reader := cluster.place.state_reader()) is None:
+        raise UsageError(f"--safe-to-stop needs an HTTP API, which {cluster.place.title} lacks")
+    cluster.run(cluster.place.connect)
+    safety = cluster.run(partial(wait_safe_to_stop, reader, node, wait))
+    if as_json:
+        answer = {"node": node, "safe": safety.is_safe, "reason": safety.reason}
+        click.echo(json_text({**answer, "unread": safety.unread}))
+    else:
+        echo_wrapped(
+            f"It is {'' if safety.is_safe else 'not '}safe to stop {node}: {safety.reason}."
+        )
+        for unread in () if safety.is_safe else safety.unread:
+            echo_wrapped(unread_text(unread))
+    if not safety.is_safe:
+        raise click.exceptions.Exit(OPERATION_FAILED)

@@ -1,0 +1,86 @@
+"""A cluster of which only HTTP addresses are known. It is read-only, and has no logs."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Callable
+from pathlib import Path
+
+import trio
+
+from swimnomad.clusters.attached_node import AttachedNode
+from swimnomad.clusters.places.place import AttachOptions, Place, Use
+from swimnomad.clusters.state.reader import INTERVAL, StateReader, open_reader, require_answer
+from swimnomad.errors import UsageError
+from swimnomad.live.cluster.local import Condition
+from swimnomad.live.cluster.registry import ClusterRefusal
+from swimnomad.products.program import Program
+from swimnomad.products.state.views import Contact, NodeView, Reading
+
+_CONDITIONS: dict[Contact, Condition] = {"answered": "running", "hung": "paused"}
+
+
+async def open_addresses(
+    options: AttachOptions, use: Use, find_program: Callable[[], Program | None]
+) -> AddressPlace:
+    """Find the cluster behind URLs that are separated by commas; see `OpenPlace`."""
+    program = find_program()
+    product = program.definition if program else None
+    if program and not product:
+        raise UsageError("a program file cannot be used with addresses")
+    addresses = options.target.split(",")
+    deadline = trio.current_time() + (options.wait or 0.0)
+    while True:
+        try:
+            reader = await open_reader(addresses, product, trusts_members=options.trust_members)
+            reading = await reader.read()
+            require_answer(reading)
+            return AddressPlace(options.target, reader, reading)
+        except ClusterRefusal:
+            if trio.current_time() + INTERVAL > deadline:
+                raise
+        await trio.sleep(INTERVAL)
+
+
+class AddressPlace(Place):
+    """The nodes that a `StateReader` asks. Each holds its view from the latest reading."""
+
+    def __init__(self, target: str, reader: StateReader, reading: Reading) -> None:
+        program = Program(product=reader.product.name)
+        nodes = [AttachedNode(view.name, view.host, program) for view in reading.views]
+        self._by_url = {view.url: node for view, node in zip(reading.views, nodes, strict=True)}
+        self._reader, self._read_at = reader, -math.inf
+        self._update(reading)
+        super().__init__(f"{reader.product.title} at {reading.views[0].url}", target, nodes)
+
+    def state_reader(self) -> StateReader:
+        return self._reader
+
+    async def refresh(self) -> None:
+        """Read the cluster again, unless that would load it more than a diagnosis does."""
+        if trio.current_time() >= self._read_at + INTERVAL:
+            self._read_at = trio.current_time()
+            self._update(await self._reader.read())
+            self.roster.index_addresses()
+
+    async def save_logs(self, directory: Path, *, is_whole: bool) -> None:
+        """Do nothing: logs cannot be read at an address."""
+
+    async def join_network(self) -> None:
+        raise ClusterRefusal(f"{self.title} is read-only; to probe it, pass a gossip address")
+
+    def _update(self, reading: Reading) -> None:
+        self.reading = reading
+        for view in reading.views:
+            if node := self._by_url.get(view.url):
+                _take_over(view, node)
+
+
+def _take_over(view: NodeView, node: AttachedNode) -> None:
+    node.view, node.condition = view, _CONDITIONS.get(view.contact, "stopped")
+    node.is_server = node.is_server or view.peers is not None
+    node.is_client = node.is_client or view.known_servers is not None
+    if view.gossip_port:
+        node.ports[node.joining.port] = view.gossip_port
+    if view.raft_address:
+        node.aliases = [view.raft_address]

@@ -1,0 +1,194 @@
+"""The only way in which the state of a cluster is requested.
+
+Any member can announce any address, so these rules apply to every request:
+
+- It is a GET of a path that the product's definition lists, and no redirect is followed.
+- No link-local address is contacted, since cloud metadata services are there.
+- Secrets go only to the user's addresses, and to members that the cluster's own CA vouches for.
+- The size of the reply and the time for it are bounded.
+"""
+
+from __future__ import annotations
+
+import ipaddress
+from collections.abc import Collection, Mapping
+from contextlib import suppress
+from typing import NamedTuple
+from urllib.parse import urlsplit
+
+import httpx
+import trio
+
+from swimnomad.base.names import is_url
+from swimnomad.base.redaction import redact
+from swimnomad.clusters.api import read_all
+from swimnomad.clusters.state.credentials import Credentials
+from swimnomad.errors import MalformedMessage, SwimnomadError, UsageError
+from swimnomad.live.tls.failures import NOT_TLS, describe_failure, tls_error_in
+from swimnomad.products.product import Product
+from swimnomad.products.state.views import Contact
+
+CONNECT_TIME = 1.5
+SILENCE_TIME = 3.0
+"""Seconds without a byte after which a node counts as hung."""
+REPLY_TIME = 10.0
+REPLY_BYTES_MAX = 32_000_000
+_HEADERS = {"Accept": "application/json", "Accept-Encoding": "identity"}
+_WRONG_NAME = "not valid for the name"
+
+
+class NoReply(SwimnomadError):
+    """A request got no HTTP reply. After a TLS error, `contact` is `answered`."""
+
+    def __init__(self, contact: Contact, problem: str) -> None:
+        super().__init__(problem)
+        self.contact = contact
+
+
+class Reply(NamedTuple):
+    """An HTTP reply."""
+
+    status: int
+    body: bytes
+
+
+async def checked_url(text: str) -> str:
+    """Return the user's address without a trailing slash, or raise `UsageError`."""
+    try:
+        parts, url = urlsplit(text), httpx.URL(text)
+        is_valid = is_url(text) and parts.hostname and parts.port != 0
+        url.host.encode("idna")
+    except (ValueError, httpx.InvalidURL):
+        is_valid = False
+    if not is_valid or "?" in text or "#" in text or "@" in parts.netloc:
+        raise UsageError(f"expected http://HOST:PORT or https://HOST:PORT, got {redact(text)!r}")
+    with suppress(OSError):  # The request reports a name that does not resolve.
+        for *_, address in await trio.socket.getaddrinfo(url.host, None):
+            if _ip_address(str(address[0])).is_link_local:
+                raise UsageError(f"{text} is a link-local address, which is never contacted")
+    return str(url).rstrip("/")
+
+
+def _ip_address(host: str) -> ipaddress.IPv4Address | ipaddress.IPv6Address:
+    address = ipaddress.ip_address(host)
+    return getattr(address, "ipv4_mapped", None) or address
+
+
+def _is_loopback(host: str) -> bool:
+    try:
+        return _ip_address(host).is_loopback
+    except ValueError:
+        return host == "localhost"
+
+
+def why_not_contacted(host: str, announcer: str) -> str:
+    """Return why a host that a node has announced must not be contacted; empty if it may be.
+
+    Args:
+        host: The announced host.
+        announcer: The URL at which that node was read.
+    """
+    try:
+        address = _ip_address(host)
+    except ValueError:
+        return "its address is not an IP address"
+    if address.is_link_local or "%" in host:
+        return "its address is link-local"
+    if address.is_unspecified or address.is_multicast:
+        return "its address is not that of one host"
+    if address.is_loopback and not _is_loopback(httpx.URL(announcer).host):
+        return "its address is the loopback address of another machine"
+    return ""
+
+
+class Access:
+    """Sends requests to the nodes of one product.
+
+    Args:
+        product: The product, which must have an API.
+        given: The addresses that the user has named.
+        trusts_members: Whether all other addresses get the secrets too.
+    """
+
+    def __init__(
+        self, product: Product, given: Collection[str], *, trusts_members: bool = False
+    ) -> None:
+        assert product.api is not None
+        self._api = product.api
+        self._given, self._trusts_members = given, trusts_members
+        self.credentials = Credentials(product)
+        self._verified_names: dict[str, str] = {}
+
+    def is_trusted(self, url: str) -> bool:
+        """Return whether requests to an address carry the secrets."""
+        is_verified = url.startswith("https:") and self.credentials.has_private_ca
+        return url in self._given or is_verified or self._trusts_members
+
+    async def get(self, url: str, path: str, pool: str = "") -> Reply:
+        """Request a path, or raise `NoReply`. `pool` is the node's datacenter or region."""
+        is_trusted = self.is_trusted(url)
+        if path in self._api.paths:
+            secrets = self.credentials.headers if is_trusted else {}
+        else:  # It may be another product, which must not see the token.
+            assert path in self._api.fingerprints
+            secrets = self.credentials.basic_auth if is_trusted else {}
+        *earlier, last = self._names_to_verify(url, pool)
+        for name in earlier:
+            try:
+                return await self._send(url, path, secrets, name)
+            except NoReply as error:
+                if _WRONG_NAME not in str(error):
+                    raise
+        return await self._send(url, path, secrets, last)
+
+    def _names_to_verify(self, url: str, pool: str) -> list[str]:
+        """Return the names to try. An agent's certificate rarely has its IP address."""
+        if url in self._verified_names:
+            return [self._verified_names[url]]
+        names = [self.credentials.trust.server_name or httpx.URL(url).host]
+        if url not in self._given and pool.isascii() and self.credentials.has_private_ca:
+            names += [name.format(pool=pool) for name in self._api.certificate_names if pool]
+        return names
+
+    async def _send(self, url: str, path: str, secrets: Mapping[str, str], name: str) -> Reply:
+        request = httpx.Request(
+            "GET",
+            url + path,
+            headers={**_HEADERS, **secrets},
+            extensions={
+                "sni_hostname": name,
+                "timeout": httpx.Timeout(SILENCE_TIME, connect=CONNECT_TIME).as_dict(),
+            },
+        )
+        # A transport, unlike a client, knows nothing of redirects, cookies or proxies.
+        verify = self.credentials.context if url.startswith("https:") else False
+        try:
+            with trio.fail_after(REPLY_TIME):
+                async with httpx.AsyncHTTPTransport(verify=verify, trust_env=False) as transport:
+                    response = await transport.handle_async_request(request)
+                    body = await read_all(response.aiter_raw(), REPLY_BYTES_MAX)
+        except MalformedMessage as error:
+            raise NoReply("answered", f"the reply is {error}") from None
+        except (httpx.HTTPError, trio.TooSlowError, OSError, UnicodeError) as error:
+            raise self._failure(error, name) from None
+        self._verified_names[url] = name
+        return Reply(response.status_code, body)
+
+    def _failure(self, error: Exception, name: str) -> NoReply:
+        if tls_error_in(error):
+            why, names = describe_failure(error, name=name), self.credentials.names
+            hints = {
+                "signed": names.ca_cert and f"; set {names.ca_cert}",
+                _WRONG_NAME: names.server_name and f"; set {names.server_name}",
+                "client certificate": names.client_cert and f"; set {names.client_cert}",
+                NOT_TLS: "; try http://",
+            }
+            hint = next((hint for words, hint in hints.items() if words in why), "")
+            return NoReply("answered", f"TLS failed: {why}{hint}")
+        if isinstance(error, httpx.ConnectTimeout):
+            return NoReply("silent", f"no connection within {CONNECT_TIME:g} s")
+        if isinstance(error, httpx.ConnectError):
+            return NoReply("silent", "cannot connect")
+        if isinstance(error, httpx.TimeoutException | trio.TooSlowError):
+            return NoReply("hung", "it accepts connections, but does not respond")
+        return NoReply("hung", "it closed the connection without a valid reply")

@@ -1,0 +1,322 @@
+"""Asks the nodes of a cluster in parallel, and finds further nodes in their answers."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from enum import IntEnum
+from http import HTTPStatus
+from typing import TypeVar
+
+import httpx
+import msgspec
+import trio
+from msgspec.structs import replace
+
+from swimnomad.base.prose import natural_order
+from swimnomad.base.redaction import REDACTED, redact
+from swimnomad.base.texts import printable
+from swimnomad.clusters.state.access import Access, NoReply, checked_url, why_not_contacted
+from swimnomad.clusters.state.detection import detect_product
+from swimnomad.errors import UsageError
+from swimnomad.live.cluster.registry import ClusterRefusal
+from swimnomad.live.runtime.nurseries import run_for_each
+from swimnomad.products.logs.messages import host_of
+from swimnomad.products.product import Product
+from swimnomad.products.state.views import Gap, NodeView, Reading
+
+INTERVAL = 1.0
+"""Seconds from the start of one reading to that of the next."""
+ROUNDS_MAX = 4
+"""How often one reading asks the nodes that the previous ones have named."""
+_EXCERPT = 120
+T = TypeVar("T")
+
+
+class Interest(IntEnum):
+    """Why a node is asked. The most important reason comes first."""
+
+    GIVEN = 0
+    SERVER = 1
+    TROUBLED = 2
+    """A member that has failed, a client that is down, or an unhealthy ring entry."""
+    SAMPLE = 3
+    FORMER = 4
+    """A member that has left, or a join address. It may be running, but need not."""
+
+
+NODES_MAX = {Interest.SERVER: 50, Interest.TROUBLED: 20, Interest.SAMPLE: 10, Interest.FORMER: 20}
+"""How many discovered nodes are asked for each reason."""
+
+
+@dataclass(frozen=True)
+class _Lead:
+    """A node to ask. Its name and pool are what others say about it."""
+
+    interest: Interest
+    host: str
+    name: str = ""
+    pool: str = ""
+    refusal: str = ""
+    """Why it must not be contacted."""
+
+
+async def open_reader(
+    addresses: Sequence[str], product: Product | None = None, *, trusts_members: bool = False
+) -> StateReader:
+    """Return a reader for the cluster at the user's addresses.
+
+    Raises:
+        UsageError: If an address is invalid, or the product has no API.
+        ClusterRefusal: If the product is not given, and cannot be detected.
+    """
+    if product is not None and product.api is None:
+        raise UsageError(f"{product.title} has no HTTP API that swimnomad can read")
+    urls = dict.fromkeys([await checked_url(address) for address in addresses], "")
+    product = product or await detect_product(list(urls))
+    return StateReader(product, urls, finds_others=True, trusts_members=trusts_members)
+
+
+def require_answer(reading: Reading) -> None:
+    """Raise `ClusterRefusal` if no node has answered."""
+    if not any(view.has_answered for view in reading.views):
+        reasons = "; ".join(f"{view.url}: {view.problem}" for view in reading.views)
+        raise ClusterRefusal(printable(f"cannot read {reasons}"))
+
+
+class StateReader:
+    """Reads all servers of a cluster, and a bounded sample of its other nodes.
+
+    Args:
+        product: The product, which must have an API.
+        given: The addresses to start from, each with a name for its node, or an empty string.
+        finds_others: Whether to ask the nodes that those name, with the same scheme and port.
+        trusts_members: Whether to send secrets to all of them.
+    """
+
+    def __init__(
+        self,
+        product: Product,
+        given: Mapping[str, str],
+        *,
+        finds_others: bool,
+        trusts_members: bool = False,
+    ) -> None:
+        assert product.api is not None
+        self.product, self._api = product, product.api
+        self._access = Access(product, given, trusts_members=trusts_members)
+        self._finds_others = finds_others
+        self._leads = {
+            url: _Lead(Interest.GIVEN, httpx.URL(url).host, name) for url, name in given.items()
+        }
+        self._absent: set[str] = set()
+        """The former members that were not found, and are not waited for again."""
+
+    async def watch(self, is_enough: Callable[[Sequence[Reading]], bool]) -> list[Reading]:
+        """Read the cluster at regular intervals until the readings so far are enough."""
+        readings: list[Reading] = []
+        while True:
+            began = trio.current_time()
+            readings.append(await self.read())
+            if len(readings) > 2:  # The lists of a large cluster would add up to gigabytes.
+                views = (replace(view, members=None, clients=None) for view in readings[-2].views)
+                readings[-2] = replace(readings[-2], views=tuple(views))
+            if is_enough(readings):
+                return readings
+            await trio.sleep_until(began + INTERVAL)
+
+    async def read(self) -> Reading:
+        """Ask every known node once, and then the nodes that they name."""
+        began, views = time.time(), dict[str, NodeView]()
+
+        async def read_node(url: str) -> None:
+            views[url] = await self._read_node(url)
+
+        async def read_cluster(view: NodeView) -> None:
+            views[view.url] = await self._read_cluster(view)
+
+        has_read_cluster = self._api.read_cluster is None
+        for _ in range(ROUNDS_MAX + 1):
+            if pending := [url for url in self._leads if url not in {*views, *self._absent}]:
+                await run_for_each(read_node, pending)
+            elif not has_read_cluster:
+                has_read_cluster = True
+                await run_for_each(read_cluster, _representatives(self._relevant(views)))
+            else:
+                break
+            if self._finds_others:
+                self._follow_leads(self._relevant(views))
+        return Reading(began, tuple(self._relevant(views)))
+
+    async def _read_node(self, url: str) -> NodeView:
+        lead = self._leads[url]
+        requests = _NodeRequests(self._access, self.product, url, lead.pool)
+        try:
+            if lead.refusal:
+                raise NoReply("skipped", f"not contacted, since {lead.refusal}")
+            view = replace(await self._api.read_node(requests), gaps=tuple(requests.gaps))
+        except NoReply as error:
+            if error.contact == "answered":
+                view = NodeView(gaps=(Gap("", str(error)),))
+            else:
+                view = NodeView(contact=error.contact, problem=str(error))
+        host = view.host or lead.host
+        own = [member.name for member in view.members or () if member.host == host]
+        name = view.name or (own[0] if len(own) == 1 else "") or lead.name
+        # Without an answer, several addresses on one host differ only in their ports.
+        is_shared = sum(other.host == host for other in self._leads.values()) > 1
+        name = name or (httpx.URL(url).netloc.decode() if is_shared else host)
+        view = replace(view, url=url, name=name, host=host, pool=view.pool or lead.pool)
+        if lead.interest is Interest.FORMER and not _is_expected(view, lead):
+            self._absent.add(url)
+        return view
+
+    async def _read_cluster(self, view: NodeView) -> NodeView:
+        assert self._api.read_cluster is not None
+        requests = _NodeRequests(self._access, self.product, view.url, view.pool, has_replied=True)
+        view = await self._api.read_cluster(requests, view)
+        return replace(view, gaps=(*view.gaps, *requests.gaps))
+
+    def _relevant(self, views: Mapping[str, NodeView]) -> list[NodeView]:
+        """Return one view for each node, with the user's addresses first."""
+        found = [views[url] for url in self._leads if url in views and url not in self._absent]
+        given = [view for view in found if self._leads[view.url].interest is Interest.GIVEN]
+        # A node that the user reaches through a tunnel may have been found at its own address too.
+        hosts = {view.host for view in given if view.has_answered}
+        distinct = {(view.id or view.url, view.raft_address): view for view in reversed(given)}
+        others = [view for view in found[len(given) :] if view.host not in hosts]
+        others.sort(key=lambda view: natural_order(view.name))
+        return [view for view in given if view in distinct.values()] + others
+
+    def _follow_leads(self, views: Sequence[NodeView]) -> None:
+        """Add the nodes that the views name, within the limits."""
+        covered = {view.host for view in views}
+        found: dict[str, tuple[_Lead, NodeView]] = {}
+        for view in views:
+            for lead in _leads_in(view):
+                known = found.get(lead.host)
+                if lead.host not in covered and (not known or lead.interest < known[0].interest):
+                    found[lead.host] = lead, view
+        for interest, limit in NODES_MAX.items():
+            room = limit - sum(lead.interest is interest for lead in self._leads.values())
+            candidates = [pair for pair in found.values() if pair[0].interest is interest]
+            for lead, view in _spread(candidates, room):
+                self._add(lead, view.url)
+
+    def _add(self, lead: _Lead, announcer: str) -> None:
+        if refusal := why_not_contacted(lead.host, announcer):
+            if lead.interest is not Interest.FORMER:
+                self._leads[lead.host] = _Lead(
+                    lead.interest, lead.host, lead.name, lead.pool, refusal
+                )
+            return
+        url = str(httpx.URL(announcer).copy_with(host=lead.host))
+        if url not in self._leads or lead.interest < self._leads[url].interest:
+            self._leads[url] = lead
+            self._absent.discard(url)
+
+
+def _is_expected(view: NodeView, lead: _Lead) -> bool:
+    """Return whether a former member's address is still that of the member, and not reused."""
+    is_readable = view.raft is not None or view.members is not None
+    return is_readable and lead.name in ("", view.name) and lead.pool == view.pool
+
+
+def _representatives(views: Iterable[NodeView]) -> list[NodeView]:
+    """Choose one node for each leader: the leader itself, or else a server, or else any."""
+    answered = [view for view in views if view.has_answered]
+    servers = [view for view in answered if view.peers is not None]
+    chosen: dict[tuple[str, str | None], NodeView] = {}
+    for view in servers or [view for view in answered if view.members]:
+        if (view.pool, view.leader) not in chosen or (view.raft and view.raft.is_leader):
+            chosen[view.pool, view.leader] = view
+    return list(chosen.values())
+
+
+def _leads_in(view: NodeView) -> Iterator[_Lead]:
+    """Yield the nodes of its own datacenter or region that a node names."""
+    pool, names = view.pool, {member.host: member.name for member in view.members or ()}
+    for member in view.members or ():
+        if member.pool != pool and member.pool and pool:
+            continue
+        if member.status in ("left", "leaving"):
+            interest = Interest.FORMER
+        elif member.raft_address:
+            interest = Interest.SERVER
+        else:
+            interest = Interest.TROUBLED if member.status == "failed" else Interest.SAMPLE
+        yield _Lead(interest, member.host, member.name, member.pool)
+    for host in (host_of(peer.address) for peer in view.peers or ()):
+        yield _Lead(Interest.SERVER, host, names.get(host, ""), pool)
+    for host in map(host_of, view.known_servers or ()):
+        yield _Lead(Interest.FORMER, host, "", pool)
+    for host in map(host_of, view.join):
+        yield _Lead(Interest.FORMER, host, "", pool)
+    for client in view.clients or ():
+        interest = Interest.TROUBLED if client.is_down else Interest.SAMPLE
+        yield _Lead(interest, client.host, client.name, pool)
+    for entry in view.ring_entries or ():
+        if entry.is_unhealthy:
+            yield _Lead(Interest.TROUBLED, host_of(entry.address), entry.id)
+
+
+def _spread(items: Sequence[T], count: int) -> Sequence[T]:
+    """Return at most `count` items, evenly spaced."""
+    if len(items) <= count:
+        return items
+    return [items[index * len(items) // count] for index in range(count)]
+
+
+class _NodeRequests:
+    """The `Requests` to one node. Only the first can raise `NoReply`; later ones leave a gap."""
+
+    def __init__(
+        self, access: Access, product: Product, url: str, pool: str, *, has_replied: bool = False
+    ) -> None:
+        assert product.api is not None
+        self._access, self._permissions = access, product.api.paths
+        self._url, self._pool, self._has_replied = url, pool, has_replied
+        self._is_stalled = False
+        self.gaps: list[Gap] = []
+
+    async def get(self, path: str, kind: type[T], *, is_optional: bool = False) -> T | None:
+        if self._is_stalled:
+            return None
+        try:
+            status, body = await self._access.get(self._url, path, self._pool)
+        except NoReply as error:
+            if not self._has_replied:
+                raise
+            self._is_stalled = error.contact != "answered"
+            self.note_gap(path, "no reply" if self._is_stalled else str(error))
+            return None
+        self._has_replied = True
+        is_denied = status in (HTTPStatus.UNAUTHORIZED, HTTPStatus.FORBIDDEN)
+        problem = f"status {status} {self._excerpt(body)}".rstrip()
+        # Autopilot reports an unhealthy cluster as 429, with the usual body.
+        if status in (HTTPStatus.OK, HTTPStatus.TOO_MANY_REQUESTS):
+            try:
+                return msgspec.json.decode(body, type=kind, strict=False)
+            except (msgspec.DecodeError, UnicodeError, RecursionError) as error:
+                problem = f"unexpected reply: {self._excerpt(str(error).encode())}"
+        if is_denied or not is_optional:
+            self.note_gap(path, problem, is_denied=is_denied)
+        return None
+
+    def note_gap(self, path: str, problem: str, *, is_denied: bool = False) -> None:
+        credentials = self._access.credentials
+        if is_denied and credentials.token_variable and not credentials.token:
+            problem = f"{credentials.token_variable} is not set"
+        elif is_denied and credentials.token and not self._access.is_trusted(self._url):
+            problem = (
+                "the token was not sent to an address that only a member has announced; pass the"
+                " address yourself, or add --trust-members"
+            )
+        self.gaps.append(Gap(path, problem, self._permissions[path] if is_denied else ""))
+
+    def _excerpt(self, body: bytes) -> str:
+        text = body[: 10 * _EXCERPT].decode(errors="replace")
+        if token := self._access.credentials.token:
+            text = text.replace(token, REDACTED)
+        return redact(" ".join(text.split()))[:_EXCERPT]

@@ -1,0 +1,80 @@
+"""How to recognise a product's HTTP API, read its state, and word the commands that repair it."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Mapping
+from typing import Protocol, TypeVar
+
+from swimnomad.base.names import Value
+from swimnomad.products.joining import Places
+from swimnomad.products.state.views import NodeView
+
+T = TypeVar("T")
+
+
+class Requests(Protocol):
+    """GET requests to one node. Whatever fails is recorded as a gap in the node's view."""
+
+    async def get(self, path: str, kind: type[T], *, is_optional: bool = False) -> T | None:
+        """Return the decoded JSON reply, or None. An optional path may be missing on the node."""
+
+    def note_gap(self, path: str, problem: str, *, is_denied: bool = False) -> None:
+        """Record that a reply does not have what was asked for."""
+
+
+class Variables(Value, frozen=True, kw_only=True):
+    """The environment variables of a product's own command; empty if it has no such variable."""
+
+    address: str = ""
+    use_tls: str = ""
+    token_file: str = ""
+    basic_auth: str = ""
+    ca_cert: str = ""
+    ca_path: str = ""
+    client_cert: str = ""
+    client_key: str = ""
+    server_name: str = ""
+    verify: str = ""
+    skip_verify: str = ""
+
+
+class RaftTools(Value, frozen=True, kw_only=True):
+    """The command lines that repair a Raft cluster. `{url}` is the API to which they are sent."""
+
+    join: str
+    force_leave: str
+    remove_peer_by_id: str
+    remove_peer_by_address: str
+    save_snapshot: str
+    prune: str = ""
+    set_servers: str = ""
+    export_data: str = ""
+    import_data: str = ""
+    not_exported: str
+    """The data that a side loses when it is emptied and joined to another cluster."""
+    directory: str
+    """The Raft directory within `data_dir`. The file `node-id` is next to it."""
+    follows_addresses: bool = False
+    """Whether servers find a voter at its new address without a leader."""
+
+
+class StateApi(Value, frozen=True, kw_only=True, eq=False):
+    """The part of a product's HTTP API that shows the state of its cluster."""
+
+    fingerprints: Mapping[str, str]
+    """Paths that need no token, each with a regular expression for this product's reply."""
+    paths: Mapping[str, str]
+    """All other paths that may be requested, each with the permission that it needs."""
+    read_node: Callable[[Requests], Awaitable[NodeView]]
+    """Reads what only this node knows."""
+    read_cluster: Callable[[Requests, NodeView], Awaitable[NodeView]] | None = None
+    """Adds what one node can report for all that have the same leader."""
+    port_at: Places = ()
+    """The setting of the HTTP port, unless `Joining.other_ports_at` has it."""
+    variables: Variables = Variables()
+    certificate_names: tuple[str, ...] = ()
+    """The names in the certificates of its agents. `{pool}` is the datacenter or region."""
+    listen_hint: str = ""
+    """Why a live member may refuse connections to its API."""
+    tools: RaftTools | None = None
+    """None if the product has no Raft."""

@@ -1,0 +1,120 @@
+"""The parts of their HTTP APIs that Consul and Nomad share."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Mapping
+from datetime import datetime
+
+import msgspec
+from msgspec.structs import replace
+
+from swimnomad.base.durations import parse_duration
+from swimnomad.errors import UsageError
+from swimnomad.products.state.api import Requests
+from swimnomad.products.state.views import Autopilot, NodeView, Peer, RaftState
+
+SELF, MEMBERS = "/v1/agent/self", "/v1/agent/members"
+_LEADER, _PEERS = "/v1/status/leader?stale", "/v1/status/peers?stale"
+_AUTOPILOT = "/v1/operator/autopilot/health"
+PATHS = {
+    SELF: "agent:read",
+    MEMBERS: "node:read",
+    _LEADER: "",
+    _PEERS: "",
+    _AUTOPILOT: "operator:read",
+}
+_PEER = re.compile(r"Suffrage:(\w+) ID:(\S+) Address:([^\s}]+)")
+
+
+class GoStruct(msgspec.Struct, rename="pascal"):
+    """Base class of replies whose keys are the exported fields of a Go struct."""
+
+
+class RaftStats(msgspec.Struct):
+    """The statistics of hashicorp/raft."""
+
+    state: str
+    term: int
+    last_log_term: int
+    last_log_index: int
+    last_contact: str
+    protocol_version: int
+    latest_configuration: str
+
+    def own_state(self) -> RaftState:
+        try:
+            last_contact = parse_duration(self.last_contact)
+        except UsageError:  # "never"
+            last_contact = None
+        return RaftState(
+            is_leader=self.state == "Leader",
+            term=self.term,
+            last_log=(self.last_log_term, self.last_log_index),
+            last_contact=last_contact,
+            protocol=self.protocol_version,
+        )
+
+    def peers(self) -> tuple[Peer, ...]:
+        """Parse the configuration, which is a Go value formatted with `%+v`."""
+        return tuple(
+            Peer(address, "" if peer_id == address else peer_id, suffrage == "Voter")
+            for suffrage, peer_id, address in _PEER.findall(self.latest_configuration)
+        )
+
+
+class ServerStats(msgspec.Struct):
+    """The statistics under the product's own name."""
+
+    leader_addr: str | None = None
+
+
+class SerfStats(msgspec.Struct):
+    """The statistics of a gossip pool."""
+
+    encrypted: bool | None = None
+
+
+class _ServerHealth(GoStruct):
+    address: str
+    healthy: bool
+    stable_since: datetime
+
+
+class _Health(GoStruct):
+    failure_tolerance: int
+    servers: list[_ServerHealth] | None = None
+
+
+def raft_address(host: str, tags: Mapping[str, str]) -> str:
+    """Return the address that a server announces for Raft in its Serf tags."""
+    host = tags.get("rpc_addr", host)
+    return f"{f'[{host}]' if ':' in host else host}:{tags.get('port', '')}"
+
+
+def join_addresses(*lists: Iterable[str] | None) -> tuple[str, ...]:
+    """Merge join lists. Keep only the provider of a cloud auto-join, which may hold credentials."""
+    entries = [entry for entries in lists for entry in entries or ()]
+    return tuple("provider=…" if "=" in entry else entry for entry in entries)
+
+
+async def with_status(requests: Requests, view: NodeView) -> NodeView:
+    """Add the leader and the voters' addresses, which need no token."""
+    leader = await requests.get(_LEADER, str)
+    addresses = await requests.get(_PEERS, list[str])
+    peers = None if addresses is None else tuple(map(Peer, addresses))
+    return replace(view, leader=leader, peers=peers)
+
+
+async def with_autopilot(requests: Requests, view: NodeView) -> NodeView:
+    """Add what only the leader can report."""
+    if view.leader is None and view.peers is None:
+        view = await with_status(requests, view)
+    # Without a leader the request would block for seconds. Raft protocol 2 has no Autopilot health.
+    if not view.leader or (view.raft and view.raft.protocol < 3):
+        return view
+    if (health := await requests.get(_AUTOPILOT, _Health)) is None:
+        return view
+    unhealthy = [server for server in health.servers or () if not server.healthy]
+    since = {server.address: server.stable_since.timestamp() for server in unhealthy}
+    return replace(view, autopilot=Autopilot(health.failure_tolerance, since))

@@ -1,0 +1,203 @@
+"""The state of a Nomad agent, or of ours. The paths and fields were checked on Nomad 1.11.3."""
+
+from __future__ import annotations
+
+from typing import Literal
+
+import msgspec
+from msgspec.structs import replace
+
+from swimnomad.products.state.api import RaftTools, Requests, StateApi, Variables
+from swimnomad.products.state.hashicorp import (
+    MEMBERS,
+    PATHS,
+    SELF,
+    GoStruct,
+    RaftStats,
+    SerfStats,
+    ServerStats,
+    join_addresses,
+    raft_address,
+    with_autopilot,
+    with_status,
+)
+from swimnomad.products.state.views import Client, Member, NodeView, Status
+
+_NODES = "/v1/nodes?stale"
+_TOOLS = RaftTools(
+    join="nomad server join -address={url} {target}",
+    force_leave="nomad server force-leave -address={url} {target}",
+    remove_peer_by_id="nomad operator raft remove-peer -address={url} -peer-id={target}",
+    remove_peer_by_address="nomad operator raft remove-peer -address={url} -peer-address={target}",
+    save_snapshot="nomad operator snapshot save -address={url} -stale {target}",
+    set_servers="nomad node config -address={url} -update-servers {target}",
+    not_exported="jobs, variables, namespaces and ACLs",
+    directory="server/raft",
+)
+
+
+class _Member(GoStruct):
+    name: str
+    addr: str | None
+    port: int
+    status: Status | Literal["none"]
+    tags: dict[str, str] | None = None
+
+    def parsed(self) -> Member:
+        host, tags = self.addr or "", self.tags or {}
+        region = tags.get("region", "")
+        return Member(
+            name=self.name.removesuffix(f".{region}"),
+            full_name=self.name,
+            host=host,
+            port=self.port,
+            status="left" if self.status == "none" else self.status,
+            id=tags.get("id", ""),
+            pool=region,
+            raft_address=raft_address(host, tags) if tags.get("role") == "nomad" else "",
+        )
+
+
+class _Members(GoStruct):
+    members: list[_Member]
+
+
+class _Joins(GoStruct):
+    retry_join: list[str] | None = None
+    start_join: list[str] | None = None
+
+
+class _Server(_Joins):
+    bootstrap_expect: int = 0
+    data_dir: str = ""
+    server_join: _Joins | None = None
+
+
+class _Version(GoStruct):
+    version: str = ""
+
+
+class _Config(GoStruct):
+    region: str
+    node_name: str = ""
+    data_dir: str = ""
+    server: _Server | None = None
+    version: _Version | None = None
+
+
+class _ClientStats(msgspec.Struct):
+    known_servers: str = ""
+
+
+class _Stats(msgspec.Struct):
+    raft: RaftStats | None = None
+    client: _ClientStats | None = None
+    nomad: ServerStats = msgspec.field(default_factory=ServerStats)
+    serf: SerfStats = msgspec.field(default_factory=SerfStats)
+
+
+class _Self(msgspec.Struct):
+    config: _Config
+    member: _Member
+    stats: _Stats
+
+
+class _Node(GoStruct):
+    name: str
+    address: str
+    status: str
+    scheduling_eligibility: str = "eligible"
+
+
+async def _read_node(requests: Requests) -> NodeView:
+    agent = await requests.get(SELF, _Self)
+    view = _own_view(agent) if agent else await with_status(requests, NodeView())
+    if agent and view.raft is None:  # A client would pass the request on to a server.
+        return view
+    if (reply := await requests.get(MEMBERS, _Members)) is None:
+        return view
+    return replace(view, members=tuple(member.parsed() for member in reply.members))
+
+
+def _own_view(agent: _Self) -> NodeView:
+    config, stats = agent.config, agent.stats
+    view = NodeView(
+        name=config.node_name,
+        pool=config.region,
+        version=config.version.version if config.version else "",
+    )
+    if stats.raft is None:
+        known = stats.client.known_servers if stats.client else ""
+        return replace(view, known_servers=tuple(filter(None, known.split(","))))
+    member, server = agent.member.parsed(), config.server or _Server()
+    joins = server.server_join or _Joins()
+    directory = server.data_dir or (config.data_dir and f"{config.data_dir.rstrip('/')}/server")
+    return replace(
+        view,
+        name=member.name,
+        id=member.id,
+        host=member.host,
+        gossip_port=member.port,
+        is_encrypted=stats.serf.encrypted,
+        join=join_addresses(
+            joins.retry_join, joins.start_join, server.retry_join, server.start_join
+        ),
+        raft_address=member.raft_address,
+        raft_directory=directory and f"{directory.rstrip('/')}/raft",
+        bootstrap_expect=server.bootstrap_expect,
+        raft=stats.raft.own_state(),
+        leader=stats.nomad.leader_addr,
+        peers=stats.raft.peers(),
+    )
+
+
+async def _read_cluster(requests: Requests, view: NodeView) -> NodeView:
+    view = await with_autopilot(requests, view)
+    # Without a leader no heartbeat is recorded, so the list would say nothing.
+    if not view.leader or (nodes := await requests.get(_NODES, list[_Node])) is None:
+        return view
+    ready = {node.name for node in nodes if node.status == "ready"}
+    # A client that was drained, or that has registered again with a new ID, has left on purpose.
+    clients = [
+        Client(node.name, node.address, is_down=node.status in ("down", "disconnected"))
+        for node in nodes
+        if node.status == "ready"
+        or (node.scheduling_eligibility == "eligible" and node.name not in ready)
+    ]
+    return replace(view, clients=tuple(clients))
+
+
+NOMAD_API = StateApi(
+    # Unlike most paths, this one needs neither a token nor a server.
+    fingerprints={"/v1/agent/health?type=client": r'^\s*\{\s*"client"'},
+    paths={**PATHS, _NODES: "node:read"},
+    read_node=_read_node,
+    read_cluster=_read_cluster,
+    variables=Variables(
+        address="NOMAD_ADDR",
+        basic_auth="NOMAD_HTTP_AUTH",
+        ca_cert="NOMAD_CACERT",
+        ca_path="NOMAD_CAPATH",
+        client_cert="NOMAD_CLIENT_CERT",
+        client_key="NOMAD_CLIENT_KEY",
+        server_name="NOMAD_TLS_SERVER_NAME",
+        skip_verify="NOMAD_SKIP_VERIFY",
+    ),
+    certificate_names=("server.{pool}.nomad", "client.{pool}.nomad"),
+    tools=_TOOLS,
+)
+
+OWN_API = replace(
+    NOMAD_API,
+    fingerprints={"/v1/swimnomad/rights": r'"rights"'},
+    tools=replace(
+        _TOOLS,
+        join="swimnomad join --address={url} {target}",
+        force_leave="swimnomad force-leave --address={url} {target}",
+        remove_peer_by_id="swimnomad operator raft remove-peer --address={url} --peer-id={target}",
+        remove_peer_by_address="swimnomad operator raft remove-peer --address={url}"
+        " --peer-address={target}",
+        save_snapshot="swimnomad operator snapshot save --address={url} --stale {target}",
+        set_servers="swimnomad servers --address={url} --set {target}",
+    ),
+)

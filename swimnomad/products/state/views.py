@@ -1,0 +1,145 @@
+"""What a node says about itself and its cluster. These records are the saved format, too.
+
+They hold only the fields listed here, so no secret in a reply can reach a report. All text comes
+from the nodes, and is untrusted.
+"""
+
+from __future__ import annotations
+
+from typing import Literal
+
+from swimnomad.base.names import Value
+
+Status = Literal["alive", "leaving", "left", "failed"]
+Contact = Literal["answered", "hung", "silent", "skipped"]
+"""The result of asking a node. A `hung` one accepts connections, and a `silent` one does not."""
+
+
+class Member(Value, frozen=True, kw_only=True, omit_defaults=True):
+    """An entry of a member list."""
+
+    name: str
+    full_name: str = ""
+    """The name in the list, if that has a suffix such as Nomad's region."""
+    host: str
+    port: int
+    status: Status = "alive"
+    id: str = ""
+    pool: str = ""
+    """Consul's datacenter or Nomad's region."""
+    raft_address: str = ""
+    """Empty unless it is a server."""
+
+
+class Peer(Value, frozen=True, omit_defaults=True):
+    """An entry of a Raft configuration."""
+
+    address: str
+    id: str = ""
+    """Empty if it could not be read, and with Raft protocol 2."""
+    is_voter: bool = True
+
+
+class RaftState(Value, frozen=True, kw_only=True):
+    """A server's own part in Raft."""
+
+    is_leader: bool
+    term: int
+    last_log: tuple[int, int]
+    """The term and index of the last entry. The greater pair is the newer log."""
+    last_contact: float | None
+    """Seconds since it heard from a leader; None if it has not since it started."""
+    protocol: int
+
+
+class Autopilot(Value, frozen=True):
+    """The leader's assessment of the servers."""
+
+    failure_tolerance: int
+    unhealthy_since: dict[str, float]
+    """A Unix time for each unhealthy server, by Raft address."""
+
+
+class Client(Value, frozen=True):
+    """A Nomad client, as the servers know it."""
+
+    name: str
+    host: str
+    is_down: bool
+    """Whether it has missed its heartbeats although it should be running."""
+
+
+class RingEntry(Value, frozen=True, kw_only=True, omit_defaults=True):
+    """An instance in one of dskit's hash rings."""
+
+    ring: str
+    """The path of the ring's status page."""
+    id: str
+    address: str
+    is_unhealthy: bool = False
+    is_leaving: bool = False
+    age: float | None = None
+    """Seconds since its last heartbeat."""
+
+
+class Gap(Value, frozen=True, omit_defaults=True):
+    """A path that could not be read."""
+
+    path: str
+    problem: str
+    permission: str = ""
+    """The permission that the path needs, if the request was denied."""
+
+
+class NodeView(Value, frozen=True, kw_only=True, omit_defaults=True):
+    """The answers of one node. A field that is None or empty could not be read, or has no meaning.
+
+    `leader` is the exception: None means unknown, and an empty string that there is no leader.
+    """
+
+    url: str = ""
+    name: str = ""
+    contact: Contact = "answered"
+    problem: str = ""
+    """Why the node has not answered."""
+    gaps: tuple[Gap, ...] = ()
+    id: str = ""
+    pool: str = ""
+    version: str = ""
+    host: str = ""
+    """The IP address that it advertises, or else the host of `url`."""
+    gossip_port: int = 0
+    is_encrypted: bool | None = None
+    join: tuple[str, ...] = ()
+    """The addresses that it is configured to join."""
+    members: tuple[Member, ...] | None = None
+
+    raft_address: str = ""
+    raft_directory: str = ""
+    bootstrap_expect: int = 0
+    raft: RaftState | None = None
+    leader: str | None = None
+    peers: tuple[Peer, ...] | None = None
+    autopilot: Autopilot | None = None
+
+    known_servers: tuple[str, ...] | None = None
+    """The RPC addresses to which a Nomad client sends its heartbeats."""
+    clients: tuple[Client, ...] | None = None
+    ring_entries: tuple[RingEntry, ...] | None = None
+
+    @property
+    def has_answered(self) -> bool:
+        """Whether the node has responded at all, even if only with errors."""
+        return self.contact == "answered"
+
+    @property
+    def alive(self) -> list[Member]:
+        """The members that it lists as alive, including itself."""
+        return [member for member in self.members or () if member.status == "alive"]
+
+
+class Reading(Value, frozen=True):
+    """The views of all nodes that were asked, at one Unix time."""
+
+    time: float
+    views: tuple[NodeView, ...]

@@ -1,0 +1,273 @@
+"""Decides how long to watch a cluster, and which findings last."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+import trio  # noqa: TID251 - real agents run in real time
+from msgspec.structs import replace
+
+from swimnomad.base.names import Value
+from swimnomad.base.prose import abbreviated, natural_order, plural
+from swimnomad.clusters.state.reader import StateReader, open_reader, require_answer
+from swimnomad.clusters.state.saved import ClusterState
+from swimnomad.products.catalog import BY_NAME, product_named
+from swimnomad.products.product import Product
+from swimnomad.products.state.views import Reading
+from swimnomad.tools.diagnose.findings import Finding
+from swimnomad.tools.diagnose.state import membership, quorum, rings, servers
+from swimnomad.tools.diagnose.state.raft_cluster import (
+    Presence,
+    RaftCluster,
+    clusters_in,
+    names_of,
+)
+
+WATCH_TIME = 8.0
+"""Seconds from the first to the last reading of a cluster that does not look healthy."""
+_RULES = (
+    quorum.find_leaderless,
+    servers.find_dead_voters,
+    servers.find_unreplicated,
+    membership.find_outsiders,
+    membership.find_lost_clients,
+    membership.find_failed_members,
+)
+"""The rules for one Raft cluster, most important first."""
+
+
+class Unread(Value, frozen=True):
+    """Something that could not be read on some nodes."""
+
+    nodes: tuple[str, ...]
+    paths: tuple[str, ...]
+    """Empty if the nodes did not respond at all."""
+    problem: str
+    permissions: tuple[str, ...] = ()
+
+
+class ClusterSummary(Value, frozen=True):
+    """One datacenter or region, or one side of a split."""
+
+    name: str
+    leader: str | None
+    voters: tuple[str, ...]
+    failure_tolerance: int | None
+    """How many more voters may fail; None if there is no leader, or this could not be verified."""
+
+
+class Assessment(Value, frozen=True):
+    """What the state of a cluster shows."""
+
+    state: ClusterState
+    findings: tuple[Finding, ...]
+    clusters: tuple[ClusterSummary, ...]
+    """Empty for a product without Raft."""
+    overview: tuple[str, ...]
+    """Sentences about the size and the leader of each cluster."""
+    unread: tuple[Unread, ...]
+    doubts: tuple[str, ...]
+    """Sentences about what may be wrong, but is no lasting finding."""
+    notes: tuple[str, ...]
+    """Sentences about what has healed, and what the API cannot tell."""
+
+    @property
+    def is_healthy(self) -> bool:
+        """Whether everything could be read, and nothing is wrong."""
+        return not (self.findings or self.unread or self.doubts)
+
+
+def read_state(urls: Sequence[str], product: str | None, *, trusts_members: bool) -> ClusterState:
+    """Watch the cluster at the user's addresses. Raises as `open_reader`."""
+
+    async def main() -> ClusterState:
+        named = None if product is None else product_named(product)
+        state = await watch_state(await open_reader(urls, named, trusts_members=trusts_members))
+        require_answer(state.readings[0])
+        return state
+
+    return trio.run(main)
+
+
+async def watch_state(reader: StateReader) -> ClusterState:
+    """Read a cluster until it looks healthy twice in a row, or its trouble has lasted."""
+    verdicts: list[bool] = []
+
+    def is_enough(readings: Sequence[Reading]) -> bool:
+        last = readings[-1]
+        verdicts.append(not _findings_in(reader.product, last) and not rings.unregistered(last))
+        is_unreachable = not any(view.has_answered for view in last.views)
+        has_lasted = last.time - readings[0].time >= WATCH_TIME
+        return verdicts[-2:] == [True, True] or has_lasted or is_unreachable
+
+    return ClusterState(reader.product.name, tuple(await reader.watch(is_enough)))
+
+
+def assess(state: ClusterState) -> Assessment:
+    """Apply the rules to the readings of a cluster."""
+    product, first, last = BY_NAME[state.product], state.readings[0], state.readings[-1]
+    before, now = _findings_in(product, first), _findings_in(product, last)
+    lasting = [found for found in now if any(_is_same(found, other) for other in before)]
+    doubts = [
+        f"This began during the reading, and may pass: {found.summary} Run this command again."
+        for found in now
+        if found not in lasting
+    ]
+    notes = [
+        f"This healed during the reading: {found.summary}"
+        for found in before
+        if not any(_is_same(found, other) for other in now)
+    ]
+    clusters = [found for found in _raft_clusters(product, last) if found.answered]
+    if product.has_raft:
+        overview = [_raft_overview(cluster) for cluster in clusters if cluster.voters]
+        blamed = {node for found in now for node in found.nodes}
+        doubts += [text for cluster in clusters for text in _raft_doubts(cluster, blamed)]
+        notes += _raft_notes(product, clusters)
+    else:
+        lasting += rings.find_shared_ids(state.readings)
+        overview = _pool_overview(product, last)
+        notes += _pool_notes(product, last, has_findings=bool(lasting))
+    summaries = [
+        ClusterSummary(
+            cluster.pool,
+            cluster.leader.name if cluster.leader else None,
+            tuple(names_of(cluster.voters)),
+            cluster.failure_tolerance,
+        )
+        for cluster in clusters
+    ]
+    return Assessment(
+        state,
+        tuple(_dated(found, first.time, last.time) for found in lasting),
+        tuple(summaries),
+        tuple(overview),
+        tuple(unread_in(last, clusters)),
+        tuple(doubts),
+        tuple(notes),
+    )
+
+
+def _raft_clusters(product: Product, reading: Reading) -> list[RaftCluster]:
+    return clusters_in(product, reading) if product.has_raft else []
+
+
+def _findings_in(product: Product, reading: Reading) -> list[Finding]:
+    if not product.has_raft:
+        return [*rings.find_separate_pools(product, reading), *rings.find_stale_entries(reading)]
+    clusters = clusters_in(product, reading)
+    findings = list(servers.find_splits(clusters))
+    for cluster in clusters:
+        prefix = f"{cluster.pool}: " * (len({other.pool for other in clusters} - {""}) > 1)
+        own = (found for rule in _RULES for found in rule(cluster))
+        findings += [replace(found, summary=prefix + found.summary) for found in own]
+    return findings
+
+
+def _is_same(one: Finding, other: Finding) -> bool:
+    """Return whether two findings from different readings are about the same trouble."""
+    if one.cause in quorum.CAUSES:
+        return other.cause in quorum.CAUSES
+    return one.cause == other.cause and not set(one.nodes).isdisjoint(other.nodes)
+
+
+def _dated(found: Finding, start: float, end: float) -> Finding:
+    observations = tuple(replace(observation, time=end) for observation in found.observations)
+    return replace(found, start=start, end=end, observations=observations)
+
+
+def unread_in(reading: Reading, clusters: Sequence[RaftCluster]) -> Iterator[Unread]:
+    """Yield what could not be read, grouped by the reason."""
+    groups: dict[Unread, list[str]] = {}
+    for view in reading.views:
+        if not view.has_answered:
+            groups.setdefault(Unread((), (), view.problem), []).append(view.name)
+        for problem in dict.fromkeys(gap.problem for gap in view.gaps):
+            gaps = [gap for gap in view.gaps if gap.problem == problem]
+            paths = tuple(gap.path for gap in gaps if gap.path)
+            permissions = tuple(dict.fromkeys(gap.permission for gap in gaps if gap.permission))
+            groups.setdefault(Unread((), paths, problem, permissions), []).append(view.name)
+    problem = "it was not asked, since its HTTP address is unknown; pass that address too"
+    for voter in (voter for cluster in clusters for voter in cluster.voters):
+        if voter.view is None and voter.presence is not Presence.DOWN:
+            groups.setdefault(Unread((), (), problem), []).append(voter.name)
+    for unread, nodes in groups.items():
+        yield replace(unread, nodes=tuple(nodes))
+
+
+def _raft_overview(cluster: RaftCluster) -> str:
+    reference, tolerance = cluster.reference, cluster.failure_tolerance
+    title = " ".join(filter(None, (cluster.product.title, cluster.pool and f"in {cluster.pool}")))
+    clients = sum(not member.raft_address for member in reference.alive)
+    clients += sum(not c.is_down for view in cluster.answered for c in view.clients or ())
+    size = plural(len(cluster.voters), "voter")
+    size += f" and {plural(clients, 'live client')}" if clients else ""
+    if cluster.leader is None:
+        return f"{title} has {size}, and no leader."
+    text = f"{title} has {size}, and {cluster.leader.name} is the leader."
+    if tolerance is None:
+        text += " How many failures it tolerates could not be verified."
+        if autopilot := next(filter(None, (view.autopilot for view in cluster.answered)), None):
+            text += f" Autopilot says {autopilot.failure_tolerance}, but is slow to notice a crash."
+        return text
+    failures = plural(tolerance, "more server failure") if tolerance else "no server failure"
+    text += f" It tolerates {failures}."
+    if (planned := reference.bootstrap_expect) > len(cluster.voters):
+        text += f" It was set up for {planned} servers (`bootstrap_expect`)."
+    return text
+
+
+def _raft_doubts(cluster: RaftCluster, blamed: set[str]) -> Iterator[str]:
+    """Yield what is wrong with a voter that answers, if no finding says so."""
+    leader = cluster.leader_view
+    for voter in cluster.voters if leader and leader.raft else ():
+        why = cluster.why_unhealthy(voter)
+        if why and voter.view and voter.view.raft and voter.name not in blamed:
+            yield f"{voter.name} {why}. Run this command again."
+
+
+def _raft_notes(product: Product, clusters: Sequence[RaftCluster]) -> Iterator[str]:
+    assert product.api is not None
+    listed = [voter for cluster in clusters for voter in cluster.having(Presence.LISTED)]
+    if names := names_of(voter for voter in listed if voter.view):
+        yield (
+            f"Gossip still has {abbreviated(names)} as alive, which also happens for up to a minute"
+            f" after a crash. {product.api.listen_hint}"
+        ).rstrip()
+    read = {cluster.pool for cluster in clusters}
+    members = (member for cluster in clusters for member in cluster.reference.alive)
+    if others := sorted({member.pool for member in members} - read - {""}):
+        yield f"Not examined, since each is a cluster of its own: {abbreviated(others)}."
+
+
+def _pool_overview(product: Product, reading: Reading) -> list[str]:
+    pools = rings.pools_in(reading)
+    if len(pools) != 1:
+        return []
+    members = {member.full_name for view in pools[0] for member in view.alive}
+    entries: dict[str, set[str]] = {}
+    for entry in (entry for view in pools[0] for entry in view.ring_entries or ()):
+        entries.setdefault(entry.ring, set()).add(entry.id)
+    sentences = [f"{product.title} has {plural(len(members), 'member')}."]
+    for ring, ids in entries.items():
+        names = abbreviated(sorted(ids, key=natural_order))
+        sentences.append(f"The ring at {ring} has {plural(len(ids), 'instance')}: {names}.")
+    return [" ".join(sentences)]
+
+
+def _pool_notes(product: Product, reading: Reading, *, has_findings: bool) -> Iterator[str]:
+    if has_findings:
+        return
+    yield (
+        "The API cannot tell whether a node is missing that no member has heard of. If the count"
+        " is too low, pass the address of every node."
+    )
+    if any(view.ring_entries for view in reading.views):
+        yield (
+            "The API cannot tell whether two installations have merged. If you do not recognise"
+            f" an instance, forgetting it does not last. {product.hints.isolate}."
+        )
+    elif product.packets == "tcp":
+        yield "No ring was examined, since none of the nodes that were read serves a ring's page."
+    if names := rings.unregistered(reading):
+        yield f"{abbreviated(names)} had no ring entry, unlike the members with similar names."

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import argparse
+import json
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from pathlib import Path
+from typing import Any
 
 from reproduce.repairs.states import STATES
 from reproduce.repairs.trial import try_state
@@ -23,9 +25,17 @@ def _try(name: str, *, save: Path | None, is_verbose: bool) -> bool:
     outcome = result["problem"] or ("repaired" if result["findings"] else "no finding")
     text = f"\n{result['text']}" if is_verbose or result["problem"] else ""
     print(f"{name}: {outcome}; diagnosed in {result['seconds']} s{text}", flush=True)
-    if save is not None:
-        (save / f"{name}.json").write_text(result["saved"])
+    if save is not None and not result["problem"]:
+        _save(result, save / f"{name}.json")
     return not result["problem"]
+
+
+def _save(result: dict[str, Any], path: Path) -> None:
+    """Write the saved state, with the steps that have repaired it."""
+    state = json.loads(result["saved"])
+    if "shared-id" not in path.name:  # Only that rule looks at the readings in between.
+        del state["readings"][1:-1]
+    path.write_text(json.dumps({**state, "executed": result.get("executed", [])}) + "\n")
 
 
 def main() -> int:

@@ -140,6 +140,7 @@ def autopilot_shrank(cluster: Cluster) -> None:
 @state("consul", "no-quorum", "gone for good")
 def autopilot_shrank_for_good(cluster: Cluster) -> None:
     autopilot_shrank(cluster)
+    cluster.stays_down = {"n2"}  # n3 still lists it as failed.
 
 
 @state("nomad", "address-change")
@@ -234,8 +235,7 @@ def killed_instances(cluster: Cluster) -> None:
 @state("dskit", "isolated")
 def isolated(cluster: Cluster) -> None:
     """A partition outlasts the time for which memberlist gossips to dead members."""
-    quick = ["-memberlist.gossip-to-dead-nodes-time=1s"]
-    cluster.form_three(flags=quick)
+    cluster.form_three(flags=["-memberlist.gossip-to-dead-nodes-time=1s"])
     cluster.drop("ip daddr {2} tcp dport 7946", "ip saddr {2} tcp dport 7946")
     cluster.until(lambda: [len(cluster.members(name)) for name in THREE] == [2, 2, 1])
     wait_unhealthy(cluster, "n1", 1)

@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Any
 
 from reproduce.repairs import healthy  # noqa: F401 - registers states
-from reproduce.repairs.cluster import Cluster
+from reproduce.repairs.cluster import Cluster, Step
 from reproduce.repairs.states import STATES, State
 from swimnomad.clusters.state.saved import FILE_NAME
 
@@ -49,7 +49,8 @@ def try_state(name: str) -> dict[str, Any]:
     """Break a cluster and repair it; call this in a sandbox.
 
     Returns:
-        The first result of `diagnose`, and the `problem` with the repair or an empty string.
+        The result of `diagnose`, the steps that were `executed`, and the `problem` with the repair
+        or an empty string.
     """
     state = STATES[name]
     cluster = Cluster(state.product)
@@ -58,22 +59,31 @@ def try_state(name: str) -> dict[str, Any]:
     if not state.cause and not result["state"]["healthy"]:
         return {**result, "problem": "there is no all-clear"}
     try:
-        _repair(cluster, state, result["findings"])
+        result["executed"] = _repair(cluster, state, result["findings"])
         cluster.until(cluster.is_healthy)
     except (RuntimeError, TimeoutError) as error:
         return {**result, "problem": f"{type(error).__name__}: {error}"}
     return {**result, "problem": ""}
 
 
-def _repair(cluster: Cluster, state: State, findings: list[dict[str, Any]]) -> None:
-    """Execute the repair that applies to the first finding, and the first repair of the others."""
+def _repair(cluster: Cluster, state: State, findings: list[dict[str, Any]]) -> list[Step]:
+    """Check the cause, execute the steps that apply, and return them."""
     causes = [finding["cause"] for finding in findings]
     if causes[:1] != ([state.cause] if state.cause else []):
         raise RuntimeError(f"expected the cause {state.cause or 'none'}, got {causes}")
+    steps = applicable_steps(state, findings)
+    for step in steps:
+        cluster.execute(step)
+    return steps
+
+
+def applicable_steps(state: State, findings: list[dict[str, Any]]) -> list[Step]:
+    """Return the steps of the state's repair for the first finding, and the first for others."""
+    steps: list[Step] = []
     for position, finding in enumerate(findings):
         wanted = state.condition if position == 0 else ""
         repairs = [repair for repair in finding["repairs"] if wanted in repair["condition"]]
         if not repairs:
             raise RuntimeError(f"{finding['cause']} has no repair that applies")
-        for step in repairs[0]["steps"]:
-            cluster.execute(step)
+        steps += repairs[0]["steps"]
+    return steps

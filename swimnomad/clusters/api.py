@@ -58,8 +58,12 @@ async def read_all(
 ) -> bytes:
     """Return a whole reply, or raise `MalformedMessage` if it is too long."""
     data = bytearray()
-    async for chunk in stream:
-        data += chunk
-        if len(data) > bytes_max:
-            raise MalformedMessage(f"longer than {bytes_max:,} bytes")
+    # Cancel instead of leaving the loop, which would leave httpx's nested generators open.
+    with trio.CancelScope() as scope:
+        async for chunk in stream:
+            data += chunk
+            if len(data) > bytes_max:
+                scope.cancel()
+    if len(data) > bytes_max:
+        raise MalformedMessage(f"longer than {bytes_max:,} bytes")
     return bytes(data)

@@ -132,7 +132,11 @@ class AttachedNode(ProgramNode):
         if self.view.members is None:
             raise NoAnswer(self.view.problem or "; ".join(gap.problem for gap in self.view.gaps))
         return [
-            MemberEntry(member.name, _LISTED[member.status], str(Address(member.host, member.port)))
+            MemberEntry(
+                member.full_name or member.name,
+                _LISTED[member.status],
+                str(Address(member.host, member.port)),
+            )
             for member in self.view.members
         ]
 

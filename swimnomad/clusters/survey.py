@@ -85,6 +85,8 @@ class Survey:
         alive_by_node = await self.examine()
         listed = set(alive_by_node).union(*alive_by_node.values())
         for name, node in list(self._roster.members.items()):
+            if node.view is not None and name in listed:
+                continue  # Its place has found it in the lists of the others, which observe it.
             if node.problem and (name in listed or not listed):
                 raise ClusterRefusal(
                     printable(f"cannot read the member list of {name}: {node.problem}. ")

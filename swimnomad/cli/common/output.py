@@ -34,6 +34,7 @@ TEXT_WIDTH = 80
 _SPACE_BEFORE_UNIT = re.compile(r"(?<=\d) (?=(?:ms|s|min|h|k?B/s)\b)")
 
 
+_CODE = re.compile("`[^`]*`")
 _UNSEEN = re.compile("[\x7f-\x9f\u061c\u200b-\u200f\u2028-\u202e\u2060-\u206f\ufeff]")
 """Control and invisible characters that JSON leaves unescaped. They occur only inside strings."""
 
@@ -61,9 +62,10 @@ def result_width() -> int:
 
 
 def echo_wrapped(text: str, *, indent: str = "") -> None:
-    """Print text wrapped to 80 columns, without splitting names, paths or quantities."""
+    """Print text wrapped to 80 columns, without splitting names, quantities or commands to copy."""
+    text = _CODE.sub(_unbroken_if_it_has_a_url, printable(text))
     lines = textwrap.wrap(
-        _SPACE_BEFORE_UNIT.sub("\0", printable(text)),
+        _SPACE_BEFORE_UNIT.sub("\0", text),
         min(result_width(), TEXT_WIDTH),
         initial_indent=indent,
         subsequent_indent=f"{indent}  ",
@@ -71,6 +73,10 @@ def echo_wrapped(text: str, *, indent: str = "") -> None:
         break_on_hyphens=False,
     )
     click.echo("\n".join(lines).replace("\0", " "))
+
+
+def _unbroken_if_it_has_a_url(code: re.Match[str]) -> str:
+    return code[0].replace(" ", "\0") if "://" in code[0] else code[0]
 
 
 def console() -> Console:

@@ -111,6 +111,7 @@ def command(
     from msgspec.structs import replace
 
     from swimnomad.base.inputs import check_outputs, files_read
+    from swimnomad.live.cluster.registry import ClusterRefusal
     from swimnomad.tools.probe.presentation import probe_page
     from swimnomad.tools.probe.prober import survey_cluster
     from swimnomad.tools.probe.request import attached_request, read_request
@@ -122,6 +123,8 @@ def command(
         refuse_with_attach("addresses", "config")
         attach = replace(attach, program=arguments["product"] or "")
     with attached(attach, "read") as running:
+        if running is not None and running.is_read_only:
+            raise ClusterRefusal(f"{running.place.title} is read-only; pass a gossip address")
         with files_read() as inputs:
             request = attached_request(running, arguments) if running else read_request(**arguments)
         check_outputs(inputs, output_paths(json_path, scenario, report, JSON_NAME))

@@ -187,10 +187,14 @@ async def _record_attached(running: RunningCluster, recorder: Recorder, length: 
     import trio
 
     from swimnomad.cli.common.interrupts import cancelled_by_signals
+    from swimnomad.cli.common.output import echo_line
     from swimnomad.tools.report.live_clusters import record_attached
 
     async with running.bound():
         await running.survey.drop_non_members()
+    for name, node in running.roster.members.items():
+        if node.problem:
+            echo_line(f"cannot follow {name}: {node.problem}", err=True)
     start = trio.current_time()
     async with cancelled_by_signals():
         with trio.move_on_after(length):

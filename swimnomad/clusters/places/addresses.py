@@ -50,6 +50,7 @@ class AddressPlace(Place):
         nodes = [AttachedNode(view.name, view.host, program) for view in reading.views]
         self._by_url = {view.url: node for view, node in zip(reading.views, nodes, strict=True)}
         self._reader, self._read_at = reader, -math.inf
+        self._heard: set[str] = set()
         self._update(reading)
         super().__init__(f"{reader.product.title} at {reading.views[0].url}", target, nodes)
 
@@ -66,14 +67,15 @@ class AddressPlace(Place):
     async def save_logs(self, directory: Path, *, is_whole: bool) -> None:
         """Do nothing: logs cannot be read at an address."""
 
-    async def join_network(self) -> None:
-        raise ClusterRefusal(f"{self.title} is read-only; to probe it, pass a gossip address")
-
     def _update(self, reading: Reading) -> None:
         self.reading = reading
+        alive = {member.host for view in reading.views for member in view.alive}
+        self._heard |= {view.url for view in reading.views if view.has_answered}
         for view in reading.views:
             if node := self._by_url.get(view.url):
                 _take_over(view, node)
+                if view.url not in self._heard and view.host in alive:
+                    node.condition = "running"  # Its API is closed to us, which says nothing.
 
 
 def _take_over(view: NodeView, node: AttachedNode) -> None:

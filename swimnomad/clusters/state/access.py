@@ -11,6 +11,7 @@ Any member can announce any address, so these rules apply to every request:
 from __future__ import annotations
 
 import ipaddress
+import ssl
 from collections.abc import Collection, Mapping
 from contextlib import suppress
 from typing import NamedTuple
@@ -24,25 +25,39 @@ from swimnomad.base.redaction import redact
 from swimnomad.clusters.api import read_all
 from swimnomad.clusters.state.credentials import Credentials
 from swimnomad.errors import MalformedMessage, SwimnomadError, UsageError
-from swimnomad.live.tls.failures import NOT_TLS, describe_failure, tls_error_in
+from swimnomad.live.tls.failures import NOT_TLS, describe_failure, is_refusal, tls_error_in
 from swimnomad.products.product import Product
 from swimnomad.products.state.views import Contact
 
 CONNECT_TIME = 1.5
-SILENCE_TIME = 3.0
-"""Seconds without a byte after which a node counts as hung."""
-REPLY_TIME = 10.0
+FIRST_SILENCE_TIME = 8.0
+"""Seconds without a byte after which a node counts as hung. Without a leader, Consul 1.7.3
+sometimes stalls even `agent/self` for the 7 s in which it holds a request."""
+SILENCE_TIME = 2.0
+"""The same for a node that has hung before, and for a fingerprint."""
+REPLY_TIME = 12.0
 REPLY_BYTES_MAX = 32_000_000
 _HEADERS = {"Accept": "application/json", "Accept-Encoding": "identity"}
-_WRONG_NAME = "not valid for the name"
+_WRONG_NAME_CODES = (62, 64)
+"""OpenSSL's X509_V_ERR_HOSTNAME_MISMATCH and X509_V_ERR_IP_ADDRESS_MISMATCH."""
 
 
 class NoReply(SwimnomadError):
-    """A request got no HTTP reply. After a TLS error, `contact` is `answered`."""
+    """A request got no HTTP reply.
 
-    def __init__(self, contact: Contact, problem: str) -> None:
-        super().__init__(problem)
-        self.contact = contact
+    Attributes:
+        contact: How far it got; `answered` after a TLS error.
+        problem: The cause.
+        variable: The environment variable that may fix it, if any.
+        is_wrong_name: Whether the certificate is trusted, but is for another name.
+    """
+
+    def __init__(
+        self, contact: Contact, problem: str, variable: str = "", *, is_wrong_name: bool = False
+    ) -> None:
+        super().__init__(f"{problem}; set {variable}" if variable else problem)
+        self.contact, self.problem, self.variable = contact, problem, variable
+        self.is_wrong_name = is_wrong_name
 
 
 class Reply(NamedTuple):
@@ -118,6 +133,7 @@ class Access:
         self._given, self._trusts_members = given, trusts_members
         self.credentials = Credentials(product)
         self._verified_names: dict[str, str] = {}
+        self._hung: set[str] = set()
 
     def is_trusted(self, url: str) -> bool:
         """Return whether requests to an address carry the secrets."""
@@ -126,20 +142,25 @@ class Access:
 
     async def get(self, url: str, path: str, pool: str = "") -> Reply:
         """Request a path, or raise `NoReply`. `pool` is the node's datacenter or region."""
-        is_trusted = self.is_trusted(url)
-        if path in self._api.paths:
-            secrets = self.credentials.headers if is_trusted else {}
-        else:  # It may be another product, which must not see the token.
-            assert path in self._api.fingerprints
-            secrets = self.credentials.basic_auth if is_trusted else {}
-        *earlier, last = self._names_to_verify(url, pool)
-        for name in earlier:
+        assert path in self._api.paths
+        secrets = self.credentials.headers if self.is_trusted(url) else {}
+        patience = SILENCE_TIME if url in self._hung else FIRST_SILENCE_TIME
+        names = self._names_to_verify(url, pool)
+        while True:
             try:
-                return await self._send(url, path, secrets, name)
+                return await self._send(url, path, secrets, names.pop(0), patience)
             except NoReply as error:
-                if _WRONG_NAME not in str(error):
+                if error.contact == "hung":
+                    self._hung.add(url)
+                if not (error.is_wrong_name and names):
                     raise
-        return await self._send(url, path, secrets, last)
+
+    async def get_fingerprint(self, url: str, path: str) -> Reply:
+        """Like `get`, but without the token, since the user's address may be another product's."""
+        assert path in self._api.fingerprints
+        assert url in self._given
+        (name,) = self._names_to_verify(url, "")
+        return await self._send(url, path, self.credentials.basic_auth, name, SILENCE_TIME)
 
     def _names_to_verify(self, url: str, pool: str) -> list[str]:
         """Return the names to try. An agent's certificate rarely has its IP address."""
@@ -150,14 +171,16 @@ class Access:
             names += [name.format(pool=pool) for name in self._api.certificate_names if pool]
         return names
 
-    async def _send(self, url: str, path: str, secrets: Mapping[str, str], name: str) -> Reply:
+    async def _send(
+        self, url: str, path: str, secrets: Mapping[str, str], name: str, patience: float
+    ) -> Reply:
         request = httpx.Request(
             "GET",
             url + path,
             headers={**_HEADERS, **secrets},
             extensions={
                 "sni_hostname": name,
-                "timeout": httpx.Timeout(SILENCE_TIME, connect=CONNECT_TIME).as_dict(),
+                "timeout": httpx.Timeout(patience, connect=CONNECT_TIME).as_dict(),
             },
         )
         # A transport, unlike a client, knows nothing of redirects, cookies or proxies.
@@ -175,16 +198,14 @@ class Access:
         return Reply(response.status_code, body)
 
     def _failure(self, error: Exception, name: str) -> NoReply:
-        if tls_error_in(error):
+        if cause := tls_error_in(error):
             why, names = describe_failure(error, name=name), self.credentials.names
-            hints = {
-                "signed": names.ca_cert and f"; set {names.ca_cert}",
-                _WRONG_NAME: names.server_name and f"; set {names.server_name}",
-                "client certificate": names.client_cert and f"; set {names.client_cert}",
-                NOT_TLS: "; try http://",
-            }
-            hint = next((hint for words, hint in hints.items() if words in why), "")
-            return NoReply("answered", f"TLS failed: {why}{hint}")
+            problem = f"TLS failed: {why}{'; try http://' if why == NOT_TLS else ''}"
+            if not isinstance(cause, ssl.SSLCertVerificationError):
+                return NoReply("answered", problem, names.client_cert if is_refusal(error) else "")
+            if cause.verify_code in _WRONG_NAME_CODES:
+                return NoReply("answered", problem, names.server_name, is_wrong_name=True)
+            return NoReply("answered", problem, names.ca_cert)
         if isinstance(error, httpx.ConnectTimeout):
             return NoReply("silent", f"no connection within {CONNECT_TIME:g} s")
         if isinstance(error, httpx.ConnectError):

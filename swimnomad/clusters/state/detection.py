@@ -9,6 +9,7 @@ from http import HTTPStatus
 from swimnomad.base.prose import listed
 from swimnomad.base.texts import printable
 from swimnomad.clusters.state.access import Access, NoReply
+from swimnomad.clusters.state.credentials import Credentials
 from swimnomad.errors import UsageError
 from swimnomad.live.cluster.registry import ClusterRefusal
 from swimnomad.live.runtime.nurseries import run_for_each
@@ -54,7 +55,7 @@ async def detect_product(urls: Sequence[str]) -> Product:
 
 async def _product_at(url: str) -> Product:
     """Return the product at an address, or raise `NoReply`."""
-    problems: list[str] = []
+    failures: dict[Product, NoReply] = {}
     for product in READABLE:
         try:
             if await _has_fingerprint(product, url):
@@ -62,25 +63,24 @@ async def _product_at(url: str) -> Product:
         except NoReply as error:
             if error.contact != "answered":
                 raise
-            problems.append(str(error))  # Another product's TLS settings may work.
+            failures[product] = error  # Another product's TLS settings may work.
         except UsageError as error:
-            problems.insert(0, str(error))
-    if len(problems) < len(READABLE):
+            failures[product] = NoReply("answered", str(error))
+    # Where the user has set a product's TLS variables, only its failure is of interest.
+    configured = [error for one, error in failures.items() if any(Credentials(one).trust)]
+    if not configured and len(failures) < len(READABLE):
         titles = listed(sorted(product.title for product in READABLE))
         raise NoReply("answered", f"it has none of the APIs of {titles}")
-    # Products with a CA get further than the others, and each names its own variable.
-    specific = [problem for problem in problems if "signed" not in problem] or problems
-    causes = [problem.partition("; set ")[0] for problem in specific]
-    variables = [problem.partition("; set ")[2] for problem in specific]
-    hint = " or ".join(dict.fromkeys(filter(None, variables)))
-    raise NoReply("answered", causes[0] + (f"; set {hint}" if hint else ""))
+    errors = configured or list(failures.values())
+    variables = dict.fromkeys(error.variable for error in errors if error.variable)
+    raise NoReply("answered", errors[0].problem, " or ".join(variables))
 
 
 async def _has_fingerprint(product: Product, url: str) -> bool:
     assert product.api is not None
     access = Access(product, [url])
     for path, pattern in product.api.fingerprints.items():
-        status, body = await access.get(url, path)
+        status, body = await access.get_fingerprint(url, path)
         if _NEEDS_TLS.search(body):
             raise NoReply("answered", "it expects TLS; use https://")
         if status == HTTPStatus.UNAUTHORIZED:

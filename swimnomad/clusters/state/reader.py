@@ -40,7 +40,7 @@ class Interest(IntEnum):
     GIVEN = 0
     SERVER = 1
     TROUBLED = 2
-    """A member that has failed, a client that is down, or an unhealthy ring entry."""
+    """A member that has failed, a client that is down, or a ring entry without a live member."""
     SAMPLE = 3
     FORMER = 4
     """A member that has left, or a join address. It may be running, but need not."""
@@ -112,6 +112,11 @@ class StateReader:
         }
         self._absent: set[str] = set()
         """The former members that were not found, and are not waited for again."""
+
+    def url_of(self, name: str) -> str | None:
+        """Return the given address of the node that its place knows by this name."""
+        given = (url for url, lead in self._leads.items() if lead.interest is Interest.GIVEN)
+        return next((url for url in given if self._leads[url].name == name), None)
 
     async def watch(self, is_enough: Callable[[Sequence[Reading]], bool]) -> list[Reading]:
         """Read the cluster at regular intervals until the readings so far are enough."""
@@ -256,8 +261,9 @@ def _leads_in(view: NodeView) -> Iterator[_Lead]:
     for client in view.clients or ():
         interest = Interest.TROUBLED if client.is_down else Interest.SAMPLE
         yield _Lead(interest, client.host, client.name, pool)
+    listed = {*names, *names.values()}
     for entry in view.ring_entries or ():
-        if entry.is_unhealthy:
+        if entry.is_unhealthy or (listed and listed.isdisjoint((entry.id, host_of(entry.address)))):
             yield _Lead(Interest.TROUBLED, host_of(entry.address), entry.id)
 
 

@@ -86,20 +86,20 @@ def unread_text(unread: Unread) -> str:
 
 def current_state(assessment: Assessment) -> str:
     """Say what it means that the state of a cluster has no finding."""
-    verdict = "The cluster is healthy now."
+    answer = "The cluster is healthy now."
     if not any(view.has_answered for view in assessment.state.readings[-1].views):
-        verdict = "The current state is unknown: no node's API responds."
+        answer = "The current state is unknown: no node's API responds."
     elif assessment.unread:
-        verdict = "No lasting fault was found, but this is no all-clear: not everything was read."
+        answer = "No lasting fault was found, but this is no all-clear: not everything was read."
     elif assessment.doubts:
-        verdict = "No lasting fault was found, but this is no all-clear."
-    return " ".join([verdict, *assessment.overview])
+        answer = "No lasting fault was found, but this is no all-clear."
+    return " ".join([answer, *assessment.overview])
 
 
 def repair_title(repair: Repair) -> str:
     """Say when a repair applies, and what it can lose."""
     if ". " in repair.risk:
-        return f"If {repair.condition}. {repair.risk}"
+        return f"If {repair.condition}: {repair.risk}"
     return f"If {repair.condition} ({repair.risk[:1].lower()}{repair.risk[1:].rstrip('.')}):"
 
 

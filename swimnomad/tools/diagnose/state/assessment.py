@@ -12,6 +12,7 @@ from swimnomad.base.prose import abbreviated, natural_order, plural
 from swimnomad.clusters.state.reader import StateReader, open_reader, require_answer
 from swimnomad.clusters.state.saved import ClusterState
 from swimnomad.products.catalog import BY_NAME, product_named
+from swimnomad.products.logs.messages import host_of
 from swimnomad.products.product import Product
 from swimnomad.products.state.views import Reading
 from swimnomad.tools.diagnose.findings import Finding
@@ -91,14 +92,14 @@ def read_state(urls: Sequence[str], product: str | None, *, trusts_members: bool
 
 async def watch_state(reader: StateReader) -> ClusterState:
     """Read a cluster until it looks healthy twice in a row, or its trouble has lasted."""
-    verdicts: list[bool] = []
+    are_quiet: list[bool] = []
 
     def is_enough(readings: Sequence[Reading]) -> bool:
         last = readings[-1]
-        verdicts.append(not _findings_in(reader.product, last) and not rings.unregistered(last))
+        are_quiet.append(not _findings_in(reader.product, last) and not rings.unregistered(last))
         is_unreachable = not any(view.has_answered for view in last.views)
         has_lasted = last.time - readings[0].time >= WATCH_TIME
-        return verdicts[-2:] == [True, True] or has_lasted or is_unreachable
+        return are_quiet[-2:] == [True, True] or has_lasted or is_unreachable
 
     return ClusterState(reader.product.name, tuple(await reader.watch(is_enough)))
 
@@ -113,11 +114,12 @@ def assess(state: ClusterState) -> Assessment:
         for found in now
         if found not in lasting
     ]
-    notes = [
-        f"This healed during the reading: {found.summary}"
-        for found in before
-        if not any(_is_same(found, other) for other in now)
-    ]
+    ended = [found.summary for found in before if not any(_is_same(found, other) for other in now)]
+    notes = []
+    if _answering(first) <= _answering(last):
+        notes += [f"This healed during the reading: {summary}" for summary in ended]
+    else:
+        doubts += [f"This was seen, but could not be confirmed: {summary}" for summary in ended]
     clusters = [found for found in _raft_clusters(product, last) if found.answered]
     if product.has_raft:
         overview = [_raft_overview(cluster) for cluster in clusters if cluster.voters]
@@ -148,6 +150,10 @@ def assess(state: ClusterState) -> Assessment:
     )
 
 
+def _answering(reading: Reading) -> set[str]:
+    return {view.url for view in reading.views if view.has_answered}
+
+
 def _raft_clusters(product: Product, reading: Reading) -> list[RaftCluster]:
     return clusters_in(product, reading) if product.has_raft else []
 
@@ -157,8 +163,9 @@ def _findings_in(product: Product, reading: Reading) -> list[Finding]:
         return [*rings.find_separate_pools(product, reading), *rings.find_stale_entries(reading)]
     clusters = clusters_in(product, reading)
     findings = list(servers.find_splits(clusters))
+    pools = {cluster.pool for cluster in clusters} - {""}
     for cluster in clusters:
-        prefix = f"{cluster.pool}: " * (len({other.pool for other in clusters} - {""}) > 1)
+        prefix = f"{cluster.pool}: " if len(pools) > 1 else ""
         own = (found for rule in _RULES for found in rule(cluster))
         findings += [replace(found, summary=prefix + found.summary) for found in own]
     return findings
@@ -179,8 +186,10 @@ def _dated(found: Finding, start: float, end: float) -> Finding:
 def unread_in(reading: Reading, clusters: Sequence[RaftCluster]) -> Iterator[Unread]:
     """Yield what could not be read, grouped by the reason."""
     groups: dict[Unread, list[str]] = {}
+    moved = (voter for cluster in clusters for voter in cluster.having(Presence.MOVED))
+    old_hosts = {host_of(voter.peer.address) for voter in moved}
     for view in reading.views:
-        if not view.has_answered:
+        if not view.has_answered and view.host not in old_hosts:
             groups.setdefault(Unread((), (), view.problem), []).append(view.name)
         for problem in dict.fromkeys(gap.problem for gap in view.gaps):
             gaps = [gap for gap in view.gaps if gap.problem == problem]

@@ -84,8 +84,13 @@ def _outsider(cluster: RaftCluster, view: NodeView, hub: NodeView) -> Finding:
     join = Repair(f"{name} belongs to this cluster", NOTHING_LOST, (steps.join(view, hub),))
     port = f"Allow TCP and UDP port {view.gossip_port} between {view.host} and the other members."
     keys = f"Compare its gossip key with that of {hub.name}: {hints.keys}."
-    unblock = (manual(name, port), manual(name, keys))
-    repairs = [join, Repair("the join fails, or does not last", NOTHING_LOST, unblock)]
+    unblock = [manual(name, port), manual(name, keys)]
+    if view.raft and cluster.leader and view.leader != cluster.leader.peer.address:
+        unblock.insert(1, steps.open_raft_port(name, view.raft_address))
+    repairs = [join, Repair("the join fails, or does not last", NOTHING_LOST, tuple(unblock))]
+    # Serf tries to reconnect to failed members by itself, so something must be in its way.
+    if any(member.name == hub.name and member.status == "failed" for member in view.members or ()):
+        repairs = [Repair("they cannot reach each other", NOTHING_LOST, tuple(unblock[:-1])), join]
     advice = []
     if not view.join:
         summary += ", and has no address to join"

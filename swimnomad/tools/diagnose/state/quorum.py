@@ -71,7 +71,7 @@ def _no_quorum(cluster: RaftCluster) -> Finding:
         advice.append(
             f"Before you write peers.json, make sure that {listed(gone)}"
             f" {by_number(gone, 'is', 'are')} stopped, and not only unreachable. Afterwards, add"
-            " servers only with empty data directories."
+            " servers only with empty data directories, and run this command again."
         )
     advice += _warnings(cluster, offers_recovery=recovery is not None)
     return finding(

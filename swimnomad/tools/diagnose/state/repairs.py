@@ -73,7 +73,8 @@ def start_again(names: Sequence[str], condition: str) -> Repair:
 
 def raft_evidence(cluster: RaftCluster) -> list[tuple[str, str]]:
     """Return what each server says, and what is known about the voters that say nothing."""
-    names = {voter.peer.address: voter.name for voter in cluster.voters}
+    names = {view.raft_address: view.name for view in cluster.servers}
+    names |= {voter.peer.address: voter.name for voter in cluster.voters}
     evidence = []
     for view in cluster.answered:
         if view.peers is None:
@@ -88,10 +89,12 @@ def raft_evidence(cluster: RaftCluster) -> list[tuple[str, str]]:
         evidence.append((view.name, "; ".join(parts)))
     for voter in cluster.voters:
         if voter.view is None or not voter.view.has_answered:
-            status = f"listed as {voter.member.status}" if voter.member else "in no member list"
-            evidence.append((voter.name, f"{voter.view.problem if voter.view else 'not asked'}"))
-            if cluster.server_members:
-                evidence[-1] = voter.name, f"{evidence[-1][1]}; {status}"
+            parts = [voter.view.problem if voter.view else "not asked"]
+            if voter.member:
+                parts.append(f"listed as {voter.member.status}")
+            elif cluster.server_members:
+                parts.append("in no member list")
+            evidence.append((voter.name, "; ".join(parts)))
     return evidence
 
 
@@ -108,7 +111,8 @@ class RaftSteps:
     def command(self, template: str, via: NodeView, *targets: str) -> str:
         """Fill in a command line that is sent to a node's API."""
         words = shlex.join(targets)
-        if words.startswith("-") and " {target}" in template:  # A name must not become a flag.
+        # A name must not become a flag.
+        if any(target.startswith("-") for target in targets) and " {target}" in template:
             words = f"-- {words}"
         return template.format(url=shlex.quote(via.url), target=words)
 

@@ -22,7 +22,6 @@ from swimnomad.tools.diagnose.state.raft_cluster import RaftCluster, Voter, clus
 class StopSafety(Value, frozen=True):
     """The answer for one node."""
 
-    node: str
     is_safe: bool
     reason: str
     unread: tuple[Unread, ...] = ()
@@ -41,7 +40,7 @@ async def wait_safe_to_stop(reader: StateReader, node: str, timeout: float) -> S
     answers: list[StopSafety] = []
 
     def is_enough(readings: Sequence[Reading]) -> bool:
-        answers.append(safety_of(reader.product, readings[-1], node))
+        answers.append(safety_of(reader.product, readings[-1], reader.url_of(node) or node))
         if answers[-1].is_safe:
             return len(answers) > 1 and answers[-2].is_safe
         return readings[-1].time - readings[0].time >= timeout
@@ -51,26 +50,30 @@ async def wait_safe_to_stop(reader: StateReader, node: str, timeout: float) -> S
 
 
 def safety_of(product: Product, reading: Reading, node: str) -> StopSafety:
-    """Judge one reading. `node` is a name or an IP address. Raises as `wait_safe_to_stop`."""
+    """Judge one reading. `node` is a name, an IP address or a URL. Raises as `wait_safe_to_stop`."""
     clusters = clusters_in(product, reading)
     unread = tuple(unread_in(reading, clusters))
     for cluster in clusters:
         if matches := [voter for voter in cluster.voters if node in _names_of(voter)]:
-            return StopSafety(node, *_judge(cluster, matches), unread)
+            return StopSafety(*_judge(cluster, matches), unread)
     # A name that is not a voter's may be one that could not be read.
     if not all(cluster.leader and cluster.reference.members for cluster in clusters):
-        return StopSafety(node, False, "no leader could be asked who the voters are", unread)
+        return StopSafety(False, "no leader could be asked who the voters are", unread)
     known = {name: cluster for cluster in clusters for name in _other_names(cluster)}
     if node not in known:
         voters = [voter.name for cluster in clusters for voter in cluster.voters]
         raise UsageError(f"unknown node {node!r}; the voters are {choices(node, voters)}")
     is_safe, reason = _judge(known[node], [])
-    return StopSafety(node, is_safe, f"it is not a voter, and {reason}", unread)
+    return StopSafety(is_safe, f"it is not a voter, and {reason}", unread)
 
 
 def _names_of(voter: Voter) -> set[str]:
     names = {voter.name, voter.peer.address, host_of(voter.peer.address)}
-    return names | ({voter.member.name, voter.member.full_name} - {""} if voter.member else set())
+    if voter.view is not None:
+        names.add(voter.view.url)
+    if voter.member is not None:
+        names |= {voter.member.name, voter.member.full_name}
+    return names - {""}
 
 
 def _other_names(cluster: RaftCluster) -> list[str]:
@@ -78,7 +81,8 @@ def _other_names(cluster: RaftCluster) -> list[str]:
     own = [member for member in members if member.pool == cluster.pool]
     clients = [client for view in cluster.answered for client in view.clients or ()]
     names = [name for member in own for name in (member.name, member.full_name, member.host)]
-    return [*names, *(name for client in clients for name in (client.name, client.host))]
+    names += [name for client in clients for name in (client.name, client.host)]
+    return [*filter(None, names), *(view.url for view in cluster.answered)]
 
 
 def _judge(cluster: RaftCluster, stopping: Sequence[Voter]) -> tuple[bool, str]:

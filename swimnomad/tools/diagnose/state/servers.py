@@ -50,9 +50,9 @@ def _dead_voter(cluster: RaftCluster, voter: Voter) -> Finding:
     if voter.presence is Presence.HUNG:
         step = manual(name, "Resume the process, or else restart it.")
         restore = Repair(f"{name} is paused or overloaded", NOTHING_LOST, (step,))
-    risk = f"{NOTHING_LOST} The cluster then has {plural(count - 1, 'voter')}."
+    risk = f"Nothing is lost, and the cluster then has {plural(count - 1, 'voter')}."
     repairs = [restore, Repair(f"{name} is gone for good", risk, (removal,))]
-    advice = ["Do not stop another server: the cluster would lose its leader." * (spare <= 0)]
+    advice = [] if spare > 0 else ["Do not stop another server: the cluster would lose its leader."]
     # Servers come in odd numbers, so an even number above the planned one has a replacement.
     is_replaced = count % 2 == 0 and count > cluster.reference.bootstrap_expect > 0
     if not is_replaced and cluster.unhealthy_for(voter.peer.address) < RESTART_TIME:

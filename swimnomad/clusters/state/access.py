@@ -34,7 +34,7 @@ FIRST_SILENCE_TIME = 8.0
 """Seconds without a byte after which a node counts as hung. Without a leader, Consul 1.7.3
 sometimes stalls even `agent/self` for the 7 s in which it holds a request."""
 SILENCE_TIME = 2.0
-"""The same for a node that has hung before, and for a fingerprint."""
+"""The same for a node that has hung before."""
 REPLY_TIME = 12.0
 REPLY_BYTES_MAX = 32_000_000
 _HEADERS = {"Accept": "application/json", "Accept-Encoding": "identity"}
@@ -160,7 +160,7 @@ class Access:
         assert path in self._api.fingerprints
         assert url in self._given
         (name,) = self._names_to_verify(url, "")
-        return await self._send(url, path, self.credentials.basic_auth, name, SILENCE_TIME)
+        return await self._send(url, path, self.credentials.basic_auth, name, FIRST_SILENCE_TIME)
 
     def _names_to_verify(self, url: str, pool: str) -> list[str]:
         """Return the names to try. An agent's certificate rarely has its IP address."""

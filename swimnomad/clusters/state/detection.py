@@ -6,6 +6,8 @@ import re
 from collections.abc import Sequence
 from http import HTTPStatus
 
+import trio
+
 from swimnomad.base.prose import listed
 from swimnomad.base.texts import printable
 from swimnomad.clusters.state.access import Access, NoReply
@@ -22,6 +24,8 @@ from swimnomad.products.swimnomad_agent import SWIMNOMAD
 
 READABLE = (SWIMNOMAD, NOMAD, CONSUL, ALERTMANAGER, MIMIR, TEMPO, DSKIT)
 """The products with an API. Each precedes those whose fingerprints it also matches."""
+_STRAGGLER_TIME = 0.5
+"""Seconds to wait for the other addresses, once one has shown its product."""
 _NEEDS_TLS = re.compile(rb"HTTP request to an HTTPS server")
 
 
@@ -38,10 +42,12 @@ async def detect_product(urls: Sequence[str]) -> Product:
     async def detect(url: str) -> None:
         try:
             products[url] = await _product_at(url)
+            scope.deadline = min(scope.deadline, trio.current_time() + _STRAGGLER_TIME)
         except NoReply as error:
             problems[url] = str(error)
 
-    await run_for_each(detect, urls)
+    with trio.CancelScope() as scope:
+        await run_for_each(detect, urls)
     if not products:
         reasons = "; ".join(f"{url}: {problems[url]}" for url in urls)
         raise ClusterRefusal(printable(f"cannot read {reasons}"))

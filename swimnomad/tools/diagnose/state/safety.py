@@ -50,7 +50,7 @@ async def wait_safe_to_stop(reader: StateReader, node: str, timeout: float) -> S
 
 
 def safety_of(product: Product, reading: Reading, node: str) -> StopSafety:
-    """Judge one reading. `node` is a name, an IP address or a URL. Raises as `wait_safe_to_stop`."""
+    """Judge one reading for a name, an IP address or a URL. Raises as `wait_safe_to_stop`."""
     clusters = clusters_in(product, reading)
     unread = tuple(unread_in(reading, clusters))
     for cluster in clusters:

@@ -31,6 +31,7 @@ nav:
   - Overview: index.md
   - Tutorial: tutorial.md
   - How-to guides:
+      - how-to/repair.md
       - how-to/diagnose.md
       - how-to/probe.md
       - how-to/rolling-restart.md
@@ -72,6 +73,7 @@ nav:
       - reference/backends.md
       - reference/programs.md
       - reference/networks.md
+      - reference/cluster-state.md
       - reference/diagnose.md
       - reference/log-messages.md
       - reference/probe.md

@@ -22,7 +22,7 @@ SECTIONS: Mapping[str, Mapping[str, str]] = {
         "tune": "Find the smallest change of settings that meets your targets.",
         "compare": "Run a scenario on several backends and compare the results.",
         "explore": "Search random fault schedules for invariant violations.",
-        "diagnose": "Find the cause of gossip trouble in logs.",
+        "diagnose": "Find out what is wrong with a cluster, and how to repair it.",
         "probe": "Test every link of a live cluster from this machine.",
         "measure": "Measure the latency and packet loss of a real network.",
         "record": "Record the events of a running cluster.",

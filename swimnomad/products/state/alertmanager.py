@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import msgspec
 
-from swimnomad.products.logs.messages import host_of
 from swimnomad.products.state.api import Requests, StateApi
 from swimnomad.products.state.views import Member, NodeView
 
@@ -42,11 +41,11 @@ async def _read_node(requests: Requests) -> NodeView:
 
 def _member(peer: _Peer) -> Member:
     """Name a peer after its address, since its own name is random."""
-    port = peer.address.rpartition(":")[2]
+    host, _, port = peer.address.rpartition(":")
     return Member(
         name=peer.address,
         full_name=peer.name,
-        host=host_of(peer.address),
+        host=host.strip("[]"),
         port=int(port) if port.isdecimal() and len(port) <= 5 else 0,
     )
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from itertools import pairwise
-from typing import TYPE_CHECKING
 
 from swimnomad.base.prose import abbreviated, listed, natural_order, plural
 from swimnomad.products.catalog import product_named
@@ -16,9 +15,7 @@ from swimnomad.tools.diagnose.findings import Finding, Repair, RepairStep, Unexp
 from swimnomad.tools.diagnose.model import LogEvent
 from swimnomad.tools.diagnose.next_step import next_step
 from swimnomad.tools.diagnose.reasoning.restarts import Restart, restarts_in
-
-if TYPE_CHECKING:
-    from swimnomad.tools.diagnose.state.assessment import Assessment, Unread
+from swimnomad.tools.diagnose.state.result import Assessment, Unread
 
 _DOUBTS_MAX = 5
 _RESTARTS_MAX = 5

@@ -5,7 +5,6 @@ from __future__ import annotations
 import os
 from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import msgspec
 from msgspec.structs import replace
@@ -20,9 +19,7 @@ from swimnomad.tools.diagnose.checks import check_nodes, checked_titles
 from swimnomad.tools.diagnose.findings import Finding, Observation, Unexplained
 from swimnomad.tools.diagnose.model import LogEvent, Logs, NodeLog
 from swimnomad.tools.diagnose.reading.reader import Progress, read_logs, read_texts
-
-if TYPE_CHECKING:
-    from swimnomad.tools.diagnose.state.assessment import Assessment
+from swimnomad.tools.diagnose.state.result import Assessment
 
 PAGE_NAME, JSON_NAME = "report.html", "diagnosis.json"
 

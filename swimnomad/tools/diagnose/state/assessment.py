@@ -7,7 +7,6 @@ from collections.abc import Iterator, Sequence
 import trio  # noqa: TID251 - real agents run in real time
 from msgspec.structs import replace
 
-from swimnomad.base.names import Value
 from swimnomad.base.prose import abbreviated, natural_order, plural
 from swimnomad.clusters.state.reader import StateReader, open_reader, require_answer
 from swimnomad.clusters.state.saved import ClusterState
@@ -23,6 +22,7 @@ from swimnomad.tools.diagnose.state.raft_cluster import (
     clusters_in,
     names_of,
 )
+from swimnomad.tools.diagnose.state.result import Assessment, ClusterSummary, Unread
 
 WATCH_TIME = 8.0
 """Seconds from the first to the last reading of a cluster that does not look healthy."""
@@ -35,47 +35,6 @@ _RULES = (
     membership.find_failed_members,
 )
 """The rules for one Raft cluster, most important first."""
-
-
-class Unread(Value, frozen=True):
-    """Something that could not be read on some nodes."""
-
-    nodes: tuple[str, ...]
-    paths: tuple[str, ...]
-    """Empty if the nodes did not respond at all."""
-    problem: str
-    permissions: tuple[str, ...] = ()
-
-
-class ClusterSummary(Value, frozen=True):
-    """One datacenter or region, or one side of a split."""
-
-    name: str
-    leader: str | None
-    voters: tuple[str, ...]
-    failure_tolerance: int | None
-    """How many more voters may fail; None if there is no leader, or this could not be verified."""
-
-
-class Assessment(Value, frozen=True):
-    """What the state of a cluster shows."""
-
-    state: ClusterState
-    findings: tuple[Finding, ...]
-    clusters: tuple[ClusterSummary, ...]
-    """Empty for a product without Raft."""
-    overview: tuple[str, ...]
-    """Sentences about the size and the leader of each cluster."""
-    unread: tuple[Unread, ...]
-    doubts: tuple[str, ...]
-    """Sentences about what may be wrong, but is no lasting finding."""
-    notes: tuple[str, ...]
-    """Sentences about what has healed, and what the API cannot tell."""
-
-    @property
-    def is_healthy(self) -> bool:
-        """Whether everything could be read, and nothing is wrong."""
-        return not (self.findings or self.unread or self.doubts)
 
 
 def read_state(urls: Sequence[str], product: str | None, *, trusts_members: bool) -> ClusterState:

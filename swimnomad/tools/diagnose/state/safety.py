@@ -15,8 +15,9 @@ from swimnomad.errors import UsageError
 from swimnomad.products.logs.messages import host_of
 from swimnomad.products.product import Product
 from swimnomad.products.state.views import Reading
-from swimnomad.tools.diagnose.state.assessment import Unread, unread_in
+from swimnomad.tools.diagnose.state.assessment import unread_in
 from swimnomad.tools.diagnose.state.raft_cluster import RaftCluster, Voter, clusters_in
+from swimnomad.tools.diagnose.state.result import Unread
 
 
 class StopSafety(Value, frozen=True):

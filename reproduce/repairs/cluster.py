@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import base64
 import json
 import os
 import shutil
@@ -33,6 +34,7 @@ class Cluster(Testbed):
         environment: The variables for `diagnose` and for the products' commands.
         written: The keys that must survive a repair.
         by_hand: Does a `manual` step.
+        after_stop: Called after each `stop` step.
         asked: The nodes whose addresses `diagnose` gets; by default the first that runs.
         foreign: The servers of another datacenter or region.
         stays_down: The nodes that a healthy cluster may still have as voters or failed members.
@@ -43,6 +45,7 @@ class Cluster(Testbed):
         self.environment: dict[str, str] = {}
         self.written: list[str] = []
         self.by_hand: Callable[[Step], None] | None = None
+        self.after_stop: Callable[[], None] = lambda: None
         self.asked: list[str] = []
         self.foreign: set[str] = set()
         self.stays_down: set[str] = set()
@@ -153,6 +156,7 @@ class Cluster(Testbed):
         match step["action"]:
             case "stop":
                 self.stop(name)
+                self.after_stop()
             case "start":
                 self.launch(name)
             case "run":
@@ -251,7 +255,8 @@ class Cluster(Testbed):
         if self.product == "alertmanager":
             return {silence["comment"] for silence in self.call(name, "/api/v2/silences")}
         if self.product == "consul":
-            return set(self.call(name, "/v1/kv/?keys"))
+            entries = self.call(name, "/v1/kv/?recurse")
+            return {json.loads(base64.b64decode(entry["Value"]))["Name"] for entry in entries}
         return {namespace["Name"] for namespace in self.call(name, "/v1/namespaces")}
 
     def is_healthy(self) -> bool:

@@ -1,4 +1,4 @@
-"""States that were chosen without knowledge of the rules of `diagnose`."""
+"""Further states, which were chosen without knowledge of the rules that `diagnose` had then."""
 
 from __future__ import annotations
 
@@ -7,8 +7,8 @@ import contextlib
 import shutil
 import subprocess
 
-from reproduce.repairs.cluster import THREE, Cluster, Step
-from reproduce.repairs.states import by_hand, lose_two, state, wait_leaderless, wait_out_of_contact
+from reproduce.repairs.cluster import THREE, Cluster
+from reproduce.repairs.states import by_hand, lose_two, state, wait_leaderless
 
 _OLD_KEY, _NEW_KEY = (base64.b64encode(byte * 32).decode() for byte in (b"o", b"n"))
 
@@ -37,7 +37,7 @@ def second_bootstrap_server(cluster: Cluster) -> None:
     )
 
 
-@state("nomad", "split-cluster", "that of n1 has the data")
+@state("nomad", "no-quorum", "gone for good", then=("split-cluster", "that of n1 has the data"))
 def empty_replacements(cluster: Cluster) -> None:
     """Two servers are lost, and three new ones bootstrap. Only the leaderless n1 has the data."""
     replacements = ("n4", "n5", "n6")
@@ -47,9 +47,18 @@ def empty_replacements(cluster: Cluster) -> None:
     cluster.until(lambda: all(len(cluster.voters(name)) == 3 for name in replacements))
     cluster.until(lambda: cluster.call("n4", "/v1/operator/autopilot/health"))
     cluster.asked = ["n4", "n1"]
+    cluster.settings["n1"]["join"] = (*THREE, *replacements)  # as after discovery by tag
+    block = "ip saddr {0} ip daddr {3}-{5}", "ip saddr {3}-{5} ip daddr {0}"
+    by_hand(cluster, "n1", "Block port 4648 and TCP port 4647", lambda: cluster.drop(*block))
+
+    def lift_block() -> None:
+        if cluster.running == {"n1"}:
+            cluster.drop()
+
+    cluster.after_stop = lift_block
 
 
-@state("consul", "isolated", "join fails")
+@state("consul", "isolated", "no key can decrypt")
 def missed_key_rotation(cluster: Cluster) -> None:
     """n3 is down during a key rotation. Its keyring files override the new `encrypt` setting."""
     cluster.form_three(encrypt=_OLD_KEY)
@@ -63,14 +72,13 @@ def missed_key_rotation(cluster: Cluster) -> None:
     wait_leaderless(cluster, "n3")
     cluster.asked = ["n1", "n3"]
 
-    def follow(step: Step) -> None:
-        if step["node"] == "n3" and "a keyring in the data directory wins" in step["content"]:
-            cluster.stop("n3")
-            for keyring in cluster.data("n3").glob("serf/*.keyring"):
-                keyring.unlink()
-            cluster.launch("n3")
+    def remove_keyrings() -> None:
+        cluster.stop("n3")
+        for keyring in cluster.data("n3").glob("serf/*.keyring"):
+            keyring.unlink()
+        cluster.launch("n3")
 
-    cluster.by_hand = follow
+    by_hand(cluster, "n3", "move `serf/*.keyring` out", remove_keyrings)
 
 
 def _change_keyring(cluster: Cluster, method: str, key: str) -> None:
@@ -78,7 +86,7 @@ def _change_keyring(cluster: Cluster, method: str, key: str) -> None:
     cluster.until(lambda: not cluster.call("n1", "/v1/operator/keyring", {"Key": key}, method))
 
 
-@state("nomad", "rpc-failure")
+@state("nomad", "stalled-follower")
 def full_disk(cluster: Cluster) -> None:
     """A follower answers heartbeats, but has no space for new log entries."""
     for name in THREE:
@@ -97,9 +105,9 @@ def full_disk(cluster: Cluster) -> None:
     by_hand(cluster, follower, "disk", filler.unlink)
 
 
-@state("consul", "isolated")
+@state("consul", "name-conflict", "n4 is the copy")
 def cloned_server(cluster: Cluster) -> None:
-    """n4 starts from a disk image of n3. The leader drops n3, which has the same node ID."""
+    """n4 starts from a disk image of n3. The leader may drop n3, which has the same node ID."""
     cluster.form_three()
     cluster.stop("n3")
     shutil.copytree(cluster.data("n3"), cluster.data("n4"))
@@ -108,17 +116,10 @@ def cloned_server(cluster: Cluster) -> None:
     cluster.write("n1", "after-the-image")
     cluster.launch("n4")
     cluster.until(lambda: "conflicting node ID" in cluster.log(cluster.host("n4")).read_text())
-    wait_out_of_contact(cluster, "n3", 30)
     cluster.asked = ["n1", "n4"]
 
-    def renew_id() -> None:
-        (cluster.data("n4") / "node-id").unlink()
-        cluster.restart("n4")
 
-    by_hand(cluster, "n4", "Remove the file `node-id`", renew_id)
-
-
-@state("dskit", "isolated")
+@state("dskit", "isolated", "unacceptable label")
 def cluster_label(cluster: Cluster) -> None:
     """The rollout of a cluster label stops after one instance, with verification still enabled."""
     cluster.form_three()
@@ -126,9 +127,4 @@ def cluster_label(cluster: Cluster) -> None:
     cluster.wait_listed("n1", "none", "n3")
     cluster.until(lambda: [entry["state"] for entry in cluster.ring("n3")] == ["ACTIVE"])
     cluster.asked = ["n1", "n3"]
-
-    def follow(step: Step) -> None:
-        label: dict[str, object] = {"flags": []} if "label" in step["content"] else {}
-        cluster.restart(step["node"], join=["n1", "n2"], **label)
-
-    cluster.by_hand = follow
+    by_hand(cluster, "n3", "`cluster_label`", lambda: cluster.restart("n3", flags=[]))

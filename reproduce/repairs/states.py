@@ -20,24 +20,28 @@ class State(NamedTuple):
     Attributes:
         cause: The cause that `diagnose` should name; empty if it should find nothing.
         condition: A part of the condition of the repair that applies. Empty for the first.
+        then: The cause and condition to follow in a second diagnosis, if one is needed.
     """
 
     product: str
     setup: Setup
     cause: str
     condition: str
+    then: tuple[str, str] | None
 
 
 STATES: dict[str, State] = {}
 
 
-def state(products: str, cause: str = "", condition: str = "") -> Callable[[Setup], Setup]:
+def state(
+    products: str, cause: str = "", condition: str = "", then: tuple[str, str] | None = None
+) -> Callable[[Setup], Setup]:
     """Register a function as the state `PRODUCT-NAME` of each of these products."""
 
     def register(setup: Setup) -> Setup:
         for product in products.split():
             name = f"{product}-{setup.__name__.replace('_', '-')}"
-            STATES[name] = State(product, setup, cause, condition)
+            STATES[name] = State(product, setup, cause, condition, then)
         return setup
 
     return register
@@ -192,6 +196,7 @@ def two_clusters(cluster: Cluster) -> None:
     cluster.form_three()
     cluster.launch(*second, join=second)
     cluster.write("n4", "in-second")
+    cluster.call("n4", "/v1/kv/before", {"Name": "a value that must not win"})
     cluster.asked = ["n1", "n4"]
 
 

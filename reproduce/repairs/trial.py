@@ -15,6 +15,8 @@ from reproduce.repairs.cluster import Cluster, Step
 from reproduce.repairs.states import STATES, State
 from swimnomad.clusters.state.saved import FILE_NAME
 
+_LEADER = "/v1/status/leader?stale"
+
 
 def run_swimnomad(cluster: Cluster, *arguments: str) -> subprocess.CompletedProcess[str]:
     """Run a command on the router, with the cluster's credentials."""
@@ -67,23 +69,28 @@ def try_state(name: str) -> dict[str, Any]:
 
 
 def _repair(cluster: Cluster, state: State, findings: list[dict[str, Any]]) -> list[Step]:
-    """Check the cause, execute the steps that apply, and return them."""
-    causes = [finding["cause"] for finding in findings]
-    if causes[:1] != ([state.cause] if state.cause else []):
-        raise RuntimeError(f"expected the cause {state.cause or 'none'}, got {causes}")
-    steps = applicable_steps(state, findings)
+    """Execute the steps that apply, and return those of the first diagnosis."""
+    steps = applicable_steps(findings, state.cause, state.condition)
     for step in steps:
         cluster.execute(step)
+    if state.then is not None:
+        cluster.until(lambda: all(cluster.call(name, _LEADER) for name in cluster.servers))
+        for step in applicable_steps(diagnose(cluster)["findings"], *state.then):
+            cluster.execute(step)
     return steps
 
 
-def applicable_steps(state: State, findings: list[dict[str, Any]]) -> list[Step]:
-    """Return the steps of the state's repair for the first finding, and the first for others."""
-    steps: list[Step] = []
-    for position, finding in enumerate(findings):
-        wanted = state.condition if position == 0 else ""
-        repairs = [repair for repair in finding["repairs"] if wanted in repair["condition"]]
-        if not repairs:
-            raise RuntimeError(f"{finding['cause']} has no repair that applies")
-        steps += repairs[0]["steps"]
-    return steps
+def applicable_steps(findings: list[dict[str, Any]], cause: str, condition: str) -> list[Step]:
+    """Return the steps of the first repair of a cause whose condition has some words.
+
+    Raises:
+        RuntimeError: If there is no such repair, or a finding although `cause` is empty.
+    """
+    for finding in findings:
+        for repair in finding["repairs"] if finding["cause"] == cause else ():
+            if condition in repair["condition"]:
+                return list(repair["steps"])
+    if cause or findings:
+        causes = [finding["cause"] for finding in findings]
+        raise RuntimeError(f"expected a repair for {cause or 'nothing'}, got the causes {causes}")
+    return []

@@ -167,6 +167,7 @@ def test_any_node_of_a_healthy_cluster_is_safe_to_stop(swimnomad, node):
         ({"term": "3"}, "does not follow the leader"),
         ({"last_contact": "4s"}, "has not heard from the leader recently"),
         ({"last_log_term": "0", "last_log_index": "0"}, "has not caught up"),
+        ({"last_log_index": "9"}, "has not caught up"),
     ],
 )
 def test_stop_is_unsafe_while_another_voter_is_not_healthy(swimnomad, change, why):

@@ -165,7 +165,7 @@ def status(
     elif wait is not None:
         raise click.UsageError("--wait requires --safe-to-stop")
     elif isinstance(cluster.place, AddressPlace):
-        print_answers(address_status(cluster.place), as_json=as_json)
+        print_answers(address_status(cluster, cluster.place), as_json=as_json)
     else:
         print_answers(_process_status(cluster), as_json=as_json)
 

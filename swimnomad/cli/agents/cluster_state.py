@@ -23,16 +23,19 @@ HEADINGS = ("Node", "Role", "State", "HTTP API", "Gossip", "Sees alive")
 _STATES = {"answered": "running", "hung": "hung", "silent": "unreachable", "skipped": "not asked"}
 
 
-def address_status(place: AddressPlace) -> Answers:
+def address_status(cluster: RunningCluster, place: AddressPlace) -> Answers:
     """Show the nodes that were found through HTTP addresses."""
-    product, reading = place.state_reader().product, place.reading
-    assessment = assess(ClusterState(product.name, (reading,)))
-    voters = {name for cluster in assessment.clusters for name in cluster.voters}
+    reader = place.state_reader()
+    # Only a second reading shows a follower whose log does not advance.
+    readings = cluster.run(partial(reader.watch, lambda readings: len(readings) == 2))
+    product, reading = reader.product, readings[-1]
+    assessment = assess(ClusterState(product.name, tuple(readings)))
+    voters = {name for summary in assessment.clusters for name in summary.voters}
     rows = [_node_json(view, is_voter=view.name in voters) for view in reading.views]
     yield {
         "product": product.name,
         "nodes": rows,
-        "leaders": [cluster.leader for cluster in assessment.clusters if cluster.leader],
+        "leaders": [summary.leader for summary in assessment.clusters if summary.leader],
         "clusters": assessment.clusters,
         "unread": assessment.unread,
         "faults": [],

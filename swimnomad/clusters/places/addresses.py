@@ -68,7 +68,6 @@ class AddressPlace(Place):
         """Do nothing: logs cannot be read at an address."""
 
     def _update(self, reading: Reading) -> None:
-        self.reading = reading
         alive = {member.host for view in reading.views for member in view.alive}
         self._heard |= {view.url for view in reading.views if view.has_answered}
         for view in reading.views:

@@ -31,7 +31,7 @@ _TOOLS = RaftTools(
     remove_peer_by_id="consul operator raft remove-peer -http-addr={url} -id={target}",
     remove_peer_by_address="consul operator raft remove-peer -http-addr={url} -address={target}",
     save_snapshot="consul snapshot save -http-addr={url} -stale {target}",
-    export_data="(umask 077; consul kv export -http-addr={url} -stale > {target})",
+    export_data="(umask 077; consul kv export -http-addr={url} > {target})",
     import_data="consul kv import -http-addr={url} @{target}",
     not_exported="ACLs, intentions, configuration entries, prepared queries and sessions",
     directory="raft",

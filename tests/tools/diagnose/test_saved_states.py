@@ -45,10 +45,9 @@ def test_saved_state_gives_the_steps_that_repaired_it(name):
     state, path = STATES[name], SAVED / f"{name}.json"
     diagnosis = diagnose(path)
     result = json.loads(diagnosis.to_json())
-    assert [finding["cause"] for finding in result["findings"]][:1] == [state.cause][
-        : bool(state.cause)
-    ]
-    assert applicable_steps(state, result["findings"]) == json.loads(path.read_text())["executed"]
+    steps = applicable_steps(result["findings"], state.cause, state.condition)
+    assert steps == json.loads(path.read_text())["executed"]
+    assert len(result["findings"]) == bool(state.cause) + bool(state.then)
     assert result["state"]["healthy"] is not bool(state.cause)
     assert "Who sees what" in diagnosis_page(diagnosis)
 

@@ -15,7 +15,7 @@ from swimnomad.products.logs.messages import host_of
 from swimnomad.products.product import Product
 from swimnomad.products.state.views import Reading
 from swimnomad.tools.diagnose.findings import Finding
-from swimnomad.tools.diagnose.state import membership, quorum, rings, servers
+from swimnomad.tools.diagnose.state import membership, quorum, rings, servers, splits
 from swimnomad.tools.diagnose.state.raft_cluster import (
     Presence,
     RaftCluster,
@@ -29,7 +29,9 @@ WATCH_TIME = 8.0
 _RULES = (
     quorum.find_leaderless,
     servers.find_dead_voters,
+    servers.find_clones,
     servers.find_unreplicated,
+    servers.find_stalled,
     membership.find_outsiders,
     membership.find_lost_clients,
     membership.find_failed_members,
@@ -55,9 +57,11 @@ async def watch_state(reader: StateReader) -> ClusterState:
 
     def is_enough(readings: Sequence[Reading]) -> bool:
         last = readings[-1]
-        are_quiet.append(not _findings_in(reader.product, last) and not rings.unregistered(last))
+        causes = {found.cause for found in _latest_findings(reader.product, readings)}
+        are_quiet.append(not causes and not rings.unregistered(last))
         is_unreachable = not any(view.has_answered for view in last.views)
-        has_lasted = last.time - readings[0].time >= WATCH_TIME
+        duration = servers.STALL_TIME if servers.STALLED in causes else WATCH_TIME
+        has_lasted = last.time - readings[0].time >= duration
         return are_quiet[-2:] == [True, True] or has_lasted or is_unreachable
 
     return ClusterState(reader.product.name, tuple(await reader.watch(is_enough)))
@@ -66,8 +70,14 @@ async def watch_state(reader: StateReader) -> ClusterState:
 def assess(state: ClusterState) -> Assessment:
     """Apply the rules to the readings of a cluster."""
     product, first, last = BY_NAME[state.product], state.readings[0], state.readings[-1]
-    before, now = _findings_in(product, first), _findings_in(product, last)
-    lasting = [found for found in now if any(_is_same(found, other) for other in before)]
+    before = _latest_findings(product, [first])
+    now = _latest_findings(product, state.readings)
+    lasting = [
+        found
+        for found in now
+        # That rule has itself compared the first reading with the last.
+        if found.cause == servers.STALLED or any(_is_same(found, other) for other in before)
+    ]
     doubts = [
         f"This began during the reading, and may pass: {found.summary} Run this command again."
         for found in now
@@ -79,7 +89,7 @@ def assess(state: ClusterState) -> Assessment:
         notes += [f"This healed during the reading: {summary}" for summary in ended]
     else:
         doubts += [f"This was seen, but could not be confirmed: {summary}" for summary in ended]
-    clusters = [found for found in _raft_clusters(product, last) if found.answered]
+    clusters = [found for found in _raft_clusters(product, state.readings) if found.answered]
     if product.has_raft:
         overview = [_raft_overview(cluster) for cluster in clusters if cluster.voters]
         blamed = {node for found in now for node in found.nodes}
@@ -113,19 +123,26 @@ def _answering(reading: Reading) -> set[str]:
     return {view.url for view in reading.views if view.has_answered}
 
 
-def _raft_clusters(product: Product, reading: Reading) -> list[RaftCluster]:
-    return clusters_in(product, reading) if product.has_raft else []
+def _raft_clusters(product: Product, readings: Sequence[Reading]) -> list[RaftCluster]:
+    """Return the clusters in the last reading."""
+    earlier = readings[0] if len(readings) > 1 else None
+    return clusters_in(product, readings[-1], earlier) if product.has_raft else []
 
 
-def _findings_in(product: Product, reading: Reading) -> list[Finding]:
+def _latest_findings(product: Product, readings: Sequence[Reading]) -> list[Finding]:
+    """Return what is wrong in the last reading, whether or not it has lasted."""
     if not product.has_raft:
-        return [*rings.find_separate_pools(product, reading), *rings.find_stale_entries(reading)]
-    clusters = clusters_in(product, reading)
-    findings = list(servers.find_splits(clusters))
+        last = readings[-1]
+        return [*rings.find_separate_pools(product, last), *rings.find_stale_entries(last)]
+    clusters = _raft_clusters(product, readings)
+    split_pools = splits.splits_in(clusters)
+    findings = list(map(splits.split_finding, split_pools))
     pools = {cluster.pool for cluster in clusters} - {""}
     for cluster in clusters:
+        own = [found for rule in _RULES for found in rule(cluster)]
+        for sides in (sides for sides in split_pools if cluster in sides):
+            own = [splits.kept_apart(found, cluster, sides) for found in own]
         prefix = f"{cluster.pool}: " if len(pools) > 1 else ""
-        own = (found for rule in _RULES for found in rule(cluster))
         findings += [replace(found, summary=prefix + found.summary) for found in own]
     return findings
 

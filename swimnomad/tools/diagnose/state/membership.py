@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from pathlib import PurePosixPath
 
 from swimnomad.base.prose import abbreviated, listed, natural_order, plural
 from swimnomad.products.logs.messages import host_of
@@ -36,7 +37,7 @@ def find_outsiders(cluster: RaftCluster) -> Iterator[Finding]:
     if not any(member.raft_address for member in hub.alive):
         yield _without_servers(cluster, hub)
         return
-    for view in cluster.answered:
+    for view in cluster.without_clones(cluster.answered):
         if view.gossip_port and view is not hub and (misses(hub, view) or misses(view, hub)):
             yield _outsider(cluster, view, hub)
 
@@ -62,7 +63,7 @@ def _without_servers(cluster: RaftCluster, view: NodeView) -> Finding:
 def _outsider(cluster: RaftCluster, view: NodeView, hub: NodeView) -> Finding:
     hints, name = cluster.product.hints, view.name
     evidence = [(hub.name, _listing(hub, view)), (name, _listing(view, hub))]
-    summary = f"{name} is running, but is not in the gossip pool of {hub.name}"
+    summary = f"{name} is running, but does not gossip with {hub.name} and its peers"
     if obstacle := _obstacle(cluster, view, hub):
         reason, instruction = obstacle
         repair = Repair(
@@ -81,16 +82,7 @@ def _outsider(cluster: RaftCluster, view: NodeView, hub: NodeView) -> Finding:
             repairs=[Repair(f"the cluster of {hub.name} has the data to keep", risk, emptying)],
             advice=["Do not simply join it: one of the two logs would silently be discarded."],
         )
-    join = Repair(f"{name} belongs to this cluster", NOTHING_LOST, (steps.join(view, hub),))
-    port = f"Allow TCP and UDP port {view.gossip_port} between {view.host} and the other members."
-    keys = f"Compare its gossip key with that of {hub.name}: {hints.keys}."
-    unblock = [manual(name, port), manual(name, keys)]
-    if view.raft and cluster.leader and view.leader != cluster.leader.peer.address:
-        unblock.insert(1, steps.open_raft_port(name, view.raft_address))
-    repairs = [join, Repair("the join fails, or does not last", NOTHING_LOST, tuple(unblock))]
-    # Serf tries to reconnect to failed members by itself, so something must be in its way.
-    if any(member.name == hub.name and member.status == "failed" for member in view.members or ()):
-        repairs = [Repair("they cannot reach each other", NOTHING_LOST, tuple(unblock[:-1])), join]
+    repairs = _rejoin(cluster, view, hub)
     advice = []
     if not view.join:
         summary += ", and has no address to join"
@@ -100,6 +92,32 @@ def _outsider(cluster: RaftCluster, view: NodeView, hub: NodeView) -> Finding:
     else:
         advice.append(f"Check {hints.join} on {name}, which has {abbreviated(view.join)}.")
     return finding("isolated", [name], f"{summary}.", evidence, repairs=repairs, advice=advice)
+
+
+def _rejoin(cluster: RaftCluster, view: NodeView, hub: NodeView) -> list[Repair]:
+    """Return the repairs for a node whose data, if it has any, is from this cluster."""
+    steps, name, product = RaftSteps(cluster), view.name, cluster.product
+    join = Repair(f"{name} belongs to this cluster", NOTHING_LOST, (steps.join(view, hub),))
+    port = f"Allow TCP and UDP port {view.gossip_port} between {view.host} and the other members."
+    ports = [manual(name, port)]
+    is_following = cluster.leader is not None and view.leader == cluster.leader.peer.address
+    if view.raft and not is_following:
+        ports.append(steps.open_raft_port(name, view.raft_address))
+    repairs = [join, Repair("the two cannot connect to each other", NOTHING_LOST, tuple(ports))]
+    # Serf tries to reconnect to failed members by itself, so something must be in its way.
+    if any(member.name == hub.name and member.status == "failed" for member in view.members or ()):
+        repairs.reverse()
+    if view.is_encrypted is not False:
+        keyrings = PurePosixPath(product.joining.keyring_file).with_name("*.keyring")
+        text = (
+            f"Set `encrypt` to the current key of {hub.name}. Stop the process, move `{keyrings}`"
+            " out of `data_dir`, since these files override the setting, and start it."
+        )
+        if is_following:
+            text += " It still votes, so check `cluster status --safe-to-stop` first."
+        condition = "the join fails because no key can decrypt the message"
+        repairs.append(Repair(condition, NOTHING_LOST, (manual(name, text),)))
+    return repairs
 
 
 def _listing(observer: NodeView, node: NodeView) -> str:

@@ -6,6 +6,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from enum import Enum, auto
 from functools import cached_property
+from itertools import combinations
 
 from swimnomad.base.prose import natural_order
 from swimnomad.products.logs.messages import host_of
@@ -45,10 +46,17 @@ class Voter:
 
 
 class RaftCluster:
-    """The nodes that share one Raft configuration, and the clients and new servers next to them."""
+    """The nodes that share one Raft configuration, and the clients and new servers next to them.
 
-    def __init__(self, product: Product, time: float, views: Sequence[NodeView]) -> None:
+    `earlier` is a reading from at least a second before, which shows whether logs advance.
+    """
+
+    def __init__(
+        self, product: Product, time: float, views: Sequence[NodeView], earlier: Reading | None
+    ) -> None:
         self.product, self.time, self.views = product, time, views
+        self.earlier_time = earlier.time if earlier else time
+        self._earlier_raft = {view.url: view.raft for view in earlier.views} if earlier else {}
         self.answered = [view for view in views if view.has_answered]
         self.servers = [view for view in self.answered if view.raft is not None]
         """The servers whose Raft state could be read."""
@@ -109,6 +117,22 @@ class RaftCluster:
         names += [voter.name for voter in present if not (voter.view and voter.view.raft)]
         return sorted(set(names), key=natural_order)
 
+    @cached_property
+    def clones(self) -> list[tuple[NodeView, NodeView]]:
+        """The pairs of running servers that have the same node ID."""
+        pairs = combinations(self.servers, 2)
+        return [(one, other) for one, other in pairs if one.id and one.id == other.id]
+
+    def without_clones(self, views: Iterable[NodeView]) -> list[NodeView]:
+        """Leave out the servers whose shared ID explains all their other symptoms."""
+        shared = {one.id for one, _ in self.clones} if self.leader_view else set()
+        return [view for view in views if view.id not in shared]
+
+    def earlier_index(self, view: NodeView) -> int | None:
+        """Return the index of a server's last log entry in the earlier reading, if known."""
+        raft = self._earlier_raft.get(view.url)
+        return raft.last_log[1] if raft else None
+
     def unhealthy_for(self, address: str) -> float:
         """Return for how many seconds Autopilot has considered a server unhealthy, or 0."""
         for autopilot in filter(None, (view.autopilot for view in self.answered)):
@@ -132,7 +156,8 @@ class RaftCluster:
         if view.raft.last_contact is None or view.raft.last_contact > CONTACT_MAX:
             return "has not heard from the leader recently"
         (term, index), (leader_term, leader_index) = view.raft.last_log, leader.raft.last_log
-        if term < leader_term or index < leader_index - LAG_MAX:
+        expected = max(leader_index - LAG_MAX, self.earlier_index(leader) or 0)
+        if term < leader_term or index < expected:
             return "has not caught up with the leader's log"
         if misses(leader, view) or misses(view, leader):
             return "and the leader do not list each other as alive"
@@ -187,7 +212,9 @@ def _authority(view: NodeView) -> tuple[object, ...]:
     return (bool(view.peers), *own, bool(view.leader), len(view.alive))
 
 
-def clusters_in(product: Product, reading: Reading) -> list[RaftCluster]:
+def clusters_in(
+    product: Product, reading: Reading, earlier: Reading | None = None
+) -> list[RaftCluster]:
     """Return the clusters in a reading. Those of one pool are ordered by size."""
     sides: list[list[NodeView]] = []
     for view in sorted(reading.views, key=_authority, reverse=True):
@@ -208,7 +235,7 @@ def clusters_in(product: Product, reading: Reading) -> list[RaftCluster]:
             else:
                 sides.append([view])
     return [
-        RaftCluster(product, reading.time, sorted(side, key=lambda view: order[view.url]))
+        RaftCluster(product, reading.time, sorted(side, key=lambda view: order[view.url]), earlier)
         for side in sides
     ]
 

@@ -106,6 +106,7 @@ class RaftSteps:
         assert api is not None
         assert api.tools is not None
         self.tools: RaftTools = api.tools
+        self._id_file = PurePosixPath(api.tools.directory).with_name("node-id")
         self._stamp = f"{datetime.fromtimestamp(cluster.time, UTC):%Y%m%d-%H%M%S}"
 
     def command(self, template: str, via: NodeView, *targets: str) -> str:
@@ -139,6 +140,13 @@ class RaftSteps:
         paths = shlex.join([str(directory), self.backup_file(view, "raft-backup", "")])
         return RepairStep(name, "run", command=f"{'mv' if empties else 'cp -a'} {paths}")
 
+    def move_node_id(self, view: NodeView) -> RepairStep:
+        """Return the step after which a stopped server generates a new ID."""
+        if (directory := _raft_directory(view)) is None:
+            return manual(view.name, f"Remove the file `{self._id_file}` from `data_dir`.")
+        paths = [str(directory.with_name("node-id")), self.backup_file(view, "node-id-backup", "")]
+        return RepairStep(view.name, "run", command=f"mv {shlex.join(paths)}")
+
     def recover(self, servers: Sequence[NodeView]) -> list[RepairStep]:
         """Return the steps that make these servers the only voters."""
         is_old = any(view.raft and view.raft.protocol < 3 for view in servers)
@@ -166,8 +174,7 @@ class RaftSteps:
             {"id": f"ID OF {voter.name}", "address": voter.peer.address, "non_voter": False}
             for voter in voters
         ]
-        id_file = PurePosixPath(self.tools.directory).with_name("node-id")
-        note = f" Each server's ID is in its file `{id_file}` in `data_dir`."
+        note = f" Each server's ID is in its file `{self._id_file}` in `data_dir`."
         steps = [RepairStep(name, "stop") for name in names_of(voters)]
         for name in names_of(voters):
             steps.append(self.keep_raft_directory(name, None, empties=False))

@@ -57,7 +57,7 @@ def _separate_pool(product: Product, pool: list[NodeView], main: list[NodeView])
     )
     configure = tuple(manual(name, text) for name in names)
     repairs = [Repair("they should be one cluster", "Their state is merged.", configure)]
-    advice = [f"The API does not show {hints.join}, so it cannot tell why they are apart."]
+    advice = []
     hosts = {view.host for view in pool}
     entries = [entry for view in main for entry in view.ring_entries or ()]
     if any(host_of(entry.address) in hosts for entry in entries):  # They were one cluster.
@@ -73,6 +73,12 @@ def _separate_pool(product: Product, pool: list[NodeView], main: list[NodeView])
             f"{hints.rejoin}, so that this heals by itself.",
             "Do not forget the ring entry of a running instance: that only hides it.",
         ]
+    label = product.joining.label_at[0].lstrip("-")
+    relabel = f"Give it the same `{label}` as {main[0].name}, and restart it."
+    condition = "they should be one cluster, and a log says `unacceptable label`"
+    steps = tuple(manual(name, relabel) for name in names)
+    repairs.append(Repair(condition, "Their state is merged.", steps))
+    advice.append("The API cannot tell why they are apart. Run `swimnomad diagnose` on their logs.")
     evidence = [
         (view.name, f"lists {abbreviated(names_of(view.alive))}") for view in (*pool, *main)
     ]

@@ -41,7 +41,7 @@ async def wait_safe_to_stop(reader: StateReader, node: str, timeout: float) -> S
     answers: list[StopSafety] = []
 
     def is_enough(readings: Sequence[Reading]) -> bool:
-        answers.append(safety_of(reader.product, readings[-1], reader.url_of(node) or node))
+        answers.append(_safety_of(reader.product, readings[-2:], reader.url_of(node) or node))
         if answers[-1].is_safe:
             return len(answers) > 1 and answers[-2].is_safe
         return readings[-1].time - readings[0].time >= timeout
@@ -50,9 +50,10 @@ async def wait_safe_to_stop(reader: StateReader, node: str, timeout: float) -> S
     return answers[-1]
 
 
-def safety_of(product: Product, reading: Reading, node: str) -> StopSafety:
-    """Judge one reading for a name, an IP address or a URL. Raises as `wait_safe_to_stop`."""
-    clusters = clusters_in(product, reading)
+def _safety_of(product: Product, readings: Sequence[Reading], node: str) -> StopSafety:
+    """Judge the last reading for a name, an IP address or a URL."""
+    *earlier, reading = readings
+    clusters = clusters_in(product, reading, *earlier)
     unread = tuple(unread_in(reading, clusters))
     for cluster in clusters:
         if matches := [voter for voter in cluster.voters if node in _names_of(voter)]:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 
 from swimnomad.base.prose import listed, plural
 from swimnomad.products.state.views import NodeView
@@ -17,7 +17,6 @@ from swimnomad.tools.diagnose.state.raft_cluster import (
 from swimnomad.tools.diagnose.state.repairs import (
     NOTHING_LOST,
     RaftSteps,
-    either,
     finding,
     manual,
     raft_evidence,
@@ -28,6 +27,9 @@ RESTART_TIME = 60.0
 """Seconds for which an unhealthy server may be part of a rollout, and gets no repair."""
 BACKOFF_TIME = 15.0
 """Seconds after which a leader has tried a follower again, even after many failures."""
+STALL_TIME = 11.0
+"""Seconds without a new entry that exceed the leader's longest pause between two attempts."""
+STALLED = "stalled-follower"
 
 
 def find_dead_voters(cluster: RaftCluster) -> Iterator[Finding]:
@@ -79,9 +81,12 @@ def find_unreplicated(cluster: RaftCluster) -> Iterator[Finding]:
     leader = cluster.leader_view
     if leader is None or leader.raft is None:
         return
-    for view in cluster.servers:
+    for view in cluster.without_clones(cluster.servers):
         assert view.raft is not None
         if view.leader == leader.raft_address or view is leader or misses(leader, view):
+            continue
+        if view.raft_address not in (peer.address for peer in leader.peers or ()):
+            yield _not_in_raft(cluster, view, leader)
             continue
         silence = view.raft.last_contact
         is_lasting = (silence or 0.0) > BACKOFF_TIME
@@ -107,71 +112,78 @@ def find_unreplicated(cluster: RaftCluster) -> Iterator[Finding]:
         )
 
 
-def find_splits(clusters: Sequence[RaftCluster]) -> Iterator[Finding]:
-    """Yield each datacenter or region that has more than one Raft cluster."""
-    by_pool: dict[str, list[RaftCluster]] = {}
-    for cluster in clusters:
-        if cluster.reference.raft and cluster.voters:
-            by_pool.setdefault(cluster.pool, []).append(cluster)
-    for pool, sides in by_pool.items():
-        if len(sides) > 1:
-            yield _split(pool, sides)
-
-
-def _split(pool: str, sides: Sequence[RaftCluster]) -> Finding:
-    parts = [
-        f"one of {listed(names_of(side.voters))}"
-        f" ({f'leader {side.leader.name}' if side.leader else 'no leader'})"
-        for side in sides
-    ]
-    summary = (
-        f"There are {len(sides)} clusters named {pool}, each with its own data: {listed(parts)}."
-    )
-    repairs = [
-        _merge(kept, [side for side in sides if side is not kept]) for kept in sides if kept.leader
-    ]
+def _not_in_raft(cluster: RaftCluster, view: NodeView, leader: NodeView) -> Finding:
+    summary = f"{view.name} gossips with the leader, but is not in its Raft configuration."
     advice = [
-        "Do not simply join them: the join succeeds, and silently discards one side's data.",
-        f"Afterwards, correct {sides[0].product.hints.join} so that it names all servers.",
-        f"If they are separate on purpose, nothing is broken. {sides[0].product.hints.isolate}.",
+        "The leader adds live servers within a minute. If this lasts, the log of"
+        f" {leader.name} says why."
     ]
-    if stopped := [name for side in sides for name in names_of(side.having(Presence.DOWN))]:
-        advice.append(f"If its side is emptied, never start {either(stopped)} with its old data.")
-    evidence = [item for side in sides for item in raft_evidence(side)]
-    nodes = [name for side in sides[1:] for name in names_of(side.voters)]
-    return finding("split-cluster", nodes, summary, evidence, repairs=repairs, advice=advice)
+    evidence = raft_evidence(cluster)
+    return finding(
+        "not-in-raft", [view.name], summary, evidence, advice=advice, confidence="medium"
+    )
 
 
-def _merge(kept: RaftCluster, others: Sequence[RaftCluster]) -> Repair:
-    """Return the repair that keeps one cluster, and moves the servers of the others into it."""
-    builder, target = RaftSteps(kept), kept.reference
-    tools = builder.tools
-    steps = [
-        builder.run(tools.save_snapshot, view, builder.backup_file(view, "snapshot", ".snap"))
-        for view in (target, *(side.reference for side in others))
-    ]
-    imports = []
-    for view in (side.reference for side in others):
-        if tools.export_data:
-            file = builder.backup_file(view, "export", ".json")
-            steps.append(builder.run(tools.export_data, view, file))
-            command = builder.command(tools.import_data, target, file)
-            imports.append(RepairStep(view.name, "run", command=command))
-    servers: list[tuple[str, NodeView | None]] = []
-    for side in others:
-        servers += [(view.name, view) for view in side.servers if view.peers]
-        servers += [(name, None) for name in side.unread_servers if name not in _names_in(kept)]
-    steps += [*builder.empty_and_join(servers, target), *imports]
-    emptied = listed([name for name, _ in servers])
-    risk = f"The {tools.not_exported} of {emptied} remain only in the backups."
-    if tools.export_data:
-        risk += (
-            " Their keys are imported, and overwrite those with the same name. Stop writes to them"
-            " first, and do not continue if the export fails."
+def find_stalled(cluster: RaftCluster) -> Iterator[Finding]:
+    """Yield each follower that hears from the leader, but has stored nothing since earlier."""
+    leader = cluster.leader_view
+    if leader is None or (leader_index := cluster.earlier_index(leader)) is None:
+        return
+    for view in cluster.without_clones(cluster.servers):
+        assert view.raft is not None
+        index = view.raft.last_log[1]
+        is_stalled = index == cluster.earlier_index(view) and index < leader_index
+        if view.leader != leader.raft_address or not is_stalled:
+            continue
+        disk = f"the disk of {view.raft_directory}" if view.raft_directory else "its disk"
+        step = manual(view.name, f"Free space on {disk}, or repair it. Delete no Raft files.")
+        repair = Repair("its disk is full or failing", NOTHING_LOST, (step,))
+        is_lasting = cluster.time - cluster.earlier_time >= STALL_TIME
+        yield finding(
+            STALLED,
+            [view.name],
+            f"{view.name} hears from the leader, but stores no new log entries.",
+            raft_evidence(cluster),
+            repairs=[repair] if is_lasting else [],
+            advice=[
+                f"The API does not show why; the logs of {view.name} and {leader.name} do. It may"
+                " also be receiving a large snapshot, or packets above some size may be lost.",
+                "Do not stop another server meanwhile.",
+            ],
+            confidence="medium",
         )
-    condition = f"they should be one cluster, and that of {target.name} has the data to keep"
-    return Repair(condition, risk, tuple(steps))
 
 
-def _names_in(cluster: RaftCluster) -> list[str]:
-    return [*names_of(cluster.voters), *names_of(cluster.servers)]
+def find_clones(cluster: RaftCluster) -> Iterator[Finding]:
+    """Yield each pair of running servers that have one node ID."""
+    if cluster.leader_view is None:
+        return
+    for pair in cluster.clones:
+        repairs = [_renew(cluster, copy, original) for copy, original in (pair, pair[::-1])]
+        yield finding(
+            "name-conflict",
+            names_of(pair),
+            f"{listed(names_of(pair))} have the same node ID, so only one of them can be in Raft.",
+            [(view.name, f"has the ID {view.id} at {view.host}") for view in pair]
+            + raft_evidence(cluster),
+            repairs=filter(None, repairs),
+            advice=[
+                "A copied disk or image is the usual cause. If the copy's configuration sets"
+                " `node_id`, change that too.",
+                "Do not stop another server meanwhile.",
+            ],
+        )
+
+
+def _renew(cluster: RaftCluster, copy: NodeView, original: NodeView) -> Repair | None:
+    """Return the repair that makes a copy a new server, unless its stop would cost the quorum."""
+    others = [voter for voter in cluster.voters if voter.view not in (copy, original)]
+    healthy = [voter.view for voter in others if not cluster.why_unhealthy(voter) and voter.view]
+    if len(healthy) < cluster.quorum:
+        return None
+    builder = RaftSteps(cluster)
+    stop, *rest = builder.empty_and_join([(copy.name, copy)], healthy[0])
+    # The leader has dropped the original, and adds it again only when it rejoins.
+    restart = [RepairStep(original.name, "stop"), RepairStep(original.name, "start")]
+    steps = (stop, builder.move_node_id(copy), *rest, *restart, builder.join(original, healthy[0]))
+    return Repair(f"{copy.name} is the copy", NOTHING_LOST, steps)

@@ -15,6 +15,8 @@ import msgspec
 from swimnomad.base.platforms import require_linux, require_unix
 from swimnomad.clusters.events import RunObserver, ignore
 from swimnomad.errors import OperationError, UsageError, error_text
+from swimnomad.scenario.expect import CHECKS
+from swimnomad.scenario.expect.nodes import InvariantsCheck
 from swimnomad.scenario.files.loader import load_attached, load_scenario
 from swimnomad.scenario.programs import (
     as_configured,
@@ -272,7 +274,7 @@ def _check_platform(on: str) -> None:
 
 def expects_invariants(scenario: Scenario) -> bool:
     """Return whether the scenario checks the protocol's invariants."""
-    return any(one.word == "invariants" for one in scenario.expect)
+    return any(CHECKS[check.word] is InvariantsCheck for check in scenario.expect)
 
 
 def excuse_grace(scenario: Scenario) -> float:

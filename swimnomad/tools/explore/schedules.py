@@ -24,6 +24,8 @@ from swimnomad.scenario.expect.views import ConvergedCheck
 from swimnomad.scenario.runtime.kinds import Expectation, NodeStep, Scenario, StepKind, TimedStep
 from swimnomad.scenario.spec.cluster import DiskCrash, ScenarioCluster, Targets
 from swimnomad.scenario.steps import STEPS, boots, links, machines, nodes, requests
+from swimnomad.scenario.steps.links import CorruptStep
+from swimnomad.scenario.steps.requests import FloodStep
 
 STEPS_MAX = 10
 """Maximum number of faults per schedule; more would mask each other and slow down shrinking."""
@@ -311,7 +313,8 @@ def random_scenario(base: Scenario, rng: random.Random, settle: float) -> Scenar
         serf_only = {word for word, kind in STEPS.items() if kind.NEEDS_SERF}
         trouble = {word: draw for word, draw in trouble.items() if word not in serf_only}
     if cluster.app:  # These test the decoder. A real kernel drops a corrupt packet by its checksum.
-        trouble = {word: draw for word, draw in trouble.items() if word not in ("corrupt", "flood")}
+        junk = {word for word, kind in STEPS.items() if kind in (CorruptStep, FloodStep)}
+        trouble = {word: draw for word, draw in trouble.items() if word not in junk}
     words, weights = _vocabulary(rng, trouble)
     count = rng.randint(1, STEPS_MAX)
     pause_mean = rng.uniform(*WINDOW) * cluster.scale / count

@@ -13,6 +13,7 @@ from swimnomad.scenario.backends.sim.backend import SimBackend
 from swimnomad.scenario.backends.sim.node_logs import NodeLogs
 from swimnomad.scenario.run import excuse_grace, expects_invariants
 from swimnomad.scenario.runner import Runner, StepFailed
+from swimnomad.scenario.runtime.app_failures import APP_PASSED
 from swimnomad.scenario.runtime.backend import run_to_end
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.kinds import Condition, Scenario, TimedStep
@@ -129,6 +130,6 @@ class Playback:
         if (
             isinstance(event, CheckDecided)
             and not event.result.passed
-            and event.result.name != "app"
+            and event.result.name != APP_PASSED.name
         ):
             self.failures.append(event.result)

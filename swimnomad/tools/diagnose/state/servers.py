@@ -182,8 +182,11 @@ def _renew(cluster: RaftCluster, copy: NodeView, original: NodeView) -> Repair |
     if len(healthy) < cluster.quorum:
         return None
     builder = RaftSteps(cluster)
-    stop, *rest = builder.empty_and_join([(copy.name, copy)], healthy[0])
+    stop, *renewal, _ = builder.empty_and_join([(copy.name, copy)], healthy[0])
     # The leader has dropped the original, and adds it again only when it rejoins.
     restart = [RepairStep(original.name, "stop"), RepairStep(original.name, "start")]
-    steps = (stop, builder.move_node_id(copy), *rest, *restart, builder.join(original, healthy[0]))
+    # A single `join` would fail while the copy's old entry is in the member lists.
+    retry = f"Join {healthy[0].host}, and repeat that for up to two minutes until it succeeds."
+    joins = [manual(view.name, retry) for view in (copy, original) if not view.join]
+    steps = (stop, builder.move_node_id(copy), *renewal, *restart, *joins)
     return Repair(f"{copy.name} is the copy", NOTHING_LOST, steps)

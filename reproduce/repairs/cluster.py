@@ -35,6 +35,7 @@ class Cluster(Testbed):
         written: The keys that must survive a repair.
         by_hand: Does a `manual` step.
         after_stop: Called after each `stop` step.
+        aliases: The node behind each further name that `diagnose` may use.
         asked: The nodes whose addresses `diagnose` gets; by default the first that runs.
         foreign: The servers of another datacenter or region.
         stays_down: The nodes that a healthy cluster may still have as voters or failed members.
@@ -46,6 +47,7 @@ class Cluster(Testbed):
         self.written: list[str] = []
         self.by_hand: Callable[[Step], None] | None = None
         self.after_stop: Callable[[], None] = lambda: None
+        self.aliases: dict[str, str] = {}
         self.asked: list[str] = []
         self.foreign: set[str] = set()
         self.stays_down: set[str] = set()
@@ -152,7 +154,8 @@ class Cluster(Testbed):
 
     def execute(self, step: Step) -> None:
         """Do one step of a repair, as it was printed."""
-        name = next(name for name in self.settings if step["node"] in self._names_of(name))
+        node = self.aliases.get(step["node"], step["node"])
+        name = next(name for name in self.settings if node in self._names_of(name))
         match step["action"]:
             case "stop":
                 self.stop(name)

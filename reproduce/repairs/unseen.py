@@ -1,16 +1,13 @@
-"""A second set of states that were chosen without knowledge of the rules of `diagnose`.
-
-Each `cause` is what `diagnose` printed. Only the first state has a printed repair that works.
-"""
+"""A second set of states, chosen without knowledge of the rules that `diagnose` had then."""
 
 from __future__ import annotations
 
 import json
 from functools import partial
 
-from reproduce.repairs.cluster import THREE, Cluster
+from reproduce.repairs.cluster import THREE, Cluster, Step
 from reproduce.repairs.further import last_index
-from reproduce.repairs.states import lose_two, state, wait_leaderless
+from reproduce.repairs.states import by_hand, lose_two, state, wait_leaderless
 
 _KEEP_DEAD_SERVERS = {"cleanup_dead_servers": False}
 
@@ -37,7 +34,7 @@ def _configuration(cluster: Cluster, name: str) -> str:
     return cluster.raft(name)["latest_configuration"]
 
 
-@state("consul", "no-leader")
+@state("consul", "no-quorum")
 def servers_restarted_as_clients(cluster: Cluster) -> None:
     """n2 and n3 get the configuration of a client. Only their disks have the last write."""
     cluster.form_three(autopilot=_KEEP_DEAD_SERVERS)
@@ -50,8 +47,14 @@ def servers_restarted_as_clients(cluster: Cluster) -> None:
         cluster.wait_listed(name, "alive", *THREE)
     wait_leaderless(cluster, "n1")
 
+    def promote(step: Step) -> None:
+        if "Restore its server configuration" in step["content"]:
+            cluster.restart(step["node"], server=True, bootstrap_expect=3)
 
-@state("nomad", "no-leader")
+    cluster.by_hand = promote
+
+
+@state("nomad", "wrong-raft-id")
 def wrong_id_in_peers_json(cluster: Cluster) -> None:
     """A recovery keeps the example's ID, so the only server is not in its own configuration."""
     cluster.form_three()
@@ -63,7 +66,7 @@ def wrong_id_in_peers_json(cluster: Cluster) -> None:
     cluster.until(lambda: "aborting election" in cluster.log(cluster.host("n1")).read_text())
 
 
-@state("consul", "no-quorum")
+@state("consul", "isolated")
 def wrong_datacenter(cluster: Cluster) -> None:
     """n3 returns with its old data and the name of another datacenter."""
     cluster.form_three()
@@ -74,9 +77,10 @@ def wrong_datacenter(cluster: Cluster) -> None:
     cluster.until(lambda: int(cluster.raft("n3")["term"]) > int(cluster.raft("n1")["term"]) + 1)
     wait_leaderless(cluster, "n3")
     cluster.asked = ["n3", "n1"]
+    by_hand(cluster, "n3", "`datacenter` to dc1", lambda: cluster.restart("n3", datacenter="dc1"))
 
 
-@state("dskit")
+@state("dskit", "split-ring")
 def other_ring_prefix(cluster: Cluster) -> None:
     """n3 restarts with another key prefix, so one gossip pool has two rings."""
     cluster.form_three()
@@ -85,9 +89,10 @@ def other_ring_prefix(cluster: Cluster) -> None:
     cluster.until(lambda: [[entry["state"] for entry in cluster.ring(n)] for n in THREE] == wanted)
     cluster.until(lambda: all(len(cluster.members(name)) == 3 for name in THREE))
     cluster.asked = ["n1", "n3"]
+    by_hand(cluster, "n3", "`prefix`", lambda: cluster.restart("n3", flags=[]))
 
 
-@state("alertmanager")
+@state("alertmanager", "isolated")
 def stale_advertise_address(cluster: Cluster) -> None:
     """n3 moves to another host, and still advertises the address of the old one.
 
@@ -107,6 +112,8 @@ def stale_advertise_address(cluster: Cluster) -> None:
     cluster.write("n1", "on-n1")
     cluster.write("n3", "on-n3")
     cluster.asked = ["n1", "n3"]
+    cluster.aliases[old] = "n3"
+    by_hand(cluster, "n3", "--cluster.advertise-address", lambda: cluster.restart("n3", flags=[]))
 
 
 def _lists_peers(cluster: Cluster, name: str, count: int) -> bool:

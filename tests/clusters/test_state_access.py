@@ -203,3 +203,12 @@ def test_addresses_and_token_file_are_read_as_consul_reads_them(environment, tmp
     environment.setenv("CONSUL_CACERT", str(tmp_path / "missing"))
     with pytest.raises(UsageError, match="CONSUL_CACERT: cannot read"):
         _ = Credentials(CONSUL).context
+
+
+def test_snapshot_counts_as_part_of_the_log():
+    replies = consul_cluster()
+    raft = replies[N2]["/v1/agent/self"]["Stats"]["raft"]
+    raft |= {"last_log_term": "0", "last_log_index": "0"}
+    raft |= {"last_snapshot_term": "3", "last_snapshot_index": "11"}
+    with serving(replies) as apis:
+        assert read(apis.url("n1"))["n2"].raft.last_log == (3, 11)

@@ -41,6 +41,8 @@ class RaftStats(msgspec.Struct):
     last_contact: str
     protocol_version: int
     latest_configuration: str
+    last_snapshot_term: int = 0
+    last_snapshot_index: int = 0
 
     def own_state(self) -> RaftState:
         try:
@@ -50,7 +52,11 @@ class RaftStats(msgspec.Struct):
         return RaftState(
             is_leader=self.state == "Leader",
             term=self.term,
-            last_log=(self.last_log_term, self.last_log_index),
+            # After a recovery or a restore, all entries may be in the snapshot.
+            last_log=max(
+                (self.last_log_term, self.last_log_index),
+                (self.last_snapshot_term, self.last_snapshot_index),
+            ),
             last_contact=last_contact,
             protocol=self.protocol_version,
         )

@@ -133,7 +133,12 @@ def _latest_findings(product: Product, readings: Sequence[Reading]) -> list[Find
     """Return what is wrong in the last reading, whether or not it has lasted."""
     if not product.has_raft:
         last = readings[-1]
-        return [*rings.find_separate_pools(product, last), *rings.find_stale_entries(last)]
+        return [
+            *rings.find_separate_pools(product, last),
+            *rings.find_unlisted(product, last),
+            *rings.find_differing_rings(last),
+            *rings.find_stale_entries(last),
+        ]
     clusters = _raft_clusters(product, readings)
     split_pools = splits.splits_in(clusters)
     findings = list(map(splits.split_finding, split_pools))
@@ -247,6 +252,9 @@ def _pool_notes(product: Product, reading: Reading, *, has_findings: bool) -> It
         "The API cannot tell whether a node is missing that no member has heard of. If the count"
         " is too low, pass the address of every node."
     )
+    for view in reading.views:
+        if view.gossip_port and view.host not in view.url:
+            yield f"The node at {view.url} advertises {view.host}, which was not tested."
     if any(view.ring_entries for view in reading.views):
         yield (
             "The API cannot tell whether two installations have merged. If you do not recognise"

@@ -132,6 +132,10 @@ def _listing(observer: NodeView, node: NodeView) -> str:
 def _obstacle(cluster: RaftCluster, view: NodeView, hub: NodeView) -> tuple[str, str] | None:
     """Return a reason why no join can succeed, and what to change."""
     hints = cluster.product.hints
+    if view.pool != hub.pool and hub.pool and not _has_foreign_data(cluster, view):
+        setting = "datacenter" if cluster.product.joining.datacenter_at else "region"
+        change = f"Set `{setting}` to {hub.pool}, and restart it."
+        return f"its {setting} is {view.pool}, but its data is from {hub.pool}", change
     if {view.is_encrypted, hub.is_encrypted} == {True, False}:
         change = (
             f"Give it the gossip encryption of {hub.name}, and restart it. Compare {hints.keys}."

@@ -15,13 +15,14 @@ from swimnomad.tools.diagnose.state.repairs import (
     either,
     finding,
     manual,
+    promote_again,
     raft_evidence,
     start_again,
 )
 
 ELECTION_TIME = 30.0
 """Seconds without a leader that no election needs, even with Consul's default timeouts."""
-CAUSES = ("no-leader", "no-quorum", "address-change", "not-bootstrapped")
+CAUSES = ("no-leader", "no-quorum", "address-change", "wrong-raft-id", "not-bootstrapped")
 """The causes of these rules. One can turn into another while a cluster is being read."""
 
 
@@ -40,6 +41,8 @@ def find_leaderless(cluster: RaftCluster) -> Iterator[Finding]:
     # A server that has moved can still campaign, but no other can ask for its vote.
     elif moved and possible - len(moved) + 1 < cluster.quorum:
         yield _address_change(cluster)
+    elif (newest := _newest(cluster)) and all(map(_has_wrong_id, newest)):
+        yield _wrong_id(cluster)
     else:
         yield _no_leader(cluster)
 
@@ -55,6 +58,8 @@ def _no_quorum(cluster: RaftCluster) -> Finding:
         f"{f' ({listed(running)})' if running else ''}."
     )
     repairs, needed = [], cluster.quorum - len(running)
+    if demoted := names_of(cluster.having(Presence.DEMOTED)):
+        repairs.append(promote_again(demoted))
     if hung:
         text = "Resume the process, or free the CPU or disk that it waits for, or else restart it."
         steps = tuple(manual(name, text) for name in hung)
@@ -76,7 +81,7 @@ def _no_quorum(cluster: RaftCluster) -> Finding:
     advice += _warnings(cluster, offers_recovery=recovery is not None)
     return finding(
         "no-quorum",
-        [*hung, *gone],
+        [*demoted, *hung, *gone],
         summary,
         raft_evidence(cluster),
         repairs=repairs,
@@ -100,11 +105,16 @@ def _recovery(cluster: RaftCluster, gone: list[str]) -> Repair | None:
     return Repair(condition, risk, tuple(steps))
 
 
+def _newest(cluster: RaftCluster) -> list[NodeView]:
+    """Return the running servers that have the newest log."""
+    logs = {view.url: view.raft.last_log for view in cluster.servers if view.raft and view.peers}
+    return [view for view in cluster.servers if logs and logs.get(view.url) == max(logs.values())]
+
+
 def _survivors(cluster: RaftCluster) -> list[NodeView]:
     """Return the servers for `peers.json`, so that only the newest log can win the election."""
-    logs = {view.url: view.raft.last_log for view in cluster.servers if view.raft and view.peers}
-    newest = [view for view in cluster.servers if logs.get(view.url) == max(logs.values())]
-    voters = [voter.view for voter in cluster.voters if voter.view and voter.view.url in logs]
+    newest = _newest(cluster)
+    voters = [view for voter in cluster.voters if (view := voter.view) and view.raft and view.peers]
     behind = [view for view in voters if view not in newest]
     # With all voters listed, Raft's own rule applies: a majority has every committed write.
     if len(voters) < len(cluster.voters):
@@ -164,6 +174,32 @@ def _address_change(cluster: RaftCluster) -> Finding:
     return finding(
         "address-change", names_of(moved), summary, evidence, repairs=repairs, advice=advice
     )
+
+
+def _has_wrong_id(view: NodeView) -> bool:
+    """Return whether a server's own configuration has another ID at its address."""
+    ids = [peer.id for peer in view.peers or () if peer.address == view.raft_address]
+    return bool(view.raft and ids and ids[0] and view.id != ids[0])
+
+
+def _wrong_id(cluster: RaftCluster) -> Finding:
+    """Describe a server that has the newest log, but cannot campaign."""
+    view = cluster.reference
+    summary = f"There is no leader: {view.name} is in the Raft configuration under a wrong ID."
+    advice = ["A peers.json with a wrong ID, or a new `node-id` file, is the usual cause."]
+    repairs = []
+    if cluster.unread_servers:
+        advice += _warnings(cluster, offers_recovery=False)
+    else:
+        condition, risk = "no other server has a newer log", NOTHING_LOST
+        if gone := names_of(cluster.having(Presence.DOWN)):
+            condition = f"{listed(gone)} {by_number(gone, 'is', 'are')} gone for good"
+            risk = f"Writes that only {listed(gone)} had are lost."
+            repairs.append(start_again(gone, f"{either(gone)} can be started"))
+        steps = RaftSteps(cluster).recover(_survivors(cluster))
+        repairs.append(Repair(condition, risk, tuple(steps)))
+    evidence = [(view.name, f"has the ID {view.id}"), *raft_evidence(cluster)]
+    return finding("wrong-raft-id", [view.name], summary, evidence, repairs=repairs, advice=advice)
 
 
 def _no_leader(cluster: RaftCluster) -> Finding:

@@ -28,6 +28,8 @@ class Presence(Enum):
     LISTED = auto()
     """Its API does not respond, but a member list has it as alive."""
     HUNG = auto()
+    DEMOTED = auto()
+    """It runs as a client, so its Raft data is unused."""
     DOWN = auto()
     """Its API does not respond, and no member list has it as alive."""
     SILENT = auto()
@@ -113,7 +115,7 @@ class RaftCluster:
             for member in self.server_members
             if member.status == "alive" and member.raft_address not in read
         ]
-        present = self.having(Presence.RUNNING, Presence.HUNG)
+        present = self.having(Presence.RUNNING, Presence.HUNG, Presence.DEMOTED)
         names += [voter.name for voter in present if not (voter.view and voter.view.raft)]
         return sorted(set(names), key=natural_order)
 
@@ -145,6 +147,8 @@ class RaftCluster:
         view, leader = voter.view, self.leader_view
         if view is None or not view.has_answered:
             return "does not respond" if view else "was not asked"
+        if voter.presence is Presence.DEMOTED:
+            return "runs as a client"
         if view.raft is None:
             return "does not show its Raft state"
         if leader is None or leader.raft is None:
@@ -178,8 +182,14 @@ class RaftCluster:
         unread = [view for view in self.views if view.host == host and not view.raft_address]
         members = [member for member in self.server_members if _is_entry_of(peer, member)]
         member = next(iter(members), None)
-        view = next(iter(in_place or by_id or unread), None)
-        if view is not None and view.has_answered:
+        clients = [view for view in unread if view.gossip_port or view.known_servers is not None]
+        # Any other client has merely taken over the address.
+        demoted = [view for view in clients if _is_same_node(view, peer, member)]
+        unread = [view for view in unread if view not in clients]
+        view = next(iter(in_place or by_id or demoted or unread), None)
+        if view in demoted:
+            presence = Presence.DEMOTED
+        elif view is not None and view.has_answered:
             presence = Presence.MOVED if by_id and not in_place else Presence.RUNNING
         elif member is not None and member.status == "alive":
             presence = Presence.LISTED
@@ -204,6 +214,10 @@ def names_of(items: Iterable[Voter | NodeView | Member]) -> list[str]:
 
 def _is_entry_of(peer: Peer, member: Member) -> bool:
     return member.id == peer.id if peer.id else member.raft_address == peer.address
+
+
+def _is_same_node(view: NodeView, peer: Peer, member: Member | None) -> bool:
+    return bool(peer.id and view.id == peer.id) or (member is not None and member.name == view.name)
 
 
 def _authority(view: NodeView) -> tuple[object, ...]:
@@ -248,8 +262,13 @@ def _kinship(view: NodeView, side: Sequence[NodeView]) -> int:
     """Rate how well a server fits a side; 0 if it is another cluster."""
     first = side[0]
     is_rival = view.raft and view.raft.is_leader  # Leaders are sorted first, so `first` is one too.
-    if is_rival or not _may_share_pool(view, first):
+    if is_rival:
         return 0
+    if not _may_share_pool(
+        view, first
+    ):  # Its pool may be a mistake. Addresses can repeat, IDs not.
+        own, ids = ({peer.id for peer in node.peers or ()} for node in (view, first))
+        return int(bool(own & ids - {""}))
     if view.leader and view.leader == first.leader:
         return 2
     return int(any(_identities(view) & _identities(other) for other in side))

@@ -21,7 +21,7 @@ from swimnomad.tools.diagnose.findings import (
     Repair,
     RepairStep,
 )
-from swimnomad.tools.diagnose.state.raft_cluster import RaftCluster, Voter, names_of
+from swimnomad.tools.diagnose.state.raft_cluster import Presence, RaftCluster, Voter, names_of
 
 NOTHING_LOST = "Nothing is lost."
 
@@ -71,6 +71,13 @@ def start_again(names: Sequence[str], condition: str) -> Repair:
     return Repair(condition, NOTHING_LOST, tuple(RepairStep(name, "start") for name in names))
 
 
+def promote_again(names: Sequence[str]) -> Repair:
+    """Return the repair for voters that run as clients."""
+    text = "Restore its server configuration, keep its data directory, and restart it."
+    condition = f"{listed(names)} should not run as {by_number(names, 'a client', 'clients')}"
+    return Repair(condition, NOTHING_LOST, tuple(manual(name, text) for name in names))
+
+
 def raft_evidence(cluster: RaftCluster) -> list[tuple[str, str]]:
     """Return what each server says, and what is known about the voters that say nothing."""
     names = {view.raft_address: view.name for view in cluster.servers}
@@ -87,6 +94,7 @@ def raft_evidence(cluster: RaftCluster) -> list[tuple[str, str]]:
             term, index = view.raft.last_log
             parts.append(f"term {view.raft.term}, last log entry {index} of term {term}")
         evidence.append((view.name, "; ".join(parts)))
+    evidence += [(voter.name, "runs as a client") for voter in cluster.having(Presence.DEMOTED)]
     for voter in cluster.voters:
         if voter.view is None or not voter.view.has_answered:
             parts = [voter.view.problem if voter.view else "not asked"]

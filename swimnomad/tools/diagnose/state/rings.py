@@ -89,6 +89,67 @@ def _separate_pool(product: Product, pool: list[NodeView], main: list[NodeView])
     return finding("isolated", names, summary, evidence, repairs=repairs, advice=advice)
 
 
+def find_unlisted(product: Product, reading: Reading) -> Iterator[Finding]:
+    """Yield each running node that lists its peers, but that some of them do not list."""
+    for pool in pools_in(reading):
+        for view in pool:
+            own = {member.full_name for member in view.alive if member.host == view.host}
+            deaf = [peer for peer in pool if own.isdisjoint(m.full_name for m in peer.alive)]
+            if not own or not deaf:
+                continue
+            hints = product.hints
+            text = f"Set {hints.advertise} to an address that its peers can reach, and restart it."
+            port = f"Allow TCP and UDP on its gossip port, by default {hints.port}, from its peers."
+            yield finding(
+                "isolated",
+                [view.name],
+                f"{view.name} lists its peers, but is missing on {abbreviated(names_of(deaf))}.",
+                [(view.name, f"advertises {view.host}; was read at {view.url}")]
+                + [(peer.name, f"lists {abbreviated(names_of(peer.alive))}") for peer in deaf],
+                repairs=[
+                    Repair(
+                        f"{view.host} is not its address", NOTHING_LOST, (manual(view.name, text),)
+                    ),
+                    Repair("that is its address", NOTHING_LOST, (manual(view.name, port),)),
+                ],
+                confidence="medium",
+            )
+
+
+def find_differing_rings(reading: Reading) -> Iterator[Finding]:
+    """Yield each ring of which the nodes of one pool have different entries."""
+    for pool in pools_in(reading):
+        for ring in dict.fromkeys(entry.ring for view in pool for entry in view.ring_entries or ()):
+            groups: dict[tuple[str, ...], list[str]] = defaultdict(list)
+            for view in pool:
+                if ids := _ids([entry for entry in view.ring_entries or () if entry.ring == ring]):
+                    groups[tuple(ids)].append(view.name)
+            if len(groups) > 1:
+                yield _differing_ring(ring, groups)
+
+
+def _differing_ring(ring: str, groups: dict[tuple[str, ...], list[str]]) -> Finding:
+    main, *others = sorted(groups, key=lambda ids: -len(groups[ids]))
+    names = [name for ids in others for name in groups[ids]]
+    text = (
+        f"Give it the ring's `kvstore` `store` and `prefix` of {groups[main][0]}, and restart it."
+    )
+    steps = tuple(
+        manual(name, text) for ids in others if {*ids}.isdisjoint(main) for name in groups[ids]
+    )
+    repair = Repair("they should share one ring", "Its tokens change, so series move.", steps)
+    return finding(
+        "split-ring",
+        names,
+        f"The ring at {ring} differs between {abbreviated(names)} on one side, and"
+        f" {abbreviated(groups[main])} on the other.",
+        [(name, f"has {abbreviated(ids)}") for ids in (*others, main) for name in groups[ids]],
+        repairs=[repair] if steps else [],
+        advice=["If their settings agree, updates are being lost. Their logs may say why."],
+        confidence="medium",
+    )
+
+
 def find_stale_entries(reading: Reading) -> Iterator[Finding]:
     """Yield the unhealthy ring entries that no separate pool explains."""
     main, *others = pools_in(reading) or [[view for view in reading.views if view.ring_entries]]

@@ -19,6 +19,7 @@ from swimnomad.tools.diagnose.state.repairs import (
     RaftSteps,
     finding,
     manual,
+    promote_again,
     raft_evidence,
     start_again,
 )
@@ -30,28 +31,34 @@ BACKOFF_TIME = 15.0
 STALL_TIME = 11.0
 """Seconds without a new entry that exceed the leader's longest pause between two attempts."""
 STALLED = "stalled-follower"
+_NOT_VOTING = {
+    Presence.DOWN: "is down",
+    Presence.HUNG: "hangs",
+    Presence.DEMOTED: "runs as a client",
+}
 
 
 def find_dead_voters(cluster: RaftCluster) -> Iterator[Finding]:
     """Yield each voter that has stopped, and still counts towards the quorum."""
     if cluster.leader is None:
         return
-    for voter in cluster.having(Presence.DOWN, Presence.HUNG):
+    for voter in cluster.having(*_NOT_VOTING):
         yield _dead_voter(cluster, voter)
 
 
 def _dead_voter(cluster: RaftCluster, voter: Voter) -> Finding:
     name, count = voter.name, len(cluster.voters)
-    spare = count - len(cluster.having(Presence.DOWN, Presence.HUNG)) - cluster.quorum
+    spare = count - len(cluster.having(*_NOT_VOTING)) - cluster.quorum
     tolerated = plural(spare, "more failure") if spare > 0 else "no further failure"
-    state = "hangs" if voter.presence is Presence.HUNG else "is down"
-    summary = f"{name} {state}, but is still one of {count} voters, so the cluster tolerates"
-    summary += f" {tolerated}."
+    summary = f"{name} {_NOT_VOTING[voter.presence]}, but is still one of {count} voters, so the"
+    summary += f" cluster tolerates {tolerated}."
     removal = _removal(cluster, voter)
     restore = start_again([name], f"{name} still has its data")
     if voter.presence is Presence.HUNG:
         step = manual(name, "Resume the process, or else restart it.")
         restore = Repair(f"{name} is paused or overloaded", NOTHING_LOST, (step,))
+    elif voter.presence is Presence.DEMOTED:
+        restore = promote_again([name])
     risk = f"Nothing is lost, and the cluster then has {plural(count - 1, 'voter')}."
     repairs = [restore, Repair(f"{name} is gone for good", risk, (removal,))]
     advice = [] if spare > 0 else ["Do not stop another server: the cluster would lose its leader."]

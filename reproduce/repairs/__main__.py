@@ -13,7 +13,7 @@ from reproduce.repairs.states import STATES
 from reproduce.repairs.trial import try_state
 from reproduce.testbed import run_isolated
 
-PARALLEL = 6
+PARALLEL = 4
 
 
 def _try(name: str, *, save: Path | None, is_verbose: bool) -> bool:

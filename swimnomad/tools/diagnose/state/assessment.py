@@ -195,6 +195,8 @@ def _raft_overview(cluster: RaftCluster) -> str:
     if cluster.leader is None:
         return f"{title} has {size}, and no leader."
     text = f"{title} has {size}, and {cluster.leader.name} is the leader."
+    if cluster.leader.presence is not Presence.RUNNING:
+        text = f"{title} has {size}. The leader is said to be {cluster.leader.name}."
     if tolerance is None:
         text += " How many failures it tolerates could not be verified."
         if autopilot := next(filter(None, (view.autopilot for view in cluster.answered)), None):

@@ -162,6 +162,18 @@ def test_reused_address_of_a_member_that_left_is_ignored():
         assert list(read(apis.url("n1"))) == ["n1", "n2", "n3"]
 
 
+def test_server_with_two_addresses_is_read_as_one():
+    replies = consul_cluster()
+    replies[N1]["/v1/agent/self"]["DebugConfig"]["RetryJoinLAN"] = ["127.63.0.9"]
+
+    async def read_all(url):
+        return await (await open_reader([url])).read()
+
+    with serving(replies | {"127.63.0.9": replies[N2]}) as apis:
+        reading = trio.run(read_all, apis.url("n1"))
+    assert [view.name for view in reading.views] == ["n1", "n2", "n3"]
+
+
 def test_node_behind_a_tunnel_is_read_once():
     replies = consul_cluster()
     replies["127.63.0.9"] = replies.pop(N1)

@@ -185,14 +185,18 @@ class StateReader:
 
     def _relevant(self, views: Mapping[str, NodeView]) -> list[NodeView]:
         """Return one view for each node, with the user's addresses first."""
-        found = [views[url] for url in self._leads if url in views and url not in self._absent]
-        given = [view for view in found if self._leads[view.url].interest is Interest.GIVEN]
-        # A node that the user reaches through a tunnel may have been found at its own address too.
+        distinct: dict[tuple[str, ...], NodeView] = {}
+        for url in self._leads:
+            if (view := views.get(url)) and url not in self._absent:
+                # A node with several addresses must not look like two servers with one ID.
+                distinct.setdefault((view.id or url, view.host, view.raft_address), view)
+        given, others = [], []
+        for view in distinct.values():
+            (given if self._leads[view.url].interest is Interest.GIVEN else others).append(view)
+        # A node that the user reaches through a tunnel may be silent at its own address.
         hosts = {view.host for view in given if view.has_answered}
-        distinct = {(view.id or view.url, view.raft_address): view for view in reversed(given)}
-        others = [view for view in found[len(given) :] if view.host not in hosts]
-        others.sort(key=lambda view: natural_order(view.name))
-        return [view for view in given if view in distinct.values()] + others
+        others = [view for view in others if view.host not in hosts]
+        return given + sorted(others, key=lambda view: natural_order(view.name))
 
     def _follow_leads(self, views: Sequence[NodeView]) -> None:
         """Add the nodes that the views name, within the limits."""
@@ -252,7 +256,9 @@ def _leads_in(view: NodeView) -> Iterator[_Lead]:
         else:
             interest = Interest.TROUBLED if member.status == "failed" else Interest.SAMPLE
         yield _Lead(interest, member.host, member.name, member.pool)
-    for host in (host_of(peer.address) for peer in view.peers or ()):
+    # A server may use another interface for Raft than for gossip.
+    live = {member.raft_address for member in view.alive}
+    for host in (host_of(peer.address) for peer in view.peers or () if peer.address not in live):
         yield _Lead(Interest.SERVER, host, names.get(host, ""), pool)
     for host in map(host_of, view.known_servers or ()):
         yield _Lead(Interest.FORMER, host, "", pool)

@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import json
 
+import click
 import pytest
 import trio
 
 from swimnomad.base.faults import LinkFault
+from swimnomad.cli.root import LINES, root
 from swimnomad.clusters.attached_node import AttachedNode
 from swimnomad.clusters.faults import Faults
 from swimnomad.clusters.ledger import Ledger
@@ -49,6 +51,9 @@ async def open_read_only(options, use, find_program):
 @pytest.fixture
 def swimnomad(capsys, monkeypatch, tmp_path):
     monkeypatch.chdir(tmp_path)
+    # A command's help lists the places when it is first imported, and later tests compare it.
+    for name in LINES:
+        root.get_command(click.Context(root), name)
     monkeypatch.setattr(place, "open_read_only", open_read_only, raising=False)
     monkeypatch.setitem(catalog.PLACES, "test", catalog.PlaceKind("place:open_read_only", ""))
     command_line = CommandLine(capsys, monkeypatch)

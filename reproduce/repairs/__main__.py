@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Any
 
 from reproduce.repairs.states import STATES
-from reproduce.repairs.trial import try_state
+from reproduce.repairs.trial import saved_path, try_state
 from reproduce.testbed import run_isolated
 
 PARALLEL = 4
@@ -26,7 +26,7 @@ def _try(name: str, *, save: Path | None, is_verbose: bool) -> bool:
     text = f"\n{result['text']}" if is_verbose or result["problem"] else ""
     print(f"{name}: {outcome}; diagnosed in {result['seconds']} s{text}", flush=True)
     if save is not None and not result["problem"]:
-        _save(result, save / f"{name}.json")
+        _save(result, saved_path(save, name))
     return not result["problem"]
 
 
@@ -35,6 +35,7 @@ def _save(result: dict[str, Any], path: Path) -> None:
     state = json.loads(result["saved"])
     if "shared-id" not in path.name:  # Only that rule looks at the readings in between.
         del state["readings"][1:-1]
+    path.parent.mkdir(parents=True, exist_ok=True)
     path.write_text(json.dumps({**state, "executed": result.get("executed", [])}) + "\n")
 
 

@@ -18,6 +18,12 @@ from swimnomad.clusters.state.saved import FILE_NAME
 _LEADER = "/v1/status/leader?stale"
 
 
+def saved_path(directory: Path, name: str) -> Path:
+    """Return the file for a state's saved answers, in the subdirectory of its product."""
+    product, _, rest = name.partition("-")
+    return directory / product / f"{rest}.json"
+
+
 def run_swimnomad(cluster: Cluster, *arguments: str) -> subprocess.CompletedProcess[str]:
     """Run a command on the router, with the cluster's credentials."""
     return subprocess.run(

@@ -13,7 +13,7 @@ import pytest
 from msgspec.structs import replace
 
 from reproduce.repairs.states import STATES
-from reproduce.repairs.trial import applicable_steps
+from reproduce.repairs.trial import applicable_steps, saved_path
 from swimnomad.clusters.state.saved import ClusterState, load_state
 from swimnomad.errors import ConfigError
 from swimnomad.products.state.views import Gap, Member, NodeView, Peer, RaftState, Reading
@@ -25,7 +25,7 @@ SAVED = Path(__file__).parent / "states"
 
 
 def saved(name):
-    return load_state(SAVED / f"{name}.json")
+    return load_state(saved_path(SAVED, name))
 
 
 def edited(name, edit):
@@ -42,7 +42,7 @@ def peers_files(finding):
 
 @pytest.mark.parametrize("name", STATES)
 def test_saved_state_gives_the_steps_that_repaired_it(name):
-    state, path = STATES[name], SAVED / f"{name}.json"
+    state, path = STATES[name], saved_path(SAVED, name)
     diagnosis = diagnose(path)
     result = json.loads(diagnosis.to_json())
     steps = applicable_steps(result["findings"], state.cause, state.condition)

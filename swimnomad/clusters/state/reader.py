@@ -190,7 +190,8 @@ class StateReader:
             if (view := views.get(url)) and url not in self._absent:
                 # A node with several addresses must not look like two servers with one ID.
                 distinct.setdefault((view.id or url, view.host, view.raft_address), view)
-        given, others = [], []
+        given: list[NodeView] = []
+        others: list[NodeView] = []
         for view in distinct.values():
             (given if self._leads[view.url].interest is Interest.GIVEN else others).append(view)
         # A node that the user reaches through a tunnel may be silent at its own address.

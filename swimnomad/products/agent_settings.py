@@ -19,9 +19,13 @@ RAFT_TYPES: Mapping[str, Any] = MappingProxyType(
         "raft_protocol": int,
         "raft_prevote_disabled": bool,
         "cleanup_dead_servers": bool,
+        "min_quorum": int,
+        "server_stabilization_time": float,
     }
 )
 """The type of each setting that only servers use."""
+AUTOPILOT_SETTINGS = ("cleanup_dead_servers", "min_quorum", "server_stabilization_time")
+"""Those of them that are in the `autopilot` block."""
 RANGES = {"raft_multiplier": range(1, MULTIPLIER_MAX + 1), "raft_protocol": range(2, 4)}
 """The valid values of the settings that have few."""
 HEARTBEAT_TYPES: Mapping[str, Any] = MappingProxyType(
@@ -36,10 +40,7 @@ HEARTBEAT_TYPES: Mapping[str, Any] = MappingProxyType(
 AGENT_TYPES: Mapping[str, Any] = MappingProxyType(
     {**RAFT_TYPES, **HEARTBEAT_TYPES, "encrypt": Key, "advertise_addr": str}
 )
-AUTOPILOT_NOT_SIMULATED = (
-    *("autopilot.last_contact_threshold", "autopilot.max_trailing_logs"),
-    *("autopilot.server_stabilization_time", "autopilot.min_quorum"),
-)
+AUTOPILOT_NOT_SIMULATED = ("autopilot.last_contact_threshold", "autopilot.max_trailing_logs")
 """The settings of Consul's and Nomad's Autopilot that are not simulated."""
 _HEARTBEATS = HeartbeatSettings()
 
@@ -54,6 +55,10 @@ class AgentDefaults(Value, frozen=True, kw_only=True):
     raft_prevote_disabled: bool = False
     cleanup_dead_servers: bool = False
     """Whether Autopilot forces out failed servers."""
+    min_quorum: int = 0
+    """The number of voters below which it does not."""
+    server_stabilization_time: float = 10.0
+    """Seconds for which a new server must be healthy before Autopilot makes it a voter."""
     heartbeat_grace: float = _HEARTBEATS.grace
     min_heartbeat_ttl: float = _HEARTBEATS.ttl_min
     max_heartbeats_per_second: int = int(_HEARTBEATS.per_second_max)

@@ -13,6 +13,7 @@ import msgspec
 from swimnomad.products.agent_settings import (
     AGENT_TYPES,
     AUTOPILOT_NOT_SIMULATED,
+    AUTOPILOT_SETTINGS,
     HEARTBEAT_TYPES,
     AgentDefaults,
 )
@@ -34,6 +35,7 @@ from swimnomad.products.product import (
     Product,
     ProductHints,
     Profile,
+    Shutdown,
 )
 from swimnomad.products.state.consul import CONSUL_API
 from swimnomad.products.syntax import hcl_blocks
@@ -42,7 +44,7 @@ _IN_BLOCK = (
     *("gossip_interval", "gossip_nodes", "probe_interval", "probe_timeout"),
     *("retransmit_mult", "suspicion_mult"),
 )
-_BLOCKS = {"raft_multiplier": "performance", "cleanup_dead_servers": "autopilot"}
+_BLOCKS = {"raft_multiplier": "performance", **dict.fromkeys(AUTOPILOT_SETTINGS, "autopilot")}
 """The other settings that are not at the top level, each with its block."""
 _VERIFY = {name: f"encrypt_{name}" for name in ("verify_incoming", "verify_outgoing")}
 _JOIN_RETRY = 30.0
@@ -184,6 +186,10 @@ CONSUL = Product(
     agent_settings={name: name for name in AGENT_TYPES if name not in HEARTBEAT_TYPES},
     has_raft=True,
     hold_time=7.0,
+    # A server leaves the WAN pool, then the LAN pool, and then waits for `leave_drain_time`.
+    shutdown=Shutdown(
+        setting="leave_on_terminate", clients_leave=True, announced_after=4.0, leave_time=12.0
+    ),
     earlier=(
         Earlier(before="1.20", agent_defaults={"raft_prevote_disabled": True}),
         Earlier(before="1.11", transfers_leadership=False),  # hashicorp/consul#11376

@@ -10,6 +10,7 @@ from collections.abc import Mapping
 
 from swimnomad.products.agent_settings import (
     AUTOPILOT_NOT_SIMULATED,
+    AUTOPILOT_SETTINGS,
     HEARTBEAT_TYPES,
     AgentDefaults,
 )
@@ -31,13 +32,14 @@ from swimnomad.products.product import (
     Product,
     ProductHints,
     Profile,
+    Shutdown,
 )
 from swimnomad.products.state.nomad import NOMAD_API
 from swimnomad.products.syntax import hcl_blocks
 
 NOMAD_BLOCKS = {
     **dict.fromkeys(("raft_multiplier", "raft_protocol", "encrypt", *HEARTBEAT_TYPES), "server"),
-    "cleanup_dead_servers": "autopilot",
+    **dict.fromkeys(AUTOPILOT_SETTINGS, "autopilot"),
     "advertise_addr": "advertise",
 }
 """The block of each setting."""
@@ -164,12 +166,14 @@ NOMAD = Product(
     clients_gossip=False,
     transfers_leadership=False,
     has_raft=True,
+    follows_addresses=False,
     earlier=(
         Earlier(before="1.9", agent_defaults={"raft_prevote_disabled": True}),
         Earlier(before="1.3", agent_defaults={"raft_protocol": 2}),
     ),
     drops_protocol_2="1.4",
     join_retry=30.0,
+    shutdown=Shutdown(setting="leave_on_terminate"),
     syntax=_syntax,
     layout=ConfigLayout(
         programs=("nomad",),

@@ -61,6 +61,19 @@ def _numbers(version: str) -> list[int]:
     return [int(part) for part in version_in(version).split(".") if part]
 
 
+class Shutdown(Value, frozen=True, kw_only=True):
+    """What a node does on SIGTERM."""
+
+    setting: str = ""
+    """The setting that makes it leave gracefully; empty if it always does."""
+    clients_leave: bool = False
+    """Whether that setting is on by default for nodes that are not servers."""
+    announced_after: float = 1.0
+    """Seconds that a leaving server needs before its peers have been notified."""
+    leave_time: float = 0.0
+    """Seconds until a leaving server exits, if that takes longer than in the simulator."""
+
+
 class HelmChart(Value, frozen=True, kw_only=True):
     """The settings that a product's Helm chart adds, which a values file does not show."""
 
@@ -174,8 +187,11 @@ class Product(Value, frozen=True, kw_only=True, eq=False):
     join_retry: float = 2.0
     """Seconds before an agent retries a failed initial join."""
     has_raft: bool = False
+    follows_addresses: bool = True
+    """Whether servers find a voter at its new address without a leader."""
     hold_time: float = 5.0
     """Seconds for which a server holds a request while it knows no leader."""
+    shutdown: Shutdown = Shutdown()
     earlier: tuple[Earlier, ...] = ()
     """What differed in earlier versions. The other fields describe the current release."""
     drops_protocol_2: str = ""

@@ -73,6 +73,7 @@ SWIMNOMAD = Product(
     joining=replace(NOMAD.joining, label_at=("gossip.label",)),
     serf=True,
     has_raft=True,
+    shutdown=NOMAD.shutdown,
     compat="safe",
     syntax=_syntax,
     launcher=_LAUNCHER,

@@ -12,6 +12,7 @@ import pytest
 from swimnomad.base.faults import Latency, LinkFault
 from swimnomad.errors import UsageError
 from swimnomad.journal.writer import Journal
+from swimnomad.nomad.api.operators import AutopilotConfig
 from swimnomad.nomad.config.agent import AgentConfig
 from swimnomad.nomad.config.blocks import ServerConfig
 from swimnomad.nomad.duties.node import SWEEP_INTERVAL
@@ -214,7 +215,7 @@ def test_new_server_joins_region_with_existing_leader() -> None:
 
 
 def test_force_leave_removes_the_peer() -> None:
-    region = Region(4, settings=RaftSettings(cleanup_dead_servers=False))
+    region = Region(4, settings=RaftSettings(autopilot=AutopilotConfig(cleanup_dead_servers=False)))
     leader, name = region.leader(), region.followers()[0].name
     region.cluster.kill(name)
     region.run(30.0)

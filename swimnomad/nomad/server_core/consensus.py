@@ -96,6 +96,7 @@ class ConsensusCore(ConsensusView):
 
     Attributes:
         moved: The new address of each moved peer, keyed by its address in the configuration.
+        follows_addresses: Whether requests go to those. Real Nomad's do not.
 
     Raises:
         UsageError: The snapshot cannot be loaded.
@@ -113,6 +114,7 @@ class ConsensusCore(ConsensusView):
     ) -> None:
         super().__init__(node, LeaderBarrier(), applier, clock)
         self.moved: Mapping[ServerAddress, ServerAddress] = {}
+        self.follows_addresses = True
         self._handle = handle or node.handle_all
         self._process = process
         self._storage = storage
@@ -260,7 +262,7 @@ class ConsensusCore(ConsensusView):
         """Send a request now, at the receiver's latest address."""
         # Only a leader can update addresses in the configuration. If all servers restarted at new
         # addresses, they could never elect one without this redirection.
-        to = self.moved.get(effect.to)
+        to = self.moved.get(effect.to) if self.follows_addresses else None
         self._process.send(effect if to is None else Send(to, effect.request, effect.number))
 
     def shut_down(self) -> None:

@@ -159,6 +159,18 @@ def _chart_defaults(
 
 def _not_simulated(product: Product, document: ConfigDocument) -> Iterator[str]:
     """Yield a note if the file has settings that could change the result, but are not simulated."""
+    if lines := _unsimulated_lines(product, document):
+        verb = "is" if len(lines) == 1 else "are"
+        yield f"{document.path}:{min(lines.values())}: {listed(list(lines))} {verb} not simulated."
+
+
+def unsimulated_keys(product: Product, documents: Sequence[ConfigDocument]) -> list[str]:
+    """Return the settings that could change a result, but are not simulated."""
+    keys = (key for document in documents for key in _unsimulated_lines(product, document))
+    return list(dict.fromkeys(keys))
+
+
+def _unsimulated_lines(product: Product, document: ConfigDocument) -> dict[str, int]:
     names = [(entry.line, ".".join(entry.path)) for entry in document.entries]
     names += [(flag.line, flag.name) for flag in document.flags]
     lines: dict[str, int] = {}
@@ -166,9 +178,7 @@ def _not_simulated(product: Product, document: ConfigDocument) -> Iterator[str]:
         for key in product.not_simulated:
             if f".{key}." in f".{name}.".replace("-", "_"):
                 lines.setdefault(key, line)
-    if lines:
-        verb = "is" if len(lines) == 1 else "are"
-        yield f"{document.path}:{min(lines.values())}: {listed(list(lines))} {verb} not simulated."
+    return lines
 
 
 def _dotted_keys(documents: Sequence[ConfigDocument]) -> str:

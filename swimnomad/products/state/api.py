@@ -54,8 +54,6 @@ class RaftTools(Value, frozen=True, kw_only=True):
     """The data that a side loses when it is emptied and joined to another cluster."""
     directory: str
     """The Raft directory within `data_dir`. The file `node-id` is next to it."""
-    follows_addresses: bool = False
-    """Whether servers find a voter at its new address without a leader."""
 
 
 class StateApi(Value, frozen=True, kw_only=True, eq=False):
@@ -71,6 +69,8 @@ class StateApi(Value, frozen=True, kw_only=True, eq=False):
     """Adds what one node can report for all that have the same leader."""
     port_at: Places = ()
     """The setting of the HTTP port, unless `Joining.other_ports_at` has it."""
+    tls_at: Places = ()
+    """The setting that turns TLS on for the HTTP port, or else that of the HTTPS port."""
     variables: Variables = Variables()
     certificate_names: tuple[str, ...] = ()
     """The names in the certificates of its agents. `{pool}` is the datacenter or region."""

@@ -16,7 +16,9 @@ from swimnomad.products.state.hashicorp import (
     RaftStats,
     SerfStats,
     ServerStats,
+    durations,
     join_addresses,
+    parse_peers,
     raft_address,
     with_autopilot,
     with_status,
@@ -35,7 +37,6 @@ _TOOLS = RaftTools(
     import_data="consul kv import -http-addr={url} @{target}",
     not_exported="ACLs, intentions, configuration entries, prepared queries and sessions",
     directory="raft",
-    follows_addresses=True,
 )
 
 
@@ -69,6 +70,29 @@ class _DebugConfig(GoStruct):
     bootstrap_expect: int = 0
     retry_join: list[str] | None = msgspec.field(default=None, name="RetryJoinLAN")
     start_join: list[str] | None = msgspec.field(default=None, name="StartJoinAddrsLAN")
+    leave_on_term: bool | None = None
+    consul_raft_election_timeout: str = ""
+    probe_interval: str = msgspec.field(default="", name="GossipLANProbeInterval")
+    probe_timeout: str = msgspec.field(default="", name="GossipLANProbeTimeout")
+    gossip_interval: str = msgspec.field(default="", name="GossipLANGossipInterval")
+    gossip_nodes: int = msgspec.field(default=0, name="GossipLANGossipNodes")
+    suspicion_mult: int = msgspec.field(default=0, name="GossipLANSuspicionMult")
+    retransmit_mult: int = msgspec.field(default=0, name="GossipLANRetransmitMult")
+
+    def settings(self) -> dict[str, bool | int | float]:
+        times = durations(
+            probe_interval=self.probe_interval,
+            probe_timeout=self.probe_timeout,
+            gossip_interval=self.gossip_interval,
+            election=self.consul_raft_election_timeout,
+        )
+        counts = {
+            "raft_multiplier": round(times.pop("election", 0)),  # Its base value is one second.
+            "gossip_nodes": self.gossip_nodes,
+            "suspicion_mult": self.suspicion_mult,
+            "retransmit_mult": self.retransmit_mult,
+        }
+        return {name: value for name, value in {**times, **counts}.items() if value}
 
 
 class _Stats(msgspec.Struct):
@@ -106,6 +130,8 @@ def _own_view(agent: _Self) -> NodeView:
         gossip_port=member.port,
         is_encrypted=agent.stats.serf_lan.encrypted,
         join=join_addresses(config.retry_join, config.start_join),
+        settings=config.settings() or None,
+        leaves_on_sigterm=config.leave_on_term,
     )
     if raft is None:
         return view
@@ -116,7 +142,7 @@ def _own_view(agent: _Self) -> NodeView:
         bootstrap_expect=1 if config.bootstrap else config.bootstrap_expect,
         raft=raft.own_state(),
         leader=agent.stats.consul.leader_addr,
-        peers=raft.peers(),
+        peers=parse_peers(raft.latest_configuration),
     )
 
 
@@ -128,6 +154,7 @@ CONSUL_API = StateApi(
     paths=PATHS,
     read_node=_read_node,
     read_cluster=with_autopilot,
+    tls_at=("ports.https", "-https-port"),
     variables=Variables(
         address="CONSUL_HTTP_ADDR",
         use_tls="CONSUL_HTTP_SSL",

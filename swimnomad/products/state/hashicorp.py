@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Mapping
+from contextlib import suppress
 from datetime import datetime
 
 import msgspec
@@ -17,12 +18,14 @@ from swimnomad.products.state.views import Autopilot, NodeView, Peer, RaftState
 SELF, MEMBERS = "/v1/agent/self", "/v1/agent/members"
 _LEADER, _PEERS = "/v1/status/leader?stale", "/v1/status/peers?stale"
 _AUTOPILOT = "/v1/operator/autopilot/health"
+_AUTOPILOT_SETTINGS = "/v1/operator/autopilot/configuration"
 PATHS = {
     SELF: "agent:read",
     MEMBERS: "node:read",
     _LEADER: "",
     _PEERS: "",
     _AUTOPILOT: "operator:read",
+    _AUTOPILOT_SETTINGS: "operator:read",
 }
 _PEER = re.compile(r"Suffrage:(\w+) ID:(\S+) Address:([^\s}]+)")
 
@@ -61,12 +64,13 @@ class RaftStats(msgspec.Struct):
             protocol=self.protocol_version,
         )
 
-    def peers(self) -> tuple[Peer, ...]:
-        """Parse the configuration, which is a Go value formatted with `%+v`."""
-        return tuple(
-            Peer(address, "" if peer_id == address else peer_id, suffrage == "Voter")
-            for suffrage, peer_id, address in _PEER.findall(self.latest_configuration)
-        )
+
+def parse_peers(configuration: str) -> tuple[Peer, ...]:
+    """Parse `latest_configuration`, which is a Go value formatted with `%+v`."""
+    return tuple(
+        Peer(address, "" if peer_id == address else peer_id, suffrage == "Voter")
+        for suffrage, peer_id, address in _PEER.findall(configuration)
+    )
 
 
 class ServerStats(msgspec.Struct):
@@ -90,6 +94,21 @@ class _ServerHealth(GoStruct):
 class _Health(GoStruct):
     failure_tolerance: int
     servers: list[_ServerHealth] | None = None
+
+
+class _AutopilotSettings(GoStruct):
+    cleanup_dead_servers: bool
+    server_stabilization_time: str
+    min_quorum: int = 0
+
+
+def durations(**texts: str) -> dict[str, float]:
+    """Return Go's durations in seconds, without those that are missing or invalid."""
+    seconds = {}
+    for name, text in texts.items():
+        with suppress(UsageError):
+            seconds[name] = parse_duration(text)
+    return seconds
 
 
 def raft_address(host: str, tags: Mapping[str, str]) -> str:
@@ -123,4 +142,15 @@ async def with_autopilot(requests: Requests, view: NodeView) -> NodeView:
         return view
     unhealthy = [server for server in health.servers or () if not server.healthy]
     since = {server.address: server.stable_since.timestamp() for server in unhealthy}
-    return replace(view, autopilot=Autopilot(health.failure_tolerance, since))
+    view = replace(view, autopilot=Autopilot(health.failure_tolerance, since))
+    # The settings in a file apply only when the cluster is bootstrapped.
+    stored = await requests.get(_AUTOPILOT_SETTINGS, _AutopilotSettings, is_optional=True)
+    if stored is None:
+        return view
+    settings = {
+        **(view.settings or {}),
+        "cleanup_dead_servers": stored.cleanup_dead_servers,
+        "min_quorum": stored.min_quorum,
+        **durations(server_stabilization_time=stored.server_stabilization_time),
+    }
+    return replace(view, settings=settings)

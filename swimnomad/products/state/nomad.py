@@ -17,6 +17,7 @@ from swimnomad.products.state.hashicorp import (
     SerfStats,
     ServerStats,
     join_addresses,
+    parse_peers,
     raft_address,
     with_autopilot,
     with_status,
@@ -71,6 +72,7 @@ class _Server(_Joins):
     bootstrap_expect: int = 0
     data_dir: str = ""
     server_join: _Joins | None = None
+    raft_multiplier: int | None = None
 
 
 class _Version(GoStruct):
@@ -83,6 +85,7 @@ class _Config(GoStruct):
     data_dir: str = ""
     server: _Server | None = None
     version: _Version | None = None
+    leave_on_term: bool | None = None
 
 
 class _ClientStats(msgspec.Struct):
@@ -142,12 +145,14 @@ def _own_view(agent: _Self) -> NodeView:
         join=join_addresses(
             joins.retry_join, joins.start_join, server.retry_join, server.start_join
         ),
+        settings={"raft_multiplier": server.raft_multiplier or 1},
+        leaves_on_sigterm=config.leave_on_term,
         raft_address=member.raft_address,
         raft_directory=directory and f"{directory.rstrip('/')}/raft",
         bootstrap_expect=server.bootstrap_expect,
         raft=stats.raft.own_state(),
         leader=stats.nomad.leader_addr,
-        peers=stats.raft.peers(),
+        peers=parse_peers(stats.raft.latest_configuration),
     )
 
 
@@ -173,6 +178,7 @@ NOMAD_API = StateApi(
     paths={**PATHS, _NODES: "node:read"},
     read_node=_read_node,
     read_cluster=_read_cluster,
+    tls_at=("tls.http",),
     variables=Variables(
         address="NOMAD_ADDR",
         basic_auth="NOMAD_HTTP_AUTH",

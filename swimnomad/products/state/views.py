@@ -113,6 +113,9 @@ class NodeView(Value, frozen=True, kw_only=True, omit_defaults=True):
     join: tuple[str, ...] = ()
     """The addresses that it is configured to join."""
     members: tuple[Member, ...] | None = None
+    settings: dict[str, bool | int | float] | None = None
+    """The simulated settings that its API shows, under swimnomad's names."""
+    leaves_on_sigterm: bool | None = None
 
     raft_address: str = ""
     raft_directory: str = ""

@@ -17,7 +17,6 @@ from swimnomad.errors import OperationError
 from swimnomad.journal.recipe import raft_recipe_of
 from swimnomad.journal.writer import Journal
 from swimnomad.nomad.api import operations as api
-from swimnomad.nomad.api.operators import AutopilotConfig
 from swimnomad.nomad.api.status import StatusPeers, SwimnomadIdentity
 from swimnomad.nomad.duties.heartbeats import HeartbeatDeadlines
 from swimnomad.nomad.duties.node import DutyNode
@@ -147,12 +146,13 @@ class SimServer(ConsensusView):
         self.core = ConsensusCore(
             node, applier, self._storage, self.loop, self, stored.snapshot, self._handle
         )
+        self.core.follows_addresses = place.settings.follows_addresses
         super().__init__(node, self.core.lead, applier, self.loop)
         cluster_id = cluster_id_of(self.state, stored.log)
         self._view = ServerView(core, self, self.state, cluster_id)
         self._view.removes_old_addresses = not place.settings.is_upstream
         rng = random.Random(f"{seed}/duties")
-        autopilot = AutopilotConfig(cleanup_dead_servers=place.settings.cleanup_dead_servers)
+        autopilot = place.settings.autopilot
         heartbeats = HeartbeatDeadlines(place.settings.heartbeats, rng)
         self._clients = HeartbeatRequests(
             self.core, self.state, core, self._port, heartbeats, rng, self.wall_time

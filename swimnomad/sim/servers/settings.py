@@ -8,6 +8,7 @@ from typing import Any
 import msgspec
 
 from swimnomad.base.names import Address, Value
+from swimnomad.nomad.api.operators import AutopilotConfig
 from swimnomad.nomad.duties.heartbeats import HeartbeatSettings
 from swimnomad.nomad.duties.view import UUID_PROTOCOL
 from swimnomad.nomad.gossip.core import NomadCore
@@ -17,7 +18,7 @@ from swimnomad.protocol.raft.config import RaftConfig, timings
 class RaftSettings(Value, frozen=True):
     """The Raft settings of a server.
 
-    `multiplier` is Nomad's `raft_multiplier` and `cleanup_dead_servers` is the autopilot setting.
+    `multiplier` is Nomad's `raft_multiplier`, and `autopilot` has the settings of that block.
     `protocol` is Nomad's `raft_protocol`: version 3 identifies servers by ID, version 2 by address.
     `limits` overrides fields of `RaftConfig`. With `transfers`, a leader that leaves transfers its
     leadership first. `is_upstream` selects the behaviour of Consul and Nomad where swimnomad's own
@@ -25,12 +26,14 @@ class RaftSettings(Value, frozen=True):
     """
 
     multiplier: float = 1.0
-    cleanup_dead_servers: bool = True
+    autopilot: AutopilotConfig = AutopilotConfig()
     protocol: int = 2
     limits: Mapping[str, Any] = msgspec.field(default_factory=dict)
     transfers: bool = True
     is_upstream: bool = False
     heartbeats: HeartbeatSettings = HeartbeatSettings()
+    follows_addresses: bool = True
+    """Whether servers find a voter at its new address without a leader."""
 
     def config(self, address: Address, server_id: str = "") -> RaftConfig:
         """Return the Raft configuration for a server; its ID defaults to its address.

@@ -13,12 +13,12 @@ from typing import Protocol
 
 from msgspec.structs import asdict, replace
 
-from swimnomad.base.durations import duration_text
 from swimnomad.base.faults import LinkFault
 from swimnomad.clusters.program_node import ProgramNode
 from swimnomad.clusters.roster import Roster
 from swimnomad.nomad.config.gossip_keys import encode_key
-from swimnomad.products.agent_settings import HEARTBEAT_TYPES, AgentDefaults
+from swimnomad.products.agent_settings import AUTOPILOT_SETTINGS, HEARTBEAT_TYPES, AgentDefaults
+from swimnomad.products.syntax import plain
 from swimnomad.scenario.spec.cluster import NodeSettings, ScenarioCluster
 from swimnomad.scenario.spec.settings import agent_keys
 
@@ -107,13 +107,13 @@ def agent_settings(
     server: dict[str, object] = {"encrypt": encode_key(node.key)} if node.key else {}
     if cluster.raft:
         defaults = asdict(AgentDefaults())
-        timing = ("raft_protocol", "raft_multiplier", *HEARTBEAT_TYPES)
-        server |= {
-            name: duration_text(value) if isinstance(value, float) else value
-            for name in timing
-            if (value := values[name]) != defaults[name]
-        }
-        settings["autopilot"] = {"cleanup_dead_servers": values["cleanup_dead_servers"]}
+
+        def changed(*names: str) -> dict[str, object]:
+            return plain({name: values[name] for name in names if values[name] != defaults[name]})
+
+        server |= changed("raft_protocol", "raft_multiplier", *HEARTBEAT_TYPES)
+        cleanup = {"cleanup_dead_servers": values["cleanup_dead_servers"]}
+        settings["autopilot"] = cleanup | changed(*AUTOPILOT_SETTINGS)
         # Scenario clients write ACL tokens, and start without a token of their own.
         settings["acl"] = {"enabled": True, "enforced": False}
     if server:

@@ -5,7 +5,9 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
+from swimnomad.nomad.api.operators import AutopilotConfig
 from swimnomad.nomad.duties.heartbeats import HeartbeatSettings
+from swimnomad.products.agent_settings import AUTOPILOT_SETTINGS
 from swimnomad.protocol.raft.effects import Event
 from swimnomad.protocol.raft.events import BecameLeader, LostLeadership
 from swimnomad.scenario.runtime.facts import Facts
@@ -23,7 +25,7 @@ def raft_settings(cluster: ScenarioCluster, values: Mapping[str, Any]) -> RaftSe
         limits["periodic_timer"] = True
     return RaftSettings(
         values["raft_multiplier"],
-        values["cleanup_dead_servers"],
+        AutopilotConfig(**{name: values[name] for name in AUTOPILOT_SETTINGS}),
         values["raft_protocol"],
         limits,
         cluster.definition.transfers(cluster.version),
@@ -34,6 +36,7 @@ def raft_settings(cluster: ScenarioCluster, values: Mapping[str, Any]) -> RaftSe
             per_second_max=values["max_heartbeats_per_second"],
             failover_ttl=values["failover_heartbeat_ttl"],
         ),
+        cluster.definition.follows_addresses,
     )
 
 

@@ -158,7 +158,7 @@ def _address_change(cluster: RaftCluster) -> Finding:
         if voter.view
     ]
     repairs, advice = [], ["A restart does not help, and remove-peer needs a leader."]
-    if steps.tools.follows_addresses:
+    if cluster.product.follows_addresses:
         advice.insert(
             0,
             f"Wait two minutes: once the servers have joined each other, {cluster.product.title}"

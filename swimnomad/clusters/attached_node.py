@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
+from typing import NamedTuple
 from urllib.parse import quote
 
 import msgspec
@@ -20,12 +21,12 @@ from swimnomad.live.cluster.http_probe import NoAnswer
 from swimnomad.live.cluster.local import Condition
 from swimnomad.products.configuration.command_line import is_enabled
 from swimnomad.products.configuration.documents import ConfigDocument
-from swimnomad.products.configuration.values import configured_keys, last_value, port_in
-from swimnomad.products.joining import Joining
+from swimnomad.products.configuration.values import configured_keys, last_value, port_in, values_at
+from swimnomad.products.joining import Joining, Places
 from swimnomad.products.launch import MemberSource
 from swimnomad.products.product import version_in
 from swimnomad.products.program import Program
-from swimnomad.products.state.views import NodeView, Status
+from swimnomad.products.state.views import Contact, NodeView, Status
 from swimnomad.protocol.wire.keyring import Keyring
 
 _PUSH_PULL = MemberSource()
@@ -35,6 +36,15 @@ _LISTED: dict[Status, Listed] = {
     "left": "left",
     "failed": "failed",
 }
+_CONDITIONS: dict[Contact, Condition] = {"answered": "running", "hung": "paused"}
+
+
+class NodeExit(NamedTuple):
+    """The end of a node's process, as its place has seen it."""
+
+    text: str
+    is_planned: bool
+    """Whether it got SIGTERM."""
 
 
 class AttachedNode(ProgramNode):
@@ -52,6 +62,7 @@ class AttachedNode(ProgramNode):
         has_api: Whether its member list is read through its own API, and not with a push/pull.
         problem: Why its member list could not be read; empty if it could.
         view: Its latest answers, if its place reads all nodes at once. It is then asked nothing.
+        exit: The latest exit that its place has seen, until a caller resets this.
     """
 
     def __init__(self, name: str, host: str, program: Program) -> None:
@@ -64,6 +75,7 @@ class AttachedNode(ProgramNode):
         self.is_server = False
         self.has_api = True
         self.view: NodeView | None = None
+        self.exit: NodeExit | None = None
         self._tail: deque[str] = deque(maxlen=TAIL_LINES)
         self._values = {"name": name, "port": str(self.port)}
 
@@ -79,6 +91,29 @@ class AttachedNode(ProgramNode):
             keys = keys or configured_keys(documents, joining)
         self.keyring = Keyring(keys, next(iter(keys), None))
         self._values = {**self._values, "binary": self.command.split()[0]}
+
+    def take_view(self, view: NodeView) -> None:
+        """Take over the node's latest answers."""
+        self.view, self.condition = view, _CONDITIONS.get(view.contact, "stopped")
+        self.is_server = self.is_server or view.peers is not None
+        self.is_client = self.is_client or view.known_servers is not None
+        if view.gossip_port:
+            self.ports[self.joining.port] = view.gossip_port
+        if view.raft_address:
+            self.aliases = [view.raft_address]
+
+    @property
+    def leaves_on_sigterm(self) -> bool:
+        """Whether it leaves the cluster gracefully on SIGTERM."""
+        if (product := self.program.definition) is None:
+            return self.program.leave_signal == "TERM"
+        if self.view and self.view.leaves_on_sigterm is not None:
+            return self.view.leaves_on_sigterm
+        shutdown = product.shutdown
+        if not shutdown.setting:
+            return True
+        value = self._setting((shutdown.setting,)).lower()
+        return value == "true" if value else shutdown.clients_leave and not self.is_server
 
     @property
     def joining(self) -> Joining:
@@ -106,15 +141,22 @@ class AttachedNode(ProgramNode):
         """Whether it is swimnomad's agent, and its event stream can be read."""
         return super().is_own and self.has_api and self.view is None
 
-    @property
-    def api_url(self) -> str:
-        """The root of its product's HTTP API, which the product must have."""
+    def api_url(self, host: str) -> str:
+        """Return the root of its product's HTTP API, which the product must have."""
         product = self.program.definition
         assert product is not None
         assert product.api is not None
         default = product.hints.http_port
-        port = port_in(last_value(self.documents, product.api.port_at))
-        return f"http://{Address(self.host, port or self.ports.get(default, default))}"
+        port = port_in(self._setting(product.api.port_at)) or self.ports.get(default, default)
+        tls = self._setting(product.api.tls_at)
+        is_http_off = self._setting(self.joining.other_ports_at.get(default, ())) == "-1"
+        if tls.lower() == "true" or (is_http_off and port_in(tls)):
+            return f"https://{Address(host, port_in(tls) or port)}"
+        return f"http://{Address(host, port)}"
+
+    def _setting(self, places: Places) -> str:
+        """Return a value, in which variables may remain."""
+        return ["", *values_at(self.documents, places)][-1]
 
     @property
     def source(self) -> MemberSource:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import shlex
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from contextlib import ExitStack, asynccontextmanager, contextmanager
 from pkgutil import resolve_name
@@ -12,6 +13,7 @@ import httpx
 import trio
 
 from swimnomad.base.platforms import require_unix
+from swimnomad.base.texts import printable
 from swimnomad.clusters.api import open_client
 from swimnomad.clusters.faults import Faults
 from swimnomad.clusters.places.catalog import kind_of
@@ -47,7 +49,10 @@ class RunningCluster:
     def faults(self) -> Faults:
         """Its faults. Raises `ClusterRefusal` if it is read-only."""
         if self._faults is None:
-            raise ClusterRefusal(f"{self.place.title} is read-only, and cannot take faults")
+            raise ClusterRefusal(
+                printable(f"{self.place.title} is read-only, and cannot take faults; to simulate")
+                + f" them, run a scenario with --like {shlex.quote(self.place.target)}"
+            )
         return self._faults
 
     @asynccontextmanager

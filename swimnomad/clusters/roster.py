@@ -11,6 +11,7 @@ from swimnomad.clusters.views import Listed, MemberEntry
 from swimnomad.errors import OperationError
 from swimnomad.products.logs.messages import host_of
 
+Node = TypeVar("Node", bound=ProgramNode)
 Node_co = TypeVar("Node_co", bound=ProgramNode, covariant=True)
 
 
@@ -32,6 +33,12 @@ class Roster(Generic[Node_co]):
         self.members = {name: node for name, node in self.nodes.items() if not node.is_client}
         self._has_known_names = has_known_names
         self.index_addresses()
+
+    def add(self: Roster[Node], node: Node) -> None:
+        """Add a node, or make it a member again. Call `index_addresses` afterwards."""
+        self.nodes[node.name] = node
+        if not node.is_client:
+            self.members[node.name] = node
 
     def index_addresses(self) -> None:
         """Rebuild the lookup tables. Call this when a member's address has changed."""

@@ -158,14 +158,13 @@ def status(
     and 1 if not. Use it to pace a rolling restart.
     """
     from swimnomad.cli.agents.cluster_state import address_status, check_safe_to_stop
-    from swimnomad.clusters.places.addresses import AddressPlace
 
     if stopping is not None:
         check_safe_to_stop(cluster, stopping, wait or 0.0, as_json=as_json)
     elif wait is not None:
         raise click.UsageError("--wait requires --safe-to-stop")
-    elif isinstance(cluster.place, AddressPlace):
-        print_answers(address_status(cluster, cluster.place), as_json=as_json)
+    elif cluster.place.reads_views:
+        print_answers(address_status(cluster), as_json=as_json)
     else:
         print_answers(_process_status(cluster), as_json=as_json)
 

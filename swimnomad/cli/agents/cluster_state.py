@@ -11,7 +11,7 @@ from swimnomad.cli.common.client import Answers
 from swimnomad.cli.common.failures import OPERATION_FAILED
 from swimnomad.cli.common.output import echo_line, echo_table, echo_wrapped, json_text
 from swimnomad.clusters.cluster import RunningCluster
-from swimnomad.clusters.places.addresses import AddressPlace
+from swimnomad.clusters.state.namespace import PodFacts
 from swimnomad.clusters.state.saved import ClusterState
 from swimnomad.errors import UsageError
 from swimnomad.products.state.views import NodeView
@@ -20,16 +20,19 @@ from swimnomad.tools.diagnose.state.assessment import assess
 from swimnomad.tools.diagnose.state.safety import wait_safe_to_stop
 
 HEADINGS = ("Node", "Role", "State", "HTTP API", "Gossip", "Sees alive")
+POD_HEADINGS = ("Pod", "Status", "Restarts", "Last exit", "Address")
 _STATES = {"answered": "running", "hung": "hung", "silent": "unreachable", "skipped": "not asked"}
 
 
-def address_status(cluster: RunningCluster, place: AddressPlace) -> Answers:
-    """Show the nodes that were found through HTTP addresses."""
-    reader = place.state_reader()
+def address_status(cluster: RunningCluster) -> Answers:
+    """Show the nodes of a place that reads their HTTP APIs."""
+    place, reader = cluster.place, cluster.place.state_reader()
+    assert reader is not None
     # Only a second reading shows a follower whose log does not advance.
     readings = cluster.run(partial(reader.watch, lambda readings: len(readings) == 2))
     product, reading = reader.product, readings[-1]
-    assessment = assess(ClusterState(product.name, tuple(readings)))
+    objects = cluster.run(place.read_objects)
+    assessment = assess(ClusterState(product.name, tuple(readings), objects))
     voters = {name for summary in assessment.clusters for name in summary.voters}
     rows = [_node_json(view, is_voter=view.name in voters) for view in reading.views]
     yield {
@@ -39,15 +42,24 @@ def address_status(cluster: RunningCluster, place: AddressPlace) -> Answers:
         "clusters": assessment.clusters,
         "unread": assessment.unread,
         "faults": [],
+        **({"context": objects.context, "pods": objects.pods} if objects else {}),
     }
     cells = [["-" if cell is None else str(cell) for cell in row.values()] for row in rows]
     echo_table(HEADINGS, cells)
     click.echo()
+    if objects is not None:
+        echo_table(POD_HEADINGS, list(map(_pod_cells, objects.pods)))
+        click.echo()
     for sentence in (*assessment.overview, *map(unread_text, assessment.unread)):
         echo_wrapped(sentence)
-    if assessment.findings:
-        echo_wrapped(f"{assessment.findings[0].summary} For a repair, run:")
+    if assessment.faults:
+        echo_wrapped(f"{assessment.faults[0].summary} For a repair, run:")
         echo_line(f"  swimnomad diagnose --attach {place.target}")
+
+
+def _pod_cells(pod: PodFacts) -> list[str]:
+    ended = f"{pod.last_exit.reason} ({pod.last_exit.code})" if pod.last_exit else "-"
+    return [pod.name, pod.status, str(pod.restarts), ended, pod.address or "-"]
 
 
 def _node_json(view: NodeView, *, is_voter: bool) -> dict[str, object]:
@@ -66,7 +78,8 @@ def check_safe_to_stop(cluster: RunningCluster, node: str, wait: float, *, as_js
     """Say whether a node can be stopped, and exit with status 1 if not."""
     if (reader := cluster.place.state_reader()) is None:
         raise UsageError(f"--safe-to-stop needs an HTTP API, which {cluster.place.title} lacks")
-    cluster.run(cluster.place.connect)
+    if not cluster.place.reads_views:
+        cluster.run(cluster.place.connect)
     safety = cluster.run(partial(wait_safe_to_stop, reader, node, wait))
     if as_json:
         answer = {"node": node, "safe": safety.is_safe, "reason": safety.reason}

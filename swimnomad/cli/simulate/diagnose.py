@@ -102,7 +102,8 @@ def command(
 
     PATH is a log file, a directory, a compressed file, an archive such as those of `consul debug`
     and `nomad operator debug`, or - for standard input. An archive or compressed file may hold up
-    to 4 GiB. With --attach, both the state and the logs are those of a running cluster.
+    to 4 GiB. With --attach, both the state and the logs are those of a running cluster. For
+    k8s:NAMESPACE, it also checks the pods and Services, and the repairs are kubectl commands.
 
     Configuration files, Compose files, Helm values and the output of `members` and `list-peers` are
     checked for consistency, with or without logs.
@@ -193,6 +194,8 @@ def _is_null(stream: TextIO) -> bool:
 @contextmanager
 def _read_attached(attach: AttachOptions) -> Iterator[tuple[list[Path], ClusterState | None]]:
     """Yield a cluster's logs as `NODE.log`, in a temporary working directory, and its state."""
+    from msgspec.structs import replace
+
     from swimnomad.tools.diagnose.state.assessment import watch_state
 
     with attached(attach, "read") as running:
@@ -202,12 +205,15 @@ def _read_attached(attach: AttachOptions) -> Iterator[tuple[list[Path], ClusterS
         async def read_state() -> ClusterState | None:
             if (reader := place.state_reader()) is None:
                 return None
-            await place.connect()
+            if not place.reads_views:
+                await place.connect()
             return await watch_state(reader)
 
         state = running.run(read_state)
         with TemporaryDirectory(prefix="swimnomad-") as directory, chdir(directory):
             running.run(lambda: place.save_logs(Path(), is_whole=True))
+            if state is not None:
+                state = replace(state, kubernetes=running.run(place.read_objects))
             logs = (Path(f"{name}.log") for name in running.roster.nodes)
             yield [log for log in logs if log.name in os.listdir()], state
 

@@ -35,10 +35,10 @@ def echo_diagnosis(diagnosis: Diagnosis, *, suggests_scenario: bool) -> None:
     logged = diagnosis.findings
     if state := diagnosis.state:
         logged = logged[len(state.findings) :]
-        echo_findings(state.findings)
-        if not state.findings:
+        if not state.faults:
             echo_wrapped(descriptions.current_state(state))
             click.echo()
+        echo_findings(state.findings)
         if diagnosis.clusters:
             click.echo("From the logs:\n")
     if outages := descriptions.outages(logged):

@@ -12,12 +12,9 @@ from swimnomad.clusters.attached_node import AttachedNode
 from swimnomad.clusters.places.place import AttachOptions, Place, Use
 from swimnomad.clusters.state.reader import INTERVAL, StateReader, open_reader, require_answer
 from swimnomad.errors import UsageError
-from swimnomad.live.cluster.local import Condition
 from swimnomad.live.cluster.registry import ClusterRefusal
 from swimnomad.products.program import Program
-from swimnomad.products.state.views import Contact, NodeView, Reading
-
-_CONDITIONS: dict[Contact, Condition] = {"answered": "running", "hung": "paused"}
+from swimnomad.products.state.views import Reading
 
 
 async def open_addresses(
@@ -44,6 +41,8 @@ async def open_addresses(
 
 class AddressPlace(Place):
     """The nodes that a `StateReader` asks. Each holds its view from the latest reading."""
+
+    reads_views = True
 
     def __init__(self, target: str, reader: StateReader, reading: Reading) -> None:
         program = Program(product=reader.product.name)
@@ -72,16 +71,6 @@ class AddressPlace(Place):
         self._heard |= {view.url for view in reading.views if view.has_answered}
         for view in reading.views:
             if node := self._by_url.get(view.url):
-                _take_over(view, node)
+                node.take_view(view)
                 if view.url not in self._heard and view.host in alive:
                     node.condition = "running"  # Its API is closed to us, which says nothing.
-
-
-def _take_over(view: NodeView, node: AttachedNode) -> None:
-    node.view, node.condition = view, _CONDITIONS.get(view.contact, "stopped")
-    node.is_server = node.is_server or view.peers is not None
-    node.is_client = node.is_client or view.known_servers is not None
-    if view.gossip_port:
-        node.ports[node.joining.port] = view.gossip_port
-    if view.raft_address:
-        node.aliases = [view.raft_address]

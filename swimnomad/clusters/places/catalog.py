@@ -23,6 +23,9 @@ PLACES = {
         ("http", "https"),
         PlaceKind("addresses:open_addresses", "URLs of HTTP APIs, separated by commas (read-only)"),
     ),
+    "k8s": PlaceKind(
+        "kubernetes:open_kubernetes", "k8s:NAMESPACE or k8s:NAMESPACE/WORKLOAD (read-only)"
+    ),
     "": PlaceKind("compose:open_compose", "a Compose directory, file or project name"),
 }
 """The kinds by the part of a target before any colon. The empty key stands for all others."""

@@ -19,6 +19,7 @@ from swimnomad.base.names import Value
 from swimnomad.clusters.attached_node import AttachedNode
 from swimnomad.clusters.ledger import Ledger
 from swimnomad.clusters.roster import Roster
+from swimnomad.clusters.state.namespace import NamespaceFacts
 from swimnomad.clusters.state.reader import StateReader
 from swimnomad.products.program import Program
 
@@ -52,7 +53,10 @@ class Place(ABC):
 
     Attributes:
         notes: Sentences about what was assumed.
+        reads_views: Whether `refresh` gives each node its `view`, and nothing else asks it.
     """
+
+    reads_views = False
 
     def __init__(self, title: str, target: str, nodes: Sequence[AttachedNode]) -> None:
         self.title, self.target = title, target
@@ -75,8 +79,12 @@ class Place(ABC):
         product = members[0].program.definition if members else None
         if product is None or product.api is None:
             return None
-        urls = {node.api_url: node.name for node in members}
+        urls = {node.api_url(node.host): node.name for node in members}
         return StateReader(product, urls, finds_others=False)
+
+    async def read_objects(self) -> NamespaceFacts | None:
+        """Return what Kubernetes says about the nodes; None if they do not run there."""
+        return None
 
     def bind(self, nursery: trio.Nursery) -> None:
         """Route the sockets of the current event loop to the nodes, and run tasks in `nursery`."""

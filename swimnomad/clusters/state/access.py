@@ -4,7 +4,7 @@ Any member can announce any address, so these rules apply to every request:
 
 - It is a GET of a path that the product's definition lists, and no redirect is followed.
 - No link-local address is contacted, since cloud metadata services are there.
-- Secrets go only to the user's addresses, and to members that the cluster's own CA vouches for.
+- Secrets go only to the user's own targets, and to members that the cluster's CA vouches for.
 - The size of the reply and the time for it are bounded.
 """
 
@@ -13,8 +13,8 @@ from __future__ import annotations
 import ipaddress
 import ssl
 from collections.abc import Collection, Mapping
-from contextlib import suppress
-from typing import NamedTuple
+from contextlib import AbstractAsyncContextManager, nullcontext, suppress
+from typing import NamedTuple, Protocol
 from urllib.parse import urlsplit
 
 import httpx
@@ -65,6 +65,18 @@ class Reply(NamedTuple):
 
     status: int
     body: bytes
+
+
+class Tunnels(Protocol):
+    """The way to nodes that this machine has no route to."""
+
+    async def targets(self) -> dict[str, str]:
+        """Return the name of each node that exists now, by the URL of its API."""
+        ...
+
+    def route(self, url: str) -> AbstractAsyncContextManager[str]:
+        """Yield a URL that leads to one of the targets, or raise `NoReply`."""
+        ...
 
 
 async def checked_url(text: str) -> str:
@@ -123,14 +135,21 @@ class Access:
         product: The product, which must have an API.
         given: The addresses that the user has named.
         trusts_members: Whether all other addresses get the secrets too.
+        tunnels: The way to all nodes, which then count as given.
     """
 
     def __init__(
-        self, product: Product, given: Collection[str], *, trusts_members: bool = False
+        self,
+        product: Product,
+        given: Collection[str],
+        *,
+        trusts_members: bool = False,
+        tunnels: Tunnels | None = None,
     ) -> None:
         assert product.api is not None
         self._api = product.api
-        self._given, self._trusts_members = given, trusts_members
+        self._given, self._trusts_members = given, trusts_members or tunnels is not None
+        self._tunnels = tunnels
         self.credentials = Credentials(product)
         self._verified_names: dict[str, str] = {}
         self._hung: set[str] = set()
@@ -148,7 +167,11 @@ class Access:
         names = self._names_to_verify(url, pool)
         while True:
             try:
-                return await self._send(url, path, secrets, names.pop(0), patience)
+                name = names.pop(0)
+                async with self._tunnels.route(url) if self._tunnels else nullcontext(url) as root:
+                    reply = await self._send(root, path, secrets, name, patience)
+                self._verified_names[url] = name
+                return reply
             except NoReply as error:
                 if error.contact == "hung":
                     self._hung.add(url)
@@ -167,7 +190,9 @@ class Access:
         if url in self._verified_names:
             return [self._verified_names[url]]
         names = [self.credentials.trust.server_name or httpx.URL(url).host]
-        if url not in self._given and pool.isascii() and self.credentials.has_private_ca:
+        if self._tunnels:  # The products' tools put this name into every certificate.
+            names.append("localhost")
+        elif url not in self._given and pool.isascii() and self.credentials.has_private_ca:
             names += [name.format(pool=pool) for name in self._api.certificate_names if pool]
         return names
 
@@ -194,7 +219,6 @@ class Access:
             raise NoReply("answered", f"the reply is {error}") from None
         except (httpx.HTTPError, trio.TooSlowError, OSError, UnicodeError) as error:
             raise self._failure(error, name) from None
-        self._verified_names[url] = name
         return Reply(response.status_code, body)
 
     def _failure(self, error: Exception, name: str) -> NoReply:

@@ -17,7 +17,7 @@ from msgspec.structs import replace
 from swimnomad.base.prose import natural_order
 from swimnomad.base.redaction import REDACTED, redact
 from swimnomad.base.texts import printable
-from swimnomad.clusters.state.access import Access, NoReply, checked_url, why_not_contacted
+from swimnomad.clusters.state.access import Access, NoReply, Tunnels, checked_url, why_not_contacted
 from swimnomad.clusters.state.detection import detect_product
 from swimnomad.errors import UsageError
 from swimnomad.live.cluster.registry import ClusterRefusal
@@ -93,6 +93,7 @@ class StateReader:
         given: The addresses to start from, each with a name for its node, or an empty string.
         finds_others: Whether to ask the nodes that those name, with the same scheme and port.
         trusts_members: Whether to send secrets to all of them.
+        tunnels: The way to the nodes. Its targets replace `given` at each reading.
     """
 
     def __init__(
@@ -102,14 +103,13 @@ class StateReader:
         *,
         finds_others: bool,
         trusts_members: bool = False,
+        tunnels: Tunnels | None = None,
     ) -> None:
         assert product.api is not None
         self.product, self._api = product, product.api
-        self._access = Access(product, given, trusts_members=trusts_members)
-        self._finds_others = finds_others
-        self._leads = {
-            url: _Lead(Interest.GIVEN, httpx.URL(url).host, name) for url, name in given.items()
-        }
+        self._access = Access(product, given, trusts_members=trusts_members, tunnels=tunnels)
+        self._finds_others, self._tunnels = finds_others, tunnels
+        self._leads = _given_leads(given)
         self._absent: set[str] = set()
         """The former members that were not found, and are not waited for again."""
 
@@ -133,6 +133,8 @@ class StateReader:
 
     async def read(self) -> Reading:
         """Ask every known node once, and then the nodes that they name."""
+        if self._tunnels is not None:
+            self._leads = _given_leads(await self._tunnels.targets())
         began, views = time.time(), dict[str, NodeView]()
 
         async def read_node(url: str) -> None:
@@ -225,6 +227,10 @@ class StateReader:
         if url not in self._leads or lead.interest < self._leads[url].interest:
             self._leads[url] = lead
             self._absent.discard(url)
+
+
+def _given_leads(names: Mapping[str, str]) -> dict[str, _Lead]:
+    return {url: _Lead(Interest.GIVEN, httpx.URL(url).host, name) for url, name in names.items()}
 
 
 def _is_expected(view: NodeView, lead: _Lead) -> bool:

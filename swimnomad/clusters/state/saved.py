@@ -8,12 +8,14 @@ import msgspec
 
 from swimnomad.base.names import Value
 from swimnomad.base.texts import read_text
+from swimnomad.clusters.state.namespace import NamespaceFacts
 from swimnomad.errors import ConfigError
 from swimnomad.products.catalog import BY_NAME
 from swimnomad.products.state.views import Reading
 
 FILE_NAME = "cluster-state.json"
-FORMAT = 1
+FORMAT = 2
+"""Format 1 is the same without `kubernetes` and the nodes' settings."""
 BYTES_MAX = 500_000_000
 _MARK = "swimnomad_cluster_state"
 _HEAD_BYTES = 256
@@ -24,6 +26,7 @@ class ClusterState(Value, frozen=True):
 
     product: str
     readings: tuple[Reading, ...]
+    kubernetes: NamespaceFacts | None = None
 
     def to_json(self) -> bytes:
         """Return the content of the file."""
@@ -46,7 +49,7 @@ def load_state(path: Path) -> ClusterState:
     """Read a saved state, or raise `ConfigError`."""
     try:
         document = msgspec.json.decode(read_text(path, BYTES_MAX), type=dict[str, object])
-        if (found := document.get(_MARK)) != FORMAT:
+        if (found := document.get(_MARK)) not in range(1, FORMAT + 1):
             raise ConfigError(f"{path}: expected format {FORMAT}, got {found!r}; update swimnomad")
         state = msgspec.convert(document, ClusterState)
     except (msgspec.DecodeError, RecursionError) as error:
@@ -55,4 +58,8 @@ def load_state(path: Path) -> ClusterState:
         raise ConfigError(f"{path}: unknown product {state.product!r}")
     if not state.readings or not all(0 < reading.time < 1e11 for reading in state.readings):
         raise ConfigError(f"{path}: the saved state is damaged: it has no valid readings")
+    if (objects := state.kubernetes) and not {pod.workload for pod in objects.pods} <= {
+        workload.resource for workload in objects.workloads
+    }:
+        raise ConfigError(f"{path}: the saved state is damaged: a pod has no workload")
     return state

@@ -70,6 +70,10 @@ def _state_coverage(assessment: Assessment) -> list[str]:
     sentences = [f"Took {count} of {abbreviated(names or ['no node'])}, {when}."]
     if skipped := len(members - {view.name for view in readings[-1].views}):
         sentences.append(f"Did not ask {plural(skipped, 'other member')}.")
+    if objects := assessment.state.kubernetes:
+        context = f" of the context {objects.context}" if objects.context else ""
+        pods = plural(len(objects.pods), "pod")
+        sentences.append(f"Read {pods} in the namespace {objects.name}{context}.")
     sentences += map(unread_text, assessment.unread)
     return sentences + [f"Note: {note}" for note in assessment.notes]
 
@@ -78,7 +82,8 @@ def unread_text(unread: Unread) -> str:
     """Say what could not be read, why, and which permission it needs."""
     paths = f"{listed(unread.paths)} on " if unread.paths else ""
     needs = f" This needs {listed(unread.permissions)}." if unread.permissions else ""
-    return f"Could not read {paths}{abbreviated(unread.nodes)}: {unread.problem}.{needs}"
+    what = f"{paths}{abbreviated(unread.nodes)}" if unread.nodes else listed(unread.paths)
+    return f"Could not read {what}: {unread.problem}.{needs}"
 
 
 def current_state(assessment: Assessment) -> str:

@@ -25,7 +25,7 @@ _LOGS_MAX = 200
 def diagnosis_page(diagnosis: Diagnosis, reproduction: Reproduction | None = None) -> str:
     """Return the report. All text from the logs is escaped."""
     state = diagnosis.state
-    current = [descriptions.current_state(state)] if state and not state.findings else []
+    current = [descriptions.current_state(state)] if state and not state.faults else []
     logged = [descriptions.without_findings(diagnosis)] if diagnosis.clusters else []
     about = [*descriptions.doubts(diagnosis), *descriptions.coverage(diagnosis)]
     return findings_page(

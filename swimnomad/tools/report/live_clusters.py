@@ -22,6 +22,7 @@ from swimnomad.tools.report.recorder import Recorder, describe_recording
 INTERVAL = 0.25
 """Seconds between two reads of the ledger, and of the state of the nodes' processes."""
 _LIVES: Mapping[Condition, Life] = {"running": "running", "paused": "paused", "stopped": "killed"}
+_ENDED: tuple[Life, ...] = ("killed", "left")
 
 
 async def follow_faults(
@@ -66,21 +67,33 @@ async def record_attached(running: RunningCluster, recorder: Recorder) -> None:
 
 
 async def _follow_processes(running: RunningCluster, facts: Facts, watch: AgentsWatch) -> None:
-    """Note the nodes that other commands stop, pause or start."""
+    """Note the nodes that other commands stop, pause, start or add."""
     followed = set(facts.running)
+
+    def set_life(name: str, life: Life) -> None:
+        facts.set_lives(watch.now, {name: life})
+        if life != "running":
+            watch.stopped(name)
+        if life in _ENDED:
+            followed.discard(name)
+
     while True:
         await running.place.refresh()
         for name, node in running.roster.members.items():
-            before, life = facts.lives[name], _LIVES[node.condition]
-            if life != before:
-                facts.set_lives(watch.now, {name: life})
-                if before == "killed":
-                    running.place.follow_log(node, time.time())
-                if life != "running":
-                    watch.stopped(name)
-            if life == "killed":
-                followed.discard(name)
-            elif life == "running" and name not in followed:
+            if (ended := node.exit) is not None:  # Its next process may be running already.
+                node.exit, has_left = None, ended.is_planned and node.leaves_on_sigterm
+                word = "leave" if has_left else "kill"
+                facts.observer(StepDone(watch.now, name, word, ended.text, [name], None))
+                if name in facts.lives:
+                    set_life(name, "left" if has_left else "killed")
+            before, life = facts.lives.get(name, "killed"), _LIVES[node.condition]
+            if before in _ENDED and life != "killed":
+                facts.regions.setdefault(name, node.region)
+                facts.places.servers.update([name] if node.is_server else ())
+                running.place.follow_log(node, time.time())
+            if life != before and not (before in _ENDED and life in _ENDED):
+                set_life(name, life)
+            if life == "running" and name not in followed:
                 with suppress(OperationError):  # It may still be starting.
                     await watch.follow(name)
                     followed.add(name)

@@ -16,6 +16,7 @@ from swimnomad.products.product import Product
 from swimnomad.products.state.views import Reading
 from swimnomad.tools.diagnose.findings import Finding
 from swimnomad.tools.diagnose.state import membership, quorum, rings, servers, splits
+from swimnomad.tools.diagnose.state.kubernetes.combined import with_objects
 from swimnomad.tools.diagnose.state.raft_cluster import (
     Presence,
     RaftCluster,
@@ -108,7 +109,7 @@ def assess(state: ClusterState) -> Assessment:
         )
         for cluster in clusters
     ]
-    return Assessment(
+    assessment = Assessment(
         state,
         tuple(_dated(found, first.time, last.time) for found in lasting),
         tuple(summaries),
@@ -117,6 +118,7 @@ def assess(state: ClusterState) -> Assessment:
         tuple(doubts),
         tuple(notes),
     )
+    return with_objects(assessment, state.kubernetes) if state.kubernetes else assessment
 
 
 def _answering(reading: Reading) -> set[str]:
@@ -216,6 +218,13 @@ def _raft_doubts(cluster: RaftCluster, blamed: set[str]) -> Iterator[str]:
         why = cluster.why_unhealthy(voter)
         if why and voter.view and voter.view.raft and voter.name not in blamed:
             yield f"{voter.name} {why}. Run this command again."
+    foreign = [m for m in cluster.reference.alive if m.raft_address and m.pool != cluster.pool]
+    if foreign and 0 < len(cluster.voters) < cluster.reference.bootstrap_expect:
+        yield (
+            f"{cluster.pool} has fewer voters than `bootstrap_expect`, and the servers"
+            f" {abbreviated(names_of(foreign))} are not in it. If one of them should be, correct"
+            " its `region` or `datacenter`, and restart it."
+        )
 
 
 def _raft_notes(product: Product, clusters: Sequence[RaftCluster]) -> Iterator[str]:

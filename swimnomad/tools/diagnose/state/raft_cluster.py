@@ -181,6 +181,8 @@ class RaftCluster:
         in_place = [view for view in (*by_id, *self.servers) if view.raft_address == peer.address]
         unread = [view for view in self.views if view.host == host and not view.raft_address]
         members = [member for member in self.server_members if _is_entry_of(peer, member)]
+        # If this server has been given another region or datacenter, its voters are not in that.
+        members += [member for member in self.reference.alive if peer.id and member.id == peer.id]
         member = next(iter(members), None)
         clients = [view for view in unread if view.gossip_port or view.known_servers is not None]
         # Any other client has merely taken over the address.

@@ -11,6 +11,7 @@ class Unread(Value, frozen=True):
     """Something that could not be read on some nodes."""
 
     nodes: tuple[str, ...]
+    """Empty for Kubernetes' objects, which `paths` then names."""
     paths: tuple[str, ...]
     """Empty if the nodes did not respond at all."""
     problem: str
@@ -32,6 +33,7 @@ class Assessment(Value, frozen=True):
 
     state: ClusterState
     findings: tuple[Finding, ...]
+    """The faults, and then the risks that Kubernetes' objects state."""
     clusters: tuple[ClusterSummary, ...]
     """Empty for a product without Raft."""
     overview: tuple[str, ...]
@@ -43,6 +45,11 @@ class Assessment(Value, frozen=True):
     """Sentences about what has healed, and what the API cannot tell."""
 
     @property
+    def faults(self) -> list[Finding]:
+        """The findings that have symptoms."""
+        return [found for found in self.findings if not found.is_stated]
+
+    @property
     def is_healthy(self) -> bool:
         """Whether everything could be read, and nothing is wrong."""
-        return not (self.findings or self.unread or self.doubts)
+        return not (self.faults or self.unread or self.doubts)

@@ -1,0 +1,1 @@
+"""Reads a Kubernetes namespace through kubectl. It changes nothing, and reads no Secret."""

@@ -1,0 +1,118 @@
+"""Reaches the HTTP APIs of pods through `kubectl port-forward`, without a route to them."""
+
+from __future__ import annotations
+
+import re
+import subprocess
+import threading
+from collections import deque
+from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
+from contextlib import asynccontextmanager
+
+import httpx
+import trio
+
+from swimnomad.clusters.kubernetes.kubectl import CALL_TIME, Kubectl, KubectlError
+from swimnomad.clusters.state.access import NoReply
+from swimnomad.clusters.state.namespace import PodFacts
+
+_FORWARDING = re.compile(r"Forwarding from 127\.0\.0\.1:(\d+)")
+_REPORT_TIME = 0.5
+"""Seconds that kubectl may take to say why it has closed a connection."""
+
+
+class PodTunnels:
+    """The `Tunnels` to the pods of a cluster. They outlast an event loop, and end with `close`.
+
+    Args:
+        kubectl: Starts the port-forwards.
+        list_pods: Lists the pods again, and returns those to read by the URLs of their APIs.
+    """
+
+    def __init__(
+        self, kubectl: Kubectl, list_pods: Callable[[], Awaitable[Mapping[str, PodFacts]]]
+    ) -> None:
+        self._kubectl, self._list_pods = kubectl, list_pods
+        self._pods: Mapping[str, PodFacts] = {}
+        self._forwards: dict[tuple[str, str], _Forward] = {}
+        """The port-forwards by URL and pod. Another pod may take over an address."""
+
+    async def targets(self) -> dict[str, str]:
+        self._pods = await self._list_pods()
+        for key in self._forwards.keys() - {(url, pod.name) for url, pod in self._pods.items()}:
+            self._forwards.pop(key).stop()
+        return {url: pod.name for url, pod in self._pods.items()}
+
+    @asynccontextmanager
+    async def route(self, url: str) -> AsyncIterator[str]:
+        pod, address = self._pods[url], httpx.URL(url)
+        if not pod.is_running:
+            raise NoReply("silent", "its container is not running")
+        forward = self._forwards.get((url, pod.name))
+        if forward is None or forward.has_ended.is_set():
+            arguments = f"pod/{pod.name}", f":{address.port}", "--address=127.0.0.1"
+            forward = _Forward(self._kubectl.command("port-forward", *arguments))
+            self._forwards[url, pod.name] = forward
+        await _wait(forward.has_started, CALL_TIME)
+        if not forward.port:
+            error = KubectlError("".join(forward.errors))
+            needs = "; it needs create on pods/portforward" if error.permission else ""
+            raise NoReply("skipped" if needs else "silent", f"port-forward failed: {error}{needs}")
+        forward.has_failed.clear()
+        try:
+            yield f"{address.scheme}://127.0.0.1:{forward.port}"
+        except NoReply as error:
+            if error.contact == "answered":
+                raise
+            # kubectl accepts a connection before it has one to the pod.
+            await _wait(forward.has_failed, _REPORT_TIME)
+            if not forward.has_failed.is_set():
+                raise
+            if any("connection refused" in line for line in forward.errors):
+                text = f"nothing listens on port {address.port} of localhost in its pod"
+                raise NoReply("silent", text) from None
+            raise NoReply("silent", "the port-forward to its pod was closed") from None
+
+    def close(self) -> None:
+        while self._forwards:
+            self._forwards.popitem()[1].stop()
+
+
+class _Forward:
+    """One process of `kubectl port-forward`. A thread reads its output."""
+
+    def __init__(self, command: list[str]) -> None:
+        self.port = 0
+        self.errors: deque[str] = deque(maxlen=3)
+        self.has_started, self.has_failed = threading.Event(), threading.Event()
+        self.has_ended = threading.Event()
+        self._process = subprocess.Popen(
+            command,
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            text=True,
+            errors="replace",
+        )
+        threading.Thread(target=self._read_output, daemon=True).start()
+
+    def _read_output(self) -> None:
+        with self._process:
+            for line in self._process.stdout or ():
+                if found := _FORWARDING.match(line):
+                    self.port = int(found[1])
+                    self.has_started.set()
+                elif not line.startswith("Handling connection"):
+                    self.errors.append(line)
+                    self.has_failed.set()
+        for event in (self.has_ended, self.has_failed, self.has_started):
+            event.set()
+
+    def stop(self) -> None:
+        self._process.kill()
+        self.has_ended.wait(_REPORT_TIME)
+
+
+async def _wait(event: threading.Event, seconds: float) -> None:
+    if not event.is_set():
+        await trio.to_thread.run_sync(event.wait, seconds, abandon_on_cancel=True)

@@ -1,0 +1,165 @@
+"""Works out from a pod's specification which product it runs, and with which settings.
+
+Charts start a program through a shell script, with variables, and with files from ConfigMaps.
+Values from Secrets stay unknown.
+"""
+
+from __future__ import annotations
+
+import re
+import shlex
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
+from pathlib import PurePosixPath
+from typing import NamedTuple
+
+from swimnomad.clusters.kubernetes.objects import Container, Mount, Pod, Variable, Volume
+from swimnomad.products.configuration.command_line import product_in, read_settings
+from swimnomad.products.configuration.documents import ConfigDocument
+from swimnomad.products.configuration.values import expanded
+from swimnomad.products.product import Product
+from swimnomad.products.program import Program
+
+ConfigMaps = Mapping[str, Mapping[str, str]]
+"""The data of each ConfigMap that could be read, by name."""
+_SHELL_FLAG = re.compile(r"-[a-z]*c[a-z]*")
+_ASSIGNMENT = re.compile(r"([A-Za-z_]\w*)=(.*)")
+_REFERENCE = re.compile(r"\$\((\w+)\)")
+_WRAPPER_WORDS_MAX = 10
+"""How many words, such as `exec docker-entrypoint.sh`, may precede the program."""
+
+
+class PodProgram(NamedTuple):
+    """The program in one container of a pod."""
+
+    product: Product
+    container: Container
+    command: str
+    """Its command line, with the variables that are known."""
+    environment: Mapping[str, str]
+    copies: Mapping[str, str]
+    """The source of each file that a script copies before it starts the program."""
+
+
+def find_program(pod: Pod, namespace: str, config_maps: ConfigMaps) -> PodProgram | None:
+    """Return the first known product that a pod runs, if any."""
+    for container in pod.spec.containers:
+        environment = _environment(pod, container, namespace, config_maps)
+        commands = list(_commands(container, environment))
+        copies = {words[-1]: words[-2] for words in commands if words[0] == "cp" and words[2:]}
+        for words in reversed(commands):
+            for start in reversed(range(min(len(words), _WRAPPER_WORDS_MAX))):
+                line = " ".join(words[start:])
+                if "=" not in words[start] and words[start][0] != "-" and (one := product_in(line)):
+                    return PodProgram(one, container, line, environment, copies)
+    return None
+
+
+def config_maps_of(pod: Pod, container: Container) -> set[str]:
+    """Return the names of the ConfigMaps from which a container gets files or variables."""
+    mounted = {mount.name for mount in container.volume_mounts}
+    volumes = (volume for volume in pod.spec.volumes if volume.name in mounted)
+    sources = [one.value_from.config_map_key_ref for one in container.env if one.value_from]
+    sources += [one.config_map_ref for one in container.env_from]
+    names = {source.name for volume in volumes for source in volume.config_maps}
+    return names | {source.name for source in sources if source}
+
+
+def _environment(
+    pod: Pod, container: Container, namespace: str, config_maps: ConfigMaps
+) -> dict[str, str]:
+    fields = {
+        "metadata.name": pod.metadata.name,
+        "metadata.namespace": namespace,
+        "spec.nodeName": pod.spec.node_name,
+        "status.podIP": pod.status.pod_ip,
+        "status.hostIP": pod.status.host_ip,
+    }
+    environment = {"HOSTNAME": pod.metadata.name}
+    for source in container.env_from:
+        data = config_maps.get(source.config_map_ref.name, {}) if source.config_map_ref else {}
+        environment |= {source.prefix + key: value for key, value in data.items()}
+
+    def value_of(variable: Variable) -> str:
+        if (source := variable.value_from) is None:
+            return _with_references(variable.value, environment)
+        if key := source.config_map_key_ref:
+            return config_maps.get(key.name, {}).get(key.key, "")
+        return fields.get(source.field_ref.field_path, "") if source.field_ref else ""
+
+    for variable in container.env:
+        environment[variable.name] = value_of(variable)
+    return environment
+
+
+def _with_references(text: str, environment: Mapping[str, str]) -> str:
+    """Expand `$(NAME)`, as the kubelet does."""
+    return _REFERENCE.sub(lambda found: environment.get(found[1]) or found[0], text)
+
+
+def _commands(container: Container, environment: dict[str, str]) -> Iterator[list[str]]:
+    """Yield the words of each command that a container runs. A script may add variables."""
+    words = [_with_references(word, environment) for word in (*container.command, *container.args)]
+    flags = (index for index, word in enumerate(words[:-1]) if _SHELL_FLAG.fullmatch(word))
+    flag = next(flags, 0)
+    if flag and any(PurePosixPath(word).name.endswith("sh") for word in words[:flag]):
+        yield from _script_commands(words[flag + 1], environment)
+        return
+    if not container.command:  # An image's entrypoint usually runs what the image is named after.
+        words.insert(0, re.split("[:@]", PurePosixPath(container.image).name)[0])
+    if words := [word for word in words if word]:
+        yield words
+
+
+def _script_commands(script: str, environment: dict[str, str]) -> Iterator[list[str]]:
+    for line in re.split(r"\n|&&|;\s", script.replace("\\\n", " ")):
+        with suppress(ValueError):  # A quoted string continues on the next line.
+            words = [expanded(word, environment) for word in shlex.split(line, comments=True)]
+            words = [word for word in words if word and word != "export"]
+            if len(words) == 1 and (assigned := _ASSIGNMENT.fullmatch(words[0])):
+                environment[assigned[1]] = assigned[2]
+            elif words:
+                yield words
+
+
+async def read_pod_settings(
+    pod: Pod, program: PodProgram, config_maps: ConfigMaps, notes: list[str]
+) -> list[ConfigDocument]:
+    """Return a program's configuration files, and then its command line."""
+
+    async def read(path: str) -> dict[str, str]:
+        files = _mounted_files(pod, program.container, config_maps)
+        files |= {copy: files[one] for copy, one in program.copies.items() if one in files}
+        if path in files:
+            return {path: files[path]}
+        inside = {
+            name: files[name]
+            for name in sorted(files)
+            if PurePosixPath(name).parent == PurePosixPath(path)
+        }
+        if not inside:
+            raise FileNotFoundError(path)
+        return {name: text for name, text in inside.items() if name.endswith((".hcl", ".json"))}
+
+    product = Program(product=program.product.name)
+    return await read_settings(program.command, product, read, program.environment, notes)
+
+
+def _mounted_files(pod: Pod, container: Container, config_maps: ConfigMaps) -> dict[str, str]:
+    """Return the text of each file that comes from a ConfigMap, by its path in the container."""
+    volumes, files = {volume.name: volume for volume in pod.spec.volumes}, {}
+    for mount in container.volume_mounts:
+        for source in volumes.get(mount.name, Volume(name="")).config_maps:
+            data = config_maps.get(source.name, {})
+            paths = {item.key: item.path for item in source.items} or {key: key for key in data}
+            for key in paths.keys() & data.keys():
+                path = PurePosixPath(paths[key])
+                if path.is_relative_to(mount.sub_path):
+                    files[str(mount.mount_path / path.relative_to(mount.sub_path))] = data[key]
+    return files
+
+
+def mount_of(mounts: Sequence[Mount], path: str) -> Mount | None:
+    """Return the mount that contains a path, if any."""
+    containing = (mount for mount in mounts if PurePosixPath(path).is_relative_to(mount.mount_path))
+    return max(containing, key=lambda mount: len(mount.mount_path), default=None)

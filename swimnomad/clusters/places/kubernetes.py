@@ -1,0 +1,203 @@
+"""The pods of a Kubernetes namespace. It is read-only."""
+
+from __future__ import annotations
+
+import logging
+import math
+import re
+from collections.abc import Callable
+from pathlib import Path, PurePosixPath
+
+import trio
+
+from swimnomad.base.prose import plural
+from swimnomad.base.texts import printable
+from swimnomad.clusters.attached_node import AttachedNode, NodeExit
+from swimnomad.clusters.kubernetes.evidence import pod_facts, read_facts
+from swimnomad.clusters.kubernetes.forwarding import PodTunnels
+from swimnomad.clusters.kubernetes.inventory import Group, Inventory
+from swimnomad.clusters.kubernetes.kubectl import PARALLEL_MAX, Kubectl, KubectlError
+from swimnomad.clusters.kubernetes.objects import has_labels
+from swimnomad.clusters.places.place import AttachOptions, Place, Use
+from swimnomad.clusters.state.namespace import NamespaceFacts, PodFacts, UnreadObjects
+from swimnomad.clusters.state.reader import INTERVAL, StateReader
+from swimnomad.errors import UsageError
+from swimnomad.live.cluster.local import Condition
+from swimnomad.live.cluster.registry import ClusterRefusal
+from swimnomad.live.runtime.nurseries import run_for_each
+from swimnomad.products.program import Program
+from swimnomad.products.state.views import NodeView
+
+PODS_MAX = 20
+"""The number of pods whose APIs and logs are read, unless there are more servers."""
+LOG_LINES_MAX = 50_000
+_TARGET = re.compile(r"k8s:([a-z0-9][a-z0-9-]{0,62})(?:/([a-z0-9][a-z0-9./-]*))?")
+_UNREAD = NodeView(contact="skipped", problem="its API was not read")
+
+logger = logging.getLogger("swimnomad")
+
+
+async def open_kubernetes(
+    options: AttachOptions, use: Use, find_program: Callable[[], Program | None]
+) -> KubernetesPlace:
+    """Find the cluster for `k8s:NAMESPACE` or `k8s:NAMESPACE/WORKLOAD`; see `OpenPlace`."""
+    if (target := _TARGET.fullmatch(options.target)) is None:
+        expected = "k8s:NAMESPACE or k8s:NAMESPACE/WORKLOAD"
+        raise UsageError(f"expected {expected}, got {options.target!r}")
+    program = find_program()
+    if program and not (program.definition and program.definition.api):
+        raise UsageError(f"{program.title} has no HTTP API that can be read on Kubernetes")
+    kubectl = await Kubectl.in_current_context(target[1])
+    logger.warning("Kubernetes context: %s", printable(kubectl.context) or "none")
+    inventory = Inventory(kubectl)
+    await inventory.find_cluster(target[2] or "", program.definition if program else None)
+    if inventory.product.api is None:
+        raise UsageError(f"{inventory.product.title} has no HTTP API that swimnomad can read")
+    _drop_non_members(inventory)
+    return KubernetesPlace(options.target, inventory)
+
+
+def _drop_non_members(inventory: Inventory) -> None:
+    """Leave out the components of Loki, Mimir and Tempo that do not gossip, such as gateways."""
+
+    def gossips(group: Group) -> bool:
+        default, labels = inventory.product.joining.port, group.model.metadata
+        port = group.node(group.model).ports.get(default, default)
+        return any(one.container_port == port for one in group.program.container.ports) or any(
+            service.spec.selector and has_labels(labels, service.spec.selector)
+            for service in inventory.services or ()
+            if any(
+                re.search(rf"\b{re.escape(service.metadata.name)}[.:]", f"{one}:")
+                for one in group.joins
+            )
+        )
+
+    if inventory.product.packets == "tcp":
+        members = {name: group for name, group in inventory.groups.items() if gossips(group)}
+        inventory.groups = members or inventory.groups
+
+
+class KubernetesPlace(Place):
+    """The pods of one cluster. A node has its pod's name, and the view from the latest reading.
+
+    A pod that is replaced under its name stays the same node. One with a new name is added.
+    """
+
+    reads_views = True
+
+    def __init__(self, target: str, inventory: Inventory) -> None:
+        self.inventory = inventory
+        title = f"{inventory.product.title} in the namespace {inventory.kubectl.namespace}"
+        super().__init__(title, target, ())
+        self.notes = inventory.notes
+        self._tunnels = PodTunnels(inventory.kubectl, self._list_pods)
+        self._reader = StateReader(inventory.product, {}, finds_others=False, tunnels=self._tunnels)
+        self._read_at = -math.inf
+        self._pods: dict[str, PodFacts] = {}
+        self._sample: list[PodFacts] = []
+        self._update_nodes()
+
+    @property
+    def image_tag(self) -> str:
+        """The tag of the members' image, which usually is their version."""
+        image = next(iter(self.inventory.groups.values())).program.container.image
+        return PurePosixPath(image).name.partition("@")[0].partition(":")[2]
+
+    def state_reader(self) -> StateReader:
+        return self._reader
+
+    async def read_objects(self) -> NamespaceFacts:
+        return await read_facts(self.inventory)
+
+    async def connect(self) -> None:
+        await self.refresh()
+
+    async def refresh(self) -> None:
+        """Read the cluster again, unless that would load it more than a diagnosis does."""
+        if trio.current_time() < self._read_at + INTERVAL:
+            return
+        self._read_at = trio.current_time()
+        views = {view.url: view for view in (await self._reader.read()).views}
+        for name, pod in self._pods.items():
+            node, view = (
+                self.roster.nodes[name],
+                views.get(self._reader.url_of(name) or "", _UNREAD),
+            )
+            node.take_view(view)
+            node.host = view.host or pod.address or node.host
+            if pod.is_terminating or view.contact == "skipped":
+                node.condition = _condition_of(pod)
+        self.roster.index_addresses()
+
+    def close(self) -> None:
+        self._tunnels.close()
+
+    async def _list_pods(self) -> dict[str, PodFacts]:
+        try:
+            await self.inventory.list_pods()
+        except ClusterRefusal as error:  # A recording should outlast a restart of the API server.
+            self.inventory.unread["pods"] = UnreadObjects(
+                "the latest state of the pods", str(error)
+            )
+        self._update_nodes()
+        nodes = self.roster.nodes
+        return {nodes[pod.name].api_url(pod.address): pod for pod in self._sample if pod.address}
+
+    def _update_nodes(self) -> None:
+        inventory, before = self.inventory, self._pods
+        self._pods = {pod.metadata.name: pod_facts(pod, inventory) for pod in inventory.pods}
+        for pod in inventory.pods:
+            known = self.roster.nodes.get(pod.metadata.name)
+            self.roster.add(known or inventory.groups[pod.owner].node(pod))
+        for name, node in self.roster.nodes.items():
+            _update_node(node, before.get(name), self._pods.get(name))
+
+        def urgency(pod: PodFacts) -> tuple[bool, ...]:
+            is_selected = pod.workload == inventory.selected
+            return not self.roster.nodes[pod.name].is_server, pod.is_ready, not is_selected
+
+        servers = sum(self.roster.nodes[name].is_server for name in self._pods)
+        chosen = sorted(self._pods.values(), key=urgency)[: max(servers, PODS_MAX)]
+        self._sample = [pod for pod in self._pods.values() if pod in chosen]
+
+    async def save_logs(self, directory: Path, *, is_whole: bool) -> None:
+        """Write the log of each pod that is read, after that of its previous container."""
+        limiter = trio.CapacityLimiter(PARALLEL_MAX)
+
+        async def read_log(pod: PodFacts, *flags: str) -> bytes:
+            container = f"--container={self.roster.nodes[pod.name].container}"
+            try:
+                async with limiter:
+                    flags += (f"--tail={LOG_LINES_MAX}",)
+                    return await self.inventory.kubectl.run("logs", pod.name, container, *flags)
+            except KubectlError as error:  # A container that has never started has no log.
+                if error.permission:
+                    self.inventory.note_unread("the logs", error)
+                return b""
+
+        async def save(pod: PodFacts) -> None:
+            has_previous = pod.is_running and pod.restarts
+            log = (await read_log(pod, "--previous") if has_previous else b"") + await read_log(pod)
+            if log:
+                await trio.Path(directory, f"{pod.name}.log").write_bytes(log)
+
+        await run_for_each(save, self._sample)
+        if skipped := len(self._pods) - len(self._sample):
+            self.notes.append(f"The API and the log of {plural(skipped, 'pod')} were not read.")
+
+
+def _condition_of(pod: PodFacts | None) -> Condition:
+    return "running" if pod and pod.is_running and not pod.is_terminating else "stopped"
+
+
+def _update_node(node: AttachedNode, before: PodFacts | None, pod: PodFacts | None) -> None:
+    """Take over the state of a node's pod, which is None if that no longer exists."""
+    if pod is None or before is None:
+        node.view, node.condition = _UNREAD, _condition_of(pod)
+    if before is None or _condition_of(before) == "stopped":
+        return
+    if pod is None or pod.is_terminating or pod.created != before.created:
+        node.exit = NodeExit(f"the pod {node.name} was deleted", is_planned=True)
+    elif not pod.is_running or pod.restarts != before.restarts:
+        how = f": {pod.last_exit.reason}, exit code {pod.last_exit.code}" if pod.last_exit else ""
+        node.exit = NodeExit(f"the container of {node.name} ended{how}", is_planned=False)

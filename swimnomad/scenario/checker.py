@@ -21,7 +21,6 @@ from swimnomad.scenario.runtime.result import CheckResult
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.scenario.steps.boots import RestartStep, StartStep
 from swimnomad.scenario.steps.links import HealStep
-from swimnomad.scenario.steps.loops import LoopStep
 
 COSTLY_POLL = 1.0
 """Polling interval in seconds for checks that query every node."""
@@ -231,7 +230,7 @@ class Checker:
                 await self._begin(pending, self._scene_of(step, place))
                 pending.step_done, pending.follows_disturbance = self._backend.now, True
 
-        if isinstance(step.args, LoopStep):
+        if step.args.RUNS_STEPS:
             await begin()
             return
         self._agenda.add(end, f"{place} ({step.word})", begin)
@@ -310,6 +309,6 @@ def _waits_for_end(expectation: Expectation, step: TimedStep) -> bool:
     args, check = step.args, expectation.args
     if expectation.within is None or check.KIND != "state":
         return False
-    if isinstance(args, LoopStep) or args.period:
+    if args.RUNS_STEPS or args.period:
         return True
     return check.RECOVERS and args.DISTURBS and args.length > 0

@@ -20,6 +20,7 @@ from swimnomad.errors import OperationError, UsageError
 from swimnomad.scenario.checker import COSTLY_POLL, EPSILON, Checker
 from swimnomad.scenario.results.executed import ExecutedStep, ObservedRun
 from swimnomad.scenario.results.summary import summarize, with_notes
+from swimnomad.scenario.rollout_driver import RolloutDriver
 from swimnomad.scenario.runtime.agenda import Agenda
 from swimnomad.scenario.runtime.app_failures import APP_PASSED, app_check
 from swimnomad.scenario.runtime.availability import with_availability
@@ -40,6 +41,7 @@ from swimnomad.scenario.spec.units import DURATION_MAX, show_seconds
 from swimnomad.scenario.steps.links import HealStep
 from swimnomad.scenario.steps.loops import BATCH_ID, RepeatStep, RollingStep
 from swimnomad.scenario.steps.nodes import ChurnStep
+from swimnomad.scenario.steps.rollout import RolloutStep
 
 if TYPE_CHECKING:
     from swimnomad.sim.idle import IdleSkipper
@@ -199,9 +201,13 @@ class Runner:
                 hit = await self._repeat(step, step.args, label, place)
             elif isinstance(step.args, RollingStep):
                 hit = await self._roll(step, step.args, label, place)
+            elif isinstance(step.args, RolloutStep):
+                hit = await self._select(step.args)
+                await RolloutDriver(self, self._context, step.args, label, place).roll_out(hit)
             else:
                 hit = await self._inject(step, place)
-            self._calm_since = self._backend.now
+            if not isinstance(step.args, RolloutStep):  # That has only been waiting for a while.
+                self._calm_since = self._backend.now
             await self._checker.after_step(step, place, checks, self._end_of(step, start))
         except (OperationError, UsageError) as error:
             for pending in checks:
@@ -380,8 +386,8 @@ class Runner:
             await self.wait_until(end)
         return names
 
-    async def _select(self, args: RollingStep) -> tuple[str, ...]:
-        """Return the nodes of a rolling step, in processing order."""
+    async def _select(self, args: RollingStep | RolloutStep) -> tuple[str, ...]:
+        """Return the nodes of a rolling step or a rollout, in processing order."""
         return self._context.choose((await self._context.settled(args)).target)
 
     def _end_of(self, step: TimedStep, start: float) -> float:

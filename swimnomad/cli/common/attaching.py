@@ -16,6 +16,8 @@ from swimnomad.clusters.places.catalog import PLACES
 if TYPE_CHECKING:
     from swimnomad.clusters.cluster import RunningCluster
     from swimnomad.clusters.places.place import AttachOptions, Use
+    from swimnomad.scenario.files.like import Likeness
+    from swimnomad.scenario.runtime.kinds import Scenario
     from swimnomad.scenario.spec.cluster import AttachedCluster
 
 Command = Callable[..., Any]
@@ -86,6 +88,33 @@ def attach_options(*added: str, shared: tuple[str, ...] = ()) -> Callable[[Comma
         return option("--attach", metavar="TARGET", help=text)(run)
 
     return decorate
+
+
+like_option = option(
+    "--like",
+    metavar="TARGET",
+    help="Simulate a running cluster in place of the scenario's own. TARGET is any of --attach,"
+    " such as k8s:NAMESPACE or a URL. The cluster is only read.",
+)
+
+
+def read_like(target: str | None) -> Likeness | None:
+    """Read the cluster of `--like`, if there is one; see `read_likeness`."""
+    if target is None:
+        return None
+    if not target:
+        raise click.BadParameter("expected a target, got nothing", param_hint="--like")
+    from swimnomad.scenario.backends.attach.like import read_likeness
+
+    return read_likeness(target)
+
+
+def echo_notes(scenario: Scenario) -> None:
+    """Say on standard error what `--like` has read and assumed."""
+    from swimnomad.cli.common.output import echo_wrapped
+
+    for note in scenario.notes:
+        echo_wrapped(note, err=True)
 
 
 def refuse_with_attach(*names: str) -> None:

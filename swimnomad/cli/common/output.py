@@ -61,7 +61,7 @@ def result_width() -> int:
     return max(shutil.get_terminal_size().columns, 20) if sys.stdout.isatty() else TEXT_WIDTH
 
 
-def echo_wrapped(text: str, *, indent: str = "") -> None:
+def echo_wrapped(text: str, *, indent: str = "", err: bool = False) -> None:
     """Print text wrapped to 80 columns, without splitting names, quantities or commands to copy."""
     text = _CODE.sub(_unbroken_if_it_has_a_url, printable(text))
     lines = textwrap.wrap(
@@ -72,7 +72,7 @@ def echo_wrapped(text: str, *, indent: str = "") -> None:
         break_long_words=False,
         break_on_hyphens=False,
     )
-    click.echo("\n".join(lines).replace("\0", " "))
+    click.echo("\n".join(lines).replace("\0", " "), err=err)
 
 
 def _unbroken_if_it_has_a_url(code: re.Match[str]) -> str:

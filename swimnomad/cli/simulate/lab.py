@@ -12,6 +12,9 @@ from swimnomad.cli.common.attaching import (
     attached,
     described,
     echo_cluster,
+    echo_notes,
+    like_option,
+    read_like,
     refuse_with_attach,
 )
 from swimnomad.cli.common.options import option
@@ -21,6 +24,7 @@ from swimnomad.cli.simulate.scenario_file import ScenarioFile, ScenarioType
 
 if TYPE_CHECKING:
     from swimnomad.clusters.places.place import AttachOptions
+    from swimnomad.scenario.files.like import Likeness
     from swimnomad.scenario.runtime.kinds import Scenario
     from swimnomad.scenario.spec.cluster import AttachedCluster
 
@@ -48,6 +52,7 @@ PROFILES = ("lan", "wan", "local", "nomad", "paper")
     help="Backend: the simulator, or real agents on this machine.",
 )
 @attach_options("program", "key_file", "keep_faults", shared=("allow_commands",))
+@like_option
 @allow_commands_option
 @option(
     "--seed",
@@ -85,6 +90,7 @@ def command(
     nodes: int | None,
     backend: str,
     attach: AttachOptions | None,
+    like: str | None,
     allow_commands: bool,
     seed: int,
     product: str | None,
@@ -109,8 +115,12 @@ def command(
 
     ip_of_host(bind)
     if attach is not None:
-        refuse_with_attach("nodes", "backend", "product", "profile")
+        refuse_with_attach("nodes", "backend", "product", "profile", "like")
         backend = ATTACHED
+    if like is not None and (nodes or product or profile or backend != "sim"):
+        raise click.UsageError(
+            "--like cannot be combined with --nodes, --product, --profile or --on"
+        )
 
     async def show(url: str) -> None:
         click.echo(f"The lab is running at {url}\nPress Ctrl-C to stop it.")
@@ -129,9 +139,12 @@ def command(
             _attached_scenario(file, found)
             if found
             else ProgramChoice(allow_commands=allow_commands).apply(
-                _scenario(file, nodes, product, profile, backend)
+                _like_scenario(file, likeness)
+                if (likeness := read_like(like))
+                else _scenario(file, nodes, product, profile, backend)
             )
         )
+        echo_notes(scenario)
         if not capabilities(backend).is_simulated:
             require_unix("the lab on real agents")
             echo_cluster(backend, found)
@@ -146,6 +159,18 @@ def _attached_scenario(file: ScenarioFile | None, found: AttachedCluster) -> Sce
     if file is not None:
         return load_attached(file.path, found)
     return Scenario("lab", "", found.cluster, NetworkSpec(), steps=(), expect=(), attached=found)
+
+
+def _like_scenario(file: ScenarioFile | None, like: Likeness) -> Scenario:
+    from swimnomad.scenario.files.loader import check_scenario
+    from swimnomad.scenario.runtime.kinds import Scenario
+    from swimnomad.scenario.spec.cluster import NetworkSpec
+
+    if file is not None:
+        return ProgramChoice().load(file.path, "sim", like=like)
+    scenario = Scenario("lab", "", like.cluster, NetworkSpec(), (), (), notes=like.notes)
+    check_scenario(scenario)
+    return scenario
 
 
 def _scenario(

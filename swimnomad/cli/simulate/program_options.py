@@ -13,6 +13,7 @@ import click
 from swimnomad.cli.common.options import option
 
 if TYPE_CHECKING:
+    from swimnomad.scenario.files.like import Likeness
     from swimnomad.scenario.runtime.kinds import Scenario
     from swimnomad.scenario.spec.cluster import AttachedCluster
     from swimnomad.tools.sweep.grid import Setting
@@ -71,6 +72,7 @@ class ProgramChoice:
         backend: str,
         found: AttachedCluster | None = None,
         settings: Sequence[Setting] = (),
+        like: Likeness | None = None,
     ) -> Scenario:
         """Load a scenario with the selected program and `--set`. Its commands may then be run.
 
@@ -84,14 +86,14 @@ class ProgramChoice:
         if found is None:
             check_backend(backend)
         on, program = (ATTACHED, "") if found else (backend, self.program)
-        load = partial(load_tree, path=path, on=on, program=program, found=found)
+        load = partial(load_tree, path=path, on=on, program=program, found=found, like=like)
         if settings:
             from swimnomad.tools.sweep.grid import Grid
 
-            grid = Grid(path, settings, None, load=load)
+            grid = Grid(path, settings, None, load=load, like=like)
             scenario = grid.scenario(next(iter(grid)))
         else:
-            scenario = load(read_tree(path))
+            scenario = load(read_tree(path, like))
         return scenario if found else self.apply(scenario)
 
     def apply(self, scenario: Scenario) -> Scenario:

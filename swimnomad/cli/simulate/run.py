@@ -18,6 +18,9 @@ from swimnomad.cli.common.attaching import (
     attached,
     described,
     echo_cluster,
+    echo_notes,
+    like_option,
+    read_like,
     refuse_with_attach,
 )
 from swimnomad.cli.common.failures import OPERATION_FAILED, STDOUT, Unwritten, write_json
@@ -52,6 +55,7 @@ if TYPE_CHECKING:
     from swimnomad.clusters.events import RunObserver
     from swimnomad.clusters.places.place import AttachOptions
     from swimnomad.scenario.backends.sim.node_logs import NodeLogs
+    from swimnomad.scenario.files.like import Likeness
     from swimnomad.scenario.runtime.kinds import Scenario
     from swimnomad.scenario.runtime.observer import OnProgress
     from swimnomad.scenario.runtime.result import Result
@@ -75,6 +79,7 @@ LARGE_JOURNAL_BYTES = 1_000_000
     " (processes), hosts (network namespaces) or compose (containers).",
 )
 @attach_options("key_file", "keep_faults", shared=("program", "allow_commands"))
+@like_option
 @program_options
 @option(
     "--seed",
@@ -138,6 +143,7 @@ def command(
     files: tuple[ScenarioFile, ...],
     backend: str,
     attach: AttachOptions | None,
+    like: str | None,
     program: str,
     binary: str,
     allow_commands: bool,
@@ -162,7 +168,8 @@ def command(
     scenarios and seeds run in parallel on all cores.
 
     With --attach, the scenario runs on your own cluster, and its faults are undone at the end. Try
-    `swimnomad run drill --attach .` in the directory of a Compose project.
+    `swimnomad run drill --attach .` in the directory of a Compose project. With --like, a copy of
+    your cluster runs in the simulator instead: try `swimnomad run rollout --like k8s:NAMESPACE`.
 
     Exit status: 0 if every check passes, 1 if one fails, 2 for invalid usage or an invalid file.
     """
@@ -172,10 +179,12 @@ def command(
     if attach is None:
         programs.check_backends(backend)
     else:
-        refuse_with_attach("backend", "binary")
+        refuse_with_attach("backend", "binary", "like")
         backend = ATTACHED
         if attach.keep_faults and (seeds is not None or len(files) > 1):
             raise click.UsageError("--keep-faults requires a single run")
+    if like is not None and not capabilities(backend).is_simulated:
+        raise click.UsageError("--like requires the sim or model backend")
     for setting in settings:
         if len(setting.values) > 1:
             text = "expected one value; write a list as [a, b], or use sweep to try several"
@@ -227,6 +236,7 @@ def command(
         programs=programs,
         skip_idle=skip_idle,
         settings=settings,
+        like=read_like(like),
     )
     with attached(attach, "run", files[0].path) as running:
         runs = make_runs(running=running)
@@ -258,6 +268,7 @@ class Runs:
     settings: Sequence[Setting] = ()
     running: RunningCluster | None = None
     """The running cluster that `--attach` selects."""
+    like: Likeness | None = None
     has_journals: bool = True
     """Whether to save journals in the report directory."""
     reports: RunReports | None = field(default=None, init=False)
@@ -274,7 +285,7 @@ class Runs:
         found = described(self.running)
         with files_read(*(file.path for file in self.files)) as self._inputs:
             self.scenarios = {
-                file: self.programs.load(file.path, self.backend, found, self.settings)
+                file: self.programs.load(file.path, self.backend, found, self.settings, self.like)
                 for file in self.files
             }
         check_outputs(self._inputs, {"--json": self.json_path, "--journal": self.journal})
@@ -330,6 +341,7 @@ class Runs:
         from swimnomad.cli.simulate.run_many import Case, ManyRuns
         from swimnomad.tools.engines import core_count
 
+        echo_notes(max(self.scenarios.values(), key=lambda scenario: len(scenario.notes)))
         cases = [Case(file, scenario, seeds) for file, scenario in self.scenarios.items()]
         if self.report is not None:
             from swimnomad.cli.simulate.run_reports import RunReports
@@ -548,6 +560,7 @@ class Runs:
         """Return the command that reproduces a run."""
         where = ["--attach", self.running.place.target] if self.running else ["--on", self.backend]
         words = ["swimnomad", "run", file.word, *where, *self.programs.arguments]
+        words += ["--like", self.like.target] if self.like else []
         words += ["--skip-idle"] if self.skip_idle else []
         for setting in self.settings:
             words += ["--set", f"{setting.key}={setting.values[0]}"]

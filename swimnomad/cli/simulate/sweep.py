@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 import click
 
 from swimnomad.base.inputs import check_outputs, files_read
+from swimnomad.cli.common.attaching import echo_notes, like_option, read_like
 from swimnomad.cli.common.failures import OPERATION_FAILED, make_directory
 from swimnomad.cli.common.options import option
 from swimnomad.cli.simulate.engine_options import (
@@ -56,6 +57,7 @@ CONFIRM_MIN_SECONDS = 600.0
     " steps[0].loss.rate=1%,5%. Repeat to try every combination.",
 )
 @seeds_option(default=SEEDS, show_default=True)
+@like_option
 @simulator_option
 @skip_idle_option
 @allow_commands_option
@@ -83,6 +85,7 @@ def command(
     file: ScenarioFile,
     settings: tuple[Setting, ...],
     seeds: range,
+    like: str | None,
     on: str,
     skip_idle: bool,
     allow_commands: bool,
@@ -114,11 +117,13 @@ def command(
     files = SweepFiles(json_path, csv_path, parquet_path, each_run=each_run)
     if open_browser and report is None:
         raise click.UsageError("--open requires --report DIR")
+    likeness = read_like(like)
     with files_read(file.path) as inputs:
-        grid, which = choose_grid(file.path, settings, on, skip_idle=skip_idle)
+        grid, which = choose_grid(file.path, settings, on, skip_idle=skip_idle, like=likeness)
         store = open_store(cache_dir, "sweep")
         sweep = Sweep(grid, seeds, store, "" if allow_commands else "add --allow-commands")
     check_outputs(inputs, {"--json": json_path, "--csv": csv_path, "--parquet": parquet_path})
+    echo_notes(sweep.scenarios[0])
     if which:
         click.echo(which, err=True)
     if grid.on == "sim" and (hint := skipping_hint(sweep.scenarios[0], sweep.total)):
@@ -134,6 +139,7 @@ def command(
         files.write(sweep.outcomes)
     if report is not None:
         words = ["swimnomad", "sweep", file.word, "--seeds", f"{seeds[0]}..{seeds[-1]}"]
+        words += ["--like", like] if like else []
         words += ["--on", on] if on != "auto" else []
         words += ["--skip-idle"] if skip_idle else []
         words += ["--allow-commands"] if allow_commands else []

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING
 import click
 
 from swimnomad.base.texts import printable
+from swimnomad.cli.common.attaching import like_option, read_like
 from swimnomad.cli.common.failures import (
     OPERATION_FAILED,
     STDOUT,
@@ -62,8 +63,9 @@ def _input(name: str, metavar: str, text: str) -> Callable[..., Callable[..., ob
     type=ScenarioType(),
     metavar="FILE",
     help="Take the product, cluster, network and faults from this scenario, and find settings"
-    " under which no live node flaps and the leader stays.",
+    " under which no live node flaps and the leader stays. For a rollout, find a safe procedure.",
 )
+@like_option
 @_input(
     "product",
     "NAME",
@@ -139,6 +141,7 @@ def command(
     *,
     file: Path | None,
     scenario: ScenarioFile | None,
+    like: str | None,
     report: Path | None,
     form: str | None,
     limit: float,
@@ -159,11 +162,16 @@ def command(
     the current settings meet the targets, the answer is to keep them. Otherwise it prints the lines
     to change and their price or, if no settings meet the targets, the trade-off.
 
+    With `--scenario rollout --like TARGET`, it finds the pause between nodes, or the graceful
+    leave, with which a rolling restart of your cluster keeps its quorum.
+
     Ctrl-C stops the search and prints the best result so far.
 
     Exit status: 0 if all targets are met, 1 if one is missed or real agents disagree with the
     simulator, 2 for invalid usage or impossible targets.
     """
+    from msgspec.structs import replace
+
     from swimnomad.base.inputs import check_outputs, files_read
     from swimnomad.cli.simulate.tune_files import (
         check_real,
@@ -173,19 +181,42 @@ def command(
     )
     from swimnomad.tools.tune.limits import check_possible
     from swimnomad.tools.tune.page import advice_page
+    from swimnomad.tools.tune.rollout_search import rollout_of
     from swimnomad.tools.tune.targets import read_targets
     from swimnomad.tools.tune.tuning import find_settings
 
     given = {name.replace("_", "-"): text for name, text in options.items() if text is not None}
     path = None if scenario is None else scenario.path
+    if like is not None and scenario is None:
+        raise click.UsageError("--like requires --scenario, for example --scenario rollout")
+    likeness = read_like(like)
     with files_read(file, path) as inputs:
-        targets = read_targets(file, given, FORMATS.get(form or "", "consul"), path)
+        targets = read_targets(file, given, FORMATS.get(form or "", "consul"), path, likeness)
     page = report and report / PAGE_NAME
     if form in FORMATS and not targets.product.startswith(FORMATS[form]):
         raise click.UsageError(f"--format {form} does not match the product {targets.product}")
     for name in ("recommended", targets.baseline):
         kept = save and saved_path(save, name)
         check_outputs(inputs, {"--json": json_path, "--save": kept, "--report": page})
+    if targets.scenario is not None and rollout_of(targets.scenario):
+        from swimnomad.cli.simulate.tune_rollout import tune_rollout
+
+        if file or given or check or binary or on == "model":
+            raise click.UsageError("a rollout takes no other targets, no --check and no --on model")
+        make_directory(save, "--save")
+        make_directory(report, "--report")
+        cluster_now = targets.cluster(targets.current, targets.members)
+        with opened_engine(jobs, cluster) as engine:
+            return tune_rollout(
+                replace(targets.scenario, cluster=cluster_now),
+                likeness.rolled if likeness else None,
+                engine,
+                seed=seed,
+                limit=limit,
+                json_path=json_path,
+                page=page,
+                save=save,
+            )
     check_possible(targets)
     if binary and check != "hosts":
         raise click.UsageError("--binary requires --check hosts")

@@ -78,7 +78,7 @@ def save_scenarios(advice: Advice, directory: Path) -> None:
     with writing(earlier):  # It must not outlast a search that recommends nothing.
         earlier.unlink(missing_ok=True)
     scenarios, do_differ = (_plain(advice), True) if advice.keep else saved_scenarios(advice)
-    click.echo(f"\nsaved: {' '.join(map(str, _write(scenarios, directory)))}", err=True)
+    click.echo(f"\nsaved: {' '.join(map(str, write_scenarios(scenarios, directory)))}", err=True)
     if not do_differ:
         click.echo("note: no run was found in which only the recommended settings pass", err=True)
 
@@ -94,7 +94,8 @@ def _plain(advice: Advice) -> list[Scenario]:
     return [demonstration(name, targets, timings) for name, timings in shown.items()]
 
 
-def _write(scenarios: Sequence[Scenario], directory: Path) -> list[Path]:
+def write_scenarios(scenarios: Sequence[Scenario], directory: Path) -> list[Path]:
+    """Write each scenario to the file for its name, and return the paths."""
     from msgspec.structs import replace
 
     from swimnomad.scenario.files.writing import to_yaml
@@ -117,7 +118,7 @@ def compare_settings(advice: Advice, backend: str, seed: int, programs: ProgramC
     click.echo(f"\nChecking on {backend} with {title}.", err=True)
     differs = False
     with TemporaryDirectory() as directory:
-        for file in _write(_plain(advice), Path(directory)):
+        for file in write_scenarios(_plain(advice), Path(directory)):
             click.echo()
             differs |= compare_file(file, backend, SIM_RUNS, seed, programs)
     return differs

@@ -33,7 +33,6 @@ from swimnomad.scenario.runtime.tokens import ANSWER_TIME, TokenAnswer, TokenReq
 from swimnomad.scenario.spec.bounds import election_bound, peers_bound
 from swimnomad.scenario.spec.cluster import ScenarioCluster, Targets
 from swimnomad.scenario.spec.problem import Problem, Problems
-from swimnomad.scenario.steps.requests import WriteStep
 
 LOOK_INTERVAL = 0.1
 _SILENT = "no leader (no answer)"
@@ -243,7 +242,7 @@ class WritesCheck(CheckKind):
         if expectation.always or expectation.within is not None:
             text = "checks the whole history; use `at`, or omit the timing to check at the end"
             yield Problem(key, text)
-        if not any(isinstance(step.args, WriteStep) for step in survey.steps.values()):
+        if not any(step.args.WRITES for step in survey.steps.values()):
             yield Problem(f"{key}.{expectation.word}", "requires a `write` step")
 
     def begin(self, scene: Scene) -> None:

@@ -61,12 +61,14 @@ def fitted(
         notes += (
             f"The cluster kept its own settings, so the file's {listed(ignored)} did not apply.",
         )
-    parts = {
-        name: _renamed(getattr(scenario, name), aliases) for name in ("steps", "expect", "network")
-    }
-    return replace(
-        scenario, cluster=cluster, attached=replace(found, notes=notes), **parts
-    ), problems
+    attached = replace(found, notes=notes)
+    return replace(renamed(scenario, aliases), cluster=cluster, attached=attached), problems
+
+
+def renamed(scenario: Scenario, aliases: Mapping[str, str]) -> Scenario:
+    """Return a scenario with the real name for each alias among its targets."""
+    parts = ("steps", "expect", "network")
+    return replace(scenario, **{name: _renamed(getattr(scenario, name), aliases) for name in parts})
 
 
 def _ignored_keys(
@@ -83,7 +85,6 @@ def _ignored_keys(
 
 
 def _renamed(value: Any, aliases: Mapping[str, str]) -> Any:  # noqa: ANN401 - any part of a scenario
-    """Return a part of a scenario with the real name for each alias among its targets."""
     if isinstance(value, tuple):
         return tuple(_renamed(one, aliases) for one in value)
     if not isinstance(value, msgspec.Struct):

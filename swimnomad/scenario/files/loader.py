@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from functools import partial
 from pathlib import Path
-from typing import Any, Literal, TypeVar
+from typing import TYPE_CHECKING, Any, Literal, TypeVar
 
 import msgspec
 import yaml
@@ -49,6 +49,9 @@ from swimnomad.scenario.steps import STEPS
 from swimnomad.scenario.steps.links import LossStep
 from swimnomad.scenario.steps.loops import LoopStep
 
+if TYPE_CHECKING:
+    from swimnomad.scenario.files.like import Likeness
+
 ALL_BACKENDS = tuple(CAPABILITIES)
 RECURRENCES = 5
 """Default of `times` for a fault with `every`, in a file that has no `duration`."""
@@ -75,13 +78,14 @@ def load_attached(path: Path, found: AttachedCluster) -> Scenario:
     return load_tree(read_tree(path), path, ATTACHED, found=found)
 
 
-def read_tree(path: Path) -> yaml.MappingNode:
-    """Return the YAML nodes of a scenario file, for `load_tree`.
+def read_tree(path: Path, like: Likeness | None = None) -> yaml.MappingNode:
+    """Return the YAML nodes of a scenario file, for `load_tree`. `like` replaces its cluster.
 
     Raises:
         ConfigError: If the file is unreadable, is not YAML, or exceeds a limit.
     """
-    return compose(read_file(path, TEXT_BYTES_MAX), str(path))
+    root = compose(read_file(path, TEXT_BYTES_MAX), str(path))
+    return root if like is None else like.edited(root)
 
 
 def load_tree(
@@ -92,17 +96,27 @@ def load_tree(
     program: str = "",
     is_trusted: bool = False,
     found: AttachedCluster | None = None,
+    like: Likeness | None = None,
 ) -> Scenario:
     """Load a scenario from YAML nodes, which may have been edited since they were read.
 
     If `on` is None, the scenario is parsed but not validated. With `is_trusted`, errors may quote
-    files outside the scenario's directory.
+    files outside the scenario's directory. With `like`, the nodes must come from `read_tree` with
+    the same value.
 
     Raises:
         ConfigError: See `load_scenario`.
     """
     return _load(
-        root, str(path), path.stem, on, path.parent, program, is_trusted=is_trusted, found=found
+        root,
+        str(path),
+        path.stem,
+        on,
+        path.parent,
+        program,
+        is_trusted=is_trusted,
+        found=found,
+        like=like,
     )
 
 
@@ -196,12 +210,15 @@ def _load(
     *,
     is_trusted: bool = False,
     found: AttachedCluster | None = None,
+    like: Likeness | None = None,
 ) -> Scenario:
     reader = Reader(source, folder, is_trusted=is_trusted)
     if found is not None and found.cluster.definition.packets == "tcp":
         reader.product = found.cluster.definition  # It changes the default of `loss`.
     parser = _Parser(reader, folder)
     scenario = parser.scenario(root, name)
+    if like is not None:
+        scenario = like.adapted(scenario)
     if program:
         chosen = find_program(program, scenario.cluster)
         cluster = msgspec.structs.replace(scenario.cluster, program=chosen)

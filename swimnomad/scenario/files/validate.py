@@ -61,12 +61,10 @@ from swimnomad.scenario.steps.boots import BootStep, RestartStep, StartStep
 from swimnomad.scenario.steps.loops import (
     BATCH_ID,
     EACH,
-    LoopStep,
     RepeatStep,
     RollingStep,
     all_steps,
 )
-from swimnomad.scenario.steps.nodes import ReplaceStep
 
 STEPS_MAX = 100_000
 """Maximum number of executed steps; a few nested repeats would otherwise never end."""
@@ -349,7 +347,7 @@ class _Validator(Survey):
 
     def _may_match(self, target: str, names: Collection[str]) -> bool:
         """Return whether a target matches a known node, or one that may have replaced it."""
-        has_replaced = any(isinstance(step.args, ReplaceStep) for step in self.steps.values())
+        has_replaced = any(step.args.replaces_nodes for step in self.steps.values())
         forms = (target, _REPLACEMENT.sub("", target)) if has_replaced else (target,)
         return any(matching(form, names, self.places) for form in forms)
 
@@ -434,7 +432,7 @@ def _recurrence(args: StepKind, key: str) -> Problems:
 
 def can_overlap(step: TimedStep) -> bool:
     """Return whether a step takes time, and so can run in the background."""
-    return step.args.TAKES_TIME or isinstance(step.args, LoopStep)
+    return step.args.TAKES_TIME or step.args.RUNS_STEPS
 
 
 def _step_takes_time(step: TimedStep) -> bool:

@@ -57,9 +57,12 @@ def writes(run: ObservedRun) -> Clauses:
         else:
             topic, text, conjunction = Topic.WRITES, "the longest write outage was", "and"
         text += f" {lengths}"
-        if run.has_passed(NoLostWritesCheck):
-            text += f", {conjunction} no acknowledged write was lost"
-        yield topic, text
+        if len(outages) == 1 and outages[0].reason:
+            yield topic, f"{text}, because {outages[0].reason}"
+        elif run.has_passed(NoLostWritesCheck):
+            yield topic, f"{text}, {conjunction} no acknowledged write was lost"
+        else:
+            yield topic, text
     requests = (*run.facts.history.registers, *run.facts.history.kept)
     counts = Counter(
         request.outcome for request in requests if run.is_over or request.returned is not None

@@ -96,5 +96,6 @@ def _errors(run: ObservedRun) -> Clauses:
 
 def _notes(run: ObservedRun) -> Iterator[str]:
     yield printable(describe_steps(run))
+    yield from run.scenario.notes
     if run.facts.has_app_timings:
         yield "Members used the timings given to join(), which time limits do not reflect."

@@ -19,6 +19,9 @@ from swimnomad.scenario.spec.settings import changed_settings
 
 IDLE_MAX = 1.5
 """Seconds without a request that even the lowest `rate` does not explain."""
+ELECTION = "the servers had to elect a new leader"
+QUORUM_FRACTION = 0.25
+"""Fraction of an outage without a quorum, above which that is its reason and not an election."""
 
 
 def with_availability(result: Result, scenario: Setup, facts: Facts, now: float) -> Result:
@@ -32,7 +35,7 @@ def with_availability(result: Result, scenario: Setup, facts: Facts, now: float)
         )
         known = by_step.get(workload.step)  # A step in a loop has a workload for each round.
         if outage is not None and (known is None or outage.outage_s > known.outage_s):
-            by_step[workload.step] = outage
+            by_step[workload.step] = replace(outage, reason=_main_reason(outage, facts))
     result = replace(
         result,
         write_outage_s=max((one.outage_s for one in by_step.values()), default=None),
@@ -53,6 +56,16 @@ def with_availability(result: Result, scenario: Setup, facts: Facts, now: float)
     gaps = (region.longest_gap(now) for region in leadership.regions.values())
     longest = round(max(gaps, default=result.cluster_seconds), 6)
     return replace(result, leader_changes=leadership.changes, leaderless_s=longest)
+
+
+def _main_reason(outage: WriteOutage, facts: Facts) -> str | None:
+    end = outage.start_s + outage.outage_s
+    samples = [text for time, text in facts.quorum_samples if outage.start_s <= time <= end]
+    # The first reason says how the quorum was lost. Further restarts only prolong the outage.
+    missing = [text for text in samples if text]
+    if len(missing) > QUORUM_FRACTION * len(samples):
+        return missing[0]
+    return ELECTION if samples else None
 
 
 def write_outage(

@@ -71,13 +71,9 @@ class Clients:
 
     async def turn(self) -> None:
         """Send one request from an idle client; do nothing if there can be none."""
-        if not self._idle and self._count < self._count_max:
-            self._count += 1
-            self._idle.append(f"{self.prefix}.{self._count}")
-        if not self._idle:
+        if (client := self._take_client()) is None:
             return
         rng, now = self._rng, self._backend.now
-        client = self._idle.pop(rng.randrange(len(self._idle)))
         lives = self._facts.lives
         nodes = [name for name in self._facts.current if name in self._source]
         server = rng.choice(nodes)
@@ -93,6 +89,18 @@ class Clients:
             self._use(
                 client, server, now, rng.choice(list(self._registers)), is_read=action == "read"
             )
+
+    def write_through(self, server: str) -> None:
+        """Like `turn`, but always write a new token, through this node."""
+        if (client := self._take_client()) is not None:
+            self._create(client, server, self._backend.now, KEPT)
+
+    def _take_client(self) -> str | None:
+        """Return an idle client, which is then busy; None if there can be none."""
+        if not self._idle and self._count < self._count_max:
+            self._count += 1
+            self._idle.append(f"{self.prefix}.{self._count}")
+        return self._idle.pop(self._rng.randrange(len(self._idle))) if self._idle else None
 
     def _create(self, client: str, server: str, now: float, kind: str) -> None:
         """Create a register, or a token that is written only once."""

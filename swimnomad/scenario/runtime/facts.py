@@ -135,6 +135,8 @@ class Facts:
         self.listeners: list[Callable[[Report], None]] = []
         self.history = History()
         """The clients' reads and writes."""
+        self.quorum_samples: list[tuple[float, str]] = []
+        """The times at which a rollout found no leader, each with `why_no_quorum`."""
         self._flap_tracker = FlapTracker(self.flaps, self.faults, self.peer_views)
         self._ever_failed: set[str] = set()
         self._grace = excuse_grace

@@ -80,6 +80,10 @@ class StepKind(Value, frozen=True, rename=_key):
     """Whether the step adds or removes members without stopping a process."""
     TAKES_TIME: ClassVar[bool] = False
     """Whether the step has to wait for a node to report completion."""
+    RUNS_STEPS: ClassVar[bool] = False
+    """Whether the runner executes the step as a series of other steps."""
+    WRITES: ClassVar[bool] = False
+    """Whether the step sends writes to a cluster that has Raft."""
     DISTURBS: ClassVar[bool] = True
     """Whether the step can change member lists or leadership."""
     RECURS: ClassVar[bool] = False
@@ -96,6 +100,11 @@ class StepKind(Value, frozen=True, rename=_key):
     def is_ended_by(cls, *steps: type[StepKind]) -> bool:
         """Return whether one of these steps undoes this one."""
         return cls.ENDED_BY in map(word_of, steps)
+
+    @property
+    def replaces_nodes(self) -> bool:
+        """Whether the step starts nodes under new names in place of its targets."""
+        return False
 
     @property
     def length(self) -> float:
@@ -359,6 +368,8 @@ class Scenario(Setup, frozen=True):
     nanoseconds. Rounding errors then cannot reorder simultaneous actions."""
     attached: AttachedCluster | None = None
     """The running cluster that it was loaded for. Scenario files cannot set this."""
+    notes: tuple[str, ...] = ()
+    """What `--like` has read and assumed. Scenario files cannot set this either."""
 
     @property
     def waits_for_effects(self) -> bool:

@@ -5,8 +5,9 @@ from __future__ import annotations
 import math
 from collections.abc import Mapping, Sequence
 
-from swimnomad.base.prose import plural, some_names
+from swimnomad.base.prose import listed, plural, some_names
 from swimnomad.clusters.views import RaftInfo
+from swimnomad.products.logs.messages import host_of
 from swimnomad.scenario.runtime.backend import Backend, RaftAccess, ability
 from swimnomad.scenario.runtime.facts import Facts
 
@@ -28,11 +29,8 @@ async def leaderless_causes(backend: Backend, facts: Facts) -> dict[str, str]:
 def _cause(running: Sequence[str], views: Mapping[str, RaftInfo], facts: Facts) -> str:
     if not running:
         return "no server is running"
-    configured = [view for view in views.values() if view.peers]
-    if not configured:
+    if (view := _most_hopeful(running, views)) is None:
         return ""
-    # Any running server could be elected under its own configuration, so take the most hopeful.
-    view = min(configured, key=lambda one: _quorum(one) - len(set(one.voters) & set(running)))
     voters, quorum = view.voters, _quorum(view)
     up = [name for name in running if name in voters]
     of_voters = f"of {plural(len(voters), 'voter')}"
@@ -50,6 +48,42 @@ def _cause(running: Sequence[str], views: Mapping[str, RaftInfo], facts: Facts) 
     if reach < quorum:
         return f"no side of the partition has {quorum} {of_voters} running"
     return ""
+
+
+async def why_no_quorum(backend: Backend, facts: Facts, former_hosts: Mapping[str, str]) -> str:
+    """Say in the past tense which voters are missing for a quorum; nothing if there is one.
+
+    `former_hosts` has the node that had each IP address before it was restarted.
+    """
+    running = facts.running_servers
+    view = _most_hopeful(running, await ability(backend, RaftAccess).raft_views(running))
+    if view is None:
+        return "no running server had any data" if running else "no server was running"
+    present = [name for name in view.voters if name in running]
+    if len(present) >= _quorum(view):
+        return ""
+    absent = {former_hosts.get(host_of(one), one) for one in view.voters if one not in running}
+    states = {
+        "stopped": sorted(absent - set(running)),
+        "at a new address that Raft did not have yet": sorted(absent & set(running)),
+        "not a voter yet": [name for name in running if name not in {*absent, *present}],
+    }
+    parts = [
+        f"{some_names(names)} {'was' if len(names) == 1 else 'were'} {state}"
+        for state, names in states.items()
+        if names
+    ]
+    count = f"only {len(present)}" if present else "none"
+    verb = "were" if len(present) > 1 else "was"
+    return f"{count} of {plural(len(view.voters), 'voter')} {verb} reachable: {listed(parts)}"
+
+
+def _most_hopeful(running: Sequence[str], views: Mapping[str, RaftInfo]) -> RaftInfo | None:
+    """Return the configuration that is closest to a quorum. Any server may win under its own."""
+    configured = (view for view in views.values() if view.peers)
+    return min(
+        configured, key=lambda one: _quorum(one) - len({*one.voters} & {*running}), default=None
+    )
 
 
 def _quorum(view: RaftInfo) -> int:

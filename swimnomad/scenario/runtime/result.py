@@ -59,6 +59,7 @@ class WriteOutage(Value, frozen=True):
         step: The step's position in the file.
         source: The step's `from`, such as a zone; null without one.
         is_lower_bound: Whether the clients stopped during the outage, or another step delayed them.
+        reason: Why there was no leader; null unless the step is a `rollout`.
     """
 
     step: str
@@ -66,6 +67,7 @@ class WriteOutage(Value, frozen=True):
     outage_s: float
     start_s: float
     is_lower_bound: bool
+    reason: str | None = None
 
 
 class MtuTraffic(Value, frozen=True):

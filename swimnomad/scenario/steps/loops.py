@@ -31,6 +31,7 @@ class RepeatStep(StepKind, frozen=True, tag="repeat"):
     """Runs `steps` `times` times; each round starts `every` after the previous one started."""
 
     IS_UNIVERSAL: ClassVar[bool] = True
+    RUNS_STEPS: ClassVar[bool] = True
     SHORT: ClassVar[str] = "times"
     RANGES: ClassVar[Mapping[str, tuple[int, int]]] = {"times": (1, 10_000)}
     DISTURBS: ClassVar[bool] = False
@@ -51,6 +52,7 @@ class RollingStep(StepKind, frozen=True, tag="rolling"):
     """
 
     IS_UNIVERSAL: ClassVar[bool] = True
+    RUNS_STEPS: ClassVar[bool] = True
     RANGES: ClassVar[Mapping[str, tuple[int, int]]] = {"batch": (1, 10_000)}
     DISTURBS: ClassVar[bool] = False
     steps: tuple[TimedStep, ...]

@@ -208,6 +208,10 @@ class ReplaceStep(BootStep, frozen=True, tag="replace"):
     overlap: Duration = 0.0
 
     @property
+    def replaces_nodes(self) -> bool:
+        return True
+
+    @property
     def span(self) -> float:
         """Seconds until the old nodes are stopped."""
         return self.overlap

@@ -159,6 +159,7 @@ class WriteStep(StepKind, frozen=True, tag="write", rename=_write_key):
     LIVE: ClassVar[str] = "over HTTP"
     RANGES: ClassVar[Mapping[str, tuple[int, int]]] = {"rate": (1, 1000), "clients": (1, 1000)}
     NEEDS_RAFT: ClassVar[bool] = True
+    WRITES: ClassVar[bool] = True
     DISTURBS: ClassVar[bool] = False
     rate: int = 10
     lasting: Duration = 30.0

@@ -105,6 +105,13 @@ def _writes(results: Sequence[Result]) -> Iterator[str]:
         whose = f" from {source}" if source else ""
         whose += f" in step {step}" if len(by_step) > 1 else ""
         yield f"The longest write outage{whose} was {_median_and_worst(outages)}."
+    reasoned = [(one, run.seed) for run in results for one in run.write_outages if one.reason]
+    if reasoned:
+        reasoned.sort(key=lambda pair: pair[0].outage_s)
+        typical, seed = reasoned[(len(reasoned) - 1) // 2]
+        yield f"In a typical outage (seed {seed}), {typical.reason}."
+    if endless := sum(outage.is_lower_bound for outage, _ in reasoned):
+        yield f"In {plural(endless, 'run')}, the outage had not ended when the simulation did."
 
 
 def _median_and_worst(seconds: Mapping[int, float]) -> str:

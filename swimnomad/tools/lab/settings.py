@@ -25,7 +25,6 @@ from swimnomad.scenario.spec.targets import TARGET_FIELDS
 from swimnomad.scenario.spec.units import write_duration, write_share
 from swimnomad.scenario.spec.validate_cluster import cluster_problems, size_problems
 from swimnomad.scenario.steps import STEPS
-from swimnomad.scenario.steps.loops import LoopStep
 
 Json = dict[str, object]
 
@@ -102,7 +101,7 @@ def describe_steps(backend: str, refused: Container[str] = ()) -> list[Json]:
             "arguments": _arguments(kind),
         }
         for word, kind in STEPS.items()
-        if not issubclass(kind, LoopStep) and supports(backend, kind.NEEDS) and word not in refused
+        if not kind.RUNS_STEPS and supports(backend, kind.NEEDS) and word not in refused
     ]
 
 

@@ -20,6 +20,7 @@ from swimnomad.base.suggestions import choices
 from swimnomad.base.yaml_nodes import compose, is_empty
 from swimnomad.errors import ConfigError, UsageError
 from swimnomad.scenario.expect import CHECKS
+from swimnomad.scenario.files.like import Likeness
 from swimnomad.scenario.files.loader import load_tree, read_tree
 from swimnomad.scenario.files.network_file import network_tree
 from swimnomad.scenario.files.reading import TRACES, show
@@ -56,6 +57,7 @@ class Grid:
         on: The simulator to validate combinations for, or None to only parse them.
         skip_idle: Whether to set `skip-idle` in every combination.
         load: Loads the edited file, if `on` does not describe its backend.
+        like: The running cluster that replaces the file's, before the settings apply.
 
     Raises:
         UsageError: If a setting is repeated or there are too many combinations.
@@ -70,9 +72,10 @@ class Grid:
         *,
         skip_idle: bool = False,
         load: Callable[[yaml.MappingNode], Scenario] | None = None,
+        like: Likeness | None = None,
     ) -> None:
         self.on = on or "sim"
-        self._load = load or partial(load_tree, path=path, on=on)
+        self._load = load or partial(load_tree, path=path, on=on, like=like)
         self.path = path
         self.settings = tuple(settings)
         keys = [setting.key for setting in settings]
@@ -84,10 +87,10 @@ class Grid:
             raise UsageError(
                 f"--set: expected at most {COMBINATIONS_MAX:,} combinations, got {len(self):,}"
             )
-        self._root = read_tree(path)
+        self._root = read_tree(path, like)
         # Load the plain file first, so that its errors are not blamed on the settings. The settings
         # may, however, replace values that the model does not support.
-        load_tree(self._root, path, on if on == "sim" else None)
+        load_tree(self._root, path, on if on == "sim" else None, like=like)
         if {"cluster.product", "cluster.config"} & set(keys):
             self._root = _without_timings(self._root)
         self._fixed = [("skip-idle", "true")] if skip_idle else []
@@ -350,7 +353,12 @@ def _mark_of(node: yaml.Node | None) -> yaml.Mark:
 
 
 def choose_grid(
-    path: Path, settings: Sequence[Setting], on: str, *, skip_idle: bool = False
+    path: Path,
+    settings: Sequence[Setting],
+    on: str,
+    *,
+    skip_idle: bool = False,
+    like: Likeness | None = None,
 ) -> tuple[Grid, str]:
     """Return the grid and a note naming its simulator; the note is empty for the default.
 
@@ -360,19 +368,20 @@ def choose_grid(
     Raises:
         UsageError: If the file or a combination is invalid.
     """
+    make = partial(Grid, path, settings, like=like)
     if skip_idle:
-        return Grid(path, settings, "sim" if on == "auto" else on, skip_idle=True), ""
+        return make("sim" if on == "auto" else on, skip_idle=True), ""
     if on != "auto":
-        return Grid(path, settings, on), "using the large-cluster model" if on == "model" else ""
-    unchecked = Grid(path, settings, None)
+        return make(on), "using the large-cluster model" if on == "model" else ""
+    unchecked = make(None)
     nodes = max(sum(unchecked.scenario(values).cluster.sizes.values()) for values in unchecked)
     if nodes <= LARGE:
-        return Grid(path, settings), ""
+        return make(), ""
     try:
-        grid = _checked(Grid(path, settings, "model"))
+        grid = _checked(make("model"))
     except UsageError as refusal:
         try:
-            grid = _checked(Grid(path, settings))
+            grid = _checked(make())
         except UsageError as error:
             if str(error) == str(refusal):
                 raise

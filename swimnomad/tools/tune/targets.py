@@ -25,6 +25,7 @@ from swimnomad.products.catalog import product_named
 from swimnomad.products.configuration.settings import ProductConfig, read_configuration
 from swimnomad.products.product import Product, Profile
 from swimnomad.protocol.swim.config import profile_settings
+from swimnomad.scenario.files.like import Likeness
 from swimnomad.scenario.files.loader import check_scenario, load_tree, read_tree
 from swimnomad.scenario.files.network_file import read_network
 from swimnomad.scenario.files.reading import Reader
@@ -276,6 +277,7 @@ def read_targets(
     options: Mapping[str, str],
     default_product: str = "consul",
     scenario: Path | None = None,
+    like: Likeness | None = None,
 ) -> Targets:
     """Read and validate the product, the network description and the targets.
 
@@ -284,6 +286,7 @@ def read_targets(
         options: Command-line values by option name, without the dashes. They override the file.
         default_product: The product if neither `product` nor `current` is given.
         scenario: A scenario file with the product, the cluster, the network and the faults.
+        like: The running cluster that replaces that of the scenario.
 
     Raises:
         UsageError: If a value is missing or invalid.
@@ -302,7 +305,7 @@ def read_targets(
     for key, text in options.items():
         found[key] = Path(text) if key == "current" else _from_option(key, text)
     if scenario is not None:
-        return _for_scenario(scenario, found)
+        return _for_scenario(scenario, found, like)
     if both := [key for key in OF_NETWORK if key in found and "network" in found]:
         raise UsageError(f"{both[0]} and network cannot be combined; set {both[0]} under network")
     network = found.pop("network", None) or NetworkSpec()
@@ -350,13 +353,13 @@ def _with_probes(targets: Targets, source: Path | None) -> Targets:
     return targets
 
 
-def _for_scenario(path: Path, found: dict[str, Any]) -> Targets:
+def _for_scenario(path: Path, found: dict[str, Any], like: Likeness | None) -> Targets:
     """Return the targets for a scenario; `found` has the values of the other options."""
     for key in sorted(found.keys() - {*TARGETS, "current"}):
         raise UsageError(f"--{key} cannot be combined with --scenario; set it in {path}")
-    scenario, file = _load_scenario(path)
+    scenario, file = _load_scenario(path, like)
     scenario = _without_keys(scenario)
-    cluster, notes = scenario.cluster, []
+    cluster, notes = scenario.cluster, list(scenario.notes)
     members, profile = sum(cluster.sizes.values()), cluster.profile
     if not MEMBERS_MIN <= members <= MEMBERS_MAX:
         raise UsageError(f"{path}: expected {MEMBERS_MIN} to {MEMBERS_MAX} nodes, got {members}")
@@ -364,7 +367,11 @@ def _for_scenario(path: Path, found: dict[str, Any]) -> Targets:
     settings = {name: one for name, one in scaled.items() if one != plain[name]} | cluster.overrides
     if "current" in found:
         current = _configured(found["current"], cluster.definition, None)
-        settings, profile, notes = settings | current.settings, current.profile, [*current.notes]
+        settings, profile, notes = (
+            settings | current.settings,
+            current.profile,
+            [*notes, *current.notes],
+        )
     if "false-verdicts" in found:
         notes.append(
             "The false positive rate was not used, because a scenario does not say how often its"
@@ -388,15 +395,16 @@ def _for_scenario(path: Path, found: dict[str, Any]) -> Targets:
     return _with_probes(targets, found.get("current", path))
 
 
-def _load_scenario(path: Path) -> tuple[Scenario, str]:
-    """Return a scenario for the simulator, and its file unless that names a real program."""
-    tree = read_tree(path)
-    given = load_tree(tree, path, None)
+def _load_scenario(path: Path, like: Likeness | None) -> tuple[Scenario, str]:
+    """Return a scenario for the simulator, and its file if that describes the same cluster."""
+    tree = read_tree(path, like)
+    given = load_tree(tree, path, None, like=like)
     if given.cluster.app:
         raise UsageError(f"{path}: tune does not run cluster.app; remove it, or use sweep")
     on = "model" if sum(given.cluster.sizes.values()) > LARGE else "sim"
     if (scenario := for_simulator(given)) == given:
-        return load_tree(tree, path, on), str(path)  # Its errors have line numbers.
+        # Loading it again gives errors with line numbers.
+        return load_tree(tree, path, on, like=like), "" if like else str(path)
     check_scenario(scenario, on)
     return scenario, ""
 

@@ -20,6 +20,7 @@ from swimnomad.scenario.runtime.kinds import Condition, Scenario, TimedStep
 from swimnomad.scenario.runtime.result import Load, Result
 from swimnomad.scenario.runtime.step_context import Args, StepContext
 from swimnomad.scenario.steps.loops import RollingStep
+from swimnomad.scenario.steps.rollout import RolloutStep
 
 
 class _Context(StepContext):
@@ -74,7 +75,7 @@ class ModelRunner(Runner):
         self._counted_hits = dict(self._facts.hits)
         self._model.facts.recount()
 
-    async def _select(self, args: RollingStep) -> tuple[str, ...]:
+    async def _select(self, args: RollingStep | RolloutStep) -> tuple[str, ...]:
         nodes = self._model.facts.nodes
         names: dict[str, None] = {}
         for target in args.target:  # One by one, to keep their order.

@@ -1,0 +1,123 @@
+"""Puts a running cluster in place of a scenario's own, for the simulator. This is `--like`."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+import yaml
+from msgspec.structs import replace
+
+from swimnomad.base.names import Value
+from swimnomad.base.yaml_nodes import compose
+from swimnomad.clusters.state.namespace import NamespaceFacts, WorkloadFacts
+from swimnomad.errors import UsageError
+from swimnomad.scenario.expect import CHECKS
+from swimnomad.scenario.files.attaching import renamed
+from swimnomad.scenario.files.writing import to_yaml
+from swimnomad.scenario.runtime.kinds import Scenario, TimedStep, word_of
+from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster
+from swimnomad.scenario.steps.rollout import RolloutStep
+
+_SHAPES = ("zones", "regions", "labels", "app")
+"""The keys of `cluster` without which a scenario would ask another question."""
+_MAPPING, _SEQUENCE = "tag:yaml.org,2002:map", "tag:yaml.org,2002:seq"
+
+
+class RolledWorkload(Value, frozen=True):
+    """The workload that a rollout follows."""
+
+    namespace: NamespaceFacts
+    workload: WorkloadFacts
+    has_min_ready: bool
+    """Whether its controller honours `minReadySeconds`."""
+    stop_delay: float
+    """Seconds that its `preStop` hook sleeps, which count towards the pause."""
+
+
+class Likeness(Value, frozen=True):
+    """What was read from a running cluster."""
+
+    target: str
+    cluster: ScenarioCluster
+    rollout: RolloutStep
+    notes: tuple[str, ...]
+    """Sentences on what was read and assumed about the cluster."""
+    rollout_notes: tuple[str, ...]
+    rolled: RolledWorkload | None = None
+
+    def edited(self, root: yaml.MappingNode) -> yaml.MappingNode:
+        """Return a scenario file with this cluster and this rollout, so that `--set` can follow.
+
+        Raises:
+            UsageError: If the file's cluster has a structure that cannot be kept.
+        """
+        steps = (TimedStep(self.rollout),)
+        text = to_yaml(Scenario("like", "", self.cluster, NetworkSpec(), steps, ()))
+        own = _values(compose(text.encode(), self.target))
+        for node in own.values():
+            _move(node, root.start_mark)
+        sections = _values(root)
+        if shape := next((key for key in _SHAPES if key in _values(sections.get("cluster"))), ""):
+            raise UsageError(f"--like cannot be used with a scenario that has cluster.{shape}")
+        sections["cluster"] = own["cluster"]
+        rollout = _values(own["steps"].value[0]).get(_ROLLOUT) or _mapping({}, root)
+        if isinstance(given := sections.get("steps"), yaml.SequenceNode):
+            sections["steps"] = _sequence(
+                [_with_rollout(one, rollout) for one in given.value], given
+            )
+        if isinstance(given := sections.get("expect"), yaml.SequenceNode) and not self.cluster.raft:
+            kept = [check for check in given.value if not any(map(_needs_raft, _words(check)))]
+            sections["expect"] = _sequence(kept, given)
+        return _mapping(sections, root)
+
+    def adapted(self, scenario: Scenario) -> Scenario:
+        """Return a parsed scenario with the real names for `node-1` and so on, and with notes."""
+        names = list(scenario.cluster.node_places)
+        aliases = {f"node-{number}": name for number, name in enumerate(names, 1)}
+        aliases |= {name: name for name in (*names, *scenario.cluster.client_places)}
+        has_rollout = any(isinstance(step.args, RolloutStep) for step in scenario.steps)
+        notes = (*self.notes, *(self.rollout_notes if has_rollout else ()))
+        return replace(renamed(scenario, aliases), notes=notes)
+
+
+_ROLLOUT = word_of(RolloutStep)
+
+
+def _with_rollout(step: yaml.Node, rollout: yaml.Node) -> yaml.Node:
+    if _ROLLOUT not in _words(step):
+        return step
+    return _mapping({**_values(step), _ROLLOUT: rollout}, step)
+
+
+def _needs_raft(word: str) -> bool:
+    return word in CHECKS and CHECKS[word].NEEDS_RAFT
+
+
+def _words(entry: yaml.Node) -> Iterator[str]:
+    """Yield the keys of a step or check, which may be a bare word."""
+    yield from [entry.value] if isinstance(entry, yaml.ScalarNode) else _values(entry)
+
+
+def _values(node: yaml.Node | None) -> dict[str, yaml.Node]:
+    pairs = node.value if isinstance(node, yaml.MappingNode) else ()
+    return {str(key.value): value for key, value in pairs}
+
+
+def _mapping(values: dict[str, yaml.Node], at: yaml.Node) -> yaml.MappingNode:
+    pairs = [
+        (yaml.ScalarNode("tag:yaml.org,2002:str", key, value.start_mark, value.end_mark), value)
+        for key, value in values.items()
+    ]
+    return yaml.MappingNode(_MAPPING, pairs, at.start_mark, at.end_mark)
+
+
+def _sequence(items: list[yaml.Node], at: yaml.Node) -> yaml.SequenceNode:
+    return yaml.SequenceNode(_SEQUENCE, items, at.start_mark, at.end_mark)
+
+
+def _move(node: yaml.Node, mark: yaml.Mark) -> None:
+    """Give generated nodes a position in the file, for error messages."""
+    node.start_mark = mark
+    for child in () if isinstance(node, yaml.ScalarNode) else node.value:
+        for part in child if isinstance(child, tuple) else (child,):
+            _move(part, mark)

@@ -1,0 +1,170 @@
+"""Executes a `rollout` step as a series of plain steps, and measures the outage that it causes."""
+
+from __future__ import annotations
+
+import math
+import random
+from collections.abc import Awaitable, Callable, Sequence
+from functools import partial
+from typing import Protocol
+
+from msgspec.structs import replace
+
+from swimnomad.base.prose import some_names
+from swimnomad.errors import OperationError
+from swimnomad.scenario.runtime.backend import RaftAccess, ability
+from swimnomad.scenario.runtime.clients import Clients
+from swimnomad.scenario.runtime.kinds import StepKind, TimedStep
+from swimnomad.scenario.runtime.leaderless import why_no_quorum
+from swimnomad.scenario.runtime.step_context import StepContext, leading
+from swimnomad.scenario.runtime.tokens import Workload
+from swimnomad.scenario.spec.units import show_seconds
+from swimnomad.scenario.steps.boots import RestartStep
+from swimnomad.scenario.steps.nodes import GracefulLeaveStep, KillStep, ReplaceStep
+from swimnomad.scenario.steps.rollout import RolloutStep
+
+INTERVAL = 0.5
+"""Seconds between two readiness checks, and between two writes through one server."""
+
+
+class StepRunner(Protocol):
+    """The methods of `Runner` through which a rollout acts and waits."""
+
+    async def do(self, step: TimedStep, label: str, place: str) -> tuple[str, ...]: ...
+
+    async def wait_until(self, time: float) -> None: ...
+
+
+class RolloutDriver:
+    """One execution of a rollout. `label` and `place` identify the step, as in `Runner.do`."""
+
+    def __init__(
+        self, runner: StepRunner, run: StepContext, args: RolloutStep, label: str, place: str
+    ) -> None:
+        self._runner, self._run, self._args = runner, run, args
+        self._label, self._place = label, place
+        self._backend, self._facts = run.backend, run.facts
+        self._former_hosts: dict[str, str] = {}
+        """The node that had each IP address before its restart."""
+        self._is_writing = False
+
+    async def roll_out(self, names: Sequence[str]) -> None:
+        """Restart the nodes, and wait for the cluster to recover.
+
+        Raises:
+            OperationError: If a batch does not become ready.
+        """
+        args, workloads = self._args, self._facts.history.workloads
+        position = len(workloads)
+        if self._run.cluster.raft:
+            await self._start_writing()
+        try:
+            for first in range(0, len(names), args.batch):
+                await self._replace(tuple(names[first : first + args.batch]))
+            await self._wait_for(self._has_recovered, args.timeout)
+        finally:
+            if self._is_writing:
+                self._is_writing = False
+                workloads[position] = replace(workloads[position], end=self._backend.now)
+
+    # --- stopping and starting --------------------------------------------------------------------
+
+    async def _replace(self, batch: tuple[str, ...]) -> None:
+        args, began = self._args, self._backend.now
+        shutdown = self._run.cluster.definition.shutdown
+        leaves = args.how == "leave" and args.grace >= shutdown.announced_after
+        self._former_hosts |= {self._backend.host_of(name): name for name in batch}
+        if args.surge:
+            overlap = args.downtime + args.ready_after + args.pause
+            await self._do(ReplaceStep(batch, how="leave" if leaves else "kill", overlap=overlap))
+            await self._sleep(overlap)
+            return
+        await self._do(GracefulLeaveStep(batch) if leaves else KillStep(batch))
+        exited = max(began + min(shutdown.leave_time, args.grace) * leaves, self._backend.now)
+        await self._sleep(exited + args.downtime - self._backend.now)
+        if args.replaces_nodes:
+            await self._do(ReplaceStep(batch))
+        else:
+            await self._do(RestartStep(batch, data=args.data, address=args.address))
+        await self._wait_until_available([self._facts.successor(name) for name in batch])
+
+    async def _do(self, args: StepKind) -> None:
+        await self._runner.do(TimedStep(args), self._label, f"{self._place}.1")
+
+    # --- waiting ----------------------------------------------------------------------------------
+
+    async def _wait_until_available(self, batch: Sequence[str]) -> None:
+        """Wait until nodes have been ready for the whole pause, without an interruption."""
+        args = self._args
+        await self._sleep(args.ready_after)
+        is_ready = partial(self._are_ready, batch)
+
+        async def is_unready() -> bool:
+            return not await is_ready()
+
+        deadline = self._backend.now + args.timeout
+        while await self._wait_for(is_ready, deadline - self._backend.now):
+            if not await self._wait_for(is_unready, args.pause):
+                return
+        text = f"{some_names(batch)} did not become ready within {show_seconds(args.timeout)}"
+        raise OperationError(f"the rollout is stuck: {text}", may_have_happened=False)
+
+    async def _are_ready(self, batch: Sequence[str]) -> bool:
+        if any(self._facts.lives[name] != "running" for name in batch):
+            return False
+        if self._args.ready == "running":
+            return True
+        access = ability(self._backend, RaftAccess)
+        if any(name not in self._facts.places.servers for name in batch):
+            return await leading(self._backend, self._facts.running_servers) is not None
+        views = await access.raft_views(batch)
+        if self._args.ready == "voter" and any(name not in views[name].voters for name in batch):
+            return False
+        return all(view.leader for view in views.values())
+
+    async def _has_recovered(self) -> bool:
+        if self._facts.converged.holds_since is None:
+            return False
+        if not self._run.cluster.raft:
+            return True
+        servers = self._facts.running_servers
+        views = await ability(self._backend, RaftAccess).raft_views(servers)
+        return all(view.leader and set(view.voters) == set(servers) for view in views.values())
+
+    async def _wait_for(self, condition: Callable[[], Awaitable[bool]], seconds: float) -> bool:
+        """Return whether a condition was met within a time."""
+        deadline = self._backend.now + seconds
+        while not await condition():
+            if self._backend.now >= deadline - 1e-6:
+                return False
+            await self._sleep(min(INTERVAL, deadline - self._backend.now))
+        return True
+
+    async def _sleep(self, seconds: float) -> None:
+        await self._runner.wait_until(self._backend.now + seconds)
+
+    # --- writes -----------------------------------------------------------------------------------
+
+    async def _start_writing(self) -> None:
+        """Write through every server from now on, starting when the first write can succeed."""
+        backend, facts = self._backend, self._facts
+        await self._wait_for(self._has_recovered, self._args.timeout)
+        rng = random.Random(self._run.rng.getrandbits(64))
+        clients = Clients(None, self._place, backend, facts, rng)
+        start = backend.now
+        facts.history.workloads.append(Workload(self._place, None, clients.prefix, start, math.inf))
+        self._is_writing = True
+
+        async def write() -> None:
+            if not self._is_writing:
+                return
+            servers = [name for name in facts.current if name in facts.places.servers]
+            for name in facts.running_servers or servers:
+                clients.write_through(name)
+            if any(region.leaderless_since for region in facts.leadership.regions.values()):
+                reason = await why_no_quorum(backend, facts, self._former_hosts)
+                facts.quorum_samples.append((backend.now, reason))
+            backend.do_at(backend.now + INTERVAL, write)
+
+        backend.do_at(start, write)
+        await self._sleep(INTERVAL)  # A write from before the first restart must survive too.

@@ -1,0 +1,133 @@
+"""Compares what `run rollout --like` predicts with what `kubectl rollout restart` then does."""
+
+from __future__ import annotations
+
+import statistics
+import threading
+import time  # noqa: TID251 - real programs
+from collections.abc import Callable, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+from itertools import pairwise
+from typing import NamedTuple
+
+import httpx
+
+from reproduce.kubernetes.cluster import Workload, wait_until
+
+SEEDS = "1..20"
+WRITE_INTERVAL = 1.0
+OUTAGE_MIN = 2.0
+"""Seconds between two successful writes from which on they count as an outage."""
+TOLERANCE, TOLERANCE_SECONDS = 0.3, 5.0
+ROLLOUT_TIME = 420.0
+"""Seconds after which a rollout counts as stuck."""
+READ_TIME = 20.0
+_LEAVE = "leave_on_terminate = true\n"
+
+
+def _without_volume(workload: Workload) -> None:
+    workload.pod["volumes"][1] = {"name": "data", "emptyDir": {}}
+
+
+class Rollout(NamedTuple):
+    """A product, and a change to its manifest."""
+
+    product: str
+    change: Callable[[Workload], None] = lambda _: None
+
+
+ROLLOUTS = {
+    "consul": Rollout("consul"),
+    "consul-leave": Rollout("consul", lambda workload: workload.configure(_LEAVE)),
+    "consul-no-volume": Rollout("consul", _without_volume),
+    "nomad": Rollout("nomad"),
+    "nomad-leave": Rollout("nomad", lambda workload: workload.configure(_LEAVE)),
+    "dskit": Rollout("dskit"),
+}
+
+
+class Outcome(NamedTuple):
+    """The result of a real rollout."""
+
+    outage: float
+    """The longest time in seconds without a successful write through any pod."""
+    has_recovered: bool
+    """Whether the rollout finished, all pods form one cluster, and its data is still there."""
+
+
+class Prediction(NamedTuple):
+    """The median outage in seconds, and the number of simulated runs that passed all checks."""
+
+    outage: float
+    passed: int
+    runs: int
+
+
+def roll_out(workload: Workload) -> Outcome:
+    """Restart all pods, with one write a second through each, until the cluster has recovered."""
+    if workload.product != "dskit":
+        wait_until(lambda: workload.write(next(iter(workload.addresses().values())), "before"))
+    successes, is_done = [time.monotonic()], threading.Event()
+
+    def write(address: str) -> None:
+        with suppress(httpx.HTTPError):
+            if workload.write(address, "during"):
+                successes.append(time.monotonic())
+
+    def keep_writing() -> None:
+        with ThreadPoolExecutor(40) as pool:  # A write without a leader is held for seconds.
+            while not is_done.is_set():
+                addresses = workload.addresses().values() or [""]
+                for address in addresses:
+                    pool.submit(write, address)
+                    is_done.wait(WRITE_INTERVAL / len(addresses))
+
+    writer = threading.Thread(target=keep_writing)
+    writer.start()
+    has_recovered = False
+    try:
+        workload.kubectl("rollout", "restart", workload.resource)
+        with suppress(TimeoutError):
+            wait_until(lambda: workload.is_rolled_out() and workload.is_healthy(), ROLLOUT_TIME)
+            has_recovered = True
+        successes.append(time.monotonic())
+    finally:
+        is_done.set()
+        writer.join()
+    gaps = (later - earlier for earlier, later in pairwise(sorted(successes)))
+    return Outcome(max(gaps), has_recovered and _has_kept_data(workload))
+
+
+def _has_kept_data(workload: Workload) -> bool:
+    with suppress(TimeoutError):
+        wait_until(lambda: workload.product == "dskit" or workload.has_key("before"), READ_TIME)
+        return True
+    return False
+
+
+def predict(workload: Workload) -> Prediction:
+    """Simulate the rollout."""
+    results = workload.json_of("run", "rollout", "--like", workload.target, "--seeds", SEEDS)
+    outage = statistics.median(result["write_outage_s"] or 0.0 for result in results)
+    return Prediction(outage, sum(result["passed"] for result in results), len(results))
+
+
+def apply_tuning(workloads: Sequence[Workload]) -> list[str]:
+    """Execute the commands that `tune` prints for the first of equal workloads; return them."""
+    first = workloads[0]
+    advice = first.json_of("tune", "--scenario", "rollout", "--like", first.target)
+    if advice["configuration"]:
+        raise RuntimeError(f"expected only commands, got {advice['configuration']}")
+    for workload in workloads:
+        for command in advice["commands"]:
+            workload.execute(command.replace(first.name, workload.name))
+        wait_until(workload.is_rolled_out)
+    return list(advice["commands"])
+
+
+def agrees(predicted: float, real: float) -> bool:
+    """Return whether two medians agree on whether there is an outage, and on its length."""
+    if (predicted >= OUTAGE_MIN) != (real >= OUTAGE_MIN):
+        return False
+    return abs(predicted - real) <= max(TOLERANCE * real, TOLERANCE_SECONDS)

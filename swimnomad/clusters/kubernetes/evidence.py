@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 import time
+from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from datetime import datetime
@@ -18,7 +19,7 @@ from swimnomad.clusters.kubernetes.objects import (
     Event,
     NetworkPolicy,
     Pod,
-    PolicyRule,
+    PolicyPort,
     StateDetails,
     has_labels,
 )
@@ -31,7 +32,6 @@ from swimnomad.clusters.state.namespace import (
     WorkloadFacts,
 )
 from swimnomad.live.runtime.nurseries import run_for_each
-from swimnomad.products.logs.messages import host_of
 
 WARNINGS_MAX = 2
 LINES_MAX = 2
@@ -53,9 +53,9 @@ _MESH_ANNOTATIONS = {
 
 async def read_facts(inventory: Inventory) -> NamespaceFacts:
     """Read the events and policies, and describe the pods as they were last listed."""
-    events = await inventory.list_all(Event, "events", "--field-selector=type=Warning") or ()
+    events = await inventory.list_all(Event, "events", "--field-selector=involvedObject.kind=Pod")
     policies = await inventory.list_all(NetworkPolicy, "networkpolicies") or ()
-    pods = {pod.metadata.name: pod_facts(pod, inventory, events) for pod in inventory.pods}
+    pods = describe_pods(inventory, events or ())
 
     async def add_last_lines(pod: PodFacts) -> None:
         container = f"--container={inventory.groups[pod.workload].program.container.name}"
@@ -67,7 +67,7 @@ async def read_facts(inventory: Inventory) -> NamespaceFacts:
             pods[pod.name] = replace(pod, last_lines=tuple(filter(None, lines))[-LINES_MAX:])
 
     await run_for_each(add_last_lines, [pod for pod in pods.values() if pod.last_exit][:TAILS_MAX])
-    workloads = (workload_facts(group, inventory, policies) for group in inventory.groups.values())
+    workloads = (_workload_facts(group, inventory, policies) for group in inventory.groups.values())
     return NamespaceFacts(
         context=inventory.kubectl.context,
         name=inventory.kubectl.namespace,
@@ -90,16 +90,32 @@ def _seconds(moment: datetime | None) -> float:
 # --- pods -----------------------------------------------------------------------------------------
 
 
-def pod_facts(pod: Pod, inventory: Inventory, events: Sequence[Event] = ()) -> PodFacts:
-    """Describe one of the cluster's pods."""
-    group = inventory.groups[pod.owner]
-    name = group.program.container.name
-    statuses = (status for status in pod.status.container_statuses if status.name == name)
-    status = next(statuses, ContainerStatus(name=name))
-    ended = status.state.terminated or status.last_state.terminated
+def describe_pods(inventory: Inventory, events: Sequence[Event] = ()) -> dict[str, PodFacts]:
+    """Describe the cluster's pods, by name."""
+    events_by_uid = defaultdict(list)
+    for event in events:
+        events_by_uid[event.involved_object.uid].append(event)
+    new_revisions = {key: _new_revision(group) for key, group in inventory.groups.items()}
+    return {
+        pod.metadata.name: _pod_facts(
+            pod,
+            inventory.groups[pod.owner].program.container.name,
+            events_by_uid[pod.metadata.uid],
+            is_updated=pod.revision == new_revisions[pod.owner],
+        )
+        for pod in inventory.pods
+    }
+
+
+def _pod_facts(pod: Pod, container: str, events: Sequence[Event], *, is_updated: bool) -> PodFacts:
+    statuses = (status for status in pod.status.container_statuses if status.name == container)
+    status = next(statuses, ContainerStatus(name=container))
     waiting = _obstacle(pod, status)
-    own = (event for event in events if event.involved_object.uid == pod.metadata.uid)
-    warnings = dict.fromkeys(_excerpt(f"{event.reason}: {event.message}") for event in own)
+    warnings = dict.fromkeys(
+        _excerpt(f"{event.reason}: {event.message}") for event in events if event.type == "Warning"
+    )
+    # A warning about the probe proves nothing: it also fails on a program that has crashed.
+    killed = f"Container {container} failed liveness probe"
     return PodFacts(
         name=pod.metadata.name,
         workload=pod.owner,
@@ -108,15 +124,21 @@ def pod_facts(pod: Pod, inventory: Inventory, events: Sequence[Event] = ()) -> P
         is_running=status.state.running is not None,
         is_ready=pod.is_ready,
         is_terminating=pod.metadata.deletion_timestamp is not None,
-        is_updated=_is_updated(pod, group, inventory.pods),
+        is_updated=is_updated,
         waiting_reason=waiting.reason,
         waiting_message=_excerpt(waiting.message),
         restarts=status.restart_count,
-        last_exit=Exit(ended.reason, ended.exit_code, _seconds(ended.finished_at))
-        if ended
-        else None,
+        last_exit=_last_exit(status),
+        failed_liveness=any(event.message.startswith(killed) for event in events),
         warnings=tuple(warnings)[-WARNINGS_MAX:],
     )
+
+
+def _last_exit(status: ContainerStatus) -> Exit | None:
+    if (ended := status.state.terminated or status.last_state.terminated) is None:
+        return None
+    started, finished = _seconds(ended.started_at), _seconds(ended.finished_at)
+    return Exit(ended.reason, ended.exit_code, finished, finished - started if started else 0.0)
 
 
 def _obstacle(pod: Pod, status: ContainerStatus) -> StateDetails:
@@ -130,33 +152,34 @@ def _obstacle(pod: Pod, status: ContainerStatus) -> StateDetails:
     return status.state.waiting or StateDetails()
 
 
-def _is_updated(pod: Pod, group: Group, pods: Sequence[Pod]) -> bool:
-    def revision(one: Pod) -> str:
-        labels = one.metadata.labels
-        return labels.get("controller-revision-hash") or labels.get("pod-template-hash", "")
-
-    if group.workload and (status := group.workload.status).update_revision:
-        return revision(pod) == status.update_revision != status.current_revision
-    revisions = {revision(other) for other in pods if other.owner == pod.owner}
-    return len(revisions) > 1 and revision(pod) == revision(group.model)
+def _new_revision(group: Group) -> str | None:
+    """Return the revision that a workload is rolling out; None if no rollout is in progress."""
+    # With OnDelete, the status can keep the old revision after the last pod was replaced. See
+    # kubernetes/kubernetes#73492.
+    if group.workload and group.workload.strategy.type != "OnDelete":
+        status = group.workload.status
+        if status.update_revision != status.current_revision:
+            return status.update_revision
+    revisions = {pod.revision for pod in group.pods}
+    return group.model.revision if len(revisions) > 1 else None
 
 
 # --- workloads ------------------------------------------------------------------------------------
 
 
-def workload_facts(
-    group: Group, inventory: Inventory, policies: Sequence[NetworkPolicy] = ()
+def _workload_facts(
+    group: Group, inventory: Inventory, policies: Sequence[NetworkPolicy]
 ) -> WorkloadFacts:
-    """Describe one of the cluster's workloads."""
-    container, node = group.program.container, group.node(group.model)
-    port = node.ports.get(node.joining.port, node.joining.port)
+    container, node, port = group.program.container, group.node(group.model), group.gossip_port
     needs_udp = group.program.product.packets == "udp" and not node.is_client
-    declared = {one.protocol: one for one in container.ports if one.container_port == port}
-    tcp_only = list(_tcp_only_policies(group, port, policies))
-    if {protocol for protocol, one in declared.items() if one.host_port} == {"TCP"}:
+    declared = group.declared_gossip_ports
+    tcp_only = list(_tcp_only_policies(group, policies))
+    if {protocol for protocol, entry in declared.items() if entry.host_port} == {"TCP"}:
         tcp_only.append("its `hostPort`")
-    names = {address: _service_name(address, inventory) for address in group.joins}
-    services = {name: _join_service(name, inventory) for name in names.values() if name}
+    names = {address: inventory.service_in(address) for address in group.joins}
+    services = {
+        name: _join_service(name, inventory) for name in sorted(set(names.values())) if name
+    }
     sidecar, annotations = _capturing_sidecar(group.model, port)
     return WorkloadFacts(
         resource=group.resource,
@@ -169,11 +192,7 @@ def workload_facts(
         has_readiness_probe=container.readiness_probe is not None,
         volatile_data=_volatile_data(group),
         join_services=tuple(filter(None, services.values())),
-        other_joins=tuple(
-            "provider=…" if "=" in address else address  # A cloud auto-join may hold credentials.
-            for address, name in names.items()
-            if services.get(name) is None
-        ),
+        other_joins=tuple(address for address, name in names.items() if not services.get(name)),
         tcp_only=tuple(tcp_only) if needs_udp and not group.model.spec.host_network else (),
         declares_udp=not needs_udp or set(declared) != {"TCP"},
         sidecar="" if node.is_client else sidecar,
@@ -183,65 +202,53 @@ def workload_facts(
 
 def _volatile_data(group: Group) -> str:
     """Return where the data directory is, if it does not outlast the pod."""
-    if not (directory := group.setting(group.program.product.joining.keyring_at)).startswith("/"):
+    directory = group.setting(group.program.product.joining.keyring_at)
+    if not directory.startswith("/"):
         return ""
     if (mount := mount_of(group.program.container.volume_mounts, directory)) is None:
         return "the container's own file system"
     for volume in group.model.spec.volumes:
-        if volume.name == mount.name and (volume.empty_dir, volume.ephemeral) != (None, None):
-            return f"the {'ephemeral' if volume.ephemeral else 'emptyDir'} volume {volume.name}"
+        if volume.name == mount.name and volume.empty_dir is not None:
+            return f"the emptyDir volume {volume.name}"
+        if volume.name == mount.name and volume.ephemeral is not None:
+            return f"the ephemeral volume {volume.name}"
     return ""
-
-
-def _service_name(address: str, inventory: Inventory) -> str:
-    """Return the Service of this namespace that a join address names; empty if it names none."""
-    host, namespace = host_of(address.rpartition("+")[2]), inventory.kubectl.namespace
-    if not re.fullmatch(r"[\w.-]+", host) or re.fullmatch(r"[\d.]+|localhost", host):
-        return ""
-    labels = [label for label in host.lower().rstrip(".").split(".") if label[:1] != "_"]
-    is_qualified = "svc" in labels[2:]
-    if is_qualified:
-        labels = labels[: labels.index("svc", 2)]
-    pods = {pod.metadata.name for pod in inventory.pods}
-    if len(labels) == 2 and labels[0] in pods and not is_qualified:
-        return labels[1]
-    if len(labels) > 1:
-        return labels[-2] if labels[-1] == namespace else ""
-    return "" if pods.issuperset(labels) else labels[0]
 
 
 def _join_service(name: str, inventory: Inventory) -> JoinService | None:
     """Describe a Service; None if the Services are unread, or its endpoints are not pods."""
     if inventory.services is None:
         return None
-    service = next((one for one in inventory.services if one.metadata.name == name), None)
-    if service is None:
+    if (service := inventory.services.get(name)) is None:
         return JoinService(name=name, exists=False)
     if not (selector := service.spec.selector):
         return None
-    pods = [pod for pod in inventory.pods if has_labels(pod.metadata, selector)]
+    selected = [pod for pod in inventory.all_pods if has_labels(pod.metadata, selector)]
+    pods = [pod for pod in selected if pod.owner in inventory.groups]
     return JoinService(
         name=name,
         exists=True,
         selector=selector,
         pods=len(pods),
         ready_pods=sum(pod.is_ready for pod in pods),
+        other_pods=len(selected) - len(pods),
         hides_unready=not service.spec.publish_not_ready_addresses,
     )
 
 
-def _tcp_only_policies(group: Group, port: int, policies: Sequence[NetworkPolicy]) -> Iterator[str]:
-    """Yield the policies that admit TCP to a port, if none admits UDP from any source."""
-    own = [one for one in group.program.container.ports if one.container_port == port]
+def _tcp_only_policies(group: Group, policies: Sequence[NetworkPolicy]) -> Iterator[str]:
+    """Yield the policies that admit TCP to the gossip port, if none admits UDP from any source."""
+    port, declared = group.gossip_port, group.declared_gossip_ports
 
-    def admits(rule: PolicyRule, protocol: str) -> bool:
-        names = [one.name for one in own if one.protocol == protocol]
-        return not rule.ports or any(
-            one.port in (None, port, *names)
-            or (isinstance(one.port, int) and one.port <= port <= one.end_port)
-            for one in rule.ports
-            if one.protocol == protocol
-        )
+    def is_gossip(entry: PolicyPort) -> bool:
+        if isinstance(entry.port, str):
+            return entry.protocol in declared and declared[entry.protocol].name == entry.port
+        return entry.port is None or entry.port <= port <= (entry.end_port or entry.port)
+
+    def admits(policy: NetworkPolicy, protocol: str) -> bool:
+        rules = policy.spec.ingress
+        entries = (entry for rule in rules for entry in rule.ports if entry.protocol == protocol)
+        return any(not rule.ports for rule in rules) or any(map(is_gossip, entries))
 
     applied = [
         policy
@@ -249,11 +256,11 @@ def _tcp_only_policies(group: Group, port: int, policies: Sequence[NetworkPolicy
         if "Ingress" in policy.spec.policy_types
         and has_labels(group.model.metadata, policy.spec.pod_selector.match_labels)
     ]
-    if any(admits(rule, "UDP") for policy in applied for rule in policy.spec.ingress):
+    if any(admits(policy, "UDP") for policy in applied):
         return
     for policy in applied:
         is_certain = not policy.spec.pod_selector.match_expressions
-        if is_certain and any(admits(rule, "TCP") for rule in policy.spec.ingress):
+        if is_certain and admits(policy, "TCP"):
             yield f"the NetworkPolicy {policy.metadata.name}"
 
 

@@ -8,8 +8,8 @@ import threading
 from collections import deque
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
 from contextlib import asynccontextmanager
+from urllib.parse import urlsplit
 
-import httpx
 import trio
 
 from swimnomad.clusters.kubernetes.kubectl import CALL_TIME, Kubectl, KubectlError
@@ -45,19 +45,10 @@ class PodTunnels:
 
     @asynccontextmanager
     async def route(self, url: str) -> AsyncIterator[str]:
-        pod, address = self._pods[url], httpx.URL(url)
+        pod, address = self._pods[url], urlsplit(url)
         if not pod.is_running:
             raise NoReply("silent", "its container is not running")
-        forward = self._forwards.get((url, pod.name))
-        if forward is None or forward.has_ended.is_set():
-            arguments = f"pod/{pod.name}", f":{address.port}", "--address=127.0.0.1"
-            forward = _Forward(self._kubectl.command("port-forward", *arguments))
-            self._forwards[url, pod.name] = forward
-        await _wait(forward.has_started, CALL_TIME)
-        if not forward.port:
-            error = KubectlError("".join(forward.errors))
-            needs = "; it needs create on pods/portforward" if error.permission else ""
-            raise NoReply("skipped" if needs else "silent", f"port-forward failed: {error}{needs}")
+        forward = await self._open(url, pod)
         forward.has_failed.clear()
         try:
             yield f"{address.scheme}://127.0.0.1:{forward.port}"
@@ -68,10 +59,27 @@ class PodTunnels:
             await _wait(forward.has_failed, _REPORT_TIME)
             if not forward.has_failed.is_set():
                 raise
-            if any("connection refused" in line for line in forward.errors):
+            if "connection refused" in "".join(forward.errors):
                 text = f"nothing listens on port {address.port} of localhost in its pod"
                 raise NoReply("silent", text) from None
             raise NoReply("silent", "the port-forward to its pod was closed") from None
+
+    async def _open(self, url: str, pod: PodFacts) -> _Forward:
+        """Return a port-forward that listens, or raise `NoReply`."""
+        forward = self._forwards.get((url, pod.name))
+        if forward is None or forward.has_ended.is_set():
+            try:
+                forward = _Forward(self._kubectl, pod.name, urlsplit(url).port)
+            except OSError as problem:
+                raise NoReply("skipped", f"cannot run kubectl: {problem.strerror}") from None
+            self._forwards[url, pod.name] = forward
+        await _wait(forward.has_started, CALL_TIME)
+        if forward.port:
+            return forward
+        # This says nothing about the program, which must not be taken for stopped.
+        error = KubectlError("".join(forward.errors))
+        needs = f"; it needs {error.permission}" if error.permission else ""
+        raise NoReply("skipped", f"port-forward failed: {error}{needs}")
 
     def close(self) -> None:
         while self._forwards:
@@ -81,13 +89,14 @@ class PodTunnels:
 class _Forward:
     """One process of `kubectl port-forward`. A thread reads its output."""
 
-    def __init__(self, command: list[str]) -> None:
+    def __init__(self, kubectl: Kubectl, pod: str, pod_port: int | None) -> None:
         self.port = 0
         self.errors: deque[str] = deque(maxlen=3)
         self.has_started, self.has_failed = threading.Event(), threading.Event()
         self.has_ended = threading.Event()
         self._process = subprocess.Popen(
-            command,
+            kubectl.command("port-forward", f"pod/{pod}", f":{pod_port}", "--address=127.0.0.1"),
+            cwd=kubectl.directory,
             stdin=subprocess.DEVNULL,
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,
@@ -99,8 +108,8 @@ class _Forward:
     def _read_output(self) -> None:
         with self._process:
             for line in self._process.stdout or ():
-                if found := _FORWARDING.match(line):
-                    self.port = int(found[1])
+                if listening := _FORWARDING.match(line):
+                    self.port = int(listening[1])
                     self.has_started.set()
                 elif not line.startswith("Handling connection"):
                     self.errors.append(line)
@@ -110,7 +119,7 @@ class _Forward:
 
     def stop(self) -> None:
         self._process.kill()
-        self.has_ended.wait(_REPORT_TIME)
+        self._process.wait()
 
 
 async def _wait(event: threading.Event, seconds: float) -> None:

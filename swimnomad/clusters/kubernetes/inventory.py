@@ -2,16 +2,25 @@
 
 from __future__ import annotations
 
-from collections import Counter
-from collections.abc import Iterable, Sequence
+import re
+from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import TypeVar
 
 from swimnomad.base.prose import abbreviated, listed, natural_order
+from swimnomad.base.redaction import redact
 from swimnomad.clusters.attached_node import AttachedNode
 from swimnomad.clusters.kubernetes.kubectl import Kubectl, KubectlError
-from swimnomad.clusters.kubernetes.objects import ConfigMap, Items, Pod, Service, Workload
+from swimnomad.clusters.kubernetes.objects import (
+    ConfigMap,
+    Items,
+    Pod,
+    Port,
+    Service,
+    Workload,
+    has_labels,
+)
 from swimnomad.clusters.kubernetes.programs import (
     PodProgram,
     config_maps_of,
@@ -23,14 +32,16 @@ from swimnomad.errors import UsageError
 from swimnomad.live.cluster.registry import ClusterRefusal
 from swimnomad.live.runtime.nurseries import run_for_each
 from swimnomad.products.configuration.documents import ConfigDocument
-from swimnomad.products.configuration.values import last_value, values_at
+from swimnomad.products.configuration.values import last_value, port_in, values_at
 from swimnomad.products.joining import Places
+from swimnomad.products.logs.messages import host_of
 from swimnomad.products.product import Product
 from swimnomad.products.program import Program
 
 _WORKLOAD_KINDS = ("statefulsets", "deployments", "daemonsets")
 _RELEASE_LABELS = ("app.kubernetes.io/instance", "release")
 """The labels with which charts and operators mark the pods of one installation."""
+_DNS_NAME = re.compile(r"[a-z0-9][a-z0-9-]*(?:\.[a-z0-9][a-z0-9-]*)*")
 T = TypeVar("T")
 
 
@@ -42,6 +53,7 @@ class Group:
         resource: The owner's name for kubectl.
         model: The newest pod or, if there is none, the template. Its settings stand for all.
         workload: The owner; None if it is of another kind, or could not be read.
+        pods: Its pods as they were last listed, in natural order.
     """
 
     resource: str
@@ -49,11 +61,31 @@ class Group:
     program: PodProgram
     workload: Workload | None
     documents: Sequence[ConfigDocument] = field(default=(), init=False)
+    pods: list[Pod] = field(default_factory=list, init=False)
 
     @property
-    def release(self) -> str:
-        """The name of the installation that it is part of; empty if it has none."""
-        return next(filter(None, map(self.model.metadata.labels.get, _RELEASE_LABELS)), "")
+    def name(self) -> str:
+        """The owner's name without its kind."""
+        return self.resource.partition("/")[2]
+
+    @property
+    def installation(self) -> tuple[Product, str]:
+        """Its product, and the name of its release, which may be empty."""
+        labels = self.model.metadata.labels
+        release = next((labels[key] for key in _RELEASE_LABELS if key in labels), "")
+        return self.program.product, release
+
+    @property
+    def gossip_port(self) -> int:
+        """The configured gossip port, or else the default."""
+        joining = self.program.product.joining
+        return port_in(self.setting(joining.port_at)) or joining.port
+
+    @property
+    def declared_gossip_ports(self) -> dict[str, Port]:
+        """The container's entries for the gossip port, by protocol."""
+        ports, number = self.program.container.ports, self.gossip_port
+        return {port.protocol: port for port in ports if port.container_port == number}
 
     def setting(self, places: Places) -> str:
         """Return the value of a setting; empty if it is not set, or comes from a Secret."""
@@ -64,8 +96,11 @@ class Group:
     @property
     def joins(self) -> list[str]:
         """The addresses that its nodes are configured to join."""
-        values = values_at(self.documents, self.program.product.joining.addresses_at)
-        return list(dict.fromkeys(one for value in values for one in value.split(",") if one))
+        addresses = []
+        for value in values_at(self.documents, self.program.product.joining.addresses_at):
+            # A cloud auto-join may hold credentials.
+            addresses += ["provider=…"] if "=" in value else redact(value).split(",")
+        return [address for address in dict.fromkeys(addresses) if address]
 
     def node(self, pod: Pod) -> AttachedNode:
         """Return a new node for one of its pods."""
@@ -83,7 +118,7 @@ class Inventory:
     Attributes:
         groups: The workloads of the cluster, by their names for kubectl.
         selected: The one that the user has named; empty if none.
-        services: None if they could not be read.
+        services: The Services by name; None if they could not be read.
     """
 
     def __init__(self, kubectl: Kubectl) -> None:
@@ -91,7 +126,7 @@ class Inventory:
         self.all_pods: Sequence[Pod] = ()
         self.groups: dict[str, Group] = {}
         self.selected = ""
-        self.services: Sequence[Service] | None = None
+        self.services: dict[str, Service] | None = None
         self.unread: dict[str, UnreadObjects] = {}
         self.notes: list[str] = []
 
@@ -113,17 +148,46 @@ class Inventory:
             needs = f"; this needs {error.permission}" if error.permission else ""
             text = f"cannot list the pods in the namespace {self.kubectl.namespace}: {error}{needs}"
             raise ClusterRefusal(text) from None
-        live = (pod for pod in pods if pod.status.phase not in ("Succeeded", "Failed"))
+        # A name becomes an argument of kubectl, and the name of a log file.
+        valid = (pod for pod in pods if _DNS_NAME.fullmatch(pod.metadata.name))
+        live = (pod for pod in valid if pod.status.phase not in ("Succeeded", "Failed"))
         self.all_pods = sorted(live, key=lambda pod: natural_order(pod.metadata.name))
+        self._assign_pods()
+
+    def _assign_pods(self) -> None:
+        for group in self.groups.values():
+            group.pods = []
+        for pod in self.pods:
+            self.groups[pod.owner].pods.append(pod)
+
+    def service_in(self, address: str) -> str:
+        """Return the name of the Service in a join address; empty if it is not in this namespace.
+
+        The form is `[dns+][_PORT._tcp.][POD.]SERVICE[.NAMESPACE[.svc[.DOMAIN]]][:PORT]`.
+        """
+        host = host_of(address.rpartition("+")[2]).lower().rstrip(".")
+        host = re.sub(r"^_[\w-]+\._(?:tcp|udp)\.", "", host)
+        if host == "localhost" or not _DNS_NAME.fullmatch(host):
+            return ""
+        labels = host.split(".")
+        workload, _, ordinal = labels[0].rpartition("-")
+        if ordinal.isdecimal() and f"statefulset/{workload}" in self.groups:
+            del labels[0]
+        match labels:
+            case [service]:
+                return service
+            case [service, namespace] | [service, namespace, "svc", *_]:
+                return service if namespace == self.kubectl.namespace else ""
+        return ""
 
     async def list_all(self, kind: type[T], resource: str, *flags: str) -> Sequence[T] | None:
         """Return the objects of a kind; if that fails, note why and return None."""
         try:
-            found: Items[T] = await self.kubectl.read(Items[kind], "get", resource, *flags)  # type: ignore[valid-type]
+            listing: Items[T] = await self.kubectl.read(Items[kind], "get", resource, *flags)  # type: ignore[valid-type]
         except KubectlError as error:
             self.note_unread(resource, error)
             return None
-        return found.items
+        return listing.items
 
     def note_unread(self, what: str, error: KubectlError) -> None:
         """Record that something could not be read."""
@@ -140,16 +204,28 @@ class Inventory:
         workloads: list[Workload] = []
 
         async def list_kind(resource: str) -> None:
-            if resource == "services":
-                self.services = await self.list_all(Service, resource)
-            else:
-                workloads.extend(await self.list_all(Workload, resource) or ())
+            workloads.extend(await self.list_all(Workload, resource) or ())
 
-        await run_for_each(list_kind, (*_WORKLOAD_KINDS, "services"))
+        await run_for_each(list_kind, _WORKLOAD_KINDS)
+        if (services := await self.list_all(Service, "services")) is not None:
+            self.services = {service.metadata.name: service for service in services}
         groups = self._groups_of({workload.resource: workload for workload in workloads})
         groups = [group for group in groups if product in (None, group.program.product)]
         self.groups = {group.resource: group for group in self._select(groups, name)}
         await self._read_settings()
+        if self.product.packets == "tcp":
+            members = {key: group for key, group in self.groups.items() if self._gossips(group)}
+            self.groups = members or self.groups
+        self._assign_pods()
+
+    def _gossips(self, group: Group) -> bool:
+        """Return whether a component of Loki, Mimir or Tempo gossips. All have the same file."""
+        for address in group.joins:
+            service = (self.services or {}).get(self.service_in(address))
+            selector = service.spec.selector if service else None
+            if selector and has_labels(group.model.metadata, selector):
+                return True
+        return bool(group.declared_gossip_ports)
 
     def _groups_of(self, workloads: dict[str, Workload]) -> list[Group]:
         models = {resource: workload.spec.template for resource, workload in workloads.items()}
@@ -162,22 +238,23 @@ class Inventory:
         ]
 
     def _select(self, groups: Sequence[Group], name: str) -> list[Group]:
-        where, names = f"the namespace {self.kubectl.namespace}", _names(groups)
+        where = f"the namespace {self.kubectl.namespace}"
         if not groups:
             raise ClusterRefusal(f"no pod in {where} runs a known product")
         if name:
-            named = [one for one in groups if name in (one.resource, *_names([one]))]
+            named = [group for group in groups if name in (group.resource, group.name)]
             if len(named) != 1:
                 resources = abbreviated([group.resource for group in groups], 8)
                 raise ClusterRefusal(f"expected a workload of {where} ({resources}), got {name!r}")
             self.selected = named[0].resource
-            return [group for group in groups if _installation(group) == _installation(named[0])]
-        installations = Counter(map(_installation, groups))
+            return [group for group in groups if group.installation == named[0].installation]
+        installations = {group.installation: group.name for group in groups}
         if len(installations) > 1:
             titles = listed(sorted({product.title for product, _ in installations}))
+            names = abbreviated(list(installations.values()))
             raise UsageError(
                 f"{where} has {len(installations)} installations of {titles}; select one with"
-                f" k8s:{self.kubectl.namespace}/WORKLOAD, where WORKLOAD is {abbreviated(names, 8)}"
+                f" k8s:{self.kubectl.namespace}/WORKLOAD, for example with {names}"
             )
         return list(groups)
 
@@ -186,8 +263,8 @@ class Inventory:
 
         async def read_config_map(name: str) -> None:
             try:
-                found = await self.kubectl.read(ConfigMap, "get", f"configmap/{name}")
-                config_maps[name] = found.data
+                config_map = await self.kubectl.read(ConfigMap, "get", f"configmap/{name}")
+                config_maps[name] = config_map.data
             except KubectlError as error:  # A missing one is optional, or keeps the pod pending.
                 if error.permission:
                     self.note_unread("configmaps", error)
@@ -200,11 +277,3 @@ class Inventory:
             group.documents = await read_pod_settings(
                 group.model, group.program, config_maps, self.notes
             )
-
-
-def _installation(group: Group) -> tuple[Product, str]:
-    return group.program.product, group.release
-
-
-def _names(groups: Iterable[Group]) -> list[str]:
-    return [group.resource.partition("/")[2] for group in groups]

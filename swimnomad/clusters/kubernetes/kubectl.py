@@ -6,6 +6,7 @@ import re
 import shutil
 import subprocess
 from collections.abc import Sequence
+from pathlib import Path
 from typing import Literal, TypeVar
 
 import msgspec
@@ -46,10 +47,15 @@ class Kubectl:
     """Calls kubectl for one namespace. Methods raise `KubectlError`.
 
     The context is named in every call, so that switching it meanwhile has no effect.
+
+    Attributes:
+        directory: The working directory of all calls, since KUBECONFIG may be a relative path.
     """
 
     def __init__(self, namespace: str, context: str = "") -> None:
         self.namespace, self.context = namespace, context
+        self.directory = Path.cwd()
+        self._limiter = trio.CapacityLimiter(PARALLEL_MAX)
 
     @classmethod
     async def in_current_context(cls, namespace: str) -> Kubectl:
@@ -69,9 +75,11 @@ class Kubectl:
 
     async def run(self, verb: ReadVerb, *arguments: str) -> bytes:
         """Return the output of a call."""
+        command = self.command(verb, *arguments)
         try:
-            with trio.fail_after(CALL_TIME):
-                status, output, errors = await _run(self.command(verb, *arguments))
+            async with self._limiter:
+                with trio.fail_after(CALL_TIME):
+                    status, output, errors = await _run(command, self.directory)
         except trio.TooSlowError:
             raise KubectlError(f"kubectl did not finish within {CALL_TIME:g} s") from None
         except (OSError, MalformedMessage) as error:
@@ -89,10 +97,14 @@ class Kubectl:
             raise KubectlError(f"unexpected output: {error}") from None
 
 
-async def _run(command: Sequence[str]) -> tuple[int, bytes, bytes]:
+async def _run(command: Sequence[str], directory: Path) -> tuple[int, bytes, bytes]:
     """Return the exit status, the output and the errors of a process."""
     process = await trio.lowlevel.open_process(
-        command, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.PIPE
+        command,
+        cwd=directory,
+        stdin=subprocess.DEVNULL,
+        stdout=subprocess.PIPE,
+        stderr=subprocess.PIPE,
     )
     assert process.stdout is not None
     assert process.stderr is not None

@@ -35,7 +35,6 @@ class Reference(_Object, frozen=True):
 class Metadata(_Object, frozen=True):
     name: str = ""
     uid: str = ""
-    generation: int = 0
     labels: dict[str, str] = field(default_factory=dict)
     annotations: dict[str, str] = field(default_factory=dict)
     owner_references: tuple[Reference, ...] = ()
@@ -107,7 +106,9 @@ class Handler(_Object, frozen=True):
         """The command that it runs, or the path that it requests."""
         if self.sleep:
             return f"sleep {self.sleep.seconds}"
-        return " ".join(self.exec.command) if self.exec else (self.http_get or Action()).path
+        if self.exec:
+            return " ".join(self.exec.command)
+        return self.http_get.path if self.http_get else ""
 
 
 class Probe(Handler, frozen=True):
@@ -236,7 +237,14 @@ class Pod(_Object, frozen=True):
 
     @property
     def is_ready(self) -> bool:
-        return any((one.type, one.status) == ("Ready", "True") for one in self.status.conditions)
+        conditions = {condition.type: condition.status for condition in self.status.conditions}
+        return conditions.get("Ready") == "True"
+
+    @property
+    def revision(self) -> str:
+        """The hash of the template from which it was created."""
+        labels = self.metadata.labels
+        return labels.get("controller-revision-hash") or labels.get("pod-template-hash", "")
 
 
 # --- workloads ------------------------------------------------------------------------------------
@@ -281,6 +289,11 @@ class Workload(_Object, frozen=True):
         """Its name as in `Pod.owner`."""
         return f"{self.kind.lower()}/{self.metadata.name}"
 
+    @property
+    def strategy(self) -> Strategy:
+        """How it replaces its pods. The field's name depends on the kind."""
+        return self.spec.strategy or self.spec.update_strategy or Strategy()
+
 
 # --- other objects --------------------------------------------------------------------------------
 
@@ -301,6 +314,7 @@ class ConfigMap(_Object, frozen=True):
 
 class Event(_Object, frozen=True):
     involved_object: Reference
+    type: str = ""
     reason: str = ""
     message: str = ""
 

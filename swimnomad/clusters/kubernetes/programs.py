@@ -10,8 +10,11 @@ import re
 import shlex
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
+from itertools import dropwhile, pairwise
 from pathlib import PurePosixPath
 from typing import NamedTuple
+
+from msgspec.structs import replace
 
 from swimnomad.clusters.kubernetes.objects import Container, Mount, Pod, Variable, Volume
 from swimnomad.products.configuration.command_line import product_in, read_settings
@@ -25,8 +28,12 @@ ConfigMaps = Mapping[str, Mapping[str, str]]
 _SHELL_FLAG = re.compile(r"-[a-z]*c[a-z]*")
 _ASSIGNMENT = re.compile(r"([A-Za-z_]\w*)=(.*)")
 _REFERENCE = re.compile(r"\$\((\w+)\)")
-_WRAPPER_WORDS_MAX = 10
-"""How many words, such as `exec docker-entrypoint.sh`, may precede the program."""
+_WRAPPER = re.compile(r"(?:.*/)?(?:exec|env|dumb-init|tini|(?:ba)?sh|entrypoint|[^/]*\.sh)")
+"""The programs that run the rest of their command line."""
+_USER_WRAPPERS = ("gosu", "su-exec")
+"""The same, after the name of a user."""
+_VALUE_MAX = 10_000
+"""Characters kept of a variable. Variables that refer to each other can grow exponentially."""
 
 
 class PodProgram(NamedTuple):
@@ -46,21 +53,36 @@ def find_program(pod: Pod, namespace: str, config_maps: ConfigMaps) -> PodProgra
     for container in pod.spec.containers:
         environment = _environment(pod, container, namespace, config_maps)
         commands = list(_commands(container, environment))
-        copies = {words[-1]: words[-2] for words in commands if words[0] == "cp" and words[2:]}
+        copy_commands = (words for words in commands if words[0] == "cp" and len(words) > 2)
+        copies = {target: source for *_, source, target in copy_commands}
         for words in reversed(commands):
-            for start in reversed(range(min(len(words), _WRAPPER_WORDS_MAX))):
-                line = " ".join(words[start:])
-                if "=" not in words[start] and words[start][0] != "-" and (one := product_in(line)):
-                    return PodProgram(one, container, line, environment, copies)
+            line = " ".join(_without_wrappers(words))
+            if product := product_in(line):
+                return PodProgram(product, container, line, environment, copies)
     return None
+
+
+def _without_wrappers(words: list[str]) -> list[str]:
+    """Drop what precedes a program, such as `exec env A=1 docker-entrypoint.sh`."""
+
+    def precedes_program(word: str) -> bool:
+        return bool(_WRAPPER.fullmatch(word) or _ASSIGNMENT.match(word))
+
+    if "--" in words:
+        words = words[words.index("--") + 1 :]
+    words = list(dropwhile(precedes_program, words))
+    if words and PurePosixPath(words[0]).name in _USER_WRAPPERS:
+        return words[2:]
+    return words
 
 
 def config_maps_of(pod: Pod, container: Container) -> set[str]:
     """Return the names of the ConfigMaps from which a container gets files or variables."""
     mounted = {mount.name for mount in container.volume_mounts}
     volumes = (volume for volume in pod.spec.volumes if volume.name in mounted)
-    sources = [one.value_from.config_map_key_ref for one in container.env if one.value_from]
-    sources += [one.config_map_ref for one in container.env_from]
+    values = (variable.value_from for variable in container.env)
+    sources = [value.config_map_key_ref for value in values if value]
+    sources += [variables.config_map_ref for variables in container.env_from]
     names = {source.name for volume in volumes for source in volume.config_maps}
     return names | {source.name for source in sources if source}
 
@@ -72,7 +94,7 @@ def _environment(
         "metadata.name": pod.metadata.name,
         "metadata.namespace": namespace,
         "spec.nodeName": pod.spec.node_name,
-        "status.podIP": pod.status.pod_ip,
+        "status.podIP": pod.status.pod_ip or "pending",  # The port that follows it is known.
         "status.hostIP": pod.status.host_ip,
     }
     environment = {"HOSTNAME": pod.metadata.name}
@@ -88,27 +110,33 @@ def _environment(
         return fields.get(source.field_ref.field_path, "") if source.field_ref else ""
 
     for variable in container.env:
-        environment[variable.name] = value_of(variable)
+        environment[variable.name] = value_of(variable)[:_VALUE_MAX]
     return environment
 
 
 def _with_references(text: str, environment: Mapping[str, str]) -> str:
     """Expand `$(NAME)`, as the kubelet does."""
-    return _REFERENCE.sub(lambda found: environment.get(found[1]) or found[0], text)
+    return _REFERENCE.sub(lambda match: environment.get(match[1]) or match[0], text)
 
 
 def _commands(container: Container, environment: dict[str, str]) -> Iterator[list[str]]:
     """Yield the words of each command that a container runs. A script may add variables."""
     words = [_with_references(word, environment) for word in (*container.command, *container.args)]
-    flags = (index for index, word in enumerate(words[:-1]) if _SHELL_FLAG.fullmatch(word))
-    flag = next(flags, 0)
-    if flag and any(PurePosixPath(word).name.endswith("sh") for word in words[:flag]):
-        yield from _script_commands(words[flag + 1], environment)
+    if script := _shell_script(words):
+        yield from _script_commands(script, environment)
         return
-    if not container.command:  # An image's entrypoint usually runs what the image is named after.
-        words.insert(0, re.split("[:@]", PurePosixPath(container.image).name)[0])
-    if words := [word for word in words if word]:
+    if not container.command:
+        # An image's entrypoint runs what the image is named after, or else its arguments.
+        image_name = re.split("[:@]", PurePosixPath(container.image).name)[0]
+        yield [image_name, *words]
+    if words and not words[0].startswith("-"):
         yield words
+
+
+def _shell_script(words: Sequence[str]) -> str:
+    """Return the script in a command such as `sh -ec SCRIPT`; empty for any other command."""
+    from_shell = dropwhile(lambda word: not word.endswith("sh"), words)
+    return next((word for flag, word in pairwise(from_shell) if _SHELL_FLAG.fullmatch(flag)), "")
 
 
 def _script_commands(script: str, environment: dict[str, str]) -> Iterator[list[str]]:
@@ -117,7 +145,7 @@ def _script_commands(script: str, environment: dict[str, str]) -> Iterator[list[
             words = [expanded(word, environment) for word in shlex.split(line, comments=True)]
             words = [word for word in words if word and word != "export"]
             if len(words) == 1 and (assigned := _ASSIGNMENT.fullmatch(words[0])):
-                environment[assigned[1]] = assigned[2]
+                environment[assigned[1]] = assigned[2][:_VALUE_MAX]
             elif words:
                 yield words
 
@@ -126,10 +154,10 @@ async def read_pod_settings(
     pod: Pod, program: PodProgram, config_maps: ConfigMaps, notes: list[str]
 ) -> list[ConfigDocument]:
     """Return a program's configuration files, and then its command line."""
+    files = _mounted_files(pod, program.container, config_maps)
+    files |= {copy: files[source] for copy, source in program.copies.items() if source in files}
 
     async def read(path: str) -> dict[str, str]:
-        files = _mounted_files(pod, program.container, config_maps)
-        files |= {copy: files[one] for copy, one in program.copies.items() if one in files}
         if path in files:
             return {path: files[path]}
         inside = {
@@ -142,7 +170,8 @@ async def read_pod_settings(
         return {name: text for name, text in inside.items() if name.endswith((".hcl", ".json"))}
 
     product = Program(product=program.product.name)
-    return await read_settings(program.command, product, read, program.environment, notes)
+    documents = await read_settings(program.command, product, read, program.environment, notes)
+    return [replace(document, is_remote=True) for document in documents]
 
 
 def _mounted_files(pod: Pod, container: Container, config_maps: ConfigMaps) -> dict[str, str]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import heapq
 import logging
 import math
 import re
@@ -13,11 +14,10 @@ import trio
 from swimnomad.base.prose import plural
 from swimnomad.base.texts import printable
 from swimnomad.clusters.attached_node import AttachedNode, NodeExit
-from swimnomad.clusters.kubernetes.evidence import pod_facts, read_facts
+from swimnomad.clusters.kubernetes.evidence import describe_pods, read_facts
 from swimnomad.clusters.kubernetes.forwarding import PodTunnels
-from swimnomad.clusters.kubernetes.inventory import Group, Inventory
-from swimnomad.clusters.kubernetes.kubectl import PARALLEL_MAX, Kubectl, KubectlError
-from swimnomad.clusters.kubernetes.objects import has_labels
+from swimnomad.clusters.kubernetes.inventory import Inventory
+from swimnomad.clusters.kubernetes.kubectl import Kubectl, KubectlError
 from swimnomad.clusters.places.place import AttachOptions, Place, Use
 from swimnomad.clusters.state.namespace import NamespaceFacts, PodFacts, UnreadObjects
 from swimnomad.clusters.state.reader import INTERVAL, StateReader
@@ -53,28 +53,7 @@ async def open_kubernetes(
     await inventory.find_cluster(target[2] or "", program.definition if program else None)
     if inventory.product.api is None:
         raise UsageError(f"{inventory.product.title} has no HTTP API that swimnomad can read")
-    _drop_non_members(inventory)
     return KubernetesPlace(options.target, inventory)
-
-
-def _drop_non_members(inventory: Inventory) -> None:
-    """Leave out the components of Loki, Mimir and Tempo that do not gossip, such as gateways."""
-
-    def gossips(group: Group) -> bool:
-        default, labels = inventory.product.joining.port, group.model.metadata
-        port = group.node(group.model).ports.get(default, default)
-        return any(one.container_port == port for one in group.program.container.ports) or any(
-            service.spec.selector and has_labels(labels, service.spec.selector)
-            for service in inventory.services or ()
-            if any(
-                re.search(rf"\b{re.escape(service.metadata.name)}[.:]", f"{one}:")
-                for one in group.joins
-            )
-        )
-
-    if inventory.product.packets == "tcp":
-        members = {name: group for name, group in inventory.groups.items() if gossips(group)}
-        inventory.groups = members or inventory.groups
 
 
 class KubernetesPlace(Place):
@@ -119,10 +98,8 @@ class KubernetesPlace(Place):
         self._read_at = trio.current_time()
         views = {view.url: view for view in (await self._reader.read()).views}
         for name, pod in self._pods.items():
-            node, view = (
-                self.roster.nodes[name],
-                views.get(self._reader.url_of(name) or "", _UNREAD),
-            )
+            node = self.roster.nodes[name]
+            view = views.get(self._reader.url_of(name) or "", _UNREAD)
             node.take_view(view)
             node.host = view.host or pod.address or node.host
             if pod.is_terminating or view.contact == "skipped":
@@ -135,6 +112,7 @@ class KubernetesPlace(Place):
     async def _list_pods(self) -> dict[str, PodFacts]:
         try:
             await self.inventory.list_pods()
+            self.inventory.unread.pop("pods", None)
         except ClusterRefusal as error:  # A recording should outlast a restart of the API server.
             self.inventory.unread["pods"] = UnreadObjects(
                 "the latest state of the pods", str(error)
@@ -145,39 +123,48 @@ class KubernetesPlace(Place):
 
     def _update_nodes(self) -> None:
         inventory, before = self.inventory, self._pods
-        self._pods = {pod.metadata.name: pod_facts(pod, inventory) for pod in inventory.pods}
+        self._pods = describe_pods(inventory)
         for pod in inventory.pods:
             known = self.roster.nodes.get(pod.metadata.name)
             self.roster.add(known or inventory.groups[pod.owner].node(pod))
         for name, node in self.roster.nodes.items():
             _update_node(node, before.get(name), self._pods.get(name))
+        self._sample = self._choose_sample()
 
-        def urgency(pod: PodFacts) -> tuple[bool, ...]:
-            is_selected = pod.workload == inventory.selected
-            return not self.roster.nodes[pod.name].is_server, pod.is_ready, not is_selected
+    def _choose_sample(self) -> list[PodFacts]:
+        """Return the pods to read: all servers, then unready pods, then some of each workload."""
+        servers = {name for name in self._pods if self.roster.nodes[name].is_server}
+        groups = self.inventory.groups.values()
+        ranks = {pod.metadata.name: rank for group in groups for rank, pod in enumerate(group.pods)}
 
-        servers = sum(self.roster.nodes[name].is_server for name in self._pods)
-        chosen = sorted(self._pods.values(), key=urgency)[: max(servers, PODS_MAX)]
-        self._sample = [pod for pod in self._pods.values() if pod in chosen]
+        def priority(name: str) -> tuple[int, ...]:
+            pod = self._pods[name]
+            is_selected = pod.workload == self.inventory.selected
+            return name in servers, bool(pod.address), not pod.is_ready, is_selected, -ranks[name]
+
+        chosen = set(heapq.nlargest(max(len(servers), PODS_MAX), self._pods, key=priority))
+        return [pod for name, pod in self._pods.items() if name in chosen]
 
     async def save_logs(self, directory: Path, *, is_whole: bool) -> None:
         """Write the log of each pod that is read, after that of its previous container."""
-        limiter = trio.CapacityLimiter(PARALLEL_MAX)
 
-        async def read_log(pod: PodFacts, *flags: str) -> bytes:
-            container = f"--container={self.roster.nodes[pod.name].container}"
+        async def read_log(pod: PodFacts, *, is_previous: bool) -> bytes:
+            container = self.roster.nodes[pod.name].container
+            flags = [f"--container={container}", f"--tail={LOG_LINES_MAX}"]
+            if is_previous:
+                flags.append("--previous")
             try:
-                async with limiter:
-                    flags += (f"--tail={LOG_LINES_MAX}",)
-                    return await self.inventory.kubectl.run("logs", pod.name, container, *flags)
-            except KubectlError as error:  # A container that has never started has no log.
-                if error.permission:
+                return await self.inventory.kubectl.run("logs", pod.name, *flags)
+            except KubectlError as error:
+                # Only a running container is certain to have a log.
+                if error.permission or (pod.is_running and not is_previous):
                     self.inventory.note_unread("the logs", error)
                 return b""
 
         async def save(pod: PodFacts) -> None:
-            has_previous = pod.is_running and pod.restarts
-            log = (await read_log(pod, "--previous") if has_previous else b"") + await read_log(pod)
+            log = await read_log(pod, is_previous=False)
+            if pod.is_running and pod.restarts:
+                log = await read_log(pod, is_previous=True) + log
             if log:
                 await trio.Path(directory, f"{pod.name}.log").write_bytes(log)
 

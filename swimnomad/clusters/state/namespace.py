@@ -16,6 +16,8 @@ class Exit(Value, frozen=True):
     reason: str
     code: int
     time: float
+    uptime: float = 0.0
+    """Seconds for which it had run."""
 
 
 class PodFacts(Value, frozen=True, kw_only=True, omit_defaults=True):
@@ -35,6 +37,8 @@ class PodFacts(Value, frozen=True, kw_only=True, omit_defaults=True):
     """Why it cannot start."""
     restarts: int = 0
     last_exit: Exit | None = None
+    failed_liveness: bool = False
+    """Whether an event says that its liveness probe has restarted it."""
     warnings: tuple[str, ...] = ()
     """Its latest events of the type Warning."""
     last_lines: tuple[str, ...] = ()
@@ -59,6 +63,8 @@ class JoinService(Value, frozen=True, kw_only=True, omit_defaults=True):
     pods: int = 0
     """The number of members that it selects."""
     ready_pods: int = 0
+    other_pods: int = 0
+    """The number of pods outside this cluster that it selects."""
     hides_unready: bool = False
 
 
@@ -92,6 +98,16 @@ class WorkloadFacts(Value, frozen=True, kw_only=True, omit_defaults=True):
     def kind(self) -> str:
         """Its kind in lower case."""
         return self.resource.partition("/")[0]
+
+    @property
+    def has_template(self) -> bool:
+        """Whether it replaces a deleted pod, from a template that kubectl can change."""
+        return self.kind in ("statefulset", "deployment", "daemonset")
+
+    @property
+    def loses_raft_data(self) -> bool:
+        """Whether its pods are servers whose data is deleted with them."""
+        return self.is_server and bool(self.volatile_data)
 
     @property
     def name(self) -> str:

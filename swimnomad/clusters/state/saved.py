@@ -58,8 +58,8 @@ def load_state(path: Path) -> ClusterState:
         raise ConfigError(f"{path}: unknown product {state.product!r}")
     if not state.readings or not all(0 < reading.time < 1e11 for reading in state.readings):
         raise ConfigError(f"{path}: the saved state is damaged: it has no valid readings")
-    if (objects := state.kubernetes) and not {pod.workload for pod in objects.pods} <= {
-        workload.resource for workload in objects.workloads
-    }:
-        raise ConfigError(f"{path}: the saved state is damaged: a pod has no workload")
+    if objects := state.kubernetes:
+        resources = {workload.resource for workload in objects.workloads}
+        if any(pod.workload not in resources for pod in objects.pods):
+            raise ConfigError(f"{path}: the saved state is damaged: a pod has no workload")
     return state

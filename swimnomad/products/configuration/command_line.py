@@ -10,7 +10,7 @@ from swimnomad.errors import OperationError, UsageError
 from swimnomad.products.catalog import PRODUCTS
 from swimnomad.products.configuration.documents import ConfigDocument, parse_document
 from swimnomad.products.configuration.settings import BLOCKS
-from swimnomad.products.configuration.values import expanded, last_value, values_at
+from swimnomad.products.configuration.values import expanded, values_at
 from swimnomad.products.dskit import DSKIT
 from swimnomad.products.product import Product
 from swimnomad.products.program import Program
@@ -78,4 +78,7 @@ def is_enabled(documents: Sequence[ConfigDocument], role: str) -> bool:
     command_line = documents[-1].text
     if re.search(rf"\s--?(?:{role}|dev)(?:=true)?(?!\S)", command_line):
         return True
-    return last_value(documents, (f"{role}.enabled", role)).lower() == "true"
+    values = (value.lower() for value in values_at(documents, (f"{role}.enabled", role)))
+    # Keys match at any depth, so this also finds Consul's `ports.server`.
+    switches = [value for value in values if value in ("true", "false")]
+    return switches[-1:] == ["true"]

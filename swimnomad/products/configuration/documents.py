@@ -61,6 +61,8 @@ class ConfigDocument(Value, frozen=True):
     flags: Sequence[ConfigFlag]
     unread: Sequence[int]
     """The lines of strings that seem to hold gossip settings but cannot be parsed."""
+    is_remote: bool = False
+    """Whether it is from another machine, so that our environment variables do not apply."""
 
 
 def read_document(path: Path, blocks: Sequence[str]) -> ConfigDocument:

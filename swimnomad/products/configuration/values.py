@@ -27,13 +27,18 @@ def values_at(documents: Sequence[ConfigDocument], places: Places) -> Iterator[s
     for document in documents:
         for entry in document.entries:
             if ".".join(("", *entry.path)).endswith(keys):
-                yield expanded(entry.value).strip()
+                yield _expanded_in(document, entry.value).strip()
     for flag in (place for place in places if place.startswith("-")):
         pattern = (
             rf"""(?<![\w.-])-?{re.escape(flag)}(?:=|["',\s]++(?:- )?)["']?+(?!-)([^\s"'\\]+)"""
         )
         for document in documents:
-            yield from (expanded(one) for one in re.findall(pattern, document.text))
+            for value in re.findall(pattern, document.text):
+                yield _expanded_in(document, value)
+
+
+def _expanded_in(document: ConfigDocument, value: str) -> str:
+    return expanded(value, {} if document.is_remote else os.environ)
 
 
 def expanded(text: str, environment: Mapping[str, str] = os.environ) -> str:

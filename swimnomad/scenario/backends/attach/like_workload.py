@@ -1,14 +1,14 @@
 """Describes how Kubernetes would restart a workload, as the arguments of a `rollout` step.
 
 Source: kubernetes v1.34, pkg/controller/statefulset/stateful_set_control.go, updateStatefulSet;
-pkg/controller/deployment/rolling.go, rolloutRolling.
+pkg/controller/deployment/rolling.go, rolloutRolling; grafana/rollout-operator, README.md.
 """
 
 from __future__ import annotations
 
 import math
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from contextlib import suppress
 
 from msgspec.structs import replace
@@ -17,9 +17,11 @@ from swimnomad.base.prose import abbreviated, plural
 from swimnomad.clusters.attached_node import AttachedNode
 from swimnomad.clusters.kubernetes.inventory import Group
 from swimnomad.clusters.kubernetes.kubectl import KubectlError
-from swimnomad.clusters.kubernetes.objects import IntOrString, Probe, Strategy, Versions
+from swimnomad.clusters.kubernetes.objects import IntOrString, Probe, Versions, Workload
 from swimnomad.clusters.places.kubernetes import KubernetesPlace
+from swimnomad.clusters.state.namespace import NamespaceFacts, WorkloadFacts
 from swimnomad.live.cluster.registry import ClusterRefusal
+from swimnomad.products.joining import Fact
 from swimnomad.products.product import is_before
 from swimnomad.scenario.files.like import RolledWorkload
 from swimnomad.scenario.spec.cluster import ScenarioCluster
@@ -31,6 +33,8 @@ kubernetes/kubernetes#130909."""
 _NEEDS_LEADER = re.compile(
     r"agent/health|autopilot/health|list-peers|leader.*\b(?:grep|jq)\b", re.DOTALL
 )
+_INGESTER_TARGETS = ("ingester", "write", "all")
+_RANDOM_NAME_AT = ("randomize_node_name", "-memberlist.randomize-node-name")
 _READY_TEXTS: dict[Readiness, str] = {
     "running": "runs",
     "leader": "knows a leader",
@@ -43,55 +47,60 @@ async def workload_rollout(
 ) -> tuple[RolloutStep, RolledWorkload, list[str]]:
     """Return the rollout of the selected or the main workload, and sentences about it."""
     inventory, objects = place.inventory, await place.read_objects()
+    members, names_by_workload = set(cluster.node_places), dict[str, list[str]]()
+    for pod in objects.pods:
+        if pod.name in members and inventory.selected in ("", pod.workload):
+            names_by_workload.setdefault(pod.workload, []).append(pod.name)
+    if not names_by_workload:
+        raise ClusterRefusal(f"{inventory.selected or place.title} has no pod that gossips")
 
-    def pods_of(resource: str) -> list[str]:
-        return [pod.name for pod in objects.pods if pod.workload == resource]
+    def importance(workload: WorkloadFacts) -> tuple[bool, bool, int]:
+        names = names_by_workload[workload.resource]
+        target = inventory.groups[workload.resource].setting(("-target",))
+        return place.roster.nodes[names[0]].is_server, target in _INGESTER_TARGETS, len(names)
 
-    gossiping = (
-        one for one in objects.workloads if {*pods_of(one.resource)} & {*cluster.node_places}
-    )
-    facts = max(
-        gossiping,
-        key=lambda one: (
-            one.resource == inventory.selected,
-            one.is_server,
-            len(pods_of(one.resource)),
-        ),
-    )
-    if inventory.selected not in ("", facts.resource):
-        raise ClusterRefusal(f"{inventory.selected} has no pod that gossips")
-    group, names = inventory.groups[facts.resource], pods_of(facts.resource)
-    notes = [
-        f"Could not read {one.what}: {one.problem}."
-        for one in objects.unread
-        if one.what != "events"
-    ]
-    has_min_ready = await _honours_min_ready(place, group, notes)
+    candidates = (facts for facts in objects.workloads if facts.resource in names_by_workload)
+    facts = max(candidates, key=importance)
+    group, names = inventory.groups[facts.resource], names_by_workload[facts.resource]
+    notes = list(_unread_notes(objects))
+    has_min_ready = await _honours_min_ready(place, group.workload, notes)
     step = _with_strategy(RolloutStep(target=tuple(names)), group, notes)
-    if not has_min_ready:
-        step = replace(step, pause=0.0)
-    node = place.roster.nodes[names[0]]
+    if group.workload and has_min_ready:
+        step = replace(step, pause=float(group.workload.spec.min_ready_seconds))
+    node = place.roster.nodes.get(group.model.metadata.name) or place.roster.nodes[names[0]]
+    if node.is_server and not group.setting(node.joining.keyring_at).startswith("/"):
+        notes.append("Assumed that the data outlasts a pod: the data directory was not found.")
     step, stop_delay = _with_shutdown(step, group, node, notes)
     step = _with_identity(step, group, node, is_volatile=bool(facts.volatile_data))
     step = _with_probe(step, group.program.container.readiness_probe, has_raft=cluster.raft)
-    others = [one.resource for one in objects.workloads if one is not facts]
-    if others and not inventory.selected:
-        example = f"k8s:{objects.name}/{others[0].partition('/')[2]}"
+    others = [resource for resource in names_by_workload if resource != facts.resource]
+    if others:
+        example = f"k8s:{objects.name}/{inventory.groups[others[0]].name}"
         notes.append(f"Not restarted: {abbreviated(others)}. Select one as in {example}.")
     rolled = RolledWorkload(objects, facts, has_min_ready, stop_delay)
     return step, rolled, [*_describe(step, group), *notes]
 
 
-async def _honours_min_ready(place: KubernetesPlace, group: Group, notes: list[str]) -> bool:
-    if group.workload is None or group.workload.spec.pod_management_policy != "Parallel":
+def _unread_notes(objects: NamespaceFacts) -> Iterator[str]:
+    for unread in objects.unread:
+        if unread.what not in ("events", "networkpolicies"):  # No rollout depends on these.
+            needs = f" This needs {unread.permission}." if unread.permission else ""
+            yield f"Could not read {unread.what}: {unread.problem}.{needs}"
+
+
+async def _honours_min_ready(
+    place: KubernetesPlace, workload: Workload | None, notes: list[str]
+) -> bool:
+    """Return whether `minReadySeconds` delays the replacement of the next pod."""
+    if workload and workload.strategy.type == "OnDelete":
+        return False
+    if workload is None or workload.spec.pod_management_policy != "Parallel":
         return True
-    version = "0.0"
     with suppress(KubectlError):
-        versions = await place.inventory.kubectl.read(Versions, "version")
-        version = versions.server_version.git_version or version
-    if not is_before(version, PARALLEL_MIN_READY_SINCE):
-        return True
-    if group.workload.spec.min_ready_seconds:
+        version = (await place.inventory.kubectl.read(Versions, "version")).server_version
+        if version.git_version and not is_before(version.git_version, PARALLEL_MIN_READY_SINCE):
+            return True
+    if workload.spec.min_ready_seconds:
         notes.append(
             "Assumed no pause: with `podManagementPolicy: Parallel`, Kubernetes before"
             f" {PARALLEL_MIN_READY_SINCE} ignores `minReadySeconds`."
@@ -100,35 +109,47 @@ async def _honours_min_ready(place: KubernetesPlace, group: Group, notes: list[s
 
 
 def _with_strategy(step: RolloutStep, group: Group, notes: list[str]) -> RolloutStep:
-    """Set the order, the batch size and the pause."""
-    names = step.target
-    if group.workload is None:
+    """Set the order and the batch size."""
+    names, workload = step.target, group.workload
+    if workload is None:
         notes.append(f"Assumed the order, batch size and pause: {group.resource} was not read.")
         return replace(step, target=names[::-1])
-    spec, kind = group.workload.spec, group.workload.kind
-    strategy = spec.strategy or spec.update_strategy or Strategy()
-    limits, step = strategy.rolling_update, replace(step, pause=float(spec.min_ready_seconds))
-    if strategy.type == "Recreate":
+    if workload.strategy.type == "Recreate":
         return replace(step, batch=len(names))
-    if strategy.type == "OnDelete":
-        notes.append(
-            "Assumed that whoever deletes the pods, as `OnDelete` requires, does the same."
-        )
-    if kind == "StatefulSet":
-        if 0 < limits.partition < len(names):
-            notes.append(f"Its `partition` spares {plural(limits.partition, 'pod')}.")
-            names = names[limits.partition :]
-        step = replace(step, target=names[::-1])
-    rounded = math.ceil if kind == "DaemonSet" else math.floor
+    if workload.strategy.type == "OnDelete":
+        return replace(step, batch=_on_delete_batch(workload, len(names), notes))
+    limits = workload.strategy.rolling_update
+    if limits.partition >= len(names):
+        notes.append("Assumed that its `partition`, which now spares all pods, is lowered to 0.")
+    elif limits.partition:
+        notes.append(f"Its `partition` spares {plural(limits.partition, 'pod')}.")
+        step = replace(step, target=names[limits.partition :])
+    if workload.kind == "StatefulSet":
+        step = replace(step, target=step.target[::-1])
+    rounded = math.ceil if workload.kind == "DaemonSet" else math.floor
     unavailable = _count(limits.max_unavailable, len(names), rounded)
     surge = _count(limits.max_surge, len(names), math.ceil)
     if unavailable and surge:
         notes.append("Assumed that all new pods of a batch start before the old ones stop.")
-    return replace(step, batch=max(unavailable + surge, 1), surge=bool(surge))
+    return replace(step, batch=min(unavailable + surge, len(names)) or 1, surge=bool(surge))
+
+
+def _on_delete_batch(workload: Workload, total: int, notes: list[str]) -> int:
+    """Return how many pods are deleted at a time, where Kubernetes leaves that to others."""
+    if "rollout-group" not in workload.metadata.labels:
+        notes.append("Assumed the order and batch size: with `OnDelete`, you delete the pods.")
+        return 1
+    notes.append("Assumed that Grafana's rollout-operator deletes the pods, one zone at a time.")
+    limit = workload.metadata.annotations.get("rollout-max-unavailable", "")
+    return min(_count(limit, total, math.floor), total) or 1
 
 
 def _count(value: IntOrString, total: int, rounded: Callable[[float], int]) -> int:
-    return value if isinstance(value, int) else rounded(total * int(value.rstrip("%")) / 100)
+    """Return the number of pods that a count or a percentage stands for; 0 if it is invalid."""
+    if (match := re.fullmatch(r"(\d{1,9})(%?)", str(value))) is None:
+        return 0
+    number, percent_sign = match.groups()
+    return rounded(total * int(number) / 100) if percent_sign else int(number)
 
 
 def _with_shutdown(
@@ -137,8 +158,10 @@ def _with_shutdown(
     """Set how a pod stops. Also return for how long its `preStop` hook delays that."""
     hook = group.program.container.lifecycle.pre_stop
     text, grace = hook.text if hook else "", group.model.spec.termination_grace_period_seconds
-    has_leave = re.search(r"\bleave\b", text) is not None
-    delay = 0 if has_leave else min(sum(map(int, re.findall(r"\bsleep (\d{1,5})", text))), grace)
+    has_leave = re.search(r"(?<!force-)\bleave\b", text) is not None
+    before_leave = text.partition("leave")[0] if has_leave else text
+    sleeps = [int(seconds) for seconds in re.findall(r"\bsleep (\d{1,5})", before_leave)]
+    delay = min(sum(sleeps), grace)
     if hook and not (has_leave or delay):
         notes.append("Assumed that the `preStop` hook has no effect on membership.")
     how = "leave" if has_leave or node.leaves_on_sigterm else "kill"
@@ -149,15 +172,30 @@ def _with_identity(
     step: RolloutStep, group: Group, node: AttachedNode, *, is_volatile: bool
 ) -> RolloutStep:
     """Set what a new pod keeps from the old one."""
-    pod, product = group.model, group.program.product
-    has_random_name = product.logs is not None and product.logs.random_names
-    has_host_name = node.view is not None and node.view.name == pod.spec.node_name
-    is_named = group.resource.startswith("statefulset/") or has_host_name
-    if step.surge or has_random_name or not is_named:
+    if step.surge or not _keeps_name(group):
         return replace(step, name="new", address="new", data="empty")
-    has_host_address = pod.spec.host_network or node.host == pod.status.host_ip
-    address = "same" if has_host_address else "new"
+    pod = group.model
+    advertised = {node.host, _configured(group, Fact.ADVERTISE)} - {""}
+    address = "same" if pod.spec.host_network or pod.status.host_ip in advertised else "new"
     return replace(step, address=address, data="empty" if is_volatile else "same")
+
+
+def _configured(group: Group, fact: Fact) -> str:
+    return group.setting(group.program.product.joining.facts_at.get(fact, ()))
+
+
+def _keeps_name(group: Group) -> bool:
+    """Return whether a new pod has the member name of the one that it replaces."""
+    product, spec = group.program.product, group.model.spec
+    name = _configured(group, Fact.NODE_NAME)
+    if product.packets == "tcp":  # dskit adds a random suffix even to a configured name.
+        if group.setting(_RANDOM_NAME_AT).lower() != "false":
+            return False
+    elif product.logs and product.logs.random_names and not name:
+        return False
+    if group.resource.startswith("daemonset/"):
+        return name == spec.node_name if name else spec.host_network
+    return group.resource.startswith("statefulset/")
 
 
 def _with_probe(step: RolloutStep, probe: Probe | None, *, has_raft: bool) -> RolloutStep:

@@ -6,8 +6,10 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
-from swimnomad.clusters.state.namespace import NamespaceFacts
+from swimnomad.clusters.state.namespace import NamespaceFacts, UnreadObjects
 from swimnomad.products.catalog import BY_NAME
+from swimnomad.products.product import Product
+from swimnomad.products.state.views import Reading
 from swimnomad.tools.diagnose.findings import Finding
 from swimnomad.tools.diagnose.state.kubernetes.commands import Translator
 from swimnomad.tools.diagnose.state.kubernetes.pods import (
@@ -20,6 +22,7 @@ from swimnomad.tools.diagnose.state.kubernetes.workloads import (
     find_risks,
     workload_notes,
 )
+from swimnomad.tools.diagnose.state.repairs import NOTHING_LOST
 from swimnomad.tools.diagnose.state.result import Assessment, Unread
 
 _NOT_JOINED = ("isolated", "not-bootstrapped")
@@ -34,49 +37,72 @@ _SPLIT_ADVICE = (
 def with_objects(assessment: Assessment, objects: NamespaceFacts) -> Assessment:
     """Return an assessment with the findings on the objects, and with repairs for kubectl."""
     product, reading = BY_NAME[assessment.state.product], assessment.state.readings[-1]
-    causes = list(find_broken_pods(objects))
-    if product.has_raft:  # The members of the other products take a new name at each start.
-        causes += find_moved_pods(objects, reading)
-    explained = {node for found in causes for node in found.nodes}
-    explained |= {pod.address for pod in objects.pods if pod.name in explained}
+    broken = list(find_broken_pods(objects))
+    # The members of the other products usually take a new name at each start.
+    moved = list(find_moved_pods(objects, reading)) if product.has_raft else []
+    explained = _silent_nodes(broken, objects, reading)
+    explained.update(node for finding in moved for node in finding.nodes)
     symptoms = [
-        found
-        for found in assessment.findings
-        if not (found.cause in _MISSING_NODE and explained.issuperset(found.nodes))
+        finding
+        for finding in assessment.findings
+        if not (finding.cause in _MISSING_NODE and explained.issuperset(finding.nodes))
     ]
-    joins = [_in_context(found, symptoms) for found in find_join_problems(product, objects)]
-    if any(not found.is_stated for found in joins):
-        symptoms = [found for found in symptoms if found.cause not in _NOT_JOINED]
-    voters = max((len(cluster.voters) for cluster in assessment.clusters), default=0)
-    translator = Translator(product, objects, reading, voters)
-    own = [_dated(found, objects.time) for found in (*causes, *joins)]
-    risks = [_dated(found, objects.time) for found in find_risks(product, objects)]
-    findings = [*own, *map(translator.finding, symptoms), *risks]
+    joins = _join_findings(product, objects, reading, symptoms)
+    if any(not join.is_stated for join in joins):
+        symptoms = [finding for finding in symptoms if finding.cause not in _NOT_JOINED]
+    voters = {name for cluster in assessment.clusters for name in cluster.voters}
+    findings = [_dated(cause, objects.time) for cause in (*broken, *moved, *joins)]
+    findings += map(Translator(product, objects, reading, voters).translate, symptoms)
+    findings += [_dated(risk, objects.time) for risk in find_risks(objects)]
     doubts, notes = pod_remarks(objects)
-    unread = (
-        Unread((), (one.what,), one.problem, (one.permission,) if one.permission else ())
-        for one in objects.unread
-    )
     # That advice is about addresses on a network, and a port-forward does reach loopback.
     hint = product.api.listen_hint if product.api else ""
     own_notes = (note.removesuffix(hint).rstrip() for note in assessment.notes)
     return replace(
         assessment,
-        findings=tuple(sorted(findings, key=lambda found: found.is_stated)),
-        unread=(*assessment.unread, *unread),
+        findings=tuple(sorted(findings, key=lambda finding: finding.is_stated)),
+        unread=(*assessment.unread, *map(_unread, objects.unread)),
         doubts=(*assessment.doubts, *doubts),
-        notes=(*own_notes, *notes, *workload_notes(objects), *objects.notes),
+        notes=(*own_notes, *notes, *workload_notes(product, objects), *objects.notes),
     )
 
 
-def _in_context(join: Finding, symptoms: Sequence[Finding]) -> Finding:
-    """Return a finding on a join Service, as a fault only if the nodes have failed to join."""
-    causes = {found.cause for found in symptoms}
+def _silent_nodes(broken: Sequence[Finding], objects: NamespaceFacts, reading: Reading) -> set[str]:
+    """Return the pod names, addresses and member names of the broken pods that do not answer."""
+    names = {name for finding in broken for name in finding.nodes}
+    answering = {view.host for view in reading.views if view.has_answered}
+    pods = [pod for pod in objects.pods if pod.name in names and pod.address not in answering]
+    addresses = {pod.address for pod in pods}
+    members = (member for view in reading.views for member in view.members or ())
+    member_names = {member.name for member in members if member.host in addresses}
+    return {pod.name for pod in pods} | addresses | member_names
+
+
+def _join_findings(
+    product: Product, objects: NamespaceFacts, reading: Reading, symptoms: Sequence[Finding]
+) -> list[Finding]:
+    """Return the findings on join Services, given what the nodes say."""
+    causes = {finding.cause for finding in symptoms}
+    if not product.has_raft:
+        risk = "The state of separate members is merged."
+    elif all(view.members for view in reading.views):
+        risk = NOTHING_LOST
+    else:
+        risk = "If the nodes that could not be read have their own leader, one side's data is lost."
+    has_symptoms = not causes.isdisjoint(_NOT_JOINED)
+    joins = find_join_problems(product, objects, risk, has_symptoms=has_symptoms)
     if "split-cluster" in causes:
-        return replace(join, repairs=(), advice=(_SPLIT_ADVICE,), is_stated=True)
-    return replace(join, is_stated=join.is_stated or causes.isdisjoint(_NOT_JOINED))
+        return [
+            replace(join, repairs=(), advice=(_SPLIT_ADVICE,), is_stated=True) for join in joins
+        ]
+    return list(joins)
 
 
-def _dated(found: Finding, time: float) -> Finding:
-    observations = tuple(replace(observation, time=time) for observation in found.observations)
-    return replace(found, start=time, end=time, observations=observations)
+def _unread(objects: UnreadObjects) -> Unread:
+    permissions = (objects.permission,) if objects.permission else ()
+    return Unread((), (objects.what,), objects.problem, permissions)
+
+
+def _dated(finding: Finding, time: float) -> Finding:
+    observations = tuple(replace(observation, time=time) for observation in finding.observations)
+    return replace(finding, start=time, end=time, observations=observations)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 import shlex
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from urllib.parse import urlencode, urlsplit
 
 from msgspec.structs import replace
@@ -13,8 +13,13 @@ from swimnomad.clusters.state.namespace import NamespaceFacts, PodFacts, Workloa
 from swimnomad.products.product import Product
 from swimnomad.products.state.views import Reading
 from swimnomad.tools.diagnose.findings import Finding, Repair, RepairStep
-from swimnomad.tools.diagnose.state.repairs import manual
+from swimnomad.tools.diagnose.state.repairs import NOTHING_LOST, manual
 
+MANAGED_ADVICE = (
+    "If Helm or an operator manages the object, make the change there, or it is undone."
+)
+ONLY_VOLUMES_KEPT = "A pod that is replaced loses what is not on a persistent volume."
+_RAFT_DATA_LOST = "A pod that is replaced loses its Raft data. Save a snapshot first."
 _FILE_ADVICE = (
     "kubectl cannot change a pod's files, or stop its process. Use `kubectl debug`, or mount the"
     " volume in another pod. A replaced pod has a new address, which `peers.json` must have too."
@@ -27,14 +32,15 @@ def kubectl_step(objects: NamespaceFacts, subject: str, *arguments: str) -> Repa
     return RepairStep(subject, "run", command=objects.kubectl(*arguments))
 
 
-def restart_risk(objects: NamespaceFacts, workload: WorkloadFacts) -> str:
+def replacement_risk(workload: WorkloadFacts) -> str:
+    """Say what it can cost to replace some pods of a workload."""
+    return _RAFT_DATA_LOST if workload.loses_raft_data else ONLY_VOLUMES_KEPT
+
+
+def rollout_risk(workload: WorkloadFacts) -> str:
     """Say what a change to a workload's pod template can cost."""
-    if workload.is_server and workload.volatile_data:
-        return "All its pods are replaced, and their Raft data may be lost. Save a snapshot first."
-    risk = f"All pods of {workload.resource} are replaced"
-    if workload.is_server:
-        return f"{risk}, which can stop writes for a while."
-    return f"{risk}, and lose what is only in their memory."
+    outage = ", which can stop writes for a while" if workload.is_server else ""
+    return f"All pods of {workload.resource} are replaced{outage}. {replacement_risk(workload)}"
 
 
 class Translator:
@@ -44,64 +50,100 @@ class Translator:
         product: The product.
         objects: Its pods and workloads.
         reading: The last reading, which shows the pod behind each node.
-        voters: The number of voters; 0 without Raft.
+        voters: The names of the voters; empty without Raft.
     """
 
     def __init__(
-        self, product: Product, objects: NamespaceFacts, reading: Reading, voters: int
+        self, product: Product, objects: NamespaceFacts, reading: Reading, voters: Collection[str]
     ) -> None:
         self._objects, self._voters = objects, voters
+        self._has_raft = product.has_raft
         self._programs = product.layout.programs if product.layout else ()
-        by_address = {pod.address: pod for pod in objects.pods}
-        hosts = {view.name: urlsplit(view.url).hostname or "" for view in reading.views}
-        self._pods: Mapping[str, PodFacts] = {pod.name: pod for pod in objects.pods} | {
-            name: by_address[host] for name, host in hosts.items() if host in by_address
-        }
+        self._servers = [workload for workload in objects.workloads if workload.is_server]
+        self._loses_raft_data = any(workload.loses_raft_data for workload in self._servers)
+        self._pods = {pod.name: pod for pod in objects.pods}
+        """The pods by their own names and by those of their nodes."""
+        by_address = {pod.address: pod for pod in objects.pods if pod.address}
+        for view in reading.views:
+            if pod := by_address.get(urlsplit(view.url).hostname or ""):
+                self._pods[view.name] = pod
 
-    def finding(self, found: Finding) -> Finding:
+    def translate(self, finding: Finding) -> Finding:
         """Return a finding with the repairs that can be done on Kubernetes."""
         by_steps: dict[tuple[RepairStep, ...], Repair] = {}
-        for repair in found.repairs:
-            steps = self._steps(repair.steps)
-            if same := by_steps.get(steps):
-                repair = replace(same, condition=f"{same.condition}, or {repair.condition}")
+        advice = list(finding.advice)
+        for repair in finding.repairs:
+            steps, condition = tuple(self._steps(repair.steps, advice)), repair.condition
+            if steps in by_steps:
+                condition = f"{by_steps[steps].condition}, or {condition}"
             if steps:
-                by_steps[steps] = replace(repair, steps=steps)
-        advice = list(found.advice)
-        if any(step.action == "stop" for one in found.repairs for step in one.steps):
-            has_manual = any(
-                step.content.startswith("Stop") for steps in by_steps for step in steps
-            )
-            advice += [_FILE_ADVICE] if has_manual else []
-        if any(" exec " in step.command for steps in by_steps for step in steps):
-            advice.append(_TOKEN_ADVICE)
-        return replace(found, repairs=tuple(by_steps.values()), advice=tuple(advice))
+                by_steps[steps] = Repair(condition, self._risk(repair), steps)
+        return replace(
+            finding, repairs=tuple(by_steps.values()), advice=tuple(dict.fromkeys(advice))
+        )
 
-    def _steps(self, steps: Sequence[RepairStep]) -> tuple[RepairStep, ...]:
+    def _risk(self, repair: Repair) -> str:
+        """Return the risk of a repair, given that restarting a process means replacing its pod."""
+        steps_on_pods = (step for step in repair.steps if step.node in self._pods)
+        if all(step.action == "run" for step in steps_on_pods):
+            return repair.risk
+        loss = _RAFT_DATA_LOST if self._loses_raft_data else ONLY_VOLUMES_KEPT
+        return loss if repair.risk == NOTHING_LOST else f"{repair.risk} {loss}"
+
+    def _steps(self, steps: Sequence[RepairStep], advice: list[str]) -> Iterator[RepairStep]:
+        """Translate the steps of one repair, and add the advice that they need."""
         actions = {step.action for step in steps}
+        nodes = list(dict.fromkeys(step.node for step in steps))
         if actions == {"start"}:
-            started = (self._start(step.node) for step in steps)
-            return tuple({step.command or step: step for step in started if step}.values())
-        if actions == {"stop", "start"} and all(step.node in self._pods for step in steps):
-            names = dict.fromkeys(self._pods[step.node].name for step in steps)
-            return tuple(kubectl_step(self._objects, one, "delete", "pod", one) for one in names)
-        return tuple(map(self._step, steps))
+            return self._start(nodes)
+        if actions == {"stop", "start"}:
+            return map(self._restart, nodes)
+        if "stop" in actions:
+            advice.append(_FILE_ADVICE)
+        if any(map(self._runs_product, steps)):
+            advice.append(_TOKEN_ADVICE)
+        return map(self._step, steps)
 
-    def _start(self, node: str) -> RepairStep | None:
-        """Return the step that brings a node back; None if it runs, or cannot come back."""
-        if pod := self._pods.get(node):
-            return None if pod.is_running else manual(node, "Repair its pod, as described above.")
+    def _restart(self, node: str) -> RepairStep:
+        pod = self._pods.get(node)
+        if pod and self._objects.workload_of(pod).has_template:
+            return kubectl_step(self._objects, pod.name, "delete", "pod", pod.name)
+        return manual(node, "Restart it. If its pod is deleted, nothing may create it again.")
+
+    def _start(self, nodes: Sequence[str]) -> Iterator[RepairStep]:
+        """Yield the steps that bring nodes back, except those that run or have lost their data."""
+        replicas: dict[str, int] = {}
+        for node in nodes:
+            if pod := self._pods.get(node):
+                if not pod.is_running:
+                    yield manual(node, "Repair its pod, or wait until that has started.")
+            elif node in self._voters and self._loses_raft_data:
+                continue
+            elif scaling := self._scaling_for(node):
+                resource, count = scaling
+                replicas[resource] = max(count, replicas.get(resource, 0))
+            elif self._has_raft:
+                yield manual(node, "Start it with its data. No pod in this namespace has its name.")
+        for resource, count in replicas.items():
+            yield kubectl_step(self._objects, resource, "scale", resource, f"--replicas={count}")
+
+    def _scaling_for(self, node: str) -> tuple[str, int] | None:
+        """Return the StatefulSet that has dropped a node, and the replicas that it should have."""
         for workload in self._objects.workloads:
-            if workload.kind != "statefulset" or (workload.is_server and workload.volatile_data):
+            if workload.kind != "statefulset" or workload.replicas is None:
                 continue
             ordinal = re.fullmatch(rf"{re.escape(workload.name)}-(\d{{1,4}})", node)
-            needed = max(int(ordinal[1]) + 1 if ordinal else 0, self._voters * workload.is_server)
-            if workload.replicas is not None and needed > workload.replicas:
-                scale = "scale", workload.resource, f"--replicas={needed}"
-                return kubectl_step(self._objects, workload.resource, *scale)
-        if self._voters and not any(one.volatile_data for one in self._objects.workloads):
-            return manual(node, "Start it with its data. No pod in this namespace has its name.")
+            needed = int(ordinal[1]) + 1 if ordinal else 0
+            # A voter that is in no member list is known only by its address.
+            if node in self._voters and self._servers == [workload]:
+                needed = max(needed, len(self._voters))
+            if needed > workload.replicas:
+                return workload.resource, needed
         return None
+
+    def _runs_product(self, step: RepairStep) -> bool:
+        """Return whether a step runs the product's own program, which the image has."""
+        return step.node in self._pods and step.command.partition(" ")[0] in self._programs
 
     def _step(self, step: RepairStep) -> RepairStep:
         match step.action:
@@ -117,17 +159,29 @@ class Translator:
                 return step
 
     def _run(self, step: RepairStep) -> RepairStep:
-        (program, *arguments), pod = shlex.split(step.command), self._pods.get(step.node)
-        if pod and program == "curl":  # The API server sends the request that forgets an instance.
-            url, (key, _, value) = urlsplit(arguments[-1]), arguments[-2].partition("=")
-            proxy = f"/api/v1/namespaces/{self._objects.name}/pods/{pod.name}:{url.port}/proxy"
-            path = f"{proxy}{url.path}?{urlencode({key: value})}"
-            return kubectl_step(self._objects, pod.name, "create", "--raw", path, "-f", "/dev/null")
-        if pod and program in self._programs:
+        words = shlex.split(step.command)
+        if step.node not in self._pods:
+            return manual(step.node, f"Run `{step.command}`.")
+        if words[-1].startswith("@"):  # It imports what was exported from another pod.
+            return manual(step.node, f"Copy the file to its pod, and run `{step.command}` there.")
+        pod = self._pods[step.node]
+        if self._runs_product(step):
             container = f"--container={self._objects.workload_of(pod).container}"
             # The API was read through the pod's loopback address, so it listens there.
             address = re.compile(rf"//\[?{re.escape(pod.address)}\]?:")
-            local = (address.sub("//127.0.0.1:", word) for word in arguments)
-            exec_ = "exec", pod.name, container, "--", program, *local
-            return kubectl_step(self._objects, pod.name, *exec_)
+            command = (address.sub("//127.0.0.1:", word) for word in words)
+            return kubectl_step(
+                self._objects, pod.name, "exec", pod.name, container, "--", *command
+            )
+        match words:
+            case ["curl", *_, "--data-urlencode", form_field, url]:
+                return self._post(pod, url, form_field)
         return manual(step.node, f"Run `{step.command}` with its volume.")
+
+    def _post(self, pod: PodFacts, url: str, form_field: str) -> RepairStep:
+        """Return the step that has the API server send a POST request to a pod."""
+        target = urlsplit(url)
+        key, _, value = form_field.partition("=")
+        proxy = f"/api/v1/namespaces/{self._objects.name}/pods/{pod.name}:{target.port}/proxy"
+        path = f"{proxy}{target.path}?{urlencode({key: value})}"
+        return kubectl_step(self._objects, pod.name, "create", "--raw", path, "-f", "/dev/null")

@@ -4,14 +4,20 @@ from __future__ import annotations
 
 import math
 import re
+from collections import Counter
 from collections.abc import Iterator, Sequence
 
 from swimnomad.base.prose import abbreviated, times
 from swimnomad.clusters.state.namespace import NamespaceFacts, PodFacts, WorkloadFacts
 from swimnomad.products.state.views import Reading
 from swimnomad.tools.diagnose.findings import Finding, Repair, RepairStep
-from swimnomad.tools.diagnose.state.kubernetes.commands import kubectl_step, restart_risk
-from swimnomad.tools.diagnose.state.repairs import NOTHING_LOST, by_number, finding, manual
+from swimnomad.tools.diagnose.state.kubernetes.commands import (
+    MANAGED_ADVICE,
+    kubectl_step,
+    replacement_risk,
+    rollout_risk,
+)
+from swimnomad.tools.diagnose.state.repairs import by_number, finding, manual
 
 START_TIME = 120.0
 """Seconds that a new pod may take to start."""
@@ -21,6 +27,7 @@ CRASHES_MIN = 3
 LIMIT_MIN = 256
 """The lowest memory limit to suggest, in MiB."""
 _STARTING = ("", "ContainerCreating", "PodInitializing")
+_BACKING_OFF = "CrashLoopBackOff"
 _UNITS = {"": 1, "k": 10**3, "M": 10**6, "G": 10**9, "Ki": 2**10, "Mi": 2**20, "Gi": 2**30}
 _SUMMARIES = {
     "oom-killed": ("was killed for lack of memory", "were killed for lack of memory"),
@@ -34,17 +41,20 @@ def cause_of(pod: PodFacts, now: float) -> str:
     """Return the cause of a pod's trouble; empty if it has none."""
     if pod.is_terminating:
         return ""
-    ended = pod.last_exit
-    if ended and (not pod.is_running or now - ended.time < RECENT_TIME):
-        if ended.reason == "OOMKilled":
-            return "oom-killed"
-        if not pod.is_running or pod.restarts >= CRASHES_MIN:
-            is_probed = any(
-                "failed liveness probe" in one or "Liveness" in one for one in pod.warnings
-            )
-            return "liveness-probe" if is_probed else "crash-loop"
-    is_stuck = pod.waiting_reason not in _STARTING or now - pod.created > START_TIME
-    return "pod-pending" if is_stuck and not pod.is_running else ""
+    if pod.waiting_reason not in (*_STARTING, _BACKING_OFF):
+        return "pod-pending"
+    if (ended := pod.last_exit) is None:
+        return "pod-pending" if not pod.is_running and now - pod.created > START_TIME else ""
+    if pod.is_running and now - ended.time >= RECENT_TIME:
+        return ""
+    if ended.reason == "OOMKilled":
+        return "oom-killed"
+    # The restarts may have added up over months, so the last run must have been short too.
+    restarts_min = CRASHES_MIN if pod.is_running else 1
+    is_repeated = pod.restarts >= restarts_min and ended.uptime < RECENT_TIME
+    if is_repeated or pod.waiting_reason == _BACKING_OFF:
+        return "liveness-probe" if pod.failed_liveness else "crash-loop"
+    return ""
 
 
 def find_broken_pods(objects: NamespaceFacts) -> Iterator[Finding]:
@@ -55,18 +65,23 @@ def find_broken_pods(objects: NamespaceFacts) -> Iterator[Finding]:
             groups.setdefault((cause, pod.workload), []).append(pod)
     for (cause, _), pods in groups.items():
         names, workload = [pod.name for pod in pods], objects.workload_of(pods[0])
-        repairs = [*_undo(objects, workload, pods), *_fix(objects, workload, pods, cause)]
+        repairs = [_fix(objects, workload, pods, cause)]
+        if workload.has_template and all(pod.is_updated for pod in pods):
+            repairs.insert(0, _undo(objects, workload, pods))
         yield finding(
             cause,
             names,
             f"{abbreviated(names)} {by_number(names, *_SUMMARIES[cause])}.",
             [(pod.name, text) for pod in pods for text in _evidence(pod, workload)],
             repairs=repairs,
+            advice=[MANAGED_ADVICE],
         )
 
 
 def _evidence(pod: PodFacts, workload: WorkloadFacts) -> Iterator[str]:
-    parts = [pod.status, *([f"restarted {times(pod.restarts)}"] if pod.restarts else [])]
+    parts = [pod.status]
+    if pod.restarts:
+        parts.append(f"restarted {times(pod.restarts)}")
     if ended := pod.last_exit:
         parts.append(f"last exit: {ended.reason}, code {ended.code}")
         if ended.reason == "OOMKilled":
@@ -77,7 +92,8 @@ def _evidence(pod: PodFacts, workload: WorkloadFacts) -> Iterator[str]:
         yield from (f"logged: {line}" for line in pod.last_lines)
     elif pod.waiting_message:
         yield pod.waiting_message
-    yield from (warning for warning in pod.warnings[-1:] if not warning.startswith("BackOff"))
+    warnings = [warning for warning in pod.warnings if not warning.startswith("BackOff")]
+    yield from warnings[-1:]
 
 
 def _replace_pods(
@@ -90,27 +106,26 @@ def _replace_pods(
     return [kubectl_step(objects, names[0], "delete", "pod", *names)] if names else []
 
 
-def _undo(
-    objects: NamespaceFacts, workload: WorkloadFacts, pods: Sequence[PodFacts]
-) -> Iterator[Repair]:
-    if all(pod.is_updated for pod in pods):
-        undo = kubectl_step(objects, pods[0].name, "rollout", "undo", workload.resource)
-        steps = (undo, *_replace_pods(objects, workload, pods))
-        yield Repair("the latest change to the workload can be undone", NOTHING_LOST, steps)
+def _undo(objects: NamespaceFacts, workload: WorkloadFacts, pods: Sequence[PodFacts]) -> Repair:
+    undo = kubectl_step(objects, pods[0].name, "rollout", "undo", workload.resource)
+    steps = (undo, *_replace_pods(objects, workload, pods))
+    risk = f"The pods that have the change are replaced. {replacement_risk(workload)}"
+    return Repair("the latest change to the workload can be undone", risk, steps)
 
 
 def _fix(
     objects: NamespaceFacts, workload: WorkloadFacts, pods: Sequence[PodFacts], cause: str
-) -> Iterator[Repair]:
-    name, risk = pods[0].name, restart_risk(objects, workload)
+) -> Repair:
+    name = pods[0].name
     limit = _mebibytes(workload.memory_limit)
-    if cause == "oom-killed" and limit and workload.selector is not None:
+    if cause == "oom-killed" and limit and workload.has_template:
         higher = f"{max(2 * limit, LIMIT_MIN)}Mi"
         flags = f"--containers={workload.container}", f"--limits=memory={higher}"
         step = kubectl_step(objects, name, "set", "resources", workload.resource, *flags)
         steps = (step, *_replace_pods(objects, workload, pods))
-        yield Repair(f"the limit is too low, and {higher} is enough", risk, steps)
-        return
+        return Repair(
+            f"the limit is too low, and {higher} is enough", rollout_risk(workload), steps
+        )
     logs = objects.kubectl("logs", name, f"--container={workload.container}", "--previous")
     text = {
         "oom-killed": f"Give {workload.resource} more memory, or a node that has more free.",
@@ -119,24 +134,24 @@ def _fix(
         "crash-loop": f"Read why it exits with `{logs}`, and correct {workload.resource}.",
         "pod-pending": f"Provide what it waits for: `{objects.kubectl('describe', 'pod', name)}`.",
     }[cause]
-    yield Repair(f"{name} is still needed", NOTHING_LOST, (manual(name, text),))
+    return Repair(f"{name} is still needed", replacement_risk(workload), (manual(name, text),))
 
 
 def _mebibytes(quantity: str) -> int:
     """Return a memory limit in MiB; 0 if there is none, or it has a rare form."""
-    found = re.fullmatch(r"(\d{1,15}(?:\.\d+)?)(|[kMG]|[KMG]i)", quantity)
-    return math.ceil(float(found[1]) * _UNITS[found[2]] / 2**20) if found else 0
+    match = re.fullmatch(r"(\d{1,15}(?:\.\d+)?)(|[kMG]|[KMG]i)", quantity)
+    return math.ceil(float(match[1]) * _UNITS[match[2]] / 2**20) if match else 0
 
 
 def find_moved_pods(objects: NamespaceFacts, reading: Reading) -> Iterator[Finding]:
     """Yield the running pods that their peers still list at an address which no pod has."""
     hosts = {pod.address for pod in objects.pods} | {view.host for view in reading.views}
-    moved = {view.name: view for view in reading.views if view.gossip_port}
+    host_by_name = {view.name: view.host for view in reading.views if view.gossip_port}
     sightings = [
         (view, member)
         for view in reading.views
         for member in view.members or ()
-        if member.name in moved and member.host not in hosts and member.status != "left"
+        if member.name in host_by_name and member.host not in hosts and member.status != "left"
         if member.pool == view.pool
     ]
     if not (names := list(dict.fromkeys(member.name for _, member in sightings))):
@@ -149,9 +164,9 @@ def find_moved_pods(objects: NamespaceFacts, reading: Reading) -> Iterator[Findi
         [
             (
                 view.name,
-                f"lists {one.name} as {one.status} at {one.host}, not {moved[one.name].host}",
+                f"lists {old.name} as {old.status} at {old.host}, not {host_by_name[old.name]}",
             )
-            for view, one in sightings
+            for view, old in sightings
         ],
         advice=[
             "Wait five minutes, and restart no other pod meanwhile: peers accept a new address only"
@@ -170,8 +185,9 @@ def pod_remarks(objects: NamespaceFacts) -> tuple[list[str], list[str]]:
         doubts.append(f"Not ready: {abbreviated(unready)}.")
     if rolling := sorted({pod.workload for pod in objects.pods if pod.is_updated}):
         doubts.append(f"A rollout of {abbreviated(rolling)} has not finished.")
+    counts = Counter(pod.workload for pod in objects.pods)
     for workload in objects.workloads:
-        count = sum(pod.workload == workload.resource for pod in objects.pods)
+        count = counts[workload.resource]
         if count < (workload.replicas or 0):
             doubts.append(f"{workload.resource} has {count} of its {workload.replicas} pods.")
     restarts = [

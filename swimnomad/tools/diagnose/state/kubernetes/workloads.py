@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
 from msgspec.structs import replace
 
@@ -11,85 +11,125 @@ from swimnomad.base.prose import abbreviated, listed
 from swimnomad.clusters.state.namespace import JoinService, NamespaceFacts, WorkloadFacts
 from swimnomad.products.product import Product
 from swimnomad.tools.diagnose.findings import Finding, Repair, RepairStep
-from swimnomad.tools.diagnose.state.kubernetes.commands import kubectl_step, restart_risk
-from swimnomad.tools.diagnose.state.repairs import NOTHING_LOST, finding, manual
+from swimnomad.tools.diagnose.state.kubernetes.commands import (
+    MANAGED_ADVICE,
+    ONLY_VOLUMES_KEPT,
+    kubectl_step,
+    replacement_risk,
+    rollout_risk,
+)
+from swimnomad.tools.diagnose.state.repairs import finding, manual
 
-JOIN_SERVICE = "join-service"
 
+def find_join_problems(
+    product: Product, objects: NamespaceFacts, join_risk: str, *, has_symptoms: bool
+) -> Iterator[Finding]:
+    """Yield each Service that may give a workload no address to join, if it has no other address.
 
-def find_join_problems(product: Product, objects: NamespaceFacts) -> Iterator[Finding]:
-    """Yield each Service that gives a workload no address to join, if it has no other address.
-
-    A finding that is only `is_stated` describes a Service that would fail after a full restart.
+    Args:
+        product: The product.
+        objects: Its pods and workloads.
+        join_risk: What can be lost when the nodes find each other.
+        has_symptoms: Whether nodes have failed to join. Otherwise a finding is only `is_stated`.
     """
-    by_service: dict[str, tuple[JoinService, list[WorkloadFacts]]] = {}
-    for workload in objects.workloads:
-        services = workload.join_services
-        if not workload.other_joins and not any(_is_reliable(one, workload) for one in services):
-            for service in services:
-                by_service.setdefault(service.name, (service, []))[1].append(workload)
-    for service, workloads in by_service.values():
-        if any(pod.workload == one.resource for pod in objects.pods for one in workloads):
-            yield _join_problem(product, objects, service, workloads)
+    with_pods = {pod.workload for pod in objects.pods}
+    workloads = [workload for workload in objects.workloads if workload.resource in with_pods]
+    services: dict[str, JoinService] = {}
+    users: dict[str, list[WorkloadFacts]] = {}
+    for workload in workloads:
+        for service in _unreliable_services(workload):
+            services[service.name] = service
+            users.setdefault(service.name, []).append(workload)
+    servers = [workload for workload in workloads if workload.is_server]
+    for name, service in services.items():
+        if not has_symptoms and _may_be_intended(product, service):
+            continue
+        target = max(servers or users[name], key=lambda workload: workload.kind == "statefulset")
+        condition = f"service/{name} should lead to the pods of {target.resource}"
+        repairs = [Repair(condition, join_risk, tuple(_correct_service(objects, service, target)))]
+        if product.hints.rejoin:  # The other products keep trying.
+            repairs += _restart_to_join(objects, users[name])
+        advice = [MANAGED_ADVICE]
+        if not service.exists:
+            resources = listed([workload.resource for workload in users[name]])
+            advice.insert(0, f"Or correct {product.hints.join} of {resources}.")
+        summary, fact = _describe_service(service)
+        labels = f"has pods with {_labels(target.selector)}"
+        evidence = [(f"service/{name}", fact), (target.resource, labels)]
+        problem = finding("join-service", (), summary, evidence, repairs=repairs, advice=advice)
+        has_endpoints = bool(service.ready_pods or service.other_pods)
+        yield replace(problem, is_stated=has_endpoints or not has_symptoms)
 
 
-def _is_reliable(service: JoinService, workload: WorkloadFacts) -> bool:
-    return bool(service.pods) and not (service.hides_unready and workload.has_readiness_probe)
+def _unreliable_services(workload: WorkloadFacts) -> Sequence[JoinService]:
+    """Return the join Services of a workload, unless it has an address that may always work."""
+    for service in workload.join_services:
+        if service.pods and not (service.hides_unready and workload.has_readiness_probe):
+            return ()
+    return () if workload.other_joins else workload.join_services
 
 
-def _join_problem(
-    product: Product, objects: NamespaceFacts, service: JoinService, workloads: list[WorkloadFacts]
-) -> Finding:
-    resource, users = f"service/{service.name}", [workload.resource for workload in workloads]
-    target = max(workloads, key=lambda one: (one.is_server, one.kind == "statefulset"))
+def _may_be_intended(product: Product, service: JoinService) -> bool:
+    """Return whether healthy installations have such a Service too."""
+    if service.pods:  # Loki's chart hides unready pods. With Raft, they could wait for each other.
+        return not product.has_raft
+    return bool(service.other_pods)  # They may be the servers of another release.
+
+
+def _describe_service(service: JoinService) -> tuple[str, str]:
+    """Return the summary of a finding on a Service, and its evidence."""
+    subject = f"The Service {service.name}, through which the pods join,"
+    if not service.exists:
+        return f"{subject} does not exist.", "not found"
+    if not service.pods:
+        return f"{subject} selects none of the pods.", f"selects {_labels(service.selector)}"
+    summary = f"{subject} hides the pods that are not ready."
+    if service.ready_pods:
+        summary += " If all of them restart at once, they may not find each other."
+    return summary, f"selects {service.pods}, of which {service.ready_pods} are ready"
+
+
+def _correct_service(
+    objects: NamespaceFacts, service: JoinService, target: WorkloadFacts
+) -> Iterator[RepairStep]:
+    resource = f"service/{service.name}"
     changes: list[dict[str, object]] = [
         {"op": "add", "path": "/spec/publishNotReadyAddresses", "value": True}
     ]
-    if service.pods:
-        problem = "hides the pods that are not ready"
-        evidence = f"selects {service.pods}, of which {service.ready_pods} are ready"
-    else:
-        problem = "selects none of the pods" if service.exists else "does not exist"
-        evidence = f"selects {_labels(service.selector)}" if service.exists else "not found"
+    if not service.pods:
+        # A new selector would take the Service away from the other pods.
+        if service.other_pods or not target.selector:
+            yield manual(resource, f"Join through a headless Service for {target.resource}.")
+            return
         changes.append({"op": "add", "path": "/spec/selector", "value": target.selector})
-    patch = "patch", resource, "--type=json", f"--patch={json.dumps(changes)}"
-    steps = [kubectl_step(objects, resource, *patch)]
     if not service.exists:
+        create = "create", "service", "clusterip", service.name
         flags = "--clusterip=None", f"--tcp={target.gossip_port}"
-        create = "create", "service", "clusterip", service.name, *flags
-        steps.insert(0, kubectl_step(objects, resource, *create))
-    if not (service.pods or target.selector):
-        steps = [manual(resource, f"Make it a headless Service that selects {target.resource}.")]
-    condition = f"{resource} should lead to the pods of {target.resource}"
-    risk = NOTHING_LOST if product.has_raft else "The state of separate members is merged."
-    repairs = [Repair(condition, risk, tuple(steps))]
-    if product.hints.rejoin and not (service.pods and service.ready_pods):
-        restarts = (kubectl_step(objects, one, "rollout", "restart", one) for one in users)
-        condition = "the pods have still not joined two minutes after that"
-        repairs.append(Repair(condition, restart_risk(objects, target), tuple(restarts)))
-    summary = f"The Service {service.name}, through which the pods join, {problem}."
-    if service.ready_pods:
-        summary += " If all of them restart at once, they may not find each other."
-    found = finding(
-        JOIN_SERVICE,
-        (),
-        summary,
-        [(resource, evidence), (target.resource, f"has pods with {_labels(target.selector)}")],
-        repairs=repairs,
-        advice=[] if service.exists else [f"Or correct {product.hints.join} of {listed(users)}."],
+        yield kubectl_step(objects, resource, *create, *flags)
+    patch = f"--patch={json.dumps(changes)}"
+    yield kubectl_step(objects, resource, "patch", resource, "--type=json", patch)
+
+
+def _restart_to_join(objects: NamespaceFacts, users: Sequence[WorkloadFacts]) -> Iterator[Repair]:
+    steps = tuple(
+        kubectl_step(objects, workload.resource, "rollout", "restart", workload.resource)
+        for workload in users
+        if workload.has_template
     )
-    return replace(found, is_stated=bool(service.ready_pods))
+    if steps:
+        condition = "the pods have still not joined two minutes after that"
+        yield Repair(condition, ONLY_VOLUMES_KEPT, steps)
 
 
 def _labels(labels: dict[str, str] | None) -> str:
     return ",".join(f"{key}={value}" for key, value in (labels or {}).items()) or "unknown labels"
 
 
-def find_risks(product: Product, objects: NamespaceFacts) -> Iterator[Finding]:
+def find_risks(objects: NamespaceFacts) -> Iterator[Finding]:
     """Yield the mistakes that the objects state, whether or not they have had an effect."""
     for workload in objects.workloads:
         resource, port = workload.resource, workload.gossip_port
-        if product.has_raft and workload.is_server and workload.volatile_data:
+        if workload.loses_raft_data:
             text = (
                 "Save a snapshot, and then give it a persistent volume for its data directory. A"
                 " StatefulSet must be created again to get `volumeClaimTemplates`."
@@ -112,7 +152,7 @@ def find_risks(product: Product, objects: NamespaceFacts) -> Iterator[Finding]:
                 workload,
                 f"The gossip port of {resource} is open for TCP only, but probes use UDP.",
                 f"{listed(workload.tcp_only)} has TCP port {port}, and no UDP port",
-                Repair("that is enforced", NOTHING_LOST, (manual(resource, text),)),
+                Repair("that is enforced", replacement_risk(workload), (manual(resource, text),)),
             )
         if workload.sidecar:
             step = _annotate(objects, workload)
@@ -122,33 +162,40 @@ def find_risks(product: Product, objects: NamespaceFacts) -> Iterator[Finding]:
                 f"A service mesh captures the gossip port of {resource}, and may reject or misroute"
                 " connections between pods.",
                 f"has the container {workload.sidecar}, and does not exclude port {port}",
-                Repair(
-                    "the mesh is not meant to carry gossip",
-                    restart_risk(objects, workload),
-                    (step,),
-                ),
+                Repair("the mesh is not meant to carry gossip", rollout_risk(workload), (step,)),
             )
 
 
 def _annotate(objects: NamespaceFacts, workload: WorkloadFacts) -> RepairStep:
     patch = {"spec": {"template": {"metadata": {"annotations": workload.sidecar_annotations}}}}
     resource = workload.resource
+    if not workload.has_template:
+        annotations = _labels(workload.sidecar_annotations)
+        return manual(resource, f"Create its pods again with the annotations {annotations}.")
     return kubectl_step(objects, resource, "patch", resource, f"--patch={json.dumps(patch)}")
 
 
 def _risk(cause: str, workload: WorkloadFacts, summary: str, fact: str, repair: Repair) -> Finding:
     evidence = [(workload.resource, fact)]
-    found = finding(cause, (), summary, evidence, repairs=[repair], confidence="medium")
-    return replace(found, is_stated=True)
+    risk = finding(cause, (), summary, evidence, repairs=[repair], confidence="medium")
+    return replace(risk, is_stated=True)
 
 
-def workload_notes(objects: NamespaceFacts) -> Iterator[str]:
+def workload_notes(product: Product, objects: NamespaceFacts) -> Iterator[str]:
     """Yield what has no effect by itself, and what was not checked."""
     workloads = objects.workloads
-    if names := [one.resource for one in workloads if not (one.declares_udp or one.tcp_only)]:
+    undeclared = (workload for workload in workloads if not workload.declares_udp)
+    if names := [workload.resource for workload in undeclared if not workload.tcp_only]:
         yield (
             f"The gossip port of {abbreviated(names)} is declared for TCP only. That matters only"
             " if a policy, a mesh or a firewall goes by the declared ports."
         )
-    if joins := sorted({address for one in workloads for address in one.other_joins}):
-        yield f"Not checked, since they are not Services in this namespace: {abbreviated(joins)}."
+    services = (service for workload in workloads for service in _unreliable_services(workload))
+    if not product.has_raft:  # With Raft, this is a finding.
+        for name in sorted({service.name for service in services if service.pods}):
+            yield (
+                f"The Service {name} hides unready pods, which can delay joining after all pods"
+                " have restarted. `publishNotReadyAddresses` prevents that."
+            )
+    if joins := sorted({address for workload in workloads for address in workload.other_joins}):
+        yield f"These join addresses were not checked: {abbreviated(joins)}."

@@ -19,6 +19,16 @@ from swimnomad.clusters.state.namespace import PodFacts
 _FORWARDING = re.compile(r"Forwarding from 127\.0\.0\.1:(\d+)")
 _REPORT_TIME = 0.5
 """Seconds that kubectl may take to say why it has closed a connection."""
+_SUPERVISOR = """
+trap '' INT TERM HUP
+"$@" </dev/null &
+exec >/dev/null 2>&1
+read -r _
+kill -KILL $!
+wait
+"""
+"""A script that runs a command until standard input closes. Without it, a port-forward would stay
+open after a signal has killed this process."""
 
 
 class PodTunnels:
@@ -94,10 +104,13 @@ class _Forward:
         self.errors: deque[str] = deque(maxlen=3)
         self.has_started, self.has_failed = threading.Event(), threading.Event()
         self.has_ended = threading.Event()
+        command = kubectl.command(
+            "port-forward", f"pod/{pod}", f":{pod_port}", "--address=127.0.0.1"
+        )
         self._process = subprocess.Popen(
-            kubectl.command("port-forward", f"pod/{pod}", f":{pod_port}", "--address=127.0.0.1"),
+            ["/bin/sh", "-c", _SUPERVISOR, "sh", *command],
             cwd=kubectl.directory,
-            stdin=subprocess.DEVNULL,
+            stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,
             text=True,
@@ -118,7 +131,8 @@ class _Forward:
             event.set()
 
     def stop(self) -> None:
-        self._process.kill()
+        assert self._process.stdin is not None
+        self._process.stdin.close()
         self._process.wait()
 
 

@@ -178,7 +178,8 @@ class Inventory:
                 return service
             case [service, namespace] | [service, namespace, "svc", *_]:
                 return service if namespace == self.kubectl.namespace else ""
-        return ""
+            case _:
+                return ""
 
     async def list_all(self, kind: type[T], resource: str, *flags: str) -> Sequence[T] | None:
         """Return the objects of a kind; if that fails, note why and return None."""
@@ -266,7 +267,7 @@ class Inventory:
                 config_map = await self.kubectl.read(ConfigMap, "get", f"configmap/{name}")
                 config_maps[name] = config_map.data
             except KubectlError as error:  # A missing one is optional, or keeps the pod pending.
-                if error.permission:
+                if "(NotFound)" not in str(error):
                     self.note_unread("configmaps", error)
 
         names = (config_maps_of(group.model, group.program.container) for group in groups)

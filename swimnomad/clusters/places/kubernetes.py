@@ -6,6 +6,7 @@ import heapq
 import logging
 import math
 import re
+import time
 from collections.abc import Callable
 from pathlib import Path, PurePosixPath
 
@@ -78,7 +79,9 @@ class KubernetesPlace(Place):
 
     @property
     def image_tag(self) -> str:
-        """The tag of the members' image, which usually is their version."""
+        """The tag of the members' image, or empty if their version is not simulated."""
+        if not self.inventory.product.earlier:
+            return ""
         image = next(iter(self.inventory.groups.values())).program.container.image
         return PurePosixPath(image).name.partition("@")[0].partition(":")[2]
 
@@ -93,9 +96,10 @@ class KubernetesPlace(Place):
 
     async def refresh(self) -> None:
         """Read the cluster again, unless that would load it more than a diagnosis does."""
-        if trio.current_time() < self._read_at + INTERVAL:
+        # Trio's clock starts at a random time in each event loop, and a place outlasts those.
+        if time.monotonic() < self._read_at + INTERVAL:
             return
-        self._read_at = trio.current_time()
+        self._read_at = time.monotonic()
         views = {view.url: view for view in (await self._reader.read()).views}
         for name, pod in self._pods.items():
             node = self.roster.nodes[name]

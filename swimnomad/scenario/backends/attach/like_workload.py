@@ -218,7 +218,12 @@ def _describe(step: RolloutStep, group: Group) -> list[str]:
     identity = "a new member name and address"
     if not step.replaces_nodes:
         address = "a new address" if step.address == "new" else "its address"
-        identity = f"its name, {address} and {'no' if step.data == 'empty' else 'its'} data"
+        data = "no data" if step.data == "empty" else "its data"
+        has_raft = group.program.product.has_raft  # No other data is read or simulated.
+        identity = f"its name, {address} and {data}" if has_raft else f"its name and {address}"
+    start = f"Assumed that a new pod starts {step.downtime:g} s after the old one has exited."
+    if step.surge:
+        start = "An old pod stops once the new one is ready."
     ready = "Without a readiness probe, it is ready at once."
     if group.program.container.readiness_probe:
         condition = f"{_READY_TEXTS[step.ready]}, but not before {step.ready_after:g} s"
@@ -226,5 +231,5 @@ def _describe(step: RolloutStep, group: Group) -> list[str]:
     return [
         f"Read {group.resource}: it replaces {plural(step.batch, 'pod')} at a time, {order}, with a"
         f" pause of {step.pause:g} s. A pod {stop}, and returns with {identity}.",
-        f"Assumed that a new pod starts {step.downtime:g} s after the old one has exited. {ready}",
+        f"{start} {ready}",
     ]

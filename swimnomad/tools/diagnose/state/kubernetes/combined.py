@@ -40,12 +40,12 @@ def with_objects(assessment: Assessment, objects: NamespaceFacts) -> Assessment:
     broken = list(find_broken_pods(objects))
     # The members of the other products usually take a new name at each start.
     moved = list(find_moved_pods(objects, reading)) if product.has_raft else []
-    explained = _silent_nodes(broken, objects, reading)
-    explained.update(node for finding in moved for node in finding.nodes)
+    silent_nodes = _silent_nodes(broken, objects, reading)
+    moved_nodes = {node for finding in moved for node in finding.nodes}
     symptoms = [
         finding
         for finding in assessment.findings
-        if not (finding.cause in _MISSING_NODE and explained.issuperset(finding.nodes))
+        if not _is_explained(finding, silent_nodes, moved_nodes)
     ]
     joins = _join_findings(product, objects, reading, symptoms)
     if any(not join.is_stated for join in joins):
@@ -65,6 +65,14 @@ def with_objects(assessment: Assessment, objects: NamespaceFacts) -> Assessment:
         doubts=(*assessment.doubts, *doubts),
         notes=(*own_notes, *notes, *workload_notes(product, objects), *objects.notes),
     )
+
+
+def _is_explained(finding: Finding, silent: set[str], moved: set[str]) -> bool:
+    """Return whether a finding only repeats that these nodes are down or have moved."""
+    witnesses = {observation.writer for observation in finding.observations}
+    if finding.cause == "isolated" and witnesses & moved:  # From there, its peers look isolated.
+        return True
+    return finding.cause in _MISSING_NODE and set(finding.nodes) <= silent | moved
 
 
 def _silent_nodes(broken: Sequence[Finding], objects: NamespaceFacts, reading: Reading) -> set[str]:

@@ -176,7 +176,8 @@ class Translator:
         match words:
             case ["curl", *_, "--data-urlencode", form_field, url]:
                 return self._post(pod, url, form_field)
-        return manual(step.node, f"Run `{step.command}` with its volume.")
+            case _:
+                return manual(step.node, f"Run `{step.command}` with its volume.")
 
     def _post(self, pod: PodFacts, url: str, form_field: str) -> RepairStep:
         """Return the step that has the API server send a POST request to a pod."""

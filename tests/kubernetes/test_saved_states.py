@@ -1,0 +1,152 @@
+"""The rules on states that were saved from a real Kubernetes, and the translation of repairs.
+
+`reproduce/kubernetes/faults.py` produces the files. Each has the commands that repaired it.
+"""
+
+import json
+import shlex
+from pathlib import Path
+from urllib.parse import urlsplit
+
+import pytest
+from msgspec.structs import replace
+
+from reproduce.kubernetes.faults import FAULTS
+from swimnomad.clusters.state.namespace import JoinService, NamespaceFacts, PodFacts, WorkloadFacts
+from swimnomad.clusters.state.saved import load_state
+from swimnomad.errors import ConfigError
+from swimnomad.products.catalog import BY_NAME
+from swimnomad.products.state.views import Reading
+from swimnomad.tools.diagnose.diagnosis import diagnose
+from swimnomad.tools.diagnose.findings import Repair, RepairStep
+from swimnomad.tools.diagnose.page import diagnosis_page
+from swimnomad.tools.diagnose.state.assessment import assess
+from swimnomad.tools.diagnose.state.kubernetes.commands import Translator
+from swimnomad.tools.diagnose.state.repairs import NOTHING_LOST, finding
+
+SAVED = sorted((Path(__file__).parent / "states").glob("*.json"))
+FROM_HOSTS = Path(__file__).parents[1] / "tools" / "diagnose" / "states"
+WORKLOAD = WorkloadFacts(resource="statefulset/n", container="app", replicas=1)
+SERVERS = replace(WORKLOAD, is_server=True)
+VOLATILE = replace(SERVERS, volatile_data="the emptyDir volume data")
+
+
+@pytest.mark.parametrize("path", SAVED, ids=lambda path: path.stem)
+def test_saved_state_gives_the_commands_that_repaired_it(path):
+    fault, diagnosis = FAULTS[path.stem], diagnose(path)
+    first = json.loads(diagnosis.to_json())["findings"][0]
+    assert first["cause"] == fault.cause
+    repair = next(repair for repair in first["repairs"] if fault.condition in repair["condition"])
+    assert [step["command"] for step in repair["steps"]] == json.loads(path.read_text())["executed"]
+    assert "kubectl" in diagnosis_page(diagnosis)
+
+
+def test_format_1_still_loads(tmp_path):
+    document = {"swimnomad_cluster_state": 1, "product": "consul"}
+    document["readings"] = [{"time": 1e9, "views": [{"name": "n1"}]}]
+    (tmp_path / "state.json").write_text(json.dumps(document))
+    assert load_state(tmp_path / "state.json").kubernetes is None
+
+
+def test_pod_without_a_workload_is_rejected(tmp_path):
+    document = json.loads(SAVED[0].read_text())
+    document["kubernetes"]["workloads"] = []
+    (tmp_path / "state.json").write_text(json.dumps(document))
+    with pytest.raises(ConfigError, match="a pod has no workload"):
+        load_state(tmp_path / "state.json")
+
+
+def namespace_of(addresses, *workloads):
+    pods = tuple(
+        PodFacts(
+            name=f"n-{ordinal}", workload=workloads[0].resource, address=address, is_running=True
+        )
+        for ordinal, address in enumerate(addresses)
+    )
+    return NamespaceFacts(context="", name="prod", time=1e9, pods=pods, workloads=workloads)
+
+
+def findings_in_pods(path, workload):
+    """Assess a state from ordinary hosts as if each node that answers were a pod."""
+    state = load_state(path)
+    views = (view for view in state.readings[-1].views if view.has_answered)
+    objects = namespace_of([urlsplit(view.url).hostname for view in views], workload)
+    return assess(replace(state, kubernetes=objects)).findings
+
+
+def test_every_repair_becomes_kubectl_without_a_shell_or_is_manual():
+    verbs = set()
+    for path in FROM_HOSTS.rglob("*.json"):
+        repairs = [repair for cause in findings_in_pods(path, SERVERS) for repair in cause.repairs]
+        for step in (
+            step for repair in repairs for step in repair.steps if step.action != "manual"
+        ):
+            assert step.command.startswith("kubectl -n prod "), path
+            verb, *arguments = shlex.split(step.command)[3:]
+            verbs.add(verb)
+            if verb == "exec":
+                assert arguments[3] in ("consul", "nomad"), path
+                assert "//127.0.0.1:" in step.command, path
+                assert not arguments[-1].startswith("@"), path
+    assert verbs == {"exec", "scale", "delete", "create"}
+
+
+def test_join_service_of_a_split_cluster_gets_no_repair():
+    workload = replace(SERVERS, join_services=(JoinService(name="typo", exists=False),))
+    split, join = findings_in_pods(FROM_HOSTS / "consul" / "two-clusters.json", workload)
+    assert (split.cause, join.cause, join.repairs) == ("split-cluster", "join-service", ())
+    assert "kubectl cannot change a pod's files" in " ".join(split.advice)
+
+
+def translated(steps, *workloads):
+    objects = namespace_of(["127.63.0.1"], *workloads)
+    translator = Translator(BY_NAME["consul"], objects, Reading(1e9, ()), ["n-0", "n-1", "b-0"])
+    repair = Repair("it helps", NOTHING_LOST, tuple(steps))
+    return translator.translate(finding("isolated", (), "", (), repairs=[repair])).repairs
+
+
+def commands(repairs):
+    steps = (step for repair in repairs for step in repair.steps)
+    return [step.command.removeprefix("kubectl -n prod ") or step.action for step in steps]
+
+
+@pytest.mark.parametrize(
+    ("nodes", "workloads", "expected"),
+    [
+        (["n-10", "n-9"], [WORKLOAD], ["scale statefulset/n --replicas=11"]),
+        (["n-1"], [SERVERS], ["scale statefulset/n --replicas=3"]),
+        (
+            ["b-0"],
+            [SERVERS, replace(SERVERS, resource="statefulset/b", replicas=0)],
+            ["scale statefulset/b --replicas=1"],
+        ),
+        (["a-client"], [SERVERS], ["manual"]),
+        (["n-1"], [VOLATILE], []),
+        (["n-0"], [SERVERS], []),
+    ],
+)
+def test_start_scales_only_the_statefulset_that_has_the_data(nodes, workloads, expected):
+    steps = [RepairStep(node, "start") for node in nodes]
+    assert commands(translated(steps, *workloads)) == expected
+
+
+@pytest.mark.parametrize(
+    ("workload", "command", "risk"),
+    [
+        (WORKLOAD, "delete pod n-0", "loses what is not on a persistent volume"),
+        (VOLATILE, "delete pod n-0", "loses its Raft data"),
+        (replace(WORKLOAD, resource="pod/n-0"), "manual", "loses what"),
+    ],
+)
+def test_restart_deletes_only_a_pod_that_returns_and_says_what_is_lost(workload, command, risk):
+    repairs = translated([RepairStep("n-0", "stop"), RepairStep("n-0", "start")], workload)
+    assert commands(repairs) == [command]
+    assert risk in repairs[0].risk
+    assert NOTHING_LOST not in repairs[0].risk
+
+
+def test_hostile_ring_id_stays_one_parameter():
+    words = ["curl", "-fsS", "--data-urlencode", "forget=a'; b&c", "http://127.63.0.1:3100/ring"]
+    (command,) = commands(translated([RepairStep("n-0", "run", shlex.join(words))], WORKLOAD))
+    path = "/api/v1/namespaces/prod/pods/n-0:3100/proxy/ring?forget=a%27%3B+b%26c"
+    assert shlex.split(command) == ["create", "--raw", path, "-f", "/dev/null"]

@@ -212,6 +212,9 @@ def _no_leader(cluster: RaftCluster) -> Finding:
     summary = f"There is no leader, although {len(running)} of {len(cluster.voters)} voters run."
     if len(running) < cluster.quorum:
         summary = f"There is no leader, and the API of {listed(stopped)} does not respond."
+        if not_asked := names_of(v for v in cluster.having(Presence.LISTED) if v.view is None):
+            summary = f"{cluster.reference.name} knows of no leader, and {listed(not_asked)}"
+            summary += f" {by_number(not_asked, 'was', 'were')} not asked."
     steps = RaftSteps(cluster)
     repairs = [start_again([name], f"{name} is stopped, and has its data") for name in stopped]
     ports = tuple(steps.open_raft_port(voter.name, voter.peer.address) for voter in cluster.voters)

@@ -22,7 +22,10 @@ def _try(name: str, *, save: Path | None, is_verbose: bool) -> bool:
     except RuntimeError as error:
         print(f"{name}: the state could not be built: {error}", flush=True)
         return False
-    outcome = result["problem"] or ("repaired" if result["findings"] else "no finding")
+    success = "repaired" if result["findings"] else "no finding"
+    outcome = result["problem"] or (
+        success if STATES[name].has_repair else "no repair, as expected"
+    )
     text = f"\n{result['text']}" if is_verbose or result["problem"] else ""
     print(f"{name}: {outcome}; diagnosed in {result['seconds']} s{text}", flush=True)
     if save is not None and not result["problem"]:

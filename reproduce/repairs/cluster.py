@@ -109,7 +109,9 @@ class Cluster(Testbed):
             config |= own | {"server": server}
         else:
             flag = "-memberlist.join=" if self.product == "dskit" else "--cluster.peer="
-            arguments = [argument for argument in arguments if argument != flag]
+            # Alertmanager rejects a repeated flag.
+            replaced = (flag, *(given.partition("=")[0] + "=" for given in own.get("flags", [])))
+            arguments = [argument for argument in arguments if not argument.startswith(replaced)]
             arguments += [flag + seed for seed in seeds] + own.get("flags", [])
         if self.product == "dskit":
             arguments += [f"-{prefix}.heartbeat-timeout=20s" for prefix in ("ring", "ingester")]

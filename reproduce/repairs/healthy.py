@@ -3,11 +3,9 @@
 from __future__ import annotations
 
 import ssl
-import subprocess
-from pathlib import Path
 
 from reproduce.repairs.cluster import THREE, Cluster
-from reproduce.repairs.states import form_with_acls, state
+from reproduce.repairs.states import create_certificates, form_with_acls, state
 
 
 @state("consul nomad dskit alertmanager")
@@ -32,11 +30,8 @@ def healthy_with_acls(cluster: Cluster) -> None:
 def healthy_with_tls(cluster: Cluster) -> None:
     """With ACLs too. The certificate, from the product's own command, has no IP address."""
     product, prefix = cluster.product, cluster.product.upper()
-    for words in (["ca", "create"], ["cert", "create", "-server"]):
-        subprocess.run([product, "tls", *words], check=True, stdout=subprocess.DEVNULL)
-    (ca,) = map(str, Path.cwd().glob("*-ca.pem"))
-    key, certificate = map(str, sorted(Path.cwd().glob("*-server-*.pem")))
-    files = {"ca_file": ca, "cert_file": certificate, "key_file": key}
+    files = create_certificates(product)
+    ca = files["ca_file"]
     cluster.scheme, cluster.tls = "https", ssl.create_default_context(cafile=ca)
     cluster.tls.check_hostname = False
     cluster.tls.verify_flags &= ~ssl.VERIFY_X509_STRICT

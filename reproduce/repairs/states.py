@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import json
 import re
+import subprocess
 from collections.abc import Callable
+from pathlib import Path
 from typing import NamedTuple
 
 from reproduce.repairs.cluster import THREE, Cluster, Step
@@ -21,6 +23,7 @@ class State(NamedTuple):
         cause: The cause that `diagnose` should name; empty if it should find nothing.
         condition: A part of the condition of the repair that applies. Empty for the first.
         then: The cause and condition to follow in a second diagnosis, if one is needed.
+        has_repair: False if no printed step repairs the state. It must still get no all-clear.
     """
 
     product: str
@@ -28,20 +31,31 @@ class State(NamedTuple):
     cause: str
     condition: str
     then: tuple[str, str] | None
+    has_repair: bool
+
+    @property
+    def is_broken(self) -> bool:
+        """Whether an all-clear would be false."""
+        return bool(self.cause) or not self.has_repair
 
 
 STATES: dict[str, State] = {}
 
 
 def state(
-    products: str, cause: str = "", condition: str = "", then: tuple[str, str] | None = None
+    products: str,
+    cause: str = "",
+    condition: str = "",
+    then: tuple[str, str] | None = None,
+    *,
+    has_repair: bool = True,
 ) -> Callable[[Setup], Setup]:
     """Register a function as the state `PRODUCT-NAME` of each of these products."""
 
     def register(setup: Setup) -> Setup:
         for product in products.split():
             name = f"{product}-{setup.__name__.replace('_', '-')}"
-            STATES[name] = State(product, setup, cause, condition, then)
+            STATES[name] = State(product, setup, cause, condition, then, has_repair)
         return setup
 
     return register
@@ -79,6 +93,15 @@ def form_with_acls(cluster: Cluster, **settings: object) -> None:
     cluster.environment["NOMAD_TOKEN"] = _ROOT_TOKEN
     cluster.write("n1", "before")
     cluster.until(cluster.is_healthy)
+
+
+def create_certificates(product: str) -> dict[str, str]:
+    """Create a CA and a server certificate, and return the settings that name their files."""
+    for words in (["ca", "create"], ["cert", "create", "-server"]):
+        subprocess.run([product, "tls", *words], check=True, stdout=subprocess.DEVNULL)
+    (ca,) = map(str, Path.cwd().glob("*-ca.pem"))
+    key, certificate = map(str, sorted(Path.cwd().glob("*-server-*.pem")))
+    return {"ca_file": ca, "cert_file": certificate, "key_file": key}
 
 
 def lose_two(cluster: Cluster) -> None:

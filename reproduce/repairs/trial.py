@@ -64,8 +64,12 @@ def try_state(name: str) -> dict[str, Any]:
     cluster = Cluster(state.product)
     state.setup(cluster)
     result = diagnose(cluster)
-    if not state.cause and not result["state"]["healthy"]:
-        return {**result, "problem": "there is no all-clear"}
+    if result["state"]["healthy"] == state.is_broken:
+        return {**result, "problem": f"there is {'a false' if state.is_broken else 'no'} all-clear"}
+    if not state.has_repair:
+        causes = " ".join(finding["cause"] for finding in result["findings"])
+        problem = f"expected {state.cause or 'no finding'}, got {causes or 'no finding'}"
+        return {**result, "problem": "" if causes == state.cause else problem}
     try:
         result["executed"] = _repair(cluster, state, result["findings"])
         cluster.until(cluster.is_healthy)

@@ -40,7 +40,7 @@ def peers_files(finding):
     return [step.content for step in steps if "peers.json" in step.path + step.content]
 
 
-@pytest.mark.parametrize("name", STATES)
+@pytest.mark.parametrize("name", [name for name in STATES if STATES[name].has_repair])
 def test_saved_state_gives_the_steps_that_repaired_it(name):
     state, path = STATES[name], saved_path(SAVED, name)
     diagnosis = diagnose(path)
@@ -50,6 +50,30 @@ def test_saved_state_gives_the_steps_that_repaired_it(name):
     assert len(result["findings"]) == bool(state.cause) + bool(state.then)
     assert result["state"]["healthy"] is not bool(state.cause)
     assert "Who sees what" in diagnosis_page(diagnosis)
+
+
+@pytest.mark.parametrize("name", [name for name in STATES if not STATES[name].has_repair])
+def test_state_without_a_repair_gets_no_all_clear(name):
+    assessment = assess(saved(name))
+    assert not assessment.is_healthy
+    assert " ".join(finding.cause for finding in assessment.findings) == STATES[name].cause
+
+
+def test_server_in_another_region_is_suspected_only_if_a_voter_is_missing():
+    (doubt,) = assess(saved("nomad-wrong-region")).doubts
+    assert "n3" in doubt
+    assert "`region`" in doubt
+    assert edited("nomad-wrong-region", lambda view: replace(view, bootstrap_expect=2)).is_healthy
+
+
+def test_no_peers_json_for_a_server_whose_voters_are_alive_in_another_region():
+    (finding,) = assess(saved("nomad-wrong-region-asked-alone")).findings
+    assert peers_files(finding) == []
+
+
+def test_voters_that_were_not_asked_are_not_reported_as_unresponsive():
+    (finding,) = assess(saved("nomad-wrong-region-asked-alone")).findings
+    assert finding.summary == "n3 knows of no leader, and n1 and n2 were not asked."
 
 
 def test_restarted_survivor_with_acls_says_what_the_api_cannot_tell():
@@ -173,7 +197,7 @@ def test_election_gets_no_repair_until_it_has_lasted(last_contact, has_repairs):
 @pytest.mark.parametrize(
     ("change", "problem"),
     [
-        ({"swimnomad_cluster_state": 2}, "expected format 1, got 2"),
+        ({"swimnomad_cluster_state": 3}, "expected format 2, got 3"),
         ({"product": "serf"}, "unknown product"),
         ({"readings": []}, "no valid readings"),
         ({"readings": [{"time": "x"}]}, "damaged"),

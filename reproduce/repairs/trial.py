@@ -10,7 +10,15 @@ import time  # noqa: TID251 - real programs
 from pathlib import Path
 from typing import Any
 
-from reproduce.repairs import blind, further, healthy, unseen  # noqa: F401 - registers states
+from reproduce.repairs import (  # noqa: F401 - registers states
+    alertmanager,
+    dskit,
+    healthy,
+    membership,
+    quorum,
+    servers,
+    splits,
+)
 from reproduce.repairs.cluster import Cluster, Step
 from reproduce.repairs.states import STATES, State
 from swimnomad.clusters.state.saved import FILE_NAME

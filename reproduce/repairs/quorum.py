@@ -1,0 +1,235 @@
+"""Consul and Nomad clusters without a leader."""
+
+from __future__ import annotations
+
+import json
+import re
+import signal
+
+from reproduce.repairs.cluster import THREE, Cluster, Step
+from reproduce.repairs.states import (
+    KEEP_DEAD_SERVERS,
+    by_hand,
+    form_with_acls,
+    last_index,
+    lose_two,
+    state,
+    wait_leaderless,
+)
+
+
+@state("consul nomad", "no-quorum", "gone for good")
+def quorum_lost(cluster: Cluster) -> None:
+    cluster.form_three()
+    lose_two(cluster)
+
+
+@state("consul nomad", "no-quorum")
+def two_stopped(cluster: Cluster) -> None:
+    """The same, but they still have their data. Starting one is enough."""
+    quorum_lost(cluster)
+    cluster.stays_down = {"n3"}
+
+
+@state("nomad", "no-quorum", "paused")
+def two_paused(cluster: Cluster) -> None:
+    cluster.form_three()
+    cluster.send(signal.SIGSTOP, "n2", "n3")
+    cluster.wait_listed("n1", "failed", "n2", "n3")
+    wait_leaderless(cluster, "n1")
+
+    def resume(step: Step) -> None:
+        if "Resume" in step["content"]:
+            cluster.send(signal.SIGCONT, step["node"])
+
+    cluster.by_hand = resume
+
+
+@state("consul", "no-quorum", "gone for good")
+def acl_quorum_lost(cluster: Cluster) -> None:
+    form_with_acls(cluster)
+    lose_two(cluster)
+
+
+@state("consul nomad", "no-quorum", "gone for good")
+def acl_restarted(cluster: Cluster) -> None:
+    """The survivor restarts, and cannot apply the log that has the tokens."""
+    form_with_acls(cluster)
+    cluster.kill("n2", "n3")
+    cluster.restart("n1")
+
+    def follow(step: Step) -> None:
+        data, quoted = cluster.data(step["node"]), re.findall("`([^`]+)`", step["content"])
+        if step["content"].startswith("Copy"):
+            cluster.shell("n1", f"cp -a {data / quoted[0]} {data}.backup")
+            return
+        path, _, content, id_file, _ = quoted
+        (peer,) = json.loads(content)
+        peer["id"] = (data / id_file).read_text().strip()
+        (data / path).write_text(json.dumps([peer]))
+
+    cluster.by_hand = follow
+
+
+@state("consul", "no-quorum")
+def autopilot_shrank(cluster: Cluster) -> None:
+    """n3 dies and is removed, n2 goes down, and n3 returns with an old log."""
+    cluster.form_three()
+    cluster.kill("n3")
+    cluster.until(lambda: len(cluster.voters("n1")) == 2)
+    cluster.write("n1", "while-n3-was-out")
+    cluster.kill("n2")
+    cluster.launch("n3")
+    cluster.wait_listed("n1", "failed", "n2")
+    cluster.until(lambda: cluster.members("n3").get("n2") != "alive")
+    wait_leaderless(cluster, "n1", "n3")
+    cluster.asked = ["n3"]
+
+
+@state("consul", "no-quorum", "gone for good")
+def autopilot_shrank_for_good(cluster: Cluster) -> None:
+    autopilot_shrank(cluster)
+    cluster.stays_down = {"n2"}  # n3 still lists it as failed.
+
+
+@state("nomad", "no-quorum", "gone for good")
+def non_voter_ahead(cluster: Cluster) -> None:
+    """Two voters are lost. The third was down for a write, which only a non-voter still has."""
+    autopilot = {**KEEP_DEAD_SERVERS, "server_stabilization_time": "1h"}
+    cluster.form_three(autopilot=autopilot)
+    cluster.launch("n4", autopilot=autopilot)
+    cluster.until(lambda: all("Nonvoter" in _configuration(cluster, n) for n in cluster.servers))
+    cluster.kill("n1")
+    cluster.write("n2", "while-n1-was-down")
+    cluster.until(lambda: last_index(cluster, "n4") == last_index(cluster, cluster.leader()))
+    cluster.kill("n2", "n3")
+    cluster.launch("n1")
+    cluster.wait_listed("n4", "failed", "n2", "n3")
+    cluster.wait_listed("n1", "alive", "n4")
+    cluster.until(lambda: "alive" not in map(cluster.members("n1").get, ("n2", "n3")))
+    wait_leaderless(cluster, "n1", "n4")
+
+
+def _configuration(cluster: Cluster, name: str) -> str:
+    return cluster.raft(name)["latest_configuration"]
+
+
+@state("consul", "no-quorum")
+def servers_restarted_as_clients(cluster: Cluster) -> None:
+    """n2 and n3 get the configuration of a client. Only their disks have the last write."""
+    cluster.form_three(autopilot=KEEP_DEAD_SERVERS)
+    cluster.kill("n1")
+    cluster.write("n2", "while-n1-was-down")
+    cluster.kill("n2", "n3")
+    cluster.launch("n2", "n3", server=False, bootstrap_expect=0)
+    cluster.launch("n1")
+    for name in THREE:
+        cluster.wait_listed(name, "alive", *THREE)
+    wait_leaderless(cluster, "n1")
+
+    def promote(step: Step) -> None:
+        if "Restore its server configuration" in step["content"]:
+            cluster.restart(step["node"], server=True, bootstrap_expect=3)
+
+    cluster.by_hand = promote
+
+
+@state("consul", "no-quorum", "still has its data")
+def last_to_leave_stays_down(cluster: Cluster) -> None:
+    """All servers leave in turn for maintenance. n3 was the last voter, and is not started."""
+    cluster.form_three(leave_on_terminate=True)
+    cluster.stop("n1")
+    cluster.until(lambda: len(cluster.voters("n3")) == 2)
+    cluster.write("n3", "after-n1-left")
+    cluster.stop("n2")
+    cluster.until(lambda: len(cluster.voters("n3")) == 1)
+    cluster.write("n3", "after-n2-left")
+    cluster.stop("n3")
+    cluster.launch("n1", "n2")
+    cluster.wait_listed("n1", "alive", "n2")
+    wait_leaderless(cluster, "n1", "n2")
+
+
+@state("consul", "no-quorum", "gone for good")
+def rescheduled_without_data(cluster: Cluster) -> None:
+    """n2 and n3 return on other hosts, with their old names and empty data directories."""
+    cluster.form_three()
+    lose_two(cluster)
+    cluster.wipe("n2", "n3")
+    cluster.moved = {"n2": 3, "n3": 4}
+    cluster.launch("n2", "n3")
+    for name in THREE:
+        cluster.wait_listed(name, "alive", *THREE)
+    wait_leaderless(cluster, *THREE)
+
+
+@state("nomad", "no-quorum", "gone for good")
+def old_servers_stopped_at_once(cluster: Cluster) -> None:
+    """Three new servers join, and the three old ones are destroyed while they are still voters."""
+    new = ("n4", "n5", "n6")
+    cluster.form_three()
+    cluster.launch(*new, join=(*THREE, *new))
+    cluster.until(cluster.is_healthy)
+    cluster.write("n4", "with-six")
+    cluster.stop(*THREE)
+    cluster.wipe(*THREE)
+    for name in new:
+        cluster.wait_listed(name, "failed", *THREE)
+    wait_leaderless(cluster, *new)
+
+
+@state("nomad", "address-change")
+def new_addresses(cluster: Cluster) -> None:
+    cluster.form_three()
+    cluster.stop(*THREE)
+    cluster.moved = {"n1": 3, "n2": 4, "n3": 5}
+    cluster.launch(*THREE)
+    cluster.until(lambda: all(len(cluster.members(name)) == 3 for name in THREE))
+
+
+@state("nomad", "address-change")
+def gossip_port_in_peers_json(cluster: Cluster) -> None:
+    """A recovery copies the addresses from `nomad server members`, which have the gossip port."""
+    cluster.form_three()
+    servers = cluster.call("n1", "/v1/operator/raft/configuration")["Servers"]
+    peers = [{"id": s["ID"], "address": s["Address"].replace(":4647", ":4648")} for s in servers]
+    cluster.stop(*THREE)
+    for name in THREE:
+        (cluster.data(name) / "server/raft/peers.json").write_text(json.dumps(peers))
+    cluster.launch(*THREE)
+    for name in THREE:
+        cluster.wait_listed(name, "alive", *THREE)
+    wait_leaderless(cluster, *THREE)
+
+
+@state("nomad", "wrong-raft-id")
+def wrong_id_in_peers_json(cluster: Cluster) -> None:
+    """A recovery keeps the example's ID, so the only server is not in its own configuration."""
+    cluster.form_three()
+    lose_two(cluster)
+    cluster.stop("n1")
+    peer = {"id": "adf4238a-882b-9ddc-4a9d-5b6758e4159e", "address": f"{cluster.ip('n1')}:4647"}
+    (cluster.data("n1") / "server/raft/peers.json").write_text(json.dumps([peer]))
+    cluster.launch("n1")
+    cluster.until(lambda: "aborting election" in cluster.log(cluster.host("n1")).read_text())
+
+
+@state("consul nomad", "not-bootstrapped", "new cluster")
+def too_few_to_bootstrap(cluster: Cluster) -> None:
+    cluster.launch("n1", "n2")
+    cluster.wait_listed("n1", "alive", "n2")
+    words = f"Start 1 more server with `bootstrap_expect = 3`, joined to {cluster.ip('n1')}"
+    by_hand(cluster, "n1", words, lambda: cluster.launch("n3", join=["n1"]))
+
+
+@state("consul", "not-bootstrapped", "new cluster")
+def no_bootstrap_expect(cluster: Cluster) -> None:
+    cluster.launch(*THREE, bootstrap_expect=0)
+    for name in THREE:
+        cluster.wait_listed(name, "alive", *THREE)
+
+    def configure(step: Step) -> None:
+        if "Set `bootstrap_expect = 3`" in step["content"]:
+            cluster.restart(step["node"], bootstrap_expect=3)
+
+    cluster.by_hand = configure

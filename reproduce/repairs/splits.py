@@ -1,0 +1,62 @@
+"""Two Raft clusters with one name."""
+
+from __future__ import annotations
+
+from reproduce.repairs.cluster import THREE, Cluster
+from reproduce.repairs.states import (
+    by_hand,
+    last_index,
+    lose_two,
+    state,
+)
+
+
+@state("consul", "split-cluster")
+def two_clusters(cluster: Cluster) -> None:
+    """Three replacements name only each other in `retry_join`, and bootstrap a second dc1."""
+    second = ("n4", "n5", "n6")
+    cluster.form_three()
+    cluster.launch(*second, join=second)
+    cluster.write("n4", "in-second")
+    cluster.call("n4", "/v1/kv/before", {"Name": "a value that must not win"})
+    cluster.asked = ["n1", "n4"]
+
+
+@state("consul", "split-cluster", "that of n1 has the data")
+def second_bootstrap_server(cluster: Cluster) -> None:
+    """A second server copies `bootstrap_expect = 1`, so one gossip pool has two leaders.
+
+    Only n1 has data to keep, but health updates have made the log of n2 longer.
+    """
+    cluster.launch("n1", join=[], bootstrap_expect=1)
+    cluster.write("n1", "before")
+    cluster.launch("n2", join=["n1"], bootstrap_expect=1)
+    cluster.wait_listed("n1", "alive", "n2")
+    cluster.until(lambda: cluster.raft("n2")["state"] == "Leader")
+    while last_index(cluster, "n2") < last_index(cluster, "n1") + 20:
+        check = {"Name": "load", "Status": "passing", "Output": str(last_index(cluster, "n2"))}
+        cluster.call("n2", "/v1/catalog/register", {"Node": "app", "Address": "a", "Check": check})
+    by_hand(
+        cluster, "n2", "bootstrap_expect", lambda: cluster.settings["n2"].update(bootstrap_expect=0)
+    )
+
+
+@state("nomad", "no-quorum", "gone for good", then=("split-cluster", "that of n1 has the data"))
+def empty_replacements(cluster: Cluster) -> None:
+    """Two servers are lost, and three new ones bootstrap. Only the leaderless n1 has the data."""
+    replacements = ("n4", "n5", "n6")
+    cluster.form_three()
+    lose_two(cluster)
+    cluster.launch(*replacements, join=replacements)
+    cluster.until(lambda: all(len(cluster.voters(name)) == 3 for name in replacements))
+    cluster.until(lambda: cluster.call("n4", "/v1/operator/autopilot/health"))
+    cluster.asked = ["n4", "n1"]
+    cluster.settings["n1"]["join"] = (*THREE, *replacements)  # as after discovery by tag
+    block = "ip saddr {0} ip daddr {3}-{5}", "ip saddr {3}-{5} ip daddr {0}"
+    by_hand(cluster, "n1", "Block port 4648 and TCP port 4647", lambda: cluster.drop(*block))
+
+    def lift_block() -> None:
+        if cluster.running == {"n1"}:
+            cluster.drop()
+
+    cluster.after_stop = lift_block

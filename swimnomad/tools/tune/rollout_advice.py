@@ -6,6 +6,7 @@ import json
 from collections.abc import Iterator
 
 import msgspec
+from msgspec.structs import replace
 
 from swimnomad.base.names import Value
 from swimnomad.base.prose import listed, plural
@@ -44,17 +45,23 @@ def advise(
     product, old = scenario.cluster.definition, choice.current.procedure
     new = choice.recommended.procedure
     configuration = product.render(new.settings, scenario.cluster.profile) if new.settings else ""
-    if new.leaves and not old.leaves:
-        configuration += hcl_lines(
-            {product.shutdown.setting: True} if product.shutdown.setting else {}
-        )
+    if new.leaves and not old.leaves and product.shutdown.setting:
+        configuration += hcl_lines({product.shutdown.setting: True})
+    notes = (
+        [] if choice.is_complete else ["The search was stopped; this is the best result so far."]
+    )
+    if configuration and choice.current.unsafe_runs:
+        new, note = _first_rollout(choice)
+        notes.append(note)
+    if rolled is not None and new != old:
+        notes += _workload_notes(rolled, old, new)
     return RolloutAdvice(
         product=product.name,
         is_safe=choice.recommended.is_safe,
         conclusion=tuple(_conclusion(product, choice)),
         commands=tuple(_commands(rolled, old, new)) if rolled else (),
         configuration=configuration,
-        notes=(*_notes(choice, rolled, has_configuration=bool(configuration)), *scenario.notes),
+        notes=(*notes, *scenario.notes),
         current=choice.current,
         recommended=choice.recommended,
         candidates=choice.candidates,
@@ -70,15 +77,15 @@ def _conclusion(product: Product, choice: RolloutChoice) -> Iterator[str]:
         if not best.is_safe:
             yield "No procedure was found that is safe in every run."
         if best is not current:
-            yield f"With {changes_text(product, current, best)}, {_outcome(best)}."
+            yield f"With {_changes(product, current, best)}, {_outcome(best)}."
     for other in choice.alternatives:
         if other is not current:
-            yield f"Alternatively, with {changes_text(product, current, other)}, {_outcome(other)}."
+            yield f"Alternatively, with {_changes(product, current, other)}, {_outcome(other)}."
         if "raft_multiplier" in other.procedure.settings:
             yield "The price of that setting is that shorter stalls cause an election too."
 
 
-def changes_text(product: Product, current: Trial, trial: Trial) -> str:
+def _changes(product: Product, current: Trial, trial: Trial) -> str:
     """Say how a procedure differs from the current one."""
     old, new = current.procedure, trial.procedure
     parts = [f"a pause of {new.pause_s:g} s"] if new.pause_s != old.pause_s else []
@@ -90,16 +97,16 @@ def changes_text(product: Product, current: Trial, trial: Trial) -> str:
 
 def _outcome(trial: Trial) -> str:
     runs, failed = plural(trial.runs, "run"), trial.failed_runs
-    failures = f"; a check fails in {failed}" if failed else ""
+    failures = f" or fail a check ({failed} of them)" if failed else ""
     if trial.median_outage_s is None or trial.worst_outage_s is None:
         if trial.is_safe:
             return f"no live node is marked failed in {runs}"
-        return f"{trial.unsafe_runs} of {runs} have a flap or fail{failures}"
+        return f"{trial.unsafe_runs} of {runs} have a flap{failures}"
     median, worst = show_seconds(trial.median_outage_s), show_seconds(trial.worst_outage_s)
     outage = f"writes stop for {median} in the median run, and for {worst} in the worst"
     if trial.is_safe:
-        return f"the quorum holds in all {runs}, and during elections {outage}"
-    return f"{trial.unsafe_runs} of {runs} lose the quorum or fail{failures}: {outage}"
+        return f"the quorum holds in all {runs}, and {outage}"
+    return f"{trial.unsafe_runs} of {runs} lose the quorum{failures}: {outage}"
 
 
 def _commands(rolled: RolledWorkload, old: Procedure, new: Procedure) -> Iterator[str]:
@@ -123,28 +130,27 @@ def _commands(rolled: RolledWorkload, old: Procedure, new: Procedure) -> Iterato
         yield patch({"template": {"spec": pod}})
 
 
-def _notes(
-    choice: RolloutChoice, rolled: RolledWorkload | None, *, has_configuration: bool
-) -> Iterator[str]:
+def _first_rollout(choice: RolloutChoice) -> tuple[Procedure, str]:
+    """Return the procedure for the rollout that applies a new configuration, and a note on it."""
     old, new = choice.current.procedure, choice.recommended.procedure
-    if not choice.is_complete:
-        yield "The search was stopped; this is the best result so far."
-    if has_configuration and choice.current.unsafe_runs:
-        pauses = [one for one in choice.alternatives if one.procedure.leaves == old.leaves]
-        remedy = (
-            f"a pause of {pauses[0].procedure.pause_s:g} s" if pauses else "a maintenance window"
-        )
+    note = "The rollout that applies the new configuration still stops nodes that have the old one."
+    for trial in choice.alternatives:
+        if trial.procedure == replace(old, pause_s=trial.procedure.pause_s):
+            pause = max(trial.procedure.pause_s, new.pause_s)
+            note += f" It needs a pause of {pause:g} s, and later ones {new.pause_s:g} s."
+            return replace(new, pause_s=pause), note
+    return new, f"{note} No pause makes it safe, so plan for an outage."
+
+
+def _workload_notes(rolled: RolledWorkload, old: Procedure, new: Procedure) -> Iterator[str]:
+    if not rolled.has_min_ready and new.pause_s != old.pause_s:
         yield (
-            "The rollout that applies the new configuration still stops nodes that have the old"
-            f" one. Use {remedy} for it."
+            "This Kubernetes ignores `minReadySeconds` here, so the pause is a delay of the"
+            " readiness probe. That patch starts a rollout, which already has the pause."
         )
-    if rolled is not None and new != old:
-        if not rolled.has_min_ready and new.pause_s != old.pause_s:
-            yield (
-                "This Kubernetes ignores `minReadySeconds` here, so the pause is a delay of the"
-                " readiness probe. That patch starts a rollout, which already has the pause."
-            )
-        yield "If Helm or an operator manages the workload, make the change there too."
+    if new.grace_s != old.grace_s:
+        yield "Changing the grace period starts a rollout, whose pods still have the old one."
+    yield "If Helm or an operator manages the workload, make the change there too."
 
 
 def trial_rows(product: Product, advice: RolloutAdvice) -> list[list[str]]:

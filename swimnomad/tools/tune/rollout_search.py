@@ -102,7 +102,7 @@ def with_procedure(scenario: Scenario, procedure: Procedure, *, delays_readiness
     return replace(scenario, cluster=cluster, steps=tuple(map_steps(scenario.steps, change)))
 
 
-class _TimeIsOver(Exception):
+class _TimeLimitReached(Exception):
     pass
 
 
@@ -150,7 +150,7 @@ class RolloutSearch:
             self._search()
             extras += self._with_quick_elections()
             is_complete = True
-        except (_TimeIsOver, KeyboardInterrupt):
+        except (_TimeLimitReached, KeyboardInterrupt):
             if not self._trials:
                 text = "stopped before any result was available"
                 raise OperationError(text, may_have_happened=False) from None
@@ -215,7 +215,7 @@ class RolloutSearch:
         results: list[Result] = []
         while len(results) < RUNS and (is_thorough or all(map(_is_safe, results))):
             if monotonic() > self._deadline:
-                raise _TimeIsOver
+                raise _TimeLimitReached
             first = self._seed + len(results)
             jobs = (Job(scenario, seed, has_journal=False) for seed in range(first, first + BATCH))
             with closing(run_jobs(self._engine, jobs)) as finished:

@@ -367,11 +367,8 @@ def _for_scenario(path: Path, found: dict[str, Any], like: Likeness | None) -> T
     settings = {name: one for name, one in scaled.items() if one != plain[name]} | cluster.overrides
     if "current" in found:
         current = _configured(found["current"], cluster.definition, None)
-        settings, profile, notes = (
-            settings | current.settings,
-            current.profile,
-            [*notes, *current.notes],
-        )
+        settings, profile = settings | current.settings, current.profile
+        notes += current.notes
     if "false-verdicts" in found:
         notes.append(
             "The false positive rate was not used, because a scenario does not say how often its"

@@ -39,7 +39,7 @@ define install  # $(1): the lock, of which $@ is a copy afterwards; $(2): megaby
 @touch $@
 endef
 
-.PHONY: setup demo test test-integration test-needed test-oldest test-properties test-containers test-attach test-nomad-api check format docs bench reproduce lock clean
+.PHONY: setup demo test test-integration test-needed test-oldest test-properties test-containers test-attach test-kubernetes test-nomad-api check format docs bench reproduce lock clean
 
 setup: $(DEV)
 
@@ -86,6 +86,9 @@ test-containers: $(DEV)  ## real clusters in containers; the image must have bee
 
 test-attach: $(DEV)  ## `--attach` on Compose projects; needs the image and the real products
 	$(BIN)/python -m pytest tests/containers/test_attach*.py -m containers -n 3 --dist loadfile -q --needed
+
+test-kubernetes: $(DEV)  ## the commands and deploy/kubernetes on a real Kubernetes; needs root and the image
+	$(BIN)/python -m pytest tests/deploy/test_real_kubernetes.py -m kubernetes -q --needed
 
 test-nomad-api: $(DEV)  ## HashiCorp's tests of its Go client against our agents; needs Go and root
 	$(BIN)/python -m pytest tests/interop/test_nomad_api.py -m nomad_api -q --needed

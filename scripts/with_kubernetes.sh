@@ -9,6 +9,7 @@
 # so only headless Services work. There is no storage class, and no NetworkPolicy is enforced.
 set -euo pipefail
 NODE=10.250.0.1 WORKSTATION=10.250.0.2 POD_NETWORK=10.244.0.0/22 DNS=10.244.0.1 START_SECONDS=180
+CANNOT_START=77 # The exit status if this machine cannot run Kubernetes.
 
 prepare_host() {
   hostname node
@@ -43,7 +44,7 @@ wait_for() {
     if ((SECONDS > START_SECONDS)); then
       tail -n 5 ./*.log >&2
       echo "error: Kubernetes did not start within $START_SECONDS s" >&2
-      exit 1
+      exit "$CANNOT_START"
     fi
     sleep 0.5
   done
@@ -135,6 +136,7 @@ if [ $$ = 1 ] && [ -n "${SWIMNOMAD_KUBERNETES:-}" ]; then
   popd >/dev/null
   "$@"
 else
+  unshare --net --mount --uts --pid --fork true || exit "$CANNOT_START"
   SWIMNOMAD_KUBERNETES=$(mktemp -d)
   export SWIMNOMAD_KUBERNETES
   trap clean_up EXIT

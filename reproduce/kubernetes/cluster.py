@@ -42,6 +42,10 @@ def _directory() -> Path:
     return Path(os.environ[DIRECTORY_VARIABLE])
 
 
+def _on_workstation(kubeconfig: Path, *command: str) -> list[str]:
+    return ["ip", "netns", "exec", "workstation", "env", f"KUBECONFIG={kubeconfig}", *command]
+
+
 def _run(command: list[str], text: str = "") -> str:
     done = subprocess.run(command, input=text, capture_output=True, text=True, check=False)
     if done.returncode:
@@ -116,6 +120,7 @@ class Namespace:
             base_url=config["clusters"][0]["cluster"]["server"],
             headers={"Authorization": f"Bearer {config['users'][0]['user']['token']}"},
             verify=False,
+            timeout=60,
             trust_env=False,
         )
         kubectl("create", "namespace", self.name)
@@ -151,11 +156,14 @@ class Namespace:
         statuses = {pod["metadata"]["name"]: pod["status"] for pod in self.get("pods")["items"]}
         return {name: status["podIP"] for name, status in statuses.items() if "podIP" in status}
 
+    def command(self, *arguments: str) -> list[str]:
+        """Return a user's command line: under the shipped Role, with no route to the pods."""
+        return _on_workstation(self._kubeconfig, sys.executable, "-m", "swimnomad", *arguments)
+
     def swimnomad(self, *arguments: str) -> subprocess.CompletedProcess[str]:
-        """Run a command as a user would: under the shipped Role, with no route to the pods."""
+        """Run such a command."""
         return subprocess.run(
-            ["ip", "netns", "exec", "workstation", sys.executable, "-m", "swimnomad", *arguments],
-            env={**os.environ, "KUBECONFIG": str(self._kubeconfig)},
+            self.command(*arguments),
             stdin=subprocess.DEVNULL,
             capture_output=True,
             text=True,
@@ -171,8 +179,7 @@ class Namespace:
 
     def execute(self, command: str) -> None:
         """Run a command line that swimnomad has printed, as the administrator."""
-        kubeconfig = f"KUBECONFIG={_directory() / 'kubeconfig'}"
-        _run(["ip", "netns", "exec", "workstation", "env", kubeconfig, "sh", "-c", command])
+        _run(_on_workstation(_directory() / "kubeconfig", "sh", "-c", command))
 
 
 class Workload(Namespace):
@@ -238,11 +245,11 @@ class Workload(Namespace):
         return len(addresses) == count and all(self._peers(one) == addresses for one in addresses)
 
     def _peers(self, address: str) -> list[str]:
-        """Return the addresses of a pod's ring entries or, if it has a leader, of its voters."""
+        """Return the addresses in a pod's ring if all are active, or those of its voters."""
         if self.product == "dskit":
             entries = self.call(address, "/ring")["shards"] or ()
-            return sorted(
-                e["address"].partition(":")[0] * (e["state"] == "ACTIVE") for e in entries
-            )
+            if any(entry["state"] != "ACTIVE" for entry in entries):
+                return []
+            return sorted(entry["address"].partition(":")[0] for entry in entries)
         servers = self.call(address, "/v1/operator/raft/configuration")["Servers"]
         return sorted(server["Address"].partition(":")[0] for server in servers if server["Voter"])

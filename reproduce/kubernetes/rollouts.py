@@ -106,9 +106,9 @@ def _has_kept_data(workload: Workload) -> bool:
     return False
 
 
-def predict(workload: Workload) -> Prediction:
+def predict(workload: Workload, seeds: str = SEEDS) -> Prediction:
     """Simulate the rollout."""
-    results = workload.json_of("run", "rollout", "--like", workload.target, "--seeds", SEEDS)
+    results = workload.json_of("run", "rollout", "--like", workload.target, "--seeds", seeds)
     outage = statistics.median(result["write_outage_s"] or 0.0 for result in results)
     return Prediction(outage, sum(result["passed"] for result in results), len(results))
 

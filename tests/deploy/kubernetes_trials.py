@@ -1,0 +1,136 @@
+"""The part of `test_real_kubernetes.py` that runs inside `scripts/with_kubernetes.sh`."""
+
+from __future__ import annotations
+
+import json
+import signal
+import subprocess
+import sys
+import threading
+from functools import partial
+from pathlib import Path
+from tempfile import TemporaryDirectory
+from typing import Any
+
+import yaml
+
+from reproduce.kubernetes.cluster import (
+    ROOT,
+    Namespace,
+    Workload,
+    import_archive,
+    import_images,
+    wait_until,
+)
+from reproduce.kubernetes.faults import try_fault
+from reproduce.kubernetes.rollouts import apply_tuning, predict
+
+REPAIRS = ("consul-scaled-down", "consul-wrong-selector", "dskit-missing-image")
+SEEDS = "1..5"
+_IMAGE = "docker.io/library/swimnomad:latest"
+_SERVERS = "statefulset/swimnomad-server"
+
+
+def try_consul() -> dict[str, Any]:
+    """Diagnose real Consul, predict its rollout, and predict it again with `tune`'s change."""
+    with Workload("consul") as workload:
+        workload.start()
+        attach, before = ("--attach", workload.target), workload.addresses()
+        refusal = workload.swimnomad("run", "drill", *attach)
+        return {
+            "diagnosis": workload.json_of("diagnose", *attach),
+            "status": json.loads(workload.swimnomad("cluster", "status", *attach, "--json").stdout),
+            "refusal": [refusal.returncode, refusal.stderr],
+            "outage": predict(workload, SEEDS).outage,
+            "commands": apply_tuning([workload]),
+            "tuned_outage": predict(workload, SEEDS).outage,
+            "addresses": [before, workload.addresses()],
+        }
+
+
+def try_deployment(image: Path) -> dict[str, Any]:
+    """Run `deploy/kubernetes` with an image from `docker save`, and record a rollout."""
+    import_archive(image)
+    with Namespace("deploy") as namespace, TemporaryDirectory() as directory:
+        for number in range(3):
+            namespace.apply(_volume(f"{namespace.name}-{number}"))
+        for path in (ROOT / "deploy" / "kubernetes").glob("*.yaml"):
+            manifests = list(yaml.safe_load_all(path.read_text()))
+            container = manifests[-1]["spec"]["template"]["spec"]["containers"][0]
+            container |= {"image": _IMAGE, "imagePullPolicy": "Never"}
+            namespace.apply(*manifests)
+        for resource in (_SERVERS, "deployment/swimnomad-client"):
+            namespace.kubectl("rollout", "status", resource, "--timeout=5m")
+        record = Path(directory, "record.jsonl")
+        return {
+            "diagnosis": namespace.json_of("diagnose", "--attach", namespace.target),
+            "prediction": namespace.json_of("run", "rollout", "--like", namespace.target),
+            "lives": _record_rollout(namespace, record),
+            "report_status": namespace.swimnomad("report", str(record)).returncode,
+        }
+
+
+def _volume(name: str) -> dict[str, Any]:
+    path = Path("/run/volumes", name)
+    path.mkdir(parents=True)
+    path.chmod(0o777)  # `fsGroup` does not apply to a hostPath volume.
+    spec = {
+        "capacity": {"storage": "1Gi"},
+        "accessModes": ["ReadWriteOnce"],
+        "hostPath": {"path": str(path)},
+    }
+    metadata = {"name": name}
+    return {"apiVersion": "v1", "kind": "PersistentVolume", "metadata": metadata, "spec": spec}
+
+
+def _record_rollout(namespace: Namespace, record: Path) -> dict[str, list[str]]:
+    def are_running() -> bool:
+        return [states[-1] for states in _lives(record).values()] == ["running"] * 3
+
+    command = namespace.command("record", "--attach", namespace.target, "--output", str(record))
+    with subprocess.Popen(command, stdout=subprocess.DEVNULL) as process:
+        try:
+            wait_until(lambda: record.exists() and are_running())
+            namespace.kubectl("rollout", "restart", _SERVERS)
+            namespace.kubectl("rollout", "status", _SERVERS, "--timeout=5m")
+            wait_until(are_running)
+        finally:
+            process.send_signal(signal.SIGTERM)
+    return _lives(record)
+
+
+def _lives(record: Path) -> dict[str, list[str]]:
+    """Return the states of each node's process so far."""
+    names, lives = dict[int, str](), dict[str, list[str]]()
+    for line in record.read_text().split("\n")[:-1]:
+        match json.loads(line):
+            case [_, "node", number, name, _]:
+                names[number] = name
+            case [_, "life", number, state]:
+                lives.setdefault(names[number], []).append(state)
+    return lives
+
+
+def try_repair(name: str) -> dict[str, Any]:
+    return try_fault(name)._asdict()
+
+
+def main(directory: Path) -> None:
+    """Write `NAME.json` for each trial. One that fails prints its traceback instead."""
+    trials = {"consul": try_consul} | {name: partial(try_repair, name) for name in REPAIRS}
+    if (image := directory / "image.tar").exists():
+        trials["deployment"] = partial(try_deployment, image)
+
+    def save(name: str) -> None:
+        (directory / f"{name}.json").write_text(json.dumps(trials[name]()))
+
+    import_images("consul", "dskit")
+    threads = [threading.Thread(target=save, args=[name], name=name) for name in trials]
+    for thread in threads:
+        thread.start()
+    for thread in threads:
+        thread.join()
+
+
+if __name__ == "__main__":
+    main(Path(sys.argv[1]))

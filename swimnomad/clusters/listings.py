@@ -14,7 +14,6 @@ from swimnomad.clusters.views import Listed, MemberEntry, RaftInfo
 from swimnomad.errors import MalformedMessage
 from swimnomad.products.launch import LeaderSource, LogPatterns, MemberSource
 from swimnomad.products.logs.messages import LogMessage, MessageKind
-from swimnomad.products.state.hashicorp import parse_peers
 from swimnomad.protocol.wire.messages import NodeState, PushPull
 
 LISTED_BY_MESSAGE: Mapping[MessageKind, Listed] = {
@@ -133,9 +132,8 @@ def parse_leader(data: bytes, source: LeaderSource) -> RaftInfo:
     peers = select(document, source.peers) if source.peers else []
     non_voters = []
     if isinstance(peers, str):  # hashicorp/raft's statistics print a Go value.
-        entries = parse_peers(peers)
-        non_voters = [peer.address for peer in entries if not peer.is_voter]
-        peers = [peer.address for peer in entries]
+        non_voters = re.findall(r"Suffrage:Nonvoter ID:\S+ Address:(\S+)}", peers)
+        peers = re.findall(r"Address:(\S+)}", peers)
     if not isinstance(leader, str | None):
         raise MalformedMessage(f"expected the leader's name, got {_excerpt(leader)}")
     if not str(term).isdecimal() or not isinstance(peers, list):

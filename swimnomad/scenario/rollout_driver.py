@@ -80,7 +80,8 @@ class RolloutDriver:
             await self._sleep(overlap)
             return
         await self._do(GracefulLeaveStep(batch) if leaves else KillStep(batch))
-        exited = max(began + min(shutdown.leave_time, args.grace) * leaves, self._backend.now)
+        exit_time = min(shutdown.leave_time, args.grace) if leaves else 0.0
+        exited = max(began + exit_time, self._backend.now)
         await self._sleep(exited + args.downtime - self._backend.now)
         if args.replaces_nodes:
             await self._do(ReplaceStep(batch))

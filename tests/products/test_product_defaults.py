@@ -139,7 +139,7 @@ def test_chart_defaults_apply_unless_overridden_by_the_file(tmp_path, text, prod
     [
         ("product: loki, overrides: {leave_timeout: 5s}", "setting of Loki, but it is not simul"),
         ("product: consul, overrides: {rpc_hold_timeout: 7s}", "but it is not simulated"),
-        ("product: nomad, overrides: {min_quorum: 3}", "but it is not simulated"),
+        ("product: nomad, overrides: {max_trailing_logs: 3}", "but it is not simulated"),
         ("product: serf-library, overrides: {coordinates: true}", "but it is not simulated"),
         ("product: weaviate, overrides: {RAFT_TIMEOUTS_MULTIPLIER: 1}", "but it is not simulated"),
         ("product: metallb, overrides: {HandoffQueueDepth: 1}", "but it is not simulated"),

@@ -58,6 +58,7 @@ from swimnomad.scenario.steps.requests import (
     TagsStep,
     WriteStep,
 )
+from swimnomad.scenario.steps.rollout import RolloutStep
 
 A = ("a",)
 STEP_TEXTS = {
@@ -100,6 +101,7 @@ STEP_TEXTS = {
         "repeat 2 times: kill",
     ),
     "rolling": (RollingStep((TimedStep(KillStep(A)),)), "roll through a, 1 at a time: kill"),
+    "rollout": (RolloutStep(A), "restart a in a rollout, 1 at a time"),
 }
 
 

@@ -124,7 +124,8 @@ def command(
         attach = replace(attach, program=arguments["product"] or "")
     with attached(attach, "read") as running:
         if running is not None and running.is_read_only:
-            raise ClusterRefusal(f"{running.place.title} is read-only; pass a gossip address")
+            remedy = "pass a gossip address, on a machine or in a pod that can reach it"
+            raise ClusterRefusal(f"{running.place.title} is read-only; {remedy}")
         with files_read() as inputs:
             request = attached_request(running, arguments) if running else read_request(**arguments)
         check_outputs(inputs, output_paths(json_path, scenario, report, JSON_NAME))

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+import time
 from collections.abc import Callable
 from pathlib import Path
 
@@ -26,7 +27,7 @@ async def open_addresses(
     if program and not product:
         raise UsageError("a program file cannot be used with addresses")
     addresses = options.target.split(",")
-    deadline = trio.current_time() + (options.wait or 0.0)
+    deadline = time.monotonic() + (options.wait or 0.0)
     while True:
         try:
             reader = await open_reader(addresses, product, trusts_members=options.trust_members)
@@ -34,7 +35,7 @@ async def open_addresses(
             require_answer(reading)
             return AddressPlace(options.target, reader, reading)
         except ClusterRefusal:
-            if trio.current_time() + INTERVAL > deadline:
+            if time.monotonic() + INTERVAL > deadline:
                 raise
         await trio.sleep(INTERVAL)
 
@@ -58,8 +59,8 @@ class AddressPlace(Place):
 
     async def refresh(self) -> None:
         """Read the cluster again, unless that would load it more than a diagnosis does."""
-        if trio.current_time() >= self._read_at + INTERVAL:
-            self._read_at = trio.current_time()
+        if time.monotonic() >= self._read_at + INTERVAL:
+            self._read_at = time.monotonic()
             self._update(await self._reader.read())
             self.roster.index_addresses()
 

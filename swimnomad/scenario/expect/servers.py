@@ -114,7 +114,11 @@ class LeaderCheck(CheckKind, tag="leader"):
             claims = Counter(one for one in names.values() if one in servers)
             leader = claims.most_common(1)[0][0] if claims else _NO_LEADER
         wrong = {name: one for name, one in names.items() if one != leader}
-        self._wrong += [(name, one or "no leader", "") for name, one in wrong.items()]
+        peers = views[leader].peers if leader is not None and leader in views else ()
+        for name, followed in wrong.items():
+            is_outside = leader in peers and name not in peers
+            detail = f" (not a Raft peer of {leader})" if is_outside else ""
+            self._wrong.append((name, followed or "no leader", detail))
         if not wrong and leader is not None:
             self._leaders.append(leader)
 

@@ -7,7 +7,6 @@ from collections.abc import Mapping, Sequence
 
 from swimnomad.base.prose import listed, plural, some_names
 from swimnomad.clusters.views import RaftInfo
-from swimnomad.products.logs.messages import host_of
 from swimnomad.scenario.runtime.backend import Backend, RaftAccess, ability
 from swimnomad.scenario.runtime.facts import Facts
 
@@ -37,6 +36,8 @@ def _cause(running: Sequence[str], views: Mapping[str, RaftInfo], facts: Facts) 
     if len(up) < quorum:
         count = f"only {len(up)}" if up else "none"
         text = f"{count} {of_voters} {'are' if len(up) > 1 else 'is'} running"
+        if any(voter not in facts.lives for voter in voters):  # No node has its address now.
+            text += " at an address that Raft knows"
         if new := [name for name in running if name not in view.peers]:
             text += f", and {some_names(new)} cannot be added without a leader"
         return text
@@ -62,7 +63,9 @@ async def why_no_quorum(backend: Backend, facts: Facts, former_hosts: Mapping[st
     present = [name for name in view.voters if name in running]
     if len(present) >= _quorum(view):
         return ""
-    absent = {former_hosts.get(host_of(one), one) for one in view.voters if one not in running}
+    # A voter whose address no node has any longer is listed as `host:port`.
+    missing = (voter for voter in view.voters if voter not in running)
+    absent = {former_hosts.get(voter.rpartition(":")[0], voter) for voter in missing}
     states = {
         "stopped": sorted(absent - set(running)),
         "at a new address that Raft did not have yet": sorted(absent & set(running)),

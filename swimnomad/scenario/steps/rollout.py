@@ -29,6 +29,7 @@ class RolloutStep(StepKind, frozen=True, tag="rollout"):
     """
 
     NEEDS: ClassVar = Growth
+    SHORT: ClassVar[str] = "target"
     RUNS_STEPS: ClassVar[bool] = True
     WRITES: ClassVar[bool] = True
     TAKES_TIME: ClassVar[bool] = True

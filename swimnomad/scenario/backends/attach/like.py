@@ -43,21 +43,27 @@ async def _read(running: RunningCluster, target: str) -> Likeness:
     nodes = [n for n in place.roster.members.values() if is_kubernetes or n.condition != "stopped"]
     if not nodes:
         raise ClusterRefusal(f"no member of {place.title} is running")
-    nodes.sort(key=lambda node: not node.is_server)
+    nodes.sort(key=lambda node: (not node.is_server, natural_order(node.name)))
     nodes = [node for node in nodes if node.region == nodes[0].region]
     # The leader's view has Autopilot's settings.
     view = max(views, key=lambda one: (len(one.settings or ()), len(one.alive)), default=NodeView())
     notes = list(place.notes)
     cluster = _with_members(_settings(nodes[0], view, notes), nodes, view)
-    cluster = replace(cluster, version=version_in(view.version) or await nodes[0].version())
+    if cluster.definition.earlier:  # The other products are simulated in one version only.
+        cluster = replace(cluster, version=version_in(view.version) or await nodes[0].version())
     if isinstance(place, KubernetesPlace):
         rollout, rolled, rollout_notes = await workload_rollout(place, cluster)
         cluster = replace(cluster, version=cluster.version or version_in(place.image_tag))
     else:
         rollout, rolled, rollout_notes = _plain_rollout(nodes[0]), None, [_plain_note(nodes[0])]
     notes = [_summary(place, cluster), *notes, *_limits(place, cluster, nodes, view)]
-    shown = (tuple(map(printable, dict.fromkeys(texts))) for texts in (notes, rollout_notes))
-    return Likeness(target, cluster, rollout, next(shown), next(shown), rolled)
+    return Likeness(
+        target, cluster, rollout, _for_output(notes), _for_output(rollout_notes), rolled
+    )
+
+
+def _for_output(notes: Sequence[str]) -> tuple[str, ...]:
+    return tuple(map(printable, dict.fromkeys(notes)))
 
 
 async def _read_views(running: RunningCluster) -> list[NodeView]:
@@ -75,13 +81,15 @@ async def _read_views(running: RunningCluster) -> list[NodeView]:
 
 def _settings(node: AttachedNode, view: NodeView, notes: list[str]) -> ScenarioCluster:
     """Return a cluster with the settings of a node. Those from its API are the ones in effect."""
-    cluster = timings_of(node.documents, node.program, notes)
+    assumptions: list[str] = []
+    cluster = timings_of(node.documents, node.program, assumptions)
+    if assumptions and view.settings:
+        assumptions = ["Assumed the defaults for the settings that the API does not show."]
+    notes += assumptions
     product, defaults = cluster.definition, cluster.definition.values(version=view.version)
     shown: dict[str, object] = {**(view.settings or {})}
     shown |= {"raft_protocol": view.raft.protocol} if view.raft else {}
     shown |= {"encrypt": view.is_encrypted} if view.is_encrypted is not None else {}
-    if shown.keys() >= product.settings.keys() & {"probe_interval", "gossip_interval"}:
-        notes[:] = [note for note in notes if not note.startswith("Could not read the gossip")]
     known = {name: value for name, value in shown.items() if name in product.changeable}
     overrides = {**cluster.overrides, **known}
     changed = {name: value for name, value in overrides.items() if value != defaults.get(name)}
@@ -143,13 +151,9 @@ def _limits(
         yield f"Assumed the current release of {product.title}."
     if down := [node.name for node in place.roster.members.values() if node.condition != "running"]:
         yield f"Not running now: {abbreviated(down)}. The simulated cluster starts healthy."
-    if (
-        len(
-            {*(member.pool for member in view.alive), *(node.region for node in nodes)}
-            - {"", "global"}
-        )
-        > 1
-    ):
+    pools = {member.pool for member in view.alive}
+    regions = {node.region for node in place.roster.members.values()}
+    if len(pools) > 1 or len(regions) > 1:
         yield "Other regions were left out."
     ignored = unsimulated_keys(product, nodes[0].documents)
     if ignored := [key for key in ignored if key != product.shutdown.setting]:

@@ -99,7 +99,8 @@ def assess(state: ClusterState) -> Assessment:
     else:
         lasting += rings.find_shared_ids(state.readings)
         overview = _pool_overview(product, last)
-        notes += _pool_notes(product, last, has_findings=bool(lasting))
+        if not lasting:
+            notes += _pool_notes(product, last, knows_all_nodes=state.kubernetes is not None)
     summaries = [
         ClusterSummary(
             cluster.pool,
@@ -256,13 +257,12 @@ def _pool_overview(product: Product, reading: Reading) -> list[str]:
     return [" ".join(sentences)]
 
 
-def _pool_notes(product: Product, reading: Reading, *, has_findings: bool) -> Iterator[str]:
-    if has_findings:
-        return
-    yield (
-        "The API cannot tell whether a node is missing that no member has heard of. If the count"
-        " is too low, pass the address of every node."
-    )
+def _pool_notes(product: Product, reading: Reading, *, knows_all_nodes: bool) -> Iterator[str]:
+    if not knows_all_nodes:
+        yield (
+            "The API cannot tell whether a node is missing that no member has heard of. If the"
+            " count is too low, pass the address of every node."
+        )
     for view in reading.views:
         if view.gossip_port and view.host not in view.url:
             yield f"The node at {view.url} advertises {view.host}, which was not tested."

@@ -5,6 +5,7 @@
 
 import json
 import shlex
+from datetime import datetime
 from pathlib import Path
 from urllib.parse import urlsplit
 
@@ -17,7 +18,7 @@ from swimnomad.clusters.state.saved import load_state
 from swimnomad.errors import ConfigError
 from swimnomad.products.catalog import BY_NAME
 from swimnomad.products.state.views import Reading
-from swimnomad.tools.diagnose.diagnosis import diagnose
+from swimnomad.tools.diagnose.diagnosis import diagnose, diagnose_logs
 from swimnomad.tools.diagnose.findings import Repair, RepairStep
 from swimnomad.tools.diagnose.page import diagnosis_page
 from swimnomad.tools.diagnose.state.assessment import assess
@@ -72,6 +73,19 @@ def findings_in_pods(path, workload):
     views = (view for view in state.readings[-1].views if view.has_answered)
     objects = namespace_of([urlsplit(view.url).hostname for view in views], workload)
     return assess(replace(state, kubernetes=objects)).findings
+
+
+def test_logs_after_a_rollout_show_no_name_conflict_and_no_outage():
+    """These are the logs of real Nomad's new pods. Its longest write outage was 6.82 s."""
+    logs = Path(__file__).with_name("nomad-rollout.tar.gz")
+    objects = namespace_of(["10.244.0.35"], SERVERS)
+    created = datetime.fromisoformat("2026-12-29T04:28:36Z").timestamp()
+    objects = replace(objects, pods=(replace(objects.pods[0], created=created),))
+    state = replace(load_state(FROM_HOSTS / "nomad" / "healthy.json"), kubernetes=objects)
+    diagnosis = diagnose_logs([logs], state)
+    (found,) = diagnosis.findings
+    assert (found.cause, len(found.nodes), found.impact) == ("address-change", 3, None)
+    assert "The logs of replaced pods are gone" in " ".join(diagnosis.notes)
 
 
 def test_every_repair_becomes_kubectl_without_a_shell_or_is_manual():

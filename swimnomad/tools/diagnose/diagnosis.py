@@ -10,6 +10,7 @@ import msgspec
 from msgspec.structs import replace
 
 from swimnomad.base.names import Value, is_url
+from swimnomad.clusters.state.namespace import NamespaceFacts
 from swimnomad.clusters.state.saved import FILE_NAME, ClusterState, is_state_file, load_state
 from swimnomad.errors import UsageError
 from swimnomad.products.catalog import product_named
@@ -190,6 +191,8 @@ def diagnose_logs(
                 raise
             problem = f"The logs were not used: {error}"
     clusters = [DiagnosedLogs(one, *examine(one, has_state=bool(state))) for one in all_logs]
+    if state is not None and state.kubernetes is not None:
+        clusters = [_without_unwitnessed_outages(one, state.kubernetes) for one in clusters]
     clusters.sort(key=_rank)
     findings = sorted((found for cluster in clusters for found in cluster.findings), key=importance)
     if state is None:
@@ -200,6 +203,24 @@ def diagnose_logs(
     if problem:
         assessment = replace(assessment, notes=(*assessment.notes, problem))
     return Diagnosis((*assessment.findings, *findings), tuple(clusters), assessment)
+
+
+def _without_unwitnessed_outages(cluster: DiagnosedLogs, objects: NamespaceFacts) -> DiagnosedLogs:
+    """Drop the impact of incidents that began before a server's pod was replaced.
+
+    The log of the old pod is gone, and it may have been the leader that the others missed.
+    """
+    servers = (pod for pod in objects.pods if objects.workload_of(pod).is_server)
+    replaced_at = max((pod.created for pod in servers), default=0.0)
+    findings = tuple(
+        replace(finding, impact=None) if (finding.start or 0.0) < replaced_at else finding
+        for finding in cluster.findings
+    )
+    if findings == cluster.findings:
+        return cluster
+    note = "The logs of replaced pods are gone, so an outage before that could not be measured."
+    logs = replace(cluster.logs, notes=[*cluster.logs.notes, note])
+    return replace(cluster, logs=logs, findings=findings)
 
 
 def _rank(cluster: DiagnosedLogs) -> tuple[bool, ...]:

@@ -8,7 +8,7 @@ from itertools import chain
 from operator import itemgetter
 
 from swimnomad.products.logs.messages import MessageKind, host_of
-from swimnomad.tools.diagnose.model import LogEvent
+from swimnomad.tools.diagnose.model import LogEvent, NodeLog
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
 from swimnomad.tools.diagnose.reasoning.events import BY_TIME
 from swimnomad.tools.diagnose.reasoning.symptoms import Sign, having
@@ -71,6 +71,21 @@ def is_old_address_dead(case: PoolCase, node: str, events: Sequence[LogEvent]) -
         return True
     nearby = case.symptoms_between(first.time - case.reach, first.time + case.linger, node)
     # A peer may learn the second address first, and suspect it once it has lost the vote.
-    known, _ = claimed_addresses(case, node, events)
+    known, rejected = claimed_addresses(case, node, events)
     addresses = (failure.event.address for failure in having(nearby, Sign.FAILED))
-    return any(address and address in known for address in addresses)
+    if any(address and address in known for address in addresses):
+        return True
+    # After a rollout, the logs of the peers that saw it fail are gone. Their successors list it.
+    joins = (join for join in case.about(node, MessageKind.JOINED) if join.writer != node)
+    hosts = {join.address for join in joins}
+    return not witnesses(case, node, first.time) and hosts == {host_of(rejected)}
+
+
+def witnesses(case: PoolCase, node: str, time: float) -> list[str]:
+    """Return the peers of a node whose logs may cover a time: they did not start after it."""
+
+    def starts_later(log: NodeLog) -> bool:
+        return bool(log.starts) and log.first > time + case.slack
+
+    peers = ((name, logs) for name, logs in case.writers.items() if name != node)
+    return [name for name, logs in peers if not all(map(starts_later, logs))]

@@ -17,6 +17,7 @@ from swimnomad.tools.diagnose.reasoning.conflicts import (
     claimed_addresses,
     conflicts_by_name,
     is_old_address_dead,
+    witnesses,
 )
 from swimnomad.tools.diagnose.reasoning.events import has_id
 from swimnomad.tools.diagnose.reasoning.explanation import Explanation, Fit
@@ -39,7 +40,7 @@ def search(case: PoolCase) -> Iterator[Explanation]:
         summary = f"Two nodes claim the name {node}"
         summary += f", at {first or 'this address'} and {second}" if second else ""
         # After a restart at a new address, some peer would mark the old one failed.
-        is_clear = len(case.writers.keys() - {node}) > 1
+        is_clear = len(witnesses(case, node, start)) > 1
         if is_clear:
             summary += "; no peer marked the first failed, so both are running"
         yield Explanation(

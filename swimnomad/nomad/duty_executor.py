@@ -82,6 +82,7 @@ class ServerDuties:
         self._gossip = gossip
         self._surroundings = surroundings
         self._has_begun = self._is_feeding = False
+        self._vouched_for: set[Address] = set()
         self._inputs: deque[duty.DutyInput] = deque()
         self._asking: dict[int, Callable[[], None]] = {}
         self._carry_out: dict[type[Any], Callable[[Any], None]] = {
@@ -161,7 +162,14 @@ class ServerDuties:
         found = self.node.servers.introduced()
         self._raft.moved = {str(old): str(new) for old, new in found.moved.items()}
         foreign = found.strangers | self._gossip.servers.foreign
-        self._raft.give(Introduce(frozenset(map(str, found.known)), frozenset(map(str, foreign))))
+        known = found.known | self._vouched_for
+        self._raft.give(Introduce(frozenset(map(str, known)), frozenset(map(str, foreign))))
+
+    def vouch_for(self, server: Address) -> None:
+        """Make Raft accept a server that gossip may not know yet."""
+        if server not in self._vouched_for:
+            self._vouched_for.add(server)
+            self.introduce()
 
     # --- effects ----------------------------------------------------------------------------------
 

@@ -88,6 +88,9 @@ class RolloutDriver:
         else:
             await self._do(RestartStep(batch, data=args.data, address=args.address))
         await self._wait_until_available([self._facts.successor(name) for name in batch])
+        if args.poll:
+            polls = math.ceil((self._backend.now - began) / args.poll)
+            await self._sleep(max(began + polls * args.poll - self._backend.now, 0.0))
 
     async def _do(self, args: StepKind) -> None:
         await self._runner.do(TimedStep(args), self._label, f"{self._place}.1")

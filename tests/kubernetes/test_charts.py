@@ -98,12 +98,16 @@ def test_variables_from_a_config_map_are_expanded(likeness_of):
     assert likeness_of(namespace).cluster.overrides["probe_interval"] == 3
 
 
-@pytest.mark.parametrize(("version", "pause"), [("v1.33.5-eks-1", 0), ("v1.34.0", 20), ("", 0)])
-def test_parallel_statefulset_pauses_only_since_1_34(likeness_of, version, pause):
+@pytest.mark.parametrize(
+    ("version", "pause", "poll"),
+    [("v1.33.5-eks-1", 0, 0), ("v1.34.0", 20, 20), ("v1.36.1", 20, 0), ("", 0, 0)],
+)
+def test_pause_of_parallel_statefulset_depends_on_the_version(likeness_of, version, pause, poll):
     namespace = consul()
     namespace.version = version
     namespace.workloads["demo-server"].spec["minReadySeconds"] = 20
-    assert likeness_of(namespace).rollout.pause == pause
+    rollout = likeness_of(namespace).rollout
+    assert (rollout.pause, rollout.poll) == (pause, poll)
 
 
 @pytest.mark.parametrize(

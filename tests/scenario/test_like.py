@@ -49,7 +49,7 @@ def test_result_says_what_was_read_and_assumed(apis, cli, tmp_path):
     for text in (notes, " ".join(outcome.out.split()), (tmp_path / "out/record.jsonl").read_text()):
         assert "4 members (n1, n2, n3 and web), of which 3 are servers" in text
         assert "that they keep their addresses and data" in text
-    assert cli("replay", "journal").status == 0
+    assert cli("replay", "journal", "--node", "n1").status == 0
 
 
 def test_numbered_nodes_of_a_scenario_get_the_real_names(apis, cli, tmp_path):

@@ -41,6 +41,11 @@ def test_nodes_restart_in_order_and_in_batches():
     ]
 
 
+def test_polling_delays_the_next_batch():
+    steps = timeline(GOSSIP, "pause: 10s, poll: 10s")
+    assert [time for time, action, _ in steps if action == "kill"] == [0, 20, 40, 60]
+
+
 @pytest.mark.parametrize(("grace", "action"), [("30s", "leave"), ("2s", "kill")])
 def test_server_is_killed_if_its_grace_period_is_too_short_to_leave(grace, action):
     assert timeline(CONSUL, f"target: node-1, how: leave, grace: {grace}")[0][1] == action
@@ -89,11 +94,24 @@ def test_only_consul_recovers_when_all_servers_have_new_addresses(cluster, recov
     assert result.write_outages[0].is_lower_bound is not recovers
 
 
+def test_nomad_voter_at_a_new_address_can_win_an_election():
+    """Real Nomad had a leader again within 10 s, long before gossip accepted the address."""
+    text = f"""
+    cluster: {{{NOMAD}}}
+    steps:
+      - {{after: 20s, kill: [node-1, node-2]}}
+      - {{after: 2s, restart: {{target: node-1, address: new}}}}
+    duration: 35s
+    """
+    assert run_scenario(load_text(text), 1, has_journal=False).leader_changes >= 1
+
+
 def test_rollout_fails_if_a_node_does_not_become_ready():
-    result = run(NOMAD, "address: new, batch: 2, ready: leader, timeout: 30s")
+    result = run(NOMAD, "address: new, batch: 3, ready: leader, timeout: 30s", "no-lost-writes")
     assert not result.passed
-    assert "stuck: node-1 and node-2 did not become ready within 30 s" in result.checks[0].measured
-    assert "only 1 of 3 voters is running at an address that Raft knows" in result.headline
+    assert "safety" not in result.headline
+    assert "did not become ready within 30 s" in result.checks[0].measured
+    assert "none of 3 voters is running at an address that Raft knows" in result.headline
 
 
 @pytest.mark.parametrize(("min_quorum", "has_leader"), [(0, True), (5, False)])

@@ -24,6 +24,8 @@ from swimnomad.protocol.serf.events import Status
 
 CONTACT_TIME: Final = 1.0
 """Seconds without a response before a voter is considered unresponsive."""
+SELF_REMOVAL_PEERS_MIN: Final = 3
+"""The number of peers from which on Nomad's leader removes its own outdated entry."""
 
 
 class Step(NamedTuple):
@@ -58,6 +60,8 @@ def _own_address(server: Server, view: Moment) -> Step | None:
     """Update the leader's own entry if it restarted at a new address."""
     for peer in view.peers:
         if peer.id == server.id and peer.address != server.address:
+            if not view.updates_addresses:
+                return _duplicate(peer) if len(view.peers) >= SELF_REMOVAL_PEERS_MIN else None
             return _remove_address_conflict(server, peer, view) or _moved(server, peer)
     return None
 
@@ -88,7 +92,8 @@ def _addition(server: Server, view: Moment, former: Address | None) -> Step | Lo
             return None
         if by_uuid and (peer.id, peer.address) == (wanted.id, wanted.address):
             return None
-        if by_uuid and peer.id == server.id and not _has_duplicate_id(server, view):
+        has_moved = by_uuid and peer.id == server.id and not _has_duplicate_id(server, view)
+        if has_moved and view.updates_addresses:
             return _remove_address_conflict(server, peer, view) or _moved(server, peer)
         # Only one of ID and address matches. Keeping both entries would count the server twice.
         return _duplicate(peer)

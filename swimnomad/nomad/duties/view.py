@@ -31,6 +31,8 @@ class ServerView:
     removes_old_addresses = True
     """Whether a leader removes a moved server's old address under Raft protocol 2. Nomad leaves
     that to Autopilot's cleanup."""
+    updates_addresses = True
+    """Whether a moved server keeps its vote under Raft protocol 3. Nomad adds it again."""
 
     def __init__(
         self,
@@ -130,6 +132,11 @@ class Moment:
     def removes_old_addresses(self) -> bool:
         """See `ServerView`."""
         return self._view.removes_old_addresses
+
+    @property
+    def updates_addresses(self) -> bool:
+        """See `ServerView`."""
+        return self._view.updates_addresses
 
     @property
     def servers(self) -> Mapping[str, Server]:

@@ -90,6 +90,8 @@ def _errors(run: ObservedRun) -> Clauses:
         ending = "" if run.scenario.exact_timing else ", so the run ended early"
         yield Topic.ERROR, f"a step failed{ending}"
     for kind in SAFETY_CHECKS:
+        if kind is NoLostWritesCheck and run.leaderless_causes:
+            continue  # It could not read the writes, which does not show that any is lost.
         if not all(check.passed for check in run.checks(kind)):
             yield Topic.ERROR, f"the safety check `{word_of(kind)}` failed"
 

@@ -23,9 +23,10 @@ class RolloutStep(StepKind, frozen=True, tag="rollout"):
     `surge: true`, it starts before the old one stops.
 
     A node is `ready` when it is `running`, knows a `leader`, or is also a `voter`, but not before
-    `ready-after`. The next batch follows once this one has been ready for `pause`. The step fails
-    if a batch is not ready within `timeout`, and waits that long for the cluster to recover at the
-    end. With Raft, clients write through every server meanwhile. `--like` sets all arguments.
+    `ready-after`. The next batch follows once this one has been ready for `pause`; with `poll`,
+    that is noticed only at this interval. The step fails if a batch is not ready within `timeout`,
+    and waits that long for the cluster to recover at the end. With Raft, clients write through
+    every server meanwhile. `--like` sets all arguments.
     """
 
     NEEDS: ClassVar = Growth
@@ -48,6 +49,7 @@ class RolloutStep(StepKind, frozen=True, tag="rollout"):
     ready: Readiness = "running"
     ready_after: Duration = 0.0
     pause: Duration = 0.0
+    poll: Duration = 0.0
     timeout: Duration = STEP_TIMEOUT
 
     @property

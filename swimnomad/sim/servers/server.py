@@ -151,6 +151,7 @@ class SimServer(ConsensusView):
         cluster_id = cluster_id_of(self.state, stored.log)
         self._view = ServerView(core, self, self.state, cluster_id)
         self._view.removes_old_addresses = not place.settings.is_upstream
+        self._view.updates_addresses = place.settings.follows_addresses
         rng = random.Random(f"{seed}/duties")
         autopilot = place.settings.autopilot
         heartbeats = HeartbeatDeadlines(place.settings.heartbeats, rng)

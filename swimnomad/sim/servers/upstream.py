@@ -11,8 +11,11 @@ With a full disk, a leader steps down and a follower rejects entries, but both k
 voting: BoltDB stores a term in a page that it has already allocated. Such a server can even win an
 election, and then steps down again.
 
+Nomad's peers do not follow a voter to a new address, but it can win an election from there. For
+Consul that is left out, since the outages of real rollouts are longer than it would predict.
+
 Source: hashicorp/raft v1.7.3, replication.go, heartbeat; raft.go, processHeartbeat, leaderLoop,
-dispatchLogs, appendEntries.
+dispatchLogs, appendEntries, requestVote.
 """
 
 from __future__ import annotations
@@ -24,16 +27,25 @@ from typing import Any
 
 from swimnomad.base.names import Value
 from swimnomad.errors import OperationError
+from swimnomad.nomad.gossip.core import NomadCore
 from swimnomad.nomad.server_core.operations import Then
 from swimnomad.nomad.state.commands import Command
 from swimnomad.protocol.raft.effects import Answer, Effect, Send
 from swimnomad.protocol.raft.events import BecameLeader
 from swimnomad.protocol.raft.inputs import RaftInput, ReadIndex, StandAside, TakePart
 from swimnomad.protocol.raft.lanes import Lane, lane_of
-from swimnomad.protocol.raft.messages import AppendEntries, AppendEntriesReply, Refusal
+from swimnomad.protocol.raft.messages import (
+    AppendEntries,
+    AppendEntriesReply,
+    PreVote,
+    Refusal,
+    RequestVote,
+)
+from swimnomad.protocol.raft.servers import split_address
 from swimnomad.protocol.raft.stats import State
 from swimnomad.sim.servers.disk import NO_SPACE
 from swimnomad.sim.servers.server import SimServer
+from swimnomad.sim.servers.settings import server_id_of
 from swimnomad.sim.servers.transport import Visitor
 
 
@@ -93,10 +105,28 @@ class UpstreamServer(SimServer):
             self.core.give(TakePart())
 
     def _serve(self, request: Any, visitor: Visitor) -> None:  # noqa: ANN401 - any RPC request
+        if isinstance(request, PreVote | RequestVote):
+            self._accept_if_moved(request.candidate)
+        elif isinstance(request, AppendEntries) and request.term > self.node.term:
+            self._accept_if_moved(request.leader)
         if self._disk.is_full and isinstance(request, AppendEntries) and request.entries:
             self._port.answer(visitor, Refusal(f"failed to append to logs: {NO_SPACE}"))
         else:
             super()._serve(request, visitor)
+
+    def _accept_if_moved(self, sender: str) -> None:
+        """Accept a peer at a new address. Real requests carry the sender's ID, which ours lack."""
+        if self.settings.follows_addresses:
+            return
+        address, peers = split_address(sender), self.configuration
+        if address is None or any(peer.address == address for peer in peers):
+            return
+        for host in self._world.hosts.values():
+            is_sender = host.address.host == address.host
+            if is_sender and isinstance(host.core, NomadCore):
+                if server_id_of(host.core) in {peer.id for peer in peers}:
+                    self.duties.vouch_for(address)
+                return
 
     def _handle(self, inputs: Sequence[RaftInput], now: float) -> list[Effect]:
         """Send and answer heartbeats at once, and return the effects that wait for the disk."""

@@ -95,7 +95,10 @@ def with_procedure(scenario: Scenario, procedure: Procedure, *, delays_readiness
         args = replace(args, how="leave" if procedure.leaves else "kill", grace=procedure.grace_s)
         if delays_readiness:
             return replace(args, ready_after=procedure.pause_s)
-        return replace(args, pause=procedure.pause_s)
+        if procedure.pause_s == args.pause:
+            return args
+        # Any event can end a controller's delay, so a new pause must be long enough without it.
+        return replace(args, pause=procedure.pause_s, poll=0.0)
 
     overrides = {**scenario.cluster.overrides, **procedure.settings}
     cluster = replace(scenario.cluster, overrides=overrides)

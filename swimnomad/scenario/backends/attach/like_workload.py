@@ -30,6 +30,9 @@ from swimnomad.scenario.steps.rollout import Readiness, RolloutStep
 PARALLEL_MIN_READY_SINCE = "1.34"
 """Earlier, a StatefulSet with the `Parallel` policy ignored `minReadySeconds`. See the pull request
 kubernetes/kubernetes#130909."""
+EXACT_MIN_READY_SINCE = "1.36"
+"""Earlier, a StatefulSet checked its pods only every `minReadySeconds`, which about doubles the
+pause. See kubernetes/kubernetes#119352 and #135428."""
 _NEEDS_LEADER = re.compile(
     r"agent/health|autopilot/health|list-peers|leader.*\b(?:grep|jq)\b", re.DOTALL
 )
@@ -63,10 +66,11 @@ async def workload_rollout(
     facts = max(candidates, key=importance)
     group, names = inventory.groups[facts.resource], names_by_workload[facts.resource]
     notes = list(_unread_notes(objects))
-    has_min_ready = await _honours_min_ready(place, group.workload, notes)
+    version = await _kubernetes_version(place)
+    has_min_ready = _honours_min_ready(group.workload, version, notes)
     step = _with_strategy(RolloutStep(target=tuple(names)), group, notes)
     if group.workload and has_min_ready:
-        step = replace(step, pause=float(group.workload.spec.min_ready_seconds))
+        step = _with_pause(step, group.workload, version, notes)
     node = place.roster.nodes.get(group.model.metadata.name) or place.roster.nodes[names[0]]
     if node.is_server and not group.setting(node.joining.keyring_at).startswith("/"):
         notes.append("Assumed that the data outlasts a pod: the data directory was not found.")
@@ -88,18 +92,35 @@ def _unread_notes(objects: NamespaceFacts) -> Iterator[str]:
             yield f"Could not read {unread.what}: {unread.problem}.{needs}"
 
 
-async def _honours_min_ready(
-    place: KubernetesPlace, workload: Workload | None, notes: list[str]
-) -> bool:
+async def _kubernetes_version(place: KubernetesPlace) -> str:
+    """Return the API server's version; empty if it cannot be read."""
+    with suppress(KubectlError):
+        return (await place.inventory.kubectl.read(Versions, "version")).server_version.git_version
+    return ""
+
+
+def _with_pause(
+    step: RolloutStep, workload: Workload, version: str, notes: list[str]
+) -> RolloutStep:
+    pause = float(workload.spec.min_ready_seconds)
+    is_polled = workload.kind == "StatefulSet" and is_before(version, EXACT_MIN_READY_SINCE)
+    if not (pause and is_polled):
+        return replace(step, pause=pause)
+    notes.append(
+        f"Kubernetes before {EXACT_MIN_READY_SINCE} checks the pods only every {pause:g} s, which"
+        " makes the pause up to twice as long."
+    )
+    return replace(step, pause=pause, poll=pause)
+
+
+def _honours_min_ready(workload: Workload | None, version: str, notes: list[str]) -> bool:
     """Return whether `minReadySeconds` delays the replacement of the next pod."""
     if workload and workload.strategy.type == "OnDelete":
         return False
     if workload is None or workload.spec.pod_management_policy != "Parallel":
         return True
-    with suppress(KubectlError):
-        version = (await place.inventory.kubectl.read(Versions, "version")).server_version
-        if version.git_version and not is_before(version.git_version, PARALLEL_MIN_READY_SINCE):
-            return True
+    if version and not is_before(version, PARALLEL_MIN_READY_SINCE):
+        return True
     if workload.spec.min_ready_seconds:
         notes.append(
             "Assumed no pause: with `podManagementPolicy: Parallel`, Kubernetes before"

@@ -414,7 +414,8 @@ class StepMethods(Generic[T]):
         address: Literal["same", "new"] = "same", name: Literal["same", "new"] = "same",
         data: Literal["same", "empty"] = "same", surge: bool = False,
         ready: Literal["running", "leader", "voter"] = "running", ready_after: Duration = "0s",
-        pause: Duration = "0s", rollout_timeout: Duration = "300s", **options: Unpack[StepOptions]
+        pause: Duration = "0s", poll: Duration = "0s", rollout_timeout: Duration = "300s",
+        **options: Unpack[StepOptions]
     ) -> T:
         """Restarts the nodes of `target` (default: all) in order, as an orchestrator does.
 
@@ -424,14 +425,14 @@ class StepMethods(Generic[T]):
         data; with `surge=True`, it starts before the old one stops.
 
         A node is `ready` when it is `running`, knows a `leader`, or is also a `voter`, but not
-        before `ready_after`. The next batch follows once this one has been ready for `pause`. The
-        step fails if a batch is not ready within `rollout_timeout`, and waits that long for the
-        cluster to recover at the end. With Raft, clients write through every server meanwhile.
-        `--like` sets all arguments.
+        before `ready_after`. The next batch follows once this one has been ready for `pause`; with
+        `poll`, that is noticed only at this interval. The step fails if a batch is not ready within
+        `rollout_timeout`, and waits that long for the cluster to recover at the end. With Raft,
+        clients write through every server meanwhile. `--like` sets all arguments.
         """
         return self._step(StepSpec("rollout", {
             "target": target, "batch": batch, "how": how, "grace": timed(grace),
             "downtime": timed(downtime), "address": address, "name": name, "data": data,
             "surge": surge, "ready": ready, "ready-after": timed(ready_after),
-            "pause": timed(pause), "timeout": timed(rollout_timeout)
+            "pause": timed(pause), "poll": timed(poll), "timeout": timed(rollout_timeout)
         }, options))

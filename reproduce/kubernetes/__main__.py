@@ -7,9 +7,9 @@ import json
 import os
 import statistics
 import sys
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack
+from contextlib import contextmanager
 from pathlib import Path
 
 from reproduce.kubernetes.cluster import DIRECTORY_VARIABLE, ROOT, Workload, import_images
@@ -19,11 +19,14 @@ from reproduce.kubernetes.rollouts import (
     Outcome,
     Prediction,
     agrees,
-    apply_tuning,
+    apply_commands,
     predict,
     roll_out,
+    tune,
 )
 
+PARALLEL = 10
+"""The number of clusters that run at once. Twice as many saturate two cores."""
 TUNED = "consul-tuned"
 _HEADINGS = (
     *("Rollout", "Predicted outage", "Real outages", "Agrees"),
@@ -31,22 +34,43 @@ _HEADINGS = (
 )
 
 
+@contextmanager
+def _started(name: str) -> Iterator[Workload]:
+    rollout = ROLLOUTS[name.removesuffix("-tuned")]
+    with Workload(rollout.product) as workload:
+        rollout.change(workload)
+        workload.start()
+        yield workload
+
+
+def _predict(name: str) -> tuple[Prediction, list[str]]:
+    """Return the prediction for a rollout, and the commands from `tune` that precede it."""
+    with _started(name) as workload:
+        commands = tune(workload) if name == TUNED else []
+        apply_commands(workload, commands)
+        prediction = predict(workload)
+    print(f"{name}: {prediction}", *commands, sep="\n", file=sys.stderr)
+    return prediction, commands
+
+
+def _roll_out(name: str, commands: Sequence[str]) -> Outcome:
+    with _started(name) as workload:
+        apply_commands(workload, commands)
+        outcome = roll_out(workload)
+    print(f"{name}: {outcome}", file=sys.stderr)
+    return outcome
+
+
 def compare_rollouts(names: Sequence[str], runs: int) -> bool:
     """Print a table of predictions and real outcomes, and return whether all agree."""
-    with ExitStack() as stack, ThreadPoolExecutor(runs * len(names)) as pool:
-        workloads: dict[str, list[Workload]] = {}
-        for name in names:
-            rollout = ROLLOUTS[name.removesuffix("-tuned")]
-            workloads[name] = [stack.enter_context(Workload(rollout.product)) for _ in range(runs)]
-            for workload in workloads[name]:
-                rollout.change(workload)
-        list(pool.map(Workload.start, (one for group in workloads.values() for one in group)))
-        if TUNED in names:
-            print(*apply_tuning(workloads[TUNED]), sep="\n", end="\n\n")
-        # Nothing is simulated during the real rollouts, since that would take their CPU time.
-        predictions = {name: predict(group[0]) for name, group in workloads.items()}
-        started = {name: [pool.submit(roll_out, one) for one in workloads[name]] for name in names}
-        outcomes = {name: [future.result() for future in started[name]] for name in names}
+    predictions, started = {}, {}
+    with ThreadPoolExecutor(PARALLEL) as pool:
+        # All simulations end first, since they would take CPU time from the real rollouts.
+        predicted = list(pool.map(_predict, names))
+        for name, (prediction, commands) in zip(names, predicted, strict=True):
+            predictions[name] = prediction
+            started[name] = [pool.submit(_roll_out, name, commands) for _ in range(runs)]
+    outcomes = {name: [future.result() for future in started[name]] for name in names}
     rows = [_row(name, predictions[name], outcomes[name]) for name in names]
     for cells in (_HEADINGS, ["---"] * len(_HEADINGS), *rows):
         print(f"| {' | '.join(cells)} |")
@@ -55,12 +79,13 @@ def compare_rollouts(names: Sequence[str], runs: int) -> bool:
 
 def _row(name: str, prediction: Prediction, outcomes: Sequence[Outcome]) -> list[str]:
     outages = sorted(outcome.outage for outcome in outcomes)
+    shortest, longest = min(prediction.outages), max(prediction.outages)
     return [
         f"`{name}`",
-        f"{prediction.outage:.3g} s",
+        f"{prediction.outage:.3g} s ({shortest:.3g} to {longest:.3g})",
         f"{', '.join(f'{outage:.3g}' for outage in outages)} s",
         "yes" if agrees(prediction.outage, statistics.median(outages)) else "no",
-        f"{prediction.passed} of {prediction.runs}",
+        f"{prediction.passed} of {len(prediction.outages)}",
         f"{sum(outcome.has_recovered for outcome in outcomes)} of {len(outcomes)}",
     ]
 
@@ -81,7 +106,7 @@ def repair_faults(names: Sequence[str], save: Path | None, *, is_verbose: bool) 
 
 
 def main() -> int:
-    known = {"rollouts": [*ROLLOUTS, TUNED], "repairs": list(FAULTS)}
+    known = {"rollouts": [TUNED, *ROLLOUTS], "repairs": list(FAULTS)}
     epilog = "; ".join(f"{what}: {' '.join(names)}" for what, names in known.items())
     parser = argparse.ArgumentParser(description=__doc__, epilog=epilog)
     parser.add_argument("what", choices=known)

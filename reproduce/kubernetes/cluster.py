@@ -17,7 +17,7 @@ import time  # noqa: TID251 - real programs
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from pathlib import Path
-from typing import Any, Self
+from typing import Any, Literal, Self
 
 import httpx
 import yaml
@@ -27,7 +27,7 @@ from swimnomad.products.catalog import product_named
 
 ROOT = Path(__file__).resolve().parents[2]
 DIRECTORY_VARIABLE = "SWIMNOMAD_KUBERNETES"
-WAIT_TIME = 300.0
+WAIT_TIME, POLL_INTERVAL = 300.0, 2.0
 _ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64"}
 Manifest = dict[str, Any]
 
@@ -104,7 +104,7 @@ def wait_until(condition: Callable[[], object], seconds: float = WAIT_TIME) -> N
         with suppress(httpx.HTTPError, LookupError):
             if condition():
                 return
-        time.sleep(0.5)
+        time.sleep(POLL_INTERVAL)
     raise TimeoutError(f"the condition was not met within {seconds:g} s")
 
 
@@ -214,12 +214,12 @@ class Workload(Namespace):
         self.create()
         wait_until(lambda: self.is_rolled_out() and self.is_healthy())
 
-    def is_rolled_out(self) -> bool:
-        """Return whether all pods are of the current revision, and available."""
+    def is_rolled_out(self, state: Literal["ready", "available"] = "available") -> bool:
+        """Return whether all pods are of the current revision, and in this state."""
         workload = self.get(f"statefulsets/{self.product}")
         status, wanted = workload["status"], workload["spec"]["replicas"]
         is_current = status["observedGeneration"] == workload["metadata"]["generation"]
-        counts = (status[key] for key in ("replicas", "updatedReplicas", "availableReplicas"))
+        counts = (status[key] for key in ("replicas", "updatedReplicas", f"{state}Replicas"))
         return is_current and all(count == wanted for count in counts)
 
     def call(self, address: str, path: str) -> Any:  # noqa: ANN401 - JSON

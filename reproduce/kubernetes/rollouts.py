@@ -20,8 +20,8 @@ WRITE_INTERVAL = 1.0
 OUTAGE_MIN = 2.0
 """Seconds between two successful writes from which on they count as an outage."""
 TOLERANCE, TOLERANCE_SECONDS = 0.3, 5.0
-ROLLOUT_TIME = 420.0
-"""Seconds after which a rollout counts as stuck."""
+ROLLOUT_TIME = 500.0
+"""Seconds, besides its pauses, after which a rollout counts as stuck."""
 READ_TIME = 20.0
 _LEAVE = "leave_on_terminate = true\n"
 
@@ -37,11 +37,11 @@ class Rollout(NamedTuple):
     change: Callable[[Workload], None] = lambda _: None
 
 
-ROLLOUTS = {
+ROLLOUTS = {  # The slowest come first.
+    "nomad": Rollout("nomad"),
     "consul": Rollout("consul"),
     "consul-leave": Rollout("consul", lambda workload: workload.configure(_LEAVE)),
     "consul-no-volume": Rollout("consul", _without_volume),
-    "nomad": Rollout("nomad"),
     "nomad-leave": Rollout("nomad", lambda workload: workload.configure(_LEAVE)),
     "dskit": Rollout("dskit"),
 }
@@ -57,17 +57,21 @@ class Outcome(NamedTuple):
 
 
 class Prediction(NamedTuple):
-    """The median outage in seconds, and the number of simulated runs that passed all checks."""
+    """The outage of each simulated run in seconds, and how many passed all checks."""
 
-    outage: float
+    outages: list[float]
     passed: int
-    runs: int
+
+    @property
+    def outage(self) -> float:
+        return statistics.median(self.outages)
 
 
 def roll_out(workload: Workload) -> Outcome:
     """Restart all pods, with one write a second through each, until the cluster has recovered."""
-    if workload.product != "dskit":
-        wait_until(lambda: workload.write(next(iter(workload.addresses().values())), "before"))
+    addresses = list(workload.addresses().values())
+    pause = workload.get(f"statefulsets/{workload.product}")["spec"]["minReadySeconds"]
+    wait_until(lambda: workload.write(addresses[0], "before"))
     successes, is_done = [time.monotonic()], threading.Event()
 
     def write(address: str) -> None:
@@ -78,10 +82,15 @@ def roll_out(workload: Workload) -> Outcome:
     def keep_writing() -> None:
         with ThreadPoolExecutor(40) as pool:  # A write without a leader is held for seconds.
             while not is_done.is_set():
-                addresses = workload.addresses().values() or [""]
-                for address in addresses:
+                for address in (targets := addresses):
                     pool.submit(write, address)
-                    is_done.wait(WRITE_INTERVAL / len(addresses))
+                    is_done.wait(WRITE_INTERVAL / len(targets))
+
+    def has_finished() -> bool:
+        # The writer does not list the pods, since a slow API server would look like an outage.
+        nonlocal addresses
+        addresses = list(workload.addresses().values()) or addresses
+        return workload.is_rolled_out("ready") and workload.is_healthy()
 
     writer = threading.Thread(target=keep_writing)
     writer.start()
@@ -89,7 +98,7 @@ def roll_out(workload: Workload) -> Outcome:
     try:
         workload.kubectl("rollout", "restart", workload.resource)
         with suppress(TimeoutError):
-            wait_until(lambda: workload.is_rolled_out() and workload.is_healthy(), ROLLOUT_TIME)
+            wait_until(has_finished, ROLLOUT_TIME + len(addresses) * pause)
             has_recovered = True
         successes.append(time.monotonic())
     finally:
@@ -109,21 +118,22 @@ def _has_kept_data(workload: Workload) -> bool:
 def predict(workload: Workload, seeds: str = SEEDS) -> Prediction:
     """Simulate the rollout."""
     results = workload.json_of("run", "rollout", "--like", workload.target, "--seeds", seeds)
-    outage = statistics.median(result["write_outage_s"] or 0.0 for result in results)
-    return Prediction(outage, sum(result["passed"] for result in results), len(results))
+    outages = [result["write_outage_s"] or 0.0 for result in results]
+    return Prediction(outages, sum(result["passed"] for result in results))
 
 
-def apply_tuning(workloads: Sequence[Workload]) -> list[str]:
-    """Execute the commands that `tune` prints for the first of equal workloads; return them."""
-    first = workloads[0]
-    advice = first.json_of("tune", "--scenario", "rollout", "--like", first.target)
+def tune(workload: Workload) -> list[str]:
+    """Return the commands that `tune` prints, with `NAMESPACE` for the workload's."""
+    advice = workload.json_of("tune", "--scenario", "rollout", "--like", workload.target)
     if advice["configuration"]:
         raise RuntimeError(f"expected only commands, got {advice['configuration']}")
-    for workload in workloads:
-        for command in advice["commands"]:
-            workload.execute(command.replace(first.name, workload.name))
-        wait_until(workload.is_rolled_out)
-    return list(advice["commands"])
+    return [command.replace(workload.name, "NAMESPACE") for command in advice["commands"]]
+
+
+def apply_commands(workload: Workload, commands: Sequence[str]) -> None:
+    """Execute the commands from `tune`."""
+    for command in commands:
+        workload.execute(command.replace("NAMESPACE", workload.name))
 
 
 def agrees(predicted: float, real: float) -> bool:

@@ -23,7 +23,7 @@ from reproduce.kubernetes.cluster import (
     wait_until,
 )
 from reproduce.kubernetes.faults import try_fault
-from reproduce.kubernetes.rollouts import apply_tuning, predict
+from reproduce.kubernetes.rollouts import apply_commands, predict, tune
 
 REPAIRS = ("consul-scaled-down", "consul-wrong-selector", "dskit-missing-image")
 SEEDS = "1..5"
@@ -37,12 +37,14 @@ def try_consul() -> dict[str, Any]:
         workload.start()
         attach, before = ("--attach", workload.target), workload.addresses()
         refusal = workload.swimnomad("run", "drill", *attach)
+        outage, commands = predict(workload, SEEDS).outage, tune(workload)
+        apply_commands(workload, commands)
         return {
             "diagnosis": workload.json_of("diagnose", *attach),
             "status": json.loads(workload.swimnomad("cluster", "status", *attach, "--json").stdout),
             "refusal": [refusal.returncode, refusal.stderr],
-            "outage": predict(workload, SEEDS).outage,
-            "commands": apply_tuning([workload]),
+            "outage": outage,
+            "commands": commands,
             "tuned_outage": predict(workload, SEEDS).outage,
             "addresses": [before, workload.addresses()],
         }

@@ -7,6 +7,7 @@ a killed command may list too much, but never too little.
 from __future__ import annotations
 
 import fcntl
+import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -16,6 +17,7 @@ import msgspec
 from swimnomad.base.faults import LinkFault
 from swimnomad.base.names import Value
 from swimnomad.clusters.events import StepDone
+from swimnomad.clusters.history import ActiveFault, PastFault, update_history
 from swimnomad.errors import OperationError, UsageError, error_text
 from swimnomad.live.cluster.registry import ClusterRefusal
 from swimnomad.live.cluster.state import state_lock
@@ -44,6 +46,16 @@ class InjectedFaults(msgspec.Struct):
     """The nodes that cannot reach most of the others."""
     written: set[str] = set()
     """The prefixes of the keys or tokens that `write` steps may have stored."""
+    history: list[PastFault] = []
+    """The active and the undone faults, oldest first. `Ledger.edit` maintains it."""
+
+    def active(self) -> list[ActiveFault]:
+        """Return the faults of processes and links that have not been undone."""
+        return [
+            *(("kill", (name,)) for name in self.killed),
+            *(("pause", (name,)) for name in sorted(self.paused)),
+            *((step.word, tuple(step.nodes)) for step in self.steps.values()),
+        ]
 
 
 class Ledger:
@@ -82,6 +94,7 @@ class Ledger:
             faults = self.read()
             yield faults
             faults.processes = self.processes
+            update_history(faults.history, faults.active(), time.time())
             try:
                 write_whole(self._directory / "faults.json", msgspec.json.encode(faults))
             except OSError as error:

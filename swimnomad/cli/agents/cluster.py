@@ -105,9 +105,14 @@ def _check_profile(name: str) -> str:
     default=True,
     help="Allow link faults on every agent, as `cluster partition` needs. [default: allow]",
 )
+@option(
+    "--no-acl",
+    is_flag=True,
+    help="Turn ACLs off, as --serf-rpc does. [default: on but not enforced, for `write` steps]",
+)
 @option("--serf-rpc", is_flag=True, help="Serve RPC for the `serf` CLI on each server (port 7373).")
 @option("--detach", is_flag=True, help="Exit once the cluster is ready and leave it running.")
-def up(*, nodes: int, clients: int, base: str, detach: bool, **given: Any) -> int:  # noqa: ANN401
+def up(*, nodes: int, clients: int, base: str, detach: bool, no_acl: bool, **given: Any) -> int:  # noqa: ANN401
     """Start a cluster and wait until it elects a leader.
 
     Servers are named s1, s2, ... and client nodes c1, c2, ... The command also waits for every
@@ -126,7 +131,7 @@ def up(*, nodes: int, clients: int, base: str, detach: bool, **given: Any) -> in
         text = f"--nodes and --clients must add up to at most {NODES_MAX}, got {nodes + clients}"
         raise click.UsageError(text)
     plan_places(base, nodes + clients)  # Report an invalid --base as a usage error.
-    open_acls = not given["serf_rpc"]  # With ACLs, Serf's RPC would need an auth token.
+    open_acls = not (no_acl or given["serf_rpc"])  # With ACLs, Serf's RPC would need an auth token.
     spec = ClusterSpec(nodes, base=base, clients=clients, elects=True, open_acls=open_acls, **given)
     return trio.run(_up, spec, detach)
 

@@ -133,6 +133,17 @@ _LAYOUT = ConfigLayout(
     zero_is_default=("reconnect_timeout", "raft_protocol"),
 )
 
+_DEV_CONFIG = """
+gossip_lan {
+  gossip_interval = "100ms"
+  probe_interval = "100ms"
+  probe_timeout = "100ms"
+  suspicion_mult = 3
+}
+performance { raft_multiplier = 1 }
+"""
+"""Source: agent/config/default.go, DevSource."""
+
 _JOINING = Joining(
     port=8301,
     rpc_byte=b"\x00",
@@ -142,6 +153,7 @@ _JOINING = Joining(
     other_ports_at={8500: ("ports.http", "-http-port"), 8300: ("ports.server", "-server-port")},
     bind_at=("bind_addr", "-bind"),
     config_at=("-config-file", "-config-dir"),
+    dev_config=_DEV_CONFIG,
     token=("CONSUL_HTTP_TOKEN", "X-Consul-Token"),
     key_at=("encrypt", "-encrypt"),
     datacenter_at=("datacenter", "-datacenter"),

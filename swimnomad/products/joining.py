@@ -63,6 +63,8 @@ class Joining(Value, frozen=True, kw_only=True):
     bind_at: Places = ()
     config_at: Places = ()
     """The flags that name configuration files or directories."""
+    dev_config: str = ""
+    """The defaults that `-dev` changes, in HCL."""
     token: tuple[str, str] | None = None
     """The environment variable and the HTTP header of an ACL token."""
     key_at: Places = ()

@@ -22,7 +22,12 @@ from swimnomad.errors import OperationError, UsageError
 from swimnomad.live.cluster.registry import ClusterRefusal
 from swimnomad.live.cluster.state import state_home
 from swimnomad.live.runtime.nurseries import run_for_each
-from swimnomad.products.configuration.command_line import product_in, read_settings, runs_program
+from swimnomad.products.configuration.command_line import (
+    product_in,
+    read_settings,
+    runs_program,
+    without_emulator,
+)
 from swimnomad.products.configuration.values import given_keys
 from swimnomad.products.program import Program
 
@@ -69,7 +74,9 @@ async def open_compose(
     async def configure(node: AttachedNode) -> None:
         container = by_name[node.name]
         read = partial(engine.read_files, container)
-        documents = await read_settings(node.command, program, read, container.environment, notes)
+        documents = await read_settings(
+            node.command, program, read, container.environment, notes, allows_empty=True
+        )
         node.configure(documents, keys)
 
     await run_for_each(configure, nodes)
@@ -124,7 +131,8 @@ async def _command_lines(container: Container) -> list[str]:
     """Return the command lines of its processes, children first, or else the likely ones."""
     if container.condition != "stopped":
         with suppress(OperationError):  # The engine may have no `ps`.
-            return list(reversed(await engine.command_lines(container)))
+            lines = await engine.command_lines(container)
+            return [without_emulator(line) for line in reversed(lines)]
     words = container.start_command.split()
     starts = reversed(range(min(len(words), _WRAPPER_WORDS_MAX)))
     # An entrypoint script usually runs the program that the image is named after.

@@ -62,6 +62,8 @@ class ProductConfig(Value, frozen=True):
     """Sentences for the user about what was assumed or ignored."""
     assumptions: tuple[str, ...] = ()
     """Those of the notes that state an assumption."""
+    unread: tuple[str, ...] = ()
+    """Those of the notes that name a misplaced setting or a skipped template."""
 
 
 class _Found(Value, frozen=True):
@@ -122,7 +124,10 @@ def configuration_in(
         notes.insert(0, _defaults_note(path, product, layout, is_certain=not unread))
     selected = next(one for one in product.profiles if one == profile)
     shown = tuple(map(printable, dict.fromkeys(notes)))
-    return ProductConfig(product, selected, settings, shown, (*assumed, *from_chart))
+    unread += [note for document in documents for note in _skipped_templates(document)]
+    return ProductConfig(
+        product, selected, settings, shown, (*assumed, *from_chart), tuple(map(printable, unread))
+    )
 
 
 def _defaults_note(path: Path, product: Product, layout: ConfigLayout, *, is_certain: bool) -> str:
@@ -298,11 +303,15 @@ def _settings(
             notes.append(f"{problem}; assumed {bare(value)}.")
         places[found.setting, found.is_flag] = found.place
         values[found.setting] = value
-    notes += [
+    notes += _skipped_templates(document)
+    return values
+
+
+def _skipped_templates(document: ConfigDocument) -> list[str]:
+    return [
         f"{document.path}:{line}: skipped a template that may hold settings; render it first."
         for line in document.unread
     ]
-    return values
 
 
 def _absent(

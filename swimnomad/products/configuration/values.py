@@ -29,21 +29,38 @@ def values_at(documents: Sequence[ConfigDocument], places: Places) -> Iterator[s
             if ".".join(("", *entry.path)).endswith(keys):
                 yield _expanded_in(document, entry.value).strip()
     for flag in (place for place in places if place.startswith("-")):
-        pattern = (
-            rf"""(?<![\w.-])-?{re.escape(flag)}(?:=|["',\s]++(?:- )?)["']?+(?!-)([^\s"'\\]+)"""
-        )
         for document in documents:
-            for value in re.findall(pattern, document.text):
-                yield _expanded_in(document, value)
+            yield from flag_values(document, (flag,))
+
+
+def flag_values(document: ConfigDocument, flags: Places) -> list[str]:
+    """Return the values of these flags in order of appearance, with variables expanded."""
+    if not flags:
+        return []
+    names = "|".join(map(re.escape, flags))
+    pattern = rf"""(?<![\w.-])-?(?:{names})(?:=|["',\s]++(?:- )?)["']?+(?!-)([^\s"'\\]+)"""
+    return [_expanded_in(document, value) for value in re.findall(pattern, document.text)]
 
 
 def _expanded_in(document: ConfigDocument, value: str) -> str:
-    return expanded(value, {} if document.is_remote else os.environ)
+    return expanded(value, {}) if document.is_remote else expanded(value, allows_empty=True)
 
 
-def expanded(text: str, environment: Mapping[str, str] = os.environ) -> str:
-    """Replace the variables that are set or have a default."""
-    return _VARIABLE.sub(lambda one: environment.get(one[1] or one[3]) or one[2] or one[0], text)
+def expanded(
+    text: str, environment: Mapping[str, str] = os.environ, *, allows_empty: bool = False
+) -> str:
+    """Replace the variables that are set or have a default.
+
+    Unless `allows_empty`, an empty value counts as unknown, like that of a Kubernetes Secret.
+    """
+
+    def value_of(variable: re.Match[str]) -> str:
+        name, default = variable[1] or variable[3], variable[2]
+        value = environment.get(name) or default or ""
+        is_defined = name in environment or default is not None
+        return value if value or (allows_empty and is_defined) else variable[0]
+
+    return _VARIABLE.sub(value_of, text)
 
 
 def last_value(documents: Sequence[ConfigDocument], places: Places) -> str:

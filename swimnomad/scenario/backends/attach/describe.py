@@ -175,16 +175,19 @@ def timings_of(
         return ScenarioCluster(profile="lan")
     is_own = product is OWN_AGENT.definition
     profile, settings, scale = product.profile, {}, 1.0
-    config = None
-    with suppress(UsageError):
+    config, problem = None, ""
+    try:
         config = configuration_in(documents, documents[0].path, product) if documents else None
+    except UsageError as error:
+        problem = printable(f" ({error})")
     if config is None:
         notes.append(
-            f"Could not read the gossip settings, so those of {product.title} were assumed."
+            f"Could not read the gossip settings{problem}, so those of {product.title} were assumed."
         )
     else:
         profile, settings = config.profile, config.settings
         notes += [note for note in config.notes if "; assumed " in note]
+        notes += config.unread
     flag = last_value(documents, ("-profile",))
     if protocol := re.fullmatch("[23]", last_value(documents, ("-raft-protocol",))):
         settings["raft_protocol"] = int(protocol[0])

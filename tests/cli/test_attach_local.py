@@ -163,3 +163,17 @@ def test_clients_take_part_only_in_a_scenario_that_has_clients(cluster_at, tmp_p
         assert httpx.get(faults, trust_env=False).json() != {}
         run("cluster", "heal")
         assert httpx.get(faults, trust_env=False).json() == {}
+
+
+@pytest.mark.parametrize(("flags", "status"), [((), 404), (("--no-acl",), 400)])
+def test_own_token_without_a_token_is_no_server_error(cluster_at, flags, status):
+    with cluster_at(f"127.62.{20 + len(flags)}.1", "-n", "1", *flags) as url:
+        assert httpx.get(f"{url}/v1/acl/token/self", trust_env=False).status_code == status
+
+
+def test_diagnose_reports_an_injected_fault_after_it_is_healed(cluster_at):
+    with cluster_at("127.62.22.1", "-n", "3"):
+        run("cluster", "partition", "s3")
+        wait_for("s3 is marked failed", lambda: cluster_status()["nodes"][0]["alive_seen"] == 2)
+        run("cluster", "heal")
+        assert "Injected by swimnomad: partition s3 for" in run("diagnose", "--attach", "local")

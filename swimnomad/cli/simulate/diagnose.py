@@ -23,6 +23,7 @@ from swimnomad.cli.common.options import option
 from swimnomad.cli.common.output import echo_line, escape_json
 
 if TYPE_CHECKING:
+    from swimnomad.clusters.history import PastFault
     from swimnomad.clusters.places.place import AttachOptions
     from swimnomad.clusters.state.saved import ClusterState
     from swimnomad.tools.diagnose.diagnosis import Diagnosis
@@ -137,8 +138,8 @@ def command(
                     trust_members=trust_members,
                 )
         else:
-            with _read_attached(attach) as (logs, state), _progress(logs) as progress:
-                diagnosis = diagnose_logs(logs, state, product, progress, since, until)
+            with _read_attached(attach) as (logs, state, history), _progress(logs) as progress:
+                diagnosis = diagnose_logs(logs, state, product, progress, since, until, history)
     outputs = output_paths(json_path, scenario, report, JSON_NAME)
     check_outputs(_protected(inputs, files, diagnosis), outputs)
 
@@ -192,8 +193,13 @@ def _is_null(stream: TextIO) -> bool:
 
 
 @contextmanager
-def _read_attached(attach: AttachOptions) -> Iterator[tuple[list[Path], ClusterState | None]]:
-    """Yield a cluster's logs as `NODE.log`, in a temporary working directory, and its state."""
+def _read_attached(
+    attach: AttachOptions,
+) -> Iterator[tuple[list[Path], ClusterState | None, list[PastFault] | None]]:
+    """Yield a cluster's logs, its state and, unless it is read-only, its history of faults.
+
+    The logs are named `NODE.log`, and are in a temporary working directory.
+    """
     from msgspec.structs import replace
 
     from swimnomad.tools.diagnose.state.assessment import watch_state
@@ -215,7 +221,8 @@ def _read_attached(attach: AttachOptions) -> Iterator[tuple[list[Path], ClusterS
             if state is not None:
                 state = replace(state, kubernetes=running.run(place.read_objects))
             logs = (Path(f"{name}.log") for name in running.roster.nodes)
-            yield [log for log in logs if log.name in os.listdir()], state
+            history = None if running.is_read_only else running.faults.ledger.read().history
+            yield [log for log in logs if log.name in os.listdir()], state, history
 
 
 def check_targets(json_path: Path | None, scenario: Path | None, report: Path | None) -> None:

@@ -26,6 +26,7 @@ from swimnomad.tools.diagnose.reasoning.consequences import take_consequences
 from swimnomad.tools.diagnose.reasoning.events import BY_TIME, between, by_writer, has_id, last_time
 from swimnomad.tools.diagnose.reasoning.explanation import Explanation, Fit
 from swimnomad.tools.diagnose.reasoning.impact import Costs
+from swimnomad.tools.diagnose.reasoning.injected import explain_injected
 from swimnomad.tools.diagnose.reasoning.leadership import leaderless_periods
 from swimnomad.tools.diagnose.reasoning.planned import mark_starts_and_stops
 from swimnomad.tools.diagnose.reasoning.rule import SearchStage
@@ -141,6 +142,8 @@ def _search(case: PoolCase, lan: PoolCase) -> Costs:
     settled = 0  # The number of explanations whose consequences have been taken.
     for stage in SearchStage:
         searches = [search for rule in rules for when, search in rule.searches if when is stage]
+        if stage is SearchStage.INJECTED and case is lan:
+            searches.append(explain_injected)
         if stage is SearchStage.NODES:
             searches.append(lambda case: explain_nodes(case, rules))
         if stage is SearchStage.OUTAGES:
@@ -183,7 +186,7 @@ def _finding(case: PoolCase, explanation: Explanation, impact: Impact | None) ->
     fit = explanation.fit
     if explanation.alternatives or case.logs.clocks_disagree:
         fit = min(fit, Fit.LIKELY)
-    if rule.needs_two_views and case.has_one_view:
+    if rule.needs_two_views and case.has_one_view and not explanation.injected:
         fit = min(fit, Fit.PLAUSIBLE)
     candidates = [(rule.cause, explanation.nodes)]
     candidates += [(other.cause, other.nodes) for other in explanation.alternatives]
@@ -198,7 +201,7 @@ def _finding(case: PoolCase, explanation: Explanation, impact: Impact | None) ->
     advice = explanation.advice or [
         fill_template(case, text, explanation.nodes) for text in rule.advice
     ]
-    if rule.may_merge and _has_led(case, explanation):
+    if rule.may_merge and not explanation.injected and _has_led(case, explanation):
         advice = [fill_template(case, "{reunite}."), *advice]
     return Finding(
         cause=rule.cause,
@@ -213,7 +216,7 @@ def _finding(case: PoolCase, explanation: Explanation, impact: Impact | None) ->
         advice=tuple(filter(None, advice)),
         fault=explanation.fault,
         pool=case.pool,
-        is_tunable=rule.is_tunable,
+        is_tunable=rule.is_tunable and not explanation.injected,
         impact=impact,
         is_harmless=rule.is_harmless,
     )

@@ -10,6 +10,7 @@ import msgspec
 from msgspec.structs import replace
 
 from swimnomad.base.names import Value, is_url
+from swimnomad.clusters.history import PastFault
 from swimnomad.clusters.state.namespace import NamespaceFacts
 from swimnomad.clusters.state.saved import FILE_NAME, ClusterState, is_state_file, load_state
 from swimnomad.errors import UsageError
@@ -19,6 +20,7 @@ from swimnomad.tools.diagnose.analysis import examine, importance
 from swimnomad.tools.diagnose.checks import check_nodes, checked_titles
 from swimnomad.tools.diagnose.findings import Finding, Observation, Unexplained
 from swimnomad.tools.diagnose.model import LogEvent, Logs, NodeLog
+from swimnomad.tools.diagnose.reading.attached import with_history
 from swimnomad.tools.diagnose.reading.reader import Progress, read_logs, read_texts
 from swimnomad.tools.diagnose.state.result import Assessment
 
@@ -169,8 +171,12 @@ def diagnose_logs(
     progress: Progress | None = None,
     since: str | None = None,
     until: str | None = None,
+    history: Sequence[PastFault] | None = None,
 ) -> Diagnosis:
-    """Like `diagnose`, for a state that has been read already, or for none."""
+    """Like `diagnose`, for a state that has been read already, or for none.
+
+    With the `history` of an attached cluster, even an empty one, the logs must be `NODE.log`.
+    """
     name = None if product is None else product_named(product).name
     # Both of Consul's pools are in one log.
     name = "consul" if name == "consul-wan" else name
@@ -190,6 +196,8 @@ def diagnose_logs(
             if state is None or not all(map(os.path.exists, logs)):
                 raise
             problem = f"The logs were not used: {error}"
+    if history is not None:
+        all_logs = [with_history(product_logs, history) for product_logs in all_logs]
     clusters = [DiagnosedLogs(one, *examine(one, has_state=bool(state))) for one in all_logs]
     if state is not None and state.kubernetes is not None:
         clusters = [_without_unwitnessed_outages(one, state.kubernetes) for one in clusters]

@@ -12,6 +12,7 @@ from typing import Literal
 
 import msgspec
 
+from swimnomad.clusters.history import PastFault
 from swimnomad.products.logs.catalog import CatalogEntry
 from swimnomad.products.logs.messages import MessageKind, host_of
 from swimnomad.tools.diagnose.facts.record import NodeFacts
@@ -160,6 +161,10 @@ class Logs(msgspec.Struct, kw_only=True):
     """Assumptions made and files skipped, as sentences for the user."""
     quiet_files: Sequence[str] = ()
     """If `logs` is empty, the log files that were given but have no gossip messages."""
+    injected: Sequence[PastFault] = ()
+    """The faults that swimnomad has injected, oldest first. Their nodes wrote `NODE.log`."""
+    has_node_names: bool = False
+    """Whether random member names were replaced by names that last across restarts."""
 
     @property
     def start(self) -> float:

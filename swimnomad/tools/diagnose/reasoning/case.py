@@ -83,7 +83,8 @@ class PoolCase:
         self.interval = probe_interval(self.events, logs.logs, default) if logs.timed else default
         """The probe interval in seconds."""
         self.has_tcp_pings = bool(settings["stream_pings"])
-        self.is_renamed = self.product.logs is not None and self.product.logs.random_names
+        has_random_names = self.product.logs is not None and self.product.logs.random_names
+        self.is_renamed = has_random_names and not logs.has_node_names
         """Whether a node gets a new member name at each start."""
         self.gap = QUIET_PROBES * self.interval
         self.linger = LINGER_GAPS * self.gap

@@ -55,6 +55,8 @@ class Explanation:
     alternatives: Sequence[Alternative] = ()
     advice: Sequence[str] = ()
     """Finished sentences that replace the rule's advice."""
+    injected: tuple[float, float] | None = None
+    """Its recorded start and end, if swimnomad has injected it."""
 
     @cached_property
     def span(self) -> tuple[float, float]:

@@ -14,6 +14,7 @@ from swimnomad.tools.diagnose.reasoning.case import PoolCase
 from swimnomad.tools.diagnose.reasoning.consequences import TIMEOUT_MAX
 from swimnomad.tools.diagnose.reasoning.events import BY_TIME, Leaderless, bursts, last_time
 from swimnomad.tools.diagnose.reasoning.explanation import Explanation, Fit
+from swimnomad.tools.diagnose.reasoning.injected import injected_causes
 from swimnomad.tools.diagnose.reasoning.wording import (
     capitalised,
     lasting,
@@ -75,6 +76,8 @@ def _incidents_during(case: PoolCase, start: float, end: float, lag: float) -> l
 def _causes_of_period(case: PoolCase, period: Leaderless) -> list[Explanation]:
     """Return the incidents found so far that explain a period without a leader."""
     current = _incidents_during(case, period.start, period.end, TIMEOUT_MAX)
+    inferred = [incident for incident in current if not incident.injected]
+    current = inferred + injected_causes(current, period)
     suspects = {*period.writers} if period.is_local else {period.former}
     # One missing server costs an election. A cluster that stays leaderless misses several.
     if period.is_ongoing and not period.is_local:

@@ -15,6 +15,8 @@ from swimnomad.tools.diagnose.reasoning.trouble import Trouble
 class SearchStage(enum.IntEnum):
     """When a rule searches. Each sees only the symptoms that earlier ones left unexplained."""
 
+    INJECTED = 0
+    """The faults that swimnomad has injected and recorded."""
     MESSAGES = 1
     """Causes with an error message of their own."""
     GROUPS = 2

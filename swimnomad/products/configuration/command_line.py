@@ -27,6 +27,8 @@ _NO_BLOCK = "(?!)"
 """A pattern that matches nothing, since a command line has no blocks."""
 _ONE_SHOT_FLAGS = ("health", "help", "version", "verify-config")
 """Flags with which a product's executable exits at once, as in a health check."""
+_INLINE_HCL = re.compile(r" --?hcl[= ](.*?)(?= --?[a-z]|$)")
+"""Consul's flag for settings in HCL."""
 _EMULATOR = re.compile(r"rosetta|qemu-\w+(?:-static)?")
 ReadFiles = Callable[[str], Awaitable[Mapping[str, str]]]
 """Returns the text of a node's file, or of the files in a directory, by path."""
@@ -88,7 +90,8 @@ async def read_settings(
 
     `allows_empty` is that of `expanded`.
     """
-    command = parse_document(" ".join(line.split()), Path("the command line"), [_NO_BLOCK])
+    flags = _INLINE_HCL.sub("", line)
+    command = parse_document(" ".join(flags.split()), Path("the command line"), [_NO_BLOCK])
     documents = []
     joining = program.definition.joining if program.definition else Joining()
     if joining.dev_config and _has_switch(line, "dev"):
@@ -106,13 +109,14 @@ async def read_settings(
                 documents.append(parse_document(content, Path(name), BLOCKS))
             except UsageError:
                 unread.append(name)
-    for text in re.findall(r" --?hcl[= ](.*?)(?= --?[a-z]|$)", line):  # Consul's inline settings
+    for text in _INLINE_HCL.findall(line):
         try:
             documents.append(parse_document(text, Path("the -hcl flag.hcl"), BLOCKS))
         except UsageError:
             unread.append("-hcl")
-    for name in unread:
-        notes.append(f"Could not read the settings in {name}, so defaults were assumed.")
+    notes += [
+        f"Could not read the settings in {name}, so defaults were assumed." for name in unread
+    ]
     return [*documents, command]
 
 

@@ -6,18 +6,19 @@ and 2 for invalid usage or an invalid file. Errors go to standard error, one lin
 
 from __future__ import annotations
 
-import errno
 import glob
 import io
 import os
 import sys
 from collections.abc import Sequence
+from contextlib import nullcontext
 
 import click
 
 from swimnomad.base.platforms import IS_WINDOWS
 from swimnomad.base.texts import printable
 from swimnomad.cli.common.failures import OPERATION_FAILED, describe, exit_status
+from swimnomad.cli.common.pipes import broken_pipes_deferred, is_broken_pipe
 from swimnomad.errors import DISK_FULL
 
 
@@ -27,19 +28,19 @@ def main(arguments: Sequence[str] | None = None) -> int:
     Args:
         arguments: The arguments after the program name. Defaults to `sys.argv[1:]`.
     """
-    from swimnomad.cli.root import root
+    from swimnomad.cli.root import SECTIONS, root
 
     _accept_any_text()
     words = _command_line() if arguments is None else list(arguments)
+    # The other commands, such as `monitor`, may print until their reader exits.
+    writes_files = bool(words) and words[0] in (*SECTIONS["simulate"], "tls")
     try:
-        outcome = root.main(args=words, prog_name="swimnomad", standalone_mode=False)
+        with broken_pipes_deferred() if writes_files else nullcontext():
+            outcome = root.main(args=words, prog_name="swimnomad", standalone_mode=False)
         sys.stdout.flush()
-    except BrokenPipeError:
-        _drop_output()  # The reader, such as `| head`, closed the pipe.
-        return OPERATION_FAILED
     except OSError as error:
-        if IS_WINDOWS and error.errno == errno.EINVAL and error.filename is None:
-            _drop_output()  # This is how Windows reports a broken pipe.
+        if is_broken_pipe(error):
+            _drop_output()
             return OPERATION_FAILED
         if error.errno not in DISK_FULL:
             raise

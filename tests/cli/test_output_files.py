@@ -1,5 +1,6 @@
 """Output files: no overwritten inputs, no stale reports, no lost results on a full disk."""
 
+import csv
 import json
 import os
 import pty
@@ -221,3 +222,49 @@ def test_progress_bar_leaves_result_lines_intact():
     screen = final_screen(output)
     assert [line.partition(":")[0] for line in screen[:3]] == ["seed 1", "seed 2", "seed 3"]
     assert not any("0 failed" in line for line in screen)
+
+
+def run_without_reader(directory: Path, *words: str) -> int:
+    """Run a command whose standard output and error go to a closed pipe; return its status."""
+    (directory / "s.yaml").write_text(SCENARIO)
+    reader, writer = os.pipe()
+    os.close(reader)
+    with open(writer, "wb") as pipe:
+        return subprocess.call(
+            [sys.executable, "-m", "swimnomad", *words],
+            stdout=pipe,
+            stderr=pipe,
+            cwd=directory,
+            env={**os.environ, "XDG_CACHE_HOME": str(directory)},
+            timeout=120,
+        )
+
+
+@pytest.mark.needs("time")
+@pytest.mark.parametrize(
+    "words",
+    [
+        ["run", "kill-one"],
+        ["sweep", "s.yaml", "--set", "cluster.nodes=3,4", "--seeds", "1..2", "--jobs", "1"],
+        ["diagnose", str(Path(__file__).parents[1] / "tools/diagnose/incidents/nomad-kill.tar.gz")],
+    ],
+    ids=lambda words: words[0],
+)
+def test_files_are_written_after_the_pipe_closes(tmp_path: Path, words: list[str]) -> None:
+    assert run_without_reader(tmp_path, *words, "--json", "p.json") == 1
+    assert json.loads((tmp_path / "p.json").read_text())
+
+
+def test_closed_pipe_stops_a_run_without_output_files(tmp_path: Path) -> None:
+    (tmp_path / "long.yaml").write_text("steps: [{kill: node-1}]\nduration: 1000h")
+    assert run_without_reader(tmp_path, "run", "long.yaml") == 1
+
+
+def test_csv_escapes_formulas_but_not_signed_numbers(tmp_path: Path, monkeypatch, capsys) -> None:
+    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path))
+    path, key = tmp_path / "s.yaml", "steps[0].event.payload"
+    path.write_text(SCENARIO + "steps: [{event: {name: x, payload: y}}]")
+    grid = ("--set", f"{key}==1+1,+A1,-1+A1,-5s,a=b", "--seeds", "1..1", "--jobs", "1")
+    outcome = CommandLine(capsys, monkeypatch)("sweep", str(path), *grid, "--csv", "-")
+    cells = [row[key] for row in csv.DictReader(outcome.out.splitlines())]
+    assert cells == ["'=1+1", "'+A1", "'-1+A1", "-5s", "a=b"], outcome

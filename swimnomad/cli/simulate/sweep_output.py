@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import csv
 import io
+import re
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import closing
 from dataclasses import dataclass
@@ -172,8 +173,16 @@ def _write_rows(file: io.TextIOBase, rows: Iterator[Row]) -> None:
     for row in rows:
         if writer is None:
             writer = csv.DictWriter(file, list(row), lineterminator="\n")
-            writer.writeheader()
-        writer.writerow(row)
+            writer.writerow({name: _escape_formula(name) for name in row})
+        writer.writerow({name: _escape_formula(value) for name, value in row.items()})
+
+
+def _escape_formula(value: CellValue) -> CellValue:
+    """Put an apostrophe before text that a spreadsheet would run, but not before `-5s` or `+1`."""
+    if not isinstance(value, str) or not value.lstrip().startswith(("=", "+", "-", "@")):
+        return value
+    is_quantity = re.fullmatch(r"[+-][\d.][\w.% ]*(?:e[+-]\d+)?", value)
+    return value if is_quantity else f"'{value}"
 
 
 def _check_parquet(path: Path) -> None:

@@ -87,16 +87,27 @@ export function textWidth(words, size = 12) {
 }
 
 /** Return the text, truncated with "…" if it is wider than `width`. */
-export function fit(words, width, size = 12) {
+export const fit = (words, width, size = 12) =>
+  shorten(words, width, size, (kept) => `${words.slice(0, kept)}…`);
+
+/** Like `fit`, but cut the middle: the names of replicas differ only at the end. */
+export const fitName = (name, width, size = 12) =>
+  shorten(name, width, size, (kept) => {
+    const head = Math.floor(kept / 3);
+    return `${name.slice(0, head)}…${name.slice(head - kept)}`;
+  });
+
+/** Return the text if it fits, or else the longest `cut(number of characters kept)` that does. */
+function shorten(words, width, size, cut) {
   if (textWidth(words, size) <= width) return words;
   let low = 0;
   let high = words.length;
   while (low < high) {
     const middle = (low + high + 1) >> 1;
-    if (textWidth(`${words.slice(0, middle)}…`, size) <= width) low = middle;
+    if (textWidth(cut(middle), size) <= width) low = middle;
     else high = middle - 1;
   }
-  return low ? `${words.slice(0, low)}…` : "";
+  return low ? cut(low) : "";
 }
 
 /** Return about `count` round tick values between two times. */

@@ -2,7 +2,7 @@
 // { from, to, end, left, right, tail, x(at) }.
 
 import { faultIntervals } from "./conditions.js";
-import { Rects, fit, line, rect, svg, text, textWidth } from "./draw.js";
+import { Rects, fit, fitName, line, rect, svg, text, textWidth } from "./draw.js";
 import { isGoneAt, nameOf } from "./record.js";
 import { duration } from "./words.js";
 
@@ -69,7 +69,7 @@ export function drawNode(node, others, scale, y, height) {
   return svg(
     "g",
     { class: "lane" },
-    text(scale.left - 8, base + 5, "name", fit(node.short, scale.left - 10)),
+    text(scale.left - 8, base + 5, "name", fitName(node.short, scale.left - 10)),
     drawConditions(node, scale, base, thickness),
     node.refutes.filter(({ left }) => left).map((one) => drawMargin(node, one, scale, y + 2, room)),
     drawDoubts(node, others, scale, base - 1, room),

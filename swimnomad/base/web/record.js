@@ -389,3 +389,8 @@ export function conditionAt(node, at) {
   const absent = node.states.length ? "not started" : "not followed";
   return [state === "none" ? absent : state, ...faults].join(", ");
 }
+
+/** Return whether a leader is the first seen on real agents, whose election may be long past. */
+export const isInitialLeader = (run, node, at) =>
+  run.head.backend !== "sim" &&
+  [...run.leaders.values()].some(([first]) => first.state === node && first.from === at);

@@ -1,7 +1,7 @@
 // The "Who sees whom" matrix: observers × members at the selected time.
 
 import { isTargeted } from "./conditions.js";
-import { Rects, fit, html, line, picture, rect, svg, text, textWidth } from "./draw.js";
+import { Rects, fitName, html, line, picture, rect, svg, text, textWidth } from "./draw.js";
 import { conditionAt, isGoneAt, nameOf, stateAt, viewsAt } from "./record.js";
 import { Tip } from "./tip.js";
 import { clock, count, listed } from "./words.js";
@@ -110,12 +110,12 @@ export class Sees {
       isNamed && this.drawGrid(place, width, height),
       isNamed &&
         labelled(nodes, down).map(([row, { short }]) =>
-          text(left - 6, top + (row + 0.5) * down + 4, `name ${font}`, fit(short, labels, 11)),
+          text(left - 6, top + (row + 0.5) * down + 4, `name ${font}`, fitName(short, labels, 11)),
         ),
       this.members.length <= NAMED &&
         labelled(this.members, across).map(([column, { short }]) => {
           const x = left + (column + 0.5) * across + 3;
-          return text(x, top - 6, font, fit(short, labels, 11), {
+          return text(x, top - 6, font, fitName(short, labels, 11), {
             transform: `rotate(${angle} ${x} ${top - 6})`,
           });
         }),

@@ -115,3 +115,35 @@ async def test_legend_lists_only_what_is_drawn(tmp_path: Path) -> None:
             await lab.post("/api/do", {"step": {"kill": "node-2"}})
             await lab.set_pace(10)  # Packets are hidden at this speed.
             await lab.tab.until(f"{LEGEND} === 'running killed alive failed'")
+
+
+FITTED_NAMES = """import("/page/draw.js").then(({ fitName, textWidth }) =>
+  [1, 2, 3].map((number) => fitName(`nomad-server-01-${number}`, 90))
+    .filter((name) => textWidth(name) <= 90))"""
+LEADER_EVENTS = """(async (backend) => {
+  const { EventLog } = await import("/page/event_log.js");
+  const { World } = await import("/page/world.js");
+  const [world, list] = [new World(), document.createElement("ol")];
+  new EventLog(world, list);
+  world.take({ type: "begin", world: 1, head: { backend } });
+  const nodes = [[0, "node", 0, "a", "eu"], [0, "node", 1, "b", "eu"]];
+  const lines = [...nodes, [0.1, "leads", 0, 7, "eu"], [5, "leads", 1, 8, "eu"]];
+  world.take({ type: "lines", now: 6, lines });
+  return [...list.querySelectorAll("span")].map((span) => span.textContent).reverse();
+})"""
+
+
+async def test_truncated_names_keep_their_ends(tmp_path: Path) -> None:
+    with trio.fail_after(LIMIT):
+        async with open_lab(5, tmp_path) as lab:
+            names = await lab.tab.evaluate(FITTED_NAMES)
+    assert [name[-4:] for name in names] == ["01-1", "01-2", "01-3"]
+
+
+async def test_first_leader_of_real_agents_is_not_shown_as_an_election(tmp_path: Path) -> None:
+    with trio.fail_after(LIMIT):
+        async with open_lab(5, tmp_path) as lab:
+            real = await lab.tab.evaluate(f"{LEADER_EVENTS}('attach')")
+            simulated = await lab.tab.evaluate(f"{LEADER_EVENTS}('sim')")
+    assert real == ["a is the leader (term 7)", "b is elected leader (term 8)"]
+    assert simulated[0] == "a is elected leader (term 7)"

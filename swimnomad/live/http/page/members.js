@@ -1,6 +1,6 @@
 // The member list as a ring with a line from each accuser, and as a table or, if long, as tiles.
 
-import { fit, html, line, svg, text, textWidth } from "./draw.js";
+import { fitName, html, line, svg, text, textWidth } from "./draw.js";
 import { visible } from "./record.js";
 import { makeTable } from "./table.js";
 import { span } from "./words.js";
@@ -166,7 +166,7 @@ function labelled(members, away) {
 
 /** Return a label that starts `away` px from the centre and extends outward. */
 function ringLabel(name, [cx, cy], away, isUpright) {
-  const words = fit(visible(name), LABEL_WIDTH);
+  const words = fitName(visible(name), LABEL_WIDTH);
   const [cos, sin] = [cx / RADIUS, cy / RADIUS];
   const side = cos < 0 ? "to-left" : "";
   if (isUpright) {

@@ -1,7 +1,7 @@
 // The event log, newest first, and a one-line status of the cluster.
 
 import { html } from "./draw.js";
-import { doubtsAt, isGoneAt, nameOf, stateAt, visible } from "./record.js";
+import { doubtsAt, isGoneAt, isInitialLeader, nameOf, stateAt, visible } from "./record.js";
 import { clock, count, listed } from "./words.js";
 
 const MAX_ENTRIES = 200;
@@ -58,7 +58,8 @@ export class EventLog {
       case "leads": {
         const [node, term] = fields;
         if (node === null) return [{ style: "bad", text: "there is no leader" }];
-        return [{ style: "good", text: `${name(node)} is elected leader (term ${term})` }];
+        const verb = isInitialLeader(run, node, at) ? "is the" : "is elected";
+        return [{ style: "good", text: `${name(node)} ${verb} leader (term ${term})` }];
       }
       case "log": {
         const [node, level, text] = fields;

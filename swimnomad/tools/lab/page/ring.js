@@ -1,7 +1,7 @@
 // The cluster as a ring. Each node shows its actual state, surrounded by its peers' views.
 
 import { faultsAt } from "./conditions.js";
-import { fit, rect, svg, text, textWidth } from "./draw.js";
+import { fitName, rect, svg, text, textWidth } from "./draw.js";
 import { conditionAt, stateAt, viewsAt } from "./record.js";
 import { count } from "./words.js";
 
@@ -162,13 +162,13 @@ export class Ring {
     const away = this.size + (this.isUpright ? 11 : 6);
     const isLeft = Math.cos(angle) < -0.01;
     if (this.isUpright) {
-      const name = fit(short, LONGEST);
+      const name = fitName(short, LONGEST);
       const x = Math.cos(angle) * (away + textWidth(name) / 2 + 4);
       const y = Math.sin(angle) * (away + 6) + 4;
       return text(x, y, this.isCrowded ? "crowded" : "", name, { "text-anchor": "middle" });
     }
     const turned = (angle * 180) / Math.PI + (isLeft ? 180 : 0);
-    return text(isLeft ? -away : away, 3.5, "small", fit(short, LONGEST, 11), {
+    return text(isLeft ? -away : away, 3.5, "small", fitName(short, LONGEST, 11), {
       "text-anchor": isLeft ? "end" : "start",
       transform: `rotate(${turned})`,
       hidden: !this.isNamed,

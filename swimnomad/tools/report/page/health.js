@@ -1,6 +1,6 @@
 // Local health scores: one row for each node whose score ever rose above 0.
 
-import { fit, html, line, picture, rect, text, textWidth, ticks } from "./draw.js";
+import { fitName, html, line, picture, rect, text, textWidth, ticks } from "./draw.js";
 import { axisLabel, clock, count } from "./words.js";
 
 const ROW = 17;
@@ -57,7 +57,7 @@ export function drawHealth(run, width) {
         text(Math.min(x(at), right - 8), bottom + 15, "tick", axisLabel(at, 0, run.end)),
       ]),
       shown.map(({ node, parts }, row) => [
-        text(left - 6, row * ROW + 12.5, "name small", fit(node.short, left - 8, 11)),
+        text(left - 6, row * ROW + 12.5, "name small", fitName(node.short, left - 8, 11)),
         line(left, row * ROW + 15.5, right, row * ROW + 15.5, "grid"),
         parts.map((part) => drawScore(part, x, row * ROW)),
       ]),

@@ -1,6 +1,6 @@
 // A space-time diagram of a few seconds of packets: one line per node, time running downward.
 
-import { fit, html, line, picture, round, svg, text, textWidth } from "./draw.js";
+import { fit, fitName, html, line, picture, round, svg, text, textWidth } from "./draw.js";
 import { columnsOf, findWindows, packetsAbout, spread, wordings } from "./packets.js";
 import { isCutAt, nameOf, stateAt } from "./record.js";
 import { makeTable } from "./table.js";
@@ -287,7 +287,7 @@ export class Messages {
       state = now;
     }
     drawn.push(line(x, begun, x, height, `life was-${state ?? "running"}`));
-    return [text(x, 15, "node", fit(node.short, across - 8)), drawn];
+    return [text(x, 15, "node", fitName(node.short, across - 8)), drawn];
   }
 
   /** Label the first event after each idle period with its time. */

@@ -1,7 +1,7 @@
 // Notable events as sentences; the buttons beside the time slider jump between them.
 
 import { namesOf } from "./incidents.js";
-import { nameOf } from "./record.js";
+import { isInitialLeader, nameOf } from "./record.js";
 import { duration, listed, refutation } from "./words.js";
 
 const MOST = 2000;
@@ -19,7 +19,7 @@ export function findMoments(run, episodes, incidents) {
       .map(({ at, name, measured }) => ({ at, text: `check ${name} fails: ${measured}` })),
     ...[...run.leaders.values()].flat().map(({ from, state, term }) => ({
       at: from,
-      text: state === null ? "no leader" : `${nameOf(run, state)} is elected in term ${term}`,
+      text: state === null ? "no leader" : leaderText(run, state, from, term),
     })),
     ...episodes.flatMap((one) => ofEpisode(run, one)),
     ...incidents
@@ -28,6 +28,11 @@ export function findMoments(run, episodes, incidents) {
     { at: run.end, text: run.isCutOff ? "the record stops" : "the run ends" },
   ];
   return gathered(found.sort((one, other) => one.at - other.at)).slice(0, MOST);
+}
+
+function leaderText(run, node, at, term) {
+  const verb = isInitialLeader(run, node, at) ? "is the leader" : "is elected";
+  return `${nameOf(run, node)} ${verb} in term ${term}`;
 }
 
 function ofEpisode(run, { node, from, accuser, failedAt, refuted, left, changes }) {

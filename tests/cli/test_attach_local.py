@@ -76,6 +76,7 @@ def test_scenarios_act_on_the_running_agents_and_undo_their_faults(cluster_at, t
             output = run("run", name, "--attach", "local")
             assert output.startswith("Attached to the local cluster at 127.62.2.1: 5 nodes")
         assert httpx.get(f"{url}/v1/acl/tokens", trust_env=False).json() == []
+        assert "the local cluster at 127.62.2.1" in run("run", "drill", "--like", "local")
         before = cluster_status()
         (tmp_path / "drill.yaml").write_text(NAMED_DRILL)
         result = run_file(tmp_path / "drill.yaml", attach="local")

@@ -261,6 +261,13 @@ class Checker:
                 pending.result = await self._final(pending, calm_since)
                 self._observer(CheckDecided(self._backend.now, pending.result))
 
+    async def finish_passing(self, calm_since: float) -> None:
+        """Like `finish`, but leave open the checks that would fail, which may only need time."""
+        for pending, result in zip(self._pending, await self.preview(calm_since), strict=True):
+            if pending.result is None and result.passed:
+                pending.result = result
+                self._observer(CheckDecided(self._backend.now, result))
+
     async def preview(self, calm_since: float) -> list[CheckResult]:
         """Return every check's result as if the run ended now, without finalizing any."""
         return [one.result or await self._final(copy(one), calm_since) for one in self._pending]

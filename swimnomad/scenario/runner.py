@@ -126,6 +126,9 @@ class Runner:
                 lives = self._facts.lives.values()
                 has_faults = "paused" in lives or self._context.lasting.steps_in_force()
                 if scenario.waits_for_convergence and not has_faults:
+                    # The run continues only for its summary, which must not fail a check.
+                    if not self._facts.app_errors:
+                        await self._checker.finish_passing(self._calm_since)
                     await self._wait_for_convergence()
             except StepFailed:  # Already recorded as a failure. The checks are still decided.
                 with suppress(StepFailed):

@@ -122,8 +122,9 @@ class StartStep(BootStep, frozen=True, tag="start"):
 
 
 class RestartStep(BootStep, frozen=True, tag="restart"):
-    """Restarts dead nodes.
+    """Restarts dead nodes. A running or paused node is killed first.
 
+    Globs and random picks select only dead nodes, unless some target then has no match.
     `data` is `same` or `empty`, and `address` is `same` or `new`. With `join: false` a node joins
     no others, and `label` moves it to another cluster (`''` for no label). Real agents keep their
     address, and join automatically. On `hosts`, `program` switches to another program or version.
@@ -153,9 +154,21 @@ class RestartStep(BootStep, frozen=True, tag="restart"):
             yield Problem(key, text)
         yield from text_problems(self.label or "", f"{key}.label")
 
+    async def do(self, run: StepContext, place: str) -> tuple[str, ...]:
+        try:
+            names = run.choose(self.target, *self.LIVES, has_clients=True)
+        except UsageError:
+            names = run.choose(self.target, *self.LIVES, "running", "paused", has_clients=True)
+        for name in names:
+            await self.act(run, name, place)
+        return names
+
     async def act(self, run: StepContext, name: str, place: str) -> None:
         if name in run.facts.clients.lives and self != RestartStep(self.target):
             raise UsageError(f"{name} is a Nomad client, which can only be restarted as it was")
+        if run.facts.processes[name] not in self.LIVES:
+            run.facts.set_lives(run.backend.now, {name: "killed"}, place)
+            await run.backend.kill(name)
         # A new process has no faults installed, and may have an address that the rules lack.
         run.lasting.forget(name)
         settings = self.applied(run, run.settings[name])

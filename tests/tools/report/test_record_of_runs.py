@@ -221,10 +221,10 @@ def test_recording_does_not_change_the_run(run, tmp_path):
 
 
 def test_failed_step_is_recorded(run):
-    result, record = run("steps: [{restart: node-1}]\nexpect: [{converged: }]")
+    result, record = run("steps: [{resume: node-1}]\nexpect: [{converged: }]")
     assert not result.passed
     failed = [line.measured for line in of(record, CheckLine) if not line.passed]
-    assert "it must be killed or left" in failed[0]
+    assert "it must be paused" in failed[0]
     assert record.ending is not None
     assert of(record, ErrorLine) == []
 

@@ -310,6 +310,8 @@ class ACLRequests:
         """Look up a token by its secret, unless it has expired."""
 
         def look() -> api.TokenFound:
+            if not request.secret_id:
+                return api.TokenFound(**self._about(Table.TOKENS))
             found = self._found(request.secret_id, self._state.token_of_secret)
             if found.token and found.token.is_expired(self._services.wall_time()):
                 return msgspec.structs.replace(found, token=None, is_expired=True)

@@ -487,6 +487,8 @@ async def test_acl_bootstrap_matches_recording() -> None:
     assert own.json == token
     nobody = await found.ask("GET", "/v1/acl/token/self", x_nomad_token=uuid(9))
     assert (nobody.status, nobody.text) == (404, "ACL token not found")
+    anonymous = await found.ask("GET", "/v1/acl/token/self")
+    assert (anonymous.status, anonymous.text) == (404, "ACL token not found")
 
 
 async def test_policy_writes_match_recording() -> None:

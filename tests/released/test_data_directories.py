@@ -20,7 +20,7 @@ from swimnomad.live.storage.identity import client_ids
 from swimnomad.nomad.config.load import load_config
 from swimnomad.testing import local_cluster
 from tests.live.live_support import until
-from tests.released import FIRST, FOURTH, SECOND, THIRD
+from tests.released import FIFTH, FIRST, FOURTH, SECOND, THIRD
 
 LIMIT = 60.0
 
@@ -133,7 +133,9 @@ async def assert_holds_jobs_and_tokens(
 
 @pytest.mark.live
 @pytest.mark.parametrize(
-    ("release", "network"), [(THIRD, "127.0.98"), (FOURTH, "127.0.99")], ids=["3", "4"]
+    ("release", "network"),
+    [(THIRD, "127.0.98"), (FOURTH, "127.0.99"), (FIFTH, "127.0.100")],
+    ids=["3", "4", "5"],
 )
 async def test_later_release_server_data_is_preserved(
     release: Path, network: str, tmp_path: Path
@@ -150,7 +152,7 @@ async def test_later_release_server_data_is_preserved(
 
 
 @pytest.mark.live
-@pytest.mark.parametrize("release", [THIRD, FOURTH], ids=["3", "4"])
+@pytest.mark.parametrize("release", [THIRD, FOURTH, FIFTH], ids=["3", "4", "5"])
 async def test_later_release_backup_can_be_restored(release: Path, tmp_path: Path) -> None:
     expected, backup = unpack(release, tmp_path), (release / "backup.snap").read_bytes()
     with trio.fail_after(LIMIT):
@@ -167,9 +169,9 @@ async def test_later_release_backup_can_be_restored(release: Path, tmp_path: Pat
     ("release", "node_id"),
     [
         (FIRST, lambda nodes: nodes[0]["ID"]),
-        *((one, itemgetter(0)) for one in (SECOND, THIRD, FOURTH)),
+        *((one, itemgetter(0)) for one in (SECOND, THIRD, FOURTH, FIFTH)),
     ],
-    ids=list("1234"),
+    ids=list("12345"),
 )
 def test_client_identity_is_preserved(
     release: Path, node_id: Callable[[list[Any]], str], tmp_path: Path

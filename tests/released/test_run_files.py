@@ -14,7 +14,7 @@ import pytest
 from swimnomad.journal.replay import replay
 from swimnomad.tools.report.reader import read_record
 from tests.cli.cli_support import CommandLine
-from tests.released import FIRST, FOURTH, SECOND, THIRD
+from tests.released import FIFTH, FIRST, FOURTH, SECOND, THIRD
 from tests.tools.tune.formula_engine import FormulaEngine
 
 
@@ -35,8 +35,9 @@ def swimnomad(
         (SECOND / "raft-journal.jsonl.gz", [45, 117, 161, 192]),
         (THIRD / "raft-journal.jsonl.gz", [45, 117, 161, 192]),
         (FOURTH / "raft-journal.jsonl.gz", [45, 117, 161, 192]),
+        (FIFTH / "raft-journal.jsonl.gz", [45, 117, 161, 192]),
     ],
-    ids=["1-gossip", "1-raft", "2-raft", "3-raft", "4-raft"],
+    ids=["1-gossip", "1-raft", "2-raft", "3-raft", "4-raft", "5-raft"],
 )
 def test_released_journal_replays_identically(
     swimnomad: CommandLine, journal: Path, counts: list[int]
@@ -49,13 +50,16 @@ def test_released_journal_replays_identically(
 
 
 @pytest.mark.parametrize("node", ["node-1", "node-2", "node-3"])
-def test_released_journal_with_product_and_raft_replays(swimnomad: CommandLine, node: str) -> None:
-    journal = FOURTH / "consul-journal.jsonl.gz"
+@pytest.mark.parametrize("release", [FOURTH, FIFTH], ids=["4", "5"])
+def test_released_journal_with_product_and_raft_replays(
+    swimnomad: CommandLine, release: Path, node: str
+) -> None:
+    journal = release / "consul-journal.jsonl.gz"
     found = swimnomad("replay", str(journal), "--node", node, "--json").json()
     assert found["difference"] is None
     assert found["raft_effects"] > 0
-    today = swimnomad("run", str(FOURTH / "consul.yaml"), "--seed", "7", "--json", "-").json()
-    assert lost_fields(FOURTH / "consul-result.json", today) == set()
+    today = swimnomad("run", str(release / "consul.yaml"), "--seed", "7", "--json", "-").json()
+    assert lost_fields(release / "consul-result.json", today) == set()
 
 
 def test_released_journal_with_reconnects_and_skipped_time_replays() -> None:
@@ -91,7 +95,8 @@ def test_replay_mismatch_reports_line_and_release(
 
 
 @pytest.mark.parametrize(
-    ("release", "scenario"), [(SECOND, "leader-frozen"), (THIRD, "raft"), (FOURTH, "raft")]
+    ("release", "scenario"),
+    [(SECOND, "leader-frozen"), (THIRD, "raft"), (FOURTH, "raft"), (FIFTH, "raft")],
 )
 def test_released_record_loads_fully_and_renders(
     swimnomad: CommandLine, release: Path, scenario: str
@@ -124,7 +129,7 @@ def lost_fields(released: Path, today: object) -> set[str]:
 def test_run_output_keeps_released_fields(swimnomad: CommandLine) -> None:
     outcome = swimnomad("run", str(SECOND / "raft.yaml"), "--seed", "7", "--json", "-")
     assert outcome.status == 0, outcome
-    for release in (FIRST, SECOND, THIRD, FOURTH):
+    for release in (FIRST, SECOND, THIRD, FOURTH, FIFTH):
         assert lost_fields(release / "result.json", outcome.json()) == set()
 
 
@@ -143,21 +148,24 @@ def test_files_written_by_diagnose_and_measure_still_run(swimnomad: CommandLine)
 
 
 @pytest.mark.parametrize("name", ["incident.yaml", "probed.yaml"])
-def test_files_written_by_fourth_release_still_run(swimnomad: CommandLine, name: str) -> None:
-    assert swimnomad("run", str(FOURTH / name), "--json", "-").json()["passed"]
+@pytest.mark.parametrize("release", [FOURTH, FIFTH], ids=["4", "5"])
+def test_files_written_by_later_releases_still_run(
+    swimnomad: CommandLine, release: Path, name: str
+) -> None:
+    assert swimnomad("run", str(release / name), "--json", "-").json()["passed"]
 
 
 def test_diagnose_output_keeps_released_fields(swimnomad: CommandLine) -> None:
     logs = THIRD.parents[1] / "tools" / "diagnose" / "incidents" / "consul-freeze-debug.tar.gz"
     today = swimnomad("diagnose", str(logs), "--scenario", "incident.yaml", "--json", "-").json()
-    for release in (THIRD, FOURTH):
+    for release in (THIRD, FOURTH, FIFTH):
         assert lost_fields(release / "diagnose.json", today) == set()
 
 
 def test_sweep_output_keeps_released_fields_and_columns(swimnomad: CommandLine) -> None:
     grid = ("--set", "cluster.overrides.probe_interval=500ms,1s", "--seeds", "1..3", "--jobs", "1")
     outcome = swimnomad("sweep", "kill-one", *grid, "--json", "-", "--csv", "sweep.csv")
-    for release in (SECOND, THIRD, FOURTH):
+    for release in (SECOND, THIRD, FOURTH, FIFTH):
         assert lost_fields(release / "sweep.json", outcome.json()) == set()
         released, today = (
             set(file.read_text().splitlines()[0].split(","))
@@ -176,5 +184,5 @@ def test_tune_output_keeps_released_fields(
     network = ("--latency", "1ms", "--loss", "0.3%")
     targets = ("--detect-within", "15s", "--false-verdicts", "1/month")
     outcome = swimnomad("tune", "--members", "3", *network, *targets, "--json", "-")
-    for release in (SECOND, THIRD, FOURTH):
+    for release in (SECOND, THIRD, FOURTH, FIFTH):
         assert lost_fields(release / "tune.json", outcome.json()) == set()

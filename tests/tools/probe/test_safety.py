@@ -16,7 +16,7 @@ from swimnomad.protocol.wire.messages import IndirectPing, NodeRecord, Ping, Pus
 from swimnomad.tools.probe import streams
 from swimnomad.tools.probe.planning import why_forbidden
 from swimnomad.tools.probe.presentation import probe_page
-from tests.released import FOURTH
+from tests.released import FIFTH, FOURTH
 from tests.released.test_run_files import lost_fields
 from tests.tools.probe.fake_cluster import causes
 
@@ -170,4 +170,6 @@ def test_json_keeps_released_fields(cluster, monkeypatch, capsys):
     cluster.probe()
     monkeypatch.setattr(trio, "run", lambda *_: cluster.observed)
     main(["probe", next(iter(cluster.hosts.values())), "--json", "-"])
-    assert lost_fields(FOURTH / "probe.json", json.loads(capsys.readouterr().out)) == set()
+    today = json.loads(capsys.readouterr().out)
+    for release in (FOURTH, FIFTH):
+        assert lost_fields(release / "probe.json", today) == set()

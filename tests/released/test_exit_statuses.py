@@ -1,0 +1,88 @@
+"""Scenario files keep the exit status that each release gave them; see `record_statuses`."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import NamedTuple
+
+import pytest
+
+from swimnomad.cli import main
+from swimnomad.cli.common.failures import BAD_USAGE
+from tests.released.record_statuses import RELEASES, Recorded, read_recorded, scenarios
+
+
+class Change(NamedTuple):
+    """Scenarios whose exit status deliberately differs from that of some releases."""
+
+    reason: str
+    releases: tuple[str, ...]
+    names: tuple[str, ...]
+
+
+INTENDED = (
+    Change(
+        "0.4.0 evaluated checks while the run continued only for its summary.",
+        ("316b9bde",),
+        (
+            "gossip/kill/alive-always",
+            "gossip/kill-most/alive-always",
+            "gossip/kill-most/health-always",
+            "gossip/move/alive-always",
+            "gossip/move/no-errors",
+            "gossip/restart/health-always",
+        ),
+    ),
+    Change(
+        "0.4.0 refused to restart a product's server that had survived a full disk.",
+        ("316b9bde",),
+        tuple(
+            f"{product}/{fault}/{check}"
+            for product in ("consul", "nomad")
+            for fault in ("full-disk", "full-disk-glob")
+            for check in ("leader-within", "linearizable")
+        ),
+    ),
+    Change(
+        "Since 0.4.0, the last sample of a failing health check is taken after convergence.",
+        RELEASES[:4],
+        ("gossip/resume/health-always",),
+    ),
+    Change(
+        "Since 0.3.0, Consul has Raft protocol 3, which identifies voters by ID, not by address.",
+        ("5531c859",),
+        ("consul/move-most/leader-within", "consul/move-all/leader-within"),
+    ),
+    Change(
+        "Without a leader, real Nomad does not find its voters at new addresses.",
+        ("d3876ef8", "316b9bde"),
+        ("nomad/move-all/leader-within",),
+    ),
+)
+RECORDED = read_recorded()
+REPORTED = sorted(Path(__file__).with_name("reported").glob("*.yaml"))
+
+
+def test_every_scenario_is_recorded_for_every_release() -> None:
+    assert {row["name"]: row["text"] for row in RECORDED} == scenarios()
+    assert {tuple(row["statuses"]) for row in RECORDED} == {RELEASES}
+    assert {name for change in INTENDED for name in change.names} <= scenarios().keys()
+
+
+@pytest.mark.parametrize("row", RECORDED, ids=lambda row: row["name"])
+def test_exit_status_changes_only_as_intended(row: Recorded, tmp_path: Path) -> None:
+    path = tmp_path / "scenario.yaml"
+    path.write_text(row["text"])
+    status = main(["run", str(path), "--seed", "1"])
+    assert status != BAD_USAGE
+    # A release that rejected the file did not have one of its keywords yet.
+    changed = {
+        release for release, old in row["statuses"].items() if old not in (status, BAD_USAGE)
+    }
+    changes = [change for change in INTENDED if row["name"] in change.names]
+    assert changed == {release for change in changes for release in change.releases}
+
+
+@pytest.mark.parametrize("path", REPORTED, ids=lambda path: path.stem)
+def test_reported_file_of_0_3_0_passes(path: Path) -> None:
+    assert main(["run", str(path)]) == 0

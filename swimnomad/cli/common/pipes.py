@@ -63,7 +63,7 @@ def broken_pipes_deferred() -> Iterator[None]:
             (sys.stdout, sys.__stdout__, redirect_stdout),
             (sys.stderr, sys.__stderr__, redirect_stderr),
         ):
-            if stream and stream is original and not stream.isatty() and not stream.seekable():
+            if stream is original and stream and not stream.isatty() and not stream.seekable():
                 stream.flush()
                 pipes.append(_Pipe(stream.fileno(), "w", closefd=False))
                 buffer = io.BufferedWriter(pipes[-1])

@@ -4,14 +4,15 @@
 #
 #   swimnomad run drill --attach . --report out
 #
-# Each fault hits one random node, and ends as soon as all its peers have noticed it. The limits are
-# computed from the cluster's settings; see `within: bound`. Only membership is checked; for Raft,
-# run `leader-killed`.
+# The partition hits the Raft leader, if there is one, and the other faults a random node. Each ends
+# as soon as all peers have noticed it. With `drill: true`, the next one waits for the recovery, and
+# the result says what each cost. The limits follow the cluster's settings; see `within: bound`.
 #
 # In the report: three lanes turn red in turn, each only briefly.
 #
 # Topic: crashes and restarts. Backends: all.
 description: One node is killed, one paused and one partitioned; the cluster recovers each time.
+drill: true
 steps:
   - {after: converged, kill: random, id: crash}
   - after: {status: {of: of crash, as: [failed, left]}}
@@ -21,7 +22,7 @@ steps:
   - after: {status: {of: of pause, as: [failed, left]}}
     resume: of pause
     id: resume
-  - {after: converged, partition: random, id: partition}
+  - {after: converged, partition: leader, id: partition}
   - after: {status: {of: of partition, as: [failed, left], seen-by: not of partition}}
     heal: partition
     id: heal

@@ -22,7 +22,7 @@ from swimnomad.live.cluster.local import Condition
 from swimnomad.products.configuration.command_line import is_enabled
 from swimnomad.products.configuration.documents import ConfigDocument
 from swimnomad.products.configuration.values import configured_keys, last_value, port_in, values_at
-from swimnomad.products.joining import Joining, Places
+from swimnomad.products.joining import Fact, Joining, Places
 from swimnomad.products.launch import MemberSource
 from swimnomad.products.product import version_in
 from swimnomad.products.program import Program
@@ -61,6 +61,8 @@ class AttachedNode(ProgramNode):
         is_server: Whether it runs Raft.
         has_api: Whether its member list is read through its own API, and not with a push/pull.
         problem: Why its member list could not be read; empty if it could.
+        raft_problem: Why its Raft state could not be read although it is a server.
+        datacenter: Its Consul datacenter, if its place can have several.
         view: Its latest answers, if its place reads all nodes at once. It is then asked nothing.
         exit: The latest exit that its place has seen, until a caller resets this.
     """
@@ -69,6 +71,7 @@ class AttachedNode(ProgramNode):
         super().__init__(name, host, program)
         self.condition: Condition = "running"
         self.container = self.command = self.problem = ""
+        self.raft_problem = self.datacenter = ""
         self.networks: dict[str, str] = {}
         self.execute: Callable[[Sequence[str]], Awaitable[bytes]] | None = None
         self.documents: Sequence[ConfigDocument] = ()
@@ -130,6 +133,20 @@ class AttachedNode(ProgramNode):
     def region(self) -> str:
         """Its Nomad region, which is the end of its member name."""
         return self.member.rpartition(".")[2] if self.is_nomad and "." in self.member else "global"
+
+    @property
+    def configured_datacenter(self) -> str:
+        """The Consul datacenter in its settings; empty for other products."""
+        if self.is_nomad or not self.joining.datacenter_at:
+            return ""
+        return self._setting(self.joining.datacenter_at).lower() or "dc1"
+
+    @property
+    def pool(self) -> str:
+        """The datacenter or region whose servers it belongs to."""
+        if self.is_client:
+            return self._setting(self.joining.facts_at[Fact.REGION]) or self.region
+        return self.datacenter or self.region
 
     @property
     def hosts(self) -> list[str]:

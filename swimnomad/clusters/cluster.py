@@ -6,6 +6,7 @@ import os
 import shlex
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from contextlib import ExitStack, asynccontextmanager, contextmanager
+from functools import partial
 from pkgutil import resolve_name
 from typing import TypeVar
 
@@ -13,14 +14,18 @@ import httpx
 import trio
 
 from swimnomad.base.platforms import require_unix
+from swimnomad.base.prose import listed
 from swimnomad.base.texts import printable
 from swimnomad.clusters.api import open_client
+from swimnomad.clusters.baseline import Comparison
 from swimnomad.clusters.faults import Faults
 from swimnomad.clusters.places.catalog import kind_of
 from swimnomad.clusters.places.place import AttachOptions, ControlledPlace, OpenPlace, Place, Use
 from swimnomad.clusters.survey import Survey
+from swimnomad.errors import UsageError
 from swimnomad.live.cluster.registry import ClusterRefusal
 from swimnomad.live.runtime.interrupts import interrupts_deferred
+from swimnomad.live.runtime.nurseries import run_interruptible
 from swimnomad.products.program import Program
 
 T = TypeVar("T")
@@ -32,12 +37,18 @@ class RunningCluster:
     Args:
         place: Where it runs.
         keeps_faults: Whether a run leaves its faults in place.
+
+    Attributes:
+        selected: The datacenter or region that the user has selected, if any.
+        comparison: Whether the latest run has left it as it was; None if that was not checked.
     """
 
     def __init__(self, place: Place, *, keeps_faults: bool = False) -> None:
         self.place, self.roster = place, place.roster
         self.survey = Survey(place)
         self.keeps_faults = keeps_faults
+        self.selected = ""
+        self.comparison: Comparison | None = None
         self._faults = Faults(place) if isinstance(place, ControlledPlace) else None
 
     @property
@@ -55,6 +66,48 @@ class RunningCluster:
             )
         return self._faults
 
+    @property
+    def pools(self) -> list[str]:
+        """The datacenters or regions that have a live member. Call `Survey.examine` first."""
+        members = self.roster.members.values()
+        return sorted({node.pool for node in members if node.condition != "stopped"})
+
+    @property
+    def largest_pool(self) -> str:
+        """The first of the `pools` with the most members."""
+        return max(self.pools, key=[node.pool for node in self.roster.members.values()].count)
+
+    @property
+    def has_several_datacenters(self) -> bool:
+        """Whether its members are in separate gossip pools. Nomad's regions share one."""
+        return len(self.pools) > 1 and any(node.datacenter for node in self.roster.nodes.values())
+
+    def select(self, pool: str) -> None:
+        """Select a datacenter or region, or raise `UsageError`."""
+        if self.is_read_only:
+            raise UsageError("--datacenter requires a Compose project or a local cluster")
+        self.run(self.survey.examine)
+        if pool not in self.pools:
+            known = ", ".join(self.pools) or "none"
+            text = f"--datacenter: no member is running in {pool!r}; running: {known}"
+            raise UsageError(printable(text))
+        self.selected = pool
+
+    def keep_pool(self, pool: str) -> None:
+        """Forget the nodes of all other datacenters or regions."""
+        self.roster.keep([name for name, node in self.roster.nodes.items() if node.pool == pool])
+
+    def keep_one_datacenter(self) -> str:
+        """Keep the selected or the largest datacenter. Return a note if there were several."""
+        if not self.has_several_datacenters:
+            return ""
+        pools = self.pools
+        kept = self.selected or self.largest_pool
+        self.keep_pool(kept)
+        note = f"Of the datacenters {listed(pools)}, this covers only {kept}"
+        self.place.notes.append(printable(f"{note}; with --attach, --datacenter selects another."))
+        return self.place.notes[-1]
+
     @asynccontextmanager
     async def bound(self) -> AsyncIterator[trio.Nursery]:
         """Bind the cluster to a new HTTP client, and yield the nursery for its tasks."""
@@ -69,7 +122,7 @@ class RunningCluster:
             async with self.bound():
                 return await work()
 
-        return trio.run(main)
+        return run_interruptible(main)
 
 
 def bind(place: Place, client: httpx.AsyncClient, nursery: trio.Nursery) -> None:
@@ -95,14 +148,18 @@ def open_cluster(
     """
     require_unix("--attach")
     opener: OpenPlace = resolve_name(f"swimnomad.clusters.places.{kind_of(options.target).opener}")
-    place = trio.run(opener, options, use, find_program)
+    place = run_interruptible(partial(opener, options, use, find_program))
     cluster = RunningCluster(place, keeps_faults=options.keep_faults)
     with ExitStack() as stack:
         try:
             if use != "read":
                 faults = cluster.faults
                 stack.enter_context(faults.ledger.locked(place.title, is_exclusive=use == "run"))
-                trio.run(faults.place.check_unused)
+                run_interruptible(faults.place.check_unused)
+            if options.datacenter:
+                cluster.select(options.datacenter)
+                if use == "read":  # The other commands must know the faults of all nodes.
+                    cluster.keep_pool(cluster.selected)
             yield cluster
         finally:
             with interrupts_deferred():

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import logging
 import secrets
 import shlex
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping, Sequence
@@ -10,7 +11,7 @@ from contextlib import asynccontextmanager, nullcontext
 import trio
 
 from swimnomad.base.faults import LinkFault, partition_faults
-from swimnomad.base.prose import abbreviated, some_names
+from swimnomad.base.prose import abbreviated, listed, some_names
 from swimnomad.clusters.attached_node import AttachedNode
 from swimnomad.clusters.events import StepDone
 from swimnomad.clusters.ledger import KilledNode
@@ -18,6 +19,8 @@ from swimnomad.clusters.places.place import ControlledPlace, LinkFaults, running
 from swimnomad.clusters.written_data import remove_written
 from swimnomad.errors import OperationError, SwimnomadError
 from swimnomad.live.cluster.registry import ClusterRefusal
+
+logger = logging.getLogger(__name__)
 
 
 class Faults:
@@ -48,6 +51,13 @@ class Faults:
 
     # --- processes --------------------------------------------------------------------------------
 
+    def announce_sidecars(self, names: Iterable[str]) -> None:
+        """Say which other containers a kill of these nodes affects."""
+        for name in names:
+            if sidecars := self.place.sidecars(self._nodes[name]):
+                text = "note: a restart of %s also restarts %s, because they share a network"
+                logger.warning(text, name, listed(sidecars))
+
     async def kill(self, name: str) -> None:
         await self._stop(self._nodes[name], self.place.kill, is_shielded=True)
 
@@ -63,7 +73,8 @@ class Faults:
     ) -> None:
         async with self._changing(is_shielded=is_shielded):
             with self.ledger.edit() as faults:
-                faults.killed[node.name] = KilledNode(node.networks, node.command)
+                sidecars = self.place.sidecars(node)
+                faults.killed[node.name] = KilledNode(node.networks, node.command, sidecars)
                 if self._is_in_run:  # The runner installs them again after a restart.
                     faults.links.pop(node.name, None)
             await stop(node)
@@ -88,6 +99,11 @@ class Faults:
                 faults.paused.discard(name)
 
     async def start(self, name: str) -> None:
+        """Undo a kill: restart the node, and then its sidecars."""
+        await self.start_process(name)
+        await self.finish_start(name)
+
+    async def start_process(self, name: str) -> None:
         """Restart a stopped node with its data and its link faults, and wait until it responds."""
         node = self._nodes[name]
         async with self._changing():
@@ -95,10 +111,17 @@ class Faults:
             node.condition = "running"
             with self.ledger.edit() as faults:
                 faults.paused.discard(name)
-                faults.killed.pop(name, None)
             await self._update_firewalls()
         await self.place.wait_ready(node)
         await self._set_shim_faults(name, self.ledger.read().links.get(name, {}))
+
+    async def finish_start(self, name: str) -> None:
+        """Reconnect the sidecars of a node that responds again, and cross out its kill."""
+        killed = self.ledger.read().killed.get(name, KilledNode())
+        async with self._changing():
+            await self.place.reconnect(self._nodes[name], killed.sidecars)
+            with self.ledger.edit() as faults:
+                faults.killed.pop(name, None)
 
     @asynccontextmanager
     async def _changing(self, *, is_shielded: bool = True) -> AsyncIterator[None]:
@@ -143,11 +166,17 @@ class Faults:
         """Return the addresses of some nodes. That of a stopped container may be unknown."""
         return {name: self._nodes[name].host for name in names if self._nodes[name].host}
 
-    async def _update_firewalls(self, *, is_forced: bool = False) -> None:
+    async def _update_firewalls(self) -> None:
         nodes = self._members | self._clients if self._is_in_run else self._nodes
         async with self._firewall_lock:
             links = self.ledger.read().links
-            await self.place.set_firewalls(nodes.values(), links, is_forced=is_forced)
+            await self.place.set_firewalls(nodes.values(), links, is_forced=False)
+
+    async def _clear_firewalls(self, *, is_forced: bool) -> None:
+        async with self._firewall_lock:
+            await self.place.set_firewalls(self._nodes.values(), {}, is_forced=is_forced)
+            with self.ledger.edit() as faults:  # If anything else fails, `steps` still lists them.
+                faults.links = {}
 
     async def _set_shim_faults(self, name: str, faults: Mapping[str, LinkFault]) -> None:
         for fault_name, fault in faults.items():
@@ -175,7 +204,8 @@ class Faults:
         if degraded and not texts:
             texts.append(f"degrade the links of {some_names(degraded)}")
         for name, node in self._nodes.items():
-            if name in faults.killed and node.condition == "stopped":
+            killed = faults.killed.get(name)
+            if killed and (node.condition == "stopped" or killed.sidecars):
                 texts.append(f"kill {name}")
             elif name in faults.paused and node.condition == "paused":
                 texts.append(f"pause {name}")
@@ -234,25 +264,33 @@ class Faults:
             for name, unrecorded in (await self.unrecorded()).items():
                 for fault_name in unrecorded:
                     await attempt(self._nodes[name].clear_shim_fault(fault_name))
-        with self.ledger.edit() as remaining:  # If anything fails, `steps` still lists the faults.
-            remaining.links = {}
-        await attempt(self._update_firewalls(is_forced=is_thorough))
+        await attempt(self._clear_firewalls(is_forced=is_thorough))
         for name, node in self._nodes.items():
             if name in faults.killed and node.condition == "stopped":
                 await attempt(self.start(name))
+            elif name in faults.killed and node.condition == "running":
+                await attempt(self._complete_start(node))
         if errors:
             text = f"could not undo all faults: {errors[0]}; {self.remedy}"
-            raise OperationError(text, may_have_happened=True)
+            raise OperationError(text, may_have_happened=False)
         with self.ledger.edit() as remaining:
             remaining.killed, remaining.paused = {}, set()
             remaining.steps, remaining.isolated = {}, []
         await self.remove_written(after_faults=had_faults)
 
+    async def _complete_start(self, node: AttachedNode) -> None:
+        """Complete a restart that was interrupted, or that the user has done."""
+        await self.place.wait_ready(node)
+        await self.finish_start(node.name)
+
     async def remove_written(self, *, after_faults: bool = False) -> None:
         """Remove the data of `write` steps."""
+        nodes = running(self._members)
+        if baseline := self.ledger.read().baseline:  # Another datacenter does not have the data.
+            nodes = [node for node in nodes if node.name in baseline.members]
         for prefix in sorted(self.ledger.read().written):
             try:
-                await remove_written(running(self._members), prefix, after_faults=after_faults)
+                await remove_written(nodes, prefix, after_faults=after_faults)
             except OperationError as error:
                 raise OperationError(f"{error}; {self.remedy}", may_have_happened=True) from None
             with self.ledger.edit() as faults:

@@ -19,6 +19,7 @@ from swimnomad.base.names import Value
 from swimnomad.clusters.events import StepDone
 from swimnomad.clusters.history import ActiveFault, PastFault, update_history
 from swimnomad.errors import OperationError, UsageError, error_text
+from swimnomad.live.cluster.local import Condition
 from swimnomad.live.cluster.registry import ClusterRefusal
 from swimnomad.live.cluster.state import state_lock
 from swimnomad.live.runtime.whole_file import write_whole
@@ -29,6 +30,26 @@ class KilledNode(Value, frozen=True):
 
     addresses: dict[str, str] = msgspec.field(default_factory=dict)
     command: str = ""
+    sidecars: tuple[str, ...] = ()
+    """The running containers that shared its network."""
+
+
+class ContainerState(Value, frozen=True):
+    """The properties of a container that a run must leave as they were."""
+
+    condition: Condition
+    addresses: dict[str, str]
+    is_restarting: bool = False
+    has_lost_network: bool = False
+
+
+class Baseline(Value, frozen=True):
+    """A cluster before the first fault of a run."""
+
+    members: list[str]
+    voters: dict[str, list[str]]
+    """The voters of each datacenter or region that had a leader."""
+    containers: dict[str, ContainerState]
 
 
 class InjectedFaults(msgspec.Struct):
@@ -46,6 +67,8 @@ class InjectedFaults(msgspec.Struct):
     """The nodes that cannot reach most of the others."""
     written: set[str] = set()
     """The prefixes of the keys or tokens that `write` steps may have stored."""
+    baseline: Baseline | None = None
+    """The state before the latest run, until the cluster has been compared with it."""
     history: list[PastFault] = []
     """The active and the undone faults, oldest first. `Ledger.edit` maintains it."""
 

@@ -90,7 +90,13 @@ def _json_members(members: object, source: MemberSource) -> Iterator[MemberEntry
         if not isinstance(name, str):
             raise MalformedMessage(f"expected a member's name, got {_excerpt(name)}")
         status = _status(select(entry, source.status), source) if source.status else "alive"
-        yield MemberEntry(name, status, _address_in(entry) if isinstance(entry, dict) else "")
+        fields = entry if isinstance(entry, dict) else {}
+        yield MemberEntry(name, status, _address_in(fields), _datacenter_in(fields))
+
+
+def _datacenter_in(entry: Mapping[str, object]) -> str:
+    tags = entry.get("Tags")
+    return str(tags.get("dc", "")) if isinstance(tags, dict) else ""
 
 
 def _address_in(entry: Mapping[str, object]) -> str:

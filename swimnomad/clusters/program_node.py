@@ -49,6 +49,10 @@ class ProgramFailed(OperationError):
     """A node's program misbehaved. The message ends with the last lines of its log."""
 
 
+class Unparsable(NoAnswer):
+    """A node has replied, but not with what was asked for."""
+
+
 class ProgramNode(ABC):
     """A node's program, with its member list, its leader and its log.
 
@@ -224,7 +228,7 @@ class ProgramNode(ABC):
         except MalformedMessage as error:
             since = self._unparsable_since.setdefault(what, trio.current_time())
             if trio.current_time() - since < PARSE_GRACE:
-                raise NoAnswer(f"its {what} cannot be parsed: {error}") from None
+                raise Unparsable(f"its {what} cannot be parsed: {error}") from None
             raise self.error(f"returned a {what} that cannot be parsed: {error}") from None
         self._unparsable_since.pop(what, None)
         return parsed

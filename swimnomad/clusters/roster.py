@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Container, Iterable
 from contextlib import suppress
 from typing import Generic, TypeVar
 
@@ -39,6 +39,13 @@ class Roster(Generic[Node_co]):
         self.nodes[node.name] = node
         if not node.is_client:
             self.members[node.name] = node
+
+    def keep(self, names: Container[str]) -> None:
+        """Forget all other nodes."""
+        for name in [name for name in self.nodes if name not in names]:
+            del self.nodes[name]
+            self.members.pop(name, None)
+        self.index_addresses()
 
     def index_addresses(self) -> None:
         """Rebuild the lookup tables. Call this when a member's address has changed."""

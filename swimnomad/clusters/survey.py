@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from contextlib import suppress
 
 import trio
@@ -10,7 +11,9 @@ from swimnomad.base.prose import some_names
 from swimnomad.base.texts import printable
 from swimnomad.clusters.attached_node import AttachedNode
 from swimnomad.clusters.places.place import Place, running
-from swimnomad.clusters.views import MemberEntry
+from swimnomad.clusters.program_node import ProgramFailed, Unparsable
+from swimnomad.clusters.views import MemberEntry, RaftInfo
+from swimnomad.clusters.waiting import WaitNotice
 from swimnomad.errors import OperationError
 from swimnomad.live.cluster.http_probe import NoAnswer
 from swimnomad.live.cluster.registry import ClusterRefusal
@@ -20,7 +23,7 @@ from swimnomad.products.configuration.values import KEY_VARIABLE
 from swimnomad.products.logs.messages import host_of
 
 CONVERGE_TIME = 60.0
-"""Seconds to wait for all members to list each other as alive, before and after a run."""
+"""Seconds to wait for all members to list each other as alive, before a run."""
 RETRY_INTERVAL = 0.2
 
 
@@ -70,10 +73,7 @@ class Survey:
         if node.name not in alive and not node.program.command:
             raise NoAnswer("it lists no member at its own address")  # ACLs also hide members.
         if "raft" in node.program.features:
-            node.is_server = False
-            with suppress(NoAnswer):
-                view = await node.leader()
-                node.is_server = bool(view.term or view.leader or view.peers)
+            await _find_role(node)
         return alive
 
     async def drop_non_members(self) -> None:
@@ -95,50 +95,89 @@ class Survey:
             if node.problem:
                 del self._roster.members[name]
 
+    @property
+    def raft_problem(self) -> str:
+        """Why `examine` could not read a server's Raft state; empty if it could read all."""
+        for node in self._running_servers():
+            if node.raft_problem:
+                return printable(f"cannot read Raft on {node.name}: {node.raft_problem}")
+        return ""
+
     async def leaders(self) -> list[str]:
-        """Return the leader of each region that has one, as the running servers report it."""
-        claims: dict[str, list[tuple[int, str]]] = {}
+        """Return the leader of each datacenter or region, as the running servers report it."""
+        return [name for name, _ in (await self._leader_views()).values()]
+
+    async def voters(self) -> dict[str, list[str]]:
+        """Return the voters of each datacenter or region that has a leader."""
+        return {
+            pool: [self._roster.node_named(address) or address for address in view.voters]
+            for pool, (_, view) in (await self._leader_views()).items()
+        }
+
+    async def _leader_views(self) -> dict[str, tuple[str, RaftInfo]]:
+        claims: dict[str, list[tuple[str, RaftInfo]]] = {}
 
         async def ask(node: AttachedNode) -> None:
             with suppress(NoAnswer):
                 view = await node.leader()
                 if view.leader and self._roster.node_named(view.leader) == node.name:
-                    claims.setdefault(node.region, []).append((view.term, node.name))
+                    claims.setdefault(node.pool, []).append((node.name, view))
 
         await run_for_each(ask, self._running_servers())
         # A deposed leader has a lower term.
-        return [max(claims[region])[1] for region in sorted(claims)]
+        return {pool: max(claims[pool], key=lambda claim: claim[1].term) for pool in sorted(claims)}
 
-    async def wait_converged(self, *, is_recovering: bool) -> None:
-        """Wait until all running members list each other as alive, or raise `OperationError`.
-
-        Args:
-            is_recovering: Whether to join members that miss each other, and to wait for a leader.
-        """
+    async def wait_converged(self) -> None:
+        """Wait until all running members list each other as alive, or raise `OperationError`."""
+        notice = WaitNotice()
 
         async def find_problems() -> dict[str, str]:
-            members, problems = running(self._roster.members), {}
-            for node in members:
-                try:
-                    alive = {node.name, *self._roster.alive_in(await node.members())}
-                except NoAnswer as error:
-                    problems[node.name] = str(error)
-                    continue
-                if missing := [peer.name for peer in members if peer.name not in alive]:
-                    problems[node.name] = f"does not list {some_names(missing)} as alive"
-                    if is_recovering:
-                        await self._roster.introduce(node.name, missing[0])
-            if is_recovering and self._running_servers() and not await self.leaders():
-                problems["Raft"] = "there is no leader"
-            if problems:
+            if problems := await self.list_problems(running(self._roster.members), joins=False):
+                name = next(iter(problems))
+                notice.update(f"waiting for membership to converge: {name}: {problems[name]}")
                 await trio.sleep(RETRY_INTERVAL)
             return problems
 
         problem = f"{self._place.title} had not converged"
         await wait_until_ready(find_problems, problem, CONVERGE_TIME)
 
+    async def list_problems(
+        self, members: Sequence[AttachedNode], *, joins: bool
+    ) -> dict[str, str]:
+        """Return what is wrong with the list of each member that misses one of the others.
+
+        With `joins`, such a member is also joined to one that it misses.
+        """
+        problems = {}
+        for node in members:
+            try:
+                alive = {node.name, *self._roster.alive_in(await node.members())}
+            except NoAnswer as error:
+                problems[node.name] = str(error)
+                continue
+            if missing := [peer.name for peer in members if peer.name not in alive]:
+                problems[node.name] = f"does not list {some_names(missing)} as alive"
+                if joins:
+                    await self._roster.introduce(node.name, missing[0])
+        return problems
+
     def _running_servers(self) -> list[AttachedNode]:
         return [node for node in running(self._roster.members) if node.is_server]
+
+
+async def _find_role(node: AttachedNode) -> None:
+    """Ask a node whether it runs Raft. If it does not say, its settings still decide that."""
+    node.raft_problem = ""
+    try:
+        view = await node.leader()
+    except (Unparsable, ProgramFailed):  # The reply of a client has no Raft statistics.
+        node.is_server = False
+    except NoAnswer as error:
+        if node.is_server:
+            hint = " (with ACLs, the token needs agent:read)" if node.joining.token else ""
+            node.raft_problem = f"{error}{hint}"
+    else:
+        node.is_server = bool(view.term or view.leader or view.peers)
 
 
 def _ways_to_ask(node: AttachedNode) -> tuple[bool, ...]:
@@ -153,6 +192,8 @@ def _learn_from(entry: MemberEntry, node: AttachedNode) -> None:
     """Take a node's member name, and the address that it advertises, from a peer's list."""
     if entry.status == "alive":
         node.member = entry.name
+        if node.datacenter and entry.datacenter:  # Its settings may have been unreadable.
+            node.datacenter = entry.datacenter
         host = host_of(entry.address or entry.name)
         if host in node.hosts or (entry.address and node.is_on_host_network):
             node.host = host

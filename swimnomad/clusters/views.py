@@ -18,6 +18,7 @@ class MemberEntry(NamedTuple):
     name: str
     status: Listed
     address: str = ""
+    datacenter: str = ""
 
 
 class RaftInfo(Value, frozen=True):

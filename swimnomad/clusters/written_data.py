@@ -6,8 +6,12 @@ In Consul the data are keys. In swimnomad's agent they are ACL tokens that have 
 from __future__ import annotations
 
 import itertools
+import logging
+import secrets
 from collections.abc import Sequence
+from contextlib import suppress
 
+import httpx
 import trio
 
 from swimnomad.base.texts import printable
@@ -21,6 +25,8 @@ WRITE_TIMEOUT = HOLD_TIME + 3.0
 REMOVE_TIME = 60.0
 """Seconds to keep trying to remove the data, which needs a leader."""
 
+logger = logging.getLogger(__name__)
+
 
 def keys_url(node: ProgramNode, prefix: str) -> str:
     """Return the URL of the keys under a prefix; empty if the product has no key-value API."""
@@ -31,7 +37,12 @@ def keys_url(node: ProgramNode, prefix: str) -> str:
 
 
 async def why_unwritable(node: ProgramNode) -> str:
-    """Return why swimnomad's agent cannot store tokens, or an empty string."""
+    """Return why Consul cannot store keys, or swimnomad's agent tokens; empty if it can."""
+    if url := keys_url(node, f"swimnomad-{secrets.token_hex(4)}"):
+        with suppress(httpx.HTTPError):  # Deleting a missing key only tests the permission.
+            if (await node.client.delete(f"{url}/")).status_code == httpx.codes.FORBIDDEN:
+                return "needs a token that may write keys with the prefix swimnomad-"
+        return ""
     try:
         await request_json(node.client, "GET", f"{node.http_url}/v1/acl/tokens", {"stale": [""]})
     except OperationError as error:
@@ -46,6 +57,7 @@ async def remove_written(nodes: Sequence[ProgramNode], prefix: str, *, after_fau
     await _remove(nodes, prefix)
     if after_faults and not keys_url(nodes[0], prefix):
         # Consul rejects a write that arrives after the removal, but ACL tokens have no such fence.
+        logger.warning("waiting %g s for delayed writes, to remove them too", WRITE_TIMEOUT)
         await trio.sleep(WRITE_TIMEOUT)
         await _remove(nodes, prefix)
 

@@ -15,6 +15,7 @@ import msgspec
 from swimnomad.base.platforms import require_linux, require_unix
 from swimnomad.clusters.events import RunObserver, ignore
 from swimnomad.errors import OperationError, UsageError, error_text
+from swimnomad.scenario.drill import runner_for
 from swimnomad.scenario.expect import CHECKS
 from swimnomad.scenario.expect.nodes import InvariantsCheck
 from swimnomad.scenario.files.loader import load_attached, load_scenario
@@ -26,7 +27,6 @@ from swimnomad.scenario.programs import (
     with_real_version,
 )
 from swimnomad.scenario.results.summary import with_notes
-from swimnomad.scenario.runner import Runner
 from swimnomad.scenario.runtime.backend import run_to_end
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.kinds import Scenario
@@ -54,6 +54,7 @@ def run_file(
     key_file: str | os.PathLike[str] | None = None,
     keep_faults: bool = False,
     allow_remote_engine: bool = False,
+    datacenter: str = "",
 ) -> Result:
     """Run a scenario file on a backend, or on a cluster that is already running.
 
@@ -69,6 +70,7 @@ def run_file(
         key_file: With `attach`, a file with the gossip key.
         keep_faults: With `attach`, whether to leave the faults in place.
         allow_remote_engine: With `attach`, whether the Docker engine may be on another machine.
+        datacenter: With `attach`, the Consul datacenter or Nomad region, if there are several.
 
     Raises:
         UsageError: If it names a command and `allow_commands` is false.
@@ -84,7 +86,9 @@ def run_file(
             raise UsageError("attach cannot be combined with on or journal_path")
         keys = None if key_file is None else Path(key_file)
         flags = allow_commands, allow_remote_engine, keep_faults
-        options = AttachOptions(os.fspath(attach), os.fspath(program), keys, *flags)
+        options = AttachOptions(
+            os.fspath(attach), os.fspath(program), keys, *flags, datacenter=datacenter
+        )
         with describe.attach(options, "run", Path(path)) as running:
             scenario = load_attached(Path(path), describe.describe(running))
             return run_scenario(scenario, seed, on=ATTACHED, running=running)
@@ -204,7 +208,7 @@ def _run_simulated(
             is_driven=any(step.background for step in scenario.steps),
             logs=logs,
         )
-        run = Runner(scenario, backend, facts, seed).run()
+        run = runner_for(scenario, backend, facts, seed).run()
         return run_to_end(run) if backend.tasks is None else backend.tasks.run(run)
     except OSError as error:  # A simulation touches no other file.
         if journal_path is None:

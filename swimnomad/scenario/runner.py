@@ -115,12 +115,16 @@ class Runner:
                 for number, step in enumerate(scenario.steps, 1):
                     with suppress(StepFailed) if self._is_endless else nullcontext():
                         await self.do(step, f"step {number}", str(number))
+                if scenario.attached:  # There a lasting status is printed, so it must be current.
+                    self._progress("waiting for the scenario's duration and timed steps to end")
                 await self.wait_until(self._origin + scenario.duration)
                 while self._agenda.next_time < math.inf and not scenario.exact_timing:
                     await self.wait_until(self._agenda.next_time)
                     # An overdue entry does not make `wait_until` run the agenda.
                     await self._do_agenda()
                 if scenario.waits_for_effects:
+                    if scenario.attached:
+                        self._progress("waiting for peers to react to the last step")
                     await self._wait_for_effects()
                 await self._wait_for_checks()
                 lives = self._facts.lives.values()

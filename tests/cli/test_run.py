@@ -58,6 +58,7 @@ FIELDS = [
     "headline",
     "facts",
     "notes",
+    "fault_costs",
 ]
 HOLDS = """\
 cluster: {nodes: 3, profile: lan}

@@ -11,8 +11,9 @@ import trio
 from swimnomad.base.faults import LinkFault
 from swimnomad.cli.root import LINES, root
 from swimnomad.clusters.attached_node import AttachedNode
+from swimnomad.clusters.baseline import compare_with_baseline, record_baseline
 from swimnomad.clusters.faults import Faults
-from swimnomad.clusters.ledger import Ledger
+from swimnomad.clusters.ledger import ContainerState, Ledger
 from swimnomad.clusters.places import catalog, place
 from swimnomad.clusters.views import MemberEntry
 from swimnomad.errors import OperationError
@@ -89,6 +90,7 @@ class RecordingPlace(ReadOnlyPlace):
         super().__init__("the test cluster", "test", scripted_nodes())
         self.ledger = Ledger(None, [])
         self.changes, self.firewall, self.broken = [], {}, set()
+        self.containers = {}
 
     async def kill(self, node):
         self.changes.append(("kill", node.name, node.name in self.ledger.read().killed))
@@ -107,6 +109,15 @@ class RecordingPlace(ReadOnlyPlace):
 
     async def wait_ready(self, node):
         pass
+
+    def sidecars(self, node):
+        return ()
+
+    async def reconnect(self, node, sidecars):
+        pass
+
+    async def container_states(self):
+        return self.containers
 
     def shim_part(self, fault):
         return None
@@ -152,3 +163,35 @@ async def test_restore_continues_after_a_failure_and_keeps_that_fault(autojump_c
     with pytest.raises(OperationError, match="it is broken; run `swimnomad cluster heal"):
         await faults.restore()
     assert faults.describe() == ["pause a"]
+
+
+ADDRESSES = {"net": "192.0.2.9"}
+
+
+@pytest.mark.parametrize(
+    ("after", "text"),
+    [
+        ({"db": ContainerState("running", ADDRESSES)}, "no difference"),
+        ({"db": ContainerState("paused", ADDRESSES)}, "run `docker unpause db`"),
+        ({"db": ContainerState("running", {})}, "had 192.0.2.9 on net and has no address"),
+        ({"db": ContainerState("running", ADDRESSES, has_lost_network=True)}, "docker restart db"),
+        ({"db": ContainerState("stopped", {}, is_restarting=True)}, "db keeps exiting"),
+        ({}, "db was removed"),
+    ],
+)
+async def test_comparison_names_the_change_of_a_container(autojump_clock, after, text):
+    target = RecordingPlace()
+    target.containers = {"db": ContainerState("running", ADDRESSES)}
+    await record_baseline(target)
+    target.containers = after
+    comparison = await compare_with_baseline(target)
+    assert text in comparison.text
+    assert comparison.is_same == (text == "no difference")
+    assert await compare_with_baseline(target) is None
+
+
+def test_ledger_without_sidecars_and_baseline_is_read(tmp_path):
+    stored = {"processes": ["p"], "killed": {"a": {"addresses": {}, "command": "x"}}}
+    (tmp_path / "faults.json").write_text(json.dumps(stored))
+    faults = Ledger(tmp_path, ["p"]).read()
+    assert (faults.killed["a"].sidecars, faults.baseline) == ((), None)

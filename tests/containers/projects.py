@@ -70,17 +70,17 @@ class Project:
         assert done.returncode == 0, done.stderr
         return done.stdout
 
-    def start(self, *words):
+    def start(self, *words, option="--attach"):
         """Start a swimnomad command that is attached to the project."""
-        command = [sys.executable, "-m", "swimnomad", *map(str, words), "--attach", self.name]
+        command = [sys.executable, "-m", "swimnomad", *map(str, words), option, self.name]
         pipes = {"stdout": subprocess.PIPE, "stderr": subprocess.STDOUT}
         return subprocess.Popen(
             command, cwd=self.directory, env=self.environment, text=True, **pipes
         )
 
-    def run(self, *words, status=0):
+    def run(self, *words, status=0, option="--attach"):
         """Run such a command, and return its output on one line."""
-        with self.start(*words) as process:
+        with self.start(*words, option=option) as process:
             output = process.communicate(timeout=900)[0]
         assert process.returncode == status, output
         return " ".join(output.split())

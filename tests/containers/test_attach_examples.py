@@ -30,6 +30,9 @@ def test_drill_passes_on_the_examples(tmp_path, example, members, names):
         probed = json.loads(project.run("probe", "--json", "-"))
         assert {one["name"] for one in probed["members"]} >= set(names.split(", "))
         assert not probed["findings"]
+        simulated = project.run("run", "drill", option="--like")
+        assert f"the Compose project {project.name}" in simulated
+        assert "passed: drill on sim" in simulated
         output = project.run("run", "drill")
         assert f"({names}" in output
         assert output.count("PASS") == 6

@@ -176,21 +176,28 @@ def status(
 
 def _process_status(cluster: RunningCluster) -> Answers:
     """Show the nodes of a place that knows their processes."""
-    import trio
-
     from swimnomad.cli.common.output import echo_line, echo_table
     from swimnomad.clusters.places.local import LocalPlace
     from swimnomad.live.cluster.registry import base_of
+    from swimnomad.live.runtime.nurseries import run_interruptible
 
     async def read_status() -> tuple[dict[str, list[str]], list[str], list[str]]:
         survey = cluster.survey
         return await survey.examine(), await survey.leaders(), await fault_lines(cluster)
 
     seen, leaders, faults = cluster.run(read_status)
-    common = {"leaders": leaders, "faults": faults}
+    members, raft_problem = cluster.roster.members, cluster.survey.raft_problem
+    pools = {
+        pool: [name for name in members if members[name].pool == pool] for pool in cluster.pools
+    }
+    common: dict[str, object] = {"leaders": leaders, "faults": faults}
+    if len(pools) > 1:
+        common["datacenters"] = pools
+    if raft_problem:
+        common["raft_problem"] = raft_problem
     if isinstance(cluster.place, LocalPlace):
         local = cluster.place.cluster
-        nodes = trio.run(local.status)
+        nodes = run_interruptible(local.status)
         location = {"base": base_of(local), "directory": str(local.directory)}
         yield {**location, "nodes": [_node_json(node) for node in nodes], **common}
         _echo_nodes(nodes)
@@ -203,8 +210,15 @@ def _process_status(cluster: RunningCluster) -> Answers:
     for node in cluster.roster.members.values():
         if node.problem and node.condition == "running":
             echo_line(f"Cannot read the member list of {node.name}: {node.problem}")
-    if any(node.is_server for node in cluster.roster.members.values()):
-        echo_line(f"Leader: {', '.join(leaders) or 'none'}")
+    if raft_problem:
+        echo_line(f"Note: {raft_problem}")
+    no_leader = "unknown" if raft_problem else "none"
+    if len(pools) > 1:
+        for pool, names in pools.items():
+            leader = next((name for name in leaders if name in names), no_leader)
+            echo_line(f"Leader of {pool} ({', '.join(names)}): {leader}")
+    elif any(node.is_server for node in members.values()):
+        echo_line(f"Leader: {', '.join(leaders) or no_leader}")
     for line in faults:
         echo_line(f"Fault: {line}")
     if not faults:

@@ -84,7 +84,9 @@ def kill(*, names: Sequence[str], cluster: RunningCluster) -> None:
     NAME is an agent, or `leader`. The other agents have to detect the failure. Use `cluster start`
     to restart a killed agent.
     """
-    _act(cluster, _select(cluster, names, stopped="already stopped"), cluster.faults.kill, "Killed")
+    chosen = _select(cluster, names, stopped="already stopped")
+    cluster.faults.announce_sidecars(chosen)
+    _act(cluster, chosen, cluster.faults.kill, "Killed")
 
 
 @click.command("pause")
@@ -117,6 +119,8 @@ def partition(*, names: Sequence[str], cluster: RunningCluster) -> None:
 
     side = _select(cluster, names)
     others = [name for name in cluster.roster.nodes if name not in side]
+    if cluster.selected and cluster.has_several_datacenters:
+        others = [name for name in others if cluster.roster.nodes[name].pool == cluster.selected]
     if not others:
         raise click.UsageError("there is no agent on the other side")
 
@@ -133,9 +137,14 @@ def partition(*, names: Sequence[str], cluster: RunningCluster) -> None:
 def heal(*, cluster: RunningCluster) -> None:
     """Undo all faults: remove link faults, resume agents, and restart killed ones.
 
-    This also cleans up after a run with --attach that was killed, or that had --keep-faults.
+    This also cleans up after a run with --attach that was killed, or that had --keep-faults. It
+    then waits until the cluster is as it was before that run, and fails if a difference remains.
     """
     from swimnomad.cli.common.output import echo_line
+    from swimnomad.clusters.baseline import compare_with_baseline
+
+    if cluster.selected:
+        raise click.UsageError("heal undoes the faults of all datacenters; omit --datacenter")
 
     async def undo() -> list[str]:
         await cluster.survey.examine()
@@ -151,6 +160,9 @@ def heal(*, cluster: RunningCluster) -> None:
     for name, node in cluster.roster.nodes.items():
         if node.condition != "running":
             click.echo(f"Left {name} {node.condition}, since no swimnomad command did that")
+    cluster.comparison = cluster.run(functools.partial(compare_with_baseline, cluster.faults.place))
+    if cluster.comparison and cluster.comparison.is_same:
+        echo_line(f"Found {cluster.comparison.text}")
 
 
 async def fault_lines(cluster: RunningCluster) -> list[str]:
@@ -189,16 +201,25 @@ def _select(cluster: RunningCluster, names: Sequence[str], **refusals: str) -> l
 
     async def find_leaders() -> list[str]:
         await cluster.survey.examine()
-        return await cluster.survey.leaders()
+        if not cluster.selected and cluster.has_several_datacenters:
+            cluster.selected = cluster.largest_pool
+        leaders, members = await cluster.survey.leaders(), cluster.roster.members
+        return [name for name in leaders if cluster.selected in ("", members[name].pool)]
 
     leaders = cluster.run(find_leaders) if "leader" in names else []
     if "leader" in names and not leaders:
-        raise ClusterRefusal(f"{cluster.place.title} has no leader")
+        raise ClusterRefusal(
+            cluster.survey.raft_problem
+            or f"{cluster.selected or cluster.place.title} has no leader"
+        )
     resolved: list[str] = []
     for name in names:
         resolved += leaders if name == "leader" else [name]
     chosen = _known(resolved, cluster.roster.nodes)
     nodes = [cluster.roster.nodes[name] for name in chosen]
+    for node in nodes:
+        if cluster.selected not in ("", node.pool):
+            raise ClusterRefusal(f"{node.name} is not in {cluster.selected}")
     if refused := [node for node in nodes if node.condition in refusals]:
         problems = (f"{node.name} is {refusals[node.condition]}" for node in refused)
         raise ClusterRefusal(", ".join(problems))

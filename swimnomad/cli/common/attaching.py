@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import functools
-from collections.abc import Callable
-from contextlib import AbstractContextManager, nullcontext
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -49,6 +49,12 @@ _OPTIONS = {
     "keep_faults": option(
         "--keep-faults", is_flag=True, help="With --attach, leave the faults in place at the end."
     ),
+    "datacenter": option(
+        "--datacenter",
+        default="",
+        metavar="NAME",
+        help="With --attach, the Consul datacenter or Nomad region, if there are several.",
+    ),
     "allow_remote_engine": option(
         "--allow-remote-engine",
         is_flag=True,
@@ -64,7 +70,7 @@ def attach_options(*added: str, shared: tuple[str, ...] = ()) -> Callable[[Comma
         added: The fields of `AttachOptions` for which to add an option.
         shared: Those for which the command has its own option, and receives the value too.
     """
-    names = (*added, "allow_remote_engine")
+    names = (*added, "datacenter", "allow_remote_engine")
 
     def decorate(command: Command) -> Command:
         @functools.wraps(command)
@@ -128,17 +134,31 @@ def refuse_with_attach(*names: str) -> None:
             raise click.UsageError(f"{name} cannot be combined with --attach")
 
 
+@contextmanager
 def attached(
     options: AttachOptions | None,
     use: Use,
     scenario: Path | None = None,
-) -> AbstractContextManager[RunningCluster | None]:
-    """Attach to a cluster, if there are options; see `open_cluster`."""
+) -> Iterator[RunningCluster | None]:
+    """Attach to a cluster, if there are options; see `open_cluster`.
+
+    The command fails if a run has not left the cluster as it was.
+    """
     if options is None:
-        return nullcontext()
+        yield None
+        return
+    from swimnomad.live.cluster.registry import ClusterRefusal
     from swimnomad.scenario.backends.attach.describe import attach
 
-    return attach(options, use, scenario)
+    with attach(options, use, scenario) as running:
+        try:
+            yield running
+        except KeyboardInterrupt:
+            if running.comparison is None:
+                raise
+            raise ClusterRefusal(f"interrupted; {running.comparison.text}") from None
+        if running.comparison and not running.comparison.is_same:
+            raise ClusterRefusal(running.comparison.text)
 
 
 def described(running: RunningCluster | None) -> AttachedCluster | None:

@@ -560,6 +560,8 @@ class Runs:
         """Return the command that reproduces a run."""
         where = ["--attach", self.running.place.target] if self.running else ["--on", self.backend]
         words = ["swimnomad", "run", file.word, *where, *self.programs.arguments]
+        if self.running and self.running.selected:
+            words += ["--datacenter", self.running.selected]
         words += ["--like", self.like.target] if self.like else []
         words += ["--skip-idle"] if self.skip_idle else []
         for setting in self.settings:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from datetime import datetime
 from typing import Any
 
 from swimnomad.base.names import Value
@@ -21,6 +22,9 @@ class Container(Value, frozen=True, kw_only=True):
     labels: Mapping[str, str]
     condition: Condition
     started_at: str
+    exit_status: int
+    is_restarting: bool
+    """Whether it has exited, and its restart policy is about to start it again."""
     restarts_after_exit: bool
     """Whether its restart policy also applies to an exit with status 0."""
     image: str
@@ -48,6 +52,16 @@ class Container(Value, frozen=True, kw_only=True):
         """A mark that changes with each start."""
         return f"{self.id} {self.started_at}"
 
+    def shares_network_of(self, owner: Container) -> bool:
+        """Return whether it joins that container's own network namespace when it starts."""
+        return self.network_owner_id in (owner.id, owner.name) and not owner.is_on_host_network
+
+    def has_lost_network_of(self, owner: Container) -> bool:
+        """Return whether it is still in the namespace of an earlier process of that container."""
+        if self.condition == "stopped" or not self.shares_network_of(owner):
+            return False
+        return datetime.fromisoformat(self.started_at) < datetime.fromisoformat(owner.started_at)
+
 
 def parse_container(details: Mapping[str, Any]) -> Container:
     """Convert one entry of `docker inspect`, in which an empty collection may be null."""
@@ -63,6 +77,8 @@ def parse_container(details: Mapping[str, Any]) -> Container:
         labels=config["Labels"] or {},
         condition=_CONDITIONS.get(state["Status"], "stopped"),
         started_at=state["StartedAt"],
+        exit_status=state["ExitCode"],
+        is_restarting=state["Status"] == "restarting",
         restarts_after_exit=host["RestartPolicy"]["Name"] in ("always", "unless-stopped"),
         image=config["Image"],
         start_command=" ".join([details["Path"], *details["Args"]]),

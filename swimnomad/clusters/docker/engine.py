@@ -235,6 +235,10 @@ async def start(container: str) -> None:
     await _docker("start", container)
 
 
+async def restart(container: str) -> None:
+    await _docker("restart", container)
+
+
 async def kill(container: str) -> None:
     await _docker("kill", container)
 

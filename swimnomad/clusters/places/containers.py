@@ -11,6 +11,7 @@ from functools import partial
 from pathlib import Path
 
 import trio
+from msgspec.structs import replace
 
 from swimnomad.base.faults import LinkFault
 from swimnomad.clusters.attached_node import AttachedNode
@@ -19,11 +20,12 @@ from swimnomad.clusters.docker.container import Container
 from swimnomad.clusters.docker.firewall import node_rules
 from swimnomad.clusters.docker.helper import Helper, relay_sockets
 from swimnomad.clusters.docker.helper_pool import HELPER_LABEL, HelperPool
-from swimnomad.clusters.ledger import Ledger, in_use
+from swimnomad.clusters.ledger import ContainerState, Ledger, in_use
 from swimnomad.clusters.places.place import ControlledPlace, FaultLimits, LinkFaults, Use, running
+from swimnomad.clusters.waiting import WaitNotice
 from swimnomad.errors import OperationError
 from swimnomad.live.hosts.filter import carriers_part
-from swimnomad.live.runtime.nurseries import run_for_each
+from swimnomad.live.runtime.nurseries import plain_nursery, run_for_each
 from swimnomad.products.configuration.values import last_value
 from swimnomad.products.logs.messages import host_of
 
@@ -32,6 +34,8 @@ START_TIME = 60.0
 LEAVE_TIME = 30.0
 EXIT_TIME = 5.0
 """Seconds that the helpers of a killed run may take to exit."""
+EXIT_POLL = 1.0
+"""Seconds between two checks that a starting container has not exited."""
 _LOOPBACK = "127.0.0.1"
 
 logger = logging.getLogger(__name__)
@@ -64,6 +68,7 @@ class ContainerPlace(ControlledPlace):
         """The last known state of each container, by name."""
         for node in nodes:
             node.execute = partial(engine.execute, node.container)
+            node.datacenter = node.configured_datacenter
         self._update(containers)
 
     # --- containers and addresses -----------------------------------------------------------------
@@ -72,6 +77,28 @@ class ContainerPlace(ControlledPlace):
         nodes = self.roster.nodes.values()
         names = {node.container for node in nodes} | {self._owner(node).name for node in nodes}
         self._update(await engine.inspect(*names))
+
+    async def container_states(self) -> dict[str, ContainerState]:
+        containers = await self._read_project()
+        return {
+            container.name: ContainerState(
+                container.condition,
+                container.addresses,
+                container.is_restarting,
+                has_lost_network=any(map(container.has_lost_network_of, containers)),
+            )
+            for container in containers
+        }
+
+    async def _read_project(self) -> list[Container]:
+        """Read all containers of the project, except those of `docker compose run`."""
+        rows = await engine.labels_of_containers(
+            f"com.docker.compose.project={self.target}", ["com.docker.compose.oneoff"]
+        )
+        ids = [container_id for container_id, (oneoff,) in rows.items() if oneoff == "False"]
+        containers = await engine.inspect(*ids) if ids else []
+        self._update(containers)
+        return containers
 
     def _update(self, containers: Sequence[Container]) -> None:
         """Take over the current state of some containers."""
@@ -196,10 +223,12 @@ class ContainerPlace(ControlledPlace):
 
     async def pause(self, node: AttachedNode) -> None:
         await engine.pause(node.container)
+        self._update([replace(self._containers[node.container], condition="paused")])
 
     async def resume(self, node: AttachedNode) -> None:
         if node.condition == "paused":  # Starvation may end between two pauses.
             await engine.unpause(node.container)
+            self._update([replace(self._containers[node.container], condition="running")])
 
     def check_startable(self, names: Collection[str]) -> None:
         """Do nothing: only an attempt can tell."""
@@ -218,8 +247,49 @@ class ContainerPlace(ControlledPlace):
             self.follow_log(node, started_at)
 
     async def wait_ready(self, node: AttachedNode) -> None:
-        if not node.is_client and not node.problem:
+        """Wait until a node responds, and fail as soon as its container exits."""
+        notice = WaitNotice()
+
+        async def watch_container() -> None:
+            while True:
+                notice.update(f"waiting for {node.name} to respond after its restart")
+                await trio.sleep(EXIT_POLL)
+                await _check_running(node.container)
+
+        if node.is_client or node.problem:  # It cannot be asked.
+            await trio.sleep(EXIT_POLL)
+            await _check_running(node.container)
+            return
+        async with plain_nursery() as nursery:
+            nursery.start_soon(watch_container)
             await node.wait_ready(START_TIME)
+            nursery.cancel_scope.cancel()
+
+    # --- sidecars ---------------------------------------------------------------------------------
+
+    def sidecars(self, node: AttachedNode) -> tuple[str, ...]:
+        guests = self._guests_of(self._containers[node.container])
+        return tuple(guest.name for guest in guests if guest.condition != "stopped")
+
+    def _guests_of(self, owner: Container) -> list[Container]:
+        """Return the containers in an owner's network namespace, each before its own guests."""
+        guests = []
+        for container in self._containers.values():
+            if container.shares_network_of(owner):
+                guests += [container, *self._guests_of(container)]
+        return guests
+
+    async def reconnect(self, node: AttachedNode, sidecars: Collection[str]) -> None:
+        """Restart the sidecars: a container can join a network namespace only when it starts."""
+        if not self._guests_of(self._containers[node.container]):
+            return
+        await self._read_project()
+        for guest in self._guests_of(self._containers[node.container]):
+            has_exited = guest.name in sidecars and guest.condition == "stopped"
+            if has_exited or any(map(guest.has_lost_network_of, self._containers.values())):
+                logger.warning("restarting %s, which shares %s's network", guest.name, node.name)
+                await engine.restart(guest.name)
+                self._update(await engine.inspect(guest.name))
 
     # --- links ------------------------------------------------------------------------------------
 
@@ -281,3 +351,11 @@ class ContainerPlace(ControlledPlace):
         if launcher and "leave" in launcher.requests and is_restarted:
             return f"Docker would restart {node.name} at once, by its restart policy"
         return ""
+
+
+async def _check_running(name: str) -> None:
+    """Raise `OperationError` if a container has exited, and Docker will not restart it."""
+    (container,) = await engine.inspect(name)
+    if container.condition == "stopped" and not container.is_restarting:
+        text = f"container {name} exited with status {container.exit_status} after its start"
+        raise OperationError(f"{text} (see `docker logs {name}`)", may_have_happened=False)

@@ -17,7 +17,7 @@ import trio
 from swimnomad.base.faults import LinkFault
 from swimnomad.base.names import Value
 from swimnomad.clusters.attached_node import AttachedNode
-from swimnomad.clusters.ledger import Ledger
+from swimnomad.clusters.ledger import ContainerState, Ledger
 from swimnomad.clusters.roster import Roster
 from swimnomad.clusters.state.namespace import NamespaceFacts
 from swimnomad.clusters.state.reader import StateReader
@@ -41,6 +41,8 @@ class AttachOptions(Value, frozen=True):
     trust_members: bool = False
     wait: float | None = None
     """Seconds for which to retry if no node responds."""
+    datacenter: str = ""
+    """The selected Consul datacenter or Nomad region."""
 
 
 class Place(ABC):
@@ -186,6 +188,20 @@ class ControlledPlace(Place):
         self, nodes: Collection[AttachedNode], faults: LinkFaults, *, is_forced: bool
     ) -> None:
         """Apply the faults between these nodes; if `is_forced`, also rules that seem current."""
+
+    # The defaults below suit a place without containers.
+
+    async def container_states(self) -> dict[str, ContainerState]:
+        """Read the state of every container by name, including those that are not nodes."""
+        return {}
+
+    def sidecars(self, node: AttachedNode) -> tuple[str, ...]:
+        """Return the running containers that lose their network if a node stops."""
+        return ()
+
+    async def reconnect(self, node: AttachedNode, sidecars: Collection[str]) -> None:
+        """Give a restarted node's network back to its sidecars, including these earlier ones."""
+        return
 
 
 def running(nodes: Mapping[str, AttachedNode]) -> list[AttachedNode]:

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
-from contextlib import asynccontextmanager
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterator
+from contextlib import asynccontextmanager, contextmanager
 from typing import TypeVar
 
 import trio
 
 from swimnomad.errors import OperationError
+from swimnomad.live.runtime.interrupts import interrupts_deferred
 
 Item = TypeVar("Item")
 T = TypeVar("T")
@@ -66,3 +67,29 @@ async def run_shielded(work: Callable[[], Awaitable[T]]) -> T:
     async with plain_nursery() as nursery:
         nursery.start_soon(keep_result)
     return results[0]
+
+
+def run_interruptible(work: Callable[[], Awaitable[T]]) -> T:
+    """Like `trio.run`, but Ctrl-C cancels the work, and is raised after the event loop has ended.
+
+    Unlike a `KeyboardInterrupt`, cancellation respects the shields around a clean-up. Besides, a
+    signal handler that raises inside trio's own code causes a `TrioInternalError`.
+    """
+    interrupts: list[bool] = []
+
+    async def main() -> T:
+        with trio.CancelScope() as scope, cancelled_by_interrupt(scope):
+            if not interrupts:
+                return await work()
+        raise KeyboardInterrupt
+
+    with interrupts_deferred(lambda: interrupts.append(True)):
+        return trio.run(main)
+
+
+@contextmanager
+def cancelled_by_interrupt(scope: trio.CancelScope) -> Iterator[None]:
+    """Cancel a scope on SIGINT, and deliver the signal after the block."""
+    token = trio.lowlevel.current_trio_token()
+    with interrupts_deferred(lambda: token.run_sync_soon(scope.cancel, idempotent=True)):
+        yield

@@ -13,7 +13,7 @@ from swimnomad.scenario.runtime.kinds import CheckKind, Scenario, StepKind
 from swimnomad.scenario.runtime.links import needs_carrier, standing_rules
 from swimnomad.scenario.spec.cluster import AttachedCluster, ScenarioCluster
 from swimnomad.scenario.spec.problem import Problem, Problems, fields_of
-from swimnomad.scenario.spec.targets import TARGET_FIELDS, is_glob, matching
+from swimnomad.scenario.spec.targets import TARGET_FIELDS, is_glob, is_late, matching
 from swimnomad.scenario.steps.links import LinkStep, LossStep, PartitionStep, StallStep, is_carried
 from swimnomad.scenario.steps.requests import KeyRotateStep
 
@@ -65,10 +65,29 @@ def fitted(
     return replace(renamed(scenario, aliases), cluster=cluster, attached=attached), problems
 
 
+def with_fault_targets(scenario: Scenario) -> Scenario:
+    """Keep `leader` and `random` within one region, in a drill or if the user has selected one.
+
+    In a drill without Raft, `leader` stands for `random`.
+    """
+    regions, aliases = scenario.cluster.regions, {}
+    selected = scenario.attached.region if scenario.attached else ""
+    if len(regions) > 1 and (selected or scenario.drill):
+        region = selected or max(regions, key=scenario.cluster.sizes.__getitem__)
+        aliases = {"leader": f"leader {region}", "random": f"random of {region}"}
+        note = f"Of the regions {listed(sorted(regions))}, nodes were picked only in {region}."
+        scenario = replace(scenario, notes=(*scenario.notes, note))
+    if scenario.drill and not scenario.cluster.raft:
+        aliases["leader"] = aliases.get("random", "random")
+    return renamed(scenario, aliases) if aliases else scenario
+
+
 def renamed(scenario: Scenario, aliases: Mapping[str, str]) -> Scenario:
     """Return a scenario with the real name for each alias among its targets."""
     parts = ("steps", "expect", "network")
-    return replace(scenario, **{name: _renamed(getattr(scenario, name), aliases) for name in parts})
+    return replace(
+        scenario, **{name: with_aliases(getattr(scenario, name), aliases) for name in parts}
+    )
 
 
 def _ignored_keys(
@@ -84,16 +103,17 @@ def _ignored_keys(
         yield "`clients`"
 
 
-def _renamed(value: Any, aliases: Mapping[str, str]) -> Any:  # noqa: ANN401 - any part of a scenario
+def with_aliases(value: Any, aliases: Mapping[str, str]) -> Any:  # noqa: ANN401 - any part of a scenario
+    """Return a part of a scenario with the real name for each alias among its targets."""
     if isinstance(value, tuple):
-        return tuple(_renamed(one, aliases) for one in value)
+        return tuple(with_aliases(one, aliases) for one in value)
     if not isinstance(value, msgspec.Struct):
         return value
     changes = {}
     for field in value.__struct_fields__:
         found = getattr(value, field)
         if field not in (*TARGET_FIELDS, "between") or not found:
-            changes[field] = _renamed(found, aliases)
+            changes[field] = with_aliases(found, aliases)
         elif isinstance(found, tuple):
             changes[field] = tuple(name for one in found for name in _real_names(one, aliases))
         elif "within" not in value.__struct_fields__:  # The `of` of an expectation is a step.
@@ -102,8 +122,10 @@ def _renamed(value: Any, aliases: Mapping[str, str]) -> Any:  # noqa: ANN401 - a
 
 
 def _real_names(target: str, aliases: Mapping[str, str]) -> list[str]:
-    if is_glob(target) and matching(target, aliases.values()):
-        return [target]
+    if is_glob(target):
+        aliases = {alias: name for alias, name in aliases.items() if not is_late(alias)}
+        if matching(target, aliases.values()):
+            return [target]
     return [aliases[one] for one in matching(target, aliases)] or [target]
 
 

@@ -22,7 +22,7 @@ from swimnomad.base.yaml_nodes import TEXT_BYTES_MAX, compose, is_empty
 from swimnomad.errors import ConfigError
 from swimnomad.scenario.expect import CHECKS, CONDITIONS
 from swimnomad.scenario.files import validate_form
-from swimnomad.scenario.files.attaching import fitted
+from swimnomad.scenario.files.attaching import fitted, with_fault_targets
 from swimnomad.scenario.files.cluster_section import read_cluster
 from swimnomad.scenario.files.errors import Errors, read_each
 from swimnomad.scenario.files.network_file import read_named
@@ -233,6 +233,7 @@ def _load(
             scenario, missing = fitted(scenario, found, reader.lines)
             reader.report(iter(missing))
         if on:
+            scenario = with_fault_targets(scenario)
             reader.report(parser.certain(problems(scenario, on)))
     parser.errors.raise_any()
     return scenario
@@ -306,7 +307,7 @@ class _Parser:
         if key == "expect":
             return self._readable(node, key, self._expectation)
         kinds = {"name": str, "description": str, "duration": Duration}
-        kinds |= {"skip-idle": bool, "exact-timing": bool, "settle": Duration}
+        kinds |= {"skip-idle": bool, "exact-timing": bool, "settle": Duration, "drill": bool}
         return self._reader.read(node, kinds[key], key)
 
     def _readable(

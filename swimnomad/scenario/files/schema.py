@@ -95,6 +95,7 @@ def scenario_schema() -> Json:
                 "skip-idle": _kind(bool),
                 "exact-timing": _kind(bool),
                 "settle": _ref("duration"),
+                "drill": _kind(bool),
                 "steps": {
                     "anyOf": [{"type": "array", "items": _ref("step")}, _ref("step"), _NOTHING]
                 },

@@ -30,6 +30,7 @@ TOP_KEYS = (
     "skip-idle",
     "exact-timing",
     "settle",
+    "drill",
     "steps",
     "expect",
 )

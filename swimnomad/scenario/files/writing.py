@@ -57,6 +57,8 @@ def to_yaml(scenario: Scenario, comment: str = "") -> str:
         document["skip-idle"] = True
     if scenario.exact_timing:
         document["exact-timing"] = True
+    if scenario.drill:
+        document["drill"] = True
     if scenario.steps:
         document["steps"] = [_step(step) for step in scenario.steps]
     if scenario.expect:

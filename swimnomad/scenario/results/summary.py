@@ -14,7 +14,7 @@ from msgspec.structs import replace
 from swimnomad.base.texts import printable
 from swimnomad.scenario.expect.nodes import InvariantsCheck
 from swimnomad.scenario.expect.servers import LinearizableCheck, NoLostWritesCheck
-from swimnomad.scenario.results import availability, clients_down, membership
+from swimnomad.scenario.results import availability, clients_down, costs, membership
 from swimnomad.scenario.results.executed import ObservedRun, describe_steps
 from swimnomad.scenario.results.topics import LABELS, Clauses, Topic
 from swimnomad.scenario.runtime.kinds import word_of
@@ -35,16 +35,27 @@ WRITERS = (
     membership.end_state,
     membership.symptoms,
 )
+DRILL_WRITERS = (
+    costs.worst_cost,
+    costs.side_effects,
+    clients_down.heartbeats,
+    availability.writes,
+    availability.deliveries,
+    membership.symptoms,
+)
 
 
 def summarize(run: ObservedRun) -> Result:
     """Return the run's result with its summary."""
+    findings = DRILL_WRITERS if run.result.fault_costs else WRITERS
     # After an error in the application, the crash of its node would only distract.
-    writers = (_errors,) if run.result.app_errors else (_errors, *WRITERS)
+    writers = (_errors,) if run.result.app_errors else (_errors, *findings)
     clauses = [(topic, printable(text)) for write in writers for topic, text in write(run)]
     reading_order = list(LABELS)
     clauses.sort(key=lambda clause: reading_order.index(clause[0]))
     most_important = sorted(clauses, key=lambda clause: clause[0])[:HEADLINE_CLAUSES]
+    if run.result.fault_costs:
+        most_important = [clause for clause in most_important if clause[0] <= Topic.DIVERGED]
 
     headline_texts = []
     by_label: dict[str, list[str]] = {}
@@ -54,8 +65,10 @@ def summarize(run: ObservedRun) -> Result:
         else:
             by_label.setdefault(LABELS[topic], []).append(text)
     headline = _sentence(headline_texts, run)
-    summary = (headline, *(_sentence(texts, run) for texts in by_label.values()))
-    facts = {label: _fact(label, texts) for label, texts in by_label.items()}
+    facts = costs.cost_facts(run.result.fault_costs)
+    cost_lines = [f"{label}: {text}." for label, text in facts.items()]
+    summary = (headline, *cost_lines, *(_sentence(texts, run) for texts in by_label.values()))
+    facts |= {label: _fact(label, texts) for label, texts in by_label.items()}
     result = replace(run.result, summary=summary, headline=headline, facts=facts, notes=())
     return with_notes(result, *_notes(run))
 

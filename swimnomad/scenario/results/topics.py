@@ -11,6 +11,7 @@ class Topic(IntEnum):
 
     ERROR = auto()
     NO_LEADER = auto()
+    COST = auto()
     CLIENTS_DOWN = auto()
     WRITE_OUTAGE = auto()
     OUTAGE_LEADER = auto()
@@ -42,6 +43,7 @@ class Topic(IntEnum):
 
 LABELS: Mapping[Topic, str] = {
     Topic.ERROR: "Errors",
+    Topic.COST: "Worst cost",
     Topic.CLIENTS_DOWN: "Clients",
     Topic.WRITE_OUTAGE: "Writes",
     Topic.NO_LEADER: "Leader",

@@ -370,6 +370,8 @@ class Scenario(Setup, frozen=True):
     """The running cluster that it was loaded for. Scenario files cannot set this."""
     notes: tuple[str, ...] = ()
     """What `--like` has read and assumed. Scenario files cannot set this either."""
+    drill: bool = False
+    """Whether each kill, pause and partition waits for a healthy cluster, and is measured."""
 
     @property
     def waits_for_effects(self) -> bool:

@@ -70,6 +70,29 @@ class WriteOutage(Value, frozen=True):
     reason: str | None = None
 
 
+class FaultCost(Value, frozen=True):
+    """What one fault of a drill cost, until the next fault. Null means not observed.
+
+    Attributes:
+        detection_s: Seconds from its start until all peers had marked its nodes failed or left.
+        recovery_s: Seconds from its end until membership had converged and, with Raft, all servers
+            followed a leader that had the earlier voters.
+        leaderless_s: The longest time without a leader.
+        voters_lost: The servers that were demoted or removed, even if only for a while.
+        write_outage_s: The longest time from a write request until any write succeeded.
+    """
+
+    fault: str
+    nodes: tuple[str, ...]
+    detection_s: float | None
+    recovery_s: float | None
+    leader_before: str | None = None
+    leader_after: str | None = None
+    leaderless_s: float | None = None
+    voters_lost: tuple[str, ...] | None = None
+    write_outage_s: float | None = None
+
+
 class MtuTraffic(Value, frozen=True):
     """The UDP packets on the links with one MTU. Sizes include the IP and UDP headers.
 
@@ -160,6 +183,7 @@ class Result(Value, frozen=True):
         headline: One sentence with the worst thing that happened.
         facts: Further findings, by label.
         notes: Sentences on what was run and assumed.
+        fault_costs: In a drill, what each fault cost.
     """
 
     scenario: str
@@ -201,6 +225,7 @@ class Result(Value, frozen=True):
     headline: str = ""
     facts: dict[str, str] | None = None
     notes: tuple[str, ...] = ()
+    fault_costs: tuple[FaultCost, ...] = ()
 
     def to_json(self) -> builtins.bytes:
         """Encode the result as JSON, with the fields in declaration order."""

@@ -428,3 +428,5 @@ class AttachedCluster(Value, frozen=True):
     clients: tuple[str, ...] = ()
     """Its running Nomad clients in natural order, for which `client-1`, `client-2`, … also stand.
     They take part only in a scenario that has clients."""
+    region: str = ""
+    """The selected region, within which `leader` and `random` pick nodes."""

@@ -139,6 +139,9 @@ def attached_request(running: RunningCluster, arguments: Mapping[str, Any]) -> P
     from swimnomad.live.cluster.registry import ClusterRefusal  # These need a Unix system.
     from swimnomad.scenario.backends.attach.describe import timings_of
 
+    if running.has_several_datacenters:
+        running.run(running.survey.examine)  # The members' tags are more reliable than settings.
+        running.keep_one_datacenter()
     place, members = running.place, running.roster.members.values()
     nodes = [node for node in members if node.condition != "stopped"]
     if not nodes:

@@ -21,8 +21,7 @@ from swimnomad.clusters.views import MemberEntry, RaftInfo
 from swimnomad.errors import OperationError
 from swimnomad.live.agent.host_counters import BusyMeter
 from swimnomad.live.cluster.http_probe import NoAnswer
-from swimnomad.live.runtime.interrupts import interrupts_deferred
-from swimnomad.live.runtime.nurseries import plain_nursery, run_for_each
+from swimnomad.live.runtime.nurseries import plain_nursery, run_for_each, run_interruptible
 from swimnomad.nomad.config.gossip_keys import encode_key
 from swimnomad.nomad.gossip.gossip_view import checksum_of
 from swimnomad.products.nomad import NOMAD
@@ -35,7 +34,7 @@ from swimnomad.scenario.backends.agents.token_calls import (
 )
 from swimnomad.scenario.backends.agents.watch import POLL_INTERVAL, SILENCE_MAX, AgentsWatch
 from swimnomad.scenario.backends.shared.junk import junk
-from swimnomad.scenario.runner import Runner
+from swimnomad.scenario.drill import runner_for
 from swimnomad.scenario.runtime.backend import Backend, Usage
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.kinds import Scenario
@@ -66,29 +65,13 @@ def run_on_agents(scenario: Scenario, facts: Facts, seed: int, make_backend: Mak
         OperationError: If the cluster could not be started.
         UsageError: If addresses are in use, or permissions or tools are missing.
     """
-    scope, is_interrupted = trio.CancelScope(), False
-    token: trio.lowlevel.TrioToken | None = None
-
-    def cancel() -> None:
-        nonlocal is_interrupted
-        is_interrupted = True
-        if token is not None:
-            with suppress(trio.RunFinishedError):
-                token.run_sync_soon(scope.cancel, idempotent=True)
 
     async def main() -> Result:
-        nonlocal token
-        token = trio.lowlevel.current_trio_token()
         async with open_client() as (client, nursery):
             backend = make_backend(facts, client, nursery)
-            if not is_interrupted:
-                with scope:
-                    return await Runner(scenario, backend, facts, seed).run()
-        raise OperationError("the run was interrupted", may_have_happened=True)
+            return await runner_for(scenario, backend, facts, seed).run()
 
-    # Unlike a `KeyboardInterrupt`, cancellation respects the shields around the clean-up.
-    with interrupts_deferred(cancel):
-        return trio.run(main)
+    return run_interruptible(main)
 
 
 class AgentsBackend(Backend):

@@ -5,6 +5,7 @@ from __future__ import annotations
 import logging
 import secrets
 import time  # noqa: TID251 - real agents run in real time
+from collections.abc import Sequence
 from functools import partial
 from pathlib import Path
 
@@ -13,20 +14,24 @@ import trio  # noqa: TID251 - real agents run in real time
 from msgspec.structs import replace
 
 from swimnomad.base.prose import abbreviated
+from swimnomad.clusters.baseline import Comparison, compare_with_baseline, record_baseline
 from swimnomad.clusters.cluster import RunningCluster, bind
 from swimnomad.clusters.events import FaultEnded, IsolationChanged, RunEvent, StepDone, fan_out
 from swimnomad.clusters.faults import Faults
 from swimnomad.clusters.ledger import Ledger
 from swimnomad.clusters.program_node import ProgramNode
+from swimnomad.clusters.waiting import WaitNotice
 from swimnomad.clusters.written_data import keys_url
-from swimnomad.errors import OperationError, error_text
-from swimnomad.live.runtime.nurseries import run_shielded
+from swimnomad.errors import SwimnomadError, error_text
+from swimnomad.live.cluster.registry import ClusterRefusal
+from swimnomad.live.runtime.nurseries import cancelled_by_interrupt, run_interruptible, run_shielded
 from swimnomad.scenario.backends.agents.backend import AgentsBackend, run_on_agents
 from swimnomad.scenario.backends.agents.fleet import Fleet
 from swimnomad.scenario.backends.agents.token_calls import ask_for_keys, ask_for_tokens
+from swimnomad.scenario.results.summary import with_notes
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.kinds import Scenario
-from swimnomad.scenario.runtime.result import Result
+from swimnomad.scenario.runtime.result import CheckResult, Result
 from swimnomad.scenario.runtime.tokens import TokenAnswer, TokenRequest
 from swimnomad.scenario.spec.capabilities import ATTACHED
 from swimnomad.scenario.spec.cluster import NodeSettings, ScenarioCluster
@@ -43,14 +48,30 @@ def run_attached(
 
     With `keep_in`, what the nodes have logged meanwhile is saved there.
     """
-    result = run_on_agents(scenario, facts, seed, partial(AttachedBackend, running))
+    notice, show_progress = WaitNotice(), facts.on_progress
+
+    def on_progress(status: str) -> None:
+        show_progress(status)
+        notice.update(status)
+
+    facts.on_progress = on_progress
+    result = run_on_agents(scenario, facts, seed, partial(AttachedBackend, running, notice=notice))
     if keep_in is not None:
         try:
             keep_in.mkdir(parents=True, exist_ok=True)
-            trio.run(partial(running.place.save_logs, keep_in, is_whole=False))
+            run_interruptible(partial(running.place.save_logs, keep_in, is_whole=False))
         except OSError as error:  # The run's result is still valid.
             logger.warning("cannot save all agent logs in %s: %s", keep_in, error_text(error))
-    return result
+    return _with_comparison(result, running.comparison) if running.comparison else result
+
+
+def _with_comparison(result: Result, comparison: Comparison) -> Result:
+    if comparison.is_same:
+        return with_notes(result, f"Found {comparison.text}.")
+    check = CheckResult("restored", False, "the cluster is as it was before", comparison.text)
+    headline = f"The cluster was not left as it was. {result.headline}"
+    summary, checks = (headline, *result.summary[1:]), (*result.checks, check)
+    return replace(result, passed=False, checks=checks, headline=headline, summary=summary)
 
 
 class AttachedFleet(Fleet):
@@ -66,17 +87,22 @@ class AttachedFleet(Fleet):
 
     async def up(self, cluster: ScenarioCluster) -> None:
         """Check that the cluster is healthy. Nodes are not joined, since they may be kept apart."""
+        if (previous := self._running.comparison) and not previous.is_same:
+            raise ClusterRefusal(previous.text)
+        self._running.comparison = None
         self.faults.check_none_active()
         if clients := list(cluster.client_places):
             logger.warning("note: the clients %s take part too", abbreviated(clients, 50))
         for node in self._running.roster.members.values():
             self._running.place.follow_log(node, time.time())
-        await self._running.survey.wait_converged(is_recovering=False)
+        await self._running.survey.wait_converged()
+        await record_baseline(self.faults.place)
+        self.faults.announce_sidecars([*self.roster.members, *clients])
         self.faults.start_run(clients)
         self._is_up = True
 
     async def down(self) -> None:
-        """Undo all faults, even if cancelled. Otherwise also wait for the cluster to recover."""
+        """Undo all faults and compare the cluster with its earlier state, even if cancelled."""
         if not self._is_up:
             return
         self._is_up = False
@@ -86,15 +112,25 @@ class AttachedFleet(Fleet):
             if kept := ", ".join(self.faults.describe()):
                 logger.warning("kept the faults (%s); to undo them, %s", kept, self.faults.remedy)
             return
-        await run_shielded(self.faults.restore)
+        await run_shielded(self._restore)
+
+    async def _restore(self) -> None:
+        """Undo and compare. An error becomes the outcome, since a pending Ctrl-C would hide it."""
+        running, active = self._running, self.faults.describe()
         try:
-            await self._running.survey.wait_converged(is_recovering=True)
-        except OperationError as error:
-            logger.warning("warning: all faults are undone, but %s", error)
+            await self.faults.restore()
+            for fault in active:
+                logger.warning("Undone: %s", fault)
+            text = f"all faults are undone; to see if the cluster recovers, {self.faults.remedy}"
+            running.comparison = Comparison(False, text)  # Ctrl-C may end the wait.
+            with trio.CancelScope() as scope, cancelled_by_interrupt(scope):
+                running.comparison = await compare_with_baseline(self.faults.place)
+        except SwimnomadError as error:
+            running.comparison = Comparison(False, str(error))
 
     async def start(self, name: str, settings: NodeSettings, *, wipe: bool) -> None:
         assert not wipe, "the loader must reject this"
-        await self.faults.start(name)
+        await self.faults.start_process(name)
 
 
 class AttachedBackend(AgentsBackend):
@@ -106,7 +142,9 @@ class AttachedBackend(AgentsBackend):
         facts: Facts,
         client: httpx.AsyncClient,
         nursery: trio.Nursery,
+        notice: WaitNotice | None = None,
     ) -> None:
+        self._faults, self._notice = running.faults, notice or WaitNotice()
         self._ledger = running.faults.ledger
         facts.observer = fan_out([partial(_note_in_ledger, self._ledger), facts.observer])
         bind(running.place, client, nursery)
@@ -115,6 +153,25 @@ class AttachedBackend(AgentsBackend):
         """The prefix of everything that this run writes."""
         self._fence = ""
         """The first token that this run has created."""
+
+    async def wait_until(self, time: float) -> None:
+        await super().wait_until(time)
+        self._notice.log_if_due()
+
+    async def restart(
+        self,
+        name: str,
+        settings: NodeSettings,
+        *,
+        same_data: bool,
+        new_address: bool,
+        join: Sequence[str],
+    ) -> None:
+        """Restart a node. It is observed before its sidecars restart, which can take seconds."""
+        await super().restart(
+            name, settings, same_data=same_data, new_address=new_address, join=join
+        )
+        await self._faults.finish_start(name)
 
     async def _send_request(self, node: ProgramNode, request: TokenRequest) -> TokenAnswer:
         """Send a client's request to a node. It sees only what was stored under the prefix.

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import logging
 import re
 import shlex
 from collections.abc import Sequence
@@ -18,7 +19,7 @@ from swimnomad.clusters.attached_node import AttachedNode
 from swimnomad.clusters.cluster import RunningCluster, open_cluster
 from swimnomad.clusters.places.place import AttachOptions, FaultLimits, Use
 from swimnomad.clusters.roster import Roster
-from swimnomad.clusters.written_data import why_unwritable
+from swimnomad.clusters.written_data import keys_url, why_unwritable
 from swimnomad.errors import UsageError
 from swimnomad.live.cluster.registry import ClusterRefusal
 from swimnomad.products.catalog import BY_NAME
@@ -34,6 +35,8 @@ from swimnomad.scenario.files.loader import load_tree, read_tree
 from swimnomad.scenario.files.program_file import find_program
 from swimnomad.scenario.spec.cluster import AttachedCluster, ScenarioCluster
 from swimnomad.scenario.steps import STEPS
+
+logger = logging.getLogger(__name__)
 
 
 def attach(
@@ -84,7 +87,8 @@ async def _describe(running: RunningCluster) -> AttachedCluster:
     refusals = _refusals(await running.faults.place.limits())
     first = next(iter(members.values()))
     product = first.program.definition
-    if first.is_own and (why := await why_unwritable(first)):
+    has_store = first.is_own or bool(cluster.raft and keys_url(first, ""))
+    if has_store and (why := await why_unwritable(first)):
         refusals["write"] = why
     elif product is NOMAD:
         refusals["write"] = "would create namespaces, and is not supported on an attached Nomad"
@@ -98,6 +102,9 @@ async def _describe(running: RunningCluster) -> AttachedCluster:
             refusals["leave"] = why
         notes.append(f"The HTTP API of {closed.name} could not be used, so Raft was not observed.")
         cluster = replace(cluster, raft=False, servers=())
+    elif problem := running.survey.raft_problem:
+        notes.append(f"Raft was not observed: {problem}.")
+        logger.warning("note: %s", problem)
     return AttachedCluster(
         running.place.title,
         cluster,
@@ -105,6 +112,7 @@ async def _describe(running: RunningCluster) -> AttachedCluster:
         refusals,
         tuple(dict.fromkeys(notes)),
         tuple(_running_clients(running.roster)),
+        running.selected,
     )
 
 
@@ -115,6 +123,8 @@ async def _keep_running_members(running: RunningCluster) -> None:
         if node.condition == "paused":
             raise ClusterRefusal(f"{name} is paused; resume it with `swimnomad cluster resume`")
     await running.survey.drop_non_members()
+    if note := running.keep_one_datacenter():
+        logger.warning("%s", note)
     for name in [name for name, node in members.items() if node.condition != "running"]:
         del members[name]
     if not members:
@@ -151,8 +161,10 @@ async def cluster_of(roster: Roster[AttachedNode], notes: list[str]) -> Scenario
         notes.append(f"Left alone, because stopped or not gossiping: {abbreviated(left_alone, 8)}.")
     regions: dict[str, tuple[str, ...]] = {}
     for node in members:
-        regions[node.region] = (*regions.get(node.region, ()), node.name)
+        regions[node.pool] = (*regions.get(node.pool, ()), node.name)
     servers = tuple(node.name for node in members if node.is_server)
+    if any(node.raft_problem for node in members):
+        servers = ()
     return replace(
         cluster,
         nodes=tuple(roster.members),
@@ -182,7 +194,8 @@ def timings_of(
         problem = printable(f" ({error})")
     if config is None:
         notes.append(
-            f"Could not read the gossip settings{problem}, so those of {product.title} were assumed."
+            f"Could not read the gossip settings{problem}, "
+            f"so those of {product.title} were assumed."
         )
     else:
         profile, settings = config.profile, config.settings

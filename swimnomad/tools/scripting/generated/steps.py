@@ -44,12 +44,13 @@ class StepMethods(Generic[T]):
         program: str = "", overrides: Mapping[str, object] | None = None,
         encrypt: bool | None = None, **options: Unpack[StepOptions]
     ) -> T:
-        """Restarts dead nodes.
+        """Restarts dead nodes. A running or paused node is killed first.
 
-        `data` is `same` or `empty`, and `address` is `same` or `new`. With `join=False` a node
-        joins no others, and `label` moves it to another cluster (`''` for no label). Real agents
-        keep their address, and join automatically. On `hosts`, `program` switches to another
-        program or version.
+        Globs and random picks select only dead nodes, unless some target then has no match. `data`
+        is `same` or `empty`, and `address` is `same` or `new`. With `join=False` a node joins no
+        others, and `label` moves it to another cluster (`''` for no label). Real agents keep their
+        address, and join automatically. On `hosts`, `program` switches to another program or
+        version.
 
         `overrides` changes settings, which then stay changed; `encrypt` is short for that setting.
         A node whose key changes loses its stored keyring. On `live` and `compose`, settings are

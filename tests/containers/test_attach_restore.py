@@ -58,13 +58,13 @@ def consul(project, service, *words):
     return docker("exec", f"--env=CONSUL_HTTP_TOKEN={TOKEN}", container, "consul", *words)
 
 
-def count_voters(project, service="s1"):
-    return consul(project, service, "operator", "raft", "list-peers", "-stale").count(" true ")
+def count_voters(project, *flags):
+    return consul(project, "s1", "operator", "raft", "list-peers", *flags).count(" true ")
 
 
 def assert_restored(project):
     """Check, without waiting and without swimnomad, what the comparison has claimed."""
-    assert max(count_voters(project, service) for service in ("s1", "s2", "s3")) == 3
+    assert count_voters(project) == 3
     connect = "import socket; socket.create_connection(('s1', 8301), 60)"
     docker("exec", f"{project.name}-app-1", "python3", "-c", connect)
     assert consul(project, "s1", "kv", "get", "-recurse") == ""
@@ -105,6 +105,7 @@ def test_commands_tell_the_datacenters_apart(project):
     assert "Consul in dc2 has 1 voter" in diagnosis
     refusal = project.run("cluster", "kill", "s1", "--datacenter", "dc2", status=1)
     assert "s1 is not in dc2" in refusal
+    assert "far has no peer" in project.run("run", "drill", "--datacenter", "dc2", status=2)
 
 
 def test_token_that_cannot_read_raft_is_noted(project, monkeypatch):
@@ -135,7 +136,9 @@ def test_interrupted_run_waits_for_the_lost_voter(project):
     scenario = project.scenario("steps: [{partition: {side: s2, for: 5m}}]")
     with project.start("run", scenario) as run:
         try:
-            wait_for("the removal of s2", lambda: count_voters(project) == 2, 180, interval=1)
+            wait_for(
+                "the removal of s2", lambda: count_voters(project, "-stale") == 2, 180, interval=1
+            )
         finally:
             run.send_signal(signal.SIGINT)
             output = run.communicate(timeout=300)[0]

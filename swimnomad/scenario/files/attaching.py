@@ -37,6 +37,9 @@ def fitted(
     cluster = replace(cluster, clients=clients or 0)
     is_counted = isinstance(given.nodes, int) and not (given.zones or given.regions)
     problems = [Problem("cluster.app", "not supported with --attach")] if given.app else []
+    if scenario.drill and len(found.members) == 1:
+        text = f"needs at least two members, but {found.members[0]} has no peer to detect a fault"
+        problems.append(Problem("drill", text))
     if given.clients and not clients:
         problems.append(Problem("cluster.clients", f"{found.title} has no running Nomad client"))
     if given.zones and all(isinstance(one, int) for one in given.zones.values()):

@@ -22,15 +22,19 @@ def worst_cost(run: ObservedRun) -> Clauses:
 
 
 def side_effects(run: ObservedRun) -> Clauses:
-    """Describe the trouble that the drill did not cause on purpose."""
+    """Describe any trouble that the drill did not cause on purpose."""
     episodes = run.result.flap_episodes
     flaps = [
         flap for flap in episodes if flap.fault_node != flap.node and not flap.across_partition
     ]
     for text in flap_clauses(flaps, run.describe) if flaps else ():
         yield Topic.MORE_FLAPS, text
-    for topic, text in (*availability.leaders(run), *membership.convergence(run)):
-        if topic in (Topic.NO_LEADER, Topic.DIVERGED, Topic.WRONG_VIEWS):
+    for topic, text in (
+        *availability.leaders(run),
+        *membership.flaps(run),
+        *membership.convergence(run),
+    ):
+        if topic in (Topic.NO_LEADER, Topic.NO_FLAPS, Topic.DIVERGED, Topic.WRONG_VIEWS):
             yield topic, text
 
 

@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+from types import SimpleNamespace
+
 import pytest
 
+from swimnomad.clusters.views import RaftInfo
 from swimnomad.errors import ConfigError
 from swimnomad.scenario.backends.sim.backend import SimBackend
 from swimnomad.scenario.checker import Checker
@@ -14,6 +17,7 @@ from swimnomad.scenario.runtime.backend import run_to_end
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.linearizability import AccessKind, AccessOutcome, KeyAccess
 from swimnomad.scenario.runtime.result import CheckResult, Result
+from swimnomad.scenario.runtime.step_context import leading
 
 FIVE = "cluster: {nodes: 5, profile: local, raft: true}\n"
 THREE = "cluster: {nodes: 3, profile: local, raft: true}\n"
@@ -341,3 +345,12 @@ expect: [{invariants: , always: true}]
 """
     assert run_scenario(load_text(text)).passed
     assert capfd.readouterr().err == ""
+
+
+@pytest.mark.parametrize(("running", "leader"), [(["a", "b"], "a"), (["b"], None)])
+def test_running_leader_that_does_not_reply_is_known_from_its_followers(running, leader):
+    async def raft_views(_names):
+        return {"b": RaftInfo("a", 2, ("a", "b"))}
+
+    backend = SimpleNamespace(raft_views=raft_views, ask=lambda: None)
+    assert run_to_end(leading(backend, running)) == leader

@@ -158,8 +158,13 @@ class StepContext:
 async def leading(backend: Backend, names: Sequence[str]) -> str | None:
     """Return the leader among some running servers, or None.
 
-    A partitioned leader may briefly still claim to lead, so the highest term wins.
+    A partitioned leader may briefly still claim to lead, so the highest term wins. A real leader
+    that is too busy to reply counts if its followers name it.
     """
     views = await ability(backend, RaftAccess).raft_views(names)
     claims = [(view.term, name) for name, view in views.items() if view.leader == name]
+    silent = set(names) - views.keys()
+    claims += [
+        (view.term, name) for view in views.values() for name in silent if view.leader == name
+    ]
     return max(claims)[1] if claims else None

@@ -94,16 +94,18 @@ def test_only_consul_recovers_when_all_servers_have_new_addresses(cluster, recov
     assert result.write_outages[0].is_lower_bound is not recovers
 
 
-def test_nomad_voter_at_a_new_address_can_win_an_election():
-    """Real Nomad had a leader again within 10 s, long before gossip accepted the address."""
+def test_nomad_voter_at_a_new_address_wins_an_election_and_then_removes_itself():
+    """In three runs on Nomad 1.11.3, node-3 led after 5 s, and node-2 had no leader after 30 s."""
     text = f"""
     cluster: {{{NOMAD}}}
     steps:
-      - {{after: 20s, kill: [node-1, node-2]}}
-      - {{after: 2s, restart: {{target: node-1, address: new}}}}
-    duration: 35s
+      - {{after: leader, leave: node-1}}
+      - {{after: 1s, kill: node-2}}
+      - {{at: 80s, restart: {{target: [node-1, node-2], address: new}}}}
+    expect: [{{leader: , at: 110s}}]
     """
-    assert run_scenario(load_text(text), 1, has_journal=False).leader_changes >= 1
+    (check,) = run_scenario(load_text(text), 1, has_journal=False).checks
+    assert check.measured == "node-2 follows no leader (not a Raft peer of node-3)"
 
 
 def test_rollout_fails_if_a_node_does_not_become_ready():

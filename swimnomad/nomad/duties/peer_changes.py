@@ -82,6 +82,8 @@ class PeerChanges:
         """Handle the result of the current change and start the next one."""
         self._changing = None
         if not error:
+            if not self._view.updates_addresses:  # With a new peer, it may remove its own entry.
+                self._sweeping.append(self._view.own_name)
             return self._proceed(now)
         self._again = None
         return [Log("error", f"failed to change Raft configuration: {error}"), *self._proceed(now)]

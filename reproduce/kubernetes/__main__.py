@@ -114,7 +114,7 @@ def main() -> int:
     parser.add_argument("--runs", type=int, default=3, help="real runs of each rollout")
     parser.add_argument("--save", type=Path, metavar="DIR", help="write each saved state to DIR")
     parser.add_argument("--verbose", action="store_true", help="print each diagnosis")
-    arguments = parser.parse_args()
+    arguments = parser.parse_intermixed_args()
     names = arguments.names or known[arguments.what]
     if unknown := set(names) - set(known[arguments.what]):
         parser.error(f"unknown names: {', '.join(sorted(unknown))}")

@@ -11,6 +11,7 @@ from typing import Any, NamedTuple
 
 from reproduce.kubernetes.cluster import Workload, wait_until
 from swimnomad.clusters.state.saved import FILE_NAME
+from swimnomad.tools.diagnose.state.kubernetes.commands import REDIRECT_ADVICE
 
 Setup = Callable[[Workload], None]
 _KEY = "before"
@@ -152,6 +153,15 @@ class Attempt(NamedTuple):
     """Why the cause or the repair was wrong; empty if the cluster is healthy again."""
 
 
+def _execute(workload: Workload, command: str, advice: list[str]) -> None:
+    """Run a command, which may fail only in the way that the advice announces."""
+    try:
+        workload.execute(command)
+    except RuntimeError as error:
+        if REDIRECT_ADVICE not in advice or "status code 302" not in str(error):
+            raise
+
+
 def try_fault(name: str) -> Attempt:
     """Break a cluster, and follow the first finding of `diagnose`."""
     product, cause, condition, setup = FAULTS[name]
@@ -170,7 +180,7 @@ def try_fault(name: str) -> Attempt:
         try:
             repair = next(one for one in findings[0]["repairs"] if condition in one["condition"])
             for step in repair["steps"]:
-                workload.execute(step["command"])
+                _execute(workload, step["command"], findings[0]["advice"])
                 attempt.executed.append(step["command"])
             wait_until(lambda: workload.is_rolled_out() and workload.is_healthy())
             wait_until(lambda: all(map(workload.has_key, workload.keys)))

@@ -50,9 +50,18 @@ def test_oom_kill_gets_a_higher_limit_and_no_removal_of_the_voter(diagnosis_of, 
     (repair,) = only_finding(diagnosis_of(namespace), "oom-killed")["repairs"]
     assert commands(repair) == [
         f"set resources statefulset/{SERVER} --containers=app --limits=memory={higher}Mi",
-        f"delete pod {LAST}",
+        f"delete pod {LAST} --ignore-not-found",
     ]
     assert "can stop writes" in repair["risk"]
+
+
+@pytest.mark.parametrize(("code", "count"), [(137, 1), (1, 2)])
+def test_sigkill_beside_an_oom_kill_has_the_same_cause(diagnosis_of, code, count):
+    namespace = consul(has_clients=True)
+    namespace.pods["demo-client-0"].crash("OOMKilled")
+    namespace.pods["demo-client-1"].crash()
+    namespace.pods["demo-client-1"].container_status["lastState"]["terminated"]["exitCode"] = code
+    assert causes(diagnosis_of(namespace)) == ["oom-killed", "crash-loop"][:count]
 
 
 def test_crashed_client_with_its_machines_name_is_reported_once(diagnosis_of):
@@ -127,7 +136,10 @@ def test_undo_says_that_raft_data_in_empty_dir_is_lost(diagnosis_of):
     diagnosis = diagnosis_of(namespace)
     assert causes(diagnosis) == ["crash-loop", "volatile-data"]
     undo, fix = diagnosis["findings"][0]["repairs"]
-    assert commands(undo) == [f"rollout undo statefulset/{SERVER}", f"delete pod {LAST}"]
+    assert commands(undo) == [
+        f"rollout undo statefulset/{SERVER}",
+        f"delete pod {LAST} --ignore-not-found",
+    ]
     assert all("loses its Raft data" in repair["risk"] for repair in (undo, fix))
 
 

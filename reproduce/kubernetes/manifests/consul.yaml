@@ -40,6 +40,7 @@ spec:
         - name: consul
           image: test/consul:1
           imagePullPolicy: Never
+          resources: {requests: {cpu: 40m}}
           args: [agent, -config-dir=/config, -advertise=$(POD_IP), -client=0.0.0.0]
           env:
             - {name: POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}

@@ -26,6 +26,7 @@ spec:
         - name: dskit
           image: test/dskit:1
           imagePullPolicy: Never
+          resources: {requests: {cpu: 40m}}
           args:
             - -memberlist.join=dns+gossip:7946
             - -memberlist.rejoin-interval=10s

@@ -58,6 +58,7 @@ spec:
         - name: nomad
           image: test/nomad:1
           imagePullPolicy: Never
+          resources: {requests: {cpu: 40m}}
           args: [agent, -config=/config]
           env:
             - {name: POD, valueFrom: {fieldRef: {fieldPath: metadata.name}}}

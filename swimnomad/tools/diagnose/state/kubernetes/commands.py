@@ -24,6 +24,7 @@ _FILE_ADVICE = (
     "kubectl cannot change a pod's files, or stop its process. Use `kubectl debug`, or mount the"
     " volume in another pod. A replaced pod has a new address, which `peers.json` must have too."
 )
+REDIRECT_ADVICE = "kubectl reports status code 302 as an error, but it means that this has worked."
 _TOKEN_ADVICE = "With ACLs, add `-token`: a command in a pod does not get your variables."
 
 
@@ -102,6 +103,8 @@ class Translator:
             advice.append(_FILE_ADVICE)
         if any(map(self._runs_product, steps)):
             advice.append(_TOKEN_ADVICE)
+        if any(step.node in self._pods and step.command.startswith("curl ") for step in steps):
+            advice.append(REDIRECT_ADVICE)
         return map(self._step, steps)
 
     def _restart(self, node: str) -> RepairStep:

@@ -28,6 +28,7 @@ LIMIT_MIN = 256
 """The lowest memory limit to suggest, in MiB."""
 _STARTING = ("", "ContainerCreating", "PodInitializing")
 _BACKING_OFF = "CrashLoopBackOff"
+_SIGKILL_CODE = 137
 _UNITS = {"": 1, "k": 10**3, "M": 10**6, "G": 10**9, "Ki": 2**10, "Mi": 2**20, "Gi": 2**30}
 _SUMMARIES = {
     "oom-killed": ("was killed for lack of memory", "were killed for lack of memory"),
@@ -60,8 +61,14 @@ def cause_of(pod: PodFacts, now: float) -> str:
 def find_broken_pods(objects: NamespaceFacts) -> Iterator[Finding]:
     """Yield a finding for each cause and workload."""
     groups: dict[tuple[str, str], list[PodFacts]] = {}
-    for pod in objects.pods:
-        if cause := cause_of(pod, objects.time):
+    causes = [(pod, cause_of(pod, objects.time)) for pod in objects.pods]
+    short_of_memory = {pod.workload for pod, cause in causes if cause == "oom-killed"}
+    for pod, cause in causes:
+        # The container runtime sometimes misses an OOM kill, and reports only the signal.
+        is_killed = pod.last_exit is not None and pod.last_exit.code == _SIGKILL_CODE
+        if cause == "crash-loop" and is_killed and pod.workload in short_of_memory:
+            cause = "oom-killed"
+        if cause:
             groups.setdefault((cause, pod.workload), []).append(pod)
     for (cause, _), pods in groups.items():
         names, workload = [pod.name for pod in pods], objects.workload_of(pods[0])
@@ -103,7 +110,9 @@ def _replace_pods(
     if workload.kind != "statefulset":
         return []
     names = [pod.name for pod in pods if not pod.is_ready]
-    return [kubectl_step(objects, names[0], "delete", "pod", *names)] if names else []
+    # The change may have made the controller replace one of them already.
+    delete = "delete", "pod", *names, "--ignore-not-found"
+    return [kubectl_step(objects, names[0], *delete)] if names else []
 
 
 def _undo(objects: NamespaceFacts, workload: WorkloadFacts, pods: Sequence[PodFacts]) -> Repair:

@@ -17,6 +17,8 @@ QUICK_TESTS := $(addprefix tests/,protocol vectors nomad journal sim clusters cl
   scenario/builtin scenario/runtime) \
   $(wildcard tests/properties/test_*_cluster.py tests/tools/*/test_*command.py) \
   tests/properties/test_convergence.py tests/properties/test_serf_pool.py
+# Paths or options that limit `make test-needed`.
+TESTS ?=
 # Random seed of `make test-properties`.
 SEED ?= 1
 
@@ -70,7 +72,7 @@ test-integration: $(DEV)  ## all other tests that need only Python
 	$(BIN)/python -m pytest -n $(TEST_WORKERS) --dist worksteal -q --quick $(addprefix --ignore=,$(QUICK_TESTS))
 
 test-needed: $(DEV)  ## what those two skip; a missing program is an error
-	$(BIN)/python -m pytest -n $(NEEDED_WORKERS) --dist worksteal -q --needed
+	$(BIN)/python -m pytest -n $(NEEDED_WORKERS) --dist worksteal -q --needed $(TESTS)
 
 test-oldest:  ## `make test test-integration` with each dependency at its lower bound
 	$(MAKE) setup VENV=build/oldest
@@ -85,7 +87,7 @@ test-containers: $(DEV)  ## real clusters in containers; the image must have bee
 	$(BIN)/python -m pytest tests/containers --ignore-glob '*/test_attach*' -m containers -q --needed
 
 test-attach: $(DEV)  ## `--attach` on Compose projects; needs the image and the real products
-	$(BIN)/python -m pytest tests/containers/test_attach*.py -m containers -n 3 --dist loadfile -q --needed
+	$(BIN)/python -m pytest tests/containers/test_attach*.py -m containers -n 4 --dist loadfile -q --needed
 
 test-kubernetes: $(DEV)  ## the commands and deploy/kubernetes on a real Kubernetes; needs root and the image
 	$(BIN)/python -m pytest tests/deploy/test_real_kubernetes.py -m kubernetes -q --needed

@@ -34,6 +34,7 @@ nav:
       - how-to/repair.md
       - how-to/diagnose.md
       - how-to/probe.md
+      - how-to/kubernetes.md
       - how-to/rolling-restart.md
       - how-to/sweeps.md
       - how-to/tuning.md

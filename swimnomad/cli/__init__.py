@@ -12,6 +12,7 @@ import os
 import sys
 from collections.abc import Sequence
 from contextlib import nullcontext
+from typing import TextIO
 
 import click
 
@@ -40,18 +41,21 @@ def main(arguments: Sequence[str] | None = None) -> int:
         sys.stdout.flush()
     except OSError as error:
         if is_broken_pipe(error):
-            _drop_output()
+            _drop_output(sys.stdout)
             return OPERATION_FAILED
         if error.errno not in DISK_FULL:
             raise
-        _drop_output()
+        _drop_output(sys.stdout)
         click.echo(f"swimnomad: cannot write the output: {os.strerror(error.errno)}", err=True)
         return OPERATION_FAILED
     except Exception as error:
         if (status := exit_status(error)) is None:
             raise
-        # The message may quote an agent or a member name, so escape control characters.
-        click.echo(printable(describe(error, words), keep="\n\t"), err=True)
+        try:
+            # The message may quote an agent or a member name, so escape control characters.
+            click.echo(printable(describe(error, words), keep="\n\t"), err=True)
+        except BrokenPipeError:
+            _drop_output(sys.stderr)
         return status
     return outcome if isinstance(outcome, int) else 0
 
@@ -73,6 +77,6 @@ def _accept_any_text() -> None:
             stream.reconfigure(encoding="utf-8" if IS_WINDOWS else None, errors="backslashreplace")
 
 
-def _drop_output() -> None:
+def _drop_output(stream: TextIO) -> None:
     """Discard buffered output, so that Python's flush at exit does not fail again."""
-    os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
+    os.dup2(os.open(os.devnull, os.O_WRONLY), stream.fileno())

@@ -256,8 +256,12 @@ def test_files_are_written_after_the_pipe_closes(tmp_path: Path, words: list[str
 
 
 def test_closed_pipe_stops_a_run_without_output_files(tmp_path: Path) -> None:
-    (tmp_path / "long.yaml").write_text("steps: [{kill: node-1}]\nduration: 1000h")
-    assert run_without_reader(tmp_path, "run", "long.yaml") == 1
+    (tmp_path / "long.yaml").write_text("cluster: {nodes: 100}\nduration: 7d")
+    assert run_without_reader(tmp_path, "run", "s.yaml", "long.yaml", "--jobs", "1") == 1
+
+
+def test_usage_error_keeps_its_status_after_the_pipe_closes(tmp_path: Path) -> None:
+    assert run_without_reader(tmp_path, "run", "missing.yaml") == 2
 
 
 def test_csv_escapes_formulas_but_not_signed_numbers(tmp_path: Path, monkeypatch, capsys) -> None:

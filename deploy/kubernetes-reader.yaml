@@ -1,7 +1,7 @@
 # All that `--attach k8s:NAMESPACE` and `--like k8s:NAMESPACE` need. Apply it in that namespace, and
 # add your user or group to the subjects. It grants no access to Secrets, and changes no object.
 #
-# Kubernetes cannot limit a port-forward to certain ports or requests. Whoever has this Role reaches
+# Kubernetes cannot limit a port-forward to certain ports or requests. This Role gives access to
 # every port of the pods, so protect their APIs with ACLs. swimnomad sends only GET requests.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role

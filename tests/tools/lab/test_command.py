@@ -14,6 +14,7 @@ import httpx
 import pytest
 
 from swimnomad.cli import main
+from tests.clusters.fake_apis import consul_cluster, serving
 
 pytestmark = pytest.mark.live
 COMMAND = (sys.executable, "-m", "swimnomad", "lab", "--no-open", "--port")
@@ -82,3 +83,12 @@ def test_killed_live_agent_is_marked_failed() -> None:
         answer = client.post("/api/pause", json={"paused": True})
         assert answer.status_code == 400
         assert "not available with real agents" in answer.json()["error"]
+
+
+@pytest.mark.needs("time")
+def test_rollout_runs_on_a_cluster_that_was_read() -> None:
+    with serving(consul_cluster()) as apis, running_lab("rollout", "--like", apis.url("n1")) as lab:
+        lab.post("/api/pause", json={"paused": False}).raise_for_status()
+        with lab.stream("GET", "/api/events", timeout=60) as answer:
+            lines = answer.iter_lines()
+            until(lambda: "kill n1" in next(lines), 120)

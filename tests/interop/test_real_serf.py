@@ -106,7 +106,13 @@ async def leave_while_others_return(pool: MixedPool, peers: dict[str, Peer]) -> 
         peers["ours-3"] = await pool.ours("ours-3")
         await peers["ours-3"].join(peers["real-1"])
 
-    await all_of(peers["real-2"].leave, peers["ours-2"].leave, bring_back_real, bring_back_ours)
+    async def leave_in_turn() -> None:
+        # memberlist's queue reuses IDs, so another leave of the same length can replace the real
+        # agent's own. `serf leave` then times out.
+        await peers["real-2"].leave()
+        await peers["ours-2"].leave()
+
+    await all_of(leave_in_turn, bring_back_real, bring_back_ours)
     rest = [peers[name] for name in ("real-1", "ours-1")]
     await until_seen(rest, ALL_ALIVE | {"real-2": "left", "ours-2": "left"})
 

@@ -93,6 +93,8 @@ def wrong_region(cluster: Cluster) -> None:
 def wrong_region_asked_alone(cluster: Cluster) -> None:
     """The same, but only n3 is asked. Its other voters are in a region that is not examined."""
     wrong_region(cluster)
+    cluster.wait_listed("n3", "alive", "n1", "n2")
+    cluster.until(lambda: cluster.raft("n3")["state"] == "Candidate")
     cluster.asked = ["n3"]
 
 

@@ -354,3 +354,24 @@ def test_running_leader_that_does_not_reply_is_known_from_its_followers(running,
 
     backend = SimpleNamespace(raft_views=raft_views, ask=lambda: None)
     assert run_to_end(leading(backend, running)) == leader
+
+
+@pytest.mark.parametrize("check", ["leader", "peers"])
+@pytest.mark.parametrize(("silence", "passes"), [(1, True), (5, False)])
+def test_check_tolerates_a_late_reply_but_not_a_silent_server(monkeypatch, check, silence, passes):
+    raft_views = SimBackend.raft_views
+
+    async def without_late_reply(backend, names):
+        views = await raft_views(backend, names)
+        if 35 <= backend.now <= 35 + silence:
+            del views["node-2"]
+        return views
+
+    monkeypatch.setattr(SimBackend, "raft_views", without_late_reply)
+    result = only_check(f"""{THREE}
+steps: [{{at: 30s, write: {{rate: 5, for: 15s}}, id: load}}]
+expect: [{{{check}: , always: true, of: load}}]
+duration: 45s
+""")
+    assert result.passed == passes
+    assert ("no answer" in result.measured) != passes

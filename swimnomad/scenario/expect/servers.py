@@ -9,7 +9,7 @@ from typing import ClassVar
 
 from swimnomad.base.prose import listed, plural
 from swimnomad.clusters.views import RaftInfo
-from swimnomad.scenario.runtime.backend import RaftAccess, ability
+from swimnomad.scenario.runtime.backend import Backend, RaftAccess, ability
 from swimnomad.scenario.runtime.check_context import (
     Judgement,
     Scene,
@@ -38,6 +38,28 @@ LOOK_INTERVAL = 0.1
 _SILENT = "no leader (no answer)"
 _NO_LEADER = ""
 """Placeholder for when no server reports a leader in the group. It matches no response."""
+VIEW_LIFETIME = 3.0
+"""Seconds for which a server's reply is used while later requests time out."""
+
+
+class RecentViews:
+    """The servers' latest Raft status. A late reply on a busy machine does not fail a check."""
+
+    def __init__(self, backend: Backend) -> None:
+        self._backend = backend
+        self._replies: dict[str, tuple[float, RaftInfo]] = {}
+
+    async def read(self, names: Sequence[str]) -> dict[str, RaftInfo]:
+        """Query some servers, and return the status of those that have replied recently."""
+        views = await ability(self._backend, RaftAccess).raft_views(names)
+        now = self._backend.now
+        self._replies = {
+            name: (time, view)
+            for name, (time, view) in self._replies.items()
+            if name in names and now - time < VIEW_LIFETIME
+        }
+        self._replies |= {name: (now, view) for name, view in views.items()}
+        return {name: view for name, (_, view) in self._replies.items()}
 
 
 class LeaderCheck(CheckKind, tag="leader"):
@@ -80,6 +102,7 @@ class LeaderCheck(CheckKind, tag="leader"):
     def begin(self, scene: Scene) -> None:
         super().begin(scene)
         self._by = TargetNodes(self.by, scene.facts)
+        self._views = RecentViews(scene.backend)
         self._since: float | None = None
         self._has_failed = False
         self._leaders: list[str] = []
@@ -90,7 +113,7 @@ class LeaderCheck(CheckKind, tag="leader"):
     async def judge(self) -> Judgement:
         facts, backend = self.scene.facts, self.scene.backend
         asked = [name for name in facts.running_servers if name in self._by]
-        views = await ability(backend, RaftAccess).raft_views(asked)
+        views = await self._views.read(asked)
         self._leaders, self._wrong = [], []
         for servers in facts.groups(asked):
             self._look(servers, views)
@@ -184,6 +207,7 @@ class PeersCheck(CheckKind, tag="peers"):
 
     def begin(self, scene: Scene) -> None:
         super().begin(scene)
+        self._views = RecentViews(scene.backend)
         self._since: float | None = None
         self._has_failed = False
         self._wrong: list[tuple[str, str, str]] = []
@@ -192,7 +216,7 @@ class PeersCheck(CheckKind, tag="peers"):
     async def judge(self) -> Judgement:
         scene, facts = self.scene, self.scene.facts
         running = facts.running_servers
-        views = await ability(scene.backend, RaftAccess).raft_views(running)
+        views = await self._views.read(running)
         paused = {name for name, life in facts.lives.items() if life == "paused"}
         self._wrong = [
             (name, "", difference)

@@ -52,6 +52,11 @@ def test_faults_stay_in_the_largest_region():
     assert any("Write outages were not measured" in note for note in result.notes)
 
 
+def test_random_faults_skip_nomad_clients():
+    result = run("nodes: 3, raft: true, product: nomad, clients: 30")
+    assert not any("client" in name for cost in result.fault_costs for name in cost.nodes)
+
+
 def test_fault_that_never_ends_has_no_recovery():
     result = run("nodes: 3", "drill: true\nsteps: [kill: node-1]")
     assert result.headline == "No recovery from the kill of node-1 was seen."

@@ -13,7 +13,7 @@ from swimnomad.scenario.runtime.kinds import CheckKind, Scenario, StepKind
 from swimnomad.scenario.runtime.links import needs_carrier, standing_rules
 from swimnomad.scenario.spec.cluster import AttachedCluster, ScenarioCluster
 from swimnomad.scenario.spec.problem import Problem, Problems, fields_of
-from swimnomad.scenario.spec.targets import TARGET_FIELDS, is_glob, is_late, matching
+from swimnomad.scenario.spec.targets import SERVERS, TARGET_FIELDS, is_glob, is_late, matching
 from swimnomad.scenario.steps.links import LinkStep, LossStep, PartitionStep, StallStep, is_carried
 from swimnomad.scenario.steps.requests import KeyRotateStep
 
@@ -80,6 +80,8 @@ def with_fault_targets(scenario: Scenario) -> Scenario:
         aliases = {"leader": f"leader {region}", "random": f"random of {region}"}
         note = f"Of the regions {listed(sorted(regions))}, nodes were picked only in {region}."
         scenario = replace(scenario, notes=(*scenario.notes, note))
+    if scenario.drill and scenario.cluster.clients:  # No peer detects the fault of a Nomad client.
+        aliases["random"] = f"random of {SERVERS}"
     if scenario.drill and not scenario.cluster.raft:
         aliases["leader"] = aliases.get("random", "random")
     return renamed(scenario, aliases) if aliases else scenario

@@ -97,11 +97,19 @@ class RunningCluster:
         """Forget the nodes of all other datacenters or regions."""
         self.roster.keep([name for name, node in self.roster.nodes.items() if node.pool == pool])
 
-    def keep_one_datacenter(self) -> str:
+    async def pool_titles(self) -> dict[str, str]:
+        """Return each of the `pools` with its leader, such as `dc1 (leader s2)`."""
+        titles = {pool: printable(f"{pool} (no leader seen)") for pool in self.pools}
+        for leader in await self.survey.leaders():
+            pool = self.roster.nodes[leader].pool
+            titles[pool] = printable(f"{pool} (leader {leader})")
+        return titles
+
+    async def keep_one_datacenter(self) -> str:
         """Keep the selected or the largest datacenter. Return a note if there were several."""
         if not self.has_several_datacenters:
             return ""
-        pools = self.pools
+        pools = list((await self.pool_titles()).values())
         kept = self.selected or self.largest_pool
         self.keep_pool(kept)
         note = f"Of the datacenters {listed(pools)}, this covers only {kept}"

@@ -97,7 +97,10 @@ def project(tmp_path_factory):
 def test_commands_tell_the_datacenters_apart(project):
     status = project.run("cluster", "status")
     assert re.search(r"Leader of dc1 \(s1, s2, s3\): s\d Leader of dc2 \(far\): far", status)
-    assert "Of the datacenters dc1 and dc2, this covers only dc1" in project.run("probe")
+    both = (
+        r"Datacenter dc1 \(leader s\d\): No findings.* Datacenter dc2 \(leader far\): No findings"
+    )
+    assert re.search(both, project.run("probe"))
     probed = json.loads(project.run("probe", "--datacenter", "dc2", "--json", "-"))
     assert [member["name"] for member in probed["members"]] == ["far"]
     diagnosis = project.run("diagnose")

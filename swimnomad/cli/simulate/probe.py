@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import sys
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 import click
 
@@ -24,6 +24,12 @@ if TYPE_CHECKING:
 
 JSON_NAME = "probe.json"
 _PATH = click.Path(path_type=Path, readable=False)
+
+
+class _ProbedPool(NamedTuple):
+    title: str
+    result: ProbeResult
+    survey: ClusterSurvey
 
 
 @click.command("probe")
@@ -107,42 +113,26 @@ def command(
     Exit status: 0 if the cluster is healthy, 1 if there are findings or an output file could not
     be written, 2 for invalid usage.
     """
-    import trio
     from msgspec.structs import replace
 
-    from swimnomad.base.inputs import check_outputs, files_read
-    from swimnomad.live.cluster.registry import ClusterRefusal
     from swimnomad.tools.probe.presentation import probe_page
-    from swimnomad.tools.probe.prober import survey_cluster
-    from swimnomad.tools.probe.request import attached_request, read_request
-    from swimnomad.tools.probe.result import ProbeResult
 
     check_targets(json_path, scenario, report)
     arguments |= {"peers": not no_peers, "duration": duration or 0.0}
-    if attach is not None:
+    outputs = output_paths(json_path, scenario, report, JSON_NAME)
+    if attach is None:
+        pools = [_probe_addresses(arguments, outputs)]
+    else:
         refuse_with_attach("addresses", "config")
         attach = replace(attach, program=arguments["product"] or "")
-    with attached(attach, "read") as running:
-        if running is not None and running.is_read_only:
-            remedy = "pass a gossip address, on a machine or in a pod that can reach it"
-            raise ClusterRefusal(f"{running.place.title} is read-only; {remedy}")
-        with files_read() as inputs:
-            request = attached_request(running, arguments) if running else read_request(**arguments)
-        check_outputs(inputs, output_paths(json_path, scenario, report, JSON_NAME))
-
-        async def run_tests() -> ClusterSurvey:
-            if running is not None:
-                await running.place.join_network()
-            return await survey_cluster(request, progress)
-
-        with _progress(duration) as progress:
-            survey = trio.run(run_tests)
-    result = ProbeResult(survey, request)
+        pools = _probe_attached(attach, arguments, outputs)
+    # The files describe one gossip pool.
+    _, result, survey = next((pool for pool in pools if pool.result.findings), pools[0])
 
     unwritten, written = Unwritten(), []
     document = escape_json(result.to_json().decode()).encode()
     if json_path != STDOUT:
-        _echo_result(result, survey)
+        _echo_pools(pools)
     if json_path is not None:
         with unwritten.deferred(json_path):
             write_json(document, json_path)
@@ -162,6 +152,59 @@ def command(
     unwritten.raise_any()
     if result.findings:
         raise click.exceptions.Exit(1)
+
+
+def _probe_addresses(
+    arguments: Mapping[str, Any], outputs: Mapping[str, Path | None]
+) -> _ProbedPool:
+    import trio
+
+    from swimnomad.base.inputs import check_outputs, files_read
+    from swimnomad.tools.probe.prober import survey_cluster
+    from swimnomad.tools.probe.request import read_request
+    from swimnomad.tools.probe.result import ProbeResult
+
+    with files_read() as inputs:
+        request = read_request(**arguments)
+    check_outputs(inputs, outputs)
+    with _progress(request.duration) as progress:
+        survey = trio.run(survey_cluster, request, progress)
+    return _ProbedPool("", ProbeResult(survey, request), survey)
+
+
+def _probe_attached(
+    attach: AttachOptions, arguments: Mapping[str, Any], outputs: Mapping[str, Path | None]
+) -> list[_ProbedPool]:
+    import trio
+
+    from swimnomad.base.inputs import check_outputs, files_read
+    from swimnomad.tools.probe.prober import survey_cluster
+    from swimnomad.tools.probe.result import ProbeResult
+
+    with attached(attach, "read") as running:
+        from swimnomad.tools.probe.attached import AttachedPool, attached_pools  # Needs Unix.
+
+        assert running is not None
+        with files_read() as inputs:
+            pools = attached_pools(running, arguments)
+        check_outputs(inputs, outputs)
+
+        async def probe(pool: AttachedPool) -> _ProbedPool:
+            with _progress(pool.request.duration) as progress:
+                await running.place.join_network(pool.members)
+                survey = await survey_cluster(pool.request, progress)
+            return _ProbedPool(pool.title, ProbeResult(survey, pool.request), survey)
+
+        return [trio.run(probe, pool) for pool in pools]
+
+
+def _echo_pools(pools: Sequence[_ProbedPool]) -> None:
+    for pool in pools:
+        if pool is not pools[0]:
+            click.echo()
+        if pool.title:
+            echo_line(f"Datacenter {pool.title}:")
+        _echo_result(pool.result, pool.survey)
 
 
 def _echo_result(result: ProbeResult, survey: ClusterSurvey) -> None:
@@ -188,7 +231,7 @@ def _echo_result(result: ProbeResult, survey: ClusterSurvey) -> None:
 
 
 @contextmanager
-def _progress(duration: float | None) -> Iterator[Callable[[str], None]]:
+def _progress(duration: float) -> Iterator[Callable[[str], None]]:
     """Yield a callback that shows the current phase, with a bar if the duration is known."""
     if not sys.stderr.isatty():
         yield lambda _: None
@@ -199,5 +242,5 @@ def _progress(duration: float | None) -> Iterator[Callable[[str], None]]:
 
     start = time.monotonic()
     with progress_bar(BarColumn(), TimeElapsedColumn(), TextColumn("{task.description}")) as bar:
-        task = bar.add_task("", total=duration)
+        task = bar.add_task("", total=duration or None)
         yield lambda phase: bar.update(task, description=phase, completed=time.monotonic() - start)

@@ -163,9 +163,9 @@ class ContainerPlace(ControlledPlace):
         await run_for_each(lambda node: self._helper_of(node).wait_started(), members)
         await run_for_each(self._replay_log, [node for node in members if node.logs_members])
 
-    async def join_network(self) -> None:
+    async def join_network(self, members: Collection[AttachedNode]) -> None:
         """Open this event loop's sockets at a new address in the network with the most members."""
-        sizes = Counter(name for node in self.roster.members.values() for name in node.networks)
+        sizes = Counter(name for node in members for name in node.networks)
         await self._helpers.find_image()
         helper = self._helpers.on_network(max(sizes, key=sizes.__getitem__, default="host"))
         await helper.wait_started()

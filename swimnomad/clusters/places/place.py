@@ -96,8 +96,8 @@ class Place(ABC):
         """Prepare for requests to the running members."""
         return
 
-    async def join_network(self) -> None:
-        """Open this event loop's sockets at an address that the members can reach."""
+    async def join_network(self, members: Collection[AttachedNode]) -> None:
+        """Open this event loop's sockets at an address that these members can reach."""
         return
 
     def follow_log(self, node: AttachedNode, since: float) -> None:

@@ -7,7 +7,7 @@ import os
 import re
 from collections.abc import Mapping, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final
+from typing import Final
 
 import msgspec
 
@@ -34,9 +34,6 @@ from swimnomad.products.configuration.values import (
 from swimnomad.products.joining import Joining
 from swimnomad.products.product import Product, Profile
 from swimnomad.protocol.wire.labels import label_bytes
-
-if TYPE_CHECKING:
-    from swimnomad.clusters.cluster import RunningCluster
 
 ADDRESSES_MAX: Final = 100
 DURATION_MAX: Final = 3600.0
@@ -131,41 +128,6 @@ def read_request(
         reply_port=reply_port,
         notes=tuple(map(printable, dict.fromkeys(notes))),
         without_port=frozenset(guessed),
-    )
-
-
-def attached_request(running: RunningCluster, arguments: Mapping[str, Any]) -> ProbeRequest:
-    """Return the request for a running cluster, given the arguments of `read_request`."""
-    from swimnomad.live.cluster.registry import ClusterRefusal  # These need a Unix system.
-    from swimnomad.scenario.backends.attach.describe import timings_of
-
-    if running.has_several_datacenters:
-        running.run(running.survey.examine)  # The members' tags are more reliable than settings.
-        running.keep_one_datacenter()
-    place, members = running.place, running.roster.members.values()
-    nodes = [node for node in members if node.condition != "stopped"]
-    if not nodes:
-        raise ClusterRefusal(f"no member of {place.title} is running")
-    first, notes = nodes[0], list(place.notes)
-    cluster = timings_of(first.documents, first.program, notes)
-    addresses = [f"{node.host}:{node.port}" for node in nodes[:ADDRESSES_MAX]]
-    request = read_request(
-        **{**arguments, "addresses": addresses, "product": first.program.product}
-    )
-    product = cluster.definition
-    names = place.generated_names()
-    if product.logs and product.logs.random_names:
-        names |= {node.host: node.name for node in members}
-    if first.container:
-        notes.append("Round trips from here include the relay through a helper container.")
-    return msgspec.structs.replace(
-        request,
-        profile=cluster.profile,
-        settings={name: one for name, one in cluster.overrides.items() if name in product.settings},
-        keys=request.keys or tuple(first.keyring.keys),
-        label=first.label if arguments["label"] is None else request.label,
-        notes=(*request.notes, *dict.fromkeys(notes)),
-        names=names,
     )
 
 

@@ -123,7 +123,7 @@ async def _keep_running_members(running: RunningCluster) -> None:
         if node.condition == "paused":
             raise ClusterRefusal(f"{name} is paused; resume it with `swimnomad cluster resume`")
     await running.survey.drop_non_members()
-    if note := running.keep_one_datacenter():
+    if note := await running.keep_one_datacenter():
         logger.warning("%s", note)
     for name in [name for name, node in members.items() if node.condition != "running"]:
         del members[name]

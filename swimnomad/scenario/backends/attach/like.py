@@ -74,7 +74,7 @@ async def _read_views(running: RunningCluster) -> list[NodeView]:
         views = [node.view for node in place.roster.nodes.values() if node.view]
     else:
         await running.survey.drop_non_members()
-        running.keep_one_datacenter()
+        await running.keep_one_datacenter()
         reader = place.state_reader()
         views = list((await reader.read()).views) if reader else []
     return [view for view in views if view.has_answered]

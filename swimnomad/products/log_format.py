@@ -30,6 +30,8 @@ class LogFormat(Value, frozen=True, kw_only=True):
     """Complete start-up lines, with groups that are named after the values of `Fact`."""
     random_names: bool = False
     """Whether a member gets a new name at each start."""
+    has_region_suffix: bool = False
+    """Whether member names end with `.REGION`. Each region then has its own leader."""
     hint: str = ""
     """What to do if the log has no gossip lines."""
 

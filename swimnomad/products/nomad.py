@@ -143,6 +143,7 @@ _LOGS = LogFormat(
     r"|[ /]nomad(?:\[\d+\]:|\])|\] +client(?:\.rpc)?: ",
     starting="Starting Nomad agent",
     stopping=SIGNALLED,
+    has_region_suffix=True,
     facts=(
         *(r"Advertise Addrs: .*Serf: (?P<advertise>\S+)", r"Bind Addrs: .*Serf: (?P<bind>\S+)"),
         *(r"Region: (?P<region>\S+) \(DC: (?P<datacenter>\S+)\)", "Server: (?P<role>true|false)"),

@@ -106,6 +106,7 @@ def test_commands_tell_the_datacenters_apart(project):
     diagnosis = project.run("diagnose")
     assert "Consul in dc1 has 3 voters" in diagnosis
     assert "Consul in dc2 has 1 voter" in diagnosis
+    assert re.search(r"Container IDs: \w{12} is far", diagnosis)
     refusal = project.run("cluster", "kill", "s1", "--datacenter", "dc2", status=1)
     assert "s1 is not in dc2" in refusal
     assert "far has no peer" in project.run("run", "drill", "--datacenter", "dc2", status=2)

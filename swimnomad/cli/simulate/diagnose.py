@@ -23,7 +23,6 @@ from swimnomad.cli.common.options import option
 from swimnomad.cli.common.output import echo_line, escape_json
 
 if TYPE_CHECKING:
-    from swimnomad.clusters.history import PastFault
     from swimnomad.clusters.places.place import AttachOptions
     from swimnomad.clusters.state.saved import ClusterState
     from swimnomad.tools.diagnose.diagnosis import Diagnosis
@@ -116,7 +115,7 @@ def command(
     from swimnomad.base.inputs import check_outputs, files_read
     from swimnomad.base.names import is_url
     from swimnomad.cli.simulate.diagnose_output import echo_diagnosis, echo_reproduction
-    from swimnomad.tools.diagnose.diagnosis import diagnose, diagnose_logs
+    from swimnomad.tools.diagnose.diagnosis import diagnose
 
     if attach is not None:
         refuse_with_attach("paths")
@@ -138,8 +137,7 @@ def command(
                     trust_members=trust_members,
                 )
         else:
-            with _read_attached(attach) as (logs, state, history), _progress(logs) as progress:
-                diagnosis = diagnose_logs(logs, state, product, progress, since, until, history)
+            diagnosis = _diagnose_attached(attach, product, since, until)
     outputs = output_paths(json_path, scenario, report, JSON_NAME)
     check_outputs(_protected(inputs, files, diagnosis), outputs)
 
@@ -192,16 +190,14 @@ def _is_null(stream: TextIO) -> bool:
         return False
 
 
-@contextmanager
-def _read_attached(
-    attach: AttachOptions,
-) -> Iterator[tuple[list[Path], ClusterState | None, list[PastFault] | None]]:
-    """Yield a cluster's logs, its state and, unless it is read-only, its history of faults.
-
-    The logs are named `NODE.log`, and are in a temporary working directory.
-    """
+def _diagnose_attached(
+    attach: AttachOptions, product: str | None, since: str | None, until: str | None
+) -> Diagnosis:
+    """Diagnose a cluster's state and logs and, unless it is read-only, its history of faults."""
     from msgspec.structs import replace
 
+    from swimnomad.base.prose import abbreviated
+    from swimnomad.tools.diagnose.diagnosis import diagnose_logs
     from swimnomad.tools.diagnose.state.assessment import watch_state
 
     with attached(attach, "read") as running:
@@ -220,9 +216,22 @@ def _read_attached(
             running.run(lambda: place.save_logs(Path(), is_whole=True))
             if state is not None:
                 state = replace(state, kubernetes=running.run(place.read_objects))
-            logs = (Path(f"{name}.log") for name in running.roster.nodes)
+            files = (f"{name}.log" for name in running.roster.nodes)
+            logs = [Path(file) for file in files if file in os.listdir()]
             history = None if running.is_read_only else running.faults.ledger.read().history
-            yield [log for log in logs if log.name in os.listdir()], state, history
+            with _progress(logs) as progress:
+                diagnosis = diagnose_logs(logs, state, product, progress, since, until, history)
+    if diagnosis.state is None:
+        return diagnosis
+    # The state keeps the members' own names, because the commands of a repair need them.
+    members = {view.name for view in state.readings[-1].views} if state else set()
+    names = [
+        f"{host} is {node}" for host, node in place.generated_names().items() if host in members
+    ]
+    notes = [f"Container IDs: {abbreviated(names, 10)}."] if names else []
+    return replace(
+        diagnosis, state=replace(diagnosis.state, notes=(*diagnosis.state.notes, *notes))
+    )
 
 
 def check_targets(json_path: Path | None, scenario: Path | None, report: Path | None) -> None:

@@ -1,4 +1,4 @@
-"""Diagnosis with the ledger's history, on logs of real Alertmanager 0.25 and Consul 1.7.3."""
+"""Diagnosis with the ledger's history, on real Alertmanager 0.25, Consul 1.7.3 and Nomad 1.11.3."""
 
 from __future__ import annotations
 
@@ -14,7 +14,11 @@ from swimnomad.clusters.ledger import KilledNode, Ledger
 from swimnomad.tools.diagnose.diagnosis import diagnose_logs
 from swimnomad.tools.diagnose.incident import incident_of
 
-ORIGINS = {"alertmanager": "2026-12-29T04:23:27.180Z", "consul": "2026-12-29T04:23:27.539Z"}
+ORIGINS = {
+    "alertmanager": "2026-12-29T04:23:27.180Z",
+    "consul": "2026-12-29T04:23:27.539Z",
+    "nomad": "2026-12-29T08:25:14.689Z",
+}
 FAULTS = {
     "alertmanager": [
         ("kill", "am1", 0.0, 8.1),
@@ -26,6 +30,12 @@ FAULTS = {
         ("pause", "node-2", 5.9, 13.9),
         ("partition", "node-1", 14.1, 29.1),
         ("kill", "node-1", 44.1, 52.2),
+    ],
+    # a and then c lead the region eu; d is the only server of us.
+    "nomad": [
+        ("kill", "c", 0.0, 48.2),
+        ("pause", "a", 48.6, 87.9),
+        ("partition", "c", 88.6, 127.5),
     ],
 }
 
@@ -67,6 +77,13 @@ def test_election_is_the_cost_of_the_partition_and_not_of_the_pause():
     assert findings["partition"].impact.elections == 1
     for cause in ("pause", "crash"):
         assert not (findings[cause].impact and findings[cause].impact.outage)
+
+
+def test_leader_of_another_region_does_not_hide_an_election():
+    findings = by_cause(diagnosis_of("nomad", FAULTS["nomad"]))
+    # a was paused at 08:26:03.3, and c won at 05.2. c stepped down at 43.8, and a won at 45.7.
+    for cause in ("pause", "partition"):
+        assert findings[cause].impact.summary.startswith("The cluster had no leader for about 2 s")
 
 
 def test_crash_that_was_not_injected_is_still_found():

@@ -366,11 +366,12 @@ class PoolCase:
         for symptom in self.unexplained(start, end + self.linger):
             is_own_view = symptom.target in accused and (not node or symptom.event.writer == node)
             is_stale = is_own_view and symptom.sign not in PROBE_FAILURES
-            if is_stale or (symptom.sign in HEARSAY and self._is_rumour(symptom)):
+            if is_stale or (symptom.sign in HEARSAY and self.is_rumour(symptom)):
                 symptom.is_explained = True
 
-    def _is_rumour(self, claim: Symptom) -> bool:
-        nearby = self.unexplained(claim.time - self.linger, claim.time, claim.target)
+    def is_rumour(self, claim: Symptom, since: float = -math.inf) -> bool:
+        """Return whether a claim was soon refuted, and no recent suspicion supports it."""
+        nearby = self.unexplained(max(since, claim.time - self.linger), claim.time, claim.target)
         if about(nearby, claim.target, Sign.SUSPECT):
             return False
         if claim.sign is Sign.REFUTED:

@@ -14,7 +14,11 @@ from swimnomad.tools.diagnose.reasoning.case import PoolCase
 from swimnomad.tools.diagnose.reasoning.consequences import Disruption, consequences
 from swimnomad.tools.diagnose.reasoning.events import Leaderless
 from swimnomad.tools.diagnose.reasoning.explanation import Explanation, Fit
-from swimnomad.tools.diagnose.reasoning.symptoms import Sign, events_of, having
+from swimnomad.tools.diagnose.reasoning.symptoms import (
+    HEARSAY,
+    events_of,
+    having,
+)
 from swimnomad.tools.diagnose.reasoning.wording import lasting
 
 _CAUSES = {"kill": "crash", "pause": "pause", "partition": "partition"}
@@ -68,9 +72,9 @@ def _traces(case: PoolCase, disruption: Disruption) -> list[LogEvent]:
     for node in nodes:
         events += events_of(case.explain_writer(node, start, end + case.gap))
     if events:
-        # A claim that arrives with a push/pull names its target as the accuser.
-        refutations = having(case.unexplained(end - case.slack, end + case.gap), Sign.REFUTED)
-        case.explain(claim for claim in refutations if claim.accuser in ("", claim.target))
+        # Once it is back, it spreads its claims about peers that no other node has suspected.
+        claims = having(case.unexplained(end - case.slack, end + case.gap), *HEARSAY)
+        case.explain(claim for claim in claims if case.is_rumour(claim, since=start + case.slack))
         return events
     errors = [*consequences(case, [disruption]), *case.open(MessageKind.ELECTION)]
     return [

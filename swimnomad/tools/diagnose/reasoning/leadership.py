@@ -31,16 +31,27 @@ _WAITING = (MessageKind.ELECTION_FAILED, MessageKind.NO_LEADER, MessageKind.NO_P
 
 def leaderless_periods(case: PoolCase) -> list[Leaderless]:
     """Return the periods without a leader, sorted by their start."""
-    history = _History(case)
+    regions = _regions(case)
+    by_region: dict[str, list[LogEvent]] = defaultdict(list)
     for event in case.of_kind(
         *ELECTED, *_RESIGNED, *_WAITING, MessageKind.ELECTION, MessageKind.OTHER
     ):
-        history.read(event)
-    return history.finish()
+        by_region[regions.get(event.writer, "")].append(event)
+    periods = [period for events in by_region.values() for period in _History(case).read(events)]
+    return sorted(periods, key=lambda period: period.start)
+
+
+def _regions(case: PoolCase) -> dict[str, str]:
+    """Return the region of each writer that gossips, if they are in several."""
+    if not (case.product.logs and case.product.logs.has_region_suffix):
+        return {}
+    names = [log.name for log in case.logs.logs if log.named and log.name in case.logs.members]
+    regions = {name: name.rpartition(".")[2] for name in names if "." in name}
+    return regions if len(set(regions.values())) > 1 else {}
 
 
 class _History:
-    """Follows who leads, and turns the complaints about a missing leader into periods."""
+    """Follows who leads a region, and turns the complaints about a missing leader into periods."""
 
     def __init__(self, case: PoolCase) -> None:
         self._case = case
@@ -56,7 +67,20 @@ class _History:
         self._answered: list[LogEvent] = []
         """The lines of the period that the last election ended."""
 
-    def read(self, event: LogEvent) -> None:
+    def read(self, events: Sequence[LogEvent]) -> list[Leaderless]:
+        """Return the periods in the region's lines, which are sorted by time."""
+        for event in events:
+            self._on_line(event)
+        if pending := self._pending:
+            # A server that rejects the last candidates because it has a leader shows there is one.
+            later = between(events, pending[-1].time - IN_FLIGHT, self._case.logs.end)
+            led = {event.writer for event in later if has_id(event, "raft-vote-has-leader")}
+            self._close(pending, is_local=not led.issubset(by_writer(pending)))
+        for complaints in self._local.values():
+            self._close(complaints, is_local=True)
+        return self._periods
+
+    def _on_line(self, event: LogEvent) -> None:
         # Nomad's followers do not log a new leader, but later lines show that they had one.
         is_following = has_id(event, "raft-vote-has-leader")
         is_following |= event.kind is MessageKind.ELECTION and bool(event.address)
@@ -67,20 +91,6 @@ class _History:
             self._on_election(event)
         elif event.kind is not MessageKind.OTHER:
             self._on_complaint(event)
-
-    def finish(self) -> list[Leaderless]:
-        if pending := self._pending:
-            # A server that rejects the last candidates because it has a leader shows there is one.
-            later = between(
-                self._case.of_kind(MessageKind.OTHER),
-                pending[-1].time - IN_FLIGHT,
-                self._case.logs.end,
-            )
-            led = {event.writer for event in later if has_id(event, "raft-vote-has-leader")}
-            self._close(pending, is_local=not led.issubset(by_writer(pending)))
-        for complaints in self._local.values():
-            self._close(complaints, is_local=True)
-        return sorted(self._periods, key=lambda period: period.start)
 
     def _on_election(self, event: LogEvent) -> None:
         has_won = event.kind is MessageKind.LEADER_WON

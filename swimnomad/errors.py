@@ -40,6 +40,10 @@ class KeyringError(UsageError):
     """A key has an invalid length, is not installed, or is the primary and cannot be removed."""
 
 
+class ClusterRefusal(SwimnomadError):
+    """A request that conflicts with the state of a running cluster."""
+
+
 class OperationError(SwimnomadError):
     """A command to an agent did not succeed.
 

@@ -13,7 +13,6 @@ from typing import TypeVar
 import httpx
 import trio
 
-from swimnomad.base.platforms import require_unix
 from swimnomad.base.prose import listed
 from swimnomad.base.texts import printable
 from swimnomad.clusters.api import open_client
@@ -22,8 +21,7 @@ from swimnomad.clusters.faults import Faults
 from swimnomad.clusters.places.catalog import kind_of
 from swimnomad.clusters.places.place import AttachOptions, ControlledPlace, OpenPlace, Place, Use
 from swimnomad.clusters.survey import Survey
-from swimnomad.errors import UsageError
-from swimnomad.live.cluster.registry import ClusterRefusal
+from swimnomad.errors import ClusterRefusal, UsageError
 from swimnomad.live.runtime.interrupts import interrupts_deferred
 from swimnomad.live.runtime.nurseries import run_interruptible
 from swimnomad.products.program import Program
@@ -154,7 +152,6 @@ def open_cluster(
         UsageError: If the options are invalid or ambiguous, or the place cannot be used.
         ClusterRefusal: If there is no such cluster, or it cannot be changed now or at all.
     """
-    require_unix("--attach")
     opener: OpenPlace = resolve_name(f"swimnomad.clusters.places.{kind_of(options.target).opener}")
     place = run_interruptible(partial(opener, options, use, find_program))
     cluster = RunningCluster(place, keeps_faults=options.keep_faults)

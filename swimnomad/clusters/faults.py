@@ -17,8 +17,7 @@ from swimnomad.clusters.events import StepDone
 from swimnomad.clusters.ledger import KilledNode
 from swimnomad.clusters.places.place import ControlledPlace, LinkFaults, running
 from swimnomad.clusters.written_data import remove_written
-from swimnomad.errors import OperationError, SwimnomadError
-from swimnomad.live.cluster.registry import ClusterRefusal
+from swimnomad.errors import ClusterRefusal, OperationError, SwimnomadError
 
 logger = logging.getLogger(__name__)
 

@@ -14,9 +14,8 @@ from swimnomad.clusters.places.place import Place, running
 from swimnomad.clusters.program_node import ProgramFailed, Unparsable
 from swimnomad.clusters.views import MemberEntry, RaftInfo
 from swimnomad.clusters.waiting import WaitNotice
-from swimnomad.errors import OperationError
+from swimnomad.errors import ClusterRefusal, OperationError
 from swimnomad.live.cluster.http_probe import NoAnswer
-from swimnomad.live.cluster.registry import ClusterRefusal
 from swimnomad.live.cluster.starting import wait_until_ready
 from swimnomad.live.runtime.nurseries import run_for_each
 from swimnomad.products.configuration.values import KEY_VARIABLE

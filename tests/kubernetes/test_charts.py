@@ -7,7 +7,7 @@ import pytest
 
 from swimnomad.clusters.kubernetes.objects import Pod
 from swimnomad.clusters.kubernetes.programs import find_program
-from swimnomad.live.cluster.registry import ClusterRefusal
+from swimnomad.errors import ClusterRefusal
 from swimnomad.scenario.steps.rollout import RolloutStep
 from tests.kubernetes.charts import alertmanager, consul, from_field, loki, mimir, tempo
 

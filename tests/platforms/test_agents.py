@@ -76,6 +76,10 @@ def test_emulated_hosts_require_linux(machine, command):
         "run kill-one --on live",
         "run kill-one --on compose",
         "lab --on live --no-open --port 0",
+        "run drill --attach .",
+        "run rollout --like local",
+        "probe --attach .",
+        "diagnose --attach k8s:consul",
     ],
 )
 def test_real_agents_do_not_run_on_windows(windows, command):

@@ -10,6 +10,8 @@ from pathlib import Path
 import httpx
 import pytest
 
+from swimnomad.testing import running_cluster
+
 TESTS = Path(__file__).resolve().parent.parent
 SCENARIO = """
 name: Grüße 世界
@@ -121,6 +123,17 @@ def test_diagnose_works(machine, scenario):
     assert first["nodes"][0].startswith("node-1")
     log = (machine.directory / "logs" / "node-2.log").read_bytes()
     assert "node-1" in machine.swimnomad("diagnose", "-", given=log)
+
+
+@slow
+@pytest.mark.live
+def test_probe_and_diagnose_read_a_running_cluster(machine, monkeypatch):
+    monkeypatch.setattr("swimnomad.testing.cluster.loopback_base", lambda _: "127.0.0.1")
+    with running_cluster(1) as cluster:
+        url = cluster.http_url()
+        (member,) = httpx.get(f"{url}/v1/agent/members", trust_env=False).json()["Members"]
+        assert "No findings" in machine.swimnomad("probe", f"{member['Addr']}:{member['Port']}")
+        assert "has 1 voter" in " ".join(machine.swimnomad("diagnose", url).split())
 
 
 @slow

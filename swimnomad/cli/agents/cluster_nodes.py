@@ -197,7 +197,7 @@ def _select(cluster: RunningCluster, names: Sequence[str], **refusals: str) -> l
         click.UsageError: The cluster has no such node.
         ClusterRefusal: There is no leader, or a node is in one of the conditions in `refusals`.
     """
-    from swimnomad.live.cluster.registry import ClusterRefusal
+    from swimnomad.errors import ClusterRefusal
 
     async def find_leaders() -> list[str]:
         await cluster.survey.examine()
@@ -266,8 +266,7 @@ COMMANDS = (start, kill, pause, resume, partition, heal, logs)
 
 
 def _open_log(cluster: LocalCluster, name: str, lines: int) -> LogReader:
-    from swimnomad.errors import error_text
-    from swimnomad.live.cluster.registry import ClusterRefusal
+    from swimnomad.errors import ClusterRefusal, error_text
     from swimnomad.live.logs.log_tail import LogReader
 
     path = cluster.log_path(name)
@@ -307,8 +306,7 @@ def _known(names: Sequence[str], known: Collection[str]) -> list[str]:
 @contextmanager
 def _refusals() -> Iterator[None]:
     """Convert errors to `ClusterRefusal`, so they are not reported as misuse or partial changes."""
-    from swimnomad.errors import OperationError, UsageError
-    from swimnomad.live.cluster.registry import ClusterRefusal
+    from swimnomad.errors import ClusterRefusal, OperationError, UsageError
 
     try:
         yield

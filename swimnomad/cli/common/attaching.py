@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
+from swimnomad.base.platforms import require_unix
 from swimnomad.cli.common.options import option
 from swimnomad.clusters.places.catalog import PLACES
 
@@ -80,6 +81,7 @@ def attach_options(*added: str, shared: tuple[str, ...] = ()) -> Callable[[Comma
                 if name := next(filter(values.get, names), None):
                     raise click.UsageError(f"--{name.replace('_', '-')} requires --attach")
                 return command(attach=None, **given)
+            require_unix("--attach")
             from swimnomad.clusters.places.place import AttachOptions
 
             if not attach:
@@ -110,6 +112,7 @@ def read_like(target: str | None) -> Likeness | None:
         return None
     if not target:
         raise click.BadParameter("expected a target, got nothing", param_hint="--like")
+    require_unix("--like")
     from swimnomad.scenario.backends.attach.like import read_likeness
 
     return read_likeness(target)
@@ -147,7 +150,7 @@ def attached(
     if options is None:
         yield None
         return
-    from swimnomad.live.cluster.registry import ClusterRefusal
+    from swimnomad.errors import ClusterRefusal
     from swimnomad.scenario.backends.attach.describe import attach
 
     with attach(options, use, scenario) as running:

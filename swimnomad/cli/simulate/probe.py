@@ -178,12 +178,11 @@ def _probe_attached(
     import trio
 
     from swimnomad.base.inputs import check_outputs, files_read
+    from swimnomad.tools.probe.attached import AttachedPool, attached_pools
     from swimnomad.tools.probe.prober import survey_cluster
     from swimnomad.tools.probe.result import ProbeResult
 
     with attached(attach, "read") as running:
-        from swimnomad.tools.probe.attached import AttachedPool, attached_pools  # Needs Unix.
-
         assert running is not None
         with files_read() as inputs:
             pools = attached_pools(running, arguments)

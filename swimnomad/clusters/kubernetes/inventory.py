@@ -28,8 +28,7 @@ from swimnomad.clusters.kubernetes.programs import (
     read_pod_settings,
 )
 from swimnomad.clusters.state.namespace import UnreadObjects
-from swimnomad.errors import UsageError
-from swimnomad.live.cluster.registry import ClusterRefusal
+from swimnomad.errors import ClusterRefusal, UsageError
 from swimnomad.live.runtime.nurseries import run_for_each
 from swimnomad.products.configuration.documents import ConfigDocument
 from swimnomad.products.configuration.values import last_value, port_in, values_at

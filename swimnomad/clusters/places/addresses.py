@@ -12,8 +12,7 @@ import trio
 from swimnomad.clusters.attached_node import AttachedNode
 from swimnomad.clusters.places.place import AttachOptions, Place, Use
 from swimnomad.clusters.state.reader import INTERVAL, StateReader, open_reader, require_answer
-from swimnomad.errors import UsageError
-from swimnomad.live.cluster.registry import ClusterRefusal
+from swimnomad.errors import ClusterRefusal, UsageError
 from swimnomad.products.program import Program
 from swimnomad.products.state.views import Reading
 

@@ -18,8 +18,7 @@ from swimnomad.clusters.docker.container import Container
 from swimnomad.clusters.ledger import Ledger
 from swimnomad.clusters.places.containers import ContainerPlace
 from swimnomad.clusters.places.place import AttachOptions, Use
-from swimnomad.errors import OperationError, UsageError
-from swimnomad.live.cluster.registry import ClusterRefusal
+from swimnomad.errors import ClusterRefusal, OperationError, UsageError
 from swimnomad.live.cluster.state import state_home
 from swimnomad.live.runtime.nurseries import run_for_each
 from swimnomad.products.configuration.command_line import (

@@ -22,9 +22,8 @@ from swimnomad.clusters.kubernetes.kubectl import Kubectl, KubectlError
 from swimnomad.clusters.places.place import AttachOptions, Place, Use
 from swimnomad.clusters.state.namespace import NamespaceFacts, PodFacts, UnreadObjects
 from swimnomad.clusters.state.reader import INTERVAL, StateReader
-from swimnomad.errors import UsageError
+from swimnomad.errors import ClusterRefusal, UsageError
 from swimnomad.live.cluster.local import Condition
-from swimnomad.live.cluster.registry import ClusterRefusal
 from swimnomad.live.runtime.nurseries import run_for_each
 from swimnomad.products.program import Program
 from swimnomad.products.state.views import NodeView

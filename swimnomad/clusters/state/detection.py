@@ -12,8 +12,7 @@ from swimnomad.base.prose import listed
 from swimnomad.base.texts import printable
 from swimnomad.clusters.state.access import Access, NoReply
 from swimnomad.clusters.state.credentials import Credentials
-from swimnomad.errors import UsageError
-from swimnomad.live.cluster.registry import ClusterRefusal
+from swimnomad.errors import ClusterRefusal, UsageError
 from swimnomad.live.runtime.nurseries import run_for_each
 from swimnomad.products.alertmanager import ALERTMANAGER
 from swimnomad.products.consul import CONSUL

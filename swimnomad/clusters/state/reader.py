@@ -19,8 +19,7 @@ from swimnomad.base.redaction import REDACTED, redact
 from swimnomad.base.texts import printable
 from swimnomad.clusters.state.access import Access, NoReply, Tunnels, checked_url, why_not_contacted
 from swimnomad.clusters.state.detection import detect_product
-from swimnomad.errors import UsageError
-from swimnomad.live.cluster.registry import ClusterRefusal
+from swimnomad.errors import ClusterRefusal, UsageError
 from swimnomad.live.runtime.nurseries import run_for_each
 from swimnomad.products.logs.messages import host_of
 from swimnomad.products.product import Product

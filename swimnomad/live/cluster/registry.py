@@ -15,7 +15,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from swimnomad.base.names import Address
-from swimnomad.errors import SwimnomadError, UsageError
+from swimnomad.errors import ClusterRefusal, UsageError
 from swimnomad.live.cluster.agent_addresses import check_free, is_local
 from swimnomad.live.cluster.local import LocalCluster
 from swimnomad.live.cluster.spec import ClusterSpec, plan_nodes
@@ -32,10 +32,6 @@ from swimnomad.live.cluster.state import (
 from swimnomad.live.runtime.processes import mark_of
 
 Nodes = Mapping[str, AgentRecord]
-
-
-class ClusterRefusal(SwimnomadError):
-    """A request that conflicts with the state of the local clusters."""
 
 
 async def bring_up(spec: ClusterSpec) -> LocalCluster:

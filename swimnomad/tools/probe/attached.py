@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from swimnomad.clusters.attached_node import AttachedNode
 from swimnomad.clusters.cluster import RunningCluster
-from swimnomad.live.cluster.registry import ClusterRefusal
+from swimnomad.errors import ClusterRefusal
 from swimnomad.scenario.backends.attach.describe import timings_of
 from swimnomad.tools.probe.request import ADDRESSES_MAX, ProbeRequest, read_request
 

@@ -6,9 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from swimnomad.errors import UsageError
+from swimnomad.errors import ClusterRefusal, UsageError
 from swimnomad.live.cluster import registry as clusters
-from swimnomad.live.cluster.registry import ClusterRefusal
 from swimnomad.live.cluster.spec import ClusterSpec, plan_nodes
 from swimnomad.live.cluster.state import STATE_VERSION, ClusterState, read_state, write_state
 

@@ -22,8 +22,7 @@ from swimnomad.clusters.ledger import Ledger
 from swimnomad.clusters.program_node import ProgramNode
 from swimnomad.clusters.waiting import WaitNotice
 from swimnomad.clusters.written_data import keys_url
-from swimnomad.errors import SwimnomadError, error_text
-from swimnomad.live.cluster.registry import ClusterRefusal
+from swimnomad.errors import ClusterRefusal, SwimnomadError, error_text
 from swimnomad.live.runtime.nurseries import cancelled_by_interrupt, run_interruptible, run_shielded
 from swimnomad.scenario.backends.agents.backend import AgentsBackend, run_on_agents
 from swimnomad.scenario.backends.agents.fleet import Fleet

@@ -20,8 +20,7 @@ from swimnomad.clusters.cluster import RunningCluster, open_cluster
 from swimnomad.clusters.places.place import AttachOptions, FaultLimits, Use
 from swimnomad.clusters.roster import Roster
 from swimnomad.clusters.written_data import keys_url, why_unwritable
-from swimnomad.errors import UsageError
-from swimnomad.live.cluster.registry import ClusterRefusal
+from swimnomad.errors import ClusterRefusal, UsageError
 from swimnomad.products.catalog import BY_NAME
 from swimnomad.products.configuration.command_line import ATTACHABLE
 from swimnomad.products.configuration.documents import ConfigDocument

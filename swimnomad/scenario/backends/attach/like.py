@@ -13,7 +13,7 @@ from swimnomad.clusters.attached_node import AttachedNode
 from swimnomad.clusters.cluster import RunningCluster
 from swimnomad.clusters.places.kubernetes import KubernetesPlace
 from swimnomad.clusters.places.place import AttachOptions, Place
-from swimnomad.live.cluster.registry import ClusterRefusal
+from swimnomad.errors import ClusterRefusal
 from swimnomad.products.configuration.settings import unsimulated_keys
 from swimnomad.products.nomad import NOMAD
 from swimnomad.products.product import version_in

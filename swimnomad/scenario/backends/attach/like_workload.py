@@ -20,7 +20,7 @@ from swimnomad.clusters.kubernetes.kubectl import KubectlError
 from swimnomad.clusters.kubernetes.objects import IntOrString, Probe, Versions, Workload
 from swimnomad.clusters.places.kubernetes import KubernetesPlace
 from swimnomad.clusters.state.namespace import NamespaceFacts, WorkloadFacts
-from swimnomad.live.cluster.registry import ClusterRefusal
+from swimnomad.errors import ClusterRefusal
 from swimnomad.products.joining import Fact
 from swimnomad.products.product import is_before
 from swimnomad.scenario.files.like import RolledWorkload

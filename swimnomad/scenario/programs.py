@@ -47,8 +47,10 @@ def check_commands_allowed(scenario: Scenario, remedy: str) -> None:
         for program in programs_of(scenario)
         for line in program.commands
     ]
-    if app := scenario.cluster.app:
-        commands.append(f"the Python function {app}  (in {scenario.cluster.app_dir or '.'})")
+    commands += [
+        f"the Python function {function}  (in {scenario.cluster.app_dir or '.'})"
+        for function in filter(None, (scenario.cluster.app, scenario.cluster.app_members))
+    ]
     if commands:
         lines = "".join(f"\n    {printable(line)}" for line in dict.fromkeys(commands))
         raise UsageError(

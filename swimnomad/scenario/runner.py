@@ -575,6 +575,8 @@ class Runner:
             flap_episodes=facts.flaps.episodes,
             warnings=dict(facts.warnings.counts.most_common()),
             app_errors=tuple(facts.app_errors),
+            app_messages=facts.app_traffic.sendings if self._scenario.cluster.app else None,
+            app_bytes=facts.app_traffic.bytes_sent if self._scenario.cluster.app else None,
         )
         return with_availability(result, self._scenario, facts, self._backend.now)
 

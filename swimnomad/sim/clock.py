@@ -6,8 +6,12 @@ use for timeouts, it never goes backwards: a negative jump stalls it for that ma
 
 from __future__ import annotations
 
+from datetime import UTC, datetime
+
 from swimnomad.errors import UsageError
 
+EPOCH = datetime(2025, 1, 1, tzinfo=UTC)
+"""The date at which every simulation starts, for logs and applications."""
 RATE_MIN = 0.01
 RATE_MAX = 100.0
 JUMP_MAX = 86_400.0

@@ -145,6 +145,8 @@ class SimCluster:
         self.servers = None if raft is None else Servers(world, raft, self._force_leave, self.stop)
         """The Raft servers, or None in a gossip-only cluster."""
         self.specs: dict[str, NodeSpec] = {}
+        self.app_lists: Mapping[str, Mapping[str, str]] = {}
+        """The status of each peer, for the running nodes that have their own protocol."""
         self.join_retry = JOIN_RETRY_INTERVAL
         self._make_core = make_core
         self._cores: dict[str, GossipCore] = {}

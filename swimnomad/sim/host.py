@@ -202,6 +202,11 @@ class Host:
         """Whether the process exists, paused or not."""
         return self.core is not None
 
+    @property
+    def runs_app(self) -> bool:
+        """Whether an application's process exists, with or without a core."""
+        return self.clock_changed is not None
+
     def boot(self, core: Core, incarnation: int = 1, advertise: Address | None = None) -> None:
         """Start a process that runs `core` at the host's address.
 
@@ -276,7 +281,7 @@ class Host:
             UsageError: If the process is not running or the distribution is invalid.
         """
         delay.validate("delay")
-        if self.core is None:
+        if self.core is None and not self.runs_app:
             raise UsageError(f"{self.name} is not running")
         self.feed()
         self._let_ticks_rest(False)
@@ -292,7 +297,7 @@ class Host:
         Raises:
             UsageError: If the process is not running.
         """
-        if self.core is None:
+        if self.core is None and not self.runs_app:
             raise UsageError(f"{self.name} is not running")
         self.feed()
         self._let_ticks_rest(False)

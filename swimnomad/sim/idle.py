@@ -43,6 +43,7 @@ LOSSY = "the network can lose packets"
 LIMITED = "the network has an MTU or a bandwidth limit"
 SLOW = "the network can delay a probe past its timeout"
 FAULT = "a fault was active"
+NO_MEMBERS = "no node ran swimnomad's gossip"
 BUSY = "the cluster was never quiet for long enough"
 UNSETTLED = "the nodes' member lists or keys did not agree"
 
@@ -153,6 +154,8 @@ class IdleSkipper:
 
     def _find_obstacle(self, nodes: Mapping[Host, SerfNode]) -> str:
         """Return what rules out a jump, without comparing the nodes; empty if nothing does."""
+        if not nodes and any(host.runs_app for host in self._world.hosts.values()):
+            return NO_MEMBERS
         # Over TCP, each packet takes a handshake first.
         round_trip = self._delay * (2 if self._world.network.send_over_tcp is None else 6)
         configs = (node.swim.config for node in nodes.values())

@@ -12,6 +12,7 @@ process is not silent, because its kernel resets all open connections.
 from __future__ import annotations
 
 from collections import deque
+from collections.abc import Callable
 from enum import Enum
 from typing import ClassVar, Protocol
 
@@ -38,6 +39,8 @@ class Segment(Enum):
     DATA = 2
     END = 3
     RESET = 4
+    WINDOW = 5
+    """A window update for an application's socket, which arrives as empty data."""
 
 
 StreamInput = StreamOpened | StreamReceived | StreamEnded | StreamFailed
@@ -85,6 +88,7 @@ class StreamEnd:
         "host",
         "is_closed",
         "last_arrival",
+        "on_established",
         "peer",
         "queue",
         "remote",
@@ -98,6 +102,7 @@ class StreamEnd:
         self.stream = stream
         self.remote = remote
         self.peer: StreamEnd | None = None
+        self.on_established: Callable[[], None] | None = None
         self.queue: deque[tuple[Segment, bytes]] = deque()
         self.waits = False
         """Whether a segment is waiting for retransmission on a blocked link."""
@@ -111,7 +116,7 @@ class StreamNetwork:
     """Simulates TCP connections, using the delays and blocked links of a `Network`."""
 
     def __init__(self, network: Network) -> None:
-        self._network = network
+        self.network = network
         self._schedule = network.schedule
         self._dialled = 0
         keep_in_flight(16 << 20)
@@ -131,6 +136,12 @@ class StreamNetwork:
             end.queue.append((Segment.DATA, data))
             self._pump(end)
 
+    def signal(self, end: StreamEnd, segment: Segment) -> None:
+        """Queue a segment without data, and leave the connection open."""
+        if not end.is_closed:
+            end.queue.append((segment, b""))
+            self._pump(end)
+
     def close(self, end: StreamEnd) -> None:
         """Close one end; queued data is still sent, followed by end-of-stream."""
         end.host.streams.pop(end.stream, None)
@@ -148,13 +159,13 @@ class StreamNetwork:
         host.streams.clear()
 
     def _listener(self, end: StreamEnd) -> StreamHost | None:
-        return self._network.endpoint_at(end.remote)  # type: ignore[return-value]  # all are hosts
+        return self.network.endpoint_at(end.remote)  # type: ignore[return-value]  # all are hosts
 
     def _send_syn(self, end: StreamEnd, attempt: int) -> None:
         if end.is_closed:
             return
         listener = self._listener(end)
-        network = self._network
+        network = self.network
         # The SYN-ACK has to get back, too.
         is_blocked = network.blocks_stream(end.host, listener, end.remote) or (
             listener is not None and network.blocks_stream(listener, end.host, end.host.address)
@@ -182,9 +193,7 @@ class StreamNetwork:
             self._send_syn_again(end, attempt)  # a full backlog silently drops the SYN
             return
         back = end.host.address
-        delay = self._network.stream_delay(
-            listener or end.host, end.host, back, timeout=SYN_TIMEOUT
-        )
+        delay = self.network.stream_delay(listener or end.host, end.host, back, timeout=SYN_TIMEOUT)
         at = self._schedule.now + delay
         if listener is None or not listener.is_listening():
             self._schedule.at(at, self._fail, end, "connection refused")
@@ -199,6 +208,8 @@ class StreamNetwork:
         peer = StreamEnd(listener, Stream(True, 0), Address(end.host.address.host, port))
         peer.peer = end
         end.peer = peer
+        if end.on_established is not None:
+            end.on_established()
         self._pump(end)
 
     def _pump(self, end: StreamEnd) -> None:
@@ -206,7 +217,7 @@ class StreamNetwork:
         peer = end.peer
         if peer is None or end.waits:
             return
-        schedule, network = self._schedule, self._network
+        schedule, network = self._schedule, self.network
         to = peer.host.address
         while end.queue:
             if network.blocks_stream(end.host, peer.host, to) or (
@@ -236,7 +247,7 @@ class StreamNetwork:
 
     def _note(self, end: StreamEnd, to: Address, data: bytes, arrived: float | None) -> None:
         """Log a segment."""
-        host, log = end.host, self._network.log
+        host, log = end.host, self.network.log
         if log is not None and host.is_logged:
             way: Way = "answer" if end.stream.inbound else "request"
             log.note(self._schedule.now, host.address, to, data, arrived, way)
@@ -257,7 +268,7 @@ class StreamNetwork:
                 end.stream = host.next_inbound()
                 host.streams[end.stream] = end
                 host.receive_stream(StreamOpened(end.stream, end.remote))
-            case Segment.DATA:
+            case Segment.DATA | Segment.WINDOW:
                 host.receive_stream(StreamReceived(end.stream, data))
             case Segment.END:
                 host.receive_stream(StreamEnded(end.stream))
@@ -267,8 +278,8 @@ class StreamNetwork:
     def _reset(self, end: StreamEnd, other: StreamEnd) -> None:
         """Send a reset to the other end; it is not retransmitted if the link is blocked."""
         to = other.host.address
-        if not self._network.blocks_stream(end.host, other.host, to):
-            delay = self._network.stream_delay(end.host, other.host, to)
+        if not self.network.blocks_stream(end.host, other.host, to):
+            delay = self.network.stream_delay(end.host, other.host, to)
             at = max(end.last_arrival, self._schedule.now + delay)
             self._schedule.at(at, self._arrived, other, Segment.RESET, b"")
 

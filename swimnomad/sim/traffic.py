@@ -39,6 +39,11 @@ class Traffic:
         self.stream_bytes_sent = 0
 
     @property
+    def bytes_sent(self) -> int:
+        """Bytes sent in datagrams and on streams."""
+        return self.datagram_bytes_sent + self.stream_bytes_sent
+
+    @property
     def sendings(self) -> int:
         """Datagrams sent and streams opened."""
         return self.datagrams_sent + self.streams_opened

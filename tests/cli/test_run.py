@@ -59,6 +59,8 @@ FIELDS = [
     "facts",
     "notes",
     "fault_costs",
+    "app_messages",
+    "app_bytes",
 ]
 HOLDS = """\
 cluster: {nodes: 3, profile: lan}

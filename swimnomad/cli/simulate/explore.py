@@ -16,7 +16,8 @@ import click
 from swimnomad.cli.common.failures import OPERATION_FAILED, Unwritten
 from swimnomad.cli.common.options import option
 from swimnomad.cli.simulate.engine_options import engine_options, opened_engine
-from swimnomad.cli.simulate.program_options import ProgramChoice, allow_commands_option
+from swimnomad.cli.simulate.hash_seed import fix_hash_seed
+from swimnomad.cli.simulate.program_options import ProgramChoice, allow_commands_option, app_options
 from swimnomad.cli.simulate.run_options import check_parent
 from swimnomad.cli.simulate.scenario_file import ScenarioFile, ScenarioType
 
@@ -48,6 +49,7 @@ RUNS_MAX = 1_000_000
     help="Random seed.",
 )
 @allow_commands_option
+@app_options
 @engine_options
 @option(
     "--out",
@@ -67,6 +69,8 @@ def command(
     runs: int,
     seed: int,
     allow_commands: bool,
+    app: str,
+    app_members: str,
     jobs: int | None,
     cluster: str | None,
     out: Path | None,
@@ -79,7 +83,8 @@ def command(
     invariant is shrunk and saved as a scenario that `run` reproduces. A second violated invariant
     is saved as FILE-2, and so on.
 
-    With cluster.app, it searches for exceptions in your application instead.
+    With cluster.app, it searches for exceptions in your application instead, and with
+    cluster.app-members also for member lists that do not converge.
 
     Ctrl-C stops the search and saves the violations found so far.
 
@@ -92,7 +97,9 @@ def command(
     from swimnomad.tools.explore.search import search
 
     with files_read(file.path) as inputs:
-        scenario = ProgramChoice(allow_commands=allow_commands).load(file.path, "sim")
+        programs = ProgramChoice(allow_commands=allow_commands, app=app, app_members=app_members)
+        scenario = programs.load(file.path, "sim")
+    fix_hash_seed([scenario], inputs)
     if compat is not None:
         nodes = msgspec.structs.replace(scenario.cluster, compat=compat)
         scenario = msgspec.structs.replace(scenario, cluster=nodes)
@@ -123,14 +130,16 @@ def command(
         for line in _lines(target, found):
             click.echo(line)
         with unwritten.deferred(target):
-            _write(target, found, _command_of(file, runs, seed, compat) + _permission(found.shrunk))
+            _write(target, found, _command_of(file, runs, seed, compat, programs))
     unwritten.raise_any()
     return OPERATION_FAILED
 
 
-def _command_of(file: ScenarioFile, runs: int, seed: int, compat: str | None) -> str:
+def _command_of(
+    file: ScenarioFile, runs: int, seed: int, compat: str | None, programs: ProgramChoice
+) -> str:
     words = ["swimnomad", "explore", file.word, "--runs", str(runs), "--seed", str(seed)]
-    return shlex.join([*words, *(["--compat", compat] if compat else [])])
+    return shlex.join([*words, *(["--compat", compat] if compat else []), *programs.arguments])
 
 
 def _run_command(file: Path, shrunk: Shrunk) -> str:
@@ -149,7 +158,7 @@ def _write(file: Path, found: Found, search_command: str) -> None:
     from swimnomad.scenario.files.writing import to_yaml
 
     shrunk = found.shrunk
-    verb = "Raises" if shrunk.scenario.cluster.app else "Violates the invariant"
+    verb = "Violates the invariant" if shrunk.scenario.expect else "Raises"
     comment = (
         f"{verb} `{found.invariant}`. Found by\n  {search_command}\n"
         f"in run {found.runs[0]}. To reproduce it, run\n  {_run_command(file, shrunk)}\n\n"
@@ -171,7 +180,7 @@ def _lines(file: Path, found: Found) -> Iterator[str]:
     from swimnomad.scenario.files.writing import step_text
 
     shrunk, steps = found.shrunk, found.shrunk.scenario.steps
-    verb, runs = "raised" if shrunk.scenario.cluster.app else "violated", len(found.runs)
+    verb, runs = "violated" if shrunk.scenario.expect else "raised", len(found.runs)
     yield f"{found.invariant}: {verb} in {plural(runs, 'run')}, first in run {found.runs[0]}"
     yield f"  {shrunk.failure.text}"
     yield f"  shrunk to {plural(len(steps), 'step')} in {shrunk.runs} runs, saved as {file}"

@@ -18,7 +18,8 @@ from swimnomad.cli.common.attaching import (
     refuse_with_attach,
 )
 from swimnomad.cli.common.options import option
-from swimnomad.cli.simulate.program_options import ProgramChoice, allow_commands_option
+from swimnomad.cli.simulate.hash_seed import fix_hash_seed
+from swimnomad.cli.simulate.program_options import ProgramChoice, allow_commands_option, app_options
 from swimnomad.cli.simulate.run_options import SEED_MAX
 from swimnomad.cli.simulate.scenario_file import ScenarioFile, ScenarioType
 
@@ -54,6 +55,7 @@ PROFILES = ("lan", "wan", "local", "nomad", "paper")
 @attach_options("program", "key_file", "keep_faults", shared=("allow_commands",))
 @like_option
 @allow_commands_option
+@app_options
 @option(
     "--seed",
     type=click.IntRange(0, SEED_MAX),
@@ -92,6 +94,8 @@ def command(
     attach: AttachOptions | None,
     like: str | None,
     allow_commands: bool,
+    app: str,
+    app_members: str,
     seed: int,
     product: str | None,
     profile: str | None,
@@ -115,8 +119,10 @@ def command(
 
     ip_of_host(bind)
     if attach is not None:
-        refuse_with_attach("nodes", "backend", "product", "profile", "like")
+        refuse_with_attach("nodes", "backend", "product", "profile", "like", "app", "app_members")
         backend = ATTACHED
+    programs = ProgramChoice(allow_commands=allow_commands, app=app, app_members=app_members)
+    programs.check_backends(backend)
     if like is not None and (nodes or product or profile or backend != "sim"):
         raise click.UsageError(
             "--like cannot be combined with --nodes, --product, --profile or --on"
@@ -138,12 +144,13 @@ def command(
         scenario = (
             _attached_scenario(file, found)
             if found
-            else ProgramChoice(allow_commands=allow_commands).apply(
+            else programs.apply(
                 _like_scenario(file, likeness)
                 if (likeness := read_like(like))
                 else _scenario(file, nodes, product, profile, backend)
             )
         )
+        fix_hash_seed([scenario], [file.path] if file else [])
         echo_notes(scenario)
         if not capabilities(backend).is_simulated:
             require_unix("the lab on real agents")

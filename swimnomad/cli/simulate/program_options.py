@@ -1,4 +1,4 @@
-"""The options that select the program of the nodes on `hosts`."""
+"""The options that select the program of the nodes on `hosts`, or their application."""
 
 from __future__ import annotations
 
@@ -46,6 +46,23 @@ def program_options(command: Command) -> Command:
     return program(binary_option(allow_commands_option(command)))
 
 
+def app_options(command: Command) -> Command:
+    """Add `--app` and `--app-members` to a command."""
+    app = option(
+        "--app",
+        default="",
+        metavar="MODULE:FUNCTION",
+        help="Async Python function that each simulated node runs, from the current directory.",
+    )
+    members = option(
+        "--app-members",
+        default="",
+        metavar="MODULE:FUNCTION",
+        help="Function that returns a node's member list, if --app has its own gossip protocol.",
+    )
+    return app(members(command))
+
+
 @dataclass(frozen=True)
 class ProgramChoice:
     """The values of the options."""
@@ -53,18 +70,28 @@ class ProgramChoice:
     program: str = ""
     binary: str = ""
     allow_commands: bool = False
+    app: str = ""
+    app_members: str = ""
+
+    def __post_init__(self) -> None:
+        if self.app_members and not self.app:
+            raise click.UsageError("--app-members requires --app")
 
     @property
     def arguments(self) -> list[str]:
         """The options as they appear on a command line."""
         words = ["--program", self.program] if self.program else []
         words += ["--binary", self.binary] if self.binary else []
+        words += ["--app", self.app] if self.app else []
+        words += ["--app-members", self.app_members] if self.app_members else []
         return [*words, "--allow-commands"] if self.allow_commands else words
 
     def check_backends(self, *backends: str) -> None:
         """Raise a usage error if a program is selected, but no backend can run it."""
         if (self.program or self.binary) and "hosts" not in backends:
             raise click.UsageError(f"{self.arguments[0]} requires the hosts backend; use --on")
+        if self.app and "sim" not in backends:
+            raise click.UsageError("--app requires the sim backend")
 
     def load(
         self,
@@ -97,11 +124,14 @@ class ProgramChoice:
         return scenario if found else self.apply(scenario)
 
     def apply(self, scenario: Scenario) -> Scenario:
-        """Check the scenario's commands, then set `--binary`, which needs no permission."""
+        """Check the file's commands, then set `--app` or `--binary`, which need no permission."""
         from msgspec.structs import replace
 
+        from swimnomad.scenario.files.with_app import with_app
         from swimnomad.scenario.programs import check_commands_allowed
 
+        if self.app:  # It replaces the only code that a file can name on sim.
+            return with_app(scenario, self.app, self.app_members)
         if not self.allow_commands:
             check_commands_allowed(scenario, "add --allow-commands")
         if not self.binary:

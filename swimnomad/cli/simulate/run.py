@@ -26,7 +26,8 @@ from swimnomad.cli.common.attaching import (
 from swimnomad.cli.common.failures import OPERATION_FAILED, STDOUT, Unwritten, write_json
 from swimnomad.cli.common.options import option
 from swimnomad.cli.simulate.engine_options import engine_options, opened_engine
-from swimnomad.cli.simulate.program_options import ProgramChoice, program_options
+from swimnomad.cli.simulate.hash_seed import fix_hash_seed
+from swimnomad.cli.simulate.program_options import ProgramChoice, app_options, program_options
 from swimnomad.cli.simulate.recording import PAGE_NAME, RECORD_NAME, recorded, write_page_in
 from swimnomad.cli.simulate.report_directory import (
     AGENTS,
@@ -81,6 +82,7 @@ LARGE_JOURNAL_BYTES = 1_000_000
 @attach_options("key_file", "keep_faults", shared=("program", "allow_commands"))
 @like_option
 @program_options
+@app_options
 @option(
     "--seed",
     type=click.IntRange(0, SEED_MAX),
@@ -147,6 +149,8 @@ def command(
     program: str,
     binary: str,
     allow_commands: bool,
+    app: str,
+    app_members: str,
     seed: int | None,
     seeds: range | None,
     settings: tuple[Setting, ...],
@@ -175,11 +179,11 @@ def command(
     """
     from swimnomad.scenario.spec.capabilities import ATTACHED, capabilities
 
-    programs = ProgramChoice(program, binary, allow_commands)
+    programs = ProgramChoice(program, binary, allow_commands, app, app_members)
     if attach is None:
         programs.check_backends(backend)
     else:
-        refuse_with_attach("backend", "binary", "like")
+        refuse_with_attach("backend", "binary", "like", "app", "app_members")
         backend = ATTACHED
         if attach.keep_faults and (seeds is not None or len(files) > 1):
             raise click.UsageError("--keep-faults requires a single run")
@@ -288,6 +292,7 @@ class Runs:
                 file: self.programs.load(file.path, self.backend, found, self.settings, self.like)
                 for file in self.files
             }
+        fix_hash_seed(self.scenarios.values(), self._inputs)
         check_outputs(self._inputs, {"--json": self.json_path, "--journal": self.journal})
         for file, scenario in self.scenarios.items():
             if self.skip_idle:

@@ -20,7 +20,8 @@ from swimnomad.cli.simulate.engine_options import (
     open_store,
     opened_engine,
 )
-from swimnomad.cli.simulate.program_options import allow_commands_option
+from swimnomad.cli.simulate.hash_seed import fix_hash_seed
+from swimnomad.cli.simulate.program_options import ProgramChoice, allow_commands_option, app_options
 from swimnomad.cli.simulate.report_directory import INDEX, clear_report
 from swimnomad.cli.simulate.run_options import (
     output_option,
@@ -61,6 +62,7 @@ CONFIRM_MIN_SECONDS = 600.0
 @simulator_option
 @skip_idle_option
 @allow_commands_option
+@app_options
 @engine_options
 @output_option(
     "--json", "json_path", help="Write the table to FILE as JSON; use - for standard output."
@@ -89,6 +91,8 @@ def command(
     on: str,
     skip_idle: bool,
     allow_commands: bool,
+    app: str,
+    app_members: str,
     jobs: int | None,
     cluster: str | None,
     json_path: Path | None,
@@ -118,10 +122,17 @@ def command(
     if open_browser and report is None:
         raise click.UsageError("--open requires --report DIR")
     likeness = read_like(like)
+    programs = ProgramChoice(allow_commands=allow_commands, app=app, app_members=app_members)
+    if app:
+        on = "sim" if on == "auto" else on
+        programs.check_backends(on)
     with files_read(file.path) as inputs:
         grid, which = choose_grid(file.path, settings, on, skip_idle=skip_idle, like=likeness)
+        if app:
+            grid.adapt = programs.apply
         store = open_store(cache_dir, "sweep")
-        sweep = Sweep(grid, seeds, store, "" if allow_commands else "add --allow-commands")
+        sweep = Sweep(grid, seeds, store, "" if allow_commands or app else "add --allow-commands")
+    fix_hash_seed(sweep.scenarios, inputs)
     check_outputs(inputs, {"--json": json_path, "--csv": csv_path, "--parquet": parquet_path})
     echo_notes(sweep.scenarios[0])
     if which:
@@ -142,7 +153,7 @@ def command(
         words += ["--like", like] if like else []
         words += ["--on", on] if on != "auto" else []
         words += ["--skip-idle"] if skip_idle else []
-        words += ["--allow-commands"] if allow_commands else []
+        words += programs.arguments
         _report(sweep, report, jobs, words, is_complete=is_complete, open_browser=open_browser)
     return 0 if is_complete else OPERATION_FAILED
 

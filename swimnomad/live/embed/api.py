@@ -108,7 +108,8 @@ class PendingMember:
     def start(self) -> BlockingMember:
         """Join without a `with` block. The member runs until `leave` or the program's exit."""
         if simulated.process is not None:
-            raise UsageError("blocking code is not simulated; use `async with swimnomad.join()`")
+            error = UsageError("blocking code is not simulated; use `async with swimnomad.join()`")
+            simulated.process.fail_here(error)
         session = self._begin()
         try:
             session.ready.result()

@@ -8,10 +8,11 @@ from collections.abc import Callable
 from concurrent.futures import Future
 from contextlib import suppress
 from functools import partial
-from typing import ClassVar, Protocol, TypeVar
+from typing import ClassVar, NoReturn, Protocol, TypeVar
 
 import trio
 
+from swimnomad.errors import UsageError
 from swimnomad.live.embed.options import MemberOptions
 from swimnomad.live.embed.session import MemberSession
 
@@ -86,6 +87,8 @@ class SimulatedProcess(Protocol):
     def default_name(self) -> str: ...
 
     def join(self, options: MemberOptions) -> MemberSession: ...
+
+    def fail_here(self, error: UsageError) -> NoReturn: ...
 
 
 class _Simulated(threading.local):

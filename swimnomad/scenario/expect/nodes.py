@@ -24,6 +24,7 @@ _NOTHING = Usage(0, 0)
 class LoadCheck(CheckKind, tag="load", rename="kebab"):
     """No node's average send rate exceeds `messages-per-second` or `bytes-per-second`."""
 
+    NEEDS_MEMBER: ClassVar[bool] = True
     IS_COSTLY: ClassVar[bool] = True
     NEEDS_TIME: ClassVar[bool] = True
     messages_per_second: float | None = None
@@ -155,6 +156,7 @@ class ArrivalCheck(CheckKind):
 class EventDeliveredCheck(ArrivalCheck, tag="event-delivered"):
     """The user event `name` has reached every running node of `to`."""
 
+    NEEDS_MEMBER: ClassVar[bool] = True
     SENT_BY: ClassVar = EventStep
     to: Targets = ("*",)
 
@@ -168,6 +170,7 @@ class EventDeliveredCheck(ArrivalCheck, tag="event-delivered"):
 class QueryAnsweredCheck(ArrivalCheck, tag="query-answered", rename={"by": "by"}):
     """Every running node of `by` has answered or acknowledged the query `name`."""
 
+    NEEDS_MEMBER: ClassVar[bool] = True
     SENT_BY: ClassVar = QueryStep
     VERB: ClassVar[tuple[str, str]] = ("get replies from", "got replies from")
     by: Targets = ("*",)
@@ -182,6 +185,7 @@ class QueryAnsweredCheck(ArrivalCheck, tag="query-answered", rename={"by": "by"}
 class NoErrorsCheck(CheckKind, tag="no-errors"):
     """No node has dropped a message or seen a name conflict. Real agents do not report drops."""
 
+    NEEDS_MEMBER: ClassVar[bool] = True
     NEEDS: ClassVar = Inspection
     KIND: ClassVar = "count"
     EXPECTED: ClassVar[str] = "no errors"
@@ -209,6 +213,7 @@ class NoErrorsCheck(CheckKind, tag="no-errors"):
 class HealthScoreCheck(CheckKind, tag="health-score"):
     """No running node has a local health score above `max`; 0 is healthy."""
 
+    NEEDS_MEMBER: ClassVar[bool] = True
     KIND: ClassVar = "state"
     SHORT: ClassVar[str] = "max"
     IS_COSTLY: ClassVar[bool] = True
@@ -248,6 +253,7 @@ class HealthScoreCheck(CheckKind, tag="health-score"):
 class InvariantsCheck(CheckKind, tag="invariants"):
     """No protocol invariant is violated. They are checked after every input of every node."""
 
+    NEEDS_MEMBER: ClassVar[bool] = True
     NEEDS: ClassVar = Inspection
     KIND: ClassVar = "count"
     EXPECTED: ClassVar[str] = "no invariant is violated"

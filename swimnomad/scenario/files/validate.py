@@ -195,6 +195,8 @@ class _Validator(Survey):
             yield from lacking
         elif args.NEEDS_SERF and not product.serf:
             yield Problem(key, f"{word} requires Serf, which {product.title} does not use")
+        elif args.NEEDS_MEMBER and self.cluster.app_members:
+            yield Problem(key, f"{word} requires swimnomad's gossip, which app-members replaces")
         if args.NEEDS_RAFT:
             yield from self._raft(word, key)
 

@@ -112,5 +112,8 @@ def _errors(run: ObservedRun) -> Clauses:
 def _notes(run: ObservedRun) -> Iterator[str]:
     yield printable(describe_steps(run))
     yield from run.scenario.notes
+    cluster = run.scenario.cluster
+    if cluster.app and not (cluster.app_members or run.result.app_errors) and run.result.bytes == 0:
+        yield "No member gossiped. If the application has its own protocol, set app-members."
     if run.facts.has_app_timings:
         yield "Members used the timings given to join(), which time limits do not reflect."

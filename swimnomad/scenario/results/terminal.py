@@ -170,5 +170,7 @@ def _details(result: Result) -> Iterator[str]:
     if result.messages is not None:
         how = " (partly computed)" if result.skipped and result.skipped.jumps else ""
         yield f"sent: {result.messages} messages, {result.bytes} bytes{how}"
+    if result.app_messages:
+        yield f"app sent: {result.app_messages} packets and connections, {result.app_bytes} bytes"
     if result.journal_sha256:
         yield f"journal: sha256 {result.journal_sha256}"

@@ -13,6 +13,14 @@ APP_PASSED = CheckResult("app", True, "no exception", "the application raised no
 _LIBRARIES = ("swimnomad", "asyncio", "trio", "concurrent", "contextlib")
 
 
+def message_of(error: BaseException) -> str:
+    """Return `str(error)`, which runs the application's code and so may fail."""
+    try:
+        return str(error)
+    except (Exception, SystemExit):
+        return "<exception str() failed>"
+
+
 def app_error(node: str, time: float, error: BaseException) -> AppError:
     """Describe an exception, without the frames of swimnomad and of the event loop."""
     report = traceback.TracebackException.from_exception(error)
@@ -23,7 +31,7 @@ def app_error(node: str, time: float, error: BaseException) -> AppError:
         if frame.f_globals.get("__name__", "").partition(".")[0] not in _LIBRARIES
     ]
     kind = type(error).__name__
-    headline = ": ".join([kind, *redact(str(error)).splitlines()[:1]])
+    headline = ": ".join([kind, *redact(message_of(error)).splitlines()[:1]])
     origin = "".join(f" in {last.name}, line {last.lineno}" for last in report.stack[-1:])
     text = printable(redact("".join(report.format())), keep="\n").rstrip()
     return AppError(node, round(time, 6), printable(headline), printable(kind + origin), text)

@@ -52,7 +52,7 @@ from swimnomad.scenario.runtime.pair_watch import Allowed, KindOf, PairWatch
 from swimnomad.scenario.runtime.result import AppError
 from swimnomad.scenario.runtime.tokens import History
 from swimnomad.scenario.spec.targets import NodePlaces, OfStep
-from swimnomad.sim.traffic import MtuCounts
+from swimnomad.sim.traffic import MtuCounts, Traffic
 
 DEAD: Container[str] = frozenset(("failed", "left", "none"))
 ALIVE: Container[str] = frozenset(("alive",))
@@ -129,6 +129,8 @@ class Facts:
         self.errors: list[tuple[float, str, str]] = []
         self.error_count = 0
         self.app_errors: dict[AppError, BaseException] = {}
+        self.app_traffic = Traffic()
+        """What the application's own sockets have sent to other nodes."""
         self.has_app_timings = False
         """Whether the application gave a member other timings than the cluster's."""
         self.watches: list[PairWatch] = []

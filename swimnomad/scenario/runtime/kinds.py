@@ -73,6 +73,8 @@ class StepKind(Value, frozen=True, rename=_key):
     ENDED_BY: ClassVar[str] = ""
     """The step that undoes this step; empty if the effect ends automatically."""
     NEEDS_RAFT: ClassVar[bool] = False
+    NEEDS_MEMBER: ClassVar[bool] = False
+    """Whether it has no meaning for an application with its own gossip protocol."""
     NEEDS_SERF: ClassVar[bool] = False
     DETECTED_NODES: ClassVar[str] = ""
     """The term for the nodes that peers should mark failed afterwards; empty if there are none."""
@@ -197,6 +199,8 @@ class CheckKind(msgspec.Struct, dict=True, rename={"seen": "as", "by": "seen-by"
     NEEDS_TIME: ClassVar[bool] = False
     """Whether the check needs time to pass. This is implied for the kind `count`."""
     NEEDS_RAFT: ClassVar[bool] = False
+    NEEDS_MEMBER: ClassVar[bool] = False
+    """Whether it has no meaning for an application with its own gossip protocol."""
     NEEDS_SERF: ClassVar[bool] = False
     HAS_BOUND: ClassVar[bool] = False
     """Whether the check supports `within: bound`."""

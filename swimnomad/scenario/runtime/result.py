@@ -180,6 +180,8 @@ class Result(Value, frozen=True):
         running_clients_down: Those among them that were running or paused at that time.
         client_down_periods: Every such period, in order of its start.
         app_errors: The exceptions in the cluster's `app`, in order.
+        app_messages: UDP packets and TCP connections from the sockets of the `app` to other nodes,
+            which `messages` does not include; null without an `app`, as is `app_bytes`.
         headline: One sentence with the worst thing that happened.
         facts: Further findings, by label.
         notes: Sentences on what was run and assumed.
@@ -226,6 +228,8 @@ class Result(Value, frozen=True):
     facts: dict[str, str] | None = None
     notes: tuple[str, ...] = ()
     fault_costs: tuple[FaultCost, ...] = ()
+    app_messages: int | None = None
+    app_bytes: int | None = None
 
     def to_json(self) -> builtins.bytes:
         """Encode the result as JSON, with the fields in declaration order."""

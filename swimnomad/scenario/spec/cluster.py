@@ -106,6 +106,8 @@ class ScenarioCluster(Value, frozen=True, rename="kebab"):
     of any other product gossip, and the loader adds them to the nodes."""
     app: str = ""
     """The async function that each simulated node calls with its name: `package.module:main`."""
+    app_members: str = ""
+    """The function that returns a node's member list, if `app` has its own gossip protocol."""
     app_dir: str = ""
     """The first directory in which to look for `app`. Default: that of the scenario file."""
     app_loop: Literal["asyncio", "trio"] | None = None

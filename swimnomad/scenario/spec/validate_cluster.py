@@ -77,6 +77,11 @@ def _app(cluster: ScenarioCluster, on: str) -> Problems:
     if not cluster.app:
         if cluster.app_dir or cluster.app_loop:
             yield Problem(f"cluster.app-{'dir' if cluster.app_dir else 'loop'}", "requires `app`")
+        if cluster.app_members:
+            yield Problem("cluster.app-members", "requires `app`")
+    elif cluster.app_members and not re.fullmatch(r"[\w.]+:[\w.]+", cluster.app_members):
+        text = f"expected package.module:function, got {cluster.app_members!r}"
+        yield Problem("cluster.app-members", text)
     elif not re.fullmatch(r"[\w.]+:[\w.]+", cluster.app):
         yield Problem("cluster.app", f"expected package.module:function, got {cluster.app!r}")
     elif on != "sim":

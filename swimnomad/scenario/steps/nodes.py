@@ -31,6 +31,7 @@ JOIN_WAIT, JOIN_POLL = 10.0, 0.01
 class JoinStep(StepKind, frozen=True, tag="join"):
     """Joins nodes to others (`to`, default: a random node), and waits for the result."""
 
+    NEEDS_MEMBER: ClassVar[bool] = True
     SHORT: ClassVar[str] = "target"
     LIVE: ClassVar[str] = "`PUT /v1/agent/join`"
     CHANGES_MEMBERS: ClassVar[bool] = True
@@ -76,6 +77,7 @@ async def _leave(run: StepContext, names: Sequence[str]) -> None:
 class ForceLeaveStep(NodeStep, frozen=True, tag="force-leave"):
     """Asks the node `by` (default: a random node) to force nodes into the `left` state."""
 
+    NEEDS_MEMBER: ClassVar[bool] = True
     NEEDS: ClassVar = SerfRequests
     NOUN: ClassVar[str] = "a force-leave"
     LOOK: ClassVar = FaultLook("force-leave", "host", is_instant=True)
@@ -104,6 +106,7 @@ class ForceLeaveStep(NodeStep, frozen=True, tag="force-leave"):
 class PruneStep(ForceLeaveStep, frozen=True, tag="prune"):
     """Like `force-leave` by the node `by`, but also removes the nodes from all member lists."""
 
+    NEEDS_MEMBER: ClassVar[bool] = True
     NOUN: ClassVar[str] = "a prune"
     LOOK: ClassVar = FaultLook("prune", "host", is_instant=True)
     LIVE: ClassVar[str] = "with `prune`"

@@ -33,6 +33,7 @@ ROUNDING = 1e-9
 class EventStep(StepKind, frozen=True, tag="event"):
     """Broadcasts the user event `name` with `payload` from `target` (default: a random node)."""
 
+    NEEDS_MEMBER: ClassVar[bool] = True
     NEEDS: ClassVar = SerfRequests
     SHORT: ClassVar[str] = "name"
     LIVE: ClassVar[str] = "`PUT /v1/swimnomad/event`"
@@ -62,6 +63,7 @@ class QueryStep(EventStep, frozen=True, tag="query"):
     The step waits for the query's timeout. `relay` is the number of nodes that relay each reply.
     """
 
+    NEEDS_MEMBER: ClassVar[bool] = True
     LIVE: ClassVar[str] = "`PUT /v1/swimnomad/query`"
     RANGES: ClassVar[Mapping[str, tuple[int, int]]] = {"relay": (0, RELAY_FACTOR_MAX)}
     TEXT: ClassVar[str] = "send query {step.name} from {who}"
@@ -80,6 +82,7 @@ class KeyRotateStep(NodeStep, frozen=True, tag="key-rotate"):
     have applied it. Requires `encrypt`.
     """
 
+    NEEDS_MEMBER: ClassVar[bool] = True
     NEEDS: ClassVar = SerfRequests
     LIVE: ClassVar[str] = "`/v1/agent/keyring`"
     NEEDS_SERF: ClassVar[bool] = True
@@ -124,6 +127,7 @@ class Tags(Protocol):
 class TagsStep(NodeStep, frozen=True, tag="tags"):
     """Adds (`set`) and removes (`remove`) tags. Real agents take tags from their configuration."""
 
+    NEEDS_MEMBER: ClassVar[bool] = True
     NEEDS: ClassVar = Tags
     SHORT: ClassVar[str] = ""
     LIVES: ClassVar[tuple[Life, ...]] = ("running",)
@@ -222,6 +226,7 @@ class FloodStep(StepKind, frozen=True, tag="flood"):
     Each node gets `rate` UDP packets of `size` bytes per second, `for` a time.
     """
 
+    NEEDS_MEMBER: ClassVar[bool] = True
     NEEDS: ClassVar = Flooding
     IS_UNIVERSAL: ClassVar[bool] = True
     NOUN: ClassVar[str] = "a packet flood"
@@ -260,6 +265,7 @@ class Forgery(Protocol):
 class AnnounceStep(NodeStep, frozen=True, tag="announce"):
     """Announces `count` (default: 3) nonexistent servers to nodes, from outside the cluster."""
 
+    NEEDS_MEMBER: ClassVar[bool] = True
     NEEDS: ClassVar = Forgery
     LOOK: ClassVar = FaultLook("forged members", "host", is_instant=True)
     RANGES: ClassVar[Mapping[str, tuple[int, int]]] = {"count": (1, 100)}

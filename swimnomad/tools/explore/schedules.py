@@ -315,6 +315,9 @@ def random_scenario(base: Scenario, rng: random.Random, settle: float) -> Scenar
     if cluster.app:  # These test the decoder. A real kernel drops a corrupt packet by its checksum.
         junk = {word for word, kind in STEPS.items() if kind in (CorruptStep, FloodStep)}
         trouble = {word: draw for word, draw in trouble.items() if word not in junk}
+    if cluster.app_members:
+        ours = {word for word, kind in STEPS.items() if kind.NEEDS_MEMBER}
+        trouble = {word: draw for word, draw in trouble.items() if word not in ours}
     words, weights = _vocabulary(rng, trouble)
     count = rng.randint(1, STEPS_MAX)
     pause_mean = rng.uniform(*WINDOW) * cluster.scale / count
@@ -337,7 +340,7 @@ def random_scenario(base: Scenario, rng: random.Random, settle: float) -> Scenar
         cluster=cluster,
         network=base.network,
         steps=tuple(steps),
-        expect=EXPECTED,
+        expect=(CONVERGES,) if cluster.app_members else EXPECTED,
         duration=round(length_of(steps) + settle, 1),
     )
 
@@ -354,12 +357,10 @@ def _vocabulary(rng: random.Random, trouble: Mapping[str, Draw]) -> tuple[list[s
 
 
 INVARIANTS_HOLD = (Expectation(InvariantsCheck(), always=True),)
-EXPECTED = (
-    *INVARIANTS_HOLD,
-    # The invariant decides whether nodes that lost each other's addresses must converge. This check
-    # only ends the run as soon as the cluster has converged.
-    Expectation(ConvergedCheck(), within="bound"),
-)
+# The invariant decides whether nodes that lost each other's addresses must converge. This check
+# only ends the run as soon as the cluster has converged.
+CONVERGES = Expectation(ConvergedCheck(), within="bound")
+EXPECTED = (*INVARIANTS_HOLD, CONVERGES)
 
 
 def length_of(steps: list[TimedStep] | tuple[TimedStep, ...]) -> float:

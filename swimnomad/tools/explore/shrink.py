@@ -20,11 +20,11 @@ from swimnomad.base.faults import Latency
 from swimnomad.base.names import Value
 from swimnomad.errors import SwimnomadError
 from swimnomad.scenario.files.validate import problems
-from swimnomad.scenario.runtime.kinds import Scenario, TimedStep
+from swimnomad.scenario.runtime.kinds import Expectation, Scenario, TimedStep
 from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster
 from swimnomad.scenario.steps.requests import EventStep
-from swimnomad.tools.explore.schedules import INVARIANTS_HOLD
-from swimnomad.tools.explore.trial import BrokenInvariant, run_trial
+from swimnomad.tools.explore.schedules import CONVERGES, INVARIANTS_HOLD
+from swimnomad.tools.explore.trial import DIVERGED, BrokenInvariant, run_trial
 
 RUNS_MAX = 400
 """Maximum number of runs spent on shrinking one failure."""
@@ -66,7 +66,9 @@ class Shrinker:
         on_run: Callable[[int], None] | None = None,
     ) -> None:
         # Fix the duration: nothing else ends a run that only checks invariants.
-        expect = () if scenario.cluster.app else INVARIANTS_HOLD
+        expect: tuple[Expectation, ...] = () if scenario.cluster.app else INVARIANTS_HOLD
+        if failure.invariant == DIVERGED:
+            expect = (replace(CONVERGES, within=None),)
         self._best = replace(scenario, expect=expect, duration=float(math.ceil(seconds)))
         self._seed = seed
         self._failure = failure
@@ -112,6 +114,8 @@ class Shrinker:
         failure = outcome.failure
         if failure is None or failure.invariant != self._failure.invariant or outcome.cut_short:
             return False
+        if failure.invariant == DIVERGED and outcome.cluster_seconds > candidate.duration + 1:
+            return False  # The trial was extended, but the saved file would not be.
         self._best, self._failure = candidate, failure
         return True
 
@@ -267,7 +271,7 @@ def _plainer_cluster(scenario: Scenario) -> Iterator[Scenario]:
         yield replace(scenario, network=NetworkSpec())
     usual = ScenarioCluster(product=scenario.cluster.product, app=scenario.cluster.app)
     for field in ScenarioCluster.__struct_fields__:
-        is_fixed = field in ("nodes", "regions", "app_dir", "app_loop")
+        is_fixed = field in ("nodes", "regions", "app_dir", "app_loop", "app_members")
         if not is_fixed and getattr(scenario.cluster, field) != getattr(usual, field):
             cluster = replace(scenario.cluster, **{field: getattr(usual, field)})
             yield replace(scenario, cluster=cluster)

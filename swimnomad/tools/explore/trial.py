@@ -10,14 +10,18 @@ from swimnomad.base.names import Value
 from swimnomad.errors import ConfigError, OperationError
 from swimnomad.scenario.backends.sim.backend import SimBackend
 from swimnomad.scenario.expect.views import ConvergedCheck
+from swimnomad.scenario.files.validate import minimum_length
 from swimnomad.scenario.runner import Runner
 from swimnomad.scenario.runtime.backend import run_to_end
+from swimnomad.scenario.runtime.check_context import wrong_views
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.kinds import Scenario, word_of
 from swimnomad.scenario.runtime.linearizability import KeyAccess, judge_registers
 
 LINEARIZABLE = "linearizable"
 """Failure name for a non-linearizable history of client operations."""
+DIVERGED = "convergence"
+"""The invariant that an application's own protocol converges once the faults have ended."""
 BUG = "stopped by a bug"
 """Failure name for an unhandled exception outside the protocol cores."""
 
@@ -75,7 +79,21 @@ def _run(scenario: Scenario, seed: int) -> tuple[TrialOutcome, float]:
     converged = word_of(ConvergedCheck)
     has_agreed = all(check.passed for check in result.checks if check.name == converged)
     rest = 0.0 if has_agreed or scenario.cluster.app else backend.patience(result.nodes)
+    if scenario.cluster.app_members and result.convergence_s is None and not cut_short:
+        rest = scenario.cluster.bound(result.nodes).total
+        if (calm := _calm_seconds(scenario, backend, facts)) >= rest:
+            wrong = wrong_views(facts.converged, facts)
+            failure = BrokenInvariant(DIVERGED, f"{calm:.0f} s after the last fault, {wrong}")
     return TrialOutcome(failure, cut_short, result.cluster_seconds), rest
+
+
+def _calm_seconds(scenario: Scenario, backend: SimBackend, facts: Facts) -> float:
+    """Return for how long there has been no step, and no fault other than stopped nodes."""
+    hosts = backend.world.hosts
+    if "paused" in facts.lives.values() or any(hosts[name].has_fault for name in facts.running):
+        return 0.0
+    changes = [fault.end if fault.end <= backend.now else fault.start for fault in facts.faults.all]
+    return backend.now - max([minimum_length(scenario.steps), *changes])
 
 
 def unexplained(accesses: Iterable[KeyAccess]) -> BrokenInvariant | None:

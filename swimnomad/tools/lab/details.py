@@ -77,7 +77,9 @@ def inspect_node(sim: SimBackend, name: str, life: str, record: RecordView) -> N
     host, core = sim.cluster.host(name), sim.cluster.core(name)
     swim, log = find_gossip_node(host.core), record.log_of(name)
     if swim is None or core is None:
-        return NodeDetails(name, life, log=log)
+        listed, changes = sim.cluster.app_lists.get(name, {}), record.changes_at(name)
+        rows = [TableRow(peer, status, None, changes.get(peer)) for peer, status in listed.items()]
+        return NodeDetails(name, life, rows, log=log)
     names = {spec.member_name: one for one, spec in sim.cluster.specs.items()}
     places = {one: place for place, one in enumerate(sim.cluster.specs)}
     ahead = host.clock_time - sim.now
@@ -100,7 +102,8 @@ def suspects_of(sim: SimBackend, name: str) -> set[str]:
     """Return the names of the nodes that a simulated node suspects."""
     swim = find_gossip_node(sim.cluster.host(name).core)
     if swim is None:
-        return set()
+        listed = sim.cluster.app_lists.get(name, {})
+        return {peer for peer, status in listed.items() if status == "suspect"}
     members = {entry.name for entry in swim.table if entry.state == NodeState.SUSPECT}
     return {node for node, spec in sim.cluster.specs.items() if spec.member_name in members}
 

@@ -13,7 +13,7 @@ import operator
 import os
 import sys
 import weakref
-from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from copy import copy
 from pathlib import Path
@@ -132,7 +132,9 @@ class Simulation(StepMethods[StepResult]):
             built-in network.
         skip_idle: Whether to skip the time in which nothing can change.
         app: An async function that each node calls with its name, or `package.module:function`.
-            In it, `join` gives a simulated member, and time is simulated.
+            In it, `join` gives a simulated member, and sockets, time and randomness are simulated.
+        members: For an `app` with its own gossip protocol, a function that takes a node's name and
+            returns the nodes that it lists as alive, or a dictionary with the status of each.
         cluster: The other keys of a scenario file's `cluster` section; see `ClusterOptions`.
 
     Raises:
@@ -148,12 +150,14 @@ class Simulation(StepMethods[StepResult]):
         network: Mapping[str, object] | str | os.PathLike[str] | None = None,
         skip_idle: bool = False,
         app: Callable[[str], Awaitable[object]] | str | None = None,
+        members: Callable[[str], Iterable[object]] | str | None = None,
         **cluster: Unpack[ClusterOptions],
     ) -> None:
-        known = ["nodes", "seed", "network", "skip_idle", "app", *ClusterOptions.__annotations__]
-        reject_unknown("Simulation", cluster, known)
+        known = ["nodes", "seed", "network", "skip_idle", "app", "members"]
+        reject_unknown("Simulation", cluster, [*known, *ClusterOptions.__annotations__])
         self._seed = operator.index(seed)
-        section = given({"nodes": nodes, **_app_keys(app), **cluster_section(cluster)})
+        functions = _function_keys("app-members", members) | _function_keys("app", app)
+        section = given({"nodes": nodes, **functions, **cluster_section(cluster)})
         with files_read() as self._inputs:
             top = {"name": name, "cluster": section, "network": network, "skip-idle": skip_idle}
             setup = replace(parse(given(top)), exact_timing=True)
@@ -168,7 +172,8 @@ class Simulation(StepMethods[StepResult]):
             from swimnomad.scenario.backends.sim.application import Application
 
             main = None if isinstance(app, str) else app
-            self._app = Application(setup.cluster, main, is_recorded=True)
+            lister = None if isinstance(members, str) else members
+            self._app = Application(setup.cluster, main, lister, is_recorded=True)
             weakref.finalize(self, self._app.close)
         with self._advancing() as playback:
             self._script.started(playback.now)
@@ -328,6 +333,19 @@ class Simulation(StepMethods[StepResult]):
         lives, cluster = playback.facts.lives, playback.backend.cluster
         if node not in lives:
             raise UsageError(f"unknown node {node!r}{did_you_mean(node, lives)}")
+        if node in cluster.app_lists:
+            statuses = {**cluster.app_lists[node], node: "alive"}
+            return [
+                MemberView(
+                    name=name,
+                    address=cluster.host(name).address.host,
+                    status="alive" if statuses[name] == "suspect" else statuses[name],
+                    suspected=statuses[name] == "suspect",
+                    tags={},
+                )
+                for name in lives
+                if name in statuses
+            ]
         core = cluster.core(node)
         if core is None or lives[node] not in ("running", "paused"):
             raise UsageError(f"{node} has no member list, because it is not running")
@@ -386,9 +404,11 @@ class Simulation(StepMethods[StepResult]):
 
         With the same seed, the file gives the same events and ends at the current time.
         """
-        if self._script.setup.cluster.app == UNNAMED_APP:
+        cluster = self._script.setup.cluster
+        if UNNAMED_APP in (cluster.app, cluster.app_members):
             raise UsageError(
-                "to be saved, the app must be a top-level function of an imported module"
+                "to be saved, the app and members must each be a top-level function "
+                "of an imported module"
             )
         comment = f"Saved from Python. To replay: swimnomad run FILE --seed {self._seed}"
         comment += " --allow-commands" if self._app else ""
@@ -545,13 +565,13 @@ class Simulation(StepMethods[StepResult]):
         Path(path).write_text(text, encoding="utf-8", newline="\n")
 
 
-def _app_keys(app: object) -> dict[str, object]:
-    """Return the keys with which a scenario file names an application."""
+def _function_keys(key: str, app: object) -> dict[str, object]:
+    """Return the keys with which a scenario file names a function of the application."""
     if app is None or isinstance(app, str):
-        return {"app": app}
+        return {key: app}
     module, name = sys.modules.get(getattr(app, "__module__", "")), getattr(app, "__name__", "")
     spec = getattr(module, "__spec__", None)
     if spec is None or not spec.has_location or getattr(module, name, None) is not app:
-        return {"app": UNNAMED_APP}
+        return {key: UNNAMED_APP}
     depth = len(spec.parent.split(".")) if spec.parent else 0
-    return {"app": f"{spec.name}:{name}", "app-dir": Path(spec.origin).parents[depth]}
+    return {key: f"{spec.name}:{name}", "app-dir": Path(spec.origin).parents[depth]}

@@ -77,6 +77,8 @@ class Grid:
         self.on = on or "sim"
         self._load = load or partial(load_tree, path=path, on=on, like=like)
         self.path = path
+        self.adapt: Callable[[Scenario], Scenario] = lambda scenario: scenario
+        """Changes each scenario after the settings have been applied."""
         self.settings = tuple(settings)
         keys = [setting.key for setting in settings]
         for key in keys:
@@ -117,7 +119,7 @@ class Grid:
             root = _replaced(root, parts, _value_node(key, value), "")
         assert isinstance(root, yaml.MappingNode)
         try:
-            return self._load(root)
+            return self.adapt(self._load(root))
         except ConfigError as error:
             own = f"{self.path}:{_MARK.line + 1}: "
             # Errors are sorted by line, and the others usually follow from an invalid value.

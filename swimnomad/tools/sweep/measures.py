@@ -61,6 +61,11 @@ class Measure:
         return self.title + per.get(self.quantity, "")
 
 
+def _gossip(ours: int | None, app: int | None) -> int | None:
+    """Return the application's traffic if it has taken the place of our gossip."""
+    return app if ours == 0 and app else ours
+
+
 def _per_node_second(total: float | None, result: Result) -> float | None:
     seconds = result.nodes * result.cluster_seconds
     return total / seconds if total is not None and seconds else None
@@ -95,13 +100,13 @@ MEASURES: Mapping[str, Measure] = {
         "messages",
         Quantity.RATE,
         "messages sent per node per second",
-        lambda result: _per_node_second(result.messages, result),
+        lambda result: _per_node_second(_gossip(result.messages, result.app_messages), result),
     ),
     "bytes_per_node_second": Measure(
         "bytes",
         Quantity.BYTES,
         "bytes sent per node per second",
-        lambda result: _per_node_second(result.bytes, result),
+        lambda result: _per_node_second(_gossip(result.bytes, result.app_bytes), result),
     ),
     FLAPS: Measure(
         "flaps",

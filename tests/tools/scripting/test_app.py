@@ -268,13 +268,8 @@ async def spin():
 @pytest.mark.parametrize(
     ("library", "call", "complaint"),
     [
-        ("asyncio", lambda: asyncio.open_connection("127.0.0.1", 1), "sockets are not simulated"),
-        ("asyncio", lambda: asyncio.start_server(print, "127.0.0.1"), "sockets are not simulated"),
-        ("asyncio", lambda: asyncio.to_thread(int), "threads are not simulated"),
         ("asyncio", lambda: asyncio.create_subprocess_exec("true"), "subprocesses are not"),
-        ("trio", partial(trio.open_tcp_stream, "127.0.0.1", 1), "sockets.* are not simulated"),
         ("trio", partial(trio.lowlevel.wait_readable, 0), "pipes are not simulated"),
-        ("trio", lambda: trio.to_thread.run_sync(int), "threads.* are not simulated"),
         ("trio", partial(trio.run_process, ["true"]), "subprocesses.* are not simulated"),
         ("trio", lambda: swimnomad.join().start(), "blocking code is not simulated"),
         ("trio", lambda: swimnomad.join("db").__aenter__(), "no simulated node with this name"),

@@ -6,15 +6,21 @@ import inspect
 import os
 import sys
 from collections.abc import Awaitable, Callable, Iterator
+from contextlib import redirect_stderr, redirect_stdout
 from functools import partial
 from itertools import count
 from pkgutil import resolve_name
 from types import ModuleType
+from typing import Any
 
 from swimnomad.base.texts import printable
 from swimnomad.errors import ConfigError
+from swimnomad.scenario.runtime.app_failures import message_of
 from swimnomad.scenario.spec.cluster import ScenarioCluster
-from swimnomad.sim.app.process import AppProcess, Fail
+from swimnomad.sim.app.hooks.install import install_hooks
+from swimnomad.sim.app.member_list import Members
+from swimnomad.sim.app.output import CapturedStream
+from swimnomad.sim.app.process import AppProcess, Fail, Program
 
 Main = Callable[[str], Awaitable[object]]
 
@@ -25,6 +31,7 @@ class Application:
     Args:
         cluster: The cluster, whose `app` is imported unless `main` is given.
         main: The function that each process calls.
+        members: The function that returns a node's member list, in place of `app_members`.
         is_recorded: Whether processes keep their turns for a replay.
 
     Attributes:
@@ -32,23 +39,38 @@ class Application:
     """
 
     def __init__(
-        self, cluster: ScenarioCluster, main: Main | None = None, *, is_recorded: bool = False
+        self,
+        cluster: ScenarioCluster,
+        main: Main | None = None,
+        members: Members | None = None,
+        *,
+        is_recorded: bool = False,
     ) -> None:
-        self._main = main or _import_main(cluster)
-        if not any(map(inspect.iscoroutinefunction, (self._main, type(self._main).__call__))):
-            raise ConfigError(f"app: expected an async function, got {self._main!r:.80}")
-        self._library = cluster.app_loop or _library_of(self._main)
+        install_hooks()
+        directories = [os.path.abspath(cluster.app_dir), os.getcwd()]
+        names = ["" if main else cluster.app, "" if members else cluster.app_members]
+        imported = _import(
+            list(filter(None, names)), directories, is_new_copy=not (main or members)
+        )
+        main, members = main or imported[cluster.app], members or imported.get(cluster.app_members)
+        if not any(map(inspect.iscoroutinefunction, (main, type(main).__call__))):
+            raise ConfigError(f"app: expected an async function, got {main!r:.80}")
+        if cluster.app_members and (not callable(members) or inspect.iscoroutinefunction(members)):
+            raise ConfigError(f"members: expected a plain function, got {members!r:.80}")
+        library = cluster.app_loop or _library_of(main)
+        self._program = Program(main, library, members, directories if imported else ())
+        self.has_members = members is not None
         self._processes: dict[str, AppProcess] = {}
         self._numbers: dict[str, Iterator[int]] = {}
         self.is_recorded = is_recorded
-        self.is_closed = False
+        self.is_closed = self.has_hung = False
         self.conditions: list[Callable[[], None]] = []
 
     def process(self, name: str, seed: str) -> AppProcess:
         """Return the process for one start of a node, which its seed identifies."""
         if seed not in self._processes:
             numbers = self._numbers.setdefault(name, count(1))
-            self._processes[seed] = AppProcess(self._main, self._library, name, seed, numbers)
+            self._processes[seed] = AppProcess(self._program, name, seed, numbers)
         return self._processes[seed]
 
     def check_conditions(self) -> list[Fail]:
@@ -69,20 +91,28 @@ class Application:
                 process.close()
 
 
-def _import_main(cluster: ScenarioCluster) -> Main:
-    """Import a new copy of the application's module, so that runs do not share its variables."""
-    module = cluster.app.partition(":")[0]
-    sys.path[:] = dict.fromkeys([cluster.app_dir or os.getcwd(), *sys.path, os.getcwd()])
-    previous = sys.modules.pop(module, None)
+def _import(names: list[str], directories: list[str], *, is_new_copy: bool) -> dict[str, Any]:
+    """Import functions. With a new copy of their modules, runs do not share variables."""
+    modules = {name.partition(":")[0] for name in names} if is_new_copy else set()
+    previous = {module: sys.modules.pop(module) for module in modules & sys.modules.keys()}
+    path, functions = list(sys.path), {}
+    sys.path[:] = [directories[0], *path, *directories[1:]]
     try:
-        main: Main = resolve_name(cluster.app)
+        # Standard output may be the result, and log handlers keep the stream that they find.
+        with (
+            redirect_stdout(CapturedStream("stdout", sys.stderr)),
+            redirect_stderr(CapturedStream("stderr", sys.stderr)),
+        ):
+            for name in names:
+                functions[name] = resolve_name(name)
     except (Exception, SystemExit) as error:
-        text = f"app: cannot import {cluster.app}: {type(error).__name__}: {error}"
+        text = f"app: cannot import {name}: {type(error).__name__}: {message_of(error)}"
         raise ConfigError(printable(text)) from error
     finally:
-        if previous is not None:
-            sys.modules[module] = previous
-    return main
+        # What the module itself has added stays.
+        sys.path[:] = [*(entry for entry in sys.path if entry not in path + directories), *path]
+        sys.modules.update(previous)
+    return functions
 
 
 def _library_of(main: Main) -> str:

@@ -149,13 +149,15 @@ class SimBackend(Backend):
         self._nodes = ClientNodes(self.cluster, self._facts.clients)
         events = SimEvents(self._facts, self._names, self.host_of)
         self.world.observers.append(events.on_event)
-        self._facts.close_calls.is_followed = True
+        self._facts.close_calls.is_followed = not cluster.app_members
         if self._facts.observer is not ignore:
             from swimnomad.scenario.backends.sim.watch import (
                 SimWatch,  # Only runs with an observer need this module.
             )
 
-            self.watch = SimWatch(self.world, self._facts.observer, self._names)
+            self.watch = SimWatch(
+                self.world, self._facts.observer, self._names, self._facts.app_traffic
+            )
             self.watch.follow_servers(self.cluster)
             events.add_handlers(self.watch.handlers)
         self._sites = sites_in_turn(network.sites)
@@ -194,9 +196,11 @@ class SimBackend(Backend):
             from swimnomad.scenario.backends.sim.application import Application
 
             self._app = app = self._app or Application(cluster)
-            return AppCluster(
+            nodes = AppCluster(
                 self.world, self._core_factory, app, self._facts, self._names, self._logs
             )
+            nodes.add_hosts(cluster.node_regions.items())
+            return nodes
         if not cluster.raft:
             return SimCluster(self.world, self._core_factory)
         settings = raft_settings(cluster, cluster.agent_values)
@@ -431,6 +435,9 @@ class SimBackend(Backend):
         return (self._nodes.hosts.get(name) or self.cluster.host(name)).address.host
 
     async def checksum(self, name: str) -> str:
+        if name in self.cluster.app_lists:  # Protocols differ in how long they list the dead.
+            peers = (peer for peer, seen in self._facts.views[name].items() if seen == "alive")
+            return " ".join(sorted([name, *peers]))
         core = self.cluster.core(name)  # An application may run without a member.
         return self._checksums.of(core.serf.table) if core else ""
 

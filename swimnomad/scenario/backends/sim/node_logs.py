@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterable, Iterator
-from datetime import UTC, datetime, timedelta
+from datetime import timedelta
 
 from swimnomad.base.names import Address, Stream, Value, host_of_ip
 from swimnomad.base.texts import printable
@@ -18,11 +18,10 @@ from swimnomad.protocol.serf import events as serf
 from swimnomad.protocol.serf.node import SerfNode
 from swimnomad.protocol.swim import events as swim
 from swimnomad.protocol.swim import remarks
+from swimnomad.sim.clock import EPOCH
 from swimnomad.sim.streams import EPHEMERAL_PORT
 from swimnomad.sim.world import World
 
-EPOCH = datetime(2025, 1, 1, tzinfo=UTC)
-"""The time at which every simulation starts, so that a seed always gives the same logs."""
 BANNER = "==> Simulated Serf agent running!"
 _Line = tuple[str, str]
 """A level and a message."""
@@ -57,7 +56,7 @@ class NodeLogs:
         if node not in self._early:
             self._write(node, BANNER)
         self._early.discard(node)
-        self._write(node, f"    Node name: '{core.name}'")
+        self._write(node, f"    Node name: '{printable(core.name)}'")
         if product:
             self._write(node, f"    Simulated product: {product}")
         self._log(node, "INFO", "agent: Serf agent starting")
@@ -72,7 +71,8 @@ class NodeLogs:
     def note_leave(self, nodes: Iterable[str]) -> None:
         """Log that nodes were asked to leave."""
         for node in nodes:
-            self._log(node, "INFO", "agent: requesting graceful leave from Serf")
+            if node in self._processes:
+                self._log(node, "INFO", "agent: requesting graceful leave from Serf")
 
     def note(self, node: str, event: Value) -> None:
         """Log an event or a diagnostic, if upstream has a line for it."""

@@ -25,6 +25,7 @@ from swimnomad.protocol.swim.sent_kinds import SentCounts
 from swimnomad.scenario.backends.sim.events import SEEN, Handler
 from swimnomad.scenario.backends.sim.messages import SimMessages
 from swimnomad.sim.cluster import SimCluster
+from swimnomad.sim.traffic import Traffic
 from swimnomad.sim.world import World
 
 TICK = 1.0
@@ -40,9 +41,13 @@ class SimWatch:
         world: The simulated world.
         observer: Receives the events.
         names: Scenario node names, by member name. The caller may add entries later.
+        app_traffic: The counters of the application's sockets.
     """
 
-    def __init__(self, world: World, observer: RunObserver, names: Mapping[str, str]) -> None:
+    def __init__(
+        self, world: World, observer: RunObserver, names: Mapping[str, str], app_traffic: Traffic
+    ) -> None:
+        self._app_traffic, self._app_sampled = app_traffic, (0, 0)
         self._world = world
         self._observer = observer
         self._names = names
@@ -81,7 +86,7 @@ class SimWatch:
 
     def finish(self) -> None:
         """Publish the remaining traffic and packets at the end of the run."""
-        self._observer(TrafficSampled(self._world.now, self._sent.take()))
+        self._sample_traffic()
         self.messages.publish(math.inf)
 
     # --- events -----------------------------------------------------------------------------------
@@ -138,9 +143,17 @@ class SimWatch:
 
     # --- traffic ----------------------------------------------------------------------------------
 
+    def _sample_traffic(self) -> None:
+        kinds, app = self._sent.take(), self._app_traffic
+        messages, size = self._app_sampled
+        self._app_sampled = app.sendings, app.bytes_sent
+        if self._app_sampled != (messages, size):
+            kinds["app"] = app.sendings - messages, app.bytes_sent - size
+        self._observer(TrafficSampled(self._world.now, kinds))
+
     def _tick(self) -> None:
         now = self._world.now
-        self._observer(TrafficSampled(now, self._sent.take()))
+        self._sample_traffic()
         if now >= self._messages_due:
             self._messages_due = now + MESSAGES_INTERVAL
             self.messages.publish(now)

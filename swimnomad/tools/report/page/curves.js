@@ -18,6 +18,7 @@ const KINDS = [
   "user",
   "push-pull",
   "other",
+  "app",
 ];
 
 /** Draw the axes and grid, and return the functions that map values to coordinates. */

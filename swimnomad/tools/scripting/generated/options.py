@@ -32,6 +32,7 @@ class ClusterOptions(TypedDict, total=False):
     servers: int | str | Sequence[str]
     version: str
     clients: int | Sequence[str]
+    app_members: str
     app_dir: str
     app_loop: Literal["asyncio", "trio"] | None
     config: str | os.PathLike[str]
@@ -39,5 +40,5 @@ class ClusterOptions(TypedDict, total=False):
 
 def cluster_section(options: ClusterOptions) -> dict[str, object]:
     """Return the options with the keys that they have in a scenario file."""
-    keys = {"raft_protocol": "raft-protocol", "app_dir": "app-dir", "app_loop": "app-loop"}
+    keys = {"raft_protocol": "raft-protocol", "app_members": "app-members", "app_dir": "app-dir", "app_loop": "app-loop"}
     return {keys.get(name, name): value for name, value in options.items()}

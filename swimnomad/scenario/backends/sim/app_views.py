@@ -1,0 +1,52 @@
+"""Records the member lists of an application's own protocol in the facts of a run."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from swimnomad.clusters.events import ViewChanged
+from swimnomad.errors import UsageError
+from swimnomad.scenario.runtime.facts import Facts
+from swimnomad.sim.app.member_list import ListedStatus
+
+
+class AppViews:
+    """The latest list of each running node.
+
+    Attributes:
+        nodes: The node with each name and IP address, including earlier addresses.
+    """
+
+    def __init__(self, facts: Facts) -> None:
+        self.nodes: dict[str, str] = {}
+        self.lists: dict[str, dict[str, ListedStatus]] = {}
+        self._facts = facts
+
+    def update(self, now: float, observer: str, listed: Mapping[str, ListedStatus]) -> None:
+        """Record a node's new list. A member that it no longer contains has failed or left.
+
+        Raises:
+            UsageError: If an entry is not a node.
+        """
+        facts, before = self._facts, self.lists.get(observer, {})
+        after: dict[str, ListedStatus] = {}
+        for host, status in sorted(listed.items()):
+            if host not in self.nodes:
+                raise UsageError(f"members: expected a node's name or address, got {host!r:.80}")
+            if after.get(self.nodes[host]) != "alive":
+                after[self.nodes[host]] = status
+        for node, status in before.items():
+            if status in ("failed", "left"):
+                after.setdefault(node, status)
+            else:
+                after.setdefault(node, "left" if facts.lives[node] == "left" else "failed")
+        # Some protocols list a configured peer as failed until it first replies.
+        self.lists[observer] = after = {
+            node: status
+            for node, status in after.items()
+            if node != observer and (node in before or status != "failed")
+        }
+        for node, status in after.items():
+            if status != before.get(node):
+                facts.saw(now, observer, node, "alive" if status == "suspect" else status)
+                facts.observer(ViewChanged(now, observer, node, status))

@@ -1,0 +1,116 @@
+"""The effects and inputs of sockets, besides the stream inputs that the protocol core also gets."""
+
+from __future__ import annotations
+
+from swimnomad.base.faults import Transport
+from swimnomad.base.names import Address, Stream, Value
+from swimnomad.sim.streams import StreamInput
+
+ANY_HOST = "0.0.0.0"
+LOOPBACK = "127.0.0.1"
+WINDOW_STEP_BYTES = 65_536
+"""Data that a reader consumes before it lets the writer send as much again."""
+WINDOW_BYTES = 4 * WINDOW_STEP_BYTES
+"""Unread data at which a writer blocks."""
+
+
+class Binding(Value, frozen=True):
+    """The local address of a socket."""
+
+    transport: Transport
+    address: Address
+
+
+class SocketEffect(Value, frozen=True):
+    """A request from a socket to the network."""
+
+
+class Listen(SocketEffect, frozen=True):
+    """Start receiving packets, or up to `backlog` connections that are not yet accepted."""
+
+    binding: Binding
+    backlog: int = 0
+
+
+class Accept(SocketEffect, frozen=True):
+    """Free a place in a listener's backlog."""
+
+    binding: Binding
+
+
+class Unbind(SocketEffect, frozen=True):
+    """Undo `Listen`."""
+
+    binding: Binding
+
+
+class SendPacket(SocketEffect, frozen=True):
+    """Send a UDP packet."""
+
+    source: Address
+    to: Address
+    data: bytes
+
+
+class Connect(SocketEffect, frozen=True):
+    """Open a connection. `Connected` or `StreamFailed` follows."""
+
+    stream: Stream
+    source: Address
+    to: Address
+
+
+class Write(SocketEffect, frozen=True):
+    """Send data on a connection."""
+
+    stream: Stream
+    data: bytes
+
+
+class OpenWindow(SocketEffect, frozen=True):
+    """Let the peer send another `WINDOW_STEP_BYTES`. It gets an empty `StreamReceived`."""
+
+    stream: Stream
+
+
+class EndWriting(SocketEffect, frozen=True):
+    """Send end-of-stream, and continue to receive."""
+
+    stream: Stream
+
+
+class Close(SocketEffect, frozen=True):
+    """Close a connection, gracefully or with a reset."""
+
+    stream: Stream
+    is_reset: bool
+
+
+class Connected(Value, frozen=True):
+    """The input that completes `Connect`."""
+
+    stream: Stream
+
+
+class ConnectionArrived(Value, frozen=True):
+    """The input for a new connection in a listener's backlog."""
+
+    binding: Binding
+    stream: Stream
+    local: Address
+    remote: Address
+
+
+class PacketArrived(Value, frozen=True):
+    """The input for a UDP packet."""
+
+    binding: Binding
+    source: Address
+    data: bytes
+
+
+SocketInput = StreamInput | Connected | ConnectionArrived | PacketArrived
+
+
+def is_loopback(host: str) -> bool:
+    return host.startswith("127.")

@@ -1,0 +1,89 @@
+"""Sends what a process prints and logs to its node's log. Other threads are not affected."""
+
+from __future__ import annotations
+
+import logging
+import sys
+from collections.abc import Iterable
+from typing import Any
+
+from swimnomad.base.names import Value
+from swimnomad.sim.app.running import running
+from swimnomad.sim.app.watchdog import DEBUGGERS
+
+
+class Log(Value, frozen=True):
+    """The effect of a call to `logging` or `print`."""
+
+    level: str
+    logger: str
+    text: str
+
+
+class CapturedStream:
+    """Replaces `stdout` or `stderr`. Outside a process, it writes to `outer`."""
+
+    def __init__(self, name: str, outer: Any) -> None:  # noqa: ANN401 - text or binary
+        self._name, self.outer = name, outer
+
+    def write(self, data: str | bytes) -> int:
+        if running.process is None or sys._getframe(1).f_globals.get("__name__") in DEBUGGERS:
+            self.outer.write(data)
+        else:
+            text = data if isinstance(data, str) else bytes(data).decode(errors="replace")
+            running.process.write(self._name, text)
+        return len(data)
+
+    def writelines(self, lines: Iterable[str | bytes]) -> None:
+        for line in lines:
+            self.write(line)
+
+    def flush(self) -> None:
+        if not getattr(self.outer, "closed", True):  # A log handler may keep this for long.
+            self.outer.flush()
+
+    def isatty(self) -> bool:
+        return running.process is None and bool(self.outer.isatty())
+
+    @property
+    def buffer(self) -> CapturedStream:
+        return CapturedStream(self._name, getattr(self.outer, "buffer", None))
+
+    def __getattr__(self, name: str) -> object:
+        return getattr(self.outer, name)
+
+
+class OutputCapture(logging.Handler):
+    """Replaces the standard streams and the root logger's handlers between `start` and `stop`."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._stdout = CapturedStream("stdout", sys.stdout)
+        self._stderr = CapturedStream("stderr", sys.stderr)
+        self._handlers: list[logging.Handler] = []
+        self._root_level = logging.NOTSET
+
+    def start(self) -> None:
+        root = logging.root
+        self._root_level = root.level
+        self._handlers, root.handlers = root.handlers, [self]
+        self._stdout.outer, sys.stdout = sys.stdout, self._stdout
+        self._stderr.outer, sys.stderr = sys.stderr, self._stderr
+
+    def stop(self) -> None:
+        root = logging.root
+        sys.stdout, sys.stderr = self._stdout.outer, self._stderr.outer
+        root.handlers = self._handlers
+        if root.level != self._root_level:
+            root.setLevel(self._root_level)
+
+    def emit(self, record: logging.LogRecord) -> None:
+        if running.process is None:
+            for handler in self._handlers:
+                if record.levelno >= handler.level:
+                    handler.handle(record)
+            return
+        try:
+            running.process.emit(Log(record.levelname, record.name, self.format(record)))
+        except Exception:
+            self.handleError(record)

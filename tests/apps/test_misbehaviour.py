@@ -1,0 +1,239 @@
+"""Applications that hang, hide errors, print, or try to leave the simulation."""
+
+import asyncio
+import logging
+import os
+import signal
+import socket
+import subprocess
+import sys
+import threading
+import time
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+from pathlib import Path
+
+import anyio
+import pytest
+
+import swimnomad
+from swimnomad import ExpectationFailed, Simulation
+from swimnomad.sim.app import process, watchdog
+from tests.apps.support import value_of
+from tests.cli.cli_support import CommandLine
+
+
+def failure_of(function, **options):
+    """Return the only error of a node that calls an async function."""
+
+    async def main(name):
+        await anyio.sleep(1)
+        await function()
+
+    with Simulation(1, app=main, **options) as sim:
+        with pytest.raises(ExpectationFailed, match="node-1 at 1 s"):
+            sim.run("1m")
+        (error,) = sim.result().app_errors
+    return error
+
+
+@pytest.mark.parametrize(
+    "call",
+    [
+        lambda: threading.Thread(target=int).start(),
+        lambda: threading.Event().wait(),
+        lambda: subprocess.run(["true"]),
+        lambda: os.system("true"),
+        lambda: socket.socket(socket.AF_UNIX),
+        lambda: socket.socketpair(),
+        lambda: socket.SocketType(),
+        lambda: swimnomad.join().start(),
+    ],
+)
+def test_refusal_fails_the_run_even_if_it_is_caught(library, call):
+    async def swallow():
+        with suppress(BaseException):
+            call()
+
+    error = failure_of(swallow, app_loop=library)
+    assert "not simulated" in error.error
+    assert "in swallow" in error.traceback
+
+
+def test_refused_thread_does_not_start():
+    thread = threading.Thread(target=int)
+
+    async def start():
+        thread.start()
+
+    assert failure_of(start).error.startswith("UsageError: threads are not simulated")
+    assert thread.ident is None
+
+
+@pytest.mark.live
+def test_socket_from_outside_the_simulation_cannot_send():
+    async def send():
+        real.send(b"leak")
+
+    with socket.socket(type=socket.SOCK_DGRAM) as real:
+        real.bind(("127.0.0.1", 0))
+        real.connect(real.getsockname())
+        assert "real sockets" in failure_of(send).error
+
+
+def spin():
+    while True:
+        time.monotonic()
+
+
+def spin_and_catch():
+    while True:
+        with suppress(BaseException):
+            spin()
+
+
+def deadlock():
+    with (lock := threading.Lock()), lock:
+        pass
+
+
+def hanging(monkeypatch, function):
+    async def hang():
+        with monkeypatch.context() as patch:  # Only for this turn, to spare the healthy ones.
+            patch.setattr(watchdog, "HANG_SECONDS", 0.3)
+            function()
+
+    return hang
+
+
+@pytest.mark.needs("time")
+@pytest.mark.parametrize("function", [spin, spin_and_catch, deadlock])
+def test_hang_fails_with_the_traceback(monkeypatch, library, function):
+    error = failure_of(hanging(monkeypatch, function), app_loop=library)
+    assert error.error.startswith("Hang: ")
+    assert f"in {function.__name__}" in error.traceback
+
+
+@pytest.mark.needs("time")
+def test_hang_is_found_outside_the_main_thread(monkeypatch):
+    with ThreadPoolExecutor() as pool:
+        assert "in spin" in pool.submit(failure_of, hanging(monkeypatch, spin)).result().traceback
+
+
+@pytest.mark.parametrize("is_blocking", [False, True])
+@pytest.mark.parametrize("seconds", [1e-9, 1e-6])
+def test_tiny_sleeps_fail_with_the_traceback(monkeypatch, library, seconds, is_blocking):
+    async def poll():
+        while True:
+            if is_blocking:
+                time.sleep(seconds)  # noqa: ASYNC251
+            else:
+                await anyio.sleep(seconds)
+
+    monkeypatch.setattr(process, "ITERATIONS_MAX", 100)
+    error = failure_of(poll, app_loop=library)
+    assert "busy loop" in error.error
+    assert "in poll" in error.traceback
+
+
+def test_exception_that_cannot_be_printed_fails_the_run():
+    class UnprintableError(RuntimeError):
+        def __str__(self):
+            raise RuntimeError
+
+    async def fail():
+        raise UnprintableError
+
+    assert failure_of(fail).error == "UnprintableError: <exception str() failed>"
+
+
+def plain_factory(loop, coro, **options):
+    return asyncio.Task(coro, loop=loop, **options)
+
+
+@pytest.fixture(params=["eager", "custom"])
+def task_factory(request):
+    if request.param == "custom":
+        return plain_factory
+    return getattr(asyncio, "eager_task_factory", None) or pytest.skip("needs Python 3.12")
+
+
+def test_task_factory_does_not_hide_exceptions(task_factory):
+    async def worker():
+        raise KeyError
+
+    async def main():
+        asyncio.get_running_loop().set_task_factory(task_factory)
+        _kept = asyncio.create_task(worker())  # noqa: RUF006
+        await asyncio.Future()
+
+    assert failure_of(main).error == "KeyError"
+
+
+def test_task_factory_keeps_the_order_of_cancellations(task_factory):
+    ended = []
+
+    async def child(number):
+        try:
+            await asyncio.Future()
+        finally:
+            ended.append(number)
+
+    async def main(name):
+        asyncio.get_running_loop().set_task_factory(task_factory)
+        async with asyncio.TaskGroup() as tasks:
+            for number in range(20):
+                tasks.create_task(child(number))
+
+    Simulation(1, app=main).leave("node-1")
+    assert ended == list(range(20))
+
+
+def test_application_cannot_take_over_ctrl_c():
+    async def main():
+        signal.signal(signal.SIGINT, print)
+
+    before = signal.getsignal(signal.SIGINT)
+    value_of(main)
+    assert signal.getsignal(signal.SIGINT) is before
+
+
+def test_invalid_log_format_is_reported_and_the_run_continues():
+    async def main(name):
+        logging.getLogger("shop").info("%d", "x")
+
+    with Simulation(1, app=main) as sim:
+        assert "--- Logging error ---" in sim.logs()["node-1"]
+        assert sim.result().passed
+
+
+NOISY = r"""
+import asyncio, logging, sys, swimnomad
+print("at import")
+handler = logging.StreamHandler(sys.stdout)
+
+async def main(name):
+    import imported_late
+    print("hello", imported_late.WORD, "\x1b[2J")
+    handler.handle(logging.makeLogRecord({"msg": "own handler"}))
+    sys.stderr.buffer.write(b"bytes")
+    async with swimnomad.join(["node-1"], name="\x1b[2J" + name):
+        await asyncio.Future()
+"""
+
+
+def test_output_is_escaped_in_the_log_and_the_import_path_is_restored(
+    capsys, monkeypatch, tmp_path
+):
+    monkeypatch.chdir(tmp_path)
+    Path("noisy.py").write_text(NOISY)
+    Path("imported_late.py").write_text("WORD = 'world'")
+    Path("case.yaml").write_text("{cluster: {nodes: 2}, duration: 1s}")
+    path = list(sys.path)
+    options = "--app", "noisy:main", "--json", "-", "--logs", "logs"
+    assert CommandLine(capsys, monkeypatch)("run", "case.yaml", *options).json()["passed"]
+    log = Path("logs/node-1.log").read_text()
+    for line in ("stdout: hello world", "stdout: own handler", "stderr: bytes"):
+        assert line in log
+    assert "\x1b" not in log
+    assert sys.path == path

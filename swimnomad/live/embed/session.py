@@ -3,19 +3,21 @@
 from __future__ import annotations
 
 import logging
+import random
 from abc import ABC, abstractmethod
 from collections.abc import Awaitable, Callable, Coroutine, Iterator
 from concurrent.futures import Future
 from functools import partial
 from typing import Any, TypeVar
 
-from swimnomad.base.names import Operation, Value
+from swimnomad.base.names import Operation, Value, address_at
 from swimnomad.errors import OperationError
 from swimnomad.live.embed.backlog import Backlog
 from swimnomad.live.embed.options import MemberOptions
 from swimnomad.live.embed.records import QueryResult, pool_event
 from swimnomad.protocol.serf.events import (
     KeysFinished,
+    MemberJoined,
     NameConflict,
     NameVoteFinished,
     Outcome,
@@ -27,10 +29,14 @@ from swimnomad.protocol.serf.inputs import SendQuery
 from swimnomad.protocol.serf.node import SerfNode
 from swimnomad.protocol.swim.effects import Event
 from swimnomad.protocol.swim.events import JoinFinished
-from swimnomad.protocol.swim.inputs import Join, JoinTarget
+from swimnomad.protocol.swim.inputs import Join, JoinTarget, Leave
 
 RETRY_SECONDS_MIN, RETRY_SECONDS_MAX = 0.25, 10.0
 """Bounds of the delay between attempts to join, which doubles after each."""
+BURST_QUIET_INTERVALS = 10
+"""Gossip intervals without a new member after which a burst of joins has ended."""
+SYNC_WAIT_INTERVALS = 10
+"""Maximum gossip intervals for which a leave waits for the push/pull after a burst."""
 Job = Callable[[], Coroutine[Any, Any, None]]
 T = TypeVar("T")
 _log = logging.getLogger("swimnomad")
@@ -54,6 +60,9 @@ class MemberSession(ABC):
         """Why the latest attempt to join failed."""
         self._failure = ""
         """Why the member stopped without leaving."""
+        self._burst_joins = 0
+        """Number of peers that have joined in the current burst."""
+        self._is_syncing = False
         self._sending: dict[Operation, _OpenQuery] = {}
         self._queries: dict[int, _OpenQuery] = {}
         """The queries that accept replies, by Lamport time."""
@@ -211,6 +220,34 @@ class MemberSession(ABC):
         if is_own_seed:  # With one list for all members, the first to start has only itself.
             self._set_ready()
 
+    async def _sync_after_burst(self) -> None:
+        """Push/pull with a random peer once several members have joined at about the same time.
+
+        Gossip can miss a member that few others know yet, and the periodic push/pull that repairs
+        this may be a minute away.
+        """
+        joins = 0
+        while joins < self._burst_joins:
+            joins = self._burst_joins
+            await self._sleep(BURST_QUIET_INTERVALS * self.node.swim.config.gossip_interval)
+        self._burst_joins = 0
+        others = (member for member in self.node.members.values() if member.name != self.node.name)
+        peers = [member for member in others if member.status is Status.ALIVE]
+        if joins > 1 and peers and not self._is_syncing:
+            # Not the core's generator, which a journal must be able to replay.
+            peer = random.Random(f"{self.node.name}/{self.node.ltimes.member}").choice(peers)
+            target = JoinTarget(address_at(peer.ip, peer.port), peer.name)
+            self._is_syncing = True
+            await self._command(lambda operation: Join(operation, (target,)))
+            self._is_syncing = False
+
+    async def _announce_leave(self) -> None:
+        # The push/pull ends with a join intent, which would override the leave intent.
+        for _ in range(SYNC_WAIT_INTERVALS):
+            if self._is_syncing:
+                await self._sleep(self.node.swim.config.gossip_interval)
+        await self._command(Leave)
+
     def _has_peers(self) -> bool:
         others = (one for one in self.node.members.values() if one.name != self.node.name)
         return any(one.status is Status.ALIVE for one in others)
@@ -218,6 +255,10 @@ class MemberSession(ABC):
     # Events.
 
     def _on_event(self, event: Event) -> None:
+        if isinstance(event, MemberJoined) and event.member.name != self.node.name:
+            self._burst_joins += 1
+            if self._burst_joins == 1:
+                self._start_soon(self._sync_after_burst, lambda: None)
         if (public := pool_event(event)) is not None:
             self.backlog.add(public)
         elif isinstance(event, QuerySent) and (query := self._sending.get(event.command)):

@@ -28,7 +28,7 @@ from swimnomad.live.runtime.nurseries import plain_nursery
 from swimnomad.nomad.gossip.joining import find_targets
 from swimnomad.protocol.serf.node import SerfNode
 from swimnomad.protocol.swim.effects import Event
-from swimnomad.protocol.swim.inputs import JoinTarget, Leave, LetTicksRest, Start
+from swimnomad.protocol.swim.inputs import JoinTarget, LetTicksRest, Start
 from swimnomad.protocol.wire.encryption import NONCE_BYTES
 from swimnomad.protocol.wire.keyring import Keyring
 
@@ -104,7 +104,7 @@ class SocketSession(MemberSession):
                     await self._leaving.wait()
                     self._joining.cancel()
                     if self._endpoint is not None and self._has_peers():
-                        await self._endpoint.execute(Leave)
+                        await self._announce_leave()
                     self._nursery.cancel_scope.cancel()
                 finally:
                     self._nursery = None

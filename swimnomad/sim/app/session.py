@@ -14,7 +14,7 @@ from swimnomad.live.embed.options import MemberOptions
 from swimnomad.live.embed.session import Job, MemberSession
 from swimnomad.nomad.gossip.joining import find_targets
 from swimnomad.protocol.swim.effects import Event
-from swimnomad.protocol.swim.inputs import JoinTarget, Leave, Shutdown
+from swimnomad.protocol.swim.inputs import JoinTarget, Shutdown
 from swimnomad.sim.host import Host
 from swimnomad.sim.world import GOSSIP_PORT
 
@@ -48,6 +48,8 @@ class SimulatedMember(MemberSession):
         self._waiting: dict[object, _Running] = {}
         """The jobs that wait for an outcome, by operation."""
         self._sleeping: dict[_Running, float] = {}
+        self._lone_jobs: list[_Running] = []
+        """The jobs that act only while the member has no peers. Losing a peer is an event."""
 
     def advance(self, now: float, events: Iterable[Event], hosts: Mapping[str, Host]) -> None:
         """Handle the core's events, and resume the jobs that are due."""
@@ -67,9 +69,11 @@ class SimulatedMember(MemberSession):
         if not self._is_bound:
             self._is_bound = True
             self._emit(Bind(self))
-            self._sleeping = {self._stay_joined(): now, self._enforce_timeout(): now}
+            self._lone_jobs = [self._stay_joined(), self._enforce_timeout()]
+            self._sleeping = dict.fromkeys(self._lone_jobs, now)
         elif self.ready.done() and self._has_peers():
-            return math.inf  # Both jobs act only on a lone member, and losing a peer is an event.
+            times = (due for job, due in self._sleeping.items() if job not in self._lone_jobs)
+            return min(times, default=math.inf)
         return min(self._sleeping.values(), default=math.inf)
 
     def check_process(self) -> None:
@@ -78,7 +82,7 @@ class SimulatedMember(MemberSession):
     def leave(self) -> Future[None]:
         async def leave() -> None:
             if self._is_bound and self._has_peers():
-                await self._command(Leave)
+                await self._announce_leave()
             self._abort()
 
         if not self.is_leaving:

@@ -1,7 +1,8 @@
 """A sharded read-through cache in front of a database.
 
-Each key is cached only by the member that owns it, and the others ask that member. A write goes to
-the database and broadcasts an invalidation. Start a few members, and type `KEY` or `KEY=VALUE`:
+Each key is cached only by the member that owns it, and the others ask that member over HTTP. A
+write goes to the database and broadcasts an invalidation. Install aiohttp, start a few members, and
+type `KEY` or `KEY=VALUE`:
 
     python cache.py cache.db 127.0.0.1:7001
     python cache.py cache.db 127.0.0.1:7002 127.0.0.1:7001
@@ -10,10 +11,15 @@ the database and broadcasts an invalidation. Start a few members, and type `KEY`
 import asyncio
 import logging
 import math
+import socket
 import sqlite3
 import sys
+import time
 from collections.abc import AsyncIterator, Sequence
-from contextlib import asynccontextmanager
+from contextlib import AsyncExitStack, asynccontextmanager, suppress
+
+import aiohttp
+from aiohttp import web
 
 import swimnomad
 
@@ -42,10 +48,16 @@ class Cache:
     """One member's shard. With `trust_invalidations`, entries never expire, which is a bug."""
 
     def __init__(
-        self, member: swimnomad.AsyncMember, database: Database, *, trust_invalidations: bool
+        self,
+        member: swimnomad.AsyncMember,
+        database: Database,
+        http: aiohttp.ClientSession,
+        *,
+        trust_invalidations: bool,
     ) -> None:
         self.member = member
         self._database = database
+        self._http = http
         self._ttl = math.inf if trust_invalidations else TTL
         self._entries: dict[str, tuple[str, float]] = {}
 
@@ -54,10 +66,14 @@ class Cache:
         for owner in self.member.owners(key, tags=TAGS):
             if owner.name == self.member.name:
                 return self._load(key)
-            result = await self.member.query("get", key.encode(), nodes=[owner.name], timeout=1)
-            if owner.name in result.replies:
-                return result.replies[owner.name].decode()
+            with suppress(aiohttp.ClientError, TimeoutError):
+                async with self._http.get(owner.tags["url"], params={"key": key}) as response:
+                    return await response.text()
         return self._database[key]
+
+    async def handle_get(self, request: web.BaseRequest) -> web.Response:
+        """Answer a request that another member has forwarded."""
+        return web.Response(text=self._load(request.query["key"]))
 
     async def put(self, key: str, value: str) -> None:
         """Store a value, and invalidate its cached copies."""
@@ -67,19 +83,17 @@ class Cache:
     def cached(self, key: str) -> str | None:
         """Return the value that this member would serve from memory, if any."""
         value, expiry = self._entries.get(key, (None, 0.0))
-        return value if asyncio.get_running_loop().time() < expiry else None
+        return value if time.monotonic() < expiry else None
 
     def _load(self, key: str) -> str:
         if self.cached(key) is None:
-            self._entries[key] = self._database[key], asyncio.get_running_loop().time() + self._ttl
+            self._entries[key] = self._database[key], time.monotonic() + self._ttl
         return self._entries[key][0]
 
     async def serve(self) -> None:
         """Handle events until cancelled."""
         async for event in self.member.events():
             match event:
-                case swimnomad.QueryEvent(name="get", payload=key):
-                    await self.member.reply(event, self._load(key.decode()).encode())
                 case swimnomad.BroadcastEvent(name="invalidate", payload=key):
                     self._entries.pop(key.decode(), None)
                 case swimnomad.MembershipEvent(kind=kind, member=peer):
@@ -97,11 +111,21 @@ async def open_cache(
     trust_invalidations: bool = False,
 ) -> AsyncIterator[Cache]:
     """Serve a shard during the block. The cache also works while no seed is reachable."""
+    timeout = aiohttp.ClientTimeout(total=1)
+    host = bind.partition(":")[0] if bind else socket.gethostname()
+    listener = socket.create_server((host, 0))
+    tags = {**TAGS, "url": f"http://{host}:{listener.getsockname()[1]}/"}
     async with (
-        swimnomad.join(seeds, bind=bind, tags=TAGS, wait=False) as member,
+        AsyncExitStack() as stack,
+        swimnomad.join(seeds, bind=bind, tags=tags, wait=False) as member,
+        aiohttp.ClientSession(timeout=timeout, raise_for_status=True) as http,
         asyncio.TaskGroup() as tasks,
     ):
-        cache = Cache(member, database, trust_invalidations=trust_invalidations)
+        cache = Cache(member, database, http, trust_invalidations=trust_invalidations)
+        runner = web.ServerRunner(web.Server(cache.handle_get, access_log=None))
+        await runner.setup()
+        stack.push_async_callback(runner.cleanup)
+        await web.SockSite(runner, listener).start()
         serving = tasks.create_task(cache.serve())
         yield cache
         serving.cancel()

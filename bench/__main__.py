@@ -25,6 +25,8 @@ BENCHMARKS = (
 BY_NAME_ONLY = (
     "large",
     "diagnose",
+    "joins",
+    "protocols",
 )
 """These take too long to run with the others."""
 

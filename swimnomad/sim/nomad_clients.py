@@ -16,7 +16,7 @@ from swimnomad.base.names import Address
 from swimnomad.base.timers import CancelTimer, SetTimer, TimerFired
 from swimnomad.nomad.api.nodes import NodeUpdate
 from swimnomad.nomad.client import node as client
-from swimnomad.nomad.client.node import ANSWER_TIMES, CallServers, NodeCall
+from swimnomad.nomad.client.node import CallServers, NodeCall
 from swimnomad.nomad.client.node_map import NodeFacts, NodeIdentity, make_node
 from swimnomad.nomad.client.server_list import ServerList
 from swimnomad.nomad.interfaces.failures import NO_LEADER
@@ -26,6 +26,7 @@ from swimnomad.protocol.raft.inputs import Failure
 from swimnomad.protocol.swim.effects import Effect
 from swimnomad.sim.host import Host
 from swimnomad.sim.servers.process_loop import ProcessLoop
+from swimnomad.sim.servers.sessions import Sessions
 from swimnomad.sim.servers.transport import Failed, RequestPort
 from swimnomad.sim.world import World
 
@@ -56,7 +57,6 @@ class _Call:
     effect: CallServers
     held_until: float
     unreached: set[Address] = field(default_factory=set)
-    is_over: bool = False
 
 
 class _Process:
@@ -75,6 +75,8 @@ class _Process:
         self._rng = rng
         self._loop = ProcessLoop(host, world.schedule, self._close)
         self._port = RequestPort(host, self._loop, world.network, world.streams, lambda *_: None)
+        # A real client always has a blocking query open, whose failure makes it change servers.
+        self._sessions = Sessions(self._port, self._loop, rng, servers.note_failure)
 
     def _close(self) -> None:
         self._port.close()
@@ -85,9 +87,7 @@ class _Process:
         for effect in self._node.handle(incoming, loop.now):
             match effect:
                 case CallServers(kind) if kind is not NodeCall.POLL:
-                    call = _Call(effect, loop.now + HOLD_TIME)
-                    loop.set_timer(call, loop.now + ANSWER_TIMES[kind], partial(self._expire, call))
-                    self._send(call)
+                    self._send(_Call(effect, loop.now + HOLD_TIME))
                 case SetTimer(kind, at):
                     loop.set_timer(kind, at, partial(self.feed, TimerFired(kind)))
                 case CancelTimer(kind):
@@ -100,18 +100,16 @@ class _Process:
     def _send(self, call: _Call) -> None:
         left = [one for one in self._servers.in_order if one not in call.unreached]
         if not left:
-            self._end(call, client.CallFailed(call.effect.call, "no servers"))
-        elif not call.is_over:
+            self.feed(client.CallFailed(call.effect.call, "no servers"))
+        else:
             report = partial(self._on_reply, call, left[0])
-            self._port.ask_alone(left[0], call.effect.request, report)
+            self._sessions.ask(left[0], call.effect.request, report)
 
     def _on_reply(self, call: _Call, server: Address, reply: object) -> None:
         kind, loop = call.effect.call, self._loop
-        if call.is_over:
-            return
         if isinstance(reply, NodeUpdate):
             is_beat = kind is NodeCall.BEAT
-            self._end(call, client.Beaten(reply) if is_beat else client.Registered(reply))
+            self.feed(client.Beaten(reply) if is_beat else client.Registered(reply))
             return
         assert isinstance(reply, Failed)
         self._servers.note_failure(server)
@@ -122,14 +120,4 @@ class _Process:
             again = partial(self._send, call)
             loop.set_timer(again, loop.now + self._rng.uniform(0.0, PAUSE_MAX), again)
         else:
-            self._end(call, client.CallFailed(kind, reply.reason))
-
-    def _expire(self, call: _Call) -> None:
-        self._servers.note_failure(self._servers.in_order[0])
-        self._end(call, client.CallFailed(call.effect.call, "no response"))
-
-    def _end(self, call: _Call, outcome: client.NodeInput) -> None:
-        if not call.is_over:
-            call.is_over = True
-            self._loop.cancel_timer(call)
-            self.feed(outcome)
+            self.feed(client.CallFailed(kind, reply.reason))

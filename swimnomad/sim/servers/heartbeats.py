@@ -10,6 +10,7 @@ import random
 from collections.abc import Callable
 from functools import partial
 
+from swimnomad.base.names import Address
 from swimnomad.errors import OperationError
 from swimnomad.nomad.api.nodes import NodeRegister, NodeUpdate, NodeUpdateStatus, ServerInfo
 from swimnomad.nomad.duties.heartbeats import HeartbeatDeadlines
@@ -21,7 +22,8 @@ from swimnomad.nomad.server_core.consensus import ConsensusCore
 from swimnomad.nomad.state.commands import Command, RegisterNode, SetNodeStatus, encode_command
 from swimnomad.nomad.state.store import NODE_NOT_FOUND, StateStore
 from swimnomad.protocol.raft.inputs import Failure
-from swimnomad.sim.servers.transport import Failed, RequestPort
+from swimnomad.sim.servers.sessions import Sessions
+from swimnomad.sim.servers.transport import Failed
 
 NodeRequest = NodeRegister | NodeUpdateStatus
 Reply = Callable[[object], None]
@@ -36,7 +38,8 @@ class HeartbeatRequests:
         raft: ConsensusCore,
         state: StateStore,
         core: NomadCore,
-        port: RequestPort,
+        sessions: Sessions,
+        forwarding_address: Callable[[], Address | None],
         deadlines: HeartbeatDeadlines,
         rng: random.Random,
         wall_time: Callable[[], float],
@@ -45,7 +48,8 @@ class HeartbeatRequests:
         self._state = state
         self._wall_time = wall_time
         self._core = core
-        self._port = port
+        self._sessions = sessions
+        self._forwarding_address = forwarding_address
         self._deadlines = deadlines
         self._rng = rng
 
@@ -55,8 +59,8 @@ class HeartbeatRequests:
         since = now if held_since is None else held_since
         if raft.is_ready:
             self._serve_as_leader(request, reply)
-        elif raft.leader is not None and raft.leader != self._port.address:
-            self._port.ask_alone(raft.leader, request, partial(_pass_back, reply))
+        elif (leader := self._forwarding_address()) is not None:
+            self._sessions.ask(leader, request, partial(_pass_back, reply))
         elif now < since + HOLD_TIME:
             again = partial(self.serve, request, reply, since)
             raft.clock.set_timer(again, now + self._rng.uniform(0.0, PAUSE_MAX), again)

@@ -54,6 +54,7 @@ from swimnomad.sim.servers.disk import Disk
 from swimnomad.sim.servers.heartbeats import HeartbeatRequests, NodeRequest
 from swimnomad.sim.servers.invariants import RaftInvariants
 from swimnomad.sim.servers.process_loop import ProcessLoop
+from swimnomad.sim.servers.sessions import Sessions
 from swimnomad.sim.servers.settings import RaftSettings, server_id_of
 from swimnomad.sim.servers.storage import DiskAccess, WatchedApplier
 from swimnomad.sim.servers.transport import Failed, RequestPort, Visitor
@@ -156,7 +157,14 @@ class SimServer(ConsensusView):
         autopilot = place.settings.autopilot
         heartbeats = HeartbeatDeadlines(place.settings.heartbeats, rng)
         self._clients = HeartbeatRequests(
-            self.core, self.state, core, self._port, heartbeats, rng, self.wall_time
+            self.core,
+            self.state,
+            core,
+            Sessions(self._port, self.loop, rng),
+            self.forwarding_address,
+            heartbeats,
+            rng,
+            self.wall_time,
         )
         node_of_duties = DutyNode(expect, self._view, heartbeats, rng, self.wall_time, autopilot)
         self.duties = ServerDuties(node_of_duties, self.core, core, self)
@@ -184,6 +192,15 @@ class SimServer(ConsensusView):
     def applied_index(self) -> int:
         """The index of the last entry applied to the local state."""
         return self.applier.applied_index
+
+    def forwarding_address(self) -> Address | None:
+        """Return the leader's address, if that is another server that gossip lists as alive.
+
+        Source: `getLeader` in Nomad's nomad/rpc.go and Consul's agent/consul/rpc.go.
+        """
+        leader = self.leader
+        is_listed = leader in self._core.servers.local_peers
+        return leader if is_listed and leader != self.address else None
 
     # --- client operations ------------------------------------------------------------------------
 

@@ -9,6 +9,7 @@ encoded length and carries the message object itself.
 from __future__ import annotations
 
 import itertools
+import math
 from collections import deque
 from collections.abc import Callable, Hashable
 from functools import partial
@@ -141,6 +142,7 @@ class RequestPort:
         self.boots = host.boots
         self.needs_acks = False
         self.streams: dict[Stream, StreamEnd] = {}
+        self._host = host
         self._loop = loop
         self._network = network
         self._stream_network = streams
@@ -173,8 +175,19 @@ class RequestPort:
         self._send(_Call(to, Frame(request), IO_TIMEOUT, report), _STATUS)
 
     def ask_alone(self, to: Address, request: api.Request[Any], report: Report) -> None:
-        """Send a request that may be slow on a pooled connection, where it delays no other."""
-        self._send(_Call(to, Frame(request), IO_TIMEOUT, report), None)
+        """Send a request without a deadline on a pooled connection, where it delays no other."""
+        self._send(_Call(to, Frame(request), math.inf, report), None)
+
+    def abort_calls(self, to: Address, reason: str) -> None:
+        """Fail the pending `ask_alone` requests to a server."""
+        for line in list(self._lines.values()):
+            if line.to == to and line.deadline == math.inf:
+                self._hang_up(line, reason)
+
+    def has_fault_towards(self, to: Address) -> bool:
+        """Return whether a server is gone, or either its host or this one has a fault."""
+        peer = self._network.endpoint_at(to)
+        return not isinstance(peer, RequestPort) or peer._host.has_fault or self._host.has_fault
 
     def _send(self, call: _Call, lane: Hashable) -> None:
         if lane is None:
@@ -211,15 +224,20 @@ class RequestPort:
         self._loop.set_timer(line.stream, at, partial(self._look, line))
 
     def _look(self, line: _Line) -> None:
-        if line.deadline > self._loop.now:
+        # Even a call without a deadline has one for connecting.
+        has_dial_failed = line.deadline == math.inf and not self._is_connected(line)
+        if line.deadline > self._loop.now and not has_dial_failed:
             self._watch(line)
             return
         self._hang_up(line, f"i/o timeout: no answer from {line.to}")
 
-    def _hang_up(self, line: _Line, reason: str) -> None:
+    def _is_connected(self, line: _Line) -> bool:
         end = self.streams.get(line.stream)
-        was_connected = end is not None and end.peer is not None
-        if end is not None:
+        return end is not None and end.peer is not None
+
+    def _hang_up(self, line: _Line, reason: str) -> None:
+        was_connected = self._is_connected(line)
+        if (end := self.streams.get(line.stream)) is not None:
             self._stream_network.close(end)
         self._end_line(line, reason, was_connected=was_connected)
 

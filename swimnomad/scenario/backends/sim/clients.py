@@ -91,7 +91,7 @@ class OutsideClients:
             server.read(ANSWER_TIME - waited, on_read)
         elif server.leads:
             self._write(server, call.request, ANSWER_TIME - waited, call.then)
-        elif server.leader not in (None, server.address):
+        elif server.forwarding_address() is not None:
             self._forward(name, self._leader_of(server), call)
         elif waited < self._hold_time:
             pause = self._rng.uniform(0.0, self._hold_time / HOLD_JITTER)
@@ -125,12 +125,13 @@ class OutsideClients:
         return blocks(one, two, two.address) or blocks(two, one, one.address)
 
     def _server_for(self, client: str) -> SimServer | None:
-        """Pick a running server that a client agent lists as alive."""
+        """Pick a running server of its own region that a client agent lists as alive."""
         cluster, members = self._cluster, self._cluster.members(client)
         known = [
             server
             for name, spec in cluster.specs.items()
             if (server := cluster.server(name))
+            and spec.region == cluster.specs[client].region
             and (member := members.get(spec.member_name))
             and member.status is Status.ALIVE
         ]

@@ -15,7 +15,6 @@ from swimnomad.errors import OperationError
 from swimnomad.scenario.runtime.backend import RaftAccess, ability
 from swimnomad.scenario.runtime.clients import Clients
 from swimnomad.scenario.runtime.kinds import StepKind, TimedStep
-from swimnomad.scenario.runtime.leaderless import why_no_quorum
 from swimnomad.scenario.runtime.step_context import StepContext, leading
 from swimnomad.scenario.runtime.tokens import Workload
 from swimnomad.scenario.spec.units import show_seconds
@@ -44,8 +43,6 @@ class RolloutDriver:
         self._runner, self._run, self._args = runner, run, args
         self._label, self._place = label, place
         self._backend, self._facts = run.backend, run.facts
-        self._former_hosts: dict[str, str] = {}
-        """The node that had each IP address before its restart."""
         self._is_writing = False
 
     async def roll_out(self, names: Sequence[str]) -> None:
@@ -73,7 +70,6 @@ class RolloutDriver:
         args, began = self._args, self._backend.now
         shutdown = self._run.cluster.definition.shutdown
         leaves = args.how == "leave" and args.grace >= shutdown.announced_after
-        self._former_hosts |= {self._backend.host_of(name): name for name in batch}
         if args.surge:
             overlap = args.downtime + args.ready_after + args.pause
             await self._do(ReplaceStep(batch, how="leave" if leaves else "kill", overlap=overlap))
@@ -165,9 +161,6 @@ class RolloutDriver:
             servers = [name for name in facts.current if name in facts.places.servers]
             for name in facts.running_servers or servers:
                 clients.write_through(name)
-            if any(region.leaderless_since for region in facts.leadership.regions.values()):
-                reason = await why_no_quorum(backend, facts, self._former_hosts)
-                facts.quorum_samples.append((backend.now, reason))
             backend.do_at(backend.now + INTERVAL, write)
 
         backend.do_at(start, write)

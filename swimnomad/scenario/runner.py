@@ -18,6 +18,7 @@ import msgspec
 from swimnomad.clusters.events import FaultEnded, IsolationChanged, StepDone, ignore
 from swimnomad.errors import OperationError, UsageError
 from swimnomad.scenario.checker import COSTLY_POLL, EPSILON, Checker
+from swimnomad.scenario.outage_watch import OutageWatch
 from swimnomad.scenario.results.executed import ExecutedStep, ObservedRun
 from swimnomad.scenario.results.summary import summarize, with_notes
 from swimnomad.scenario.rollout_driver import RolloutDriver
@@ -28,8 +29,8 @@ from swimnomad.scenario.runtime.backend import Backend, IdleSkipping, ability
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.fault_log import NETWORK_LOSS, Fault
 from swimnomad.scenario.runtime.kinds import Condition, Scenario, TimedStep
-from swimnomad.scenario.runtime.leaderless import leaderless_causes
 from swimnomad.scenario.runtime.observer import CheckDecided, StepStarted
+from swimnomad.scenario.runtime.outage_causes import OutageCause
 from swimnomad.scenario.runtime.result import CheckResult, Result, detection_of
 from swimnomad.scenario.runtime.stalls import StallSource
 from swimnomad.scenario.runtime.step_context import StepContext
@@ -83,6 +84,7 @@ class Runner:
         self._snap = _to_nanoseconds if scenario.exact_timing else float
         self._agenda = Agenda(self._snap)
         self._context = StepContext(scenario.cluster, backend, facts, self._agenda, rng)
+        self._outages = OutageWatch(self._context)
         self._origin = scenario.settle
         """The origin for the times in the scenario file."""
         self._traffic = TrafficMeter(backend, facts)
@@ -143,6 +145,7 @@ class Runner:
                 await self._checker.finish(self._calm_since)
             return await self._with_summary(await self._result(), is_over=True)
         finally:
+            self._outages.stop()
             await backend.close()
 
     async def open(self) -> None:
@@ -162,6 +165,7 @@ class Runner:
         self._facts.set_lives(0.0, dict.fromkeys(names, "running"))
         await backend.open(scenario.cluster, scenario.network)
         self._facts.clients.begin()
+        self._outages.start()
         await self._context.lasting.install_network(scenario.network)
         for number in range(len(scenario.network.stalls)):
             StallSource(scenario.network, number, self._context.lasting, self._seed).plan()
@@ -453,6 +457,7 @@ class Runner:
         if self._facts.app_errors and not self._is_endless:
             raise StepFailed
         backend = self._backend
+        self._outages.poll()
         due = self._checker.next_deadline(), max(self._agenda.next_time, backend.now)
         if self._is_idle():
             pause = POLL if self._checker.needs_polling() else DURATION_MAX
@@ -581,10 +586,12 @@ class Runner:
         return with_availability(result, self._scenario, facts, self._backend.now)
 
     async def _with_summary(self, result: Result, *, is_over: bool) -> Result:
-        causes = await leaderless_causes(self._backend, self._facts)
+        causes = await self._outages.leaderless_causes()
         return self._summarize(result, causes, is_over=is_over)
 
-    def _summarize(self, result: Result, causes: dict[str, str], *, is_over: bool) -> Result:
+    def _summarize(
+        self, result: Result, causes: dict[str, OutageCause], *, is_over: bool
+    ) -> Result:
         run = ObservedRun(
             scenario=self._scenario,
             result=result,

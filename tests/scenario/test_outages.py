@@ -186,17 +186,17 @@ def test_summary_says_why_a_lost_quorum_stays_lost():
         "{after: 10s, heal: }",
     )
     assert result.headline.startswith("No write succeeded for at least")
-    why = "only 1 of 3 voters is running, and new-1 and new-2 cannot be added without a leader"
+    why = "only 1 of 3 voters was available: new-1 and new-2 had no vote yet"
     assert f"because {why}" in result.headline
 
 
 @pytest.mark.parametrize(
     ("steps", "why"),
     [
-        (["{kill: '*'}"], "no server is running"),
+        (["{kill: '*'}"], "no server was running"),
         (
             ["{partition: node-1}", "{partition: node-2}"],
-            "no side of the partition has 2 of 3 voters running",
+            "only 1 of 3 voters was available: node-2 and node-3 could not reach node-1",
         ),
     ],
 )

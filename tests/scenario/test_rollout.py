@@ -6,7 +6,7 @@ from swimnomad.clusters.events import StepDone
 from swimnomad.errors import ConfigError
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.run import run_scenario
-from swimnomad.scenario.runtime.availability import ELECTION
+from swimnomad.scenario.voter_states import ELECTION
 
 CONSUL = "nodes: 3, servers: 3, product: consul"
 NOMAD = "nodes: 3, servers: 3, product: nomad"
@@ -72,13 +72,13 @@ def test_headline_gives_the_outage_and_its_reason():
 @pytest.mark.parametrize("arguments", ["address: new, pause: 90s", "pause: 20s"])
 def test_well_paced_rollout_costs_only_an_election(arguments):
     (outage,) = run(CONSUL, arguments).write_outages
-    assert outage.reason == ELECTION
+    assert outage.reason.endswith(ELECTION)
     assert 4 < outage.outage_s < 20
 
 
 def test_readiness_probe_for_a_voter_protects_the_quorum_without_a_pause():
     (outage,) = run(CONSUL, "address: new, ready: voter").write_outages
-    assert outage.reason == ELECTION
+    assert outage.reason.endswith(ELECTION)
 
 
 def test_restarting_all_servers_without_data_loses_writes():
@@ -113,7 +113,8 @@ def test_rollout_fails_if_a_node_does_not_become_ready():
     assert not result.passed
     assert "safety" not in result.headline
     assert "did not become ready within 30 s" in result.checks[0].measured
-    assert "none of 3 voters is running at an address that Raft knows" in result.headline
+    assert "none of 3 voters was available" in result.headline
+    assert "had a new address that Raft did not know" in result.headline
 
 
 @pytest.mark.parametrize(("min_quorum", "has_leader"), [(0, True), (5, False)])

@@ -9,6 +9,7 @@ from swimnomad.base.prose import listed, plural, some_names, times
 from swimnomad.scenario.expect.servers import NoLostWritesCheck
 from swimnomad.scenario.results.executed import ObservedRun
 from swimnomad.scenario.results.topics import Clauses, Topic
+from swimnomad.scenario.runtime.availability import NOTABLE_OUTAGE
 from swimnomad.scenario.runtime.leadership import RegionLeadership
 from swimnomad.scenario.runtime.linearizability import AccessOutcome
 from swimnomad.scenario.runtime.result import MtuTraffic, Result, WriteOutage
@@ -18,8 +19,6 @@ from swimnomad.scenario.steps.requests import QueryStep
 
 ITEMS_MAX = 3
 """Maximum number of regions, MTUs, or events and queries that are described."""
-NOTABLE_OUTAGE = 1.0
-"""Seconds without a successful write that are worth a place in a headline."""
 
 
 def was_unavailable(result: Result) -> bool:
@@ -30,7 +29,7 @@ def was_unavailable(result: Result) -> bool:
 def leaders(run: ObservedRun) -> Clauses:
     """Describe the leadership of each region."""
     regions = run.facts.leadership.regions
-    because = {name: f", because {cause}" for name, cause in run.leaderless_causes.items()}
+    because = {name: f", because {cause.text}" for name, cause in run.leaderless_causes.items()}
     if run.scenario.cluster.raft and not regions:
         first_cause = next(iter(because.values()), "")
         yield Topic.NO_LEADER, f"no leader was elected{first_cause}"
@@ -57,8 +56,8 @@ def writes(run: ObservedRun) -> Clauses:
         else:
             topic, text, conjunction = Topic.WRITES, "the longest write outage was", "and"
         text += f" {lengths}"
-        if len(outages) == 1 and outages[0].reason:
-            yield topic, f"{text}, because {outages[0].reason}"
+        if reason := _headline_reason(run):
+            yield topic, f"{text}, because {reason}"
         elif run.has_passed(NoLostWritesCheck):
             yield topic, f"{text}, {conjunction} no acknowledged write was lost"
         else:
@@ -72,6 +71,30 @@ def writes(run: ObservedRun) -> Clauses:
         unknown = counts[AccessOutcome.UNKNOWN]
         text = f"client requests: {ok:,} ok, {failed:,} failed, {unknown:,} indeterminate"
         yield Topic.REQUESTS, text
+
+
+def causes(run: ObservedRun) -> Clauses:
+    """Give the reasons that `leaders` and `writes` omit, for the longest outage of each kind."""
+    stated = {_headline_reason(run), *(cause.text for cause in run.leaderless_causes.values())}
+    reasons = [outage.reason for outage in run.result.write_outages]
+    for name, region in run.facts.leadership.regions.items():
+        periods = list(zip(region.gaps, region.gap_starts, strict=True))
+        if region.leaderless_since is not None and name not in run.leaderless_causes:
+            periods.append((run.now - region.leaderless_since, region.leaderless_since))
+        if periods:
+            length, start = max(periods)
+            cause = run.facts.election_causes[name].main_cause(start, start + length)
+            reasons.append(cause.text if cause else None)
+    for reason in dict.fromkeys(reasons):
+        if reason and reason not in stated:
+            yield Topic.CAUSE, reason
+
+
+def _headline_reason(run: ObservedRun) -> str | None:
+    """Return the reason of a run's only write outage, if that is a quorum that has returned."""
+    outages = run.result.write_outages
+    is_plain = len(outages) == 1 and not run.leaderless_causes
+    return outages[0].reason if is_plain and outages[0].lost_quorum else None
 
 
 def deliveries(run: ObservedRun) -> Clauses:

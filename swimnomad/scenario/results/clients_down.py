@@ -7,10 +7,11 @@ from collections.abc import Sequence
 
 from swimnomad.base.prose import some_names
 from swimnomad.nomad.duties.heartbeats import TICK_INTERVAL
+from swimnomad.scenario.flap_text import FAULT_NOUNS
 from swimnomad.scenario.results.executed import ObservedRun
 from swimnomad.scenario.results.topics import Clauses, Topic
 from swimnomad.scenario.runtime.facts import Facts
-from swimnomad.scenario.runtime.fault_log import CRASH, Fault
+from swimnomad.scenario.runtime.fault_log import CRASH, PAUSE, Fault
 from swimnomad.scenario.runtime.nomad_clients import clients_in
 from swimnomad.scenario.runtime.result import ClientDown
 from swimnomad.scenario.spec.units import show_seconds
@@ -25,7 +26,7 @@ def heartbeats(run: ObservedRun) -> Clauses:
     if not clients.lives:
         return
     if clients.downs:
-        yield Topic.CLIENTS_DOWN, _describe_downs(run.facts)
+        yield Topic.CLIENTS_DOWN, _describe_downs(run.facts, settings["heartbeat_grace"])
     else:
         yield Topic.CLIENTS, "no client was marked down"
 
@@ -59,11 +60,11 @@ def heartbeats(run: ObservedRun) -> Clauses:
         yield Topic.CLIENTS, f"in this run, heartbeat_grace = {grace}s would have kept {kept} ready"
 
 
-def _describe_downs(facts: Facts) -> str:
+def _describe_downs(facts: Facts, grace: float) -> str:
     """Say which clients were marked down, when, and how many of them were running."""
     clients = facts.clients
     names, running = clients_in(clients.downs), len(clients_in(clients.running_downs))
-    when = _when(clients.downs, facts)
+    when = _when(clients.downs, facts, grace)
     if len(names) == 1:
         return f"{names[0]} was marked down{when}{', while running' if running else ''}"
     who = f"{len(names):,} of {len(clients.lives):,} clients"
@@ -71,21 +72,42 @@ def _describe_downs(facts: Facts) -> str:
     return f"{who} were marked down{when}, {how_many} of them while running"
 
 
-def _when(downs: Sequence[ClientDown], facts: Facts) -> str:
-    """Return the times since the latest fault on each client, if all of them had one."""
-    newest_first = facts.faults.all[::-1]
+def _when(downs: Sequence[ClientDown], facts: Facts, grace: float) -> str:
+    """Return the times since the fault that silenced each client, if all of them had one."""
     delays, kinds = [], set()
     for down in downs:
-        earlier = (fault for fault in newest_first if 0 <= fault.start <= down.start_s)
-        latest = next((fault for fault in earlier if _affects(fault, down.client)), None)
-        if latest is None:
+        fault = _cause(down.client, down.start_s - grace, facts)
+        if fault is None:
             return ""
-        delays.append(down.start_s - latest.start)
-        kinds.add(latest.kind)
+        delays.append(down.start_s - fault.start)
+        kinds.add(fault.kind)
     shortest, longest = show_seconds(min(delays)), show_seconds(max(delays))
     delay = shortest if shortest == longest else f"{shortest} to {longest}"
-    return f" {delay} after {'the crash' if kinds == {CRASH} else 'the fault began'}"
+    if kinds == {CRASH}:
+        return f" {delay} after the crash"
+    noun = FAULT_NOUNS.get(kinds.pop().word, "fault") if len(kinds) == 1 else "fault"
+    return f" {delay} after the {noun.removeprefix('a ')} began"
 
 
-def _affects(fault: Fault, name: str) -> bool:
-    return fault.nodes is None or name in fault.nodes or name in (fault.other_side or ())
+def _cause(client: str, due: float, facts: Facts) -> Fault | None:
+    """Return the fault that best explains why a heartbeat that was `due` did not arrive."""
+    servers = facts.places.servers
+    ranks: dict[Fault, tuple[bool, float, int]] = {}
+    for fault in facts.faults.all:
+        if not 0 <= fault.start <= due:
+            continue
+        cut = sum(fault.separates(client, server) for server in servers)
+        if cut == len(servers) or (fault.is_on(client) and fault.kind in (CRASH, PAUSE)):
+            rank = 0
+        elif cut or (fault.kind == PAUSE and any(map(fault.is_on, servers))):
+            rank = 1
+        elif fault.is_on(client) or fault.nodes is None:
+            rank = 2
+        elif any(server in fault.nodes for server in servers):
+            rank = 3
+        else:
+            continue
+        ended_before = max(due - TICK_INTERVAL - fault.end, 0.0)
+        # A dead server refuses connections, so even a fault that has ended explains more.
+        ranks[fault] = rank == 3, ended_before, rank
+    return min(ranks, key=ranks.__getitem__, default=None)

@@ -18,6 +18,7 @@ from swimnomad.scenario.expect.nodes import EventDeliveredCheck
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.fault_log import Fault
 from swimnomad.scenario.runtime.kinds import CheckKind, Scenario, StepKind, word_of
+from swimnomad.scenario.runtime.outage_causes import OutageCause
 from swimnomad.scenario.runtime.result import CheckResult, Result
 from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster, size_of
 from swimnomad.scenario.spec.units import show_seconds, write_share
@@ -70,8 +71,8 @@ class ObservedRun(NamedTuple):
     is_over: bool
     """False while the run continues, as in the lab."""
     has_failed_step: bool
-    leaderless_causes: Mapping[str, str]
-    """Why a region has no leader, for those where that is known."""
+    leaderless_causes: Mapping[str, OutageCause]
+    """The cause for each region that has no leader now."""
 
     def checks(self, kind: type[CheckKind]) -> list[CheckResult]:
         """Return the results of the checks of this type."""

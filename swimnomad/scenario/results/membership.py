@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
@@ -212,7 +213,10 @@ def _converged(run: ObservedRun, since: float) -> Clause:
     if not changes or (has_flapped and any(fault.kind.hinders_live_nodes for fault in active)):
         length = show_seconds(run.now - since)
         return Topic.RECOVERED, f"membership was converged for the last {length}"
-    last = changes[-1]
+    # If the detection of a crash came last, a fault that ended in the meantime was not the cause.
+    crashed_at = since - (run.result.detection.max_s or math.inf)
+    detected = (one for one in changes if one.stopped_by and abs(one.time - crashed_at) < EPSILON)
+    last = next(detected, changes[-1])
     is_repeated = any(change.name == last.name and change.time < last.time for change in changes)
     after = f"after the last {last.name}" if is_repeated else f"after the {last.name}"
     if since - last.time < EPSILON:

@@ -28,6 +28,7 @@ WRITERS = (
     clients_down.heartbeats,
     availability.writes,
     availability.leaders,
+    availability.causes,
     availability.deliveries,
     membership.flaps,
     membership.crashes,
@@ -54,7 +55,8 @@ def summarize(run: ObservedRun) -> Result:
     reading_order = list(LABELS)
     clauses.sort(key=lambda clause: reading_order.index(clause[0]))
     most_important = sorted(clauses, key=lambda clause: clause[0])[:HEADLINE_CLAUSES]
-    if run.result.fault_costs:
+    # Next to an outage that has not ended, a minor finding would read as its cause.
+    if run.result.fault_costs or most_important[0][0] is Topic.NO_LEADER:
         most_important = [clause for clause in most_important if clause[0] <= Topic.DIVERGED]
 
     headline_texts = []

@@ -39,6 +39,7 @@ class Topic(IntEnum):
     SAME_LEADER = auto()
     REQUESTS = auto()
     FALSE_POSITIVES = auto()
+    CAUSE = auto()
 
 
 LABELS: Mapping[Topic, str] = {
@@ -48,6 +49,7 @@ LABELS: Mapping[Topic, str] = {
     Topic.WRITE_OUTAGE: "Writes",
     Topic.NO_LEADER: "Leader",
     Topic.OUTAGE_LEADER: "Leader",
+    Topic.CAUSE: "Outage cause",
     Topic.FLAPS: "Flaps",
     Topic.MORE_FLAPS: "Flaps",
     Topic.NO_OTHER_FLAPS: "Flaps",

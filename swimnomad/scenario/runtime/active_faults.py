@@ -284,6 +284,11 @@ class LastingFaults:
                 found |= {name: None for name in near if len(apart) - (name in apart) > most}
         return found
 
+    def blocks_tcp(self, one: str, other: str) -> bool:
+        """Return whether an active fault stops TCP between two nodes."""
+        rules = (*self._standing.values(), *self._rules.values())
+        return any(rule.blocks_tcp(one, other) for rule in rules)
+
     def partitions(self) -> list[tuple[tuple[str, ...], tuple[str, ...]]]:
         """Return the two sides of each active partition."""
         return [(rule.targets, rule.peers) for rule in self._rules.values() if rule.is_partition]

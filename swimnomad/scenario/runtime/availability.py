@@ -17,11 +17,10 @@ from swimnomad.scenario.runtime.tokens import Workload
 from swimnomad.scenario.spec.cluster import NetworkSpec, Setup
 from swimnomad.scenario.spec.settings import changed_settings
 
+NOTABLE_OUTAGE = 1.0
+"""Seconds without a successful write that are worth a reason, and a place in a headline."""
 IDLE_MAX = 1.5
 """Seconds without a request that even the lowest `rate` does not explain."""
-ELECTION = "the servers had to elect a new leader"
-QUORUM_FRACTION = 0.25
-"""Fraction of an outage without a quorum, above which that is its reason and not an election."""
 
 
 def with_availability(result: Result, scenario: Setup, facts: Facts, now: float) -> Result:
@@ -35,7 +34,7 @@ def with_availability(result: Result, scenario: Setup, facts: Facts, now: float)
         )
         known = by_step.get(workload.step)  # A step in a loop has a workload for each round.
         if outage is not None and (known is None or outage.outage_s > known.outage_s):
-            by_step[workload.step] = replace(outage, reason=_main_reason(outage, facts))
+            by_step[workload.step] = _with_reason(outage, facts)
     result = replace(
         result,
         write_outage_s=max((one.outage_s for one in by_step.values()), default=None),
@@ -58,14 +57,12 @@ def with_availability(result: Result, scenario: Setup, facts: Facts, now: float)
     return replace(result, leader_changes=leadership.changes, leaderless_s=longest)
 
 
-def _main_reason(outage: WriteOutage, facts: Facts) -> str | None:
+def _with_reason(outage: WriteOutage, facts: Facts) -> WriteOutage:
     end = outage.start_s + outage.outage_s
-    samples = [text for time, text in facts.quorum_samples if outage.start_s <= time <= end]
-    # The first reason says how the quorum was lost. Further restarts only prolong the outage.
-    missing = [text for text in samples if text]
-    if len(missing) > QUORUM_FRACTION * len(samples):
-        return missing[0]
-    return ELECTION if samples else None
+    cause = facts.write_causes[outage.step].main_cause(outage.start_s, end)
+    if cause is None or (outage.outage_s < NOTABLE_OUTAGE and not cause.lost_quorum):
+        return outage
+    return replace(outage, reason=cause.text, lost_quorum=cause.lost_quorum)
 
 
 def write_outage(

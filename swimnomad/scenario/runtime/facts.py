@@ -15,6 +15,7 @@ members of its old one should eventually list it as failed.
 from __future__ import annotations
 
 import math
+from collections import defaultdict
 from collections.abc import (
     Callable,
     Container,
@@ -47,6 +48,7 @@ from swimnomad.scenario.runtime.flaps import FlapLog, FlapTracker
 from swimnomad.scenario.runtime.leadership import Leadership
 from swimnomad.scenario.runtime.nomad_clients import NomadClients
 from swimnomad.scenario.runtime.observer import OnProgress
+from swimnomad.scenario.runtime.outage_causes import CauseLog
 from swimnomad.scenario.runtime.outages import Cause, Outage, Outages
 from swimnomad.scenario.runtime.pair_watch import Allowed, KindOf, PairWatch
 from swimnomad.scenario.runtime.result import AppError
@@ -137,8 +139,14 @@ class Facts:
         self.listeners: list[Callable[[Report], None]] = []
         self.history = History()
         """The clients' reads and writes."""
-        self.quorum_samples: list[tuple[float, str]] = []
-        """The times at which a rollout found no leader, each with `why_no_quorum`."""
+        self.election_causes: defaultdict[str, CauseLog] = defaultdict(CauseLog)
+        """Why each region had no leader, by its `pool_of`."""
+        self.write_causes: defaultdict[str, CauseLog] = defaultdict(CauseLog)
+        """What hindered the writes of each step, by its position."""
+        self.former_hosts: dict[str, str] = {}
+        """The node that had each IP address before it restarted at another."""
+        self.forced_out: set[str] = set()
+        """The targets of `force-leave` and `prune` steps."""
         self._flap_tracker = FlapTracker(self.flaps, self.faults, self.peer_views)
         self._ever_failed: set[str] = set()
         self._grace = excuse_grace

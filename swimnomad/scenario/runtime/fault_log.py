@@ -3,18 +3,22 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Collection, Sequence
+from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
 
 class FaultKind(NamedTuple):
-    """A type of fault, and its effect on gossip."""
+    """A type of fault, and its effect on gossip and Raft."""
 
     word: str
     """Its name in results: the keyword of the step that injects it, if there is one."""
     ends_process: bool = False
     affects_gossip: bool = True
+    stops_raft: bool = False
+    """Whether a server that runs and is reachable still cannot commit."""
+    noun: str = ""
+    """Its display name, if that depends on the step's arguments."""
 
     @property
     def hinders_live_nodes(self) -> bool:
@@ -74,11 +78,13 @@ class FaultLog:
         self.all: list[Fault] = []
         self._recent: list[Fault] = []
         self._grace = grace
+        self.on_added: Callable[[], None] = lambda: None
 
     def add(self, fault: Fault) -> Fault:
         """Log a fault that starts now, and return it. The caller sets its `end` later."""
         self.all.append(fault)
         self._recent.append(fault)
+        self.on_added()
         return fault
 
     def recent(self, now: float) -> Sequence[Fault]:

@@ -16,6 +16,7 @@ class RegionLeadership:
     """The time of each election."""
     gaps: list[float] = field(default_factory=list)
     """Duration of each completed leaderless period, in seconds."""
+    gap_starts: list[float] = field(default_factory=list)
     leaderless_since: float | None = None
     claimant: str | None = None
     """The latest winner, until it steps down or exits."""
@@ -91,5 +92,6 @@ class Leadership:
         if not is_led and region.leaderless_since is None:
             region.leaderless_since = now
         elif is_led and region.leaderless_since is not None:
+            region.gap_starts.append(region.leaderless_since)
             region.gaps.append(max(now - region.leaderless_since, 0.0))
             region.leaderless_since, region.led_since = None, now

@@ -65,6 +65,15 @@ class LinkRule(Value, frozen=True):
             return self.targets
         return None if self.with_all else self.peers
 
+    def blocks_tcp(self, one: str, other: str) -> bool:
+        """Return whether the rule stops TCP between two nodes, in either direction."""
+        if not (self.fault.blocked or self.fault.held) or self.fault.transport == "udp":
+            return False
+        return one != other and any(
+            (self.for_all or target in self.targets) and (self.with_all or peer in self.peers)
+            for target, peer in ((one, other), (other, one))
+        )
+
     def faults(
         self, host_of: Callable[[str], str], all_nodes: Sequence[str]
     ) -> dict[tuple[str, str], LinkFault]:

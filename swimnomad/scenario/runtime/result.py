@@ -59,7 +59,8 @@ class WriteOutage(Value, frozen=True):
         step: The step's position in the file.
         source: The step's `from`, such as a zone; null without one.
         is_lower_bound: Whether the clients stopped during the outage, or another step delayed them.
-        reason: Why there was no leader; null unless the step is a `rollout`.
+        reason: What hindered the writes; null if the outage was brief or no cause was observed.
+        lost_quorum: Whether the reason is that too few voters were available.
     """
 
     step: str
@@ -68,6 +69,7 @@ class WriteOutage(Value, frozen=True):
     start_s: float
     is_lower_bound: bool
     reason: str | None = None
+    lost_quorum: bool = False
 
 
 class FaultCost(Value, frozen=True):

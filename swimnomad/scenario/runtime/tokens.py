@@ -48,6 +48,8 @@ class Workload(Value, frozen=True):
     """The part of its clients' names before the last dot."""
     start: float
     end: float
+    agents: tuple[str, ...] = ("*",)
+    """The targets through which its clients send their requests."""
 
 
 class History:

@@ -181,6 +181,7 @@ class RestartStep(BootStep, frozen=True, tag="restart"):
         seeds = run.seeds(name) if self.join else []
         if self.address == "new":
             run.facts.moves(name)
+            run.facts.former_hosts[run.backend.host_of(name)] = name
         run.facts.set_lives(run.backend.now, {name: "running"})
         await run.backend.restart(
             name,

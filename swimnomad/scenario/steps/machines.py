@@ -172,6 +172,14 @@ class DiskStep(NodeStep, frozen=True, tag="disk"):
     times: int | None = None
 
     @property
+    def fault_kind(self) -> FaultKind:
+        kind = super().fault_kind
+        if self.full or self.frozen:
+            noun = "a full disk" if self.full else "a frozen disk"
+            return kind._replace(noun=noun, stops_raft=True)
+        return kind._replace(noun="a slow disk") if self.slow else kind
+
+    @property
     def delay_per_write(self) -> float:
         """Seconds added to each write; infinite if the disk is frozen."""
         return math.inf if self.frozen else self.slow

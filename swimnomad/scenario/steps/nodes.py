@@ -98,6 +98,7 @@ class ForceLeaveStep(NodeStep, frozen=True, tag="force-leave"):
         if run.facts.lives[name] in ("running", "paused"):
             now = run.backend.now
             run.facts.faults.add(Fault(self.fault_kind, now, (name,), end=now))
+        run.facts.forced_out.add(name)
         await ability(run.backend, SerfRequests).force_leave(
             by, name, prune=isinstance(self, PruneStep)
         )

@@ -187,7 +187,12 @@ class WriteStep(StepKind, frozen=True, tag="write", rename=_write_key):
         clients = Clients(self.clients, place, backend, run.facts, rng, self.source)
         start = backend.now
         workload = Workload(
-            place, ", ".join(self.source) or None, clients.prefix, start, start + self.lasting
+            place,
+            ", ".join(self.source) or None,
+            clients.prefix,
+            start,
+            start + self.lasting,
+            self.source or ("*",),
         )
         run.facts.history.workloads.append(workload)
         turns = int(self.lasting * self.rate + ROUNDING)

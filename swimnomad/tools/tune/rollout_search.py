@@ -16,7 +16,6 @@ from msgspec.structs import replace
 
 from swimnomad.base.names import Value
 from swimnomad.errors import OperationError
-from swimnomad.scenario.runtime.availability import ELECTION
 from swimnomad.scenario.runtime.kinds import Scenario, StepKind
 from swimnomad.scenario.runtime.result import Result
 from swimnomad.scenario.steps.loops import all_steps, map_steps
@@ -230,7 +229,7 @@ class RolloutSearch:
 def _is_safe(result: Result) -> bool:
     if result.write_outage_s is None:
         return result.passed and not result.flaps
-    return result.passed and all(one.reason in (None, ELECTION) for one in result.write_outages)
+    return result.passed and not any(one.lost_quorum for one in result.write_outages)
 
 
 def _is_better(trial: Trial, other: Trial) -> bool:

@@ -12,7 +12,6 @@ from swimnomad.errors import OperationError
 from swimnomad.scenario.files.like import RolledWorkload
 from swimnomad.scenario.files.loader import load_scenario, load_text
 from swimnomad.scenario.run import run_scenario
-from swimnomad.scenario.runtime.availability import ELECTION
 from swimnomad.tools.batch.many import Answer
 from swimnomad.tools.tune.rollout_advice import advise
 from swimnomad.tools.tune.rollout_search import RolloutSearch, rollout_of
@@ -40,8 +39,9 @@ class OutageEngine:
     def run(self, _work, jobs):
         for number, job in enumerate(jobs):
             seconds = self._formula(rollout_of(job.scenario), job.scenario.cluster.overrides)
-            reason = ELECTION if seconds <= ELECTION_MAX else "no quorum"
-            outage = replace(template().write_outages[0], outage_s=seconds, reason=reason)
+            outage = replace(
+                template().write_outages[0], outage_s=seconds, lost_quorum=seconds > ELECTION_MAX
+            )
             result = replace(template(), write_outage_s=seconds, write_outages=(outage,))
             yield number, Answer(result, ())
 

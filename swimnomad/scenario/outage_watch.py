@@ -1,0 +1,93 @@
+"""Samples the voters' states after each fault, while there is no leader and while clients write."""
+
+from __future__ import annotations
+
+from swimnomad.scenario.runtime.backend import RaftAccess, ability
+from swimnomad.scenario.runtime.outage_causes import OutageCause
+from swimnomad.scenario.runtime.step_context import StepContext
+from swimnomad.scenario.runtime.tokens import Workload
+from swimnomad.scenario.spec.targets import matching
+from swimnomad.scenario.voter_states import VoterStates
+
+INTERVAL = 0.5
+"""Seconds between two samples."""
+
+
+class OutageWatch:
+    """Fills the logs of causes in a run's facts. It does not delay the run's steps."""
+
+    def __init__(self, run: StepContext) -> None:
+        self._run, self._backend, self._facts = run, run.backend, run.facts
+        self._is_watching = self._is_repeating = self._is_sample_pending = False
+
+    def start(self) -> None:
+        """Watch the running cluster, if it has Raft."""
+        self._is_watching = self._run.cluster.raft
+        self._facts.faults.on_added = self._on_fault
+
+    def stop(self) -> None:
+        """Schedule no further samples."""
+        self._is_watching = False
+
+    def poll(self, delay: float = 0.0) -> None:
+        """Start sampling regularly if an outage may be in progress."""
+        if not self._is_watching or self._is_repeating:
+            return
+        regions = self._facts.leadership.regions.values()
+        if self._workloads() or any(region.leaderless_since is not None for region in regions):
+            self._is_repeating = True
+            self._backend.do_at(self._backend.now + delay, self._repeat)
+
+    async def leaderless_causes(self) -> dict[str, OutageCause]:
+        """Return the cause for each region that has no leader now."""
+        return {
+            pool: (await self._states(servers)).election_cause()
+            for pool, servers in self._pools().items()
+            if self._leader_of(pool) is None
+        }
+
+    def _on_fault(self) -> None:
+        if self._is_watching and not self._is_sample_pending:
+            self._is_sample_pending = True
+            self._backend.do_at(self._backend.now, self._sample)
+
+    async def _repeat(self) -> None:
+        await self._sample()
+        self._is_repeating = False
+        self.poll(INTERVAL)
+
+    async def _sample(self) -> None:
+        self._is_sample_pending = False
+        regions = {pool: await self._states(servers) for pool, servers in self._pools().items()}
+        facts, now = self._facts, self._backend.now
+        for pool, states in regions.items():
+            # Also with a leader: a partitioned one turns out only later to have been deposed.
+            facts.election_causes[pool].add(now, states.election_cause())
+        for workload in self._workloads():
+            causes = (
+                regions[pool].write_cause(self._leader_of(pool), agents)
+                for agents in facts.groups(self._agents_of(workload))
+                if (pool := facts.pool_of(agents[0])) in regions
+            )
+            facts.write_causes[workload.step].add(now, next(filter(None, causes), None))
+
+    async def _states(self, servers: list[str]) -> VoterStates:
+        running = [name for name in servers if self._facts.lives[name] == "running"]
+        views = await ability(self._backend, RaftAccess).raft_views(running)
+        return VoterStates(self._run, servers, views)
+
+    def _pools(self) -> dict[str, list[str]]:
+        facts = self._facts
+        groups = facts.groups(name for name in facts.lives if name in facts.places.servers)
+        return {facts.pool_of(servers[0]): servers for servers in groups}
+
+    def _leader_of(self, pool: str) -> str | None:
+        region = self._facts.leadership.regions.get(pool)
+        return region.claimant if region and region.leaderless_since is None else None
+
+    def _workloads(self) -> list[Workload]:
+        return [one for one in self._facts.history.workloads if self._backend.now < one.end]
+
+    def _agents_of(self, workload: Workload) -> list[str]:
+        nodes, places = self._facts.current, self._facts.places
+        return [name for target in workload.agents for name in matching(target, nodes, places)]

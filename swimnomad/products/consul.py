@@ -44,6 +44,8 @@ _IN_BLOCK = (
     *("gossip_interval", "gossip_nodes", "probe_interval", "probe_timeout"),
     *("retransmit_mult", "suspicion_mult"),
 )
+LAN_ONLY = (*_IN_BLOCK, "reconnect_timeout")
+"""The settings for which the WAN pool has values of its own."""
 _BLOCKS = {"raft_multiplier": "performance", **dict.fromkeys(AUTOPILOT_SETTINGS, "autopilot")}
 """The other settings that are not at the top level, each with its block."""
 _VERIFY = {name: f"encrypt_{name}" for name in ("verify_incoming", "verify_outgoing")}
@@ -53,6 +55,8 @@ _DEFAULTS = {
     "leave_propagate_delay": 3.0,
     "reconnect_timeout": 72 * 3600.0,
 }
+_WAN_DEFAULTS = {"gossip_nodes": 3}
+"""Consul takes the default of `gossip_wan.gossip_nodes` from the LAN profile."""
 
 
 def _syntax(product: Product, changed: Mapping[str, object], profile: Profile) -> str:
@@ -193,7 +197,7 @@ CONSUL = Product(
     title="Consul",
     aliases=("consul-lan",),
     defaults=_DEFAULTS,
-    settings={**{name: name for name in (*_IN_BLOCK, "reconnect_timeout")}, **_VERIFY},
+    settings={**{name: name for name in LAN_ONLY}, **_VERIFY},
     agent_defaults=AgentDefaults(raft_multiplier=5, raft_protocol=3, cleanup_dead_servers=True),
     agent_settings={name: name for name in AGENT_TYPES if name not in HEARTBEAT_TYPES},
     has_raft=True,
@@ -205,7 +209,11 @@ CONSUL = Product(
     earlier=(
         Earlier(before="1.20", agent_defaults={"raft_prevote_disabled": True}),
         Earlier(before="1.11", transfers_leadership=False),  # hashicorp/consul#11376
+        Earlier(before="1.0", agent_defaults={"raft_protocol": 2}),  # hashicorp/consul#3477
     ),
+    oldest_version="1.7",
+    wan_profile="wan",
+    profile_defaults={"wan": _WAN_DEFAULTS},
     not_simulated=_NOT_SIMULATED,
     join_retry=_JOIN_RETRY,
     layout=_LAYOUT,
@@ -239,8 +247,7 @@ CONSUL_WAN = Product(
     name="consul-wan",
     title="Consul's WAN pool",
     profiles=("wan",),
-    # Consul takes the default of `gossip_wan.gossip_nodes` from the LAN profile.
-    defaults={**_DEFAULTS, "gossip_nodes": 3},
+    defaults={**_DEFAULTS, **_WAN_DEFAULTS},
     settings={**CONSUL.settings, "reconnect_timeout": "reconnect_timeout_wan"},
     agent_settings={"encrypt": "encrypt", "advertise_addr": "advertise_addr_wan"},
     not_simulated=("retry_interval_wan", "retry_max_wan", "serf_wan_allowed_cidrs"),

@@ -107,6 +107,8 @@ DSKIT = Product(
         *("min_join_backoff", "max_join_backoff", "max_join_retries", "leave_timeout"),
         *("ring.heartbeat_period", "lifecycler.heartbeat_period"),
     ),
+    note="Only memberlist was simulated, not the ring: ring entries can be unhealthy or left over, "
+    "and fail requests, while membership is correct.",
     packets="tcp",
     syntax=_syntax,
     layout=_LAYOUT,

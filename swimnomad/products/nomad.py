@@ -172,6 +172,7 @@ NOMAD = Product(
         Earlier(before="1.9", agent_defaults={"raft_prevote_disabled": True}),
         Earlier(before="1.3", agent_defaults={"raft_protocol": 2}),
     ),
+    oldest_version="1.0",
     drops_protocol_2="1.4",
     join_retry=30.0,
     shutdown=Shutdown(setting="leave_on_terminate"),

@@ -194,6 +194,10 @@ class Product(Value, frozen=True, kw_only=True, eq=False):
     shutdown: Shutdown = Shutdown()
     earlier: tuple[Earlier, ...] = ()
     """What differed in earlier versions. The other fields describe the current release."""
+    oldest_version: str = ""
+    """The oldest version that `earlier` describes in full."""
+    wan_profile: Profile | None = None
+    """The timings between regions, if those meet in a pool of their own."""
     drops_protocol_2: str = ""
     """The first version that refuses to start with Raft protocol 2."""
     note: str = ""
@@ -309,7 +313,8 @@ class Product(Value, frozen=True, kw_only=True, eq=False):
         for name, value in ours.items():
             if isinstance(defaults[name], float) and isinstance(value, int):
                 ours[name] = float(value)  # Only floats are formatted as durations.
-        self.check_profile(profile or self.profile)
+        if profile != self.wan_profile:
+            self.check_profile(profile or self.profile)
         return self.syntax(self, ours, profile or self.profile) if self.syntax else ""
 
     def check_profile(self, profile: str) -> None:

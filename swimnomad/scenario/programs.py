@@ -18,6 +18,7 @@ from swimnomad.errors import UsageError
 from swimnomad.products.product import Product, is_before, version_in
 from swimnomad.products.program import OWN_AGENT, Program
 from swimnomad.protocol.swim.config import PROFILES, profile_settings
+from swimnomad.scenario.files.datacenters import pool_note
 from swimnomad.scenario.runtime.kinds import Scenario, StepKind
 from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.scenario.spec.cluster import ScenarioCluster
@@ -207,6 +208,15 @@ def _stand_in_notes(scenario: Scenario, on: str) -> Iterator[str]:
     cluster, product = scenario.cluster, scenario.cluster.definition
     if product.note:
         yield product.note
+    if is_before(cluster.version, product.oldest_version):
+        yield (
+            f"{product.title} {cluster.version} is older than {product.oldest_version}, the oldest "
+            "version that is modelled; its gossip, Raft and Autopilot may behave differently."
+        )
+    if cluster.has_wan_pool:
+        yield pool_note(cluster)
+    if cluster.clients and not capabilities(on).is_simulated:
+        yield f"The clients ran swimnomad, which leaves a hung server sooner than {product.title}."
     if on == "model" and product.packets == "tcp":
         yield f"The model does not simulate {product.title}'s limit on concurrent writers."
     if not cluster.raft or product is OWN_AGENT.definition:

@@ -24,6 +24,7 @@ from swimnomad.scenario.expect import CHECKS, CONDITIONS
 from swimnomad.scenario.files import validate_form
 from swimnomad.scenario.files.attaching import fitted, with_fault_targets
 from swimnomad.scenario.files.cluster_section import read_cluster
+from swimnomad.scenario.files.datacenters import with_tested_pool
 from swimnomad.scenario.files.errors import Errors, read_each
 from swimnomad.scenario.files.network_file import read_named
 from swimnomad.scenario.files.outside import outside
@@ -45,6 +46,7 @@ from swimnomad.scenario.spec.cluster import AttachedCluster, NetworkSpec, Scenar
 from swimnomad.scenario.spec.problem import Problem, Problems
 from swimnomad.scenario.spec.quantities import Duration, Settings
 from swimnomad.scenario.spec.units import parse_duration
+from swimnomad.scenario.spec.validate_cluster import size_problems
 from swimnomad.scenario.steps import STEPS
 from swimnomad.scenario.steps.links import LossStep
 from swimnomad.scenario.steps.loops import LoopStep
@@ -277,7 +279,13 @@ class _Parser:
                 self._knows_nodes &= key in validate_form.TOP_KEYS and key != "cluster"
         parts = {key.replace("-", "_"): value for key, value in parts.items()}
         defaults = {"description": "", "cluster": ScenarioCluster(), "network": NetworkSpec()}
-        return Scenario(**{**defaults, "duration": 0.0, "steps": (), "expect": (), **parts})
+        scenario = Scenario(**{**defaults, "duration": 0.0, "steps": (), "expect": (), **parts})
+        cluster = scenario.cluster
+        # The nodes of a cluster that no backend can run must not be listed.
+        if not cluster.has_wan_pool or any(size_problems(cluster, "model")):
+            return scenario
+        has_profile = "profile" in self._reader.pairs(found["cluster"], "cluster")
+        return scenario if has_profile else with_tested_pool(scenario)
 
     def certain(self, found: Problems) -> Problems:
         """Yield the validation errors that are not side effects of a skipped part."""

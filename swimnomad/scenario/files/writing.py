@@ -87,7 +87,7 @@ def _cluster(cluster: ScenarioCluster) -> dict[str, object]:
     timings = {"product": cluster.product} if cluster.product else {"profile": cluster.profile}
     written = {**size, **timings, **_fields(cluster)}
     implied = ScenarioCluster(product=cluster.product)
-    if cluster.product and cluster.profile == implied.profile:
+    if cluster.product and cluster.profile == implied.profile and not cluster.has_wan_pool:
         del written["profile"]
     if cluster.compat == implied.compat:
         del written["compat"]

@@ -134,6 +134,16 @@ class ScenarioCluster(Value, frozen=True, rename="kebab"):
         return product_named(self.product or "swimnomad")
 
     @property
+    def has_wan_pool(self) -> bool:
+        """Whether there are several regions, which the product joins in a separate pool."""
+        return len(self.regions) > 1 and self.definition.wan_profile is not None
+
+    @property
+    def is_wan_pool(self) -> bool:
+        """Whether the nodes have the timings of that pool."""
+        return self.has_wan_pool and self.profile == self.definition.wan_profile
+
+    @property
     def settings(self) -> dict[str, object]:
         """The gossip settings that replace the profile's: the product's, then `overrides`."""
         given = {name: value for name, value in self.overrides.items() if name not in AGENT_TYPES}

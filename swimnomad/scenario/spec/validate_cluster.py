@@ -169,7 +169,8 @@ def _product(cluster: ScenarioCluster, on: str) -> Problems:
                 yield Problem(f"cluster.overrides.{name}", "needs the product loki, mimir or tempo")
         return
     try:
-        product.check_profile(cluster.profile)
+        if not cluster.is_wan_pool:
+            product.check_profile(cluster.profile)
     except UsageError as error:
         yield Problem("cluster.profile", str(error))
     if cluster.scale != 1:

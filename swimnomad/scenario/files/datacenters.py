@@ -1,0 +1,55 @@
+"""Selects the pool to simulate for Consul in several datacenters.
+
+Each datacenter has a LAN pool, and they meet only in the WAN pool. A run has one pool, so it gets
+the timings of the one that its faults test.
+"""
+
+from __future__ import annotations
+
+from msgspec.structs import replace
+
+from swimnomad.products.consul import LAN_ONLY
+from swimnomad.scenario.runtime.kinds import Scenario, StepKind
+from swimnomad.scenario.spec.cluster import ScenarioCluster
+from swimnomad.scenario.spec.targets import TARGET_FIELDS, Places, matching
+from swimnomad.scenario.steps.loops import all_steps
+
+
+def with_tested_pool(scenario: Scenario) -> Scenario:
+    """Return the scenario with the WAN pool's timings, if it is about whole datacenters."""
+    cluster, profile = scenario.cluster, scenario.cluster.definition.wan_profile
+    places = cluster.node_places
+    faults = [step.args for step in all_steps(scenario.steps) if step.args.NOUN]
+    if faults:
+        tests_wan = any(_hits_datacenter(fault, places) for fault in faults)
+    else:
+        tests_wan = bool(scenario.network.links)
+    if profile is None or not tests_wan:
+        return scenario
+    overrides = {name: value for name, value in cluster.overrides.items() if name not in LAN_ONLY}
+    return replace(scenario, cluster=replace(cluster, profile=profile, overrides=overrides))
+
+
+def pool_note(cluster: ScenarioCluster) -> str:
+    """Return a sentence on the pool that was simulated, and the one that was not."""
+    if cluster.is_wan_pool:
+        return (
+            "All nodes had the timings of the WAN pool, to which gossip_lan does not apply. Within "
+            "a datacenter, nodes are marked failed much sooner; set `profile: lan` to see that."
+        )
+    return (
+        "All nodes had the timings of a LAN pool. Other datacenters notice a failure much later, "
+        "in the WAN pool; set `profile: wan` to see that."
+    )
+
+
+def _hits_datacenter(fault: StepKind, places: Places) -> bool:
+    """Return whether a fault selects all nodes of a datacenter, but not all datacenters."""
+    for field in TARGET_FIELDS:
+        value = getattr(fault, field, None) or ()
+        targets = (value,) if isinstance(value, str) else value
+        selected = {name for target in targets for name in matching(target, places, places)}
+        spared = {region for name, region in places.items() if name not in selected}
+        if spared and spared != set(places.values()):
+            return True
+    return False

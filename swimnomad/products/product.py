@@ -13,8 +13,11 @@ from swimnomad.base.names import Value
 from swimnomad.base.suggestions import did_you_mean
 from swimnomad.errors import UsageError
 from swimnomad.nomad.config.gossip_settings import (
+    LIFEGUARD,
+    LIFEGUARD_PARTS,
     SERF_TYPES,
     SWIM_TYPES,
+    expand_lifeguard,
     gossip_settings,
     serf_settings,
 )
@@ -267,12 +270,13 @@ class Product(Value, frozen=True, kw_only=True, eq=False):
         version: str = "",
     ) -> dict[str, object]:
         """Return the effective value of every setting, after applying `changed`."""
-        given = {**self.defaults_for(profile or self.profile), **(changed or {})}
+        given = {**self.defaults_for(profile or self.profile), **expand_lifeguard(changed or {})}
         base = SerfConfig(swim=gossip_settings(profile or self.profile))
         config = serf_settings(given, base)
         return {
             **self.agent_values(version),
             **given,
+            LIFEGUARD: any(getattr(config.swim, part) for part in LIFEGUARD_PARTS),
             **{name: getattr(config.swim, name) for name in SWIM_TYPES},
             **{name: getattr(config, name) for name in SERF_TYPES},
         }
@@ -294,7 +298,7 @@ class Product(Value, frozen=True, kw_only=True, eq=False):
         if any(plain in (key, key.rpartition(".")[2]) for key in self.not_simulated):
             raise UsageError(f"{name} is a setting of {self.title}, but it is not simulated")
         known = [own if own in synonyms else ours for ours, own in settings.items()]
-        if name in {*SWIM_TYPES, *SERF_TYPES}:
+        if name in {*SWIM_TYPES, *SERF_TYPES, LIFEGUARD}:
             problem, hint = f"{self.title} has no setting {name!r}", ""
         else:  # The product may have it, since the definitions list only some of its settings.
             problem = f"{name!r} is not a simulated setting of {self.title}"
@@ -309,7 +313,7 @@ class Product(Value, frozen=True, kw_only=True, eq=False):
             UsageError: If the product lacks one of the settings, or the profile.
         """
         ours = {self.setting(name): value for name, value in changed.items()}
-        defaults = self.values()
+        ours, defaults = expand_lifeguard(ours), self.values()
         for name, value in ours.items():
             if isinstance(defaults[name], float) and isinstance(value, int):
                 ours[name] = float(value)  # Only floats are formatted as durations.

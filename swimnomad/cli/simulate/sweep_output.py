@@ -39,6 +39,8 @@ if TYPE_CHECKING:
     from swimnomad.tools.sweep.sweep import Sweep
 
 ARROWS = {-1: " ↓", 0: "", 1: " ↑"}
+GAP = 2
+"""Spaces between two columns."""
 LEGEND = (
     "Counts are means per run; times and rates are medians.",
     "Below each value: its 95% confidence interval (– if runs are too few, or all agree).",
@@ -93,7 +95,7 @@ class SweepFiles:
 def _print_table(table: SweepTable, grid: Grid) -> None:
     """Print the conclusion, then one row per combination with its confidence intervals.
 
-    A table too wide for the terminal is split into several, each repeating the settings columns.
+    Measures that are equal in all rows, or do not fit the terminal, are listed below the table.
     """
     from swimnomad.cli.common.output import echo_table, echo_wrapped, result_width
 
@@ -105,18 +107,19 @@ def _print_table(table: SweepTable, grid: Grid) -> None:
         _Column(heading, [[one.settings[setting.key]] for one in found])
         for heading, setting in zip(grid.headings, table.settings, strict=True)
     ]
-    text_width = result_width() - sum(column.width for column in settings)
-    parts: list[list[_Column]] = [[]]
-    for column in _columns(found):
-        if parts[-1] and sum(one.width for one in parts[-1]) + column.width > text_width:
-            parts.append([])
-        parts[-1].append(column)
-    for part in parts:
-        click.echo()
-        columns = [*settings, *part]
-        rows = zip(*(map(_cell, column.cells) for column in columns), strict=True)
-        echo_table([column.title for column in columns], rows, folds=True)
+    measured = list(_columns(found))
+    # A single row has nothing to differ from.
+    differing = [column for column in measured if len(set(column.values)) > 1 or len(found) == 1]
+    shown = _fitting(differing, result_width() + GAP - sum(column.width for column in settings))
+    columns = [*settings, *shown]
+    rows = zip(*(map(_cell, column.cells) for column in columns), strict=True)
     click.echo()
+    echo_table([column.title for column in columns], rows, folds=True)
+    click.echo()
+    if equal := [f"{one.title} {one.values[0]}" for one in measured if one not in differing]:
+        echo_wrapped(f"In every row: {', '.join(equal)}.")
+    if omitted := [column.title for column in differing if column not in shown]:
+        echo_wrapped(f"Too wide for the terminal: {', '.join(omitted)}; use --csv or --report.")
     for line in LEGEND if len(found) > 1 else LEGEND[:-1]:
         echo_wrapped(line)
 
@@ -126,11 +129,28 @@ class _Column:
     title: str
     cells: Sequence[Sequence[str]]
     """The lines of each cell."""
+    is_significant: bool = True
+    """Whether a row differs significantly from the first."""
+
+    @property
+    def values(self) -> list[str]:
+        """The value of each cell, without its interval."""
+        return [cell[0] for cell in self.cells]
 
     @property
     def width(self) -> int:
         """The width in characters, including the gap to the next column."""
-        return max(len(self.title), *(len(line) for cell in self.cells for line in cell)) + 2
+        return max(len(self.title), *(len(line) for cell in self.cells for line in cell)) + GAP
+
+
+def _fitting(columns: Sequence[_Column], width: int) -> list[_Column]:
+    """Return the columns that fit, at least one, preferring those with significant differences."""
+    chosen: list[_Column] = []
+    for column in sorted(columns, key=lambda column: not column.is_significant):
+        if column.width <= width or not chosen:
+            chosen.append(column)
+            width -= column.width
+    return [column for column in columns if column in chosen]
 
 
 def _columns(found: Sequence[Combination]) -> Iterator[_Column]:
@@ -143,7 +163,7 @@ def _columns(found: Sequence[Combination]) -> Iterator[_Column]:
             its = one.measures[name]
             value = show_number(its.value, measure.quantity) + ARROWS[one.changes.get(name, 0)]
             cells.append([value, show_interval(its, measure.quantity)])
-        yield _Column(measure.title, cells)
+        yield _Column(measure.title, cells, any(one.changes.get(name) for one in found))
 
 
 def _cell(lines: Sequence[str]) -> Text:

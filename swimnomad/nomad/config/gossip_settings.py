@@ -53,6 +53,9 @@ SERF_TYPES: Final[Mapping[str, Any]] = MappingProxyType(_types(SerfConfig))
 """The type of each Serf setting, by name."""
 SHARES: Final = ("nack_fraction",)
 """Float settings that are fractions rather than durations."""
+LIFEGUARD: Final = "lifeguard"
+"""The setting of scenarios that stands for all of `LIFEGUARD_PARTS`."""
+LIFEGUARD_PARTS: Final = ("lha_probe", "lha_suspicion", "buddy")
 _OTHER_KEYS = ("coordinates", "name_conflict_vote")
 AGENT_SETTINGS: Final[Mapping[str, Any]] = MappingProxyType(
     {name: kind for name, kind in {**SWIM_TYPES, **SERF_TYPES}.items() if name not in _OTHER_KEYS}
@@ -74,6 +77,15 @@ else:
         kw_only=True,
         module=__name__,
     )
+
+
+def expand_lifeguard(overrides: Mapping[str, object]) -> dict[str, object]:
+    """Replace `lifeguard` with its parts, except for those that are given themselves."""
+    given = dict(overrides)
+    if (is_on := given.pop(LIFEGUARD, None)) is None:
+        return given
+    parts = LIFEGUARD_PARTS if is_on else (*LIFEGUARD_PARTS, "lha_probe_timeout")
+    return dict.fromkeys(parts, is_on) | given
 
 
 def gossip_settings(

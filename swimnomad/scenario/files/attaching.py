@@ -77,7 +77,8 @@ def with_fault_targets(scenario: Scenario) -> Scenario:
     selected = scenario.attached.region if scenario.attached else ""
     if len(regions) > 1 and (selected or scenario.drill):
         region = selected or max(regions, key=scenario.cluster.sizes.__getitem__)
-        aliases = {"leader": f"leader {region}", "random": f"random of {region}"}
+        aliases = {role: f"{role} {region}" for role in ("leader", "follower")}
+        aliases["random"] = f"random of {region}"
         note = f"Of the regions {listed(sorted(regions))}, nodes were picked only in {region}."
         scenario = replace(scenario, notes=(*scenario.notes, note))
     if scenario.drill and scenario.cluster.clients:  # No peer detects the fault of a Nomad client.

@@ -32,7 +32,7 @@ SETTINGS = (
     *("probe_interval", "probe_timeout", "indirect_checks", "stream_pings", "round_robin"),
     *("suspicion_mult", "suspicion_max_timeout_mult", "suspicion_confirmations"),
     *("suspicion_min_fixed", "awareness_max_multiplier", "nack_fraction"),
-    *("lha_probe", "lha_probe_timeout", "lha_suspicion", "buddy"),
+    *("lifeguard", "lha_probe", "lha_probe_timeout", "lha_suspicion", "buddy"),
     *("gossip_interval", "gossip_nodes", "gossip_to_the_dead_time", "retransmit_mult"),
     *("packet_bytes_max", "compression", "push_pull_interval", "tcp_timeout", "reconnect_interval"),
 )

@@ -47,10 +47,11 @@ from swimnomad.scenario.spec.targets import (
     CLIENTS,
     SERVERS,
     TARGET_FIELDS,
+    RaftRole,
     is_random,
-    leader_region,
     matching,
     of_step,
+    raft_role,
     random_pick,
     rewritten,
 )
@@ -273,7 +274,7 @@ class _Validator(Survey):
             if not targets and not isinstance(args, DetectedCheck):
                 yield Problem(where, "expected node names or globs, got none")
             for target in targets:
-                if is_random(target) or (leader_region(target) is not None and not can_lead):
+                if is_random(target) or (self._role(target) and not can_lead):
                     yield Problem(where, f"cannot use {target!r} here; {IN_A_CHECK}")
         yield from args.problems(self, key)
 
@@ -329,7 +330,7 @@ class _Validator(Survey):
             if not value and field in ACTED_UPON:
                 yield Problem(where, "expected at least one node, got none")
             for target in (value,) if isinstance(value, str) else value:
-                if leader_region(target) is not None or of_step(target) is not None:
+                if self._role(target) or of_step(target) is not None:
                     yield from self._late_target(target, where)
                 elif is_random(target):
                     yield from self._random_target(target, names, where)
@@ -374,7 +375,12 @@ class _Validator(Survey):
             return f"{text}; write `{form}`"
         if key.startswith("expect") and is_duration(target):
             return f"{text}; for a time limit, add `within: {target}` next to the check"
-        return text + did_you_mean(target, [*names, *self.cluster.zones, "random", "leader"])
+        return text + did_you_mean(
+            target, [*names, *self.cluster.zones, "random", "leader", "follower"]
+        )
+
+    def _role(self, target: str) -> RaftRole | None:
+        return None if target in self.names else raft_role(target, self.places)
 
     def _late_target(self, target: str, key: str) -> Problems:
         """Yield errors in a target that is resolved during the run: `leader` or `of STEP`."""
@@ -383,8 +389,14 @@ class _Validator(Survey):
                 ids = choices(step.step, self.ids, "(no earlier step has an ID)")
                 yield Problem(key, f"unknown step in {target!r}; expected one of {ids}")
             return
-        yield from self._raft("leader", key)
-        region = leader_region(target)
+        role = raft_role(target)
+        assert role is not None
+        yield from self._raft("leader" if role.is_leader else "follower", key)
+        if role.selects_zone and not self.cluster.zones:
+            yield Problem(key, f"{target!r} requires `cluster.zones`")
+        if not role.is_leader and len(self.names) == 1:
+            yield Problem(key, "a single server has no follower")
+        region = role.region
         regions = dict.fromkeys(self.names.values())
         if region and region not in regions:
             allowed = choices(region, regions)

@@ -14,7 +14,7 @@ from msgspec.structs import replace
 from swimnomad.base.texts import printable
 from swimnomad.scenario.expect.nodes import InvariantsCheck
 from swimnomad.scenario.expect.servers import LinearizableCheck, NoLostWritesCheck
-from swimnomad.scenario.results import availability, clients_down, costs, membership
+from swimnomad.scenario.results import availability, clients_down, costs, membership, traffic
 from swimnomad.scenario.results.executed import ObservedRun, describe_steps
 from swimnomad.scenario.results.topics import LABELS, Clauses, Topic
 from swimnomad.scenario.runtime.kinds import word_of
@@ -35,6 +35,7 @@ WRITERS = (
     membership.convergence,
     membership.end_state,
     membership.symptoms,
+    traffic.rates,
 )
 DRILL_WRITERS = (
     costs.worst_cost,
@@ -117,5 +118,6 @@ def _notes(run: ObservedRun) -> Iterator[str]:
     cluster = run.scenario.cluster
     if cluster.app and not (cluster.app_members or run.result.app_errors) and run.result.bytes == 0:
         yield "No member gossiped. If the application has its own protocol, set app-members."
+    yield from traffic.notes(run)
     if run.facts.has_app_timings:
         yield "Members used the timings given to join(), which time limits do not reflect."

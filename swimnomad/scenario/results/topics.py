@@ -18,6 +18,7 @@ class Topic(IntEnum):
     FLAPS = auto()
     DIVERGED = auto()
     TOO_SOON = auto()
+    TRAFFIC = auto()
     CLIENTS = auto()
     LEADER_CHANGE = auto()
     WRITES = auto()
@@ -55,6 +56,7 @@ LABELS: Mapping[Topic, str] = {
     Topic.NO_OTHER_FLAPS: "Flaps",
     Topic.DIVERGED: "Membership",
     Topic.TOO_SOON: "Membership",
+    Topic.TRAFFIC: "Traffic",
     Topic.LEADER_CHANGE: "Leader",
     Topic.CLIENTS: "Clients",
     Topic.WRITES: "Writes",

@@ -16,7 +16,7 @@ from swimnomad.scenario.runtime.agenda import Agenda
 from swimnomad.scenario.runtime.backend import Backend, Growth, RaftAccess, ability
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.spec.cluster import NodeSettings, ScenarioCluster
-from swimnomad.scenario.spec.targets import TARGET_FIELDS, leader_region, of_step, resolve
+from swimnomad.scenario.spec.targets import TARGET_FIELDS, of_step, raft_role, resolve
 
 Args = TypeVar("Args", bound=msgspec.Struct)
 ANY_LIFE: tuple[Life, ...] = ("running", "paused", "killed", "left")
@@ -118,7 +118,7 @@ class StepContext:
         await self.lasting.node_runs(name)
 
     async def settled(self, args: Args) -> Args:
-        """Return the arguments with `leader` and `of STEP` replaced by node names.
+        """Return the arguments with Raft roles and `of STEP` replaced by nodes or zones.
 
         Raises:
             UsageError: If there is no leader, or the step acted on no node.
@@ -127,32 +127,38 @@ class StepContext:
         for field in TARGET_FIELDS:
             found = getattr(args, field, ())
             targets = (found,) if isinstance(found, str) else found
-            if not any(of_step(one) or leader_region(one) is not None for one in targets):
+            if not any(of_step(one) or raft_role(one) for one in targets):
                 continue
             names: dict[str, None] = {}
             for target in targets:
-                names.update(dict.fromkeys(await self._resolve_target(target)))
+                names.update(dict.fromkeys(await self._resolve_target(target, names)))
             changes[field] = next(iter(names)) if isinstance(found, str) else tuple(names)
         return msgspec.structs.replace(args, **changes)
 
-    async def _resolve_target(self, target: str) -> Sequence[str]:
-        """Resolve `leader` or `of STEP` to node names; return any other target unchanged."""
+    async def _resolve_target(self, target: str, taken: Container[str]) -> Sequence[str]:
+        """Resolve a Raft role or `of STEP`; return any other target unchanged."""
         facts = self.facts
         if (step := of_step(target)) is not None:
             if not (names := facts.hit_by(step)):
                 raise UsageError(f"{target}: no matching node at this point of the run")
             return names
-        if (region := leader_region(target)) is None:
+        if (role := raft_role(target, facts.places)) is None:
             return (target,)
-        leaders: list[str] = []
+        chosen: list[str] = []
         for servers in facts.groups(facts.running_servers):
-            if region in ("", facts.regions.get(servers[0])):
-                if (leader := await leading(self.backend, servers)) is None:
-                    raise UsageError(f"{target}: there is no leader at this point of the run")
-                leaders.append(leader)
-        if not leaders:
+            if role.region not in ("", facts.regions.get(servers[0])):
+                continue
+            if (leader := await leading(self.backend, servers)) is None:
+                raise UsageError(f"{target}: there is no leader at this point of the run")
+            place_of = {name: facts.places[name] if role.selects_zone else name for name in servers}
+            leaders_place = place_of[leader]
+            others = [one for one in place_of.values() if one != leaders_place and one not in taken]
+            if not role.is_leader and not others:
+                raise UsageError(f"{target}: no matching node at this point of the run")
+            chosen.append(leaders_place if role.is_leader else self.rng.choice(others))
+        if not chosen:
             raise UsageError(f"{target}: no server is running in that region")
-        return leaders
+        return chosen
 
 
 async def leading(backend: Backend, names: Sequence[str]) -> str | None:

@@ -13,6 +13,7 @@ import msgspec
 from swimnomad.base.faults import Bandwidth, Latency
 from swimnomad.base.names import Value
 from swimnomad.nomad.config.gossip_keys import decode_key
+from swimnomad.nomad.config.gossip_settings import expand_lifeguard
 from swimnomad.products.agent_settings import AGENT_TYPES
 from swimnomad.products.catalog import product_named
 from swimnomad.products.product import Product, Profile
@@ -149,7 +150,7 @@ class ScenarioCluster(Value, frozen=True, rename="kebab"):
         given = {name: value for name, value in self.overrides.items() if name not in AGENT_TYPES}
         product = self.definition
         sized = product.sized_defaults(sum(self.sizes.values())) if product.sized_defaults else {}
-        return {**product.defaults_for(self.profile), **sized, **given}
+        return {**product.defaults_for(self.profile), **sized, **expand_lifeguard(given)}
 
     @property
     def agent_values(self) -> dict[str, Any]:

@@ -14,6 +14,7 @@ from swimnomad.base.durations import duration_text
 from swimnomad.errors import UsageError
 from swimnomad.nomad.config.agent import AgentConfig
 from swimnomad.nomad.config.gossip_settings import (
+    LIFEGUARD,
     SERF_TYPES,
     SHARES,
     SWIM_TYPES,
@@ -49,6 +50,7 @@ SETTING_KINDS: Mapping[str, Any] = MappingProxyType(
         name: _kind(name, kind)
         for name, kind in {**SWIM_TYPES, **SERF_TYPES, **AGENT_TYPES, **TCP_TYPES}.items()
     }
+    | {LIFEGUARD: bool}
 )
 """The type of each setting."""
 

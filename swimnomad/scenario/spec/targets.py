@@ -3,8 +3,8 @@
 A random target may be limited to a group: `random 3 of clients`, `random 30% of az-a`.
 
 `servers` and `clients` select the nodes that run Raft and those that only gossip. Other roles are
-resolved only when a step begins: `leader`, `leader eu` (of one region), `of crash` (the nodes that
-the step `crash` acted on), `not of crash` (all others).
+resolved only when a step begins: `leader`, `follower`, `leader eu` (of one region), `zone of
+leader`, `of crash` (the nodes that the step `crash` acted on), `not of crash` (all others).
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from swimnomad.errors import UsageError
 TARGET_FIELDS = ("target", "peers", "side", "against", "to", "by", "of", "source")
 """The step and check arguments that hold targets."""
 _RANDOM = re.compile(r"random(?: (\d{1,5})| (\d{1,3}(?:\.\d{1,3})?)%)?(?: of (\S+))?")
-_LEADER = re.compile(r"leader(?: (\S+))?")
+_RAFT_ROLE = re.compile(r"(zone of )?(leader|follower)(?: (\S+))?")
 _OF_STEP = re.compile(r"(not )?of (.+)")
 
 
@@ -47,6 +47,14 @@ class OfStep(NamedTuple):
 
     step: str
     others: bool
+
+
+class RaftRole(NamedTuple):
+    """The leader or a random follower of a `region` (empty for each), or that server's zone."""
+
+    is_leader: bool
+    region: str
+    selects_zone: bool
 
 
 class RandomPick(NamedTuple):
@@ -76,10 +84,12 @@ def random_pick(text: str) -> RandomPick | None:
     return RandomPick(int(match[1] or 1), float(match[2]) if match[2] else None, match[3] or "*")
 
 
-def leader_region(text: str) -> str | None:
-    """Return the region of a `leader` target, empty for all regions; None for other targets."""
-    match = _LEADER.fullmatch(text)
-    return None if match is None else match[1] or ""
+def raft_role(text: str, places: Places = NO_PLACES) -> RaftRole | None:
+    """Parse a target such as `leader`; return None for others, and for the names in `places`."""
+    match = _RAFT_ROLE.fullmatch(text)
+    if match is None or text in places or text in places.values():
+        return None
+    return RaftRole(match[2] == "leader", match[3] or "", match[1] is not None)
 
 
 def of_step(text: str) -> OfStep | None:
@@ -94,11 +104,13 @@ def is_glob(text: str) -> bool:
 
 def is_late(text: str) -> bool:
     """Return whether a target can be resolved only during the run."""
-    return is_random(text) or leader_region(text) is not None or of_step(text) is not None
+    return is_random(text) or raft_role(text) is not None or of_step(text) is not None
 
 
 def is_name(text: str) -> bool:
     """Return whether the text is a valid name for a node, zone or region."""
+    if text == "follower":  # It was a valid name before it became a target.
+        return True
     return bool(text) and not is_late(text) and not any(one in text for one in NO_NAME)
 
 

@@ -23,7 +23,7 @@ from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.scenario.spec.cluster import ScenarioCluster, size_of
 from swimnomad.scenario.spec.problem import Problem, Problems
 from swimnomad.scenario.spec.settings import override_problems
-from swimnomad.scenario.spec.targets import NAME_ALLOWED, is_late, is_name, is_random, matching
+from swimnomad.scenario.spec.targets import NAME_ALLOWED, is_name, is_random, matching
 from swimnomad.sim.model.limits import MEMBERS_MAX
 from swimnomad.sim.tcp_packets import TCP_TYPES
 
@@ -118,7 +118,7 @@ def _servers(cluster: ScenarioCluster) -> Problems:
             yield Problem(key, text)
     else:
         for target in cluster.servers:
-            if is_late(target) or not matching(target, places, dict(places)):
+            if not matching(target, places, dict(places)):
                 yield Problem(key, f"{target!r} matches no node; expected a number, names or globs")
     counts = Counter(regions[name] for name in cluster.server_names)
     for region in cluster.sizes:

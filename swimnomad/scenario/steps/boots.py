@@ -12,6 +12,7 @@ from swimnomad.base.prose import listed
 from swimnomad.base.suggestions import choices
 from swimnomad.clusters.events import Life
 from swimnomad.errors import UsageError
+from swimnomad.nomad.config.gossip_settings import expand_lifeguard
 from swimnomad.products.swimnomad_agent import SWIMNOMAD
 from swimnomad.scenario.runtime.backend import Growth
 from swimnomad.scenario.runtime.kinds import NodeStep, Survey
@@ -55,7 +56,7 @@ class BootStep(NodeStep, frozen=True, kw_only=True):
 
     def applied(self, run: StepContext, settings: NodeSettings) -> NodeSettings:
         """Return a node's settings with the step's changes."""
-        changes = self.changes
+        changes = expand_lifeguard(self.changes)
         key = run.cluster.key_of(changes["encrypt"]) if "encrypt" in changes else settings.key
         return replace(settings, values={**settings.values, **changes}, key=key)
 

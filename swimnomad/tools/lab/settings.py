@@ -14,7 +14,7 @@ import msgspec
 from swimnomad.base.faults import Latency
 from swimnomad.base.suggestions import choices
 from swimnomad.errors import ConfigError
-from swimnomad.nomad.config.gossip_settings import gossip_settings
+from swimnomad.nomad.config.gossip_settings import LIFEGUARD, LIFEGUARD_PARTS, gossip_settings
 from swimnomad.products.catalog import PRODUCTS
 from swimnomad.protocol.swim.config import PROFILES
 from swimnomad.scenario.runtime.kinds import NodeStep, Scenario, StepKind
@@ -39,6 +39,7 @@ ADJUSTABLE: Mapping[str, str] = {
     "gossip_nodes": "Peers contacted in each gossip round.",
     "retransmit_mult": "Multiplier for gossip retransmissions.",
     "push_pull_interval": "Time between full state syncs.",
+    LIFEGUARD: "The next three settings at once.",
     "lha_probe": "Lifeguard: unhealthy nodes probe less often.",
     "lha_suspicion": "Lifeguard: timeouts start long, and confirmations shorten them.",
     "buddy": "Lifeguard: notify suspects when probing them.",
@@ -61,7 +62,8 @@ def plain_scenario(nodes: int, profile: str | None, backend: str, product: str =
 def describe_settings(cluster: ScenarioCluster, seed: int, *, can_go_back: bool) -> Json:
     """Return a cluster's settings as JSON for the page, limited to those its product has."""
     product = cluster.definition
-    now = gossip_settings(cluster.profile, cluster.scale, cluster.settings)
+    now = msgspec.structs.asdict(gossip_settings(cluster.profile, cluster.scale, cluster.settings))
+    now[LIFEGUARD] = any(now[part] for part in LIFEGUARD_PARTS)
     return {
         "product": product.name,
         "products": [one.name for one in PRODUCTS],
@@ -72,7 +74,7 @@ def describe_settings(cluster: ScenarioCluster, seed: int, *, can_go_back: bool)
         "adjustable": [
             {
                 "name": name,
-                "value": _written(name, getattr(now, name)),
+                "value": _written(name, now[name]),
                 "kind": _kind_of(SETTING_KINDS[name]),
                 "text": text,
             }

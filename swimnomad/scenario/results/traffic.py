@@ -1,0 +1,56 @@
+"""What a summary says about the gossip traffic of a run without faults."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from swimnomad.nomad.config.gossip_settings import gossip_settings
+from swimnomad.protocol.swim.pushpull import push_pull_interval
+from swimnomad.scenario.results.executed import ObservedRun
+from swimnomad.scenario.results.topics import Clauses, Topic
+from swimnomad.scenario.runtime.result import Load
+from swimnomad.scenario.spec.units import show_seconds
+
+
+def rates(run: ObservedRun) -> Clauses:
+    """Describe the mean traffic per node and second."""
+    if load := _load(run):
+        amount = f"{_rounded(load.bytes)} bytes"
+        if load.messages is not None:
+            amount = f"{_rounded(load.messages)} packets and {amount}"
+        yield Topic.TRAFFIC, f"each node sent {amount} of gossip per second"
+
+
+def notes(run: ObservedRun) -> Iterator[str]:
+    """Yield sentences on how the figure differs from a real cluster's steady traffic."""
+    if _load(run) is None:
+        return
+    cluster = run.scenario.cluster
+    lacks_coordinates = cluster.product and cluster.definition.serf and not cluster.program
+    omitted = " and Serf's coordinates (130 bytes per ack)" if lacks_coordinates else ""
+    has_joins = cluster.start == "empty" and not run.scenario.settle
+    joins = ", and includes the initial joins" if has_joins else ""
+    yield f"Traffic excludes packet headers{omitted}{joins}."
+    swim = gossip_settings(cluster.profile, cluster.scale, cluster.settings)
+    interval = push_pull_interval(swim.push_pull_interval, run.result.nodes)
+    if run.now < 2 * interval:  # The first comes after one to two intervals.
+        yield (
+            f"The run was too short to measure the state syncs, one every {show_seconds(interval)} "
+            "per node, which dominate in large clusters; set a much longer `duration`."
+        )
+
+
+def _load(run: ObservedRun) -> Load | None:
+    result = run.result
+    if run.steps or run.scenario.cluster.app:
+        return None
+    if result.load or not result.bytes or not run.now:
+        return result.load
+    node_seconds = result.nodes * run.now
+    messages = None if result.messages is None else result.messages / node_seconds
+    return Load(result.nodes, messages, result.bytes / node_seconds)
+
+
+def _rounded(number: float) -> str:
+    """Format a number with three significant digits, and without an exponent."""
+    return f"{float(f'{number:.3g}'):,.12g}"

@@ -75,6 +75,19 @@ SCENARIOS = {
           - {at: 20s, pause: {target: random, for: 6s, every: 1m, times: 4}}
           - {at: 260s, kill: random}
     """,
+    "0.5% loss": """
+        cluster: {nodes: 8, product: consul, start: converged}
+        network: {loss: 0.5%}
+        steps:
+          - {at: 100s, pause: {target: random, for: 6s, every: 70s, times: 2}}
+          - {at: 250s, kill: random}
+    """,
+    "0.1% loss, leader dies": """
+        cluster: {nodes: 5, servers: 3, product: consul}
+        network: {loss: 0.1%}
+        steps:
+          - {at: 200s, kill: leader}
+    """,
     "Consul leader dies": """
         cluster: {nodes: 5, servers: 3, product: consul}
         steps:
@@ -120,11 +133,13 @@ def main() -> int:
     """Print the comparison; return 1 if a test can tell the samples apart."""
     parser = argparse.ArgumentParser(prog="python -m reproduce.skip_idle", description=__doc__)
     parser.add_argument("--seeds", type=int, default=200, help="runs per sample")
-    count = parser.parse_args().seeds
+    parser.add_argument("--only", default="", help="text that the names of the scenarios contain")
+    arguments = parser.parse_args()
+    count = arguments.seeds
     print("| Scenario | Skipped | Means without / with skipping (p) | Messages | Bytes |")
     print("|---|---|---|---|---|")
     found: list[float] = []
-    for name in SCENARIOS:
+    for name in (name for name in SCENARIOS if arguments.only in name):
         full = run_seeds(name, range(1, count + 1), skip_idle=False)
         fast = run_seeds(name, range(count + 1, 2 * count + 1), skip_idle=True)
         skipped = fmean(one.skipped.seconds / one.cluster_seconds for one in fast if one.skipped)

@@ -35,7 +35,7 @@ from swimnomad.scenario.runtime.result import CheckResult, Result, detection_of
 from swimnomad.scenario.runtime.stalls import StallSource
 from swimnomad.scenario.runtime.step_context import StepContext
 from swimnomad.scenario.runtime.traffic import TrafficMeter
-from swimnomad.scenario.skipping import skipped_sentences, skipped_time
+from swimnomad.scenario.skipping import planned_seconds, skipped_sentences, skipped_time
 from swimnomad.scenario.spec.bounds import heartbeat_bounds
 from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.scenario.spec.units import DURATION_MAX, show_seconds
@@ -100,8 +100,7 @@ class Runner:
         self._recurring: dict[str, TimedStep] = {}
         """Recurring faults that have not been healed, by step position."""
         self._idle: IdleSkipper | None = None
-        network = scenario.network
-        if network.loss or any(link.loss for link in network.links):
+        if scenario.network.is_lossy:
             facts.faults.add(Fault(NETWORK_LOSS, -math.inf, None))
 
     async def run(self) -> Result:
@@ -170,7 +169,9 @@ class Runner:
         for number in range(len(scenario.network.stalls)):
             StallSource(scenario.network, number, self._context.lasting, self._seed).plan()
         if scenario.skip_idle and isinstance(backend, IdleSkipping):
-            self._idle = backend.skip_idle()
+            # A script does not know its length, and its saved file must repeat its run.
+            planned = 0.0 if scenario.exact_timing else planned_seconds(scenario)
+            self._idle = backend.skip_idle(planned)
         if scenario.settle:
             await self.wait_until(self._origin)
             await self._traffic.begin()
@@ -576,7 +577,9 @@ class Runner:
             excused_reports=facts.excused_reports,
             reserve_s=calls.reserve if capabilities(self._backend.name).is_simulated else None,
             flaps=facts.flaps.count,
-            skipped=skipped_time(self._idle) if self._scenario.skip_idle else None,
+            skipped=skipped_time(self._idle, self._backend.now)
+            if self._scenario.skip_idle
+            else None,
             flap_episodes=facts.flaps.episodes,
             warnings=dict(facts.warnings.counts.most_common()),
             app_errors=tuple(facts.app_errors),

@@ -14,7 +14,8 @@ from swimnomad.scenario.spec.wiring import default_link, links_of
 from swimnomad.scenario.steps.links import HealStep
 from swimnomad.scenario.steps.loops import LoopStep, RepeatStep
 from swimnomad.scenario.steps.nodes import KillStep, ResumeStep
-from swimnomad.sim.idle import IdleSkipper, link_obstacle, longest_delay
+from swimnomad.sim.idle import MISSED_MAX, IdleSkipper, link_obstacle, longest_delay
+from swimnomad.sim.loss_risk import LossRisk
 
 LONG_NODE_SECONDS = 200_000.0
 """Nodes times simulated seconds from which runs take about ten CPU seconds."""
@@ -22,7 +23,7 @@ RECOVERY_PROBES = 20
 """Typical number of probe intervals from the end of a fault until a cluster is idle."""
 
 
-def skipped_time(idle: IdleSkipper | None) -> SkippedTime:
+def skipped_time(idle: IdleSkipper | None, now: float) -> SkippedTime:
     """Return what a run with `skip-idle` has skipped; `idle` is None if its backend cannot."""
     if idle is None:
         return SkippedTime(0.0, 0, "only the sim backend can do that")
@@ -30,6 +31,8 @@ def skipped_time(idle: IdleSkipper | None) -> SkippedTime:
         round(idle.skipped, 6),
         idle.jumps,
         None if idle.skipped or idle.is_skipping else idle.obstacle,
+        idle.missed,
+        idle.refused_rate * now or None,
     )
 
 
@@ -37,22 +40,39 @@ def skipped_sentences(result: Result) -> Iterator[str]:
     """Yield the summary's sentence on skipped time, if skipping was requested."""
     if (skipped := result.skipped) is None:
         return
+    risk = ""
+    if skipped.expected_in_run:
+        expected = f"{float(f'{skipped.expected_in_run:.2g}'):,.12g}"
+        risk = f" (up to {expected} expected in this run; the limit is {MISSED_MAX})"
     if skipped.reason:
-        yield f"No idle time was skipped, because {skipped.reason}."
+        yield f"No idle time was skipped, because {skipped.reason}{risk}."
         return
     simulated = show_seconds(max(result.cluster_seconds - skipped.seconds, 0.0))
     yield (
         f"Skipped {show_seconds(skipped.seconds)} of idle time in {plural(skipped.jumps, 'jump')} "
         f"and simulated {simulated}; traffic in the skipped time is computed."
     )
+    if skipped.expected_missed:
+        yield (
+            "The expected number of suspicions and elections that packet loss would have caused in "
+            f"that time is at most {skipped.expected_missed:.2g}."
+        )
+    if risk:
+        yield "Some idle time was simulated, because packet loss made them too likely."
+
+
+def planned_seconds(scenario: Scenario) -> float:
+    """Return how long a run lasts at least."""
+    steps = scenario.steps
+    recurring = (one.args.period * (one.args.injections(scenario.duration) - 1) for one in steps)
+    checks = (one.at or 0.0 for one in scenario.expect)
+    return max(scenario.duration, minimum_length(steps), *recurring, *checks)
 
 
 def skipping_hint(scenario: Scenario, runs: int = 1) -> str:
     """Return a suggestion to skip idle time if runs on `sim` are long and mostly idle."""
     network, cluster, steps = scenario.network, scenario.cluster, scenario.steps
-    recurring = (one.args.period * (one.args.injections(scenario.duration) - 1) for one in steps)
-    checks = (one.at or 0.0 for one in scenario.expect)
-    seconds = max(scenario.duration, minimum_length(steps), *recurring, *checks)
+    seconds = planned_seconds(scenario)
     nodes = sum(cluster.sizes.values())
     if scenario.skip_idle or runs * seconds * nodes < LONG_NODE_SECONDS:
         return ""
@@ -62,6 +82,9 @@ def skipping_hint(scenario: Scenario, runs: int = 1) -> str:
         one.corrupt or one.duplicate or one.reorder for one in (network, *network.links)
     )
     if is_faulty or link_obstacle(links) or 2 * longest_delay(links) >= swim.probe_timeout:
+        return ""
+    risk = LossRisk(links, longest_delay(links), is_tcp=cluster.definition.packets == "tcp")
+    if nodes * seconds * risk.suspicions(swim, nodes) >= MISSED_MAX:
         return ""
     recovery = RECOVERY_PROBES * swim.probe_interval
     stalls = sum(seconds / one.every for one in network.stalls)

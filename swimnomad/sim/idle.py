@@ -7,6 +7,9 @@ Raft servers take longer to settle, so they join a jump later; see `servers/idle
 
 The end of a jump need not be known in advance. A run therefore does not depend on its checks, or
 on how a caller divides its waits.
+
+On a lossy network, a jump omits the rare suspicions and elections that loss would have caused.
+Their expected number in the whole run stays below `MISSED_MAX`.
 """
 
 from __future__ import annotations
@@ -22,6 +25,7 @@ from swimnomad.protocol.swim.timers import GossipTick
 from swimnomad.sim.cores import serf_node
 from swimnomad.sim.host import Host
 from swimnomad.sim.idle_traffic import Increment, idle_traffic
+from swimnomad.sim.loss_risk import LossRisk
 from swimnomad.sim.network import Link
 from swimnomad.sim.schedule import Jump
 from swimnomad.sim.servers.idle import IdleServers
@@ -37,9 +41,10 @@ DRAIN_DELAYS = 8
 """One-way delays within which a probe or push/pull finishes, even with a TCP handshake."""
 SIGMAS, TAIL = 7.0, 1e-12
 """The point beyond which an unbounded delay distribution is ignored, in both forms."""
+MISSED_MAX = 0.01
 
 RAFT = "the Raft servers were never idle for long enough; only gossip was skipped"
-LOSSY = "the network can lose packets"
+LOSSY = "packet loss is too likely to cause a suspicion or an election"
 LIMITED = "the network has an MTU or a bandwidth limit"
 SLOW = "the network can delay a probe past its timeout"
 FAULT = "a fault was active"
@@ -52,13 +57,19 @@ class IdleSkipper:
     """Watches a world whose links are set up, and skips its idle time from now on.
 
     `tcp` carries the packets of the nodes that do not use UDP, and `servers` are those with Raft.
+    `planned` is the length of the run in seconds, as far as it is known.
 
     Attributes:
         jumps: The number of jumps so far.
+        refused_rate: The suspicions and elections per second that last ruled out a jump, or 0.
     """
 
     def __init__(
-        self, world: World, tcp: TcpPackets | None = None, servers: IdleServers | None = None
+        self,
+        world: World,
+        tcp: TcpPackets | None = None,
+        servers: IdleServers | None = None,
+        planned: float = 0.0,
     ) -> None:
         self.jumps = 0
         self._tcp = tcp
@@ -74,6 +85,9 @@ class IdleSkipper:
         """Whether a jump is in progress, and includes any Raft servers."""
         links = [world.network.default_link, *world.links]
         self._delay = longest_delay(links)
+        self._risk = LossRisk(links, self._delay, is_tcp=world.network.send_over_tcp is not None)
+        self._planned = planned
+        self._missed = self._rate = self._jumped_at = self.refused_rate = 0.0
         if obstacle := link_obstacle(links):
             self._obstacles[obstacle] += 1
         else:
@@ -85,8 +99,15 @@ class IdleSkipper:
         return self._skipped + (self._world.now - self._start if self.is_skipping else 0.0)
 
     @property
+    def missed(self) -> float:
+        """The expected number of suspicions and elections that the jumps so far have omitted."""
+        return self._missed + self._rate * (self._world.now - self._jumped_at)
+
+    @property
     def obstacle(self) -> str:
         """What has most often prevented skipping, if no time was skipped."""
+        if self._obstacles[LOSSY]:
+            return LOSSY
         if self.jumps:
             return RAFT
         return next(iter(self._obstacles.most_common(1)), (BUSY,))[0]
@@ -105,6 +126,7 @@ class IdleSkipper:
             return
         self.count_traffic()
         self._skipped, self.is_skipping, self._traffic = self.skipped, False, []
+        self._missed, self._rate = self.missed, 0.0
         self._wakes += 1
         self._set_jump(None)
         if self._servers is not None:
@@ -144,13 +166,26 @@ class IdleSkipper:
             reaps = (host.world_time(next_reap(node)) for host, node in nodes.items())
             if (end := min(reaps, default=math.inf)) <= world.now + interval:
                 return interval
-            if is_settled({host.address: node for host, node in nodes.items()}):
-                self._jump(nodes, end)
+            rate = self._disturbance_rate(nodes)
+            allowed = (MISSED_MAX - self._missed) / rate - interval if rate else math.inf
+            if rate * self._planned >= MISSED_MAX or allowed <= interval:
+                obstacle, self.refused_rate = LOSSY, rate
+            elif is_settled({host.address: node for host, node in nodes.items()}):
+                self._rate, self._jumped_at = rate, world.now
+                self._jump(nodes, min(end, world.now + allowed))
             else:
                 obstacle = UNSETTLED
         if obstacle:
             self._obstacles[obstacle] += 1
         return interval
+
+    def _disturbance_rate(self, nodes: Mapping[Host, SerfNode]) -> float:
+        """Return the suspicions and elections per second that packet loss causes."""
+        risk = self._risk
+        if not risk.loss:
+            return 0.0
+        rate = sum(risk.suspicions(one.swim.config, one.swim.live_count) for one in nodes.values())
+        return rate + (self._servers.disturbance_rate(risk) if self._servers else 0.0)
 
     def _find_obstacle(self, nodes: Mapping[Host, SerfNode]) -> str:
         """Return what rules out a jump, without comparing the nodes; empty if nothing does."""
@@ -171,7 +206,9 @@ class IdleSkipper:
     def _jump(self, nodes: Mapping[Host, SerfNode], end: float) -> None:
         world = self._world
         self.jumps += 1
-        self._traffic = [one for one in idle_traffic(nodes) if one.amount]
+        # TCP retransmits a lost ping itself.
+        retry_rate = 0.0 if world.network.send_over_tcp else self._risk.retry_rate
+        self._traffic = [one for one in idle_traffic(nodes, retry_rate) if one.amount]
         self._counted_until = world.now
         self._set_jump(Jump(world.now + DRAIN_DELAYS * self._delay, self.wake, []))
         # The traffic must be computed again when the tables have shrunk.
@@ -194,8 +231,6 @@ class IdleSkipper:
 
 def link_obstacle(links: Sequence[Link]) -> str:
     """Return why no time can be skipped on these links, whatever the nodes do; or else nothing."""
-    if any(link.loss or link.burst for link in links):
-        return LOSSY
     return LIMITED if any(link.mtu or link.bandwidth for link in links) else ""
 
 

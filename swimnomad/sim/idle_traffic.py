@@ -34,8 +34,11 @@ class Increment(NamedTuple):
         return round(ticks * self.amount)
 
 
-def idle_traffic(nodes: Mapping[Host, SerfNode]) -> Iterator[Increment]:
-    """Yield the traffic of settled nodes. A node is taken to answer as often as it asks."""
+def idle_traffic(nodes: Mapping[Host, SerfNode], retry_rate: float) -> Iterator[Increment]:
+    """Yield the traffic of settled nodes. A node is taken to answer as often as it asks.
+
+    `retry_rate` is the fraction of probes that fall back to indirect and TCP pings.
+    """
     states: dict[object, int] = {}
     for host, node in nodes.items():
         swim, config = node.swim, node.swim.config
@@ -64,7 +67,15 @@ def idle_traffic(nodes: Mapping[Host, SerfNode]) -> Iterator[Increment]:
         first, (sequence, messages) = host.due(ProbeTick()), swim.sample_probe()
         rate = _probes_per_tick(size, peers) if config.round_robin else found
         sent = sum(len(packets.pack(one, False, None)) for one in messages)
-        yield Increment(host, first, config.probe_interval, "datagrams_sent", 2 * rate)
+        per_tick = partial(Increment, host, first, config.probe_interval)
+        yield per_tick("datagrams_sent", 2 * rate)
+        retries = rate * retry_rate
+        relayed = 2 * retries * min(config.indirect_checks, peers - 1)  # Pairs of ping and ack.
+        yield per_tick("datagrams_sent", 2 * relayed)
+        yield per_tick("datagram_bytes_sent", relayed * sent)
+        if config.stream_pings:
+            yield per_tick("streams_opened", retries)
+            yield per_tick("stream_bytes_sent", retries * sent)
         # The node does not count skipped probes, so its age tells which number it would have.
         growth = {at: 2 * more for at, more in SEQUENCE_GROWTH.items() if at > sequence}
         for probes, added in {0: sent, **growth}.items():

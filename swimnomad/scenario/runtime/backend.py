@@ -233,8 +233,8 @@ class Inspection(Protocol):
 class IdleSkipping(Protocol):
     """A backend that can skip the time in which nothing changes."""
 
-    def skip_idle(self) -> IdleSkipper:
-        """Skip idle time from now on."""
+    def skip_idle(self, planned: float) -> IdleSkipper:
+        """Skip idle time from now on, in a run of at least `planned` seconds."""
         ...
 
     async def wait_while(self, condition: Callable[[], bool], time: float) -> None:

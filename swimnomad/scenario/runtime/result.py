@@ -125,12 +125,16 @@ class ClientDown(Value, frozen=True):
 class SkippedTime(Value, frozen=True):
     """The idle time that a run with `skip-idle` skipped. Traffic in that time is computed.
 
-    `reason` says why nothing was skipped, and is null otherwise.
+    `reason` says why nothing was skipped, and is null otherwise. `expected_missed` is a high
+    estimate of the suspicions and elections that packet loss would have caused in that time.
+    `expected_in_run` is the same for the whole run, if it limited skipping.
     """
 
     seconds: float
     jumps: int
     reason: str | None
+    expected_missed: float = 0.0
+    expected_in_run: float | None = None
 
 
 class AppError(Value, frozen=True):

@@ -414,6 +414,11 @@ class NetworkSpec(LinkFields, frozen=True):
     observed: Observed | None = None
     """The limits of the measurement; None if the description was not measured."""
 
+    @property
+    def is_lossy(self) -> bool:
+        """Whether any link loses packets."""
+        return any(link.loss for link in (self, *self.links))
+
 
 class Setup(Value, frozen=True):
     """The initial conditions of a scenario."""

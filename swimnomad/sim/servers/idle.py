@@ -15,6 +15,7 @@ from swimnomad.nomad.duties.node import AUTOPILOT_INTERVAL, LEADERS_TIMERS, SWEE
 from swimnomad.nomad.state.records import DOWN
 from swimnomad.protocol.raft.leadership import heartbeat_gap
 from swimnomad.sim.host import Host
+from swimnomad.sim.loss_risk import LossRisk
 from swimnomad.sim.servers.process_loop import ProcessLoop
 from swimnomad.sim.servers.region import Servers
 from swimnomad.sim.servers.server import EPOCH, SimServer
@@ -69,6 +70,19 @@ class IdleServers:
             return 0.0
         down = (node.status_updated_at for node in nodes if node.status == DOWN)
         return min(down, default=math.inf) + NODE_THRESHOLD - EPOCH
+
+    def disturbance_rate(self, risk: LossRisk) -> float:
+        """Return the elections and missed client heartbeats per second that loss causes."""
+        addresses = {server.address for server in self._servers.values()}
+        rate = 0.0
+        for server in self._servers.values():
+            voters = {peer.address for peer in server.configuration if peer.is_voter}
+            if server.address in voters:
+                running, beats = len(voters & addresses), server.settings.heartbeats
+                missed = len(self._clients) * risk.missed_heartbeats(beats.ttl_min, beats.grace)
+                elections = risk.elections(server.node.config, running, len(voters))
+                rate += (elections + missed) / running  # Any of them may be the leader.
+        return rate
 
     def _settling_time(self, server: SimServer) -> float:
         beats, clients = server.settings.heartbeats, len(self._clients)

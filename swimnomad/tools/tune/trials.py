@@ -141,7 +141,7 @@ class Trials:
             given,
             cluster=targets.cluster(self._timings, targets.members),
             expect=tuple(one for one in given.expect if not isinstance(one.args, InvariantsCheck)),
-            skip_idle=self._on == "sim",
+            skip_idle=self._on == "sim" and not given.network.is_lossy,
         )
         if targets.has_servers:
             # A higher multiplier delays the first election, which must not hide the faults.
@@ -254,7 +254,8 @@ class Trials:
             network=network,
             steps=(),
             expect=(),
-            skip_idle=on == "sim",
+            # The rare effects of loss, which skipping omits, are what trials measure.
+            skip_idle=on == "sim" and not network.is_lossy,
         )
         return scenario if counts_bytes else _uncompressed(scenario)
 

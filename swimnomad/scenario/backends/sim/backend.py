@@ -227,10 +227,10 @@ class SimBackend(Backend):
         else:
             await self._run_until(time)
 
-    def skip_idle(self) -> IdleSkipper:
+    def skip_idle(self, planned: float) -> IdleSkipper:
         raft = self.cluster.servers
         servers = IdleServers(self.world, raft, self._nodes.hosts) if raft else None
-        self._idle = IdleSkipper(self.world, self._tcp_packets, servers)
+        self._idle = IdleSkipper(self.world, self._tcp_packets, servers, planned)
         return self._idle
 
     async def wait_while(self, condition: Callable[[], bool], time: float) -> None:

@@ -12,6 +12,7 @@ import math
 import random
 from bisect import bisect_right
 from collections.abc import Iterator, Mapping
+from functools import lru_cache
 from types import MappingProxyType
 from typing import Annotated, Literal
 
@@ -317,11 +318,10 @@ class LinkFault(Value, frozen=True, forbid_unknown_fields=True):
             raise UsageError(
                 f"hosts: expected at most {HOSTS_MAX} addresses, got {len(self.hosts)}"
             )
-        for host in self.hosts:
-            try:
-                ip_of_host(host)
-            except UsageError as error:
-                raise UsageError(f"hosts: {error}") from None
+        try:
+            _normalized(self.hosts)
+        except UsageError as error:
+            raise UsageError(f"hosts: {error}") from None
         for field in ("loss", "duplicate", "reorder", "corrupt"):
             _check_range(field, getattr(self, field), 0.0, 1.0)
         _check_range("reorder_delay", self.reorder_delay, 0.0, DELAY_MAX)
@@ -495,6 +495,11 @@ class FaultTable:
         self.has_effect = bool(rules)
 
 
+@lru_cache(maxsize=8)  # All nodes on one side of a partition share one set.
+def _normalized(hosts: tuple[str, ...]) -> frozenset[str]:
+    return frozenset(host_of_ip(ip_of_host(host)) for host in hosts)
+
+
 class _Rule:
     """A fault prepared for matching, with its normalized host set and its link states."""
 
@@ -502,7 +507,7 @@ class _Rule:
 
     def __init__(self, fault: LinkFault) -> None:
         self.fault = fault
-        self._hosts = frozenset(host_of_ip(ip_of_host(host)) for host in fault.hosts)
+        self._hosts = _normalized(fault.hosts)
         self._lines: dict[tuple[bool, str], Line] = {}
 
     def line(self, inbound: bool, remote: str) -> Line:
@@ -593,8 +598,6 @@ def partition_faults(
             raise UsageError(f"node {name} cannot be on both sides of a partition")
     way_out: Direction = "out" if one_way else "both"
     way_in: Direction = "in" if one_way else "both"
-    return {
-        name: LinkFault(hosts=tuple(others.values()), direction=direction, blocked=True)
-        for group, others, direction in ((first, second, way_out), (second, first, way_in))
-        for name in group
-    }
+    on_first = LinkFault(hosts=tuple(second.values()), direction=way_out, blocked=True)
+    on_second = LinkFault(hosts=tuple(first.values()), direction=way_in, blocked=True)
+    return dict.fromkeys(first, on_first) | dict.fromkeys(second, on_second)

@@ -97,8 +97,14 @@ class LinkRule(Value, frozen=True):
             outside = [name for name in outside if name not in within]
         faults: dict[tuple[str, str], LinkFault] = {}
 
-        def add(name: str, direction: Direction, others: Sequence[str] | None) -> None:
-            hosts = tuple(host_of(peer) for peer in others or () if peer != name)
+        remote = {"in": peers, "out": peers if self.direction == "out" else outside}
+        # The targets share these tuples, or else memory would grow quadratically.
+        shared = {way: tuple(map(host_of, names or ())) for way, names in remote.items()}
+
+        def add(name: str, direction: Direction) -> None:
+            others, hosts = remote[direction], shared[direction]
+            if others and name in others:
+                hosts = tuple(host_of(peer) for peer in others if peer != name)
             if hosts or others is None:  # An empty list would mean all hosts.
                 faults[name, direction] = replace(self.fault, hosts=hosts, direction=direction)
                 if self.tcp_fault is not None:
@@ -107,9 +113,9 @@ class LinkRule(Value, frozen=True):
 
         for name in targets:
             if self.direction != "out":
-                add(name, "in", peers)
+                add(name, "in")
             if self.direction != "in":
-                add(name, "out", peers if self.direction == "out" else outside)
+                add(name, "out")
         return faults
 
 

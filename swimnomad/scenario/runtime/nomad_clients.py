@@ -25,8 +25,9 @@ class NomadClients:
 
     def saw(self, now: float, statuses: Mapping[str, str]) -> None:
         """Record the status of clients, as a leader reports it. Other names are ignored."""
-        for name, life in self.lives.items():
-            status = statuses.get(name)
+        for name, status in statuses.items():
+            if (life := self.lives.get(name)) is None:
+                continue
             if status == "ready":
                 self.ready.add(name)
                 if (index := self._open.pop(name, None)) is not None:

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 from swimnomad.base.names import Address
+from swimnomad.nomad.api.nodes import Node
+from swimnomad.nomad.state.store import StateStore
 from swimnomad.nomad.state.tables import Table
 from swimnomad.protocol.raft.effects import Event
 from swimnomad.protocol.raft.events import ProposalDone
@@ -49,5 +51,14 @@ class ClientNodes:
         if not isinstance(event, ProposalDone) or server is None:
             return
         if (index := server.state.index_of(Table.NODES)) > self._index:
+            changed = _changed_nodes(server.state, self._index)
             self._index = index
-            self._clients.saw(now, {one.name: one.status for one in server.state.nodes()})
+            self._clients.saw(now, {node.name: node.status for node in changed})
+
+
+def _changed_nodes(state: StateStore, index: int) -> list[Node]:
+    """Return the nodes that were written after a log index, or all if that is no longer known."""
+    if state.changes.dropped_until > index:
+        return list(state.nodes())
+    records = (record for change in state.changes.after(index) for record in change.records)
+    return [record for record in records if isinstance(record, Node)]

@@ -155,6 +155,11 @@ def _services(
     aliases = (entry.value for entry in chain(*services.values()) if entry.path[-1] in _NAMES)
     neighbours = frozenset({*services, *aliases})
     lines = compose.text.split("\n")
+    paths = [Path(os.path.abspath(document.path)) for document in documents]
+    by_mount: dict[Path, list[int]] = defaultdict(list)  # A volume is a file or its directory.
+    for index, path in enumerate(paths):
+        by_mount[path].append(index)
+        by_mount[path.parent].append(index)
     for name, entries in services.items():
         settings = list(_settings([*entries, *_long_ports(entries, lines)], compose.path))
         image = dict(settings).get("image", Statement("", ""))
@@ -172,8 +177,8 @@ def _services(
         )
         config_names = {path.name for path in config_paths if path.suffix not in ("", ".d")}
         mounted: list[_Setting] = []
-        for document in documents:
-            path = Path(os.path.abspath(document.path))
+        for index in sorted({index for source in sources for index in by_mount[source]}):
+            document, path = documents[index], paths[index]
             is_read = path.parent in sources and (path.name in config_names or not config_names)
             if document is not compose and (path in sources or is_read):
                 used.add(document.path)

@@ -34,6 +34,7 @@ _UNROUTED = {
     AddressKind.CONTAINER_BRIDGE: ("172.17.0.0/16", "10.88.0.0/16"),
     AddressKind.VIRTUALBOX_NAT: ("10.0.2.15/32",),
 }
+_NETWORKS = [(ip_network(text), kind) for kind, texts in _UNROUTED.items() for text in texts]
 
 
 def address_kind(host: str) -> AddressKind | None:
@@ -42,10 +43,7 @@ def address_kind(host: str) -> AddressKind | None:
         address = ip_address(host)
     except ValueError:
         return None
-    for kind, networks in _UNROUTED.items():
-        if any(address in ip_network(network) for network in networks):
-            return kind
-    return AddressKind.ROUTED
+    return next((kind for network, kind in _NETWORKS if address in network), AddressKind.ROUTED)
 
 
 def network_of(host: str) -> tuple[str, ...]:

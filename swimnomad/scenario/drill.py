@@ -20,6 +20,7 @@ from swimnomad.scenario.runtime.facts import Facts, Report
 from swimnomad.scenario.runtime.fault_log import Fault
 from swimnomad.scenario.runtime.kinds import STEP_TIMEOUT, Scenario, TimedStep
 from swimnomad.scenario.runtime.linearizability import AccessOutcome
+from swimnomad.scenario.runtime.outage_causes import OutageCause
 from swimnomad.scenario.runtime.result import FaultCost, Result
 from swimnomad.scenario.runtime.tokens import TokenAnswer, TokenRequest
 from swimnomad.scenario.spec.units import show_seconds
@@ -261,7 +262,9 @@ class DrillRunner(Runner):
     def _figures(self) -> Result:
         return replace(super()._figures(), fault_costs=tuple(self._all_costs()))
 
-    def _summarize(self, result: Result, causes: dict[str, str], *, is_over: bool) -> Result:
+    def _summarize(
+        self, result: Result, causes: dict[str, OutageCause], *, is_over: bool
+    ) -> Result:
         result = super()._summarize(result, causes, is_over=is_over)
         if self._has_raft and self._why_no_writes:
             which = "Later write" if self._writer.accessor else "Write"

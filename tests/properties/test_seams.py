@@ -8,6 +8,7 @@ from __future__ import annotations
 import json
 import os
 import pickle
+import random
 import re
 import sys
 from contextlib import suppress
@@ -18,7 +19,9 @@ import pytest
 
 from swimnomad import Simulation
 from swimnomad.errors import UsageError
-from swimnomad.scenario.run import run_file
+from swimnomad.scenario.files.loader import load_text
+from swimnomad.scenario.run import run_file, run_scenario
+from swimnomad.scenario.runtime.availability import NOTABLE_OUTAGE
 from swimnomad.scenario.runtime.result import Result
 from swimnomad.tools.scripting.simulation import ExpectationFailed
 from tests.cli.cli_support import CommandLine
@@ -47,6 +50,7 @@ def test_commands_read_each_others_output(swimnomad, seed):
     assert outcome.json() | UNTIMED == json.loads(msgspec.json.encode(result)) | UNTIMED
     check_plain_data(result)
     check_summary(result)
+    check_outage_reasons(result)
     check_replay(swimnomad)
     assert swimnomad("report", "out/record.jsonl", "-o", "page.html").status == 0
     check_diagnosis(swimnomad)
@@ -76,6 +80,35 @@ def check_summary(result):
     assert not (says("took over from") and not result.leader_changes), text
     assert not (says("still listed as failed|as dead") and not result.failed_members), text
     assert not (says("were refuted|refuted the suspicion") and not result.close_calls), text
+
+
+def check_outage_reasons(result):
+    text = " ".join(result.summary).lower()
+    if "no leader for" in text or "no leader was elected" in text:
+        assert ", because " in text or "Outage cause" in result.facts, text
+    for outage in result.write_outages:
+        if outage.outage_s >= NOTABLE_OUTAGE:
+            assert outage.reason, text
+            assert outage.reason.lower() in text
+
+
+@pytest.mark.parametrize("seed", SEEDS)
+def test_harmless_fault_changes_no_time_or_reason(seed):
+    rng = random.Random(seed)
+    target = rng.choice(["client-1", "node-2", "leader", "[node-1, node-2]"])
+    fault = rng.choice(["kill: {target", "pause: {target", "partition: {side"])
+    cause = f"{{at: 20s, {fault}: {target}, for: 50s}}}}"
+    # Clients send no UDP packets, so this has no effect.
+    block = "block: {target: clients, transport: udp, for: 1s}"
+    harmless = f"{{at: {rng.randint(21, 60)}s, {block}}}"
+    cluster = "cluster: {product: nomad, nodes: 3, clients: 3}\nduration: 90s\n"
+    alone, both = (
+        run_scenario(load_text(f"{cluster}steps: [{steps}]"), seed, has_journal=False)
+        for steps in (cause, f"{cause}, {harmless}")
+    )
+    check_outage_reasons(both)
+    assert both.headline == alone.headline
+    assert both.facts.get("Outage cause") == alone.facts.get("Outage cause")
 
 
 def check_replay(swimnomad):

@@ -65,7 +65,7 @@ def test_headline_gives_the_outage_and_its_reason():
     assert 40 < result.write_outage_s < 90
     assert result.headline.startswith(
         f"No write succeeded for {result.write_outage_s:.3g} s, because only 1 of 3 voters was"
-        " reachable: node-2 was stopped and node-1 was at a new address"
+        " available: node-1 had a new address that Raft did not know and node-2 was stopped"
     )
 
 

@@ -81,8 +81,6 @@ def test_timed_checks_are_evaluated_during_idle_skipping():
 @pytest.mark.parametrize(
     ("network", "reason"),
     [
-        ("{loss: 0.01%}", idle.LOSSY),
-        ("{links: [{between: [node-1, node-2], loss: 1%}]}", idle.LOSSY),
         ("{mtu: 1280}", idle.LIMITED),
         ("{latency: {uniform: [1ms, 260ms]}}", idle.SLOW),
         ("{latency: {pareto: [1ms, 2]}}", idle.SLOW),
@@ -96,8 +94,46 @@ def test_unreliable_network_disables_idle_skipping(network, reason):
     assert result.summary[-1] == f"No idle time was skipped, because {reason}."
 
 
+@pytest.mark.parametrize("cluster", ["product: consul", "product: consul, servers: 3"])
+def test_week_with_slight_loss_is_skipped(cluster):
+    result = run(f"cluster: {{{cluster}}}\nnetwork: {{loss: 0.1%}}\nduration: 7d")
+    assert result.skipped.seconds > 167 * HOUR
+    assert 0 < result.skipped.expected_missed < idle.MISSED_MAX
+    assert f"at most {result.skipped.expected_missed:.2g}." in result.summary[-1]
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        CONSUL + "network: {loss: 10%}",
+        CONSUL + "network: {loss: 0.1%, burst: 10}",
+        CONSUL + "network: {links: [{between: [node-1, node-2], loss: 10%}]}",
+        "cluster: {nodes: 3, raft: true, product: nomad}\nnetwork: {loss: 3%}",
+    ],
+)
+def test_loss_that_matters_disables_idle_skipping(text):
+    result = run(text + "\nduration: 2m")
+    assert (result.skipped.seconds, result.skipped.reason) == (0, idle.LOSSY)
+    assert result.skipped.expected_in_run >= idle.MISSED_MAX
+    assert "expected in this run; the limit is 0.01" in result.summary[-1]
+
+
+def test_run_of_unknown_length_stops_skipping_at_the_limit():
+    never = "expect: [{status: {of: node-1, as: left}, within: 2m}]"
+    skipped = run(f"{CONSUL}network: {{loss: 5%}}\n{never}").skipped
+    assert 0.008 < skipped.expected_missed < idle.MISSED_MAX < skipped.expected_in_run
+
+
+@pytest.mark.needs("time")
+def test_expected_suspicions_match_those_that_occur():
+    text = CONSUL + "network: {loss: 15%}\nduration: 30m"
+    result = run(text)
+    # Each suspicion is refuted once.
+    assert 0.5 < result.warnings["refutation"] / result.skipped.expected_in_run < 1.2
+
+
 def test_run_is_unchanged_if_nothing_is_skipped():
-    text = CONSUL + "network: {loss: 0.01%}\nduration: 30s"
+    text = CONSUL + "network: {loss: 10%}\nduration: 30s"
     first, second = (run(text, skip_idle=skip, has_journal=True) for skip in (True, False))
     assert first.journal_sha256 == second.journal_sha256
 

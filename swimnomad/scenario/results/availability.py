@@ -76,18 +76,23 @@ def writes(run: ObservedRun) -> Clauses:
 def causes(run: ObservedRun) -> Clauses:
     """Give the reasons that `leaders` and `writes` omit, for the longest outage of each kind."""
     stated = {_headline_reason(run), *(cause.text for cause in run.leaderless_causes.values())}
-    reasons = [outage.reason for outage in run.result.write_outages]
+    subjects: dict[str, str] = {}  # The first outage with each reason.
+    for outage in run.result.write_outages:
+        if outage.reason:
+            source = f" from {outage.source}" if outage.source else ""
+            subjects.setdefault(outage.reason, f"writes{source} stalled")
     for name, region in run.facts.leadership.regions.items():
         periods = list(zip(region.gaps, region.gap_starts, strict=True))
         if region.leaderless_since is not None and name not in run.leaderless_causes:
             periods.append((run.now - region.leaderless_since, region.leaderless_since))
         if periods:
             length, start = max(periods)
-            cause = run.facts.election_causes[name].main_cause(start, start + length)
-            reasons.append(cause.text if cause else None)
-    for reason in dict.fromkeys(reasons):
-        if reason and reason not in stated:
-            yield Topic.CAUSE, reason
+            if cause := run.facts.election_causes[name].main_cause(start, start + length):
+                subjects.setdefault(cause.text, f"there was no leader for {show_seconds(length)}")
+    is_ambiguous = len(subjects) > 1 or any(stated)
+    for reason, subject in subjects.items():
+        if reason not in stated:
+            yield Topic.CAUSE, f"{subject} because {reason}" if is_ambiguous else reason
 
 
 def _headline_reason(run: ObservedRun) -> str | None:

@@ -42,6 +42,7 @@ DRILL_WRITERS = (
     costs.side_effects,
     clients_down.heartbeats,
     availability.writes,
+    availability.causes,
     availability.deliveries,
     membership.symptoms,
 )

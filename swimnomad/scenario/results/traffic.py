@@ -33,10 +33,11 @@ def notes(run: ObservedRun) -> Iterator[str]:
     yield f"Traffic excludes packet headers{omitted}{joins}."
     swim = gossip_settings(cluster.profile, cluster.scale, cluster.settings)
     interval = push_pull_interval(swim.push_pull_interval, run.result.nodes)
-    if run.now < 2 * interval:  # The first comes after one to two intervals.
+    # A node that has just booted waits for one to two intervals.
+    if cluster.start == "empty" and run.now < 2 * interval:
         yield (
-            f"The run was too short to measure the state syncs, one every {show_seconds(interval)} "
-            "per node, which dominate in large clusters; set a much longer `duration`."
+            f"The run was too short to measure the state sync every {show_seconds(interval)}; "
+            "set `start: converged` or a longer `duration`."
         )
 
 

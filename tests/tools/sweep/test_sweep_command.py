@@ -105,7 +105,7 @@ def test_csv_and_parquet_output(swimnomad: CommandLine, tmp_path: Path) -> None:
     assert [str(row["detection_p50_s"]) for row in rows] == [row["detection_p50_s"] for row in runs]
 
 
-def test_table_is_split_on_a_narrow_terminal(
+def test_one_table_has_the_columns_that_differ_and_fit(
     swimnomad: CommandLine, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     words = ("sweep", "lab.yaml", "--set", PROBES, "--seeds", "1..1", "--jobs", "1")
@@ -114,9 +114,14 @@ def test_table_is_split_on_a_narrow_terminal(
     monkeypatch.setattr(output, "TEXT_WIDTH", 60)
     narrow = swimnomad(*words).out
     assert wide.count("\nprobe_interval ") == 1
-    assert narrow.count("\nprobe_interval ") > 1
+    assert narrow.count("\nprobe_interval ") == 1
     assert max(map(len, narrow.splitlines())) <= 60
-    assert sorted(set(wide.split())) == sorted(set(narrow.split()))
+    heading = next(line for line in wide.splitlines() if line.startswith("probe_interval "))
+    assert "bytes" in heading
+    assert "flaps" not in heading
+    assert "In every row: passed 1 of 1, flaps 0" in wide
+    assert "Too wide" not in wide
+    assert "Too wide for the terminal: bytes" in narrow
 
 
 def test_sweep_metrics_match_the_run_command(swimnomad: CommandLine) -> None:

@@ -10,7 +10,9 @@ from swimnomad.scenario.spec.targets import matching
 from swimnomad.scenario.voter_states import VoterStates
 
 INTERVAL = 0.5
-"""Seconds between two samples."""
+"""Seconds between two samples after a change."""
+BACKOFF = 0.25
+"""Later, that time is this fraction of the time since the change."""
 
 
 class OutageWatch:
@@ -19,6 +21,8 @@ class OutageWatch:
     def __init__(self, run: StepContext) -> None:
         self._run, self._backend, self._facts = run, run.backend, run.facts
         self._is_watching = self._is_repeating = self._is_sample_pending = False
+        self._situation: object = None
+        self._changed_at = self._next_sample_at = 0.0
 
     def start(self) -> None:
         """Watch the running cluster, if it has Raft."""
@@ -40,11 +44,18 @@ class OutageWatch:
 
     async def leaderless_causes(self) -> dict[str, OutageCause]:
         """Return the cause for each region that has no leader now."""
-        return {
-            pool: (await self._states(servers)).election_cause()
-            for pool, servers in self._pools().items()
-            if self._leader_of(pool) is None
-        }
+        causes = {}
+        for pool, servers in self._pools().items():
+            if self._leader_of(pool) is not None:
+                continue
+            cause = (await self._states(servers)).election_cause()
+            region = self._facts.leadership.regions.get(pool)
+            if not cause.lost_quorum and region and region.leaderless_since is not None:
+                # The quorum may have returned only just now.
+                log = self._facts.election_causes[pool]
+                cause = log.main_cause(region.leaderless_since, self._backend.now) or cause
+            causes[pool] = cause
+        return causes
 
     def _on_fault(self) -> None:
         if self._is_watching and not self._is_sample_pending:
@@ -52,7 +63,18 @@ class OutageWatch:
             self._backend.do_at(self._backend.now, self._sample)
 
     async def _repeat(self) -> None:
-        await self._sample()
+        facts, now = self._facts, self._backend.now
+        situation = (
+            [fault.end for fault in facts.faults.recent(now)],
+            [self._leader_of(pool) for pool in facts.leadership.regions],
+            facts.converged.holds_since,
+            len(facts.history.workloads),
+        )
+        if situation != self._situation:
+            self._situation, self._changed_at, self._next_sample_at = situation, now, now
+        if now >= self._next_sample_at:
+            self._next_sample_at = now + BACKOFF * (now - self._changed_at)
+            await self._sample()
         self._is_repeating = False
         self.poll(INTERVAL)
 

@@ -7,11 +7,17 @@ from collections.abc import Mapping, Sequence
 from swimnomad.base.prose import listed, natural_order, plural, some_names
 from swimnomad.clusters.views import RaftInfo
 from swimnomad.scenario.flap_text import FAULT_NOUNS
-from swimnomad.scenario.runtime.fault_log import LEAVE
+from swimnomad.scenario.runtime.fault_log import LEAVE, NETWORK_LOSS
+from swimnomad.scenario.runtime.kinds import word_of
 from swimnomad.scenario.runtime.outage_causes import OutageCause
 from swimnomad.scenario.runtime.step_context import StepContext
+from swimnomad.scenario.steps.links import LatencyStep, LossStep
+from swimnomad.scenario.steps.machines import SkewStep, StarveStep
 
-ELECTION = "the servers had to elect a leader"
+ELECTION = "the servers were still electing a leader"
+_SLOWING_STEPS = (LossStep, LatencyStep, StarveStep, SkewStep)
+_SLOWING = {word: FAULT_NOUNS[word] for word in (NETWORK_LOSS.word, *map(word_of, _SLOWING_STEPS))}
+"""The display names of the faults that can delay Raft without stopping it."""
 _STATE_OF_LIFE = {"killed": "{was} stopped", "left": "had left", "paused": "{was} paused"}
 
 
@@ -47,21 +53,32 @@ class VoterStates:
         candidate = max(candidates, key=self._spare_votes)
         if self._spare_votes(candidate) < 0:
             return self._lost_quorum(candidate)
-        states = self._troubles(self._views[candidate].voters, candidate)
-        return OutageCause(f"{states}, and {ELECTION}" if states else ELECTION)
+        voters = self._views[candidate].voters
+        # A leader that has left is no longer a voter.
+        region = self._facts.leadership.regions.get(self._facts.pool_of(candidate))
+        involved = [*region.leaders[-1:], *voters] if region else voters
+        if absent := _describe(
+            {self._name_of(one): self._obstacle(one, candidate) for one in involved}
+        ):
+            return OutageCause(f"{absent}, and {ELECTION}")
+        slowed = self._slowed(voters)
+        return OutageCause(f"{ELECTION} while {slowed}" if slowed else ELECTION)
 
     def write_cause(self, leader: str | None, agents: Sequence[str]) -> OutageCause | None:
         """Return what hinders writes through these agents; None if nothing does."""
-        if leader is None or leader not in self._views:
+        if leader is not None and self._facts.lives[leader] == "left":
+            return OutageCause(f"the leader {leader} was leaving")
+        if leader is None or (self._views.get(leader) and self._spare_votes(leader) < 0):
             return self.election_cause()
-        if self._spare_votes(leader) < 0:
-            return self.election_cause()
+        if leader not in self._views:
+            return OutageCause(f"the leader {leader} did not respond")
         if state := self._obstacle(leader, leader):
             return OutageCause(f"the leader {_describe({leader: state})}")
         routes = {name: self._route_obstacle(name, leader) for name in agents}
-        if all(routes.values()):
-            return OutageCause(_describe(routes))
-        text = self._troubles([*self._views[leader].voters, *agents], leader) or _describe(routes)
+        slowed = (
+            "" if all(routes.values()) else self._slowed([*self._views[leader].voters, *agents])
+        )
+        text = ", and ".join(filter(None, (_describe(routes), slowed)))
         return OutageCause(text) if text else None
 
     def _spare_votes(self, candidate: str) -> int:
@@ -124,17 +141,14 @@ class VoterStates:
             return "had been removed by Autopilot"
         return "had been removed from Raft"
 
-    def _troubles(self, nodes: Sequence[str], leader: str) -> str:
-        """Describe the states of some nodes, including the faults that only slow them down."""
+    def _slowed(self, nodes: Sequence[str]) -> str:
+        """Describe the faults that slow some nodes down."""
         states: dict[str, str] = {}
         for fault in self._faults:
-            noun = fault.kind.noun or FAULT_NOUNS.get(fault.kind.word)
+            noun = fault.kind.noun or _SLOWING.get(fault.kind.word)
             names = ["the network"] if fault.nodes is None else filter(fault.is_on, nodes)
             if noun:
                 states |= dict.fromkeys(names, f"had {noun}")
-        for node in nodes:
-            if state := self._obstacle(node, leader):
-                states[self._name_of(node)] = state
         return _describe(states)
 
 

@@ -106,8 +106,9 @@ def _errors(run: ObservedRun) -> Clauses:
     if run.has_failed_step and run.is_over:
         ending = "" if run.scenario.exact_timing else ", so the run ended early"
         yield Topic.ERROR, f"a step failed{ending}"
+    lost_quorum = any(cause.lost_quorum for cause in run.leaderless_causes.values())
     for kind in SAFETY_CHECKS:
-        if kind is NoLostWritesCheck and run.leaderless_causes:
+        if kind is NoLostWritesCheck and lost_quorum:
             continue  # It could not read the writes, which does not show that any is lost.
         if not all(check.passed for check in run.checks(kind)):
             yield Topic.ERROR, f"the safety check `{word_of(kind)}` failed"

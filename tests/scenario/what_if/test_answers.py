@@ -83,7 +83,7 @@ def test_headline_blames_frozen_disks_and_not_the_crash():
         ("block: {target: '*', transport: tcp", "could not reach", True),
         ("disk: {target: leader, frozen: true", "the leader node-1 had a frozen disk", False),
         ("disk: {target: leader, slow: 3s", "node-1 had a slow disk", False),
-        ("kill: {target: leader", "node-1 was stopped, and the servers had to elect", False),
+        ("kill: {target: leader", "node-1 was stopped, and the servers were still", False),
         ("partition: {side: leader", "node-1 could not reach", False),
     ],
 )
@@ -94,6 +94,12 @@ def test_outage_that_has_ended_has_its_reason(fault, reason, lost_quorum):
     assert reason in outage.reason
     assert outage.reason in summary(result).replace("The ", "the ").replace("Only", "only")
     assert outage.lost_quorum == lost_quorum
+
+
+def test_lost_quorum_is_the_reason_even_if_it_returns_as_the_run_ends():
+    steps = "steps: [{at: 20s, kill: {target: [leader, follower], for: 40s}}]\n"
+    result = run(f"{CONSUL}{steps}duration: 61s")
+    assert "for the last 41 s, because only 1 of 3 voters was available" in result.headline
 
 
 @pytest.mark.parametrize("side", ["dc1", "'dc1-*'"])

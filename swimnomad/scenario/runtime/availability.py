@@ -60,7 +60,7 @@ def with_availability(result: Result, scenario: Setup, facts: Facts, now: float)
 def _with_reason(outage: WriteOutage, facts: Facts) -> WriteOutage:
     end = outage.start_s + outage.outage_s
     cause = facts.write_causes[outage.step].main_cause(outage.start_s, end)
-    if cause is None or (outage.outage_s < NOTABLE_OUTAGE and not cause.lost_quorum):
+    if cause is None or outage.outage_s < NOTABLE_OUTAGE:
         return outage
     return replace(outage, reason=cause.text, lost_quorum=cause.lost_quorum)
 

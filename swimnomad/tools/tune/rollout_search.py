@@ -175,12 +175,15 @@ class RolloutSearch:
                 self._safe += self._shortest_safe(replace(leaving, settings=settings))
 
     def _shortest_safe(self, procedure: Procedure) -> list[Trial]:
-        """Return the shortest safe pause whose successor is safe too, since real timings vary."""
+        """Return the shortest safe pause whose successor is safe too, since real timings vary.
+
+        The successor follows it if its outage is much shorter.
+        """
         previous = None
         for pause in (procedure.pause_s, *(one for one in PAUSES if one > procedure.pause_s)):
             trial = self._try(replace(procedure, pause_s=pause))
             if previous and trial.is_safe:
-                break
+                return [previous, trial] if _is_better(trial, previous) else [previous]
             previous = trial if trial.is_safe else None
         return [previous] if previous else []
 

@@ -276,7 +276,6 @@ class Product(Value, frozen=True, kw_only=True, eq=False):
         return {
             **self.agent_values(version),
             **given,
-            LIFEGUARD: any(getattr(config.swim, part) for part in LIFEGUARD_PARTS),
             **{name: getattr(config.swim, name) for name in SWIM_TYPES},
             **{name: getattr(config, name) for name in SERF_TYPES},
         }
@@ -289,6 +288,8 @@ class Product(Value, frozen=True, kw_only=True, eq=False):
         """
         settings, synonyms = self.changeable, self.synonyms
         if name in settings:
+            return name
+        if name == LIFEGUARD and all(part in settings for part in LIFEGUARD_PARTS):
             return name
         if name in synonyms:
             return synonyms[name]
@@ -312,8 +313,8 @@ class Product(Value, frozen=True, kw_only=True, eq=False):
         Raises:
             UsageError: If the product lacks one of the settings, or the profile.
         """
-        ours = {self.setting(name): value for name, value in changed.items()}
-        ours, defaults = expand_lifeguard(ours), self.values()
+        ours = {self.setting(name): value for name, value in expand_lifeguard(changed).items()}
+        defaults = self.values()
         for name, value in ours.items():
             if isinstance(defaults[name], float) and isinstance(value, int):
                 ours[name] = float(value)  # Only floats are formatted as durations.

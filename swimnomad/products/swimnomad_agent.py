@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from msgspec.structs import replace
 
 from swimnomad.nomad.config.blocks import GossipConfig
-from swimnomad.nomad.config.gossip_settings import LIFEGUARD, SERF_TYPES, SWIM_TYPES
+from swimnomad.nomad.config.gossip_settings import SERF_TYPES, SWIM_TYPES
 from swimnomad.products.agent_settings import AGENT_TYPES
 from swimnomad.products.launch import Launch, NodeRequest, NodeSetup
 from swimnomad.products.nomad import (
@@ -59,7 +59,7 @@ SWIMNOMAD = Product(
     name="swimnomad",
     title="swimnomad",
     profiles=("lan", "wan", "local", "nomad", "paper"),
-    settings={name: name for name in (*SWIM_TYPES, *SERF_TYPES, LIFEGUARD)},
+    settings={name: name for name in (*SWIM_TYPES, *SERF_TYPES)},
     agent_settings={name: name for name in AGENT_TYPES},
     layout=ConfigLayout(
         programs=("swimnomad",),

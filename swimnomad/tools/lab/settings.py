@@ -14,7 +14,12 @@ import msgspec
 from swimnomad.base.faults import Latency
 from swimnomad.base.suggestions import choices
 from swimnomad.errors import ConfigError
-from swimnomad.nomad.config.gossip_settings import LIFEGUARD, LIFEGUARD_PARTS, gossip_settings
+from swimnomad.nomad.config.gossip_settings import (
+    LIFEGUARD,
+    LIFEGUARD_PARTS,
+    expand_lifeguard,
+    gossip_settings,
+)
 from swimnomad.products.catalog import PRODUCTS
 from swimnomad.protocol.swim.config import PROFILES
 from swimnomad.scenario.runtime.kinds import NodeStep, Scenario, StepKind
@@ -79,7 +84,7 @@ def describe_settings(cluster: ScenarioCluster, seed: int, *, can_go_back: bool)
                 "text": text,
             }
             for name, text in ADJUSTABLE.items()
-            if name in product.settings
+            if expand_lifeguard({name: True}).keys() <= product.settings.keys()
         ],
         "can_go_back": can_go_back,
     }

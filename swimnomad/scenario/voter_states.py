@@ -8,14 +8,14 @@ from swimnomad.base.prose import listed, natural_order, plural, some_names
 from swimnomad.clusters.views import RaftInfo
 from swimnomad.scenario.flap_text import FAULT_NOUNS
 from swimnomad.scenario.runtime.fault_log import LEAVE, NETWORK_LOSS
-from swimnomad.scenario.runtime.kinds import word_of
+from swimnomad.scenario.runtime.kinds import StepKind, word_of
 from swimnomad.scenario.runtime.outage_causes import OutageCause
 from swimnomad.scenario.runtime.step_context import StepContext
 from swimnomad.scenario.steps.links import LatencyStep, LossStep
 from swimnomad.scenario.steps.machines import SkewStep, StarveStep
 
 ELECTION = "the servers were still electing a leader"
-_SLOWING_STEPS = (LossStep, LatencyStep, StarveStep, SkewStep)
+_SLOWING_STEPS: tuple[type[StepKind], ...] = (LossStep, LatencyStep, StarveStep, SkewStep)
 _SLOWING = {word: FAULT_NOUNS[word] for word in (NETWORK_LOSS.word, *map(word_of, _SLOWING_STEPS))}
 """The display names of the faults that can delay Raft without stopping it."""
 _STATE_OF_LIFE = {"killed": "{was} stopped", "left": "had left", "paused": "{was} paused"}

@@ -18,7 +18,6 @@ from swimnomad.errors import UsageError
 from swimnomad.products.product import Product, is_before, version_in
 from swimnomad.products.program import OWN_AGENT, Program
 from swimnomad.protocol.swim.config import PROFILES, profile_settings
-from swimnomad.scenario.files.datacenters import pool_note
 from swimnomad.scenario.runtime.kinds import Scenario, StepKind
 from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.scenario.spec.cluster import ScenarioCluster
@@ -214,7 +213,7 @@ def _stand_in_notes(scenario: Scenario, on: str) -> Iterator[str]:
             "version that is modelled; its gossip, Raft and Autopilot may behave differently."
         )
     if cluster.has_wan_pool:
-        yield pool_note(cluster)
+        yield _pool_note(cluster)
     if cluster.clients and not capabilities(on).is_simulated:
         yield f"The clients ran swimnomad, which leaves a hung server sooner than {product.title}."
     if on == "model" and product.packets == "tcp":
@@ -234,6 +233,19 @@ def _stand_in_notes(scenario: Scenario, on: str) -> Iterator[str]:
         and not is_before(cluster.version, limit)
     ):
         yield f"{product.title} {limit} and later refuses to start with Raft protocol 2."
+
+
+def _pool_note(cluster: ScenarioCluster) -> str:
+    """Return a sentence on the pool that was simulated, and the one that was not."""
+    if cluster.is_wan_pool:
+        return (
+            "All nodes had the timings of the WAN pool, to which gossip_lan does not apply. Within "
+            "a datacenter, nodes are marked failed much sooner; set `profile: lan` to see that."
+        )
+    return (
+        "All nodes had the timings of a LAN pool. Other datacenters notice a failure much later, "
+        "in the WAN pool; set `profile: wan` to see that."
+    )
 
 
 def for_simulator(scenario: Scenario) -> Scenario:

@@ -10,7 +10,6 @@ from msgspec.structs import replace
 
 from swimnomad.products.consul import LAN_ONLY
 from swimnomad.scenario.runtime.kinds import Scenario, StepKind
-from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.spec.targets import TARGET_FIELDS, Places, matching
 from swimnomad.scenario.steps.loops import all_steps
 
@@ -28,19 +27,6 @@ def with_tested_pool(scenario: Scenario) -> Scenario:
         return scenario
     overrides = {name: value for name, value in cluster.overrides.items() if name not in LAN_ONLY}
     return replace(scenario, cluster=replace(cluster, profile=profile, overrides=overrides))
-
-
-def pool_note(cluster: ScenarioCluster) -> str:
-    """Return a sentence on the pool that was simulated, and the one that was not."""
-    if cluster.is_wan_pool:
-        return (
-            "All nodes had the timings of the WAN pool, to which gossip_lan does not apply. Within "
-            "a datacenter, nodes are marked failed much sooner; set `profile: lan` to see that."
-        )
-    return (
-        "All nodes had the timings of a LAN pool. Other datacenters notice a failure much later, "
-        "in the WAN pool; set `profile: wan` to see that."
-    )
 
 
 def _hits_datacenter(fault: StepKind, places: Places) -> bool:

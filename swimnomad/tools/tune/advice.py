@@ -162,7 +162,8 @@ def _command(search: SettingsSearch, scorecard: Scorecard, number: int) -> str:
         for name, value in ran.cluster.overrides.items()
         if value != given.cluster.overrides.get(name)
     }
-    if ran.cluster.profile != given.cluster.profile:
+    # Overrides apply to the WAN pool only if it is selected explicitly.
+    if ran.cluster.profile != given.cluster.profile or ran.cluster.is_wan_pool:
         changes["cluster.profile"] = ran.cluster.profile
     for key in ("settle", "duration"):
         if getattr(ran, key) != getattr(given, key):

@@ -40,6 +40,6 @@ class SteadyClock(trio.abc.Clock):
         return min(deadline - self.current_time(), WAIT_MAX)
 
 
-def run_steadily(main, *, clock=None, instruments=()):
+def run_steadily(main, *arguments, clock=None, instruments=()):
     """Run a function like `trio.run`, but on a `SteadyClock` by default."""
-    return run(main, clock=clock or SteadyClock(), instruments=instruments)
+    return run(main, *arguments, clock=clock or SteadyClock(), instruments=instruments)

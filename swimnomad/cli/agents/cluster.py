@@ -244,7 +244,7 @@ def down(*, base: str | None) -> None:
 
 async def _up(spec: ClusterSpec, detach: bool) -> int:
     from swimnomad.cli.common.interrupts import cancelled_by_signals
-    from swimnomad.errors import OperationError, UsageError
+    from swimnomad.errors import ClusterRefusal, OperationError, UsageError
     from swimnomad.live.cluster import registry as clusters
 
     cluster: LocalCluster | None = None
@@ -253,7 +253,7 @@ async def _up(spec: ClusterSpec, detach: bool) -> int:
             cluster = await clusters.bring_up(spec)
         except (OperationError, UsageError) as error:
             # This is neither a usage error nor an unknown outcome: nothing is left running.
-            raise clusters.ClusterRefusal(str(error)) from None
+            raise ClusterRefusal(str(error)) from None
         _echo_nodes(await cluster.status())
         click.echo(f"Logs and data: {cluster.directory / 'nodes'}")
         click.echo("Open an agent's HTTP address in a browser to see its view of the cluster")

@@ -206,3 +206,15 @@ def test_real_listener_on_loopback_is_not_reached():
 
     with socket.create_server(("127.0.0.1", 0)) as real:
         assert value_of(connect) == errno.ECONNREFUSED
+
+
+def test_headline_of_a_service_without_members_is_not_about_membership():
+    async def client():
+        with socket.socket(type=socket.SOCK_DGRAM) as sock:
+            sock.sendto(b"hello", ("server", 9))
+
+    with pair(anyio.sleep_forever, client) as sim:
+        sim.run("5s")
+        result = sim.result()
+    assert result.headline.endswith("no exception, and its nodes sent each other 5 bytes.")
+    assert not result.facts

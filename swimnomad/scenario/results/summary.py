@@ -7,7 +7,7 @@ writer yields clauses with their topics, and `topics.py` alone decides where the
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 
 from msgspec.structs import replace
 
@@ -50,16 +50,16 @@ DRILL_WRITERS = (
 
 def summarize(run: ObservedRun) -> Result:
     """Return the run's result with its summary."""
-    findings = DRILL_WRITERS if run.result.fault_costs else WRITERS
-    # After an error in the application, the crash of its node would only distract.
-    writers = (_errors,) if run.result.app_errors else (_errors, *findings)
+    writers = (_errors, *_writers(run))
     clauses = [(topic, printable(text)) for write in writers for topic, text in write(run)]
     reading_order = list(LABELS)
     clauses.sort(key=lambda clause: reading_order.index(clause[0]))
     most_important = sorted(clauses, key=lambda clause: clause[0])[:HEADLINE_CLAUSES]
     # Next to an outage that has not ended, a minor finding would read as its cause.
     if run.result.fault_costs or most_important[0][0] is Topic.NO_LEADER:
-        most_important = [clause for clause in most_important if clause[0] <= Topic.DIVERGED]
+        most_important[1:] = [
+            clause for clause in most_important[1:] if clause[0] <= Topic.DIVERGED
+        ]
 
     headline_texts = []
     by_label: dict[str, list[str]] = {}
@@ -75,6 +75,20 @@ def summarize(run: ObservedRun) -> Result:
     facts |= {label: _fact(label, texts) for label, texts in by_label.items()}
     result = replace(run.result, summary=summary, headline=headline, facts=facts, notes=())
     return with_notes(result, *_notes(run))
+
+
+def _writers(run: ObservedRun) -> Sequence[Callable[[ObservedRun], Clauses]]:
+    if run.result.app_errors:  # The crash of its node would only distract.
+        return ()
+    if _has_no_membership(run):
+        return (traffic.application,)
+    return DRILL_WRITERS if run.result.fault_costs else WRITERS
+
+
+def _has_no_membership(run: ObservedRun) -> bool:
+    """Return whether the nodes ran an application, and none had a member list."""
+    cluster = run.scenario.cluster
+    return bool(cluster.app) and not (cluster.app_members or run.facts.has_app_joined)
 
 
 def with_notes(result: Result, *notes: str) -> Result:
@@ -117,9 +131,8 @@ def _errors(run: ObservedRun) -> Clauses:
 def _notes(run: ObservedRun) -> Iterator[str]:
     yield printable(describe_steps(run))
     yield from run.scenario.notes
-    cluster = run.scenario.cluster
-    if cluster.app and not (cluster.app_members or run.result.app_errors) and run.result.bytes == 0:
-        yield "No member gossiped. If the application has its own protocol, set app-members."
+    if _has_no_membership(run) and not run.result.app_errors:
+        yield "No node called join(). To check the application's own membership, set app-members."
     yield from traffic.notes(run)
     if run.facts.has_app_timings:
         yield "Members used the timings given to join(), which time limits do not reflect."

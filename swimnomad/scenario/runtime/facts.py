@@ -133,6 +133,8 @@ class Facts:
         self.app_errors: dict[AppError, BaseException] = {}
         self.app_traffic = Traffic()
         """What the application's own sockets have sent to other nodes."""
+        self.has_app_joined = False
+        """Whether the application has called `join` on any node."""
         self.has_app_timings = False
         """Whether the application gave a member other timings than the cluster's."""
         self.watches: list[PairWatch] = []

@@ -87,7 +87,7 @@ def _app(cluster: ScenarioCluster, on: str) -> Problems:
     elif on != "sim":
         yield Problem("cluster.app", f"not supported on {on}; use --on sim")
     elif cluster.product or cluster.raft:
-        yield Problem("cluster.app", "runs plain Serf members; remove the product and the servers")
+        yield Problem("cluster.app", "requires a scenario without `product`, `raft` and `servers`")
     elif cluster.start == "converged":
         yield Problem("cluster.start", "cannot be converged with `app`, which joins by itself")
 

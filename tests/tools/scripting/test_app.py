@@ -341,7 +341,7 @@ def test_overrides_replace_the_settings_of_join():
         ({"app": print}, "expected an async function"),
         ({"app": "cache.py"}, "expected package.module:function"),
         ({"app": "no_such_module:main"}, "cannot import no_such_module:main"),
-        ({"app": on_trio, "product": "consul"}, "plain Serf members"),
+        ({"app": on_trio, "product": "consul"}, "without `product`"),
         ({"app": on_trio, "start": "converged"}, "joins by itself"),
     ],
 )

@@ -140,6 +140,7 @@ class AppCluster(SimCluster):
                 except UsageError as invalid:
                     self.execute(name, Fail(invalid))
             case Bind(session):
+                facts.has_app_joined = True
                 self._bind(name, session)
             case Shutdown():
                 self.host(name).stop()

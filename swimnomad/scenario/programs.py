@@ -175,7 +175,7 @@ def program_notes(scenario: Scenario, on: str) -> list[str]:
     if found := scenario.attached:
         return [f"This ran on {found.title}.", *found.notes]
     if programs == [OWN_AGENT]:
-        return list(_stand_in_notes(scenario, on))
+        return list(stand_in_notes(scenario, on))
     titles = listed(list(dict.fromkeys(one.title for one in programs)))
     changes = [f"{name} = {value}" for name, value in launch_changes(scenario).items()]
     notes = [f"The nodes ran {titles}{f', started with {listed(changes)}' if changes else ''}."]
@@ -202,7 +202,7 @@ def program_notes(scenario: Scenario, on: str) -> list[str]:
     return notes
 
 
-def _stand_in_notes(scenario: Scenario, on: str) -> Iterator[str]:
+def stand_in_notes(scenario: Scenario, on: str) -> Iterator[str]:
     """Yield what is assumed when swimnomad's own code runs in place of a product."""
     cluster, product = scenario.cluster, scenario.cluster.definition
     if product.note:

@@ -41,6 +41,7 @@ from swimnomad.cli.simulate.report_directory import (
 )
 from swimnomad.cli.simulate.run_options import (
     SEED_MAX,
+    echo_model_limits,
     output_option,
     parse_settings,
     seeds_option,
@@ -347,6 +348,8 @@ class Runs:
         from swimnomad.tools.engines import core_count
 
         echo_notes(max(self.scenarios.values(), key=lambda scenario: len(scenario.notes)))
+        if self.backend == "sim":
+            echo_model_limits(self.scenarios.values())
         cases = [Case(file, scenario, seeds) for file, scenario in self.scenarios.items()]
         if self.report is not None:
             from swimnomad.cli.simulate.run_reports import RunReports

@@ -14,6 +14,9 @@ from swimnomad.cli.common.options import option, option_reader
 from swimnomad.scenario.spec.quantities import LARGE
 
 if TYPE_CHECKING:
+    from collections.abc import Iterable
+
+    from swimnomad.scenario.runtime.kinds import Scenario
     from swimnomad.tools.sweep.grid import Setting
 
 SEED_MAX = 2**63 - 1
@@ -79,3 +82,13 @@ def check_parent(path: Path) -> Path:
 output_option = partial(
     option, type=click.Path(path_type=Path), metavar="FILE", callback=check_parent
 )
+
+
+def echo_model_limits(scenarios: Iterable[Scenario]) -> None:
+    """Say on standard error what is not simulated, for a command that prints no single result."""
+    from swimnomad.cli.common.output import echo_wrapped
+    from swimnomad.scenario.programs import stand_in_notes
+
+    notes = (note for scenario in scenarios for note in stand_in_notes(scenario, "sim"))
+    for note in dict.fromkeys(notes):
+        echo_wrapped(note, err=True)

@@ -24,6 +24,7 @@ from swimnomad.cli.simulate.hash_seed import fix_hash_seed
 from swimnomad.cli.simulate.program_options import ProgramChoice, allow_commands_option, app_options
 from swimnomad.cli.simulate.report_directory import INDEX, clear_report
 from swimnomad.cli.simulate.run_options import (
+    echo_model_limits,
     output_option,
     parse_settings,
     seeds_option,
@@ -135,6 +136,7 @@ def command(
     fix_hash_seed(sweep.scenarios, inputs)
     check_outputs(inputs, {"--json": json_path, "--csv": csv_path, "--parquet": parquet_path})
     echo_notes(sweep.scenarios[0])
+    echo_model_limits(sweep.scenarios)
     if which:
         click.echo(which, err=True)
     if grid.on == "sim" and (hint := skipping_hint(sweep.scenarios[0], sweep.total)):

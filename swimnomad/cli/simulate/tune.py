@@ -29,7 +29,7 @@ from swimnomad.cli.simulate.engine_options import (
     opened_engine,
 )
 from swimnomad.cli.simulate.program_options import binary_option
-from swimnomad.cli.simulate.run_options import output_option, simulator_option
+from swimnomad.cli.simulate.run_options import echo_model_limits, output_option, simulator_option
 from swimnomad.cli.simulate.scenario_file import ScenarioFile, ScenarioType
 
 if TYPE_CHECKING:
@@ -198,6 +198,8 @@ def command(
     for name in ("recommended", targets.baseline):
         kept = save and saved_path(save, name)
         check_outputs(inputs, {"--json": json_path, "--save": kept, "--report": page})
+    if targets.scenario is not None:
+        echo_model_limits([targets.scenario])
     if targets.scenario is not None and rollout_of(targets.scenario):
         from swimnomad.cli.simulate.tune_rollout import tune_rollout
 

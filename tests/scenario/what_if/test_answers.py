@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from swimnomad.cli import main
 from swimnomad.errors import ConfigError
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.files.writing import to_yaml
@@ -192,3 +193,11 @@ def test_one_setting_turns_lifeguard_off(on):
 
     parts = "lha_probe: false, lha_suspicion: false, buddy: false"
     assert flaps("lifeguard: false") == flaps(parts) != flaps("lifeguard: true") == flaps("")
+
+
+@pytest.mark.parametrize("command", ["run", "sweep --set network.loss=0%,1%"])
+def test_many_runs_also_say_what_is_not_modelled(command, tmp_path, monkeypatch, capsys):
+    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path))
+    file = Path(__file__).with_name("ring-not-simulated.yaml")
+    main([*command.split(), str(file), "--seeds", "1..2", "--jobs", "1"])
+    assert "not the ring" in capsys.readouterr().err

@@ -319,7 +319,7 @@ class LinkFault(Value, frozen=True, forbid_unknown_fields=True):
                 f"hosts: expected at most {HOSTS_MAX} addresses, got {len(self.hosts)}"
             )
         try:
-            _normalized(self.hosts)
+            _normalized(tuple(self.hosts))
         except UsageError as error:
             raise UsageError(f"hosts: {error}") from None
         for field in ("loss", "duplicate", "reorder", "corrupt"):
@@ -507,7 +507,7 @@ class _Rule:
 
     def __init__(self, fault: LinkFault) -> None:
         self.fault = fault
-        self._hosts = _normalized(fault.hosts)
+        self._hosts = _normalized(tuple(fault.hosts))
         self._lines: dict[tuple[bool, str], Line] = {}
 
     def line(self, inbound: bool, remote: str) -> Line:

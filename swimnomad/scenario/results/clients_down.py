@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
+from enum import IntEnum, auto
 
 from swimnomad.base.prose import some_names
 from swimnomad.nomad.duties.heartbeats import TICK_INTERVAL
@@ -89,25 +90,32 @@ def _when(downs: Sequence[ClientDown], facts: Facts, grace: float) -> str:
     return f" {delay} after the {noun.removeprefix('a ')} began"
 
 
+class _Effect(IntEnum):
+    """What a fault does to a client's heartbeats, starting with the most severe."""
+
+    STOPS_ALL = auto()
+    BLOCKS_A_SERVER = auto()
+    DEGRADES = auto()
+    INDIRECT = auto()
+
+
 def _cause(client: str, due: float, facts: Facts) -> Fault | None:
     """Return the fault that best explains why a heartbeat that was `due` did not arrive."""
-    servers = facts.places.servers
-    ranks: dict[Fault, tuple[bool, float, int]] = {}
+    ranks: dict[Fault, tuple[bool, float, _Effect]] = {}
     for fault in facts.faults.all:
-        if not 0 <= fault.start <= due:
-            continue
-        cut = sum(fault.separates(client, server) for server in servers)
-        if cut == len(servers) or (fault.is_on(client) and fault.kind in (CRASH, PAUSE)):
-            rank = 0
-        elif cut or (fault.kind == PAUSE and any(map(fault.is_on, servers))):
-            rank = 1
-        elif fault.is_on(client) or fault.nodes is None:
-            rank = 2
-        elif any(server in fault.nodes for server in servers):
-            rank = 3
-        else:
-            continue
-        ended_before = max(due - TICK_INTERVAL - fault.end, 0.0)
-        # A dead server refuses connections, so even a fault that has ended explains more.
-        ranks[fault] = rank == 3, ended_before, rank
+        if 0 <= fault.start <= due and (effect := _effect(fault, client, facts.places.servers)):
+            ended_before = max(due - TICK_INTERVAL - fault.end, 0.0)
+            # A dead server refuses connections, so even a fault that has ended explains more.
+            ranks[fault] = effect is _Effect.INDIRECT, ended_before, effect
     return min(ranks, key=ranks.__getitem__, default=None)
+
+
+def _effect(fault: Fault, client: str, servers: Collection[str]) -> _Effect | None:
+    separated = [fault.separates(client, server) for server in servers]
+    if all(separated) or (fault.is_on(client) and fault.kind in (CRASH, PAUSE)):
+        return _Effect.STOPS_ALL
+    if any(separated) or (fault.kind == PAUSE and any(map(fault.is_on, servers))):
+        return _Effect.BLOCKS_A_SERVER
+    if fault.is_on(client) or fault.nodes is None:
+        return _Effect.DEGRADES
+    return _Effect.INDIRECT if any(server in fault.nodes for server in servers) else None

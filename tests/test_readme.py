@@ -42,13 +42,14 @@ def run_sessions():
             if matches(shown, done.stdout):
                 break
             assert time.monotonic() < deadline, f"{command}\n{done.stdout}{done.stderr}"
-        assert done.returncode == (1 if " probe " in command else 0), command + done.stderr
+        assert done.returncode == (1 if " explore " in command else 0), command + done.stderr
 
 
 @pytest.mark.long
 @pytest.mark.needs("time", "namespaces", "ip", "curl", "jq")
 def test_command_output_matches_the_readme(tmp_path):
     save_files("README.md", tmp_path)
+    (tmp_path / "examples").symlink_to(ROOT / "examples")
     script = f"ip link set lo up && {sys.executable} -m {__name__}"
     path = f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}"
     variables = {"PATH": path, "PYTHONPATH": str(ROOT), "HOME": str(tmp_path), "LANG": "C.UTF-8"}

@@ -78,13 +78,14 @@ class FaultLog:
         self.all: list[Fault] = []
         self._recent: list[Fault] = []
         self._grace = grace
-        self.on_added: Callable[[], None] = lambda: None
+        self.on_added: Callable[[], None] | None = None
 
     def add(self, fault: Fault) -> Fault:
         """Log a fault that starts now, and return it. The caller sets its `end` later."""
         self.all.append(fault)
         self._recent.append(fault)
-        self.on_added()
+        if self.on_added is not None:
+            self.on_added()
         return fault
 
     def recent(self, now: float) -> Sequence[Fault]:

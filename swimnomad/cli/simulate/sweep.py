@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 import click
 
 from swimnomad.base.inputs import check_outputs, files_read
+from swimnomad.base.prose import plural
 from swimnomad.cli.common.attaching import echo_notes, like_option, read_like
 from swimnomad.cli.common.failures import OPERATION_FAILED, make_directory
 from swimnomad.cli.common.options import option
@@ -191,8 +192,8 @@ def _run(sweep: Sweep, engine: Engine, store: RunStore | None, *, confirm: bool)
 
     kept = sweep.find_kept()
     missing = sweep.total - kept
-    combinations, seeds = len(sweep.grid), len(sweep.seeds)
-    text = f"{combinations:,} combinations × {seeds:,} seeds = {sweep.total:,} runs"
+    combinations, seeds = plural(len(sweep.grid), "combination"), plural(len(sweep.seeds), "seed")
+    text = f"{combinations} × {seeds} = {plural(sweep.total, 'run')}"
     click.echo(f"{text}, {kept:,} of them cached" if kept else text, err=True)
     if store is not None:
         click.echo(f"cache: {store.path.parent}", err=True)

@@ -69,8 +69,8 @@ def test_gc_pause_sweep_shows_5_5_and_0_flaps_everywhere(swimnomad):
     lines = outcome.out.splitlines()
     assert lines[0] == "Only suspicion_mult=10 has no flaps; the others have 5 per run."
     assert max(map(len, lines + outcome.err.splitlines())) <= 80
-    rows = [line.split() for line in lines if " 1 of 1 " in line]
-    assert [(row[0], row[4]) for row in rows] == [("2", "5"), ("4", "5"), ("10", "0")]
+    rows = [line.split()[:2] for line in lines if line.startswith(("suspicion", "2", "4", "10"))]
+    assert rows == [["suspicion_mult", "flaps"], ["2", "5"], ["4", "5"], ["10", "0"]]
     combinations = json.loads(Path("out.json").read_text())["combinations"]
     assert [one["measures"]["flaps"]["value"] for one in combinations] == [5, 5, 0]
     table = csv.DictReader(Path("out.csv").read_text().splitlines())

@@ -67,6 +67,12 @@ def cluster(
 
 
 @pytest.mark.needs("time")
+def test_up_returns_only_once_there_is_a_leader(cluster: Commands) -> None:
+    cluster.done("up -n 3 --profile lan --base 127.0.121.101 --detach")
+    assert len(json.loads(cluster.done("status --json"))["leaders"]) == 1
+
+
+@pytest.mark.needs("time")
 def test_killed_agents_restart_with_their_settings(cluster: Commands) -> None:
     up = cluster.done("up -n 2 --clients 1 --base 127.0.121.1 --detach")
     assert "http://127.0.121.3:4646  ready" in up

@@ -126,13 +126,22 @@ def up(*, nodes: int, clients: int, base: str, detach: bool, no_acl: bool, **giv
 
     from swimnomad.live.cluster.agent_addresses import plan_places
     from swimnomad.live.cluster.spec import ClusterSpec
+    from swimnomad.protocol.raft.config import SERVERS_MAX
 
     if nodes + clients > NODES_MAX:
         text = f"--nodes and --clients must add up to at most {NODES_MAX}, got {nodes + clients}"
         raise click.UsageError(text)
     plan_places(base, nodes + clients)  # Report an invalid --base as a usage error.
     open_acls = not (no_acl or given["serf_rpc"])  # With ACLs, Serf's RPC would need an auth token.
-    spec = ClusterSpec(nodes, base=base, clients=clients, elects=True, open_acls=open_acls, **given)
+    spec = ClusterSpec(
+        nodes,
+        base=base,
+        clients=clients,
+        elects=True,
+        open_acls=open_acls,
+        awaits_leader=nodes <= SERVERS_MAX,  # A larger cluster only gossips.
+        **given,
+    )
     return trio.run(_up, spec, detach)
 
 

@@ -53,6 +53,19 @@ async def alive_members(http: Address) -> int:
         raise NoAnswer(f"invalid response: {error}") from None
 
 
+async def has_leader(http: Address) -> bool:
+    """Return whether a server knows a leader and has committed the Raft configuration.
+
+    Raises:
+        NoAnswer: If there is no valid response.
+    """
+    try:
+        stats = msgspec.json.decode(await ask(http, "/v1/agent/self"))["stats"]
+        return bool(stats["nomad"]["leader_addr"]) and stats["raft"]["commit_index"] != "0"
+    except (msgspec.DecodeError, KeyError, TypeError) as error:
+        raise NoAnswer(f"invalid response: {error}") from None
+
+
 async def registration(http: Address, name: str) -> str:
     """Return a new client's status according to the servers; `ready` once it is registered.
 

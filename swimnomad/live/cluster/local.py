@@ -29,7 +29,12 @@ from swimnomad.live.cluster.http_probe import (
     registration,
 )
 from swimnomad.live.cluster.spec import REGION_FILE, ClusterSpec, plan_nodes
-from swimnomad.live.cluster.starting import wait_for_answer, wait_until_complete, wait_until_ready
+from swimnomad.live.cluster.starting import (
+    wait_for_answer,
+    wait_for_leader,
+    wait_until_complete,
+    wait_until_ready,
+)
 from swimnomad.live.cluster.state import (
     STATE_VERSION,
     AgentRecord,
@@ -109,7 +114,7 @@ class LocalCluster:
         Args:
             spec: The cluster to start.
             directory: The directory for its state.
-            timeout: Seconds to wait for the servers, and again for the clients.
+            timeout: Seconds to wait for each of the servers, the leader and the clients.
 
         Raises:
             UsageError: If the specification is invalid, an address is in use or a cluster is
@@ -126,6 +131,10 @@ class LocalCluster:
             for name in cluster._named(Role.SERVER):
                 cluster._spawn(name)
             await cluster.wait_ready(timeout)
+            if spec.awaits_leader:
+                servers = cluster._named(Role.SERVER)
+                addresses = {name: cluster.nodes[name].place.http for name in servers}
+                await wait_for_leader(addresses, timeout)
             # Start clients last: one that finds no server waits 15 s before retrying.
             for name in cluster._named(Role.CLIENT):
                 cluster._spawn(name)

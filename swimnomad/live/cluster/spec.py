@@ -30,6 +30,7 @@ class ClusterSpec(Value, frozen=True):
         has_journals: Write a journal next to each server's log, overwritten on restart.
         clients: Number of client nodes; their addresses follow the servers'.
         open_acls: With `elects`, enable ACLs without enforcing them, so that `write` steps work.
+        awaits_leader: With `elects`, the cluster is ready only once every server has a leader.
     """
 
     count: int = 5
@@ -46,6 +47,7 @@ class ClusterSpec(Value, frozen=True):
     clients: int = 0
     raft_protocol: int = 2
     open_acls: bool = False
+    awaits_leader: bool = False
 
 
 def plan_nodes(spec: ClusterSpec, directory: Path) -> dict[str, AgentRecord]:

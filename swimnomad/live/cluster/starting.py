@@ -9,7 +9,7 @@ import trio
 
 from swimnomad.base.names import Address
 from swimnomad.errors import OperationError
-from swimnomad.live.cluster.http_probe import NoAnswer, ask
+from swimnomad.live.cluster.http_probe import NoAnswer, ask, has_leader
 
 _POLL = 0.02
 
@@ -52,6 +52,26 @@ async def wait_until_complete(
         return missing
 
     await wait_until_ready(look, "the cluster was not ready", timeout)
+
+
+async def wait_for_leader(servers: Mapping[str, Address], timeout: float) -> None:
+    """Wait until each server, given by name and HTTP address, has a leader.
+
+    Raises:
+        OperationError: If the timeout expires.
+    """
+    missing = dict.fromkeys(servers, "no leader")
+
+    async def poll() -> dict[str, str]:
+        for name in list(missing):
+            try:
+                if await has_leader(servers[name]):
+                    del missing[name]
+            except NoAnswer as error:
+                missing[name] = f"no answer ({error})"
+        return missing
+
+    await wait_until_ready(poll, "the election was not complete", timeout)
 
 
 async def wait_until_ready(

@@ -15,6 +15,9 @@ from swimnomad.protocol.raft.servers import TEXT_BYTES_MAX, ServerAddress, Serve
 
 MULTIPLIER_MAX = 10
 
+SERVERS_MAX = 64
+"""Default limit on the number of servers in a configuration."""
+
 
 class RaftConfig(Value, frozen=True):
     """Raft settings. Durations are in seconds.
@@ -70,7 +73,7 @@ class RaftConfig(Value, frozen=True):
     """Maximum number of entries accepted in one message."""
     snapshot_bytes_max: int = 1_073_741_824
     """Maximum size of a received snapshot, in bytes."""
-    servers_max: int = 64
+    servers_max: int = SERVERS_MAX
     """Maximum number of servers in a configuration."""
     introduced_max: int = 4096
     """Maximum number of addresses kept from each `Introduce` list (local and foreign)."""

@@ -16,7 +16,7 @@ from swimnomad.nomad.config.gossip_settings import gossip_settings, serf_setting
 from swimnomad.products.agent_settings import HEARTBEAT_TYPES, RANGES
 from swimnomad.products.product import VERSION
 from swimnomad.products.swimnomad_agent import SWIMNOMAD
-from swimnomad.protocol.raft.config import RaftConfig
+from swimnomad.protocol.raft.config import SERVERS_MAX
 from swimnomad.protocol.serf.config import SerfConfig
 from swimnomad.protocol.wire.labels import LABEL_BYTES_MAX
 from swimnomad.scenario.spec.capabilities import capabilities
@@ -26,9 +26,6 @@ from swimnomad.scenario.spec.settings import override_problems
 from swimnomad.scenario.spec.targets import NAME_ALLOWED, is_name, is_random, matching
 from swimnomad.sim.model.limits import MEMBERS_MAX
 from swimnomad.sim.tcp_packets import TCP_TYPES
-
-SERVERS_MAX = RaftConfig(id="any", address="any").servers_max
-"""Maximum number of servers in a region."""
 
 
 def size_problems(cluster: ScenarioCluster, on: str) -> Problems:

@@ -117,6 +117,6 @@ def test_our_client_is_marked_down_while_it_is_partitioned(tmp_path):
         """)
         output = project.run("run", scenario)
         assert re.search(
-            r"c1 was marked down [\d.]+ s after the fault began, while running", output
+            r"c1 was marked down [\d.]+ s after the partition began, while running", output
         )
         assert project.state() == before

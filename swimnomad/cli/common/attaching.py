@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from swimnomad.base.platforms import require_unix
-from swimnomad.cli.common.options import option
+from swimnomad.cli.common.options import is_given, option
 from swimnomad.clusters.places.catalog import PLACES
 
 if TYPE_CHECKING:
@@ -130,8 +130,7 @@ def refuse_with_attach(*names: str) -> None:
     """Raise a usage error if one of these parameters was given on the command line."""
     context = click.get_current_context()
     for parameter in context.command.params:
-        source = context.get_parameter_source(parameter.name or "")
-        if parameter.name in names and source is click.core.ParameterSource.COMMANDLINE:
+        if parameter.name in names and is_given(context, parameter.name):
             is_option = isinstance(parameter, click.Option)
             name = parameter.opts[-1] if is_option else parameter.human_readable_name.upper()
             raise click.UsageError(f"{name} cannot be combined with --attach")

@@ -235,12 +235,15 @@ def _as_given_to_group(command: Callable[..., object]) -> Callable[..., object]:
             return None
         if ctx.parent is not None:
             for name, value in ctx.parent.params.items():
-                if name in given and _is_typed(ctx.parent, name) and not _is_typed(ctx, name):
+                if name in given and is_given(ctx.parent, name) and not is_given(ctx, name):
                     given[name] = value
         return command(**given)
 
     return merged
 
 
-def _is_typed(ctx: click.Context, name: str) -> bool:
-    return ctx.get_parameter_source(name) is ParameterSource.COMMANDLINE
+def is_given(ctx: click.Context, name: str) -> bool:
+    """Return whether the parameter appears on the command line."""
+    # click 8.2 reports the command line as the source of an omitted variadic argument.
+    is_empty = ctx.params.get(name) == ()
+    return ctx.get_parameter_source(name) is ParameterSource.COMMANDLINE and not is_empty

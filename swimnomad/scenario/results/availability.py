@@ -50,8 +50,9 @@ def leaders(run: ObservedRun) -> Clauses:
 def writes(run: ObservedRun) -> Clauses:
     """Describe the write outages, and count the outcomes of client requests."""
     if outages := run.result.write_outages:
-        lengths = listed([_describe_outage(outage, outages) for outage in outages])
-        if max(outage.outage_s for outage in outages) >= NOTABLE_OUTAGE:
+        notable = [outage for outage in outages if outage.outage_s >= NOTABLE_OUTAGE]
+        lengths = listed([_describe_outage(outage, outages) for outage in notable or outages])
+        if notable:
             topic, text, conjunction = Topic.WRITE_OUTAGE, "no write succeeded for", "but"
         else:
             topic, text, conjunction = Topic.WRITES, "the longest write outage was", "and"
@@ -62,6 +63,9 @@ def writes(run: ObservedRun) -> Clauses:
             yield topic, f"{text}, {conjunction} no acknowledged write was lost"
         else:
             yield topic, text
+        if notable and (short := [outage for outage in outages if outage not in notable]):
+            lengths = listed([_describe_outage(outage, outages) for outage in short])
+            yield Topic.WRITES, f"otherwise, the longest write outage was {lengths}"
     requests = (*run.facts.history.registers, *run.facts.history.kept)
     counts = Counter(
         request.outcome for request in requests if run.is_over or request.returned is not None

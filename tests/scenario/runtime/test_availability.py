@@ -167,7 +167,8 @@ expect: [linearizable, no-lost-writes]
     assert minority.outage_s >= 12
     assert result.settings == {"raft_multiplier": "1"}
     assert "Consul (raft_multiplier = 1) on 3 servers and 3 clients" in result.notes[0]
-    assert re.search(r"No write succeeded for .* from a and .* from b", result.headline)
+    assert re.match(r"No write succeeded for [\d.]+ s from a, but", result.headline)
+    assert re.search(r"the longest write outage was [\d.]+ ms from b, c$", result.facts["Writes"])
 
 
 def test_summary_counts_replaced_members_still_listed():

@@ -50,6 +50,7 @@ def test_follower_cannot_forward_to_a_leader_that_it_does_not_list(product, wait
     stalled = [outage for outage in result.write_outages if outage.reason]
     assert len(stalled) == 2
     assert all(one.reason.startswith(f"{one.source} did not list the leader") for one in stalled)
+    assert re.findall(r"s from (node-\d)", result.headline) == [one.source for one in stalled]
 
 
 def test_headline_names_the_server_that_autopilot_removed():

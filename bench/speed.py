@@ -5,8 +5,11 @@
     python -m bench speed --only quiet embedded --against c984ef2
     python -m bench speed --compiled DIR   # adds the output of `scripts/compile_core.py DIR`
 
-The programs in one row run at the same time, so that other load affects them equally. kinship does
-not publish its simulator as a package, so it appears only in the rows of real members.
+The programs in one row run at the same time, so that other load affects them equally. The cores of
+a virtual machine can still differ in speed: to confirm a difference in `quiet` or `scenarios`, pin
+the command to one core with `taskset -c 0`.
+
+kinship does not publish its simulator as a package, so it appears only in the rows of real members.
 """
 
 from __future__ import annotations

@@ -244,7 +244,7 @@ class ProgramNode(ABC):
         settings = StreamSettings(compression=False, label=self.label)
         codec = StreamCodec(settings, self.keyring, partial(secrets.token_bytes, NONCE_BYTES))
         product = self.program.definition
-        request = DSKIT_STREAM if product and product.packets == "tcp" else b""
+        request = DSKIT_STREAM if product and product.dskit else b""
         request += codec.pack(PushPull(is_join=False, nodes=()), dialer=True)
         reader, why = codec.reader(dialer=True), "connection closed"
         try:

@@ -109,6 +109,7 @@ DSKIT = Product(
     ),
     note="Only memberlist was simulated, not the ring: ring entries can be unhealthy or left over, "
     "and fail requests, while membership is correct.",
+    dskit=True,
     packets="tcp",
     syntax=_syntax,
     layout=_LAYOUT,

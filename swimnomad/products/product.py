@@ -207,6 +207,8 @@ class Product(Value, frozen=True, kw_only=True, eq=False):
     """What every result assumes about the product."""
     serf: bool = False
     """Whether the product runs Serf, with its events, queries and graceful leave."""
+    dskit: bool = False
+    """Whether it is built on Grafana's dskit, with its hash rings, flags and packet writers."""
     packets: Literal["udp", "tcp"] = "udp"
     """The transport of probes and gossip."""
     compat: Literal["safe", "upstream"] = "upstream"

@@ -216,7 +216,7 @@ def stand_in_notes(scenario: Scenario, on: str) -> Iterator[str]:
         yield _pool_note(cluster)
     if cluster.clients and not capabilities(on).is_simulated:
         yield f"The clients ran swimnomad, which leaves a hung server sooner than {product.title}."
-    if on == "model" and product.packets == "tcp":
+    if on == "model" and product.dskit:
         yield f"The model does not simulate {product.title}'s limit on concurrent writers."
     if not cluster.raft or product is OWN_AGENT.definition:
         return

@@ -11,6 +11,7 @@ from swimnomad.cli.common.client import Answers
 from swimnomad.cli.common.failures import OPERATION_FAILED
 from swimnomad.cli.common.output import echo_line, echo_table, echo_wrapped, json_text
 from swimnomad.clusters.cluster import RunningCluster
+from swimnomad.clusters.places.kubernetes import KubernetesPlace
 from swimnomad.clusters.state.namespace import PodFacts
 from swimnomad.clusters.state.saved import ClusterState
 from swimnomad.errors import UsageError
@@ -31,7 +32,7 @@ def address_status(cluster: RunningCluster) -> Answers:
     # Only a second reading shows a follower whose log does not advance.
     readings = cluster.run(partial(reader.watch, lambda readings: len(readings) == 2))
     product, reading = reader.product, readings[-1]
-    objects = cluster.run(place.read_objects)
+    objects = cluster.run(place.read_objects) if isinstance(place, KubernetesPlace) else None
     assessment = assess(ClusterState(product.name, tuple(readings), objects))
     voters = {name for summary in assessment.clusters for name in summary.voters}
     rows = [_node_json(view, is_voter=view.name in voters) for view in reading.views]

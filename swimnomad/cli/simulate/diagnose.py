@@ -197,6 +197,7 @@ def _diagnose_attached(
     from msgspec.structs import replace
 
     from swimnomad.base.prose import abbreviated
+    from swimnomad.clusters.places.kubernetes import KubernetesPlace
     from swimnomad.tools.diagnose.diagnosis import diagnose_logs
     from swimnomad.tools.diagnose.state.assessment import watch_state
 
@@ -214,7 +215,7 @@ def _diagnose_attached(
         state = running.run(read_state)
         with TemporaryDirectory(prefix="swimnomad-") as directory, chdir(directory):
             running.run(lambda: place.save_logs(Path(), is_whole=True))
-            if state is not None:
+            if state is not None and isinstance(place, KubernetesPlace):
                 state = replace(state, kubernetes=running.run(place.read_objects))
             files = (f"{name}.log" for name in running.roster.nodes)
             logs = [Path(file) for file in files if file in os.listdir()]

@@ -213,7 +213,7 @@ class Inventory:
         groups = [group for group in groups if product in (None, group.program.product)]
         self.groups = {group.resource: group for group in self._select(groups, name)}
         await self._read_settings()
-        if self.product.packets == "tcp":
+        if self.product.dskit:
             members = {key: group for key, group in self.groups.items() if self._gossips(group)}
             self.groups = members or self.groups
         self._assign_pods()

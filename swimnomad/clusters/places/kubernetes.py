@@ -88,6 +88,7 @@ class KubernetesPlace(Place):
         return self._reader
 
     async def read_objects(self) -> NamespaceFacts:
+        """Return what Kubernetes says about the pods and their workloads."""
         return await read_facts(self.inventory)
 
     async def connect(self) -> None:

@@ -19,7 +19,6 @@ from swimnomad.base.names import Value
 from swimnomad.clusters.attached_node import AttachedNode
 from swimnomad.clusters.ledger import ContainerState, Ledger
 from swimnomad.clusters.roster import Roster
-from swimnomad.clusters.state.namespace import NamespaceFacts
 from swimnomad.clusters.state.reader import StateReader
 from swimnomad.products.program import Program
 
@@ -83,10 +82,6 @@ class Place(ABC):
             return None
         urls = {node.api_url(node.host): node.name for node in members}
         return StateReader(product, urls, finds_others=False)
-
-    async def read_objects(self) -> NamespaceFacts | None:
-        """Return what Kubernetes says about the nodes; None if they do not run there."""
-        return None
 
     def bind(self, nursery: trio.Nursery) -> None:
         """Route the sockets of the current event loop to the nodes, and run tasks in `nursery`."""

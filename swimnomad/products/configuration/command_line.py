@@ -19,7 +19,7 @@ from swimnomad.products.program import Program
 ATTACHABLE = {
     name: product
     for product in PRODUCTS
-    if product.layout and (product.launcher or product.packets == "tcp")
+    if product.layout and (product.launcher or product.dskit)
     for name in (*product.layout.programs, *(product.launcher.binaries if product.launcher else ()))
 }
 """The products that can be attached, by the name of their executable."""

@@ -170,7 +170,7 @@ class _Prober:
         tries_dskit: bool = False,
     ) -> Reply:
         label = self._request.label if label is None else label
-        is_dskit = tries_dskit or self._survey.is_tcp
+        is_dskit = tries_dskit or self._survey.product.dskit
         async with self._connections:
             await self._pinger.wait_turn(address)
             reply = await streams.ask(address, message, self._keyring, label, is_dskit=is_dskit)

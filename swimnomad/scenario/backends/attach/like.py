@@ -159,6 +159,6 @@ def _limits(
     ignored = unsimulated_keys(product, nodes[0].documents)
     if ignored := [key for key in ignored if key != product.shutdown.setting]:
         yield f"Not simulated: {listed(ignored)}."
-    if product.packets == "tcp":
+    if product.dskit:
         yield "The hash ring, which decides whether writes succeed, is not simulated."
     yield f"Assumed that all nodes have the settings of {nodes[0].name}. The network was not read."

@@ -209,7 +209,7 @@ def _keeps_name(group: Group) -> bool:
     """Return whether a new pod has the member name of the one that it replaces."""
     product, spec = group.program.product, group.model.spec
     name = _configured(group, Fact.NODE_NAME)
-    if product.packets == "tcp":  # dskit adds a random suffix even to a configured name.
+    if product.dskit:  # It adds a random suffix even to a configured name.
         if group.setting(_RANDOM_NAME_AT).lower() != "false":
             return False
     elif product.logs and product.logs.random_names and not name:

@@ -76,7 +76,7 @@ def _set_congestion_aside(case: PoolCase) -> None:
 
     Packets for it occupy the few writers until they time out, which delays all other probes.
     """
-    if case.product.packets != "tcp":
+    if not case.product.dskit:
         return
     failures = having(case.unexplained(), Sign.FAILED)
     failed = set(targets(failures))

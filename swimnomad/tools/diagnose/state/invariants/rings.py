@@ -182,5 +182,5 @@ RINGS = Invariant(
     "all nodes have the same healthy rings, which accept writes",
     8,
     _check,
-    lambda product: product.packets == "tcp",
+    lambda product: product.dskit,
 )

@@ -118,8 +118,17 @@ _NOT_SIMULATED = (
     *("raft_snapshot_threshold", "raft_snapshot_interval", "raft_trailing_logs"),
     *("performance.rpc_hold_timeout", "performance.leave_drain_time", *AUTOPILOT_NOT_SIMULATED),
 )
+_BITNAMI_COMMAND = (
+    "consul agent -${CONSUL_AGENT_MODE:-server} -data-dir=/bitnami/consul"
+    " -node=${CONSUL_NODE_NAME} -datacenter=${CONSUL_DATACENTER:-dc1}"
+    " -bootstrap-expect=${CONSUL_BOOTSTRAP_EXPECT:-1} -retry-join=${CONSUL_RETRY_JOIN:-127.0.0.1}"
+    " -http-port=${CONSUL_HTTP_PORT_NUMBER:-8500}"
+    " -serf-lan-port=${CONSUL_SERF_LAN_PORT_NUMBER:-8301}"
+)
+"""The equivalent of the configuration that Bitnami's image writes from its variables."""
 _LAYOUT = ConfigLayout(
     programs=("consul",),
+    images={r"bitnami\w*/consul": _BITNAMI_COMMAND},
     markers=r"^(?:server|datacenter|data_dir|node_name|retry_join|client_addr|global\.name)$",
     blocks=("gossip_lan",),
     is_closed=True,

@@ -39,6 +39,7 @@ def _syntax(product: Product, changed: Mapping[str, object], _profile: Profile) 
 
 _LAYOUT = ConfigLayout(
     programs=("loki",),
+    images={"grafana-loki": "loki"},  # Bitnami's name, as for Mimir and Tempo.
     markers=r"^auth_enabled$|^(?:schema_config|loki)\.",
     blocks=("memberlist", "memberlistconfig", "extramemberlistconfig"),  # Two from Loki's chart.
     flag_prefix="memberlist",
@@ -167,6 +168,7 @@ MIMIR = msgspec.structs.replace(
     layout=msgspec.structs.replace(
         _LAYOUT,
         programs=("mimir",),
+        images={"grafana-mimir": "mimir"},
         markers=r"^multitenancy_enabled$|^(?:blocks_storage|mimir)\.",
         chart=HelmChart(
             name="mimir-distributed",
@@ -194,6 +196,7 @@ TEMPO = msgspec.structs.replace(
     layout=msgspec.structs.replace(
         _LAYOUT,
         programs=("tempo",),
+        images={"grafana-tempo": "tempo"},
         markers=r"^(?:auth|multitenancy)_enabled$"
         r"|^(?:storage\.trace|distributor\.receivers|tempo|traces)\.",
         chart=HelmChart(

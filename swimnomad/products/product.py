@@ -115,6 +115,9 @@ class ConfigLayout(Value, frozen=True, kw_only=True):
     zero_is_default: tuple[str, ...] = ()
     """The settings for which 0 selects the default."""
     chart: HelmChart | None = None
+    images: Mapping[str, str] = msgspec.field(default_factory=dict)
+    """What an image runs, if its name does not say. A key is a regular expression for the end of
+    its repository. A value is the start of a command line, and may have variables."""
 
 
 REUNITE_RAFT = (

@@ -6,7 +6,8 @@ Alertmanager of the Prometheus Operator with the NetworkPolicy of kube-prometheu
 
 import json
 
-from tests.kubernetes.fake_cluster import Namespace
+from tests.clusters.fake_apis import page
+from tests.kubernetes.fake_cluster import LOKI_CONFIG, Namespace
 
 CONSUL_SCRIPT = """
 RELEASE="demo"
@@ -149,6 +150,23 @@ def tempo():
     _component(namespace, "Deployment", "distributor", 1)
     _component(namespace, "StatefulSet", "ingester", 3).mount("/wal", emptyDir={})
     _component(namespace, "Deployment", "query-frontend", 1, gossips=False)
+    return namespace
+
+
+def distributed_loki(*, replicas=1):
+    """Return three zones of ingesters, whose write-ahead logs are in `emptyDir` volumes."""
+    namespace = _dskit("loki", 3100, {"join_members": "[ring]"})
+    namespace.config_maps["config"]["main.yaml"] += "common:\n  path_prefix: /var/loki\n"
+    _component(namespace, "Deployment", "distributor", 1)
+    for zone in "abc":
+        ingester = _component(namespace, "StatefulSet", f"ingester-zone-{zone}", replicas)
+        ingester.metadata["labels"] = {"rollout-group": "ingester"}
+        ingester.spec.update(updateStrategy={"type": "RollingUpdate"})
+        ingester.spec.update(podManagementPolicy="Parallel")
+        ingester.mount("/var/loki", emptyDir={})
+    for replies in namespace.replies.values():
+        replies["/config"] = page(LOKI_CONFIG.replace("factor: 1", "factor: 3"))
+        replies["/ring"] = {"shards": [s for s in replies["/ring"]["shards"] if "zone" in s["id"]]}
     return namespace
 
 

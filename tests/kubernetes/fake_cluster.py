@@ -23,7 +23,7 @@ case "$*" in
   *) exec cat "$1/$2" ;;
 esac
 """
-_LOKI_CONFIG = """\
+LOKI_CONFIG = """\
 ingester:
   lifecycler:
     ring:
@@ -174,7 +174,7 @@ def _consul_replies(pods):
 def dskit_replies(pods):
     members = [{"Name": f"{pod.name}-0123abcd", "Addr": pod.address, "Port": 7946} for pod in pods]
     shards = [{"id": pod.name, "state": "ACTIVE", "address": f"{pod.address}:9095"} for pod in pods]
-    config = page(_LOKI_CONFIG)
+    config = page(LOKI_CONFIG)
     pages = {"/ready": page("ready\n"), "/config": config, "/status/config": config}
     pages["/ring"] = {"shards": shards}
     return {pod.name: {"/memberlist": {"SortedMembers": members}, **pages} for pod in pods}

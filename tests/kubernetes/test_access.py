@@ -114,7 +114,7 @@ def test_failed_call_prevents_an_all_clear(kubectl, diagnosis_of, word):
         ("errors/pods", 'User "u" cannot list resource "pods"', "this needs list on pods"),
         ("errors/pods", "error: login failed: token=s3cr3t\x1b", "login failed: token=<redacted>"),
         ("get/pods", "<html>", "unexpected output"),
-        ("get/pods", '{"items": []}', "no pod in the namespace prod runs a known product"),
+        ("get/pods", '{"items": []}', "prod was recognised as a known product; name the product"),
     ],
 )
 def test_without_pods_the_reason_is_given(kubectl, swimnomad, file, content, message):

@@ -22,7 +22,9 @@ from swimnomad.clusters.kubernetes.objects import (
     has_labels,
 )
 from swimnomad.clusters.kubernetes.programs import (
+    ConfigMaps,
     PodProgram,
+    assume_program,
     config_maps_of,
     find_program,
     read_pod_settings,
@@ -128,6 +130,8 @@ class Inventory:
         self.services: dict[str, Service] | None = None
         self.unread: dict[str, UnreadObjects] = {}
         self.notes: list[str] = []
+        self._given_product: Product | None = None
+        self._given_name = ""
 
     @property
     def product(self) -> Product:
@@ -196,6 +200,8 @@ class Inventory:
     async def find_cluster(self, name: str, product: Product | None) -> None:
         """Find the cluster of the workload with this name or, without one, the only cluster.
 
+        A `product` overrides what is recognised; see `_program_of`.
+
         Raises:
             ClusterRefusal: If there is none.
             UsageError: If there are several.
@@ -209,8 +215,8 @@ class Inventory:
         await run_for_each(list_kind, _WORKLOAD_KINDS)
         if (services := await self.list_all(Service, "services")) is not None:
             self.services = {service.metadata.name: service for service in services}
+        self._given_product, self._given_name = product, name
         groups = self._groups_of({workload.resource: workload for workload in workloads})
-        groups = [group for group in groups if product in (None, group.program.product)]
         self.groups = {group.resource: group for group in self._select(groups, name)}
         await self._read_settings()
         if self.product.dskit:
@@ -234,13 +240,34 @@ class Inventory:
         return [
             Group(resource, model, program, workloads.get(resource))
             for resource, model in sorted(models.items())
-            if (program := find_program(model, self.kubectl.namespace, {}))
+            if (program := self._program_of(resource, model, {}))
         ]
+
+    def _program_of(self, resource: str, pod: Pod, config_maps: ConfigMaps) -> PodProgram | None:
+        """Return what a workload runs; None if that is no product, or not the given one.
+
+        The given product is assumed for the given workload. It is also assumed for any other that
+        declares the product's gossip port, unless its executable has another product's name.
+        """
+        namespace, product = self.kubectl.namespace, self._given_product
+        program = find_program(pod, namespace, config_maps)
+        if product is None or (program and program.product is product):
+            return program
+        is_given = self._given_name in (resource, resource.partition("/")[2])
+        has_port = any(one.declares_any([product.joining.port]) for one in pod.spec.containers)
+        is_other = program is not None and program.is_named
+        if pod.spec.containers and (is_given or (has_port and not is_other)):
+            return assume_program(product, pod, namespace, config_maps)
+        return None
 
     def _select(self, groups: Sequence[Group], name: str) -> list[Group]:
         where = f"the namespace {self.kubectl.namespace}"
         if not groups:
-            raise ClusterRefusal(f"no pod in {where} runs a known product")
+            what = self._given_product.title if self._given_product else "a known product"
+            raise ClusterRefusal(
+                f"no pod in {where} was recognised as {what}; name the product and one of its"
+                f" workloads, as in --attach k8s:{self.kubectl.namespace}/WORKLOAD --program NAME"
+            )
         if name:
             named = [group for group in groups if name in (group.resource, group.name)]
             if len(named) != 1:
@@ -272,7 +299,7 @@ class Inventory:
         names = (config_maps_of(group.model, group.program.container) for group in groups)
         await run_for_each(read_config_map, set[str]().union(*names))
         for group in groups:
-            program = find_program(group.model, self.kubectl.namespace, config_maps)
+            program = self._program_of(group.resource, group.model, config_maps)
             group.program = program or group.program
             group.documents = await read_pod_settings(
                 group.model, group.program, config_maps, self.notes

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+import re
+from collections.abc import Collection, Mapping
 from datetime import datetime
 from typing import Generic, TypeVar
 
@@ -136,6 +137,15 @@ class Container(_Object, frozen=True):
     resources: Resources = field(default_factory=Resources)
     readiness_probe: Probe | None = None
     lifecycle: Lifecycle = field(default_factory=Lifecycle)
+
+    @property
+    def repository(self) -> str:
+        """Its image without the tag and the digest."""
+        return re.sub(r":[^/]*$", "", self.image.partition("@")[0])
+
+    def declares_any(self, numbers: Collection[int]) -> bool:
+        """Return whether it declares one of these ports."""
+        return any(port.container_port in numbers for port in self.ports)
 
 
 # --- pods -----------------------------------------------------------------------------------------

@@ -17,7 +17,7 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from swimnomad.clusters.kubernetes.objects import Container, Mount, Pod, Variable, Volume
-from swimnomad.products.configuration.command_line import product_in, read_settings
+from swimnomad.products.configuration.command_line import ATTACHABLE, product_in, read_settings
 from swimnomad.products.configuration.documents import ConfigDocument
 from swimnomad.products.configuration.values import expanded
 from swimnomad.products.product import Product
@@ -47,19 +47,43 @@ class PodProgram(NamedTuple):
     copies: Mapping[str, str]
     """The source of each file that a script copies before it starts the program."""
 
+    @property
+    def is_named(self) -> bool:
+        """Whether its executable has the product's name. Otherwise only its flags suggest that."""
+        return PurePosixPath(self.command.partition(" ")[0]).name in ATTACHABLE
+
 
 def find_program(pod: Pod, namespace: str, config_maps: ConfigMaps) -> PodProgram | None:
     """Return the first known product that a pod runs, if any."""
     for container in pod.spec.containers:
         environment = _environment(pod, container, namespace, config_maps)
         commands = list(_commands(container, environment))
-        copy_commands = (words for words in commands if words[0] == "cp" and len(words) > 2)
-        copies = {target: source for *_, source, target in copy_commands}
         for words in reversed(commands):
             line = " ".join(_without_wrappers(words))
             if product := product_in(line):
-                return PodProgram(product, container, line, environment, copies)
+                return PodProgram(product, container, line, environment, _copies(commands))
     return None
+
+
+def assume_program(
+    product: Product, pod: Pod, namespace: str, config_maps: ConfigMaps
+) -> PodProgram:
+    """Return the program of a pod that runs a product according to the user.
+
+    That is the last command of the container that has one of the product's ports, or of the first.
+    """
+    ports = {product.joining.port, product.hints.http_port}
+    containers = pod.spec.containers
+    container = max(containers, key=lambda container: container.declares_any(ports))
+    environment = _environment(pod, container, namespace, config_maps)
+    commands = list(_commands(container, environment))
+    line = " ".join(_without_wrappers(commands[-1])) if commands else ""
+    return PodProgram(product, container, line or product.name, environment, _copies(commands))
+
+
+def _copies(commands: Sequence[list[str]]) -> dict[str, str]:
+    copy_commands = (words for words in commands if words[0] == "cp" and len(words) > 2)
+    return {target: source for *_, source, target in copy_commands}
 
 
 def _without_wrappers(words: list[str]) -> list[str]:
@@ -126,11 +150,19 @@ def _commands(container: Container, environment: dict[str, str]) -> Iterator[lis
         yield from _script_commands(script, environment)
         return
     if not container.command:
-        # An image's entrypoint runs what the image is named after, or else its arguments.
-        image_name = re.split("[:@]", PurePosixPath(container.image).name)[0]
-        yield [image_name, *words]
+        yield [*_entrypoint(container, environment), *words]
+    # An entrypoint usually runs its arguments, unless they are flags.
     if words and not words[0].startswith("-"):
         yield words
+
+
+def _entrypoint(container: Container, environment: Mapping[str, str]) -> list[str]:
+    """Return what an image runs: a command that its product knows, or else its own name."""
+    for product in ATTACHABLE.values():
+        for pattern, command in product.layout.images.items() if product.layout else ():
+            if re.search(f"(?:^|/){pattern}$", container.repository):
+                return expanded(command, environment).split()
+    return [PurePosixPath(container.repository).name]
 
 
 def _shell_script(words: Sequence[str]) -> str:

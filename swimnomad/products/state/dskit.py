@@ -13,6 +13,7 @@ from contextlib import suppress
 from datetime import datetime
 from functools import partial
 from http import HTTPStatus
+from typing import NamedTuple
 
 import msgspec
 import yaml
@@ -21,9 +22,18 @@ from msgspec.structs import replace
 from swimnomad.base.yaml_nodes import TEXT_BYTES_MAX, compose_all, is_empty
 from swimnomad.errors import ConfigError
 from swimnomad.products.state.api import Requests, StateApi
-from swimnomad.products.state.views import INGESTER_RINGS, Member, NodeView, RingEntry
+from swimnomad.products.state.views import (
+    INGESTER_RINGS,
+    LIVE_STORE_RING,
+    Member,
+    NodeView,
+    Partition,
+    RingEntry,
+)
 
 _MEMBERLIST = "/memberlist"
+_NO_MEMBERLIST = b"This instance doesn't use memberlist"
+"""The page of a component that has no ring in memberlist. Its status is 200."""
 _STORED_RINGS = tuple(
     f"{_MEMBERLIST}?viewKey={key}&format=json" for key in ("collectors/ring", "ring")
 )
@@ -39,6 +49,7 @@ _REPLICATION_FACTORS = (
     "ingester.ring.replication_factor",  # Mimir
 )
 _LEAVING = 1
+_ACTIVE_PARTITION = 2
 _RANDOM_SUFFIX = re.compile(r"-[0-9a-f]{8}$")
 
 
@@ -72,16 +83,56 @@ class _StoredRing(msgspec.Struct):
     ingesters: dict[str, _Instance]
 
 
-async def _read_node(rings: Sequence[str], config_path: str, requests: Requests) -> NodeView:
-    view = NodeView()
-    if page := await requests.get(_MEMBERLIST, _Memberlist):
-        view = NodeView(members=tuple(map(_member, page.sorted_members)))
-    view = await _with_rings(requests, view, rings)
-    view = await _with_configuration(requests, view, config_path)
+class _Partition(msgspec.Struct):
+    id: int
+    state: int
+    owner_ids: list[str] | None = None
+
+
+class _PartitionRing(msgspec.Struct):
+    partitions: list[_Partition] | None
+
+
+class _Pages(NamedTuple):
+    """The paths that differ between the products."""
+
+    rings: Sequence[str]
+    partitions: str
+    configuration: str
+
+
+async def _read_node(pages: _Pages, requests: Requests) -> NodeView:
+    view = await _read_members(requests)
+    view = await _with_rings(requests, view, pages.rings)
+    view = await _with_partitions(requests, view, pages.partitions)
+    view = await _with_configuration(requests, view, pages.configuration)
     if reply := await requests.get_reply(_READY):
         is_ready = _PASSED_CHECKS in reply.body or _READINESS.get(reply.status)
         view = replace(view, is_ready=is_ready)
     return view
+
+
+async def _read_members(requests: Requests) -> NodeView:
+    if (reply := await requests.get_reply(_MEMBERLIST)) is None:
+        return NodeView()
+    if reply.status == HTTPStatus.OK and reply.body.startswith(_NO_MEMBERLIST):
+        return NodeView(uses_gossip=False)
+    page = requests.decode(_MEMBERLIST, reply, _Memberlist)
+    return NodeView(members=tuple(map(_member, page.sorted_members)) if page else None)
+
+
+async def _with_partitions(requests: Requests, view: NodeView, path: str) -> NodeView:
+    """Add the partition ring, which only an installation with Kafka serves."""
+    reply = await requests.get_reply(path)
+    if reply is None or reply.status == HTTPStatus.NOT_FOUND:
+        return view
+    if (ring := requests.decode(path, reply, _PartitionRing)) is None:
+        return view
+    partitions = tuple(
+        Partition(entry.id, entry.state == _ACTIVE_PARTITION, tuple(entry.owner_ids or ()))
+        for entry in ring.partitions or ()
+    )
+    return replace(view, partitions=partitions)
 
 
 async def _with_rings(requests: Requests, view: NodeView, rings: Sequence[str]) -> NodeView:
@@ -170,23 +221,32 @@ def _values_at(node: yaml.Node, path: str) -> list[str]:
 
 
 def _api(
-    fingerprints: Mapping[str, str], *components: str, config_path: str = "/config"
+    fingerprints: Mapping[str, str],
+    *own_rings: str,
+    partitions: str = "/partition-ring",
+    configuration: str = "/config",
 ) -> StateApi:
-    names = ("distributor", "compactor", *components)
-    rings = (*INGESTER_RINGS, *(f"/{name}/ring" for name in names))
+    rings = (*INGESTER_RINGS, "/distributor/ring", "/compactor/ring", *own_rings)
+    paths = (_MEMBERLIST, *_STORED_RINGS, *rings, partitions, configuration, _READY)
     return StateApi(
         fingerprints=fingerprints,
-        paths=dict.fromkeys((_MEMBERLIST, *_STORED_RINGS, *rings, config_path, _READY), ""),
-        read_node=partial(_read_node, rings, config_path),
+        paths=dict.fromkeys(paths, ""),
+        read_node=partial(_read_node, _Pages(rings, partitions, configuration)),
         port_at=("server.http_listen_port", "-server.http-listen-port"),
     )
 
 
 LOKI_API = _api(
     {_MEMBERLIST: "SortedMembers|[Mm]emberlist", "/ring": '"shards"'},
-    *("ruler", "scheduler", "indexgateway"),
+    *("/ruler/ring", "/scheduler/ring", "/indexgateway/ring", "/pattern/ring"),
 )
-MIMIR_API = _api({"/api/v1/status/buildinfo": "Mimir"}, "ruler", "query-scheduler", "store-gateway")
+MIMIR_API = _api(
+    {"/api/v1/status/buildinfo": "Mimir"},
+    *("/ruler/ring", "/query-scheduler/ring", "/store-gateway/ring"),
+    partitions="/ingester/partition-ring",
+)
 TEMPO_API = _api(
-    {"/status/version": "(?i)tempo, version"}, "metrics-generator", config_path="/status/config"
+    {"/status/version": "(?i)tempo, version"},
+    *("/metrics-generator/ring", LIVE_STORE_RING, "/backend-worker/ring"),
+    configuration="/status/config",
 )

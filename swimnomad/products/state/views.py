@@ -15,6 +15,8 @@ Contact = Literal["answered", "hung", "silent", "skipped"]
 """The result of asking a node. A `hung` one accepts connections, and a `silent` one does not."""
 INGESTER_RINGS = ("/ring", "/ingester/ring")
 """The paths at which dskit's programs serve the ingesters' ring. A node may serve both."""
+LIVE_STORE_RING = "/live-store/ring"
+"""The ring that Tempo 3 has instead. Its instances read from Kafka, and take no writes."""
 
 
 class Member(Value, frozen=True, kw_only=True, omit_defaults=True):
@@ -99,6 +101,16 @@ class RingEntry(Value, frozen=True, kw_only=True, omit_defaults=True):
         return self.ring in INGESTER_RINGS
 
 
+class Partition(Value, frozen=True):
+    """A Kafka partition in dskit's partition ring."""
+
+    id: int
+    is_active: bool
+    """Whether writes go to it."""
+    owners: tuple[str, ...]
+    """The IDs of the instances that consume it."""
+
+
 class Gap(Value, frozen=True, omit_defaults=True):
     """A path that could not be read."""
 
@@ -133,6 +145,8 @@ class NodeView(Value, frozen=True, kw_only=True, omit_defaults=True):
     """The addresses that it is configured to join."""
     members: tuple[Member, ...] | None = None
     """Empty if its clustering is turned off."""
+    uses_gossip: bool = True
+    """False for a dskit component that says that it does not use memberlist, as a frontend does."""
     receives_gossip: bool | None = None
     """Whether its last metrics interval, which ended up to 10 s ago, counts an incoming UDP packet.
     False means that probes got no reply, which also happens if no other member runs."""
@@ -167,6 +181,7 @@ class NodeView(Value, frozen=True, kw_only=True, omit_defaults=True):
     """The RPC addresses to which a Nomad client sends its heartbeats."""
     clients: tuple[Client, ...] | None = None
     ring_entries: tuple[RingEntry, ...] | None = None
+    partitions: tuple[Partition, ...] | None = None
     replication_factor: int | None = None
     """That of the ingesters' ring; 0 if it serves no configuration, which leaves `join` unknown."""
 

@@ -43,6 +43,8 @@ async def _read(running: RunningCluster, target: str) -> Likeness:
     nodes = [n for n in place.roster.members.values() if is_kubernetes or n.condition != "stopped"]
     if not nodes:
         raise ClusterRefusal(f"no member of {place.title} is running")
+    if not (nodes := _gossiping(nodes, place)):
+        raise ClusterRefusal(f"{place.title} does not use memberlist, so nothing can be simulated")
     nodes.sort(key=lambda node: (not node.is_server, natural_order(node.name)))
     nodes = [node for node in nodes if node.region == nodes[0].region]
     # The leader's view has Autopilot's settings.
@@ -60,6 +62,16 @@ async def _read(running: RunningCluster, target: str) -> Likeness:
     return Likeness(
         target, cluster, rollout, _for_output(notes), _for_output(rollout_notes), rolled
     )
+
+
+def _gossiping(nodes: Sequence[AttachedNode], place: Place) -> list[AttachedNode]:
+    """Drop the nodes that say that they do not gossip, and the other pods of their workloads."""
+    loners = {node.name for node in nodes if node.view and not node.view.uses_gossip}
+    if isinstance(place, KubernetesPlace):
+        for group in place.inventory.groups.values():
+            names = {pod.metadata.name for pod in group.pods}
+            loners |= names if names & loners else set()
+    return [node for node in nodes if node.name not in loners]
 
 
 def _for_output(notes: Sequence[str]) -> tuple[str, ...]:

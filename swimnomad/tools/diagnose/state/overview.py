@@ -12,7 +12,7 @@ from swimnomad.tools.diagnose.state.model.cluster import Cluster, alive_in
 from swimnomad.tools.diagnose.state.model.node import Process, names_of
 from swimnomad.tools.diagnose.state.result import ClusterSummary, Unread
 from swimnomad.tools.diagnose.state.tolerance import failure_tolerance
-from swimnomad.tools.diagnose.state.wording import named
+from swimnomad.tools.diagnose.state.wording import named, subject
 
 _NOT_ASKED = "it was not asked, since its HTTP address is unknown; pass that address too"
 
@@ -32,6 +32,8 @@ def overview_of(cluster: Cluster) -> str:
     """Say how large a cluster is, and who leads it; empty if that is unknown."""
     if cluster.product.has_raft:
         return _raft_overview(cluster) if cluster.voters else ""
+    if cluster.is_standalone:
+        return f"{cluster.product.title} is one process, which does not gossip."
     if not cluster.core or cluster.outsiders:
         return ""
     members = set().union(*map(alive_in, cluster.core))
@@ -76,6 +78,8 @@ def unread_in(clusters: Sequence[Cluster]) -> Iterator[Unread]:
 
 def _gaps(cluster: Cluster) -> Iterator[tuple[Unread, str]]:
     for node in cluster.nodes.values():
+        if node.key in cluster.vouched_clients:
+            continue
         view = node.view
         if view.url and not view.has_answered:
             yield Unread((), (), view.problem), node.name
@@ -109,6 +113,9 @@ def _unread_notes(cluster: Cluster) -> Iterator[str]:
 
 
 def _address_notes(cluster: Cluster) -> Iterator[str]:
+    loners = [node for node in cluster.running if not node.view.uses_gossip]
+    if loners and not cluster.is_standalone:
+        yield f"{subject(loners, 'says that it does', 'say that they do')} not use memberlist."
     for node in cluster.running:
         if node.view.gossip_port and node.host not in node.view.url:
             yield f"The node at {node.view.url} advertises {node.host}, which was not tested."

@@ -40,6 +40,8 @@ def _check_addresses(cluster: Cluster) -> Iterator[Result]:
     # An address that no member has may be a tunnel to a member that does not respond either.
     may_be_tunnel = any(node.member_name and not node.is_given for node in silent)
     for node in filter(_should_respond, silent):
+        if node.key in cluster.vouched_clients:
+            continue
         if node.is_up or not cluster.observers or (may_be_tunnel and not node.member_name):
             yield Unchecked("an answer", [node])
         elif node.may_return and node.key not in cluster.seats:

@@ -19,7 +19,7 @@ from swimnomad.tools.diagnose.state.wording import named, subject
 
 
 def _check(cluster: Cluster) -> Iterator[Result]:
-    if not cluster.observers:
+    if not (cluster.observers or cluster.is_standalone):
         yield Unchecked("the member list")
     yield from (Clones(cluster, by_name(pair)) for pair in cluster.clones)
     for node in cluster.outsiders:

@@ -21,9 +21,7 @@ from swimnomad.tools.diagnose.state.wording import by_number, named, subject
 
 
 def _check(cluster: Cluster) -> Iterator[Result]:
-    unread = [node for node in cluster.running if node.sees is None and node.known_servers is None]
-    if unread or not cluster.observers:
-        yield Unchecked("the member list", unread)
+    yield from _check_lists(cluster)
     yield from _check_outsiders(cluster)
     if cluster.product.has_raft and len(cluster.core) > 1:
         yield from _check_reception(cluster)
@@ -32,6 +30,16 @@ def _check(cluster: Cluster) -> Iterator[Result]:
     if failed := _failed(cluster):
         yield FailedMembers(cluster, failed)
     yield from _check_clients(cluster)
+
+
+def _check_lists(cluster: Cluster) -> Iterator[Result]:
+    """Require the member list of each node that has one, unless the servers vouch for the node."""
+    members = (n for n in cluster.running if n.known_servers is None and n.view.uses_gossip)
+    unread = [n for n in members if n.sees is None and n.key not in cluster.vouched_clients]
+    if unread or not (cluster.observers or cluster.is_standalone):
+        yield Unchecked("the member list", unread)
+    if clients := by_name(cluster.vouched_clients.values()):
+        yield BlindSpot(f"the member list of {named(clients)} (alive for all servers, but unread)")
 
 
 def _check_outsiders(cluster: Cluster) -> Iterator[Violation]:

@@ -6,6 +6,7 @@ import re
 from collections.abc import Iterator, Sequence
 
 from swimnomad.base.prose import abbreviated, natural_order, plural
+from swimnomad.products.state.views import LIVE_STORE_RING, Partition
 from swimnomad.tools.diagnose.findings import EVIDENCE_MAX, Confidence
 from swimnomad.tools.diagnose.state.invariants.evidence import Evidence
 from swimnomad.tools.diagnose.state.invariants.invariant import (
@@ -18,7 +19,7 @@ from swimnomad.tools.diagnose.state.invariants.invariant import (
 )
 from swimnomad.tools.diagnose.state.model.cluster import Cluster, by_name
 from swimnomad.tools.diagnose.state.model.node import Layer, Node
-from swimnomad.tools.diagnose.state.wording import named, subject
+from swimnomad.tools.diagnose.state.wording import by_number, named, subject
 
 DEFAULT_REPLICATION_FACTOR = 3
 _PASS_INGESTER = "pass the address of an ingester too"
@@ -27,7 +28,10 @@ _REPLICA_SUFFIX = re.compile(r"(?:-[0-9a-z]{8,10}-[0-9a-z]{5}|-?\d{1,6})$")
 
 def _check(cluster: Cluster) -> Iterator[Result]:
     if all(node.view.ring_entries is None for node in cluster.running):
-        yield Unchecked("a ring's status page", remedy=_PASS_INGESTER)
+        if cluster.is_standalone:
+            yield BlindSpot("a ring, since this process serves no status page of one")
+        else:
+            yield Unchecked("a ring's status page", remedy=_PASS_INGESTER)
         return
     if strangers := cluster.ring_strangers:
         yield DifferentRings(cluster, strangers)
@@ -36,12 +40,46 @@ def _check(cluster: Cluster) -> Iterator[Result]:
         yield StaleEntries(cluster, dead)
     if alive := [node for node in owners if node.is_up]:
         yield MissedHeartbeats(cluster, alive)
-    yield from _check_replicas(cluster)
+    yield from _check_partitions(cluster)
+    yield from () if _writes_to_kafka(cluster) else _check_replicas(cluster)
     if unregistered := _unregistered(cluster):
         remedy = "members with similar names have one, so two instances may share an ID"
         yield Unchecked("a ring entry", unregistered, remedy, may_resolve=True)
     isolate = cluster.product.hints.isolate
     yield BlindSpot(f"whether two installations have merged ({isolate[:1].lower()}{isolate[1:]})")
+
+
+def _writes_to_kafka(cluster: Cluster) -> bool:
+    """Return whether writes go to partitions, so that no replication factor applies."""
+    has_partitions = any(node.view.partitions is not None for node in cluster.running)
+    return LIVE_STORE_RING in cluster.rings or (has_partitions and not cluster.replication_factor)
+
+
+def _check_partitions(cluster: Cluster) -> Iterator[Result]:
+    partitions = _partitions(cluster)
+    if partitions is None:
+        if _writes_to_kafka(cluster):
+            yield BlindSpot("the partition ring, whose status page no node serves")
+    elif not any(partition.is_active for partition in partitions):
+        yield NoActivePartition(cluster, ())
+    elif _unconsumed(cluster):
+        owners = {owner for partition in _unconsumed(cluster) for owner in partition.owners}
+        nodes = (node for node in cluster.nodes.values() if node.name in owners)
+        yield UnconsumedPartitions(cluster, by_name(nodes))
+
+
+def _partitions(cluster: Cluster) -> Sequence[Partition] | None:
+    """Return the partition ring of the most trusted node that serves it."""
+    rings = (node.view.partitions for node in (*cluster.core, *cluster.running))
+    return next((ring for ring in rings if ring is not None), None)
+
+
+def _unconsumed(cluster: Cluster) -> list[Partition]:
+    """Return the active partitions that have no owner with a healthy ring entry."""
+    entries = (entry for node in cluster.nodes.values() for entry in node.entries)
+    healthy = {entry.id for entry in entries if not entry.is_unhealthy}
+    active = (partition for partition in _partitions(cluster) or () if partition.is_active)
+    return [partition for partition in active if healthy.isdisjoint(partition.owners)]
 
 
 def _check_replicas(cluster: Cluster) -> Iterator[Result]:
@@ -65,7 +103,8 @@ def _usable(cluster: Cluster) -> list[Node]:
 
 def _unregistered(cluster: Cluster) -> list[Node]:
     """Return the members without a ring entry that are named like replicas of those with one."""
-    members = [node for node in cluster.nodes.values() if node.is_up and node.member_name]
+    live = (node for node in cluster.nodes.values() if node.is_up)
+    members = [node for node in live if node.member_name or not node.view.uses_gossip]
     kinds = {_REPLICA_SUFFIX.sub("", node.name) for node in members if node.entries}
     others = (node for node in members if not node.entries)
     return by_name(node for node in others if _REPLICA_SUFFIX.sub("", node.name) in kinds)
@@ -175,6 +214,59 @@ class TooFewReplicas(Violation):
 
     def advice(self) -> Iterator[str]:
         yield "If more ingesters should run, start them. If they do run, pass their addresses too."
+
+
+class UnconsumedPartitions(Violation):
+    """Writes go to partitions that no healthy instance reads."""
+
+    cause = "unconsumed-partition"
+    rank = Rank.SYMPTOM
+
+    @property
+    def may_remain(self) -> bool:
+        return True  # Forgetting an instance does not deactivate its partition.
+
+    def summary(self) -> str:
+        numbers = [str(partition.id) for partition in _unconsumed(self.cluster)]
+        partitions = f"{by_number(numbers, 'partition', 'partitions')} {abbreviated(numbers)}"
+        return f"No healthy instance consumes the active {partitions}."
+
+    def evidence(self) -> Evidence:
+        for partition in _unconsumed(self.cluster)[:EVIDENCE_MAX]:
+            owners = abbreviated(partition.owners or ["no owner"])
+            yield f"partition {partition.id}", f"is active, and has {owners}"
+
+    def advice(self) -> Iterator[str]:
+        yield (
+            "Queries miss the recent data of such a partition. Start its owner or, if that was"
+            " removed on purpose, deactivate the partition on the partition ring's status page."
+        )
+
+
+class NoActivePartition(Violation):
+    """The partition ring has no partition that takes writes."""
+
+    cause = "unconsumed-partition"
+    rank = Rank.SYMPTOM
+
+    @property
+    def is_outage(self) -> bool:
+        return _writes_to_kafka(self.cluster)
+
+    @property
+    def may_remain(self) -> bool:
+        return True
+
+    def summary(self) -> str:
+        return "The partition ring has no active partition, so nothing is written to Kafka."
+
+    def evidence(self) -> Evidence:
+        for node in self.cluster.running:
+            if (partitions := node.view.partitions) is not None:
+                yield node.name, f"lists {plural(len(partitions), 'partition')}, none active"
+
+    def advice(self) -> Iterator[str]:
+        yield "A partition becomes active once its owner has started. Read the owners' logs."
 
 
 RINGS = Invariant(

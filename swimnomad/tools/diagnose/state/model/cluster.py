@@ -261,6 +261,29 @@ class Cluster:
         inside = {node.key for node in self.core}
         return [node for node in self.observers if node.key not in inside]
 
+    @cached_property
+    def vouched_clients(self) -> dict[Key, Node]:
+        """The clients that could not be read, but that every server lists as alive.
+
+        A client's API often listens on loopback, or has a certificate from another CA. One whose
+        address the user has passed is expected to respond.
+        """
+        judges = [node for node in self.observers if node.is_server]
+        clients = (node for node in self.nodes.values() if node.view.url and not node.is_server)
+        return {
+            node.key: node
+            for node in clients
+            if node.sees is None and node.view.contact != "hung"
+            if self.objects is not None or not node.is_given
+            if judges and all(judge.status_of(node) == "alive" for judge in judges)
+        }
+
+    @property
+    def is_standalone(self) -> bool:
+        """Whether it is the only pod of its installation, and says that it does not gossip."""
+        is_only_pod = self.objects is not None and len(self.objects.pods) == 1
+        return is_only_pod and [node.view.uses_gossip for node in self.running] == [False]
+
     def is_outside(self, node: Node) -> bool:
         """Return whether a node is one of the outsiders."""
         return any(node.key == other.key for other in self.outsiders)
@@ -293,13 +316,16 @@ class Cluster:
     @cached_property
     def rings(self) -> dict[str, frozenset[str]]:
         """The instance IDs that most of the core has in each ring."""
-        votes = Counter(ring for node in self.core for ring in node.rings.items())
+        nodes = self.running if self.is_standalone else self.core
+        votes = Counter(ring for node in nodes for ring in node.rings.items())
         return dict(ring for ring, _ in reversed(votes.most_common()))
 
     @cached_property
     def ring_strangers(self) -> list[Node]:
-        """The nodes of the core that have other instances in a ring than the majority."""
-        return [node for node in self.core if not node.rings.items() <= self.rings.items()]
+        """The nodes that are not cut off, but have other instances in a ring than the majority."""
+        loners = (node for node in self.running if self.core and not node.view.uses_gossip)
+        nodes = (*self.core, *loners)
+        return [node for node in nodes if not node.rings.items() <= self.rings.items()]
 
     @cached_property
     def ingesters(self) -> list[Node]:

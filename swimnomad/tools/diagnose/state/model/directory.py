@@ -118,7 +118,7 @@ def _is_client(node: Node) -> bool:
 
 def _own_entry(view: NodeView, members: Sequence[Member]) -> Member | None:
     """Return the entry of a node that does not name itself, if only one can be its own."""
-    if view.gossip_port or view.known_servers is not None:
+    if view.gossip_port or view.known_servers is not None or not view.uses_gossip:
         return None
     local = [member for member in members if member.host == view.host]
     named = [member for member in local if member.name == view.name]
